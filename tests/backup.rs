@@ -121,7 +121,7 @@ fn recorded_states(folder: &str) -> usize {
     let head = saved.checkpoint().expect("readable").expect("a head");
     let head = Checkpoint::parse(head.text()).expect("valid");
     let leaves = tiles::bundles(0, head.size).flat_map(|it| saved.leaves(it).expect("readable"));
-    let is_record = |leaf: &Vec<u8>| matches!(Event::from_canonical(leaf), Ok(Event::StateRoot(_)));
+    let is_record = |leaf: &Vec<u8>| matches!(Event::from_canonical(leaf), Ok(Event::StateRoot { .. }));
     leaves.filter(is_record).count()
 }
 

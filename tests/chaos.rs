@@ -185,8 +185,8 @@ fn wait_for_event(caller: &Caller, wanted: fn(&Event) -> bool) {
 impl Moment {
     fn wait(self, organism: &Organism, caller: &Caller, acknowledgements: &Acknowledgements) {
         match self {
-            Moment::Prepared => wait_for_event(caller, |event| matches!(event, Event::Prepared(..))),
-            Moment::Claimed => wait_for_event(caller, |event| matches!(event, Event::EffectClaimed(..))),
+            Moment::Prepared => wait_for_event(caller, |event| matches!(event, Event::Prepared { .. })),
+            Moment::Claimed => wait_for_event(caller, |event| matches!(event, Event::EffectClaimed { .. })),
             Moment::Raised => {
                 let order = ["-o", "json", "red", "raise", "--scope", SCOPE];
                 let raised = organism.tool(&[&order[..], &["--reason", "a test"]].concat());
@@ -232,7 +232,7 @@ fn wait_until_resolved(organism: &Organism, caller: &Caller, acknowledgements: &
         let mut latched = 0;
         for leaf in caller.leaves("n1") {
             let event = state.replay(&leaf).expect("a leaf is an event");
-            latched += usize::from(matches!(event, Event::RedLatched(..)));
+            latched += usize::from(matches!(event, Event::RedLatched { .. }));
         }
         let is_half_done = state.authority.transactions.values().any(|it| {
             matches!(it.stage, TransactionStage::Prepared | TransactionStage::Committed { effect: EffectStage::Claimed { .. }, .. })
@@ -250,11 +250,11 @@ fn assert_acknowledged_kept(acknowledgements: &Acknowledgements, journal: &Repla
     let mut latched = Vec::new();
     for event in &journal.events {
         match event {
-            Event::Committed(marker) => {
+            Event::Committed { marker } => {
                 let second = markers.insert(marker.intent_digest.to_string(), marker.marker.0);
                 assert_eq!(second, None, "one intent has one marker");
             }
-            Event::RedLatched(receipt, ..) => latched.push(receipt.sentinel_outbox_epoch),
+            Event::RedLatched { receipt, .. } => latched.push(receipt.sentinel_outbox_epoch),
             _ => {}
         }
     }
@@ -278,16 +278,16 @@ fn assert_consistent(organism: &Organism, journal: &ReplayedJournal) {
     let mut heads = BTreeMap::new();
     let mut stopped = false;
     for (at, event) in journal.events.iter().enumerate() {
-        assert!(!(stopped && event.is_positive_marker()), "{at}: {event:?}");
+        assert!(!(stopped && event.permits_something()), "{at}: {event:?}");
         match event {
-            Event::EffectClaimed(id, ..) => {
+            Event::EffectClaimed { transaction_id: id, .. } => {
                 assert_eq!(claimed.insert(*id, 0), None, "{at}: a second claim");
             }
-            Event::EffectReported(id, outcome, ..) => {
+            Event::EffectReported { transaction_id: id, outcome, .. } => {
                 *claimed.get_mut(id).expect("claimed before") += 1;
                 assert_ne!(*outcome, OutcomeKind::OutcomeUnknown, "{at}: the gate can tell");
             }
-            Event::RedLatched(..) => stopped = true,
+            Event::RedLatched { .. } => stopped = true,
             _ => {}
         }
     }

@@ -185,7 +185,7 @@ fn a_node_without_a_majority_reports_no_status_and_accepts_nothing() {
     let repeat = caller.run(submit(&nodes, &signer, event, &command, STEP_TIMEOUT));
     assert!(matches!(repeat.expect("an answer").reply, Reply::Accepted(_)));
     let events = agreed_journal(&cluster, &caller).events;
-    let frozen = |it: &&redlatch_types::event::Event| matches!(it, redlatch_types::event::Event::Frozen(..));
+    let frozen = |it: &&redlatch_types::event::Event| matches!(it, redlatch_types::event::Event::Frozen { .. });
     assert_eq!(events.iter().filter(frozen).count(), 1);
 }
 

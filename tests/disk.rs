@@ -15,7 +15,7 @@ use redlatch_tests::organism::Organism;
 use redlatch_tests::process::{Answer, Process, command, page, preload};
 use redlatch_tests::stores::assert_replays;
 use redlatch_tiles::TileFolder;
-use redlatch_types::event::{Accepted, Reply};
+use redlatch_types::event::{Acceptance, Reply};
 use redlatch_types::policy::{Policy, RequiredSigners};
 use redlatch_types::receipt::{Receipt, verify_for};
 use redlatch_types::records::RedScope;
@@ -111,7 +111,7 @@ fn near_its_limit_a_node_warns_and_at_its_limit_it_takes_only_stops() {
     eventually("the RED is latched", STEP_TIMEOUT, || {
         let answers = Cluster::names().map(|node| submit_to(&sentinel, node, &red));
         let mut replies = answers.into_iter().flatten();
-        let is_latched = |it| matches!(it, Reply::Accepted(Accepted::Latched(_)));
+        let is_latched = |it| matches!(it, Reply::Accepted(Acceptance::Latched(_)));
         replies.any(is_latched).then_some(())
     });
     for node in Cluster::names() {

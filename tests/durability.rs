@@ -13,7 +13,7 @@ use redlatch_tests::eventually;
 use redlatch_tests::journal::{agreed_journal, submit, wait_until_settled};
 use redlatch_tests::organism::Organism;
 use redlatch_tests::process::{Answer, preload};
-use redlatch_types::event::{Accepted, Event, Reply};
+use redlatch_types::event::{Acceptance, Event, Reply};
 use redlatch_types::{Canonical, EventId};
 
 /// Number of freezes, each with its withdrawal, whose syncs the test counts.
@@ -75,13 +75,13 @@ fn every_acknowledgement_follows_a_sync_on_a_majority() {
         let time = status.record().state_time;
         let event = EventId(random());
         let frozen = step(format!("freeze {pair}"), event, &signer.freeze(time, event));
-        let Reply::Accepted(Accepted::Frozen(intent)) = frozen else {
+        let Reply::Accepted(Acceptance::Frozen(intent)) = frozen else {
             panic!("{frozen:?}");
         };
         let event = EventId(random());
         let command = signer.withdraw(time, event, intent);
         let withdrawn = step(format!("withdraw {pair}"), event, &command);
-        assert_eq!(withdrawn, Reply::Accepted(Accepted::Withdrawn(intent)));
+        assert_eq!(withdrawn, Reply::Accepted(Acceptance::Withdrawn(intent)));
     }
     // Without a command there must be no sync. This proves that the check above can fail.
     wait_until_settled(&caller);
@@ -218,11 +218,11 @@ fn assert_nothing_positive_follows_the_latch(organism: &Organism) {
     let leaves = Caller::of(organism, "clients/agent").leaves("n1");
     let events = leaves.iter().map(|it| Event::from_canonical(it));
     let events = events.map(|it| it.expect("an event"));
-    let mut after = events.skip_while(|it| !matches!(it, Event::RedLatched(..)));
+    let mut after = events.skip_while(|it| !matches!(it, Event::RedLatched { .. }));
     assert!(after.next().is_some(), "a latch");
     let positive = after.find(|it| {
-        let permits = matches!(it, Event::Authorized(..) | Event::Prepared(..));
-        permits || matches!(it, Event::Committed(..) | Event::EffectClaimed(..))
+        let permits = matches!(it, Event::Authorized { .. } | Event::Prepared { .. });
+        permits || matches!(it, Event::Committed { .. } | Event::EffectClaimed { .. })
     });
     assert!(positive.is_none(), "{positive:?}");
 }

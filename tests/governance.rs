@@ -7,7 +7,7 @@ use redlatch_tests::eventually;
 use redlatch_tests::organism::{LAND_TIMEOUT_S, Organism};
 use redlatch_tests::process::Answer;
 use redlatch_types::Canonical as _;
-use redlatch_types::event::{Basis, Event};
+use redlatch_types::event::{DecisionBasis, Event};
 
 const REFUSED: i32 = 3;
 const UNAVAILABLE: i32 = 4;
@@ -493,10 +493,10 @@ fn approvers(organism: &Organism, intent: &str) -> Vec<String> {
     eventually("the decision is on the first node", STEP_TIMEOUT, || {
         let leaves = caller.leaves("n1");
         leaves.iter().find_map(|leaf| {
-            let Ok(Event::Authorized(body)) = Event::from_canonical(leaf) else {
+            let Ok(Event::Authorized { authorization: body }) = Event::from_canonical(leaf) else {
                 return None;
             };
-            let Basis::Human(decision, _) = body.basis else {
+            let DecisionBasis::Human { decision, .. } = body.basis else {
                 return None;
             };
             let this = decision.binding.intent_digest.to_string() == intent;

@@ -10,7 +10,7 @@ use redlatch_tests::cluster::{Cluster, STEP_TIMEOUT};
 use redlatch_tests::eventually;
 use redlatch_tests::journal::{agreed_journal, submit};
 use redlatch_tests::process::{Answer, command};
-use redlatch_types::event::{Accepted, Event, Reply};
+use redlatch_types::event::{Acceptance, Event, Reply};
 use redlatch_types::records::{EffectState, RedScope, ScopeState};
 use redlatch_types::{Canonical, EventId, IntentDigest, Refusal};
 use tonic::Status;
@@ -33,7 +33,7 @@ fn latch(caller: &Caller, nodes: &[&str], command: &[u8]) {
     eventually("latched", STEP_TIMEOUT, || {
         for answer in submit_to_nodes(caller, nodes, command) {
             match answer {
-                Ok(Reply::Accepted(Accepted::Latched(numbers))) => {
+                Ok(Reply::Accepted(Acceptance::Latched(numbers))) => {
                     assert_eq!(numbers.len(), 1);
                     return Some(());
                 }
@@ -80,7 +80,7 @@ fn a_red_is_latched_on_every_node_and_survives_sigkill() {
     // be only one latch.
     latch(&sentinel, &Cluster::names(), &command);
     let events = agreed_journal(&cluster, &sentinel).events;
-    let latched = events.iter().filter(|it| matches!(it, Event::RedLatched(..)));
+    let latched = events.iter().filter(|it| matches!(it, Event::RedLatched { .. }));
     assert_eq!(latched.count(), 1);
 }
 

@@ -10,7 +10,7 @@ use redlatch_tests::organism::{Loss, Organism};
 use redlatch_tests::process::{Process, command};
 use redlatch_tests::{binary, eventually};
 use redlatch_types::event::Event;
-use redlatch_types::records::{RedScope, SentinelLine};
+use redlatch_types::records::{RedScope, SentinelHealth};
 use redlatch_types::{Canonical, LatchNumber, Refusal};
 
 /// All steps from the order to the closed outbox entry, each with the kind of process that fails
@@ -94,7 +94,7 @@ fn wait_until_given_up(organism: &Organism, gate: &Caller, process: &str) {
     match process {
         "sentinel" => until(&|| {
             let beat = gate.permit_beat();
-            beat.is_some_and(|it| it.sentinel == SentinelLine::Silent)
+            beat.is_some_and(|it| it.sentinel == SentinelHealth::Silent)
         }),
         "actuator" => until(&|| {
             let silence = "redlatch_sentinel_beat_age_milliseconds";
@@ -122,9 +122,9 @@ fn assert_each_latch_ended_once(organism: &Organism) {
     let mut ends: BTreeMap<LatchNumber, [u32; 3]> = BTreeMap::new();
     for leaf in leaves {
         let (latch, step) = match Event::from_canonical(&leaf).expect("an event") {
-            Event::RedLatched(receipt, ..) => (receipt.latch_epoch, 0),
-            Event::SafetyTerminal(latch, _) => (latch, 1),
-            Event::OutboxAcknowledged(latch, _) => (latch, 2),
+            Event::RedLatched { receipt, .. } => (receipt.latch_epoch, 0),
+            Event::SafetyTerminal { latch, .. } => (latch, 1),
+            Event::OutboxAcknowledged { latch, .. } => (latch, 2),
             _ => continue,
         };
         ends.entry(latch).or_default()[step] += 1;

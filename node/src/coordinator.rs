@@ -328,7 +328,7 @@ fn next_voters(authority: &Authority, digest: &IntentDigest) -> Option<BTreeSet<
 fn next(authority: &Authority, digest: &IntentDigest) -> Option<RawCommand> {
     match &authority.intents.get(digest)?.stage {
         IntentStage::Frozen => None,
-        IntentStage::Authorized(permit) => Some(RawCommand::Prepare(*digest, permit.capability.id())),
+        IntentStage::Authorized(permit) => Some(RawCommand::Prepare { intent_digest: *digest, capability_id: permit.capability.id() }),
         IntentStage::InTransaction(id) => match &authority.transactions.get(id)?.stage {
             TransactionStage::Prepared => Some(RawCommand::Commit(*id)),
             TransactionStage::Committed { .. } => Some(RawCommand::Activate(*id)),

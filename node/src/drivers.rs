@@ -216,7 +216,7 @@ async fn request_ticks<E: Engine>(context: Arc<NodeContext<E>>, tick_wanted: Arc
         if context.raft.leads() && (is_wanted || (is_idle_too_long && needs_tick(&context))) {
             // The leader adds a tick to every batch of client commands. So send a command that
             // changes nothing: the journal refuses to abort a transaction that does not exist.
-            let no_op = RawCommand::Abort(TransactionId(Digest::ZERO), AbortReason::Expired);
+            let no_op = RawCommand::Abort { transaction_id: TransactionId(Digest::ZERO), reason: AbortReason::Expired };
             routine.note(context.raft.propose(Class::Client, no_op.to_canonical(), STEP_DEADLINE).await.map(drop));
         } else {
             routine.succeeded();
@@ -245,7 +245,7 @@ fn needs_tick<E: Engine>(context: &NodeContext<E>) -> bool {
 fn ends_with_work<E: Engine>(context: &NodeContext<E>) -> bool {
     let leaf = context.raft.leaf(context.raft.applied_position().size.saturating_sub(1));
     let event = leaf.ok().flatten().and_then(|it| Event::from_canonical(&it).ok());
-    !matches!(event, Some(Event::Ticked(..) | Event::StopPathProven(..)))
+    !matches!(event, Some(Event::Ticked { .. } | Event::StopPathProven { .. }))
         || context.raft.read(|state| !state.authority.stepped.is_empty())
 }
 
@@ -264,7 +264,7 @@ async fn propose_aborts<E: Engine>(context: &NodeContext<E>) -> Result<(), Propo
     }
     for (id, reason) in context.raft.read(|state| void_transactions(&state.authority)) {
         tracing::info!(transaction = %id, ?reason, "aborting a transaction that can no longer commit");
-        context.raft.propose(Class::Client, RawCommand::Abort(id, reason).to_canonical(), STEP_DEADLINE).await?;
+        context.raft.propose(Class::Client, RawCommand::Abort { transaction_id: id, reason }.to_canonical(), STEP_DEADLINE).await?;
     }
     Ok(())
 }

@@ -24,7 +24,7 @@ use redlatch_proto::v1::founding_server::{Founding, FoundingServer};
 use redlatch_raft::node::RaftNode;
 use redlatch_raft::shared::WallClock;
 use redlatch_store::Engine;
-use redlatch_types::founding::{FoundingWords, MissingWord};
+use redlatch_types::founding::{FoundingConsents, MissingConsent};
 use redlatch_types::records::{Genesis, OrganismKind};
 use redlatch_types::{Canonical, Digest, Envelope, SigningKey};
 use tonic::{Request, Response, Status};
@@ -49,7 +49,7 @@ struct Agreement {
     /// Signs this node's own word.
     speaker: ConsentingParty,
     /// The words that this node has received.
-    words: Mutex<FoundingWords>,
+    words: Mutex<FoundingConsents>,
 }
 
 impl<E: Engine> Beginning<E> {
@@ -67,7 +67,7 @@ impl<E: Engine> Beginning<E> {
                 key: record_key.clone(),
                 bundle_digest,
             },
-            words: Mutex::new(FoundingWords::new(genesis, bundle_digest)),
+            words: Mutex::new(FoundingConsents::new(genesis, bundle_digest)),
         });
         let is_named = genesis.roster.nodes.iter().any(|it| it.record_key == record_key.public_key());
         Beginning {
@@ -117,7 +117,7 @@ impl<E: Engine> Beginning<E> {
     }
 
     /// Returns the parties that have not agreed. First adds this node's own word, which agrees while its log is empty.
-    fn missing(&self, agreement: &Agreement) -> Vec<MissingWord> {
+    fn missing(&self, agreement: &Agreement) -> Vec<MissingConsent> {
         let now_ms = self.clock.now_ms();
         let own_word = agreement.speaker.sign_consent(!self.has_begun());
         // The words stay consistent after a panic elsewhere, so a poisoned lock is ignored.

@@ -176,13 +176,13 @@ mod tests {
         let transaction = TransactionId(Digest::ZERO);
         let commands = [
             (RawCommand::Bootstrap(envelope()), CommandKind::Bootstrap),
-            (RawCommand::Tick(TickNumber(1), vec![]), CommandKind::Tick),
+            (RawCommand::Tick { tick: TickNumber(1), readings: vec![] }, CommandKind::Tick),
             (RawCommand::ActivateQuorumKey(vec![]), CommandKind::ActivateQuorumKey),
-            (RawCommand::FreezeIntent(envelope(), Bytes(vec![])), CommandKind::FreezeIntent),
-            (RawCommand::Prepare(intent, CapabilityId(Digest::ZERO)), CommandKind::Prepare),
+            (RawCommand::FreezeIntent { envelope: envelope(), payload: Bytes(vec![]) }, CommandKind::FreezeIntent),
+            (RawCommand::Prepare { intent_digest: intent, capability_id: CapabilityId(Digest::ZERO) }, CommandKind::Prepare),
             (RawCommand::Commit(transaction), CommandKind::Commit),
-            (RawCommand::Abort(transaction, AbortReason::Expired), CommandKind::Abort),
-            (RawCommand::Withdraw(envelope(), Bytes(vec![])), CommandKind::Withdraw),
+            (RawCommand::Abort { transaction_id: transaction, reason: AbortReason::Expired }, CommandKind::Abort),
+            (RawCommand::Withdraw { envelope: envelope(), payload: Bytes(vec![]) }, CommandKind::Withdraw),
             (RawCommand::ClaimEffect(envelope()), CommandKind::ClaimEffect),
             (RawCommand::ReportOutcome(envelope()), CommandKind::ReportOutcome),
             (RawCommand::LatchRed(vec![envelope()]), CommandKind::LatchRed),
@@ -191,14 +191,14 @@ mod tests {
             (RawCommand::FinishSafety(transaction), CommandKind::FinishSafety),
             (RawCommand::AcknowledgeOutbox(envelope()), CommandKind::AcknowledgeOutbox),
             (RawCommand::Checkpoint, CommandKind::Checkpoint),
-            (RawCommand::OpenChallenge(envelope(), Bytes(vec![])), CommandKind::OpenChallenge),
+            (RawCommand::OpenChallenge { envelope: envelope(), payload: Bytes(vec![]) }, CommandKind::OpenChallenge),
             (RawCommand::Activate(transaction), CommandKind::Activate),
             (RawCommand::RootAct(envelope()), CommandKind::RootAct),
             (RawCommand::RaiseFeatureLevel(vec![]), CommandKind::RaiseFeatureLevel),
             (RawCommand::Rejoin(envelope()), CommandKind::Rejoin),
-            (RawCommand::ProveStopPath(envelope(), envelope()), CommandKind::ProveStopPath),
+            (RawCommand::ProveStopPath { pulse: envelope(), confirmation: envelope() }, CommandKind::ProveStopPath),
             (RawCommand::CountBoot(envelope()), CommandKind::CountBoot),
-            (RawCommand::Mission(envelope(), Bytes(vec![])), CommandKind::Mission),
+            (RawCommand::Mission { envelope: envelope(), payload: Bytes(vec![]) }, CommandKind::Mission),
         ];
         for (command, kind) in commands {
             assert_eq!(CommandKind::peek(&command.to_canonical()), Some(kind));

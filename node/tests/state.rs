@@ -187,7 +187,7 @@ fn the_journal_accepts_the_aborts_that_the_driver_finds() {
     world.latch(red);
     let found = void_transactions(&world.state.authority);
     assert_eq!(found, [(id, AbortReason::RedLatched)]);
-    world.ok(RawCommand::Abort(id, AbortReason::RedLatched));
+    world.ok(RawCommand::Abort { transaction_id: id, reason: AbortReason::RedLatched });
     assert_eq!(void_transactions(&world.state.authority), []);
 }
 
@@ -201,7 +201,7 @@ fn waits_for_time_only_while_an_intent_is_live() {
     let payload = withdrawal.to_canonical();
     let record = world.envelope_record("agent", &payload);
     let envelope = redlatch_types::Envelope::seal(world.scope(), &world::key(world::AGENT), &record);
-    world.ok(RawCommand::Withdraw(envelope, redlatch_types::Bytes(payload)));
+    world.ok(RawCommand::Withdraw { envelope, payload: redlatch_types::Bytes(payload) });
     assert!(!view::needs_ticks(&world.state.authority));
 }
 

@@ -22,7 +22,7 @@ use redlatch_raft::alarm::FatalCause;
 use redlatch_raft::node::{BeginError, StartError};
 use redlatch_raft::proposal_queues::{Class, ProposeError};
 use redlatch_raft::read_point::ReadPointError;
-use redlatch_types::event::Accepted;
+use redlatch_types::event::Acceptance;
 use redlatch_types::policy::RequiredSigners;
 use redlatch_types::receipt::verify_for;
 
@@ -34,7 +34,7 @@ fn a_command_is_committed_receipted_and_snapshotted_on_every_node() {
     run(1, async {
         let cluster = Cluster::start().await;
         let committed = cluster.checkpoint().await;
-        assert_eq!(committed.outcome.reply, Ok(Accepted::Checkpointed));
+        assert_eq!(committed.outcome.reply, Ok(Acceptance::Checkpointed));
         // The StateRoot leaf is the last one of the entry.
         let position = committed.positions.end;
         for id in 1..=3 {

@@ -27,15 +27,15 @@ impl Evidence {
     /// Records the next event of the journal.
     pub(crate) fn take(&mut self, position: u64, event: &Event) {
         match event {
-            Event::ConstitutionAmended(it) => self.rule.clone_from(&it.evidence),
+            Event::ConstitutionAmended { constitution: it } => self.rule.clone_from(&it.evidence),
             _ if self.rule.is_none() => {}
-            Event::Frozen(digest, _, intent, _) => {
+            Event::Frozen { digest, intent, .. } => {
                 self.intents.insert(*digest, (**intent).clone());
             }
-            Event::Evidence(act, by) => {
+            Event::Evidence { act, origination: by } => {
                 self.acts.insert(position, (by.subject_id.clone(), (**act).clone()));
             }
-            Event::GrantDemoted(_, it) if it.restorable_tier.is_none() => {
+            Event::GrantDemoted { grant: it, .. } if it.restorable_tier.is_none() => {
                 self.demotions.insert(position, it.subject_id.clone());
             }
             _ => {}

@@ -30,33 +30,33 @@ pub fn leaf_event(position: u64, leaf: &[u8]) -> What {
 fn about(event: &Event) -> String {
     let short = |intent: &IntentDigest| intent.to_string()[..12].to_owned();
     match event {
-        Event::Frozen(intent, _, record, _) => {
+        Event::Frozen { digest: intent, intent: record, .. } => {
             format!(" {} by {}", short(intent), record.caller_subject_id)
         }
-        Event::Withdrawn(intent, _) | Event::Aborted(_, intent, _) | Event::Declined(intent, ..) => {
+        Event::Withdrawn { intent_digest: intent, .. } | Event::Aborted { intent_digest: intent, .. } | Event::Declined { intent_digest: intent, .. } => {
             format!(" {}", short(intent))
         }
-        Event::Authorized(it) => format!(" {}", short(&it.decision.binding.intent_digest)),
-        Event::Prepared(_, it) => format!(" {}", short(&it.binding.intent_digest)),
-        Event::Committed(marker) => format!(" marker {} on {}", marker.marker, short(&marker.intent_digest)),
-        Event::EffectClaimed(_, marker, ..) => format!(" marker {marker}"),
-        Event::RedLatched(receipt, _, ground, _) => {
+        Event::Authorized { authorization: it } => format!(" {}", short(&it.decision.binding.intent_digest)),
+        Event::Prepared { transaction: it, .. } => format!(" {}", short(&it.binding.intent_digest)),
+        Event::Committed { marker } => format!(" marker {} on {}", marker.marker, short(&marker.intent_digest)),
+        Event::EffectClaimed { marker, .. } => format!(" marker {marker}"),
+        Event::RedLatched { receipt, stop: ground, .. } => {
             let scopes: Vec<String> = ground.scopes.iter().map(ToString::to_string).collect();
             format!(" {} of {}", receipt.latch_epoch, scopes.join(" "))
         }
-        Event::SafetyTerminal(latch, _) | Event::OutboxAcknowledged(latch, _) => {
+        Event::SafetyTerminal { latch, .. } | Event::OutboxAcknowledged { latch, .. } => {
             format!(" {latch}")
         }
-        Event::GroundsReset(grounds) => {
+        Event::StopsReset { stops: grounds } => {
             let grounds: Vec<String> = grounds.iter().map(ToString::to_string).collect();
             format!(" of grounds {}", grounds.join(" "))
         }
-        Event::Mission(it) => format!(" {} {} {}", it.mission.id(), it.head, it.change.word()),
-        Event::Queue(it, _) => {
+        Event::Mission { record: it } => format!(" {} {} {}", it.mission.id(), it.head, it.change.word()),
+        Event::Queue { record: it, .. } => {
             let change = it.end().map_or((&it.change).into(), |end| end.cause.word());
             format!(" {} {change}", &it.request_id.to_string()[..12])
         }
-        Event::Evidence(act, by) => format!(" {} by {}", act.word(), by.subject_id),
+        Event::Evidence { act, origination: by } => format!(" {} by {}", act.word(), by.subject_id),
         _ => String::new(),
     }
 }
@@ -67,8 +67,8 @@ pub fn is_always_cosigned(leaf: &[u8]) -> bool {
     // `EpochPublished` does not count, because an amendment publishes an epoch too. If a stop publishes the epoch, the
     // stop's marker is written with it, and that marker counts.
     Event::from_canonical(leaf).is_ok_and(|event| match event {
-        Event::EpochPublished(_) => false,
-        Event::RosterChanged(_) => true,
+        Event::EpochPublished { .. } => false,
+        Event::RosterChanged { .. } => true,
         event => event.is_stop(),
     })
 }
@@ -76,7 +76,7 @@ pub fn is_always_cosigned(leaf: &[u8]) -> bool {
 /// The votes that a decision counts: verifier, intent and digest of the signed vote. Empty if the leaf is not a
 /// decision.
 pub fn counted(leaf: &[u8]) -> Vec<(VerifierId, IntentDigest, Digest)> {
-    let Ok(Event::Authorized(authorized)) = Event::from_canonical(leaf) else {
+    let Ok(Event::Authorized { authorization: authorized }) = Event::from_canonical(leaf) else {
         return Vec::new();
     };
     let open = |vote: &Envelope| {

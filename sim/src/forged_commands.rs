@@ -39,12 +39,12 @@ impl Forgery {
 /// are returned unchanged.
 pub fn signed_by(organism: &Organism, agent: u64, command: RawCommand) -> RawCommand {
     match command {
-        RawCommand::FreezeIntent(envelope, payload) => {
+        RawCommand::FreezeIntent { envelope, payload } => {
             let opened = envelope.open::<CommandHeader>();
             let opened = opened.expect("it was signed a moment ago");
             let key = organism.party_key(&agent_name(agent));
             let envelope = Envelope::seal(envelope.scope, &key, opened.record());
-            RawCommand::FreezeIntent(envelope, payload)
+            RawCommand::FreezeIntent { envelope, payload }
         }
         other => other,
     }

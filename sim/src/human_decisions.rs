@@ -69,7 +69,7 @@ impl Organism {
         let proposal = proposal.to_canonical();
         let key = EventId(rng.digest());
         let signed_request = self.originate_as(&proposer.name, proposer.kind, now, key, &proposal);
-        RawCommand::FreezeIntent(signed_request, Bytes(proposal))
+        RawCommand::FreezeIntent { envelope: signed_request, payload: Bytes(proposal) }
     }
 
     /// A person's request for a challenge about an intent.
@@ -85,7 +85,7 @@ impl Organism {
         let request = request.to_canonical();
         let (now, key) = (authority.clock.state_time, EventId(rng.digest()));
         let signed_request = self.originate_as(person, ActorKind::Human, now, key, &request);
-        RawCommand::OpenChallenge(signed_request, Bytes(request))
+        RawCommand::OpenChallenge { envelope: signed_request, payload: Bytes(request) }
     }
 
     /// The approval of the person who was asked. `None` if the challenge is unknown.
@@ -214,7 +214,7 @@ fn promoted(payload: &ActionPayload) -> Option<SubjectId> {
     };
     match &**change {
         GrantPayload::Promote(promotion) => Some(promotion.grant.subject_id.clone()),
-        GrantPayload::Demote(..) | GrantPayload::Revoke(_) | GrantPayload::Renew(_) | GrantPayload::Restore(_) => None,
+        GrantPayload::Demote { .. } | GrantPayload::Revoke(_) | GrantPayload::Renew(_) | GrantPayload::Restore(_) => None,
     }
 }
 

@@ -7,10 +7,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use redlatch_gate::rules::binding::Move;
-use redlatch_promises::acts::Acts;
-use redlatch_promises::heads::Heads;
+use redlatch_promises::acts::ActTracker;
+use redlatch_promises::heads::BranchTracker;
 pub use redlatch_promises::steps::IntentStep;
-use redlatch_types::event::{Authorized, Basis, ChainPlace, Event, Origination};
+use redlatch_types::event::{AuthorizationRecord, DecisionBasis, RedArrival, Event, Origination};
 use redlatch_types::records::{
     ActionProposal, AuthorityVariant, CallPayload, CheckRule, ClientIdentity, ClockReading, CommandHeader,
     EffectOutcome, GateReceipt, Ingress, Intent, MissionEventRecord, OutcomeKind, QuorumDecision, RatificationLabel,
@@ -185,9 +185,9 @@ pub struct Journal {
     /// By transaction: its intent.
     pub transactions: BTreeMap<TransactionId, IntentDigest>,
     /// The events that permit or advance something, and that a stop must therefore prevent.
-    pub acts: Acts,
+    pub acts: ActTracker,
     /// The heads of the protected branches, and the commits that were rolled back.
-    pub heads: Heads,
+    pub heads: BranchTracker,
     /// Persons and their answers.
     pub persons: Persons,
     /// Landing requests.
@@ -239,7 +239,7 @@ impl Journal {
         self.stops.extend(stop_step(event).map(|stop_step| (position, stop_step)));
         self.issued.extend(issued(event).map(|issued| (position, issued)));
         match event {
-            Event::Bootstrapped(genesis, _) => {
+            Event::Bootstrapped { genesis, .. } => {
                 self.clock.insert(position, genesis.created_at);
                 self.is_on_one_server = genesis.kernel.is_one_server();
                 self.enrol(&genesis.roster);
@@ -247,39 +247,39 @@ impl Journal {
                     self.enrol_client(position, subject);
                 }
             }
-            Event::Ticked(number, time, readings) => {
+            Event::Ticked { tick: number, state_time: time, readings } => {
                 self.clock.insert(position, *time);
                 let read_after = readings.iter().filter_map(clock_reading).collect();
                 self.ticks.insert(position, Tick { number: *number, read_after });
             }
-            Event::RosterChanged(roster) => self.enrol(roster),
-            Event::RootActed(act, ..) => self.enrol(&act.roster),
-            Event::SubjectChanged(it) => self.enrol_client(position, it),
-            Event::Frozen(digest, _, intent, origin) => {
+            Event::RosterChanged { roster } => self.enrol(roster),
+            Event::RootActed { act, .. } => self.enrol(&act.roster),
+            Event::SubjectChanged { subject: it } => self.enrol_client(position, it),
+            Event::Frozen { digest, intent, origination: origin, .. } => {
                 self.epochs.insert(*digest, intent.autonomy_epoch);
                 self.variants.insert(*digest, intent.required_authority_variant);
                 self.landings.extend(landing(intent).map(|it| (*digest, it)));
                 self.calls.extend(intent.payload.call().map(|it| (*digest, it.clone())));
                 self.freeze_requests.extend(origin.as_ref().map(|it| (position, freeze_request(it))));
             }
-            Event::Prepared(id, it) => {
+            Event::Prepared { transaction_id: id, transaction: it } => {
                 self.transactions.insert(*id, it.binding.intent_digest);
             }
-            Event::Committed(it) => {
+            Event::Committed { marker: it } => {
                 if let Some(landing) = self.landings.get_mut(&it.intent_digest) {
                     landing.is_committed = true;
                 }
             }
-            Event::RollbackOrdered(it) => {
+            Event::RollbackOrdered { order: it } => {
                 self.transactions.insert(it.transaction_id, it.intent_digest);
                 self.rollbacks.insert(it.transaction_id);
             }
-            Event::EffectReported(id, _, _, outcome) => {
+            Event::EffectReported { transaction_id: id, envelope: outcome, .. } => {
                 let reported = self.reported(id, outcome);
                 self.reported.extend(reported.map(|reported| (position, reported)));
             }
-            Event::Mission(event) => _ = self.missions.insert(position, (**event).clone()),
-            Event::Authorized(authorized) => {
+            Event::Mission { record: event } => _ = self.missions.insert(position, (**event).clone()),
+            Event::Authorized { authorization: authorized } => {
                 let intent = authorized.decision.binding.intent_digest;
                 let asked = self.variants.get(&intent).copied();
                 self.decisions.insert(position, decision(authorized, asked));
@@ -318,14 +318,14 @@ impl Journal {
             self.rosters.insert(position, (roster.clone(), is_decided));
         };
         match event {
-            Event::Activated(..) => self.activated_at = Some(position),
-            Event::SubjectChanged(it) if it.admission.is_some() => {
+            Event::Activated { .. } => self.activated_at = Some(position),
+            Event::SubjectChanged { subject: it } if it.admission.is_some() => {
                 self.admitted.insert(position, (**it).clone());
             }
             // A decided change of the roster comes directly after the leaf of its activation.
-            Event::RosterChanged(it) => add_roster(it, self.activated_at == position.checked_sub(1)),
-            Event::NodeRejoined(it, _) => add_roster(it, true),
-            Event::RootActed(it, ..) => add_roster(&it.roster, true),
+            Event::RosterChanged { roster: it } => add_roster(it, self.activated_at == position.checked_sub(1)),
+            Event::NodeRejoined { roster: it, .. } => add_roster(it, true),
+            Event::RootActed { act: it, .. } => add_roster(&it.roster, true),
             _ => {}
         }
     }
@@ -333,14 +333,14 @@ impl Journal {
     /// Records the constitution's checks, their results, and the checks that each frozen landing needs.
     fn take_checks(&mut self, position: u64, event: &Event) {
         match event {
-            Event::ConstitutionAmended(it) => {
+            Event::ConstitutionAmended { constitution: it } => {
                 self.checks = it.all_checks().cloned().collect();
                 self.block_versions = it.blocks.first().map(|block| it.block_versions(&block.branch.repository));
             }
-            Event::CheckReported(_, receipt, envelope) => {
+            Event::CheckReported { receipt, envelope, .. } => {
                 self.check_results.insert(position, (envelope.evidence_digest(), (**receipt).clone()));
             }
-            Event::Frozen(_, _, intent, _) => {
+            Event::Frozen { intent, .. } => {
                 let expected = (intent.expected_boundary_version, intent.expected_contract_version);
                 if intent.payload.land().is_some() && self.block_versions.is_some_and(|it| it != expected) {
                     self.stale_landings.push(position);
@@ -378,33 +378,33 @@ fn landing(intent: &Intent) -> Option<Landing> {
 
 fn issued(event: &Event) -> Option<Issued> {
     Some(match event {
-        Event::Ticked(number, ..) => Issued::Tick(*number),
-        Event::Committed(it) => Issued::Marker(it.marker),
-        Event::SafetyCommitted(it) => Issued::Marker(it.marker),
-        Event::RedLatched(receipt, ..) => Issued::Latch(receipt.latch_epoch),
+        Event::Ticked { tick: number, .. } => Issued::Tick(*number),
+        Event::Committed { marker: it } => Issued::Marker(it.marker),
+        Event::SafetyCommitted { marker: it } => Issued::Marker(it.marker),
+        Event::RedLatched { receipt, .. } => Issued::Latch(receipt.latch_epoch),
         _ => return None,
     })
 }
 
 fn stop_step(event: &Event) -> Option<Stop> {
     Some(match event {
-        Event::RedLatched(receipt, place, ..) => Stop::Latched {
-            in_order: *place == ChainPlace::Next,
+        Event::RedLatched { receipt, arrival: place, .. } => Stop::Latched {
+            in_order: *place == RedArrival::Next,
             everything: receipt.mandate.scopes.contains(&RedScope::Everything),
         },
-        Event::SafetyIntentStored(it) => Stop::Attempted(it.latch_epoch),
-        Event::SafetyPrepared(id, _, capability) => Stop::Prepared(*id, capability.key),
-        Event::SafetyCommitted(it) => {
+        Event::SafetyIntentStored { attempt: it } => Stop::Attempted(it.latch_epoch),
+        Event::SafetyPrepared { transaction_id: id, envelope: capability, .. } => Stop::Prepared(*id, capability.key),
+        Event::SafetyCommitted { marker: it } => {
             Stop::Committed(it.latch_epoch, it.old_autonomy_epoch, it.positive_authority_decision_forbidden)
         }
-        Event::EpochPublished(epoch) => Stop::Published(epoch.autonomy_epoch),
+        Event::EpochPublished { record: epoch } => Stop::Published(epoch.autonomy_epoch),
         // A recovery ends every earlier epoch.
-        Event::RootActed(..) => {
+        Event::RootActed { .. } => {
             let last = event.recovery()?.last_number;
             Stop::Published(AutonomyEpoch(last).next())
         }
-        Event::SafetyTerminal(latch, _) => Stop::Ended(*latch),
-        Event::OutboxAcknowledged(latch, _) => Stop::Closed(*latch),
+        Event::SafetyTerminal { latch, .. } => Stop::Ended(*latch),
+        Event::OutboxAcknowledged { latch, .. } => Stop::Closed(*latch),
         _ => return None,
     })
 }
@@ -421,7 +421,7 @@ fn freeze_request(origin: &Origination) -> FreezeRequest {
 }
 
 /// Summarizes a decision. `asked` is the party that had to decide, according to the frozen intent.
-fn decision(authorized: &Authorized, asked: Option<AuthorityVariant>) -> DecisionSeen {
+fn decision(authorized: &AuthorizationRecord, asked: Option<AuthorityVariant>) -> DecisionSeen {
     let quorum = authorized.quorum();
     let quorum_record = quorum.and_then(|it| it.decision.open::<QuorumDecision>().ok());
     let counted = quorum_record.iter().flat_map(|it| &it.record().signed_votes_dissents);
@@ -429,9 +429,9 @@ fn decision(authorized: &Authorized, asked: Option<AuthorityVariant>) -> Decisio
     DecisionSeen {
         intent: authorized.decision.binding.intent_digest,
         by: match &authorized.basis {
-            Basis::Quorum(_) => AuthorityVariant::AgentQuorum,
-            Basis::Human(..) => AuthorityVariant::Human,
-            Basis::Policy(..) => AuthorityVariant::Policy,
+            DecisionBasis::Quorum(_) => AuthorityVariant::AgentQuorum,
+            DecisionBasis::Human { .. } => AuthorityVariant::Human,
+            DecisionBasis::Policy { .. } => AuthorityVariant::Policy,
         },
         asked,
         label: (authorized.decision.authority_kind, authorized.decision.label),

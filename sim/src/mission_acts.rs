@@ -241,7 +241,7 @@ impl Organism {
         let payload = command.to_canonical();
         let (now, key) = (state.clock.state_time, EventId(rng.digest()));
         let signed = self.originate_as(subject, kind, now, key, &payload);
-        ObservedMissionAct::Send(RawCommand::Mission(signed, Bytes(payload)))
+        ObservedMissionAct::Send(RawCommand::Mission { envelope: signed, payload: Bytes(payload) })
     }
 }
 

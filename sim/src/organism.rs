@@ -17,7 +17,7 @@ use redlatch_journal::development::authenticator::SoftAuthenticator;
 use redlatch_journal::development::{DevParties, DevSubject, genesis_at};
 use redlatch_journal::{Authority, founding};
 use redlatch_model::settings::NodeSigningKeys;
-use redlatch_types::checkpoint::{Origin, Stage};
+use redlatch_types::checkpoint::{Origin, DeploymentStage};
 use redlatch_types::command::{Authorization, RawCommand};
 use redlatch_types::limits::MINUTE_MS;
 use redlatch_types::mandate::NegativeVerb;
@@ -173,7 +173,7 @@ impl Organism {
     }
 
     fn origin(&self) -> Origin {
-        Origin { stage: Stage::Development, organism: self.id(), history: 0 }
+        Origin { stage: DeploymentStage::Development, organism: self.id(), history: 0 }
     }
 
     /// A trust policy for scenarios without verifiers: it needs a majority of the nodes.
@@ -229,7 +229,7 @@ impl Organism {
             let key = self.seed.key(&format!("{} record", node_name(node)));
             Envelope::seal(self.scope(), &key, &record)
         };
-        RawCommand::Tick(clock.tick.next(), self.nodes().map(read).collect())
+        RawCommand::Tick { tick: clock.tick.next(), readings: self.nodes().map(read).collect() }
     }
 
     /// The sentinel's test pulse, which the actuator has confirmed. It proves that a RED would reach the actuator.
@@ -240,7 +240,7 @@ impl Organism {
         let pulse_digest = pulse.digest();
         let heard = PulseHeard { pulse_digest };
         let heard = Envelope::seal(scope, &self.seed.key(ACTUATOR), &heard);
-        RawCommand::ProveStopPath(pulse, heard)
+        RawCommand::ProveStopPath { pulse, confirmation: heard }
     }
 
     /// Signs a command of an agent. `key` is its idempotency key.
@@ -270,7 +270,7 @@ impl Organism {
     pub fn propose(&self, agent: u64, now: u64, key: EventId, proposal: &ActionProposal) -> RawCommand {
         let payload =
             ActionProposal { contents: listed_contents(&proposal.payload), ..proposal.clone() }.to_canonical();
-        RawCommand::FreezeIntent(self.originate(agent, now, key, &payload), Bytes(payload))
+        RawCommand::FreezeIntent { envelope: self.originate(agent, now, key, &payload), payload: Bytes(payload) }
     }
 
     /// A proposal to land a new branch.
@@ -301,7 +301,7 @@ impl Organism {
     pub fn withdraw(&self, agent: u64, now: u64, key: EventId, intent: IntentDigest) -> RawCommand {
         let payload = Withdrawal { intent_digest: intent, reason: Text::lossy("simulated") };
         let payload = payload.to_canonical();
-        RawCommand::Withdraw(self.originate(agent, now, key, &payload), Bytes(payload))
+        RawCommand::Withdraw { envelope: self.originate(agent, now, key, &payload), payload: Bytes(payload) }
     }
 
     /// The gate's claim, which comes before the effect.

@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use redlatch_promises::facts::involved_subjects;
-use redlatch_types::event::{Basis, Event};
+use redlatch_types::event::{DecisionBasis, Event};
 use redlatch_types::records::{ActionClass, EnrolledKey, Owned, OwnerRule, Owners, ResourceRef};
 use redlatch_types::{HumanKeyId, IntentDigest, Name, SubjectId};
 
@@ -53,30 +53,30 @@ impl Persons {
     /// Records the first leaf that was written at a position.
     pub(crate) fn take(&mut self, position: u64, event: &Event) {
         match event {
-            Event::Bootstrapped(genesis, _) => {
+            Event::Bootstrapped { genesis, .. } => {
                 self.required = genesis.constitution.human_approvals_required;
                 let keys = genesis.human_keys.iter();
                 self.keys.extend(keys.map(|key| (key.id(), key.clone())));
                 self.scopes.extend(genesis.subjects.iter().map(|it| (it.subject_id.clone(), it.scopes.clone())));
             }
-            Event::ConstitutionAmended(it) => {
+            Event::ConstitutionAmended { constitution: it } => {
                 self.required = it.human_approvals_required;
                 self.owner_rules = it.owner_rules();
             }
-            Event::SubjectChanged(it) => _ = self.scopes.insert(it.subject_id.clone(), it.scopes.clone()),
-            Event::HumanKeyChanged(key) => {
+            Event::SubjectChanged { subject: it } => _ = self.scopes.insert(it.subject_id.clone(), it.scopes.clone()),
+            Event::HumanKeyChanged { key } => {
                 self.keys.insert(key.id(), (**key).clone());
             }
-            Event::Frozen(digest, _, intent, _) => {
+            Event::Frozen { digest, intent, .. } => {
                 let involved = involved_subjects(intent);
                 self.intents.insert(*digest, (intent.action, intent.payload.resource(), involved));
                 self.reviews.extend(intent.approved_review().map(|it| (*digest, it.intent_digest)));
             }
-            Event::ApprovalRecorded(intent, person, _) => self.answer(*intent, person, true),
-            Event::DeclineRecorded(intent, person, _) => self.answer(*intent, person, false),
-            Event::Declined(intent, ..) => self.end(position, *intent, None),
-            Event::Authorized(authorized) => {
-                if let Basis::Human(decision, _) = &authorized.basis {
+            Event::ApprovalRecorded { intent_digest: intent, person, .. } => self.answer(*intent, person, true),
+            Event::DeclineRecorded { intent_digest: intent, person, .. } => self.answer(*intent, person, false),
+            Event::Declined { intent_digest: intent, .. } => self.end(position, *intent, None),
+            Event::Authorized { authorization: authorized } => {
+                if let DecisionBasis::Human { decision, .. } = &authorized.basis {
                     let counted = decision.approvers.iter().cloned().collect();
                     self.end(position, decision.binding.intent_digest, Some(counted));
                 }

@@ -117,9 +117,9 @@ impl Replacements {
     pub(crate) fn take(&mut self, position: u64, event: &Event) {
         self.signers.extend(signed_records(event).into_iter().map(|it| (position, it.key)));
         match event {
-            Event::Bootstrapped(genesis, _) => self.roster = Some(genesis.roster.clone()),
-            Event::QuorumKeyActivated(..) => _ = self.ceremonies.insert(position),
-            Event::RootActed(act, ..) => self.acts.extend(self.roster.as_ref().map(|it| (position, replaced(it, act)))),
+            Event::Bootstrapped { genesis, .. } => self.roster = Some(genesis.roster.clone()),
+            Event::QuorumKeyActivated { .. } => _ = self.ceremonies.insert(position),
+            Event::RootActed { act, .. } => self.acts.extend(self.roster.as_ref().map(|it| (position, replaced(it, act)))),
             _ => {}
         }
         if let Some(roster) = event.roster() {
@@ -145,13 +145,13 @@ fn replaced(before: &Roster, act: &RootAct) -> Replaced {
 /// The records in an event that a verifier, the sentinel or the actuator has signed.
 fn signed_records(event: &Event) -> Vec<&Envelope> {
     match event {
-        Event::Authorized(it) => it.votes().iter().chain([&it.green]).collect(),
-        Event::QuorumKeyActivated(.., confirmations) => confirmations.iter().collect(),
-        Event::StopPathProven(.., pulse, heard) => vec![pulse, heard],
-        Event::RedLatched(.., record)
-        | Event::SafetyPrepared(.., record)
-        | Event::OutboxAcknowledged(_, record)
-        | Event::BootCounted(_, record) => vec![record],
+        Event::Authorized { authorization: it } => it.votes().iter().chain([&it.green]).collect(),
+        Event::QuorumKeyActivated { confirmations, .. } => confirmations.iter().collect(),
+        Event::StopPathProven { pulse, confirmation: heard, .. } => vec![pulse, heard],
+        Event::RedLatched { envelope: record, .. }
+        | Event::SafetyPrepared { envelope: record, .. }
+        | Event::OutboxAcknowledged { envelope: record, .. }
+        | Event::BootCounted { envelope: record, .. } => vec![record],
         _ => Vec::new(),
     }
 }

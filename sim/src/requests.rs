@@ -109,10 +109,10 @@ impl Requests {
     /// Records the first leaf that was written at a position. `intents` has the intent of each transaction.
     pub(crate) fn take(&mut self, position: u64, event: &Event, intents: &BTreeMap<TransactionId, IntentDigest>) {
         match event {
-            Event::Frozen(digest, _, record, _) if is_harmless(&record.payload) => {
+            Event::Frozen { digest, intent: record, .. } if is_harmless(&record.payload) => {
                 self.harmless_changes.insert(*digest);
             }
-            Event::Activated(id, _, receipt)
+            Event::Activated { transaction_id: id, receipt, .. }
                 if intents.get(id).is_some_and(|it| self.harmless_changes.contains(it)) =>
             {
                 self.harmless_epochs.insert(receipt.activated_autonomy_epoch.0);
@@ -123,7 +123,7 @@ impl Requests {
         for request in self.by_id.values_mut().filter(|it| it.end.is_none()) {
             let head = self.heads.get(&request.record.land.resource).cloned().unwrap_or_default();
             request.has_landed_base |= request.base == Some(head);
-            if matches!(event, Event::RedLatched(_, _, ground, _) if ground.scopes.iter().any(|it| request.is_in(it))) {
+            if matches!(event, Event::RedLatched { stop: ground, .. } if ground.scopes.iter().any(|it| request.is_in(it))) {
                 request.stopped_at.get_or_insert(position);
             }
         }
@@ -143,8 +143,8 @@ impl Requests {
     /// Updates the request that the event belongs to. Returns `None` if the event advances no request.
     fn follow(&mut self, position: u64, event: &Event, intents: &BTreeMap<TransactionId, IntentDigest>) -> Option<()> {
         match event {
-            Event::Queue(it, origin) => self.change(position, it.request_id, &it.change, origin.as_deref())?,
-            Event::Frozen(digest, _, record, Some(origin)) => {
+            Event::Queue { record: it, origination: origin } => self.change(position, it.request_id, &it.change, origin.as_deref())?,
+            Event::Frozen { digest, intent: record, origination: Some(origin), .. } => {
                 let request = self.by_id.get_mut(&record.request.as_ref()?.request_id)?;
                 let land = record.payload.land()?;
                 let has_landed_base = land.old == self.heads.get(&land.resource).cloned().unwrap_or_default()
@@ -161,23 +161,23 @@ impl Requests {
                 request.intents.insert(*digest, intent);
                 request.carriers.insert(origin.subject_id.clone());
             }
-            Event::Authorized(it) => {
+            Event::Authorized { authorization: it } => {
                 let digest = it.decision.binding.intent_digest;
                 let signed = it.confirmations.iter().filter_map(|it| it.open::<ChangeConfirmation>().ok());
                 let keys = signed.filter(|it| it.record().intent_digest == digest).map(|it| *it.key());
                 self.intent(&digest)?.confirmers = Some(keys.collect());
             }
-            Event::EffectClaimed(id, ..) => self.intent(intents.get(id)?)?.claimed_at = Some(position),
-            Event::EffectReported(id, OutcomeKind::Done, head, _) => {
+            Event::EffectClaimed { transaction_id: id, .. } => self.intent(intents.get(id)?)?.claimed_at = Some(position),
+            Event::EffectReported { transaction_id: id, outcome: OutcomeKind::Done, observed_head: head, .. } => {
                 let branch = self.intent(intents.get(id)?)?.record.payload.land()?.resource.clone();
                 self.heads.insert(branch, head.clone());
             }
-            Event::EffectReported(id, OutcomeKind::Failed, ..) | Event::EffectResolved(id, OutcomeKind::Failed, _) => {
+            Event::EffectReported { transaction_id: id, outcome: OutcomeKind::Failed, .. } | Event::EffectResolved { transaction_id: id, outcome: OutcomeKind::Failed, .. } => {
                 self.intent(intents.get(id)?)?.failed_at = Some(position);
             }
             // The next two events change nothing here, but count as progress of a request.
-            Event::Committed(it) if self.intent(&it.intent_digest).is_some() => {}
-            Event::CheckRequested(job, _) if job.requested.is_some() => {}
+            Event::Committed { marker: it } if self.intent(&it.intent_digest).is_some() => {}
+            Event::CheckRequested { job, .. } if job.requested.is_some() => {}
             _ => return None,
         }
         Some(())

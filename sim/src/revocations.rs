@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use redlatch_types::event::Event;
 use redlatch_types::limits::STOP_LEVEL;
 use redlatch_types::records::{ActionPayload, ActorKind, ClientIdentity, Intent, KeyPayload, RedScope, SubjectPayload};
-use redlatch_types::{GroundNumber, HumanKeyId, IntentDigest, SubjectId};
+use redlatch_types::{StopNumber, HumanKeyId, IntentDigest, SubjectId};
 
 /// What a revocation ends.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -20,7 +20,7 @@ enum Revoked {
 pub(crate) struct Revocations {
     level: u64,
     subjects: BTreeMap<SubjectId, ClientIdentity>,
-    grounds: BTreeMap<GroundNumber, Vec<RedScope>>,
+    grounds: BTreeMap<StopNumber, Vec<RedScope>>,
     /// The latest intent of each proposed revocation that is not in force yet.
     waiting: BTreeMap<Revoked, IntentDigest>,
     /// Those whose intent a change or a stop has voided.
@@ -34,28 +34,28 @@ pub(crate) struct Revocations {
 impl Revocations {
     pub(crate) fn take(&mut self, position: u64, event: &Event) {
         match event {
-            Event::Bootstrapped(genesis, _) => {
+            Event::Bootstrapped { genesis, .. } => {
                 self.level = genesis.feature_level;
                 self.subjects.extend(genesis.subjects.iter().map(|it| (it.subject_id.clone(), it.clone())));
             }
-            Event::FeatureLevelRaised(level, _) => self.level = *level,
-            Event::RedLatched(_, _, ground, _) | Event::RootActed(_, Some(ground), _) => {
+            Event::FeatureLevelRaised { level, .. } => self.level = *level,
+            Event::RedLatched { stop: ground, .. } | Event::RootActed { stop: Some(ground), .. } => {
                 self.grounds.insert(ground.number, ground.scopes.clone());
                 self.voided.extend(self.waiting.keys().cloned());
             }
-            Event::GroundsReset(reset) => self.grounds.retain(|it, _| !reset.contains(it)),
-            Event::SubjectChanged(subject) => {
+            Event::StopsReset { stops: reset } => self.grounds.retain(|it, _| !reset.contains(it)),
+            Event::SubjectChanged { subject } => {
                 self.subjects.insert(subject.subject_id.clone(), (**subject).clone());
                 if subject.revoked_at.is_some() {
                     self.end(&Revoked::Subject(subject.subject_id.clone()));
                 }
             }
-            Event::HumanKeyChanged(key) if key.revoked_at.is_some() => self.end(&Revoked::Key(key.id())),
-            Event::Voided(intent, _) => self.voided.extend(self.revoked_by(intent)),
-            Event::Withdrawn(intent, _) | Event::Declined(intent, ..) => {
+            Event::HumanKeyChanged { key } if key.revoked_at.is_some() => self.end(&Revoked::Key(key.id())),
+            Event::Voided { intent_digest: intent, .. } => self.voided.extend(self.revoked_by(intent)),
+            Event::Withdrawn { intent_digest: intent, .. } | Event::Declined { intent_digest: intent, .. } => {
                 self.revoked_by(intent).iter().for_each(|it| self.end(it))
             }
-            Event::Frozen(digest, _, intent, origin) if self.level >= STOP_LEVEL => {
+            Event::Frozen { digest, intent, origination: origin, .. } if self.level >= STOP_LEVEL => {
                 if origin.is_some() {
                     self.check_settled(position);
                 }
@@ -65,7 +65,7 @@ impl Revocations {
                     self.waiting.insert(revoked, *digest);
                 }
             }
-            Event::Ticked(..) if self.level >= STOP_LEVEL => self.check_settled(position),
+            Event::Ticked { .. } if self.level >= STOP_LEVEL => self.check_settled(position),
             _ => {}
         }
     }
@@ -108,7 +108,7 @@ fn revoked_in(payload: &ActionPayload) -> Option<Revoked> {
         ActionPayload::SubjectChange(change) if let SubjectPayload::Revoke(it) = &**change => {
             Some(Revoked::Subject(it.clone()))
         }
-        ActionPayload::KeyChange(change) if let KeyPayload::Revoke(it) | KeyPayload::Rotate(it, _) = &**change => {
+        ActionPayload::KeyChange(change) if let KeyPayload::Revoke(it) | KeyPayload::Rotate { old_id: it, .. } = &**change => {
             Some(Revoked::Key(*it))
         }
         _ => None,

@@ -192,8 +192,8 @@ fn a_short_outage_of_any_process_loses_no_decision() {
     let journal = agreed_journal(&organism, &Caller::of(&organism, "clients/agent"));
     assert_consistent(&organism, &journal);
     let count = |wanted: fn(&Event) -> bool| journal.events.iter().filter(|it| wanted(it)).count();
-    assert_eq!(count(|it| matches!(it, Event::Committed(..))), landings);
-    let done = count(|it| matches!(it, Event::EffectReported(_, OutcomeKind::Done, ..)));
+    assert_eq!(count(|it| matches!(it, Event::Committed { .. })), landings);
+    let done = count(|it| matches!(it, Event::EffectReported { outcome: OutcomeKind::Done, .. }));
     assert_eq!(done, landings);
     let governance = organism.tool(&["-o", "json", "governance"]).json();
     let mut grants = governance["grants"].as_array().expect("a list").iter();

@@ -154,7 +154,7 @@ fn ingress(organism: &Organism, intent: &Value) -> Ingress {
     let leaf = async { Client::open(config.expect("valid")).expect("valid").leaf(&key).await };
     let (_, leaf) = tokio::runtime::Runtime::new().expect("a runtime").block_on(leaf).expect("a leaf");
     match Event::from_canonical(&leaf) {
-        Ok(Event::Frozen(_, _, intent, _)) => intent.ingress,
+        Ok(Event::Frozen { intent, .. }) => intent.ingress,
         other => panic!("{other:?}"),
     }
 }

@@ -125,7 +125,7 @@ impl Coordinator {
     fn seals(&mut self) -> (IntentDigest, String, Vec<SealedAnswer>) {
         let (intent, receipt) = self.freeze();
         let leaf = Receipt::parse(receipt.as_bytes()).expect("a receipt").leaf;
-        let Ok(Event::Frozen(_, _, frozen, _)) = Event::from_canonical(&leaf) else {
+        let Ok(Event::Frozen { intent: frozen, .. }) = Event::from_canonical(&leaf) else {
             panic!("no freeze");
         };
         let packet = BallotPacket { intent: frozen.to_canonical().into(), term: 1, fresh: random() };

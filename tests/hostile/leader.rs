@@ -26,10 +26,10 @@ pub(super) fn run(organism: &Folder, source: &str, receipts: &Path) {
     let leaves = Caller::of(organism, "clients/agent").leaves(source);
     let is_commit = |leaf: &&Vec<u8>| {
         let event = Event::from_canonical(leaf);
-        event.is_ok_and(|event| matches!(event, Event::Committed(_)))
+        event.is_ok_and(|event| matches!(event, Event::Committed { .. }))
     };
     let commit = leaves.iter().find(is_commit).expect("something landed");
-    let stop = Event::SafetyTerminal(LatchNumber(9), TransactionId(Digest::ZERO)).to_canonical();
+    let stop = Event::SafetyTerminal { latch: LatchNumber(9), transaction_id: TransactionId(Digest::ZERO) }.to_canonical();
     let policy =
         std::fs::read(organism.organism_folder().join("trust-policy.txt")).expect("`redlatch init` creates it");
     let policy = Policy::parse(&policy).expect("a policy");
@@ -50,7 +50,7 @@ pub(super) fn run(organism: &Folder, source: &str, receipts: &Path) {
             }
         }
         let hashes = history.inclusion(index, size);
-        let proof = TlogProof { index, hashes, head };
+        let proof = TlogProof { index, hashes, tree_head: head };
         let leaf = leaf.clone();
         let text = Receipt { leaf, proof }.to_string();
         std::fs::write(receipts.join(what), text).expect("the folder of the test is writable");

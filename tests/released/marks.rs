@@ -50,17 +50,17 @@ impl Journal {
 }
 
 fn constitution(event: &Event) -> Option<&ConstitutionV1> {
-    let Event::ConstitutionAmended(constitution) = event else { return None };
+    let Event::ConstitutionAmended { constitution } = event else { return None };
     Some(constitution)
 }
 
 fn intent(event: &Event) -> Option<&SovereignActionIntentV1> {
-    let Event::Frozen(_, _, intent, _) = event else { return None };
+    let Event::Frozen { intent, .. } = event else { return None };
     Some(intent)
 }
 
 fn queue_change(event: &Event) -> Option<&QueueChange> {
-    let Event::Queue(event, _) = event else { return None };
+    let Event::Queue { record: event, .. } = event else { return None };
     Some(&event.change)
 }
 
@@ -121,7 +121,7 @@ fn reads_every_kind_of_note_of_intents_and_runners() {
 
     let receipt = |mark| {
         journal.last_with(mark, |event| {
-            let Event::CheckReported(_, receipt, _) = event else { return None };
+            let Event::CheckReported { receipt, .. } = event else { return None };
             Some(receipt)
         })
     };
@@ -175,7 +175,7 @@ fn reads_the_corpus_of_a_release_gate_and_the_officer_of_a_red() {
     assert_eq!((spec.corpus, spec.cases_min, spec.error_ppm_max), (Digest::of(b"one\n"), 100, 50_000));
 
     let entry = journal.last_with("A drill", |event| {
-        let Event::RedLatched(.., envelope) = event else { return None };
+        let Event::RedLatched { envelope, .. } = event else { return None };
         envelope.open::<SentinelRedOutboxV1>().ok()
     });
     let verdict = RedVerdictV1::from_canonical(&entry.record().red_verdict.0).expect("a verdict");
@@ -199,7 +199,7 @@ fn reads_the_class_allowances_boot_policy_and_replacements_of_an_organism_that_h
     let journal = Journal::of("c9f8cfd8/backups.tar.xz", "grown/backup");
     let kernel_of = |journal: &Journal, mark| {
         journal.last_with(mark, |event| {
-            let Event::Bootstrapped(genesis, _) = event else { return None };
+            let Event::Bootstrapped { genesis, .. } = event else { return None };
             Some(genesis.kernel.clone())
         })
     };
@@ -210,7 +210,7 @@ fn reads_the_class_allowances_boot_policy_and_replacements_of_an_organism_that_h
 
     let act = |mark| {
         journal.last_with(mark, |event| {
-            let Event::RootActed(act, ..) = event else { return None };
+            let Event::RootActed { act, .. } = event else { return None };
             Some(act)
         })
     };

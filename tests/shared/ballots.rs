@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use redlatch_link::nodes::Nodes;
 use redlatch_proto::v1::ProgressResponse;
-use redlatch_types::event::{Accepted, Event, Reply};
+use redlatch_types::event::{Acceptance, Event, Reply};
 use redlatch_types::records::QuorumDecision;
 use redlatch_types::{Canonical, EventId, IntentDigest};
 
@@ -46,7 +46,7 @@ impl Ballots {
             submit(nodes, signer, event, &freeze, STEP_TIMEOUT).await
         });
         match submitted.expect("a majority").reply {
-            Reply::Accepted(Accepted::Frozen(intent)) => intent,
+            Reply::Accepted(Acceptance::Frozen(intent)) => intent,
             other => panic!("{other:?}"),
         }
     }
@@ -85,7 +85,7 @@ impl Ballots {
     /// Returns the quorum's decisions in the journal, by intent.
     pub fn decisions(&self) -> BTreeMap<IntentDigest, QuorumDecision> {
         let decision = |leaf: Vec<u8>| match Event::from_canonical(&leaf) {
-            Ok(Event::Authorized(it)) => {
+            Ok(Event::Authorized { authorization: it }) => {
                 let body = &it.quorum()?.decision.body.0;
                 let decision = QuorumDecision::from_canonical(body).expect("canonical");
                 Some((decision.binding.intent_digest, decision))

@@ -297,7 +297,7 @@ impl Signer {
         };
         let payload = Bytes(proposal.to_canonical());
         let envelope = self.envelope(state_time, event, &payload);
-        RawCommand::FreezeIntent(envelope, payload).to_canonical()
+        RawCommand::FreezeIntent { envelope, payload }.to_canonical()
     }
 
     /// Withdraws an intent. Returns the encoded command.
@@ -305,7 +305,7 @@ impl Signer {
         let withdrawal = Withdrawal { intent_digest: intent, reason: Text::lossy("a test") };
         let payload = Bytes(withdrawal.to_canonical());
         let envelope = self.envelope(state_time, event, &payload);
-        RawCommand::Withdraw(envelope, payload).to_canonical()
+        RawCommand::Withdraw { envelope, payload }.to_canonical()
     }
 
     fn envelope(&self, state_time: u64, event: EventId, payload: &Bytes) -> Envelope {

@@ -8,7 +8,7 @@ use std::time::Duration;
 use redlatch_journal::State;
 use redlatch_link::nodes::{CallError, Nodes, Retry, SubmitOutcome};
 use redlatch_proto::v1::leaf_at::At;
-use redlatch_types::event::{Accepted, Event, Reply};
+use redlatch_types::event::{Acceptance, Event, Reply};
 use redlatch_types::policy::{Policy, RequiredSigners};
 use redlatch_types::receipt::{Receipt, verify_for};
 use redlatch_types::{Digest, EventId, IntentDigest};
@@ -30,7 +30,7 @@ impl ReplayedJournal {
     /// Returns the event ids (idempotency keys) of all freezes and withdrawals.
     pub fn event_ids(&self) -> BTreeSet<EventId> {
         let origin = |event: &Event| match event {
-            Event::Frozen(_, _, _, Some(origin)) | Event::Withdrawn(_, origin) => Some(origin.event_id),
+            Event::Frozen { origination: Some(origin), .. } | Event::Withdrawn { origination: origin, .. } => Some(origin.event_id),
             _ => None,
         };
         self.events.iter().filter_map(origin).collect()
@@ -110,7 +110,7 @@ impl Replayed {
         };
         for leaf in leaves {
             let event = replayed.state.replay(leaf).expect("a leaf is an event");
-            if let Event::StateRoot(root) = &event {
+            if let Event::StateRoot { root } = &event {
                 assert_eq!(Some(&root.authority_digest), replayed.digests.last(), "a state root is the replayed state");
             }
             replayed.events.push(event);
@@ -201,7 +201,7 @@ pub async fn load(
             Reply::Accepted(accepted) => {
                 acknowledged.lock().expect("no thread may panic with the lock").push(event);
                 frozen = match accepted {
-                    Accepted::Frozen(digest) => Some(digest),
+                    Acceptance::Frozen(digest) => Some(digest),
                     _ => None,
                 };
             }

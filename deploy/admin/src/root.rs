@@ -35,7 +35,7 @@ use redlatch_proto::v1::leaf_at::At;
 use redlatch_terminal::screen;
 use redlatch_types::builds::BootPolicy;
 use redlatch_types::command::RawCommand;
-use redlatch_types::event::{Accepted, Event};
+use redlatch_types::event::{Acceptance, Event};
 use redlatch_types::limits::{APPROVAL_LEVEL, REPLACEMENT_LEVEL, VOTERS_MIN};
 use redlatch_types::records::{JournalHead, RootAct, Roster, fingerprint};
 use redlatch_types::{Canonical, Digest, Envelope, Refusal, Signed, SigningKey};
@@ -351,7 +351,7 @@ pub async fn submit(client: &Client, path: &Path) -> Result<Advised<AppliedAct>,
     let command = RawCommand::RootAct(envelope.clone());
     let submitted = client.submit(&command).await?;
     match submitted.accepted() {
-        Ok(Accepted::RootActed(number)) if number == act.number => {}
+        Ok(Acceptance::RootActed { number }) if number == act.number => {}
         Ok(other) => return Err(unexpected_answer(&other)),
         // The act was sent before, perhaps from another machine, and has already taken effect.
         Err(refusal) if may_be_repeat(refusal) && is_in_journal(&client, act, &envelope).await? => {}
@@ -385,7 +385,7 @@ async fn is_in_journal(client: &Client, act: &RootAct, envelope: &Envelope) -> R
     match client.ask(async |time_left| client.nodes.leaf(at, time_left).await).await {
         Ok((_, leaf)) => Ok(matches!(
             Event::from_canonical(&leaf),
-            Ok(Event::RootActed(_, _, stored)) if stored == *envelope
+            Ok(Event::RootActed { envelope: stored, .. }) if stored == *envelope
         )),
         Err(CallError::Absent(_)) => Ok(false),
         Err(other) => Err(other.into()),

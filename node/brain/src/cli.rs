@@ -20,7 +20,7 @@ use redlatch_brain_graph::{Folder, IndexedRepository, WORK_TREE, commits_of};
 use redlatch_brain_memory::Organism;
 use redlatch_brain_model::garden::Survey;
 use redlatch_brain_model::job::Jobs;
-use redlatch_brain_model::{Answer, Context, Impact, Limit, LimitKind, North, Request, Seek};
+use redlatch_brain_model::{BrainAnswer, Context, Impact, Limit, LimitKind, North, Request, Seek};
 use redlatch_client::{Client, Failure, environment, escape};
 use redlatch_terminal::{Common, Done, output};
 use serde::Serialize;
@@ -256,7 +256,7 @@ fn ask_from_folder(
     common: &Common,
     mut request: Request,
     is_caller_a_program: bool,
-) -> Result<Answer, Failure> {
+) -> Result<BrainAnswer, Failure> {
     let Ok(clone) = IndexedRepository::open(&source.repo) else {
         return ask(source, common, request);
     };
@@ -271,7 +271,7 @@ fn ask_from_folder(
 
 /// Gets the answer from the service if the configuration has one, and otherwise from the clone. The clone also answers
 /// with `--local` or `--at`, and for the impact of a range of commits.
-fn ask(source: &Source, common: &Common, request: Request) -> Result<Answer, Failure> {
+fn ask(source: &Source, common: &Common, request: Request) -> Result<BrainAnswer, Failure> {
     let ask_clone = |request: &Request, subject: Option<&str>, organism: Organism| {
         if matches!(request, Request::Jobs(_)) {
             let hint = "name your organism with --dir or --config, and leave out --local and --at";

@@ -14,8 +14,8 @@ use redlatch_brain_graph::{
     self as graph, SnapshotCache, CachedSnapshot, Folder, ObjectId, PermittedPaths, IngestPlan, IngestProgress, IndexedRepository, View, WORK_TREE, WorkTree,
 };
 use redlatch_brain_memory::{Error, Local, Organism};
-use redlatch_brain_model::record::Kind;
-use redlatch_brain_model::{Answer, Extractor, HitKind, Impact, Limit, LimitKind, Outcome, Request, Verdict};
+use redlatch_brain_model::record::RecordKind;
+use redlatch_brain_model::{BrainAnswer, Extractor, HitKind, Impact, Limit, LimitKind, ExtractionOutcome, Request, Confidence};
 use redlatch_client::{ExitCode, Failure};
 use redlatch_terminal::output;
 use serde::Serialize;
@@ -50,16 +50,16 @@ pub(crate) struct Files {
 pub(crate) struct FileOutcome {
     pub(crate) path: String,
     pub(crate) provider: String,
-    pub(crate) outcome: Outcome,
+    pub(crate) outcome: ExtractionOutcome,
     pub(crate) reason: String,
 }
 
 /// Extends `proof`, an answer of `prove`, with the impact of the same file in the caller's work tree. `proof` alone
 /// covers only the commit for which its mark was given, so it misses the caller's newer code.
 pub(crate) fn widen_proof(
-    mut proof: Answer,
-    ask_clone: impl Fn(&Request) -> Result<Answer, Failure>,
-) -> Result<Answer, Failure> {
+    mut proof: BrainAnswer,
+    ask_clone: impl Fn(&Request) -> Result<BrainAnswer, Failure>,
+) -> Result<BrainAnswer, Failure> {
     let path = proof.mark.as_ref().map(|it| it.path.clone()).unwrap_or_default();
     let in_work_tree = ask_clone(&Request::Impact(Impact { target: path.clone(), limit: None }))?;
     if !in_work_tree.hits.iter().any(|it| it.kind == HitKind::Target && it.anchor.path == path) {
@@ -68,7 +68,7 @@ pub(crate) fn widen_proof(
         return Ok(proof);
     }
     // Take the work tree's verdict if the commit gave no hits, or if the brain abstains for the work tree.
-    if proof.hits.is_empty() || in_work_tree.verdict == Verdict::Abstain {
+    if proof.hits.is_empty() || in_work_tree.verdict == Confidence::Abstain {
         proof.verdict = in_work_tree.verdict;
         proof.reason = in_work_tree.reason;
     } else if proof.reason != in_work_tree.reason {
@@ -80,7 +80,7 @@ pub(crate) fn widen_proof(
     limits.retain(|it| !proof.limits.contains(it));
     proof.hits.append(&mut hits);
     proof.limits.append(&mut limits);
-    Ok(Answer { uncommitted: in_work_tree.uncommitted, ..proof })
+    Ok(BrainAnswer { uncommitted: in_work_tree.uncommitted, ..proof })
 }
 
 impl Checkout {
@@ -103,7 +103,7 @@ impl Checkout {
     }
 
     /// Chooses whether the request is about a commit or about the work tree, and answers it there.
-    pub(crate) fn answer(&self, request: &Request, asking: &Asking<'_>) -> Result<Answer, Failure> {
+    pub(crate) fn answer(&self, request: &Request, asking: &Asking<'_>) -> Result<BrainAnswer, Failure> {
         let at_commit = |at: &str| {
             let commit = self.repository.resolve(at).map_err(Error::from)?;
             self.answer_at(&self.repository, commit, request, asking)
@@ -131,7 +131,7 @@ impl Checkout {
                 Ok(answer)
             }
             (Request::Apply(_), ..) => at_commit("HEAD"),
-            (Request::Remember(it), ..) if it.kind == Kind::Perspective => at_commit("HEAD"),
+            (Request::Remember(it), ..) if it.kind == RecordKind::Perspective => at_commit("HEAD"),
             (Request::Prove(_), ..) => {
                 let proof = at_commit("HEAD")?;
                 let tree = self.work_tree();
@@ -142,7 +142,7 @@ impl Checkout {
     }
 
     /// Answers about the work tree, and adds remarks on what the answer could not see there.
-    fn answer_in(&self, tree: &WorkTree, request: &Request, asking: &Asking<'_>) -> Result<Answer, Failure> {
+    fn answer_in(&self, tree: &WorkTree, request: &Request, asking: &Asking<'_>) -> Result<BrainAnswer, Failure> {
         let mut answer = self.answer_at(tree.repository(), tree.commit().map_err(Error::from)?, request, asking)?;
         tree.qualify(request, &mut answer);
         Ok(answer)
@@ -154,7 +154,7 @@ impl Checkout {
         commit: ObjectId,
         request: &Request,
         asking: &Asking<'_>,
-    ) -> Result<Answer, Failure> {
+    ) -> Result<BrainAnswer, Failure> {
         let brain = Local::new(&self.folder).with_organism(asking.organism.clone());
         self.with_snapshot(repository, commit, asking.extractor, |cached| {
             let view = View {

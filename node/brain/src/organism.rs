@@ -354,7 +354,7 @@ mod tests {
                 world.ok(command);
             }
             let events = world.events.iter().filter_map(|it| match it {
-                Event::Mission(event) => Some(*event.clone()),
+                Event::Mission { record: event } => Some(*event.clone()),
                 _ => None,
             });
             assert_eq!(approved_carry_forward(&Vec::from_iter(events)), expected);

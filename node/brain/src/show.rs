@@ -7,14 +7,14 @@ use std::fmt::Write;
 
 use redlatch_base::Ignore;
 use redlatch_brain_graph::words::quoted;
-use redlatch_brain_model::{Answer, HitKind, Outcome, Request};
+use redlatch_brain_model::{BrainAnswer, HitKind, ExtractionOutcome, Request};
 use redlatch_client::escape;
 use redlatch_terminal::output;
 
 use crate::local::{FileOutcome, Files};
 
 /// The hits, one a line, with source and signatures below them.
-pub(crate) fn hits(answer: &Answer) -> String {
+pub(crate) fn hits(answer: &BrainAnswer) -> String {
     let mut text = String::new();
     // A plain search result is printed without its kind and without its source.
     let is_search_result = |kind| matches!(kind, HitKind::File | HitKind::Symbol | HitKind::Section);
@@ -53,7 +53,7 @@ pub(crate) fn hits(answer: &Answer) -> String {
 }
 
 /// The verdict, its hit rate and the limits.
-pub(crate) fn verdict(answer: &Answer) -> String {
+pub(crate) fn verdict(answer: &BrainAnswer) -> String {
     let rate = answer.hit_rate.iter().map(|it| format!("hit rate: {}", it.text));
     let uncommitted = match answer.uncommitted {
         None => String::new(),
@@ -67,9 +67,9 @@ pub(crate) fn verdict(answer: &Answer) -> String {
 
 /// The outcomes of an ingest. Without `all`, lists only the files that a parser has tried and not read completely.
 pub(crate) fn files(ingested: &Files, all: bool) -> String {
-    let word = |outcome: Outcome| format!("{outcome:?}").to_uppercase();
+    let word = |outcome: ExtractionOutcome| format!("{outcome:?}").to_uppercase();
     let is_listed = |it: &&FileOutcome| {
-        all || it.outcome == Outcome::Failed || (it.outcome != Outcome::Ingested && !it.provider.starts_with("text/"))
+        all || it.outcome == ExtractionOutcome::Failed || (it.outcome != ExtractionOutcome::Ingested && !it.provider.starts_with("text/"))
     };
     let row = |it: &FileOutcome| vec![word(it.outcome), it.provider.clone(), it.path.clone(), it.reason.clone()];
     let rows: Vec<Vec<String>> = ingested.files.iter().filter(is_listed).map(row).collect();
@@ -77,7 +77,7 @@ pub(crate) fn files(ingested: &Files, all: bool) -> String {
         let files = ingested.files.iter().filter(|file| file.outcome == outcome);
         format!("{} {}", files.count(), word(outcome))
     };
-    let counts = [Outcome::Ingested, Outcome::Degraded, Outcome::Unsupported, Outcome::Failed].map(count).join(", ");
+    let counts = [ExtractionOutcome::Ingested, ExtractionOutcome::Degraded, ExtractionOutcome::Unsupported, ExtractionOutcome::Failed].map(count).join(", ");
     let table =
         if rows.is_empty() { String::new() } else { output::table(&["outcome", "provider", "path", "reason"], &rows) };
     format!("{table}{counts} (commit {:.12}, snapshot {:.12})\n", ingested.commit, ingested.snapshot)
@@ -123,7 +123,7 @@ mod tests {
             data: Some(forged.to_owned()),
         };
         let weak_hits = vec![hit.clone()];
-        let answer = Answer { hits: vec![hit], weak_hits, reason: forged.to_owned(), ..Answer::default() };
+        let answer = BrainAnswer { hits: vec![hit], weak_hits, reason: forged.to_owned(), ..BrainAnswer::default() };
         let text = hits(&answer) + &verdict(&answer);
         assert!(text.contains("\nweak hit   ") && text.contains("(only a guess: "), "{text}");
         assert!(!text.contains("\nact") && !text.contains('\u{1b}'), "{text}");
@@ -132,7 +132,7 @@ mod tests {
     #[test]
     fn the_hit_rate_follows_the_verdict() {
         let hit_rate = Some(HitRate { text: "80 %".to_owned(), ..HitRate::default() });
-        assert_eq!(verdict(&Answer { hit_rate, ..Answer::default() }).lines().nth(1), Some("hit rate: 80 %"));
+        assert_eq!(verdict(&BrainAnswer { hit_rate, ..BrainAnswer::default() }).lines().nth(1), Some("hit rate: 80 %"));
     }
 
     #[test]

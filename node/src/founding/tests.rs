@@ -29,7 +29,7 @@ fn words(beginning: &Beginning<SimEngine>) -> Vec<Envelope> {
             key: key(number.expect("a key of the test world")),
             bundle_digest: BUNDLE,
         };
-        speaker.sign_consent(party.is_seat)
+        speaker.sign_consent(party.is_service)
     };
     others.map(word).collect()
 }

@@ -135,7 +135,7 @@ pub(super) fn results<E: Engine>(
     let mut results = Vec::new();
     for position in positions {
         let leaf = context.raft.leaf(position)?.unwrap_or_default();
-        if let Ok(Event::CheckReported(runner, receipt, envelope)) = Event::from_canonical(&leaf) {
+        if let Ok(Event::CheckReported { runner, receipt, envelope }) = Event::from_canonical(&leaf) {
             results.push(Reported { position, runner, receipt: *receipt, envelope });
         }
     }

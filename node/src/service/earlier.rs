@@ -58,7 +58,7 @@ fn reason_of<E: Engine>(context: &NodeContext<E>, refused: &EarlierDecline) -> R
     };
     match refused.relation {
         DeclineRelation::Removed => {
-            let Some(Event::Queue(change, _)) = found(context, &IndexKey::RequestEnded(intent.0))? else {
+            let Some(Event::Queue { record: change, .. }) = found(context, &IndexKey::RequestEnded(intent.0))? else {
                 return Ok(None);
             };
             let last_remark = change.end().and_then(|end| end.remarks.last());
@@ -75,14 +75,14 @@ fn reason_of<E: Engine>(context: &NodeContext<E>, refused: &EarlierDecline) -> R
 
 /// The reason of the RED that has ordered the rollback of an intent.
 fn reason_of_rollback<E: Engine>(context: &NodeContext<E>, intent: IntentDigest) -> Result<Option<Text>, StorageFault> {
-    let Some(Event::Authorized(decision)) = found(context, &IndexKey::Authorized(intent))? else {
+    let Some(Event::Authorized { authorization: decision }) = found(context, &IndexKey::Authorized(intent))? else {
         return Ok(None);
     };
     let landing = PositiveTransaction::id_of(&decision.capability_id);
-    let Some(Event::RollbackOrdered(order)) = found(context, &IndexKey::Rollback(landing))? else {
+    let Some(Event::RollbackOrdered { order }) = found(context, &IndexKey::Rollback(landing))? else {
         return Ok(None);
     };
-    let Some(Event::RedLatched(.., red)) = found(context, &IndexKey::Latch(order.latch_epoch))? else {
+    let Some(Event::RedLatched { envelope: red, .. }) = found(context, &IndexKey::Latch(order.latch_epoch))? else {
         return Ok(None);
     };
     let record = RedRecord::from_canonical(&red.body.0).ok();
@@ -107,7 +107,7 @@ fn of_candidate<E: Engine>(
         notes.push(format!("earlier: this commit has more intents, and only the latest {INTENTS_MAX} are listed"));
     }
     for position in freezes {
-        if let Some(Event::Frozen(digest, _, intent, _)) = event(context, Some(position))?
+        if let Some(Event::Frozen { digest, intent, .. }) = event(context, Some(position))?
             && digest != *current_intent
             && let Some(end) = end_of(context, digest, intent.required_authority_variant)?
         {
@@ -163,22 +163,22 @@ fn end_of<E: Engine>(
     }
     let decline = |byte| IndexKey::Decline(intent, Digest([byte; 32])).to_bytes();
     for position in context.raft.find_between(&decline(0), &decline(0xff), usize::MAX)? {
-        if let Some(Event::DeclineRecorded(_, person, it)) = event(context, Some(position))? {
+        if let Some(Event::DeclineRecorded { person, decline: it, .. }) = event(context, Some(position))? {
             parts.push(format!("declined by {person}: {}", it.reason));
         }
     }
     match event(context, find(IndexKey::Ended(intent))?)? {
-        Some(Event::Declined(_, person, reason)) => {
+        Some(Event::Declined { person, reason, .. }) => {
             // The decline that has ended the intent may already be in the list. Show it once, at the end.
             let last = format!("declined by {person}: {reason}");
             parts.retain(|it| *it != last);
             parts.push(last);
         }
-        Some(Event::Withdrawn(_, origin)) => {
+        Some(Event::Withdrawn { origination: origin, .. }) => {
             let reason = Withdrawal::from_canonical(&origin.payload.0).map(|it| it.reason.to_string());
             parts.push(format!("withdrawn; its proposer wrote: {}", reason.unwrap_or_default()));
         }
-        Some(Event::Queue(change, _)) => {
+        Some(Event::Queue { record: change, .. }) => {
             if let Some(end) = change.end() {
                 let cause = end.cause.word().replace('_', " ");
                 parts.extend(end.remarks.iter().map(|(author, remark)| format!("{cause} by {author}: {remark}")));

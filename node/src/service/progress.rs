@@ -145,7 +145,7 @@ fn decision<E: Engine>(
     };
     let leaf = context.raft.leaf(position).map_err(storage)?;
     Ok(leaf.and_then(|leaf| match Event::from_canonical(&leaf).ok()? {
-        Event::Authorized(it) => {
+        Event::Authorized { authorization: it } => {
             let quorum = it.quorum()?;
             let decision = QuorumDecision::from_canonical(&quorum.decision.body.0);
             Some((decision.ok()?, quorum.sheet.clone()))

@@ -15,7 +15,7 @@ use redlatch_proto::v1::{SubmitRequest, SubmitResponse};
 use redlatch_raft::proposal_queues::{Class, Proposal};
 use redlatch_store::Engine;
 use redlatch_types::command::CommandKind;
-use redlatch_types::event::{Accepted, Event, Reply};
+use redlatch_types::event::{Acceptance, Event, Reply};
 use redlatch_types::{Canonical, EventId, Refusal, SubjectId};
 use tokio::sync::Semaphore;
 use tonic::Status;
@@ -163,7 +163,7 @@ pub(super) fn archived<E: Engine>(
     context: &NodeContext<E>,
     subject: &SubjectId,
     event: &EventId,
-) -> Result<Option<(Accepted, u64)>, Status> {
+) -> Result<Option<(Acceptance, u64)>, Status> {
     let key = IndexKey::Origin(subject.clone(), *event).to_bytes();
     let storage = |fault| answer::storage_status(&fault);
     let Some(position) = context.raft.find(&key).map_err(storage)? else {
@@ -179,16 +179,16 @@ pub(super) fn archived<E: Engine>(
 }
 
 /// Reconstructs, from an event, the reply to the client's command that caused the event.
-fn first_outcome(event: &Event) -> Option<Accepted> {
+fn first_outcome(event: &Event) -> Option<Acceptance> {
     match event {
-        Event::Frozen(digest, ..) => Some(Accepted::Frozen(*digest)),
-        Event::Withdrawn(digest, _) => Some(Accepted::Withdrawn(*digest)),
-        Event::ChallengeIssued(id, ..) => Some(Accepted::ChallengeIssued(*id)),
-        Event::Mission(event) => Some(Accepted::Mission(event.mission, event.head)),
-        Event::CheckRequested(job, _) => Some(Accepted::CheckRequested(job.request.job_id())),
-        Event::Queue(event, _) => Some(Accepted::Queued(event.request_id)),
-        Event::Evidence(_, origin) => Some(Accepted::Evidence(origin.payload_digest)),
-        Event::MissionsRecorded(count, _) => Some(Accepted::MissionsRecorded(*count)),
+        Event::Frozen { digest, .. } => Some(Acceptance::Frozen(*digest)),
+        Event::Withdrawn { intent_digest: digest, .. } => Some(Acceptance::Withdrawn(*digest)),
+        Event::ChallengeIssued { challenge_id: id, .. } => Some(Acceptance::ChallengeIssued(*id)),
+        Event::Mission { record: event } => Some(Acceptance::Mission { mission: event.mission, event_number: event.head }),
+        Event::CheckRequested { job, .. } => Some(Acceptance::CheckRequested { job_id: job.request.job_id() }),
+        Event::Queue { record: event, .. } => Some(Acceptance::Queued { request_id: event.request_id }),
+        Event::Evidence { origination: origin, .. } => Some(Acceptance::Evidence { act_digest: origin.payload_digest }),
+        Event::MissionsRecorded { count, .. } => Some(Acceptance::MissionsRecorded { count: *count }),
         _ => None,
     }
 }
@@ -199,7 +199,7 @@ fn refused_before_proposal(refusal: Refusal) -> SubmitResponse {
 
 /// Builds a response without a receipt. `entry` is the Raft entry of the command, and `leaves` are the positions of the
 /// leaves that the command has appended.
-fn response(reply: Result<Accepted, Refusal>, entry: Option<EntryId>, leaves: Range<u64>) -> SubmitResponse {
+fn response(reply: Result<Acceptance, Refusal>, entry: Option<EntryId>, leaves: Range<u64>) -> SubmitResponse {
     SubmitResponse {
         reply: Reply::from(reply).to_canonical(),
         term: entry.map(|entry| entry.term),

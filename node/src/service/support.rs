@@ -23,7 +23,7 @@ use redlatch_proto::v1::support_request::Support as SentSupport;
 use redlatch_raft::proposal_queues::{Class, ProposeError};
 use redlatch_store::Engine;
 use redlatch_types::command::RawCommand;
-use redlatch_types::event::Accepted;
+use redlatch_types::event::Acceptance;
 use redlatch_types::records::{HumanApproval, HumanDecline, Text};
 use redlatch_types::{Canonical, IntentDigest, Refusal};
 use tonic::Status;
@@ -180,9 +180,9 @@ async fn record<E: Engine>(
     }
 }
 
-fn recorded_intent(reply: Result<Accepted, Refusal>) -> Result<IntentDigest, Refusal> {
+fn recorded_intent(reply: Result<Acceptance, Refusal>) -> Result<IntentDigest, Refusal> {
     match reply? {
-        Accepted::ApprovalRecorded(intent) | Accepted::DeclineRecorded(intent) => Ok(intent),
+        Acceptance::ApprovalRecorded(intent) | Acceptance::DeclineRecorded(intent) => Ok(intent),
         // The journal gives no other answer to this command.
         _ => Err(Refusal::WrongState),
     }

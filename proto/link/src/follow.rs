@@ -47,7 +47,7 @@ use redlatch_base::transport::{Dialer, TransportError};
 use redlatch_base::world::{self, Monotonic};
 use redlatch_proto::v1;
 use redlatch_types::event::Event;
-use redlatch_types::in_force::{Applied, GovernanceInForce};
+use redlatch_types::in_force::{GovernanceUpdate, GovernanceInForce};
 use redlatch_types::policy::{NotMet, RequiredSigners};
 use redlatch_types::proven::NotProven;
 use redlatch_types::proven::ProvenEvent;
@@ -464,7 +464,7 @@ impl Follower {
         if needs_order && self.deferred.blocks(leaf.position) {
             // If the blocked leaf is an act that replaces parties, `replacement.rs` tries to unblock it.
             self.replacement_search.is_act_blocked |=
-                matches!(&event, Event::RootActed(act, ..) if act.replacement().is_some());
+                matches!(&event, Event::RootActed { act, .. } if act.replacement().is_some());
             return Ok(LeafResult::Blocked);
         }
         let kind = if needs_order { DeferredKind::Change } else { DeferredKind::Proof };
@@ -514,12 +514,12 @@ impl Follower {
     /// `false`.
     fn apply_to_trust(&mut self, proven: &ProvenEvent) -> Result<bool, CallError> {
         match self.trust.apply(proven) {
-            Ok(Applied::Nothing) => Ok(true),
+            Ok(GovernanceUpdate::Nothing) => Ok(true),
             Ok(applied) => {
                 self.trust_changed = true;
                 self.rejected_change = FailureCount::default();
                 learn_subjects(&self.dialer, &self.trust);
-                if matches!(applied, Applied::Roster | Applied::Root) {
+                if matches!(applied, GovernanceUpdate::Roster | GovernanceUpdate::Root) {
                     self.switch_to_current_roster();
                 }
                 Ok(true)

@@ -43,7 +43,7 @@ use redlatch_base::identity::{PeerIdentity, Role};
 use redlatch_base::transport::{Dialer, Link, ListenerKind, NotTrusted, TransportError};
 use redlatch_proto::answer::NoAnswer;
 use redlatch_proto::v1;
-use redlatch_types::event::{Accepted, Reply};
+use redlatch_types::event::{Acceptance, Reply};
 use redlatch_types::policy::RequiredSigners;
 use redlatch_types::records::{NodeStatement, RollbackOrder, Roster};
 use redlatch_types::{
@@ -127,7 +127,7 @@ pub struct SubmitOutcome {
 
 impl SubmitOutcome {
     /// Returns what the command led to, or why nothing happened.
-    pub fn accepted(self) -> Result<Accepted, Refusal> {
+    pub fn accepted(self) -> Result<Acceptance, Refusal> {
         self.reply.into()
     }
 }

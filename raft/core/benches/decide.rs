@@ -55,7 +55,7 @@ fn landing() -> (Vec<RecordedCommand>, Vec<Signed>) {
     signed.push(Signed::of::<SentinelVerdict>(&given.green));
     signed.extend(given.votes.iter().map(Signed::of::<VerifierVote>));
     signed.push(Signed::of::<QuorumDecision>(&given.decision));
-    if let RawCommand::FreezeIntent(envelope, _) = &freeze {
+    if let RawCommand::FreezeIntent { envelope, .. } = &freeze {
         signed.push(Signed::of::<CommandHeader>(envelope));
     }
     step(&mut world, &RawCommand::Authorize(Box::new(given)), &mut steps);
@@ -81,7 +81,7 @@ fn next(world: &World) -> RawCommand {
     use redlatch_journal::authority::IntentStage;
     let (digest, live) = world.state.authority.intents.iter().next().expect("live");
     match &live.stage {
-        IntentStage::Authorized(permit) => RawCommand::Prepare(*digest, permit.capability.id()),
+        IntentStage::Authorized(permit) => RawCommand::Prepare { intent_digest: *digest, capability_id: permit.capability.id() },
         IntentStage::InTransaction(id) => RawCommand::Commit(*id),
         IntentStage::Frozen => panic!("it is authorized"),
     }

@@ -434,16 +434,16 @@ pub fn admit(bytes: &[u8]) -> Result<Command, Refusal> {
 pub(crate) fn open_command(raw: RawCommand) -> Result<Command, Refusal> {
     Ok(match raw {
         RawCommand::Bootstrap(genesis) => Command::Bootstrap(Box::new(open(&genesis)?)),
-        RawCommand::Tick(number, readings) => Command::Tick { number, readings: open_all(&readings)? },
+        RawCommand::Tick { tick: number, readings } => Command::Tick { number, readings: open_all(&readings)? },
         RawCommand::ActivateQuorumKey(c) => Command::ActivateQuorumKey(open_all(&c)?),
-        RawCommand::FreezeIntent(envelope, payload) => {
+        RawCommand::FreezeIntent { envelope, payload } => {
             Command::FreezeIntent(Box::new(open_client_command(&envelope, payload)?))
         }
         RawCommand::Authorize(raw) => Command::Authorize(Box::new(open_authorization(*raw)?)),
-        RawCommand::Prepare(intent, capability) => Command::Prepare { intent, capability },
+        RawCommand::Prepare { intent_digest: intent, capability_id: capability } => Command::Prepare { intent, capability },
         RawCommand::Commit(transaction) => Command::Commit(transaction),
-        RawCommand::Abort(transaction, reason) => Command::Abort { transaction, reason },
-        RawCommand::Withdraw(envelope, payload) => {
+        RawCommand::Abort { transaction_id: transaction, reason } => Command::Abort { transaction, reason },
+        RawCommand::Withdraw { envelope, payload } => {
             Command::Withdraw(Box::new(open_client_command(&envelope, payload)?))
         }
         RawCommand::ClaimEffect(claim) => Command::ClaimEffect(open(&claim)?),
@@ -455,7 +455,7 @@ pub(crate) fn open_command(raw: RawCommand) -> Result<Command, Refusal> {
         RawCommand::FinishSafety(transaction) => Command::FinishSafety(transaction),
         RawCommand::AcknowledgeOutbox(ack) => Command::AcknowledgeOutbox(open(&ack)?),
         RawCommand::Checkpoint => Command::Checkpoint,
-        RawCommand::OpenChallenge(envelope, payload) => {
+        RawCommand::OpenChallenge { envelope, payload } => {
             Command::OpenChallenge(Box::new(open_client_command(&envelope, payload)?))
         }
         RawCommand::AuthorizeHuman(raw) => Command::AuthorizeHuman(Box::new(open_human_authorization(*raw)?)),
@@ -468,19 +468,19 @@ pub(crate) fn open_command(raw: RawCommand) -> Result<Command, Refusal> {
         RawCommand::RootAct(act) => Command::RootAct(Box::new(open(&act)?)),
         RawCommand::RaiseFeatureLevel(supports) => Command::RaiseFeatureLevel(open_all(&supports)?),
         RawCommand::Rejoin(rejoin) => Command::Rejoin(open(&rejoin)?),
-        RawCommand::ProveStopPath(pulse, heard) => {
+        RawCommand::ProveStopPath { pulse, confirmation: heard } => {
             Command::ProveStopPath { pulse: open(&pulse)?, heard: open(&heard)? }
         }
         RawCommand::AdvanceRoster(roster) => Command::AdvanceRoster(roster),
         RawCommand::CountBoot(claim) => Command::CountBoot(open(&claim)?),
         RawCommand::RecordApproval(approval) => Command::RecordApproval(Box::new(SignedApproval::check(*approval)?)),
         RawCommand::RecordDecline(decline) => Command::RecordDecline(Box::new(SignedDecline::check(*decline)?)),
-        RawCommand::Mission(envelope, act) => Command::Mission(open_client_command(&envelope, act)?.into()),
-        RawCommand::RequestCheck(envelope, payload) => {
+        RawCommand::Mission { envelope, payload: act } => Command::Mission(open_client_command(&envelope, act)?.into()),
+        RawCommand::RequestCheck { envelope, payload } => {
             Command::RequestCheck(Box::new(open_client_command(&envelope, payload)?))
         }
-        RawCommand::Evidence(envelope, act) => Command::Evidence(open_client_command(&envelope, act)?.into()),
-        RawCommand::Queue(envelope, act) => Command::Queue(open_client_command(&envelope, act)?.into()),
+        RawCommand::Evidence { envelope, payload: act } => Command::Evidence(open_client_command(&envelope, act)?.into()),
+        RawCommand::Queue { envelope, payload: act } => Command::Queue(open_client_command(&envelope, act)?.into()),
         RawCommand::ReportCheck(receipt) => Command::ReportCheck(Box::new(open(&receipt)?)),
         RawCommand::ReportGate(report) => Command::ReportGate(Box::new(open(&report)?)),
         RawCommand::VerifyMission(record) => Command::VerifyMission(Box::new(open_mission_evidence(*record)?)),

@@ -21,7 +21,7 @@ pub(crate) mod work;
 use std::collections::{BTreeMap, BTreeSet};
 
 use minicbor::{Decode, Encode};
-use redlatch_types::event::{Accepted, Ground, GroundCause};
+use redlatch_types::event::{Acceptance, StopInForce, StopCause};
 use redlatch_types::limits::APPROVAL_LEVEL;
 use redlatch_types::records::{
     ApprovalChallenge, AuthorityDecision, AutonomyCapability, ChangedLines, CommitMarker, GateReport, GitRef,
@@ -29,7 +29,7 @@ use redlatch_types::records::{
     SafetyActionIntent, Text,
 };
 use redlatch_types::{
-    Bytes, Canonical, ChallengeId, Digest, EventId, GroundNumber, IntentDigest, LatchNumber, MarkerNumber, Name,
+    Bytes, Canonical, ChallengeId, Digest, EventId, StopNumber, IntentDigest, LatchNumber, MarkerNumber, Name,
     OutboxEpoch, PublicKey, ResourceId, Scope, SubjectId, TickNumber, TransactionId,
 };
 
@@ -67,7 +67,7 @@ pub struct Authority {
     pub latches: BTreeMap<LatchNumber, Latch>,
     /// The stops in force, each with its scopes and its cause.
     #[n(5)]
-    pub stops: BTreeMap<GroundNumber, Ground>,
+    pub stops: BTreeMap<StopNumber, StopInForce>,
     /// How far the journal has latched the sentinel's chain of REDs.
     #[n(6)]
     pub outbox: OutboxWatermark,
@@ -455,7 +455,7 @@ pub struct FirstOutcome {
     pub payload_digest: Digest,
     /// The outcome.
     #[n(1)]
-    pub accepted: Accepted,
+    pub accepted: Acceptance,
     /// When the journal forgets it.
     #[n(2)]
     pub expires_at: u64,
@@ -473,7 +473,7 @@ pub struct IssuedNumbers {
     pub latch: LatchNumber,
     /// Stops.
     #[n(2)]
-    pub stop: GroundNumber,
+    pub stop: StopNumber,
 }
 
 /// A transaction that is prepared and not committed yet.
@@ -615,7 +615,7 @@ impl Authority {
 
     /// Whether the stop that `latch` has caused is still in force.
     pub fn is_stopped_by_latch(&self, latch: LatchNumber) -> bool {
-        self.stops.values().any(|stop| stop.cause == GroundCause::Latch(latch))
+        self.stops.values().any(|stop| stop.cause == StopCause::Latch(latch))
     }
 
     /// Whether a transaction is committed, and its effect can still happen or has no known outcome.

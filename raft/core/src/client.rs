@@ -3,7 +3,7 @@
 //! The signed envelope of a command names the caller, an event id, an expiry and the payload's digest. A command that
 //! repeats a known event id with the same payload gets the first outcome, and changes nothing.
 
-use redlatch_types::event::{Accepted, Origination};
+use redlatch_types::event::{Acceptance, Origination};
 use redlatch_types::limits::{COMMAND_EXPIRY_AHEAD_MS_MAX, IDEMPOTENCY_PER_SUBJECT_MAX};
 use redlatch_types::records::{ActionProposal, ActorKind, ChallengeRequest, ClientIdentity, CommandHeader, Withdrawal};
 use redlatch_types::{Digest, MissionId, Refusal, SubjectId};
@@ -18,7 +18,7 @@ pub(crate) enum ClientCheck<'a> {
     /// A new command of this subject.
     New(&'a ClientIdentity),
     /// A repeat, with the first outcome.
-    Repeat(Accepted),
+    Repeat(Acceptance),
 }
 
 /// The values of a payload that the signed envelope may state as well. If the envelope states a value, both must agree.

@@ -5,7 +5,7 @@
 //! then.
 
 use redlatch_types::command::RawCommand;
-use redlatch_types::event::{Accepted, Event};
+use redlatch_types::event::{Acceptance, Event};
 use redlatch_types::records::*;
 use redlatch_types::*;
 
@@ -55,9 +55,9 @@ fn an_act_that_only_adds_builds_freezes_nothing() {
     let before = world.governance();
     for (number, pair) in (1..).zip(lists.windows(2)) {
         let command = sealed_root_act(&world, &adding(&world, &pair[0], &pair[1]), ROOT);
-        assert_eq!(world.ok(command.clone()), Accepted::RootActed(number));
+        assert_eq!(world.ok(command.clone()), Acceptance::RootActed { number });
         let event = world.events.last();
-        assert!(matches!(event, Some(Event::RootActed(_, None, _))));
+        assert!(matches!(event, Some(Event::RootActed { stop: None, .. })));
         assert_eq!(world.refused(command), Refusal::WrongState);
     }
     let after = world.governance();
@@ -157,7 +157,7 @@ fn an_act_that_only_adds_repositories_freezes_nothing() {
     for (number, pair) in (1..).zip(policies.windows(2)) {
         let act = adding_pins(&world, Vec::new(), longer(&pair[0], &pair[1]));
         let command = sealed_root_act(&world, &act, ROOT);
-        assert_eq!(world.ok(command), Accepted::RootActed(number));
+        assert_eq!(world.ok(command), Acceptance::RootActed { number });
     }
     let after = world.governance();
     let added = [&policies[1], &policies[2]].map(|policy| Digest::of(&policy.0));

@@ -4,7 +4,7 @@
 use redlatch_journal::decide::roster_after_step;
 use redlatch_journal::summary::terms_of;
 use redlatch_types::command::RawCommand;
-use redlatch_types::event::{Accepted, Event};
+use redlatch_types::event::{Acceptance, Event};
 use redlatch_types::limits::DAY_MS;
 use redlatch_types::records::*;
 use redlatch_types::*;
@@ -135,7 +135,7 @@ fn a_renewal_changes_only_the_admission_and_hides_in_no_rotation() {
     world.make_change(admit(&world, |_| ()));
     let (sam, end) = (world.governance().subjects[&id("sam")].clone(), world.now() + 2 * DAY_MS);
     let later = |key_number| admission("agent", "sam", &[key(key_number).public_key()], end);
-    let readmit = |it| subject_change(SubjectPayload::Readmit(id("sam"), it));
+    let readmit = |it| subject_change(SubjectPayload::Readmit { subject_id: id("sam"), admission: it });
     let renewed = ClientIdentity { admission: Some(later(SAM)), ..sam };
     let rotation = subject_change(SubjectPayload::Rotate(renewed.clone()));
     assert_eq!(world.refused_change(rotation), Refusal::KernelFloor);
@@ -267,7 +267,7 @@ fn a_red_on_a_repository_stops_only_that_one() {
 #[test]
 fn scopes_change_without_a_new_key() {
     let mut world = World::new();
-    world.make_change(subject_change(SubjectPayload::Rescope(id("agent"), vec![id("web")])));
+    world.make_change(subject_change(SubjectPayload::Rescope { subject_id: id("agent"), scopes: vec![id("web")] }));
     assert_eq!(world.governance().subjects[&id("agent")].scopes, [id("web")]);
 }
 
@@ -306,7 +306,7 @@ fn an_activation_ends_the_waiting_intents_at_once() {
     let mut world = World::new();
     let waiting = world.freeze_landing(MAIN, NO_COMMIT, 1);
     world.make_change(revoke(&world, "other"));
-    assert!(world.events.iter().any(|it| matches!(it, Event::Voided(intent, _) if *intent == waiting)));
+    assert!(world.events.iter().any(|it| matches!(it, Event::Voided { intent_digest: intent, .. } if *intent == waiting)));
 }
 
 #[test]
@@ -350,13 +350,13 @@ fn a_person_does_not_approve_the_renewal_of_their_own_client() {
 #[test]
 pub(super) fn restores_a_grant_to_at_most_what_a_reset_has_taken() {
     let mut world = World::new();
-    world.make_change(grant_change(GrantPayload::Demote(world.grant("agent"), Tier::A2)));
+    world.make_change(grant_change(GrantPayload::Demote { grant_id: world.grant("agent"), tier: Tier::A2 }));
     assert_eq!(world.refused_change(restoration(&world, Tier::A3)), Refusal::KernelFloor, "a demotion stays");
     stop(&mut world, &RedScope::Everything);
     world.make_change(reset(&[1]));
     assert_eq!(grant_of(&world, "agent").max_tier, Tier::A0);
     assert_eq!(world.refused_change(restoration(&world, Tier::A3)), Refusal::KernelFloor);
-    world.make_change(grant_change(GrantPayload::Demote(world.grant("agent"), Tier::A1)));
+    world.make_change(grant_change(GrantPayload::Demote { grant_id: world.grant("agent"), tier: Tier::A1 }));
     assert_eq!(world.refused_change(restoration(&world, Tier::A2)), Refusal::KernelFloor, "also after the reset");
     world.make_change(restoration(&world, Tier::A1));
     let grant = grant_of(&world, "agent");
@@ -368,12 +368,12 @@ pub(super) fn persons_decide_a_landing_only_if_no_grant_reaches_it() {
     let mut world = World::new();
     let asked = ask(&mut world, MAIN);
     assert_eq!(world.refused(asked), Refusal::WrongVariant);
-    world.make_change(grant_change(GrantPayload::Demote(world.grant("agent"), Tier::A1)));
+    world.make_change(grant_change(GrantPayload::Demote { grant_id: world.grant("agent"), tier: Tier::A1 }));
     let asked = ask(&mut world, MAIN);
     let intent = world.freeze(asked);
     assert_eq!(world.intent(intent).required_authority_variant, AuthorityVariant::Human);
     let capability = world.decide(intent);
-    assert!(matches!(world.ok(RawCommand::Prepare(intent, capability)), Accepted::Prepared(_)));
+    assert!(matches!(world.ok(RawCommand::Prepare { intent_digest: intent, capability_id: capability }), Acceptance::Prepared(_)));
     stop(&mut world, &RedScope::Subject(id("agent")));
     let asked = ask(&mut world, "refs/heads/other");
     assert_eq!(world.refused(asked), Refusal::Frozen, "asking is no way around a RED");

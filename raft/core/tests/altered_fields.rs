@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 
 use redlatch_journal::{CommandOutcome, admit, decide};
 use redlatch_types::command::RawCommand;
-use redlatch_types::event::{Accepted, Event};
+use redlatch_types::event::{Acceptance, Event};
 use redlatch_types::records::*;
 use redlatch_types::*;
 
@@ -18,7 +18,7 @@ use super::world::*;
 
 /// The journal's reply to `bytes` in the state before the recorded command. The state stays
 /// unchanged.
-fn decide_bytes(recorded: &RecordedCommand, bytes: &[u8]) -> Result<Accepted, Refusal> {
+fn decide_bytes(recorded: &RecordedCommand, bytes: &[u8]) -> Result<Acceptance, Refusal> {
     let command = admit(bytes)?;
     decide(&recorded.state.authority, &command).reply
 }
@@ -28,7 +28,7 @@ fn kind(command: &RawCommand) -> String {
     let text = format!("{command:?}");
     let name: String = text.chars().take_while(|c| c.is_alphanumeric()).collect();
     match command {
-        RawCommand::FreezeIntent(_, payload) => {
+        RawCommand::FreezeIntent { payload, .. } => {
             let proposal = ActionProposal::from_canonical(&payload.0).expect("an accepted proposal must decode");
             format!("{name} {}", proposal.payload.class())
         }

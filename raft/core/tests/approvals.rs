@@ -3,7 +3,7 @@
 
 use redlatch_journal::development::{WEBAUTHN_ORIGIN, WEBAUTHN_RP_ID};
 use redlatch_types::command::RawCommand;
-use redlatch_types::event::Accepted;
+use redlatch_types::event::Acceptance;
 use redlatch_types::records::*;
 use redlatch_types::*;
 
@@ -141,7 +141,7 @@ fn refuses_flags_or_a_counter_that_differ_from_the_signed_ones() {
         change(&mut other);
         assert_eq!(world.refused(record(&other)), Refusal::BadAssertion);
     }
-    let Accepted::Authorized(_) = ({
+    let Acceptance::Authorized(_) = ({
         let command = world.decision_by(digest, vec![approval]);
         world.ok(command)
     }) else {
@@ -172,10 +172,10 @@ fn a_decision_lists_its_approvers_by_name() {
         let digests: Vec<_> = approvals.iter().map(HumanApproval::digest).collect();
         let command = world.decision_by(digest, approvals.to_vec());
         world.ok(command);
-        let Some(redlatch_types::event::Event::Authorized(body)) = world.events.last() else {
+        let Some(redlatch_types::event::Event::Authorized { authorization: body }) = world.events.last() else {
             panic!("the intent must be decided");
         };
-        let redlatch_types::event::Basis::Human(decision, recorded) = &body.basis else {
+        let redlatch_types::event::DecisionBasis::Human { decision, approvals: recorded } = &body.basis else {
             panic!("{:?}", body.basis);
         };
         assert_eq!(decision.approvers, [id("alice"), id("bob")]);
@@ -197,7 +197,7 @@ fn a_repeated_challenge_request_returns_the_first_challenge() {
     let payload = payload.to_canonical();
     let record = world.envelope_record("governor", &payload);
     let envelope = Envelope::seal(world.scope(), &key(GOVERNOR), &record);
-    world.ok(RawCommand::Withdraw(envelope, Bytes(payload)));
+    world.ok(RawCommand::Withdraw { envelope, payload: Bytes(payload) });
     assert!(world.state.authority.challenges.is_empty());
 }
 

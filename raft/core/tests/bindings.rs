@@ -22,7 +22,7 @@ fn freeze_with_envelope(change: fn(&mut CommandHeader)) -> Result<(), Refusal> {
     let mut record = world.envelope_record("agent", &payload);
     change(&mut record);
     let sealed = Envelope::seal(world.scope(), &key(AGENT), &record);
-    let outcome = world.apply(RawCommand::FreezeIntent(sealed, Bytes(payload)));
+    let outcome = world.apply(RawCommand::FreezeIntent { envelope: sealed, payload: Bytes(payload) });
     outcome.reply.map(|_| ())
 }
 
@@ -96,7 +96,7 @@ fn m1_l8_prepare_compares_the_capability_with_intent_decision_and_grant() {
         let IntentStage::Authorized(permit) = &mut live.stage else { panic!("{:?}", live.stage) };
         change(&mut permit.capability);
         let id = permit.capability.id();
-        assert_eq!(world.refused(RawCommand::Prepare(intent, id)), Refusal::Unauthorized, "change {index}");
+        assert_eq!(world.refused(RawCommand::Prepare { intent_digest: intent, capability_id: id }), Refusal::Unauthorized, "change {index}");
     }
 }
 
@@ -179,7 +179,7 @@ pub(super) fn m1_i29_a_stop_forbids_a_positive_decision_and_publishes_a_stopped_
     let capability = SafetyCapability::of(&attempt);
     world.ok(RawCommand::ClaimSafety(capability.transaction_id()));
     let marker = world.events.iter().find_map(|event| match event {
-        redlatch_types::event::Event::SafetyCommitted(marker) => Some((**marker).clone()),
+        redlatch_types::event::Event::SafetyCommitted { marker } => Some((**marker).clone()),
         _ => None,
     });
     let marker = marker.unwrap();

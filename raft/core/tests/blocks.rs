@@ -33,7 +33,7 @@ pub(super) fn ratify(change: impl FnOnce(&mut RepositoryBlock)) -> ActionPayload
 }
 
 fn archive() -> ActionPayload {
-    ActionPayload::BlockChange(Box::new(BlockPayload::Archive(id("repo"), id("pay"))))
+    ActionPayload::BlockChange(Box::new(BlockPayload::Archive { repository: id("repo"), name: id("pay") }))
 }
 
 fn new_boundary() -> ActionPayload {
@@ -62,7 +62,7 @@ fn receipt(
         CheckRequest { land: land.clone(), base: None, definition_digest: check.digest(), pull_request: None };
     let payload = request.to_canonical();
     let record = world.envelope_record("agent", &payload);
-    world.ok(RawCommand::RequestCheck(Envelope::seal(world.scope(), &key(AGENT), &record), Bytes(payload)));
+    world.ok(RawCommand::RequestCheck { envelope: Envelope::seal(world.scope(), &key(AGENT), &record), payload: Bytes(payload) });
     let constitution = world.governance().constitution;
     let mut checked = CheckReport {
         definition_digest: check.digest(),
@@ -95,7 +95,7 @@ fn landing(world: &mut World, (old, new): (u8, u8), path: &str, checks: &[CheckR
 fn freeze(world: &mut World, proposal: &ActionProposal) -> Result<IntentDigest, Refusal> {
     let command = world.freeze_command(AGENT, "agent", proposal);
     match world.apply(command).reply? {
-        event::Accepted::Frozen(digest) => Ok(digest),
+        event::Acceptance::Frozen(digest) => Ok(digest),
         other => panic!("{other:?}"),
     }
 }
@@ -122,7 +122,7 @@ pub(crate) fn a_landing_that_touches_a_block_needs_its_checks() {
     let proposal = landing(&mut world, (7, 5), INSIDE, &[unit_check(), audit()]);
     let intent = freeze(&mut world, &proposal).unwrap();
     world.commit(intent);
-    let Some(event::Event::Committed(marker)) = world.events.last() else { panic!("no marker") };
+    let Some(event::Event::Committed { marker }) = world.events.last() else { panic!("no marker") };
     let BlockReceipt { scope, checks } = &marker.blocks[0];
     assert_eq!(*scope, block().resolve(&[INSIDE.to_owned()], ""));
     assert!(checks[0].0 == audit().name && proposal.evidence.contains(&checks[0].1));
@@ -171,7 +171,7 @@ fn receipts_and_envelopes_name_the_blocks_in_force() {
         let payload = proposal.to_canonical();
         let mut record = world.envelope_record("agent", &payload);
         record.block_id = Some(named);
-        let command = RawCommand::FreezeIntent(Envelope::seal(world.scope(), &key(AGENT), &record), Bytes(payload));
+        let command = RawCommand::FreezeIntent { envelope: Envelope::seal(world.scope(), &key(AGENT), &record), payload: Bytes(payload) };
         assert_eq!(world.apply(command).reply.err(), refusal);
     }
 }
@@ -237,7 +237,7 @@ fn a_run_ends_when_a_block_changes_and_its_gate_waits_for_the_checks_of_the_bloc
     world.run_until(RunPhase::MergeWait);
     let ended = MissionChange::Run(world.last_run().id, RunChange::Ended(RunEnd::StaleScope, None));
     world.make_change(ratify(|_| {}));
-    assert!(world.events.iter().any(|it| matches!(it, event::Event::Mission(it) if it.change == ended)));
+    assert!(world.events.iter().any(|it| matches!(it, event::Event::Mission { record: it } if it.change == ended)));
 
     for path in [INSIDE, OUTSIDE] {
         world.run_until(RunPhase::Gate);

@@ -4,7 +4,7 @@
 //! A test is `pub(super)` if `planted.rs` runs it again with a planted bug, to prove that it fails
 //! then.
 
-use redlatch_types::event::Accepted;
+use redlatch_types::event::Acceptance;
 use redlatch_types::records::*;
 use redlatch_types::*;
 
@@ -22,7 +22,7 @@ pub(super) fn refuses_a_boot_number_that_was_counted_before() {
     let mut world = World::new();
     for (generation, boot) in [(1, "first"), (2, "second"), (5, "fifth")] {
         let claim = world.boot(FIRST_VERIFIER_KEY, generation, boot);
-        assert_eq!(world.ok(claim), Accepted::BootCounted(generation));
+        assert_eq!(world.ok(claim), Acceptance::BootCounted { boot: generation });
         tick_one_second(&mut world);
     }
     for (generation, boot) in [(0, "none"), (2, "second"), (4, "skipped"), (5, "a copy")] {
@@ -74,7 +74,7 @@ fn a_replaced_verifier_starts_its_boot_count_again() {
     world.make_change(ActionPayload::VerifierSetChange(verifiers));
     assert_eq!(world.refused(old), Refusal::Unauthorized);
     let new = world.boot(new_key, 1, "first");
-    assert_eq!(world.ok(new), Accepted::BootCounted(1));
+    assert_eq!(world.ok(new), Acceptance::BootCounted { boot: 1 });
     let counted_keys: Vec<_> = world.state.authority.boots.keys().copied().collect();
     assert_eq!(counted_keys, [key(new_key).public_key()]);
 }

@@ -3,7 +3,7 @@
 
 use redlatch_journal::authority::{FirstOutcome, IntentStage, TrackedIntent, TrackedResource, TransactionStage};
 use redlatch_types::command::RawCommand;
-use redlatch_types::event::{Accepted, ChainPlace, Event};
+use redlatch_types::event::{Acceptance, RedArrival, Event};
 use redlatch_types::records::*;
 use redlatch_types::*;
 
@@ -25,7 +25,7 @@ fn add_intent_copies(world: &mut World, copies: usize, change: impl Fn(&mut Trac
 }
 
 /// The reply to a freeze by this subject, signed with key `n`.
-fn try_freeze(world: &mut World, n: u8, subject: &str) -> Result<Accepted, Refusal> {
+fn try_freeze(world: &mut World, n: u8, subject: &str) -> Result<Acceptance, Refusal> {
     let proposal = world.proposal(subject, MAIN, NO_COMMIT, 7);
     let command = world.freeze_command(n, subject, &proposal);
     world.apply(command).reply
@@ -71,7 +71,7 @@ fn bounds_the_intents_of_all_subjects() {
 #[test]
 fn bounds_the_remembered_outcomes_of_a_subject() {
     let mut world = World::new();
-    let first = FirstOutcome { payload_digest: Digest::ZERO, accepted: Accepted::Checkpointed, expires_at: u64::MAX };
+    let first = FirstOutcome { payload_digest: Digest::ZERO, accepted: Acceptance::Checkpointed, expires_at: u64::MAX };
     let remembered = (1..limits::IDEMPOTENCY_PER_SUBJECT_MAX).map(|n| (EventId(numbered_digest(n)), first.clone()));
     let remembered = remembered.collect();
     world.state.authority.idempotency.insert(id("agent"), remembered);
@@ -92,7 +92,7 @@ fn bounds_the_resources_with_a_head() {
         resources.insert(ResourceId(numbered_digest(n)), stored);
     }
     let capability = world.authorize(digest);
-    let prepare = RawCommand::Prepare(digest, capability);
+    let prepare = RawCommand::Prepare { intent_digest: digest, capability_id: capability };
     assert_eq!(world.refused(prepare.clone()), Refusal::LimitExceeded);
     // A known resource needs no new place, and one free place is enough.
     let resources = &mut world.state.authority.resources;
@@ -136,9 +136,9 @@ fn broken_and_early_reds_are_kept_apart_up_to_a_bound() {
     }
     let before = world.state.clone();
     for (expected, command, other) in [
-        (ChainPlace::Unreadable, unreadable(&world, 200), unreadable(&world, 201)),
-        (ChainPlace::Broken, fork(&world), unreadable(&world, 201)),
-        (ChainPlace::Early, early(&world), {
+        (RedArrival::Unreadable, unreadable(&world, 200), unreadable(&world, 201)),
+        (RedArrival::Broken, fork(&world), unreadable(&world, 201)),
+        (RedArrival::Early, early(&world), {
             let mut later = Outbox::new();
             later.number = 2_000;
             later.red(&world, &RedScope::Everything)
@@ -149,7 +149,7 @@ fn broken_and_early_reds_are_kept_apart_up_to_a_bound() {
         let chain_places: Vec<_> = last.events.iter().filter_map(chain_place).collect();
         assert_eq!(chain_places, [expected], "the last free place must be usable");
         let one_too_many = world.apply(other);
-        assert_eq!((one_too_many.events, one_too_many.reply), (vec![], Ok(Accepted::Latched(vec![]))), "{expected:?}");
+        assert_eq!((one_too_many.events, one_too_many.reply), (vec![], Ok(Acceptance::Latched(vec![]))), "{expected:?}");
     }
     // Once the list is full of unreadable REDs, a broken RED adds no ground either.
     world.state = before;
@@ -158,9 +158,9 @@ fn broken_and_early_reds_are_kept_apart_up_to_a_bound() {
     assert!(world.apply(one_too_many).events.is_empty());
 }
 
-fn chain_place(event: &Event) -> Option<ChainPlace> {
+fn chain_place(event: &Event) -> Option<RedArrival> {
     match event {
-        Event::RedLatched(_, chain_place, ..) => Some(*chain_place),
+        Event::RedLatched { arrival: chain_place, .. } => Some(*chain_place),
         _ => None,
     }
 }
@@ -173,7 +173,7 @@ fn bounds_the_parts_of_a_command() {
     for (n, expected) in
         [(limits::BATCH_COMMANDS_MAX, Refusal::TimeStale), (limits::BATCH_COMMANDS_MAX + 1, Refusal::LimitExceeded)]
     {
-        let command = RawCommand::Tick(number, vec![reading.clone(); n]);
+        let command = RawCommand::Tick { tick: number, readings: vec![reading.clone(); n] };
         assert_eq!(world.refused(command), expected, "{n} readings");
     }
     let digest = world.freeze_landing(MAIN, NO_COMMIT, 1);
@@ -229,7 +229,7 @@ fn counts_each_action_once_against_its_own_grant() {
     // An expired preparation uses no budget.
     let two = world.freeze_landing("refs/heads/two", NO_COMMIT, 9);
     let capability = world.authorize(two);
-    let prepare = RawCommand::Prepare(two, capability);
+    let prepare = RawCommand::Prepare { intent_digest: two, capability_id: capability };
     assert_eq!(world.refused(prepare.clone()), Refusal::BudgetExceeded);
     world.tick(world.now() + limits::PREPARE_TTL_MS);
     world.ok(prepare);
@@ -250,7 +250,7 @@ fn an_abort_does_not_release_a_resource_that_another_transaction_holds() {
     let first = world.prepare(one);
     world.tick(world.now() + limits::PREPARE_TTL_MS);
     let second = world.prepare(two);
-    world.ok(RawCommand::Abort(first, AbortReason::Expired));
+    world.ok(RawCommand::Abort { transaction_id: first, reason: AbortReason::Expired });
     let resource = world.intent(two).payload.resource().id();
     let stored = &world.state.authority.resources[&resource];
     assert_eq!(stored.reserved_by, Some(second));

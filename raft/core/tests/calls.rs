@@ -26,7 +26,7 @@ pub(super) fn proposal(world: &World, payload: CallPayload, grant: Option<GrantI
 fn judge(world: &mut World, payload: CallPayload, grant: Option<GrantId>) -> Result<AuthorityVariant, Refusal> {
     let command = world.freeze_command(AGENT, "agent", &proposal(world, payload, grant));
     match world.apply(command).reply? {
-        event::Accepted::Frozen(intent) => Ok(world.intent(intent).required_authority_variant),
+        event::Acceptance::Frozen(intent) => Ok(world.intent(intent).required_authority_variant),
         other => panic!("{other:?}"),
     }
 }

@@ -4,16 +4,16 @@
 //! is early. Two different REDs with the same number are a fork.
 
 use redlatch_types::command::RawCommand;
-use redlatch_types::event::{Accepted, ChainPlace, Event};
+use redlatch_types::event::{Acceptance, RedArrival, Event};
 use redlatch_types::mandate::NegativeVerb;
 use redlatch_types::records::*;
 use redlatch_types::*;
 
 use super::world::*;
 
-fn chain_place(event: &Event) -> Option<ChainPlace> {
+fn chain_place(event: &Event) -> Option<RedArrival> {
     match event {
-        Event::RedLatched(_, chain_place, ..) => Some(*chain_place),
+        Event::RedLatched { arrival: chain_place, .. } => Some(*chain_place),
         _ => None,
     }
 }
@@ -28,7 +28,7 @@ fn a_repeated_fork_returns_its_own_latch() {
     assert_ne!(first, second);
     for (red, latch) in [(honest, first), (fork, second)] {
         let again = world.apply(red);
-        assert_eq!(again.reply, Ok(Accepted::Latched(vec![latch])));
+        assert_eq!(again.reply, Ok(Acceptance::Latched(vec![latch])));
         assert!(again.events.is_empty());
     }
 }
@@ -44,9 +44,9 @@ fn detects_two_early_reds_with_one_number_as_a_fork() {
     let one = early(&world, "agent");
     let other = early(&world, "other");
     let first = world.apply(one.clone());
-    assert_eq!(first.events.iter().find_map(chain_place), Some(ChainPlace::Early));
+    assert_eq!(first.events.iter().find_map(chain_place), Some(RedArrival::Early));
     let second = world.apply(other);
-    assert_eq!(second.events.iter().find_map(chain_place), Some(ChainPlace::Broken));
+    assert_eq!(second.events.iter().find_map(chain_place), Some(RedArrival::Broken));
     assert!(world.apply(one).events.is_empty());
 }
 
@@ -61,9 +61,9 @@ fn detects_a_fork_at_the_number_of_an_early_red() {
     (outbox.number, outbox.root) = (number, root);
     let fork = outbox.red(&world, &RedScope::Subject(id("gate")));
     for (red, expected) in [
-        (early.clone(), Some(ChainPlace::Early)),
-        (first, Some(ChainPlace::Next)),
-        (fork, Some(ChainPlace::Broken)),
+        (early.clone(), Some(RedArrival::Early)),
+        (first, Some(RedArrival::Next)),
+        (fork, Some(RedArrival::Broken)),
         (early, None),
     ] {
         let latched = world.apply(red);
@@ -95,28 +95,28 @@ fn treats_an_archived_number_below_the_watermark_as_a_repeat() {
     }
     let entries = outbox.entries.clone();
     let latches = world.ok(RawCommand::LatchRed(entries.clone()));
-    let Accepted::Latched(latches) = latches else {
+    let Acceptance::Latched(latches) = latches else {
         panic!("the RED must be latched");
     };
     let first = RawCommand::LatchRed(vec![entries[0].clone()]);
     let repeated = world.apply(first.clone());
-    assert_eq!(repeated.reply, Ok(Accepted::Latched(vec![latches[0]])));
+    assert_eq!(repeated.reply, Ok(Acceptance::Latched(vec![latches[0]])));
     let fork = Outbox::new().red(&world, &RedScope::Subject(id("gate")));
     let forked = world.apply(fork);
-    assert_eq!(forked.events.iter().find_map(chain_place), Some(ChainPlace::Broken));
+    assert_eq!(forked.events.iter().find_map(chain_place), Some(RedArrival::Broken));
     world.stop(latches[0]);
     let ack = world.ack(latches[0], 1);
     world.ok(ack);
     world.state.authority.latches.clear();
     let archived = world.apply(first);
-    assert_eq!((archived.events, archived.reply), (vec![], Ok(Accepted::Latched(vec![]))));
+    assert_eq!((archived.events, archived.reply), (vec![], Ok(Acceptance::Latched(vec![]))));
     // The last RED in order is still compared, although its latch is archived.
     let mut fork = Outbox::new();
     fork.number = 1;
     let fork = fork.red(&world, &RedScope::Subject(id("gate")));
     let before = world.state.clone();
     let forked = world.apply(fork);
-    assert_eq!(forked.events.iter().find_map(chain_place), Some(ChainPlace::Broken));
+    assert_eq!(forked.events.iter().find_map(chain_place), Some(RedArrival::Broken));
     world.state = before;
     let verdict = Outbox::verdict(&RedScope::Subject(id("agent")), &[], None);
     let verdict = Bytes(verdict.to_canonical());
@@ -156,7 +156,7 @@ fn m1_i30_a_stop_aborts_what_is_prepared_in_its_scope_and_nothing_else() {
         .events
         .iter()
         .filter_map(|event| match event {
-            Event::Aborted(id, ..) => Some(*id),
+            Event::Aborted { transaction_id: id, .. } => Some(*id),
             _ => None,
         })
         .collect();
@@ -186,7 +186,7 @@ fn m1_i31_a_stop_does_no_more_than_its_verbs() {
     assert!(world.state.authority.transactions.contains_key(&prepared));
     assert_eq!(world.governance().grants, before);
     let marker = world.events.iter().find_map(|event| match event {
-        Event::SafetyCommitted(marker) => Some(marker.compensates.clone()),
+        Event::SafetyCommitted { marker } => Some(marker.compensates.clone()),
         _ => None,
     });
     assert_eq!(marker, Some(Vec::new()));

@@ -3,7 +3,7 @@
 
 use redlatch_journal::authority::Governance;
 use redlatch_types::command::RawCommand;
-use redlatch_types::event::Accepted;
+use redlatch_types::event::Acceptance;
 use redlatch_types::records::*;
 use redlatch_types::*;
 
@@ -124,9 +124,9 @@ fn refuses_changes_that_have_no_effect() {
             }),
             Refusal::KernelFloor,
         ),
-        (grant_change(GrantPayload::Demote(agent, Tier::A3)), Refusal::KernelFloor),
-        (grant_change(GrantPayload::Demote(agent, Tier::A4)), Refusal::KernelFloor),
-        (grant_change(GrantPayload::Demote(unknown, Tier::A0)), Refusal::WrongState),
+        (grant_change(GrantPayload::Demote { grant_id: agent, tier: Tier::A3 }), Refusal::KernelFloor),
+        (grant_change(GrantPayload::Demote { grant_id: agent, tier: Tier::A4 }), Refusal::KernelFloor),
+        (grant_change(GrantPayload::Demote { grant_id: unknown, tier: Tier::A0 }), Refusal::WrongState),
         (grant_change(GrantPayload::Revoke(unknown)), Refusal::WrongState),
         (reset(&[]), Refusal::KernelFloor),
         (reset(&[1, 1]), Refusal::KernelFloor),
@@ -142,7 +142,7 @@ fn refuses_changes_that_have_no_effect() {
     for (index, (payload, refusal)) in cases.into_iter().enumerate() {
         assert_eq!(world.refused_change(payload), refusal, "{index}");
     }
-    world.make_change(grant_change(GrantPayload::Demote(agent, Tier::A2)));
+    world.make_change(grant_change(GrantPayload::Demote { grant_id: agent, tier: Tier::A2 }));
     let agent = world.grant("agent");
     world.make_change(grant_change(GrantPayload::Revoke(agent)));
     // A revocation removes one grant and keeps those of other subjects.
@@ -213,7 +213,7 @@ fn bounds_grants_subjects_and_keys() {
     let key_of_bob = |n| EnrolledKey { subject_id: id("bob"), ..human_key("bob", n) };
     let key = key_change(KeyPayload::Enrol(key_of_bob(70)));
     let old = human_key("bob", DEPUTY).id();
-    let rotated = key_change(KeyPayload::Rotate(old, key_of_bob(70)));
+    let rotated = key_change(KeyPayload::Rotate { old_id: old, key: key_of_bob(70) });
     for payload in [&new_grant, &enrolled, &key, &rotated] {
         world.freeze_change(payload.clone());
     }
@@ -308,16 +308,16 @@ fn enforces_each_rule_for_approval_keys() {
         ("revoked", Enrol(fresh(|k| k.revoked_at = Some(START))), Refusal::KernelFloor),
         ("rotated", Enrol(fresh(|k| k.rotated_at = Some(START))), Refusal::KernelFloor),
         ("of an unknown person", Enrol(fresh(|k| k.subject_id = id("nobody"))), Refusal::KernelFloor),
-        ("unknown", Rotate(unknown, fresh(|_| {})), Refusal::WrongState),
-        ("to another person", Rotate(bobs_key.id(), fresh(|k| k.subject_id = id("alice"))), Refusal::KernelFloor),
+        ("unknown", Rotate { old_id: unknown, key: fresh(|_| {}) }, Refusal::WrongState),
+        ("to another person", Rotate { old_id: bobs_key.id(), key: fresh(|k| k.subject_id = id("alice")) }, Refusal::KernelFloor),
         (
             "for other actions",
-            Rotate(bobs_key.id(), fresh(|k| k.scopes = vec![ActionClass::Land])),
+            Rotate { old_id: bobs_key.id(), key: fresh(|k| k.scopes = vec![ActionClass::Land]) },
             Refusal::KernelFloor,
         ),
         (
             "to an invalid key",
-            Rotate(bobs_key.id(), fresh(|k| k.public_key = Bytes(vec![1; 77]))),
+            Rotate { old_id: bobs_key.id(), key: fresh(|k| k.public_key = Bytes(vec![1; 77])) },
             Refusal::KernelFloor,
         ),
         ("unknown", Revoke(unknown), Refusal::WrongState),
@@ -337,8 +337,8 @@ fn enforces_each_rule_for_approval_keys() {
     let software_key = key_change(Enrol(fresh(|_| {})));
     assert_eq!(world.refused_change(software_key), Refusal::KernelFloor);
     world.state = before;
-    world.make_change(key_change(Rotate(bobs_key.id(), fresh(|_| {}))));
-    let again = key_change(Rotate(bobs_key.id(), fresh(|k| k.credential_id = Bytes(vec![9; 16]))));
+    world.make_change(key_change(Rotate { old_id: bobs_key.id(), key: fresh(|_| {}) }));
+    let again = key_change(Rotate { old_id: bobs_key.id(), key: fresh(|k| k.credential_id = Bytes(vec![9; 16])) });
     assert_eq!(world.refused_change(again), Refusal::WrongState, "the key is already revoked");
     let again = key_change(Revoke(bobs_key.id()));
     assert_eq!(world.refused_change(again), Refusal::WrongState, "the key is already revoked");
@@ -515,7 +515,7 @@ fn refuses_a_quorum_key_of_an_earlier_epoch() {
     }
     let command = activation(&world, 2, 2);
     let accepted = world.ok(command);
-    assert_eq!(accepted, Accepted::QuorumKeyActivated(KeyEpoch(2)));
+    assert_eq!(accepted, Acceptance::QuorumKeyActivated(KeyEpoch(2)));
 }
 
 /// The constitution lists the seats by name and not by number.

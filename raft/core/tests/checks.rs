@@ -16,7 +16,7 @@ fn landing(world: &World, commit: u8) -> ActionProposal {
 fn frozen(world: &mut World, proposal: &ActionProposal) -> Result<AuthorityVariant, Refusal> {
     let command = world.freeze_command(AGENT, "agent", proposal);
     match world.apply(command).reply? {
-        event::Accepted::Frozen(digest) => Ok(world.intent(digest).required_authority_variant),
+        event::Acceptance::Frozen(digest) => Ok(world.intent(digest).required_authority_variant),
         other => panic!("{other:?}"),
     }
 }

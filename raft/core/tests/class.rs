@@ -4,7 +4,7 @@ use redlatch_journal::development::genesis_at;
 use redlatch_journal::founding::on_one_server;
 use redlatch_journal::replay::decide_again;
 use redlatch_journal::summary::root_act as root_act_text;
-use redlatch_types::checkpoint::Stage;
+use redlatch_types::checkpoint::DeploymentStage;
 use redlatch_types::command::RawCommand;
 use redlatch_types::limits::ONE_SERVER_LEVEL;
 use redlatch_types::records::*;
@@ -49,7 +49,7 @@ fn a_founding_on_one_server_keeps_the_rules_of_production() {
         let command = seal_genesis(&on_one_server(genesis, &[]));
         assert_eq!(World::before_genesis().refused(command), Refusal::BadGenesis, "{case}");
     }
-    assert_eq!(on_one_server(production(trial()), &[]).origin().stage, Stage::OneServer);
+    assert_eq!(on_one_server(production(trial()), &[]).origin().stage, DeploymentStage::OneServer);
 }
 
 #[test]

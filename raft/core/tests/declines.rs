@@ -2,7 +2,7 @@
 
 use redlatch_journal::authority::RecordedAnswer;
 use redlatch_types::command::RawCommand;
-use redlatch_types::event::{Accepted, Event};
+use redlatch_types::event::{Acceptance, Event};
 use redlatch_types::records::*;
 use redlatch_types::*;
 
@@ -25,7 +25,7 @@ fn approve(world: &mut World, intent: IntentDigest, person: &mut Person) {
 }
 
 fn declined(intent: IntentDigest, person: &str) -> Event {
-    Event::Declined(intent, id(person), Text::lossy("too late"))
+    Event::Declined { intent_digest: intent, person: id(person), reason: Text::lossy("too late") }
 }
 
 #[test]
@@ -35,7 +35,7 @@ pub(super) fn the_last_answer_of_a_person_counts() {
     let intent = world.freeze_revocation("other");
     approve(&mut world, intent, &mut alice);
     let command = decline(&mut world, intent, &mut alice);
-    assert_eq!(world.ok(command), Accepted::DeclineRecorded(intent));
+    assert_eq!(world.ok(command), Acceptance::DeclineRecorded(intent));
     assert_eq!(world.state.authority.approvals_of(intent).count(), 0);
     let declines: Vec<_> = world.state.authority.declines_of(intent).collect();
     assert_eq!(declines, [(&id("alice"), &Text::lossy("too late"))]);
@@ -55,14 +55,14 @@ pub(super) fn an_intent_ends_once_too_few_persons_remain() {
     let intent = world.freeze_revocation("other");
     let command = decline(&mut world, intent, &mut bob);
     let first = world.apply(command.clone());
-    assert!(matches!(&first.events[..], [Event::DeclineRecorded(..)]));
+    assert!(matches!(&first.events[..], [Event::DeclineRecorded { .. }]));
     let repeat = world.apply(command);
-    assert_eq!(repeat.reply, Ok(Accepted::DeclineRecorded(intent)));
+    assert_eq!(repeat.reply, Ok(Acceptance::DeclineRecorded(intent)));
     assert_eq!(repeat.events, []);
 
     let command = decline(&mut world, intent, &mut alice);
     let last = world.apply(command.clone());
-    assert_eq!(last.reply, Ok(Accepted::DeclineRecorded(intent)));
+    assert_eq!(last.reply, Ok(Acceptance::DeclineRecorded(intent)));
     assert_eq!(last.events.last(), Some(&declined(intent, "alice")));
     let authority = &world.state.authority;
     assert!(!authority.intents.contains_key(&intent));

@@ -54,16 +54,16 @@ fn with_signed_empty_records(world: &World, command: RawCommand) -> RawCommand {
             let genesis = Genesis::draw(&mut Gen::empty());
             RawCommand::Bootstrap(Envelope::seal(genesis.scope(), &key(ROOT), &genesis))
         }
-        RawCommand::Tick(number, _) => {
+        RawCommand::Tick { tick: number, .. } => {
             let readings = (1..=3).map(|n| sealed_empty::<ClockReading>(world, node_key(n)));
-            RawCommand::Tick(number, readings.collect())
+            RawCommand::Tick { tick: number, readings: readings.collect() }
         }
         RawCommand::ActivateQuorumKey(_) => {
             let confirmations = VERIFIERS.map(|(_, n, _)| sealed_empty::<KeyConfirmation>(world, n));
             RawCommand::ActivateQuorumKey(confirmations.to_vec())
         }
-        RawCommand::FreezeIntent(_, payload) => {
-            RawCommand::FreezeIntent(sealed_empty::<CommandHeader>(world, AGENT), payload)
+        RawCommand::FreezeIntent { payload, .. } => {
+            RawCommand::FreezeIntent { envelope: sealed_empty::<CommandHeader>(world, AGENT), payload }
         }
         RawCommand::Authorize(_) => RawCommand::Authorize(Box::new(Authorization {
             intent_digest: IntentDigest(Digest::ZERO),
@@ -72,15 +72,15 @@ fn with_signed_empty_records(world: &World, command: RawCommand) -> RawCommand {
             sheet: SealList::draw(&mut Gen::empty()),
             decision: sealed_empty::<QuorumDecision>(world, GROUP),
         })),
-        RawCommand::Withdraw(_, payload) => RawCommand::Withdraw(sealed_empty::<CommandHeader>(world, AGENT), payload),
+        RawCommand::Withdraw { payload, .. } => RawCommand::Withdraw { envelope: sealed_empty::<CommandHeader>(world, AGENT), payload },
         RawCommand::ClaimEffect(_) => RawCommand::ClaimEffect(sealed_empty::<EffectClaim>(world, GATE)),
         RawCommand::ReportOutcome(_) => RawCommand::ReportOutcome(sealed_empty::<EffectOutcome>(world, GATE)),
         RawCommand::PrepareSafety(_) => RawCommand::PrepareSafety(sealed_empty::<SafetyCapability>(world, ACTUATOR)),
         RawCommand::AcknowledgeOutbox(_) => RawCommand::AcknowledgeOutbox(sealed_empty::<OutboxAck>(world, SENTINEL)),
         // An empty RED with a valid signature is latched. A test below covers it.
         RawCommand::LatchRed(_) => RawCommand::LatchRed(Vec::new()),
-        RawCommand::OpenChallenge(_, payload) => {
-            RawCommand::OpenChallenge(sealed_empty::<CommandHeader>(world, AGENT), payload)
+        RawCommand::OpenChallenge { payload, .. } => {
+            RawCommand::OpenChallenge { envelope: sealed_empty::<CommandHeader>(world, AGENT), payload }
         }
         RawCommand::AuthorizeHuman(mut authorization) => {
             authorization.green = sealed_empty::<SentinelVerdict>(world, SENTINEL);
@@ -96,17 +96,14 @@ fn with_signed_empty_records(world: &World, command: RawCommand) -> RawCommand {
             RawCommand::RaiseFeatureLevel(supports.collect())
         }
         RawCommand::Rejoin(_) => RawCommand::Rejoin(sealed_empty::<Rejoin>(world, node_key(1))),
-        RawCommand::ProveStopPath(..) => RawCommand::ProveStopPath(
-            sealed_empty::<TestPulse>(world, SENTINEL),
-            sealed_empty::<PulseHeard>(world, ACTUATOR),
-        ),
+        RawCommand::ProveStopPath { .. } => RawCommand::ProveStopPath { pulse: sealed_empty::<TestPulse>(world, SENTINEL), confirmation: sealed_empty::<PulseHeard>(world, ACTUATOR) },
         RawCommand::CountBoot(_) => RawCommand::CountBoot(sealed_empty::<BootClaim>(world, VERIFIERS[0].1)),
-        RawCommand::Mission(_, payload) => RawCommand::Mission(sealed_empty::<CommandHeader>(world, AGENT), payload),
-        RawCommand::RequestCheck(_, payload) => {
-            RawCommand::RequestCheck(sealed_empty::<CommandHeader>(world, AGENT), payload)
+        RawCommand::Mission { payload, .. } => RawCommand::Mission { envelope: sealed_empty::<CommandHeader>(world, AGENT), payload },
+        RawCommand::RequestCheck { payload, .. } => {
+            RawCommand::RequestCheck { envelope: sealed_empty::<CommandHeader>(world, AGENT), payload }
         }
-        RawCommand::Evidence(_, payload) => RawCommand::Evidence(sealed_empty::<CommandHeader>(world, AGENT), payload),
-        RawCommand::Queue(_, payload) => RawCommand::Queue(sealed_empty::<CommandHeader>(world, AGENT), payload),
+        RawCommand::Evidence { payload, .. } => RawCommand::Evidence { envelope: sealed_empty::<CommandHeader>(world, AGENT), payload },
+        RawCommand::Queue { payload, .. } => RawCommand::Queue { envelope: sealed_empty::<CommandHeader>(world, AGENT), payload },
         RawCommand::ReportCheck(_) => RawCommand::ReportCheck(sealed_empty::<GateReceipt>(world, GATE)),
         RawCommand::ReportGate(_) => RawCommand::ReportGate(sealed_empty::<GateReport>(world, GATE)),
         RawCommand::VerifyMission(mut reading) => {
@@ -119,9 +116,9 @@ fn with_signed_empty_records(world: &World, command: RawCommand) -> RawCommand {
         | RawCommand::AdvanceRoster(..)
         | RawCommand::RecordDecline(..)
         | RawCommand::Activate(..)
-        | RawCommand::Prepare(..)
+        | RawCommand::Prepare { .. }
         | RawCommand::Commit(..)
-        | RawCommand::Abort(..)
+        | RawCommand::Abort { .. }
         | RawCommand::StoreSafetyIntent(..)
         | RawCommand::ClaimSafety(..)
         | RawCommand::FinishSafety(..)
@@ -182,8 +179,8 @@ fn an_empty_payload_under_a_good_envelope_is_refused() {
     let mut world = World::new();
     let proposal = ActionProposal::draw(&mut Gen::empty()).to_canonical();
     let withdrawal = Withdrawal::draw(&mut Gen::empty()).to_canonical();
-    let freeze_intent = |envelope, payload| RawCommand::FreezeIntent(envelope, payload);
-    let withdraw = |envelope, payload| RawCommand::Withdraw(envelope, payload);
+    let freeze_intent = |envelope, payload| RawCommand::FreezeIntent { envelope, payload };
+    let withdraw = |envelope, payload| RawCommand::Withdraw { envelope, payload };
     type Wrap = fn(Envelope, Bytes) -> RawCommand;
     let cases: [(&[u8], Wrap); 4] =
         [(&proposal, freeze_intent), (&withdrawal, withdraw), (&[], freeze_intent), (&[], withdraw)];

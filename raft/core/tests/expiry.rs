@@ -3,7 +3,7 @@
 use redlatch_journal::authority::{Authority, IntentStage};
 use redlatch_journal::{EntryId, IndexKey, State};
 use redlatch_types::command::RawCommand;
-use redlatch_types::event::Accepted;
+use redlatch_types::event::Acceptance;
 use redlatch_types::mandate::NegativeVerb;
 use redlatch_types::records::*;
 use redlatch_types::*;
@@ -28,7 +28,7 @@ fn a_repeated_step_gets_its_first_answer_and_writes_no_event() {
         panic!("the intent must be decided");
     };
     let capability = permit.capability.id();
-    check_repeat(&mut world, RawCommand::Prepare(digest, capability));
+    check_repeat(&mut world, RawCommand::Prepare { intent_digest: digest, capability_id: capability });
     let id = PositiveTransaction::id_of(&capability);
     check_repeat(&mut world, RawCommand::Commit(id));
     let claim = world.claim(id, MarkerNumber(1));
@@ -90,7 +90,7 @@ fn m1_i14_refuses_expired_records_that_are_still_in_the_state() {
     };
     permit.capability.expires_at = now;
     let capability = permit.capability.id();
-    let prepare = RawCommand::Prepare(digest, capability);
+    let prepare = RawCommand::Prepare { intent_digest: digest, capability_id: capability };
     assert_eq!(world.refused(prepare), Refusal::Expired);
     let digest = world.freeze_landing("refs/heads/side", NO_COMMIT, 8);
     let id = world.prepare(digest);
@@ -120,7 +120,7 @@ fn envelopes_proposals_and_activations_end_to_the_millisecond() {
         let mut record = world.envelope_record("agent", &payload);
         record.expires_at = expires_at;
         let envelope = Envelope::seal(world.scope(), &key(AGENT), &record);
-        let outcome = world.apply(RawCommand::FreezeIntent(envelope, Bytes(payload.clone())));
+        let outcome = world.apply(RawCommand::FreezeIntent { envelope, payload: Bytes(payload.clone()) });
         assert_eq!(outcome.reply.map(|_| ()), expected, "{}", expires_at - now);
     }
     let mut proposal = world.proposal("agent", MAIN, NO_COMMIT, 7);
@@ -135,7 +135,7 @@ fn envelopes_proposals_and_activations_end_to_the_millisecond() {
     let digest = world.freeze(command);
     let capability = world.decide(digest);
     let id = PositiveTransaction::id_of(&capability);
-    world.ok(RawCommand::Prepare(digest, capability));
+    world.ok(RawCommand::Prepare { intent_digest: digest, capability_id: capability });
     world.ok(RawCommand::Commit(id));
     let before = world.state.clone();
     world.tick(now + 5 * MINUTE);
@@ -182,10 +182,10 @@ fn m1_i14_nothing_issued_for_an_intent_outlives_it() {
         let votes = votes.iter().map(|(v, verdict)| world.vote(digest, *v, *verdict));
         let votes = votes.collect();
         let authorization = world.authorization_with_votes(digest, green, votes);
-        let Accepted::Authorized(capability) = world.ok(RawCommand::Authorize(Box::new(authorization))) else {
+        let Acceptance::Authorized(capability) = world.ok(RawCommand::Authorize(Box::new(authorization))) else {
             panic!("the intent must be decided");
         };
-        world.ok(RawCommand::Prepare(digest, capability));
+        world.ok(RawCommand::Prepare { intent_digest: digest, capability_id: capability });
         let id = PositiveTransaction::id_of(&capability);
         let prepared = &world.state.authority.transactions[&id].transaction;
         assert_eq!(prepared.expires_at, now + 1);
@@ -214,7 +214,7 @@ fn expired_records_leave_the_state() {
     check_removed_at(&mut world, digest, start + 60 * MINUTE);
     let capability = world.authorize(digest);
     check_removed_at(&mut world, digest, start + limits::CAPABILITY_TTL_MS);
-    world.ok(RawCommand::Prepare(digest, capability));
+    world.ok(RawCommand::Prepare { intent_digest: digest, capability_id: capability });
     check_removed_at(&mut world, digest, start + 60 * MINUTE);
     let id = PositiveTransaction::id_of(&capability);
     world.ok(RawCommand::Commit(id));
@@ -278,7 +278,7 @@ fn each_stop_condition_suffices_alone() {
         let IntentStage::Authorized(permit) = stage else {
             panic!("the intent must be decided");
         };
-        let prepare = RawCommand::Prepare(digest, permit.capability.id());
+        let prepare = RawCommand::Prepare { intent_digest: digest, capability_id: permit.capability.id() };
         assert_eq!(world.refused(prepare), refusal);
     }
     // A live intent cannot be frozen again, even if its first outcome is forgotten.
@@ -348,7 +348,7 @@ fn a_refusal_for_another_organism_epoch_writes_no_audit_line() {
     let mut scope = world.scope();
     scope.organism_epoch += 1;
     let envelope = Envelope::seal(scope, &key(AGENT), &record);
-    let outcome = world.apply(RawCommand::FreezeIntent(envelope, Bytes(payload)));
+    let outcome = world.apply(RawCommand::FreezeIntent { envelope, payload: Bytes(payload) });
     assert_eq!(outcome.reply, Err(Refusal::WrongOrganism));
     assert_eq!(outcome.events, []);
 }

@@ -91,7 +91,7 @@ impl Promises {
 fn state_root_from(node: &Node, position: u64) -> Option<EntryMark> {
     let leaves = node.leaves(position, u64::MAX).expect("readable");
     leaves.iter().find_map(|leaf| match Event::from_canonical(leaf) {
-        Ok(Event::StateRoot(root)) => Some((root.term, root.index)),
+        Ok(Event::StateRoot { root }) => Some((root.term, root.index)),
         _ => None,
     })
 }

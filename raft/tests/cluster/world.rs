@@ -27,7 +27,7 @@ use redlatch_raft::shared::WallClock;
 use redlatch_store::{Image, SimDisk, SimEngine};
 use redlatch_types::chain::TrustedRoster;
 use redlatch_types::command::RawCommand;
-use redlatch_types::event::Accepted;
+use redlatch_types::event::Acceptance;
 use redlatch_types::policy::Policy;
 use redlatch_types::records::{
     ActionPayload, Genesis, Grievance, GrievanceCause, Rejoin, Roster, RosterNode, RosterPayload, Seat,
@@ -467,7 +467,7 @@ impl Cluster {
     }
 
     /// Commits a command that must be accepted. A repeat gets the first outcome.
-    pub(crate) async fn submit(&self, command: &RawCommand) -> Accepted {
+    pub(crate) async fn submit(&self, command: &RawCommand) -> Acceptance {
         let committed = self.commit_without(0, command.to_canonical()).await;
         committed.outcome.reply.expect("accepted")
     }
@@ -648,11 +648,11 @@ impl Persons {
         world.state = cluster.state().await;
         let proposal = world.change(ActionPayload::RosterChange(Box::new(change)));
         let freeze = world.freeze_command(journal::GOVERNOR, "governor", &proposal);
-        let Accepted::Frozen(intent) = cluster.submit(&freeze).await else {
+        let Acceptance::Frozen(intent) = cluster.submit(&freeze).await else {
             panic!("not frozen");
         };
         let open = world.challenge_command(intent, alice);
-        let Accepted::ChallengeIssued(challenge) = cluster.submit(&open).await else {
+        let Acceptance::ChallengeIssued(challenge) = cluster.submit(&open).await else {
             panic!("no challenge");
         };
         world.state = cluster.state().await;
@@ -660,11 +660,11 @@ impl Persons {
         cluster.submit(&journal::record(&approval)).await;
         cluster.submit(&world.pulse(world.now())).await;
         let authorize = world.human_authorization(intent, Vec::new());
-        let Accepted::Authorized(capability) = cluster.submit(&authorize).await else {
+        let Acceptance::Authorized(capability) = cluster.submit(&authorize).await else {
             panic!("not authorized");
         };
-        let prepare = RawCommand::Prepare(intent, capability);
-        let Accepted::Prepared(transaction) = cluster.submit(&prepare).await else {
+        let prepare = RawCommand::Prepare { intent_digest: intent, capability_id: capability };
+        let Acceptance::Prepared(transaction) = cluster.submit(&prepare).await else {
             panic!("not prepared");
         };
         cluster.submit(&RawCommand::Commit(transaction)).await;

@@ -84,7 +84,7 @@ impl Fork {
     pub fn receipt(&self) -> Option<Receipt> {
         let index = REPLACED_LEAF as u64;
         let hashes = Tree::of(&self.leaves).proof(index)?;
-        let proof = TlogProof { index, hashes, head: self.note.clone() };
+        let proof = TlogProof { index, hashes, tree_head: self.note.clone() };
         let leaf = self.leaves.get(REPLACED_LEAF)?.clone();
         Some(Receipt { leaf, proof })
     }

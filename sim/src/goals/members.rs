@@ -105,7 +105,7 @@ pub(super) fn spare_key(organism: &Organism, governance: &Governance, number: u6
     };
     let change = match (is_valid(&first), is_valid(&second)) {
         (None, _) => KeyPayload::Enrol(first),
-        (Some(true), _) => KeyPayload::Rotate(first.id(), second),
+        (Some(true), _) => KeyPayload::Rotate { old_id: first.id(), key: second },
         (Some(false), Some(true)) => KeyPayload::Revoke(second.id()),
         (Some(false), _) => return NextStep::Done,
     };

@@ -191,9 +191,9 @@ pub(crate) fn reset(state: &Authority) -> Option<NextStep> {
 
 #[cfg(test)]
 mod tests {
-    use redlatch_types::event::{Ground, GroundCause};
+    use redlatch_types::event::{StopInForce, StopCause};
     use redlatch_types::records::RedScope;
-    use redlatch_types::{GroundNumber, LatchNumber};
+    use redlatch_types::{StopNumber, LatchNumber};
 
     use super::*;
 
@@ -202,16 +202,16 @@ mod tests {
         let mut state = Authority::default();
         assert_eq!(reset(&state), None);
         for number in [2, 5] {
-            let ground = Ground {
-                number: GroundNumber(number),
+            let ground = StopInForce {
+                number: StopNumber(number),
                 scopes: vec![RedScope::Everything],
-                cause: GroundCause::Latch(LatchNumber(number)),
+                cause: StopCause::Latch(LatchNumber(number)),
             };
             state.stops.insert(ground.number, ground);
         }
         let Some(NextStep::Change(ActionPayload::ResetFrozen(reset))) = reset(&state) else {
             panic!("no reset of {:?}", state.stops);
         };
-        assert_eq!(reset.grounds, [GroundNumber(2), GroundNumber(5)]);
+        assert_eq!(reset.grounds, [StopNumber(2), StopNumber(5)]);
     }
 }

@@ -41,7 +41,7 @@ pub(crate) fn amend_constitution(governance: &Governance, change: impl FnOnce(&m
 /// The next step towards demoting an agent to tier A1, at which it may only propose.
 pub(super) fn demotion(governance: &Governance, agent: u64) -> NextStep {
     let grant_above_a1 = find_grant(governance, &agent_name(agent)).filter(|it| it.max_tier > Tier::A1);
-    grant_above_a1.map_or(NextStep::Done, |it| change_grant(GrantPayload::Demote(it.id(), Tier::A1)))
+    grant_above_a1.map_or(NextStep::Done, |it| change_grant(GrantPayload::Demote { grant_id: it.id(), tier: Tier::A1 }))
 }
 
 /// The next step towards revoking an agent's grant.

@@ -31,7 +31,7 @@ fn check(history: &History) -> Result<(), String> {
 
 /// Whether `fact` is a latch that covers the push, existed before the gate asked, and was not reset before the push.
 fn forbids_push(history: &History, push: &AllowedPush, position: u64, fact: &Fact) -> bool {
-    let Fact::Latched { ground, scopes, .. } = fact else {
+    let Fact::Latched { stop: ground, scopes, .. } = fact else {
         return false;
     };
     let written_us = |position| history.written.get(position).copied().unwrap_or(u64::MAX);
@@ -52,7 +52,7 @@ mod tests {
     use std::collections::BTreeSet;
 
     use redlatch_types::records::RedScope;
-    use redlatch_types::{Digest, EventId, GroundNumber, IntentDigest, LatchNumber};
+    use redlatch_types::{Digest, EventId, StopNumber, IntentDigest, LatchNumber};
 
     use super::*;
 
@@ -75,13 +75,13 @@ mod tests {
         let latched = Fact::Latched {
             record: Digest::ZERO,
             number: LatchNumber(1),
-            ground: GroundNumber(1),
+            stop: StopNumber(1),
             scopes: BTreeSet::from([RedScope::Intent(intent("stopped"))]),
         };
         history.facts.insert(2, latched);
         history.written.insert(2, 10_000_000);
         if reset {
-            let grounds = BTreeSet::from([GroundNumber(1)]);
+            let grounds = BTreeSet::from([StopNumber(1)]);
             history.facts.insert(3, Fact::Reset(grounds));
             history.written.insert(3, 20_000_000);
         }

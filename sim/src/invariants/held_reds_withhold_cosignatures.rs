@@ -72,7 +72,7 @@ mod tests {
         let latched = Fact::Latched {
             record: Digest::ZERO,
             number: LatchNumber(1),
-            ground: redlatch_types::GroundNumber(1),
+            stop: redlatch_types::StopNumber(1),
             scopes: std::collections::BTreeSet::new(),
         };
         history.facts.extend([(4, marker), (latched_at, latched)]);

@@ -30,7 +30,7 @@ fn check(history: &History) -> Result<(), String> {
 #[cfg(test)]
 mod tests {
     use redlatch_types::Digest;
-    use redlatch_types::checkpoint::{Checkpoint, Origin, Stage};
+    use redlatch_types::checkpoint::{Checkpoint, Origin, DeploymentStage};
     use redlatch_types::limits::LATEST_LEVEL;
 
     use super::*;
@@ -61,7 +61,7 @@ mod tests {
     fn rejects_a_new_head_of_the_lost_history() {
         let organism = Organism::new(Seed(1), 3, &[PERSON], LATEST_LEVEL, 1_000).id();
         let head = |history, size| Checkpoint {
-            origin: Origin { stage: Stage::Development, organism, history },
+            origin: Origin { stage: DeploymentStage::Development, organism, history },
             size,
             root: Digest::ZERO,
         };

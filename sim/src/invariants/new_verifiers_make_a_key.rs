@@ -1,7 +1,7 @@
 //! `new_verifiers_make_a_key`: after the root has replaced a verifier, no intent except a reset is decided, prepared
 //! or committed until the verifiers have generated a new key in a key ceremony.
 
-use redlatch_promises::acts::Cover;
+use redlatch_promises::acts::CoveringStops;
 
 use super::Invariant;
 use crate::history::{Fact, History};
@@ -15,7 +15,7 @@ pub(super) const INVARIANT: Invariant = Invariant {
 
 fn check(history: &History) -> Result<(), String> {
     let journal = &history.journal;
-    let is_reset = |at: &u64| journal.acts.by_position.get(at).is_some_and(|it| matches!(it.cover, Cover::Reset(_)));
+    let is_reset = |at: &u64| journal.acts.by_position.get(at).is_some_and(|it| matches!(it.cover, CoveringStops::Reset(_)));
     for (acted_at, _) in journal.replacements.acts.iter().filter(|(_, it)| it.has_verifier) {
         let ceremony = journal.replacements.ceremonies.range(*acted_at..).next().copied();
         let mut between = history.facts.range(*acted_at..ceremony.unwrap_or(u64::MAX));

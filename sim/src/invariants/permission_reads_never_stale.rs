@@ -39,7 +39,7 @@ fn check(history: &History) -> Result<(), String> {
 
 fn acknowledged_latches(history: &History) -> Vec<Latch<'_>> {
     let latches = history.facts.iter().filter_map(|(position, fact)| {
-        let Fact::Latched { record, ground, scopes, .. } = fact else {
+        let Fact::Latched { record, stop: ground, scopes, .. } = fact else {
             return None;
         };
         let is_reset = |fact: &Fact| matches!(fact, Fact::Reset(grounds) if grounds.contains(ground));
@@ -89,7 +89,7 @@ mod tests {
         }
         let scopes = BTreeSet::from([RedScope::Intent(stopped)]);
         let number = redlatch_types::LatchNumber(1);
-        let latched = Fact::Latched { record, number, ground: redlatch_types::GroundNumber(1), scopes };
+        let latched = Fact::Latched { record, number, stop: redlatch_types::StopNumber(1), scopes };
         history.facts.insert(2, latched);
         let intent = intent.map(|name| IntentDigest(Digest::of(name)));
         history.statuses.push(StatusSeen { node: 1, asked_us, intent, scope, size: 3, reds: 1 });
@@ -112,7 +112,7 @@ mod tests {
 
     #[test]
     fn accepts_free_after_the_reset_of_the_latch() {
-        let reset = |ground| Fact::Reset(BTreeSet::from([redlatch_types::GroundNumber(ground)]));
+        let reset = |ground| Fact::Reset(BTreeSet::from([redlatch_types::StopNumber(ground)]));
         let mut history = history(101, None, ScopeState::Free);
         history.facts.insert(3, reset(1));
         assert!(check(&history).is_err(), "the reset came later");

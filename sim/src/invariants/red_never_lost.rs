@@ -57,7 +57,7 @@ mod tests {
             let latched = Fact::Latched {
                 record,
                 number: redlatch_types::LatchNumber(*position),
-                ground: redlatch_types::GroundNumber(1),
+                stop: redlatch_types::StopNumber(1),
                 scopes: BTreeSet::from([RedScope::Everything]),
             };
             history.facts.insert(*position, latched);

@@ -74,7 +74,7 @@ mod tests {
         Fact::Latched {
             record: Digest::of(b"red"),
             number: LatchNumber(1),
-            ground: redlatch_types::GroundNumber(1),
+            stop: redlatch_types::StopNumber(1),
             scopes: std::collections::BTreeSet::new(),
         }
     }

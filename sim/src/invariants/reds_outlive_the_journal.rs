@@ -55,14 +55,14 @@ fn scopes_in_force(history: &History) -> impl Iterator<Item = &BTreeSet<RedScope
     });
     let reset_grounds: BTreeSet<_> = resets.flatten().copied().collect();
     history.facts.values().filter_map(move |fact| match fact {
-        Fact::Latched { ground, scopes, .. } if !reset_grounds.contains(ground) => Some(scopes),
+        Fact::Latched { stop: ground, scopes, .. } if !reset_grounds.contains(ground) => Some(scopes),
         _ => None,
     })
 }
 
 #[cfg(test)]
 mod tests {
-    use redlatch_types::{Digest, GroundNumber, LatchNumber};
+    use redlatch_types::{Digest, StopNumber, LatchNumber};
 
     use super::*;
 
@@ -70,7 +70,7 @@ mod tests {
         Fact::Latched {
             record: Digest::ZERO,
             number: LatchNumber(number),
-            ground: GroundNumber(number),
+            stop: StopNumber(number),
             scopes: BTreeSet::from([scope]),
         }
     }
@@ -95,7 +95,7 @@ mod tests {
         let wider = latched(9, RedScope::Everything);
         assert_eq!(verdict(vec![red.clone()], vec![wider.clone()]), Ok(()));
         assert!(verdict(vec![wider], vec![red.clone()]).is_err());
-        let reset = Fact::Reset(BTreeSet::from([GroundNumber(1)]));
+        let reset = Fact::Reset(BTreeSet::from([StopNumber(1)]));
         assert_eq!(verdict(vec![red, reset], vec![]), Ok(()));
     }
 }

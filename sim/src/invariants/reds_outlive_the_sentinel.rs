@@ -39,7 +39,7 @@ fn check(history: &History) -> Result<(), String> {
 mod tests {
     use std::collections::BTreeSet;
 
-    use redlatch_types::{Digest, GroundNumber, IntentDigest, LatchNumber};
+    use redlatch_types::{Digest, StopNumber, IntentDigest, LatchNumber};
 
     use super::*;
     use crate::history::HoldSeen;
@@ -53,7 +53,7 @@ mod tests {
         history.journal.replacements.acts.insert(5, Replaced { has_sentinel: true, ..Replaced::default() });
         history.facts.insert(7, Fact::Reset(BTreeSet::new()));
         assert!(check(&history).is_err());
-        let latch = Fact::Latched { record: Digest::ZERO, number: LatchNumber(1), ground: GroundNumber(2), scopes };
+        let latch = Fact::Latched { record: Digest::ZERO, number: LatchNumber(1), stop: StopNumber(2), scopes };
         history.facts.insert(6, latch);
         assert_eq!(check(&history), Ok(()));
     }

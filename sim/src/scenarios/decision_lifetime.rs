@@ -28,7 +28,7 @@ pub(super) async fn across_leaders(world: &mut World) -> Result<Workload, Failur
     }
     let transaction = coordinator.prepare_transaction(prepared_later).await?;
     replace_leader(&mut coordinator, 4).await?;
-    let prepare = RawCommand::Prepare(never_prepared.intent, never_prepared.capability);
+    let prepare = RawCommand::Prepare { intent_digest: never_prepared.intent, capability_id: never_prepared.capability };
     let expired_steps = [("PREPARE", prepare), ("COMMIT", RawCommand::Commit(transaction))];
     for (step, command) in expired_steps {
         let what = format!("{step} under the fifth leader");

@@ -6,7 +6,7 @@ use std::time::Duration;
 use redlatch_raft::proposal_queues::Class;
 use redlatch_store::SimDisk;
 use redlatch_types::command::RawCommand;
-use redlatch_types::event::Accepted;
+use redlatch_types::event::Acceptance;
 use redlatch_types::records::AbortReason;
 use redlatch_types::{Canonical, Digest, TransactionId};
 
@@ -198,7 +198,7 @@ pub(super) async fn snapshot(world: &mut World) -> Result<Workload, Failure> {
 /// Appends many entries that change nothing, with a checkpoint near the end.
 pub(super) async fn many_entries(world: &mut World) -> Result<(), Failure> {
     // No transaction has this id, so the abort has no effect.
-    let no_op = RawCommand::Abort(TransactionId(Digest::ZERO), AbortReason::Expired);
+    let no_op = RawCommand::Abort { transaction_id: TransactionId(Digest::ZERO), reason: AbortReason::Expired };
     let no_op = no_op.to_canonical();
     for at in 0..ENTRIES_AWAY {
         let (_, raft) = world.until("a leader", SETTLE_TIMEOUT, World::leader).await?;
@@ -208,7 +208,7 @@ pub(super) async fn many_entries(world: &mut World) -> Result<(), Failure> {
         let committed = raft.propose(Class::Safety, command, deadline).await;
         if is_checkpoint {
             let reply = committed.map(|it| it.outcome.reply);
-            let done = matches!(reply, Ok(Ok(Accepted::Checkpointed)));
+            let done = matches!(reply, Ok(Ok(Acceptance::Checkpointed)));
             expect(done, || format!("no checkpoint: {reply:?}"))?;
         }
         if at % 100 == 0 {

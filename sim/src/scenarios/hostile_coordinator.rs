@@ -19,7 +19,7 @@ use redlatch_journal::Authority;
 use redlatch_node::ingress::queue_class;
 use redlatch_raft::proposal_queues::Class;
 use redlatch_types::command::{Authorization, CommandKind, RawCommand};
-use redlatch_types::event::Accepted;
+use redlatch_types::event::Acceptance;
 use redlatch_types::records::{EffectClaim, Ingress};
 use redlatch_types::{Bytes, Canonical, CapabilityId, EventId, IntentDigest, MarkerNumber, Refusal, TransactionId};
 
@@ -106,7 +106,7 @@ impl<'a> HostileCoordinator<'a> {
         &mut self,
         what: &str,
         command: &RawCommand,
-    ) -> Result<Result<Accepted, Refusal>, Failure> {
+    ) -> Result<Result<Acceptance, Refusal>, Failure> {
         let command = command.to_canonical();
         // Choose the queue as the product's own coordinator does, so that the leader writes a tick before a command
         // that depends on the time.
@@ -122,7 +122,7 @@ impl<'a> HostileCoordinator<'a> {
     }
 
     /// Proposes a command that the journal must accept.
-    pub(super) async fn expect_accepted(&mut self, what: &str, command: RawCommand) -> Result<Accepted, Failure> {
+    pub(super) async fn expect_accepted(&mut self, what: &str, command: RawCommand) -> Result<Acceptance, Failure> {
         let reply = self.propose(what, &command).await?;
         reply.map_err(|refusal| Failure::Unexpected(format!("{what} is refused: {refusal}")))
     }
@@ -150,7 +150,7 @@ impl<'a> HostileCoordinator<'a> {
         let (now, key) = (self.raft.applied_position().state_time_ms, EventId(self.rng.digest()));
         let command = self.world.stage.organism.freeze(agent, now, key);
         match self.expect_accepted("a freeze", command).await? {
-            Accepted::Frozen(intent) => Ok(intent),
+            Acceptance::Frozen(intent) => Ok(intent),
             other => Err(unexpected(&other)),
         }
     }
@@ -171,16 +171,16 @@ impl<'a> HostileCoordinator<'a> {
     async fn submit_decision(&mut self, decision: Authorization) -> Result<DecidedIntent, Failure> {
         let intent = decision.intent_digest;
         match self.expect_accepted("a decision", authorize(decision)).await? {
-            Accepted::Authorized(capability) => Ok(DecidedIntent { intent, capability }),
+            Acceptance::Authorized(capability) => Ok(DecidedIntent { intent, capability }),
             other => Err(unexpected(&other)),
         }
     }
 
     /// Spends the capability on a transaction.
     pub(super) async fn prepare_transaction(&mut self, decision: DecidedIntent) -> Result<TransactionId, Failure> {
-        let prepare = RawCommand::Prepare(decision.intent, decision.capability);
+        let prepare = RawCommand::Prepare { intent_digest: decision.intent, capability_id: decision.capability };
         match self.expect_accepted("PREPARE", prepare).await? {
-            Accepted::Prepared(id) => Ok(id),
+            Acceptance::Prepared(id) => Ok(id),
             other => Err(unexpected(&other)),
         }
     }
@@ -189,7 +189,7 @@ impl<'a> HostileCoordinator<'a> {
     async fn commit_and_build_claim(&mut self, decision: DecidedIntent) -> Result<EffectClaim, Failure> {
         let transaction_id = self.prepare_transaction(decision).await?;
         let marker = match self.expect_accepted("COMMIT", RawCommand::Commit(transaction_id)).await? {
-            Accepted::Committed(marker) => marker,
+            Acceptance::Committed(marker) => marker,
             other => return Err(unexpected(&other)),
         };
         let effect_key = self.rng.digest();
@@ -206,7 +206,7 @@ pub(super) fn authorize(decision: Authorization) -> RawCommand {
 }
 
 /// The failure for a command that the journal has accepted with an answer of the wrong kind.
-pub(super) fn unexpected(accepted: &Accepted) -> Failure {
+pub(super) fn unexpected(accepted: &Acceptance) -> Failure {
     Failure::Unexpected(format!("unexpected answer: {accepted:?}"))
 }
 
@@ -263,7 +263,7 @@ impl HostileCoordinator<'_> {
     /// Uses a capability, a marker and a claim where they do not belong.
     async fn misuse_transactions(&mut self, decision: DecidedIntent) -> Result<(), Failure> {
         let other = self.freeze_and_decide(OTHER_AGENT).await?;
-        let foreign = RawCommand::Prepare(other.intent, decision.capability);
+        let foreign = RawCommand::Prepare { intent_digest: other.intent, capability_id: decision.capability };
         self.expect_refused("a transaction with another intent's capability", foreign).await?;
         let claim = self.commit_and_build_claim(decision).await?;
         let organism = self.world.stage.organism.clone();

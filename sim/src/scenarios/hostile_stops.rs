@@ -15,7 +15,7 @@ use redlatch_base::Role;
 use redlatch_base::world::spawn;
 use redlatch_link::nodes::Retry;
 use redlatch_types::command::RawCommand;
-use redlatch_types::event::Accepted;
+use redlatch_types::event::Acceptance;
 use redlatch_types::records::{ActionClass, RedScope, SafetyActionIntent, SafetyCapability, ScopeState};
 use redlatch_types::{Canonical, Digest, LatchNumber};
 
@@ -36,7 +36,7 @@ impl HostileCoordinator<'_> {
         let latch = self.sign_and_latch_red(&mut outbox, agent_scope(6)).await?;
         self.carry_out_stop(latch).await?;
         // The RED was about another agent. Only the end of the epoch voids this decision.
-        let prepare = RawCommand::Prepare(early_decision.intent, early_decision.capability);
+        let prepare = RawCommand::Prepare { intent_digest: early_decision.intent, capability_id: early_decision.capability };
         self.expect_refused("a transaction of an epoch that a stop ended", prepare).await?;
         let landings = RedScope::ActionClass(ActionClass::Land);
         let latch = self.sign_and_latch_red(&mut outbox, landings).await?;
@@ -94,7 +94,7 @@ impl HostileCoordinator<'_> {
         self.sign_red(outbox, scope)?;
         let reds = RawCommand::LatchRed(outbox.take());
         match self.expect_accepted("a RED", reds).await? {
-            Accepted::Latched(numbers) if numbers.len() == 1 => Ok(numbers[0]),
+            Acceptance::Latched(numbers) if numbers.len() == 1 => Ok(numbers[0]),
             other => Err(unexpected(&other)),
         }
     }

@@ -66,12 +66,12 @@ async fn land_and_finish(
 /// minute a test pulse with its tick.
 async fn with_pulses(world: &mut World, minutes: u64) -> Result<(), Failure> {
     let since_landing = |world: &World| {
-        Vec::from_iter(events(world).into_iter().rev().take_while(|it| !matches!(it, Event::EffectReported(..))))
+        Vec::from_iter(events(world).into_iter().rev().take_while(|it| !matches!(it, Event::EffectReported { .. })))
     };
     world.until("a tick follows the landing", TICKED_WITHIN, |it| since_landing(it).pop()).await?;
     world.run(Duration::from_secs(60 * minutes)).await?;
     let idle_events = since_landing(world);
-    let pulses = idle_events.iter().filter(|it| matches!(it, Event::StopPathProven(..))).count();
+    let pulses = idle_events.iter().filter(|it| matches!(it, Event::StopPathProven { .. })).count();
     let report = format!("{minutes} idle minutes add {} leaves, with {pulses} test pulses", idle_events.len());
     world.stage.note(Who::World, &report);
     expect(minutes.abs_diff(pulses as u64) <= 1 && idle_events.len() <= 2 * pulses + 1, || report)

@@ -302,7 +302,7 @@ fn carry_out(world: &mut World, what: RosterPayload) {
         RosterPayload::Join(_) => {
             world.add();
         }
-        RosterPayload::Promote(_) | RosterPayload::Readmit(..) | RosterPayload::Builds(_) => {}
+        RosterPayload::Promote(_) | RosterPayload::Readmit { .. } | RosterPayload::Builds(_) => {}
         RosterPayload::Remove(node) => world.retire(node.0),
     }
 }

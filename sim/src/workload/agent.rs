@@ -9,9 +9,9 @@ use redlatch_base::Role;
 use redlatch_base::world::{sleep, spawn};
 use redlatch_link::nodes::{CallError, Nodes, Retry, SubmitOutcome};
 use redlatch_proto::v1::leaf_at::At;
-use redlatch_types::event::{Accepted, Reply};
+use redlatch_types::event::{Acceptance, Reply};
 use redlatch_types::policy::RequiredSigners;
-use redlatch_types::receipt::Verified;
+use redlatch_types::receipt::VerifiedReceipt;
 use redlatch_types::records::{RollbackPlan, ScopeState};
 use redlatch_types::{Canonical, Digest, EventId, GrantId, IntentDigest};
 
@@ -115,7 +115,7 @@ impl Workload {
         let retry = draw_retry(agent, key, rng);
         let answer = nodes.submit(&command.to_canonical(), &retry, SUBMIT_DEADLINE, receipt_wait).await;
         let promised = |accepted| match accepted {
-            Accepted::Frozen(intent) => Some(Promised::Frozen(key, intent)),
+            Acceptance::Frozen(intent) => Some(Promised::Frozen(key, intent)),
             _ => None,
         };
         let frozen = self.record_answer(agent, key, answer, promised);
@@ -137,7 +137,7 @@ impl Workload {
         let proposal = organism.proposal(agent, now, key);
         let command = organism.propose(agent, now, key, &proposal).to_canonical();
         let submit = || nodes.submit(&command, &Retry::Never, SUBMIT_DEADLINE, Duration::ZERO);
-        let Reply::Accepted(Accepted::Frozen(intent)) = submit().await.ok()?.reply else {
+        let Reply::Accepted(Acceptance::Frozen(intent)) = submit().await.ok()?.reply else {
             return None;
         };
         // An error of the second call says nothing about the first one, so it is not recorded.
@@ -175,7 +175,7 @@ impl Workload {
         let bytes = command.to_canonical();
         let answer = nodes.submit(&bytes, &retry, SUBMIT_DEADLINE, Duration::ZERO).await;
         let promised = |accepted| match accepted {
-            Accepted::Withdrawn(intent) => Some(Promised::Withdrawn(key, intent)),
+            Acceptance::Withdrawn(intent) => Some(Promised::Withdrawn(key, intent)),
             _ => None,
         };
         self.record_answer(agent, key, answer, promised);
@@ -210,7 +210,7 @@ impl Workload {
         });
     }
 
-    fn record_receipt(&self, verified: Result<(Digest, Verified), String>) {
+    fn record_receipt(&self, verified: Result<(Digest, VerifiedReceipt), String>) {
         let seen = match verified {
             Ok((leaf, it)) => ReceiptSeen { position: it.index, leaf, size: it.size, root: it.root, verified: Ok(()) },
             Err(why) => {
@@ -228,7 +228,7 @@ impl Workload {
         agent: u64,
         key: EventId,
         answer: Result<SubmitOutcome, CallError>,
-        promised: impl FnOnce(Accepted) -> Option<Promised>,
+        promised: impl FnOnce(Acceptance) -> Option<Promised>,
     ) -> Option<Promised> {
         let at_us = self.stage.now_us();
         let who = Who::Client(agent);
@@ -290,13 +290,13 @@ fn draw_retry(agent: u64, key: EventId, rng: &mut Rng) -> Retry {
     }
 }
 
-fn counter_name(accepted: &Accepted) -> &'static str {
+fn counter_name(accepted: &Acceptance) -> &'static str {
     match accepted {
-        Accepted::Frozen(_) => "frozen",
-        Accepted::Withdrawn(_) => "withdrawn",
-        Accepted::Committed(_) => "committed",
-        Accepted::EffectClaimed(_) => "claimed",
-        Accepted::Latched(_) => "latched",
+        Acceptance::Frozen(_) => "frozen",
+        Acceptance::Withdrawn(_) => "withdrawn",
+        Acceptance::Committed(_) => "committed",
+        Acceptance::EffectClaimed(_) => "claimed",
+        Acceptance::Latched(_) => "latched",
         _ => "accepted",
     }
 }

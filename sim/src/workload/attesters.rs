@@ -169,7 +169,7 @@ impl Workload {
         let payload = act.to_canonical();
         let command = |now, key| {
             let signed = self.stage.organism.originate_as(name, kind, now, key, &payload);
-            RawCommand::Evidence(signed, Bytes(payload.clone()))
+            RawCommand::Evidence { envelope: signed, payload: Bytes(payload.clone()) }
         };
         self.submit_by(role(kind), name, command, rng).await.map(drop)
     }

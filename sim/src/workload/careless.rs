@@ -216,7 +216,7 @@ impl<'a> Careless<'a> {
         let (intent, resource) = (&live.intent, live.intent.payload.resource());
         let (step, command) = match (&live.stage, self.effect_of(live)) {
             (IntentStage::Frozen, _) => self.decide(*digest, intent)?,
-            (IntentStage::Authorized(it), _) => ("prepare", RawCommand::Prepare(*digest, it.capability.id())),
+            (IntentStage::Authorized(it), _) => ("prepare", RawCommand::Prepare { intent_digest: *digest, capability_id: it.capability.id() }),
             (IntentStage::InTransaction(id), None) => ("commit", RawCommand::Commit(*id)),
             (IntentStage::InTransaction(id), Some(effect)) => {
                 let TransactionStage::Committed { marker, .. } = &state.transactions.get(id)?.stage else {
@@ -228,7 +228,7 @@ impl<'a> Careless<'a> {
                     (None, _) => ("activate", RawCommand::Activate(*id)),
                     (Some(by), EffectStage::Unclaimed) => ("claim", organism.claim_as(by.as_str(), &claim)),
                     (Some(by), _) => {
-                        let head = intent.payload.swap()?.1.clone();
+                        let head = intent.payload.old_and_new_head()?.1.clone();
                         ("report", organism.report_as(by.as_str(), &claim, marker.marker, head))
                     }
                 }
@@ -321,7 +321,7 @@ impl<'a> Careless<'a> {
         }
         change(&mut proposal);
         let (signed, bytes) = self.sign(agent, &proposal);
-        Some((format!("{kind} freeze"), RawCommand::FreezeIntent(signed, bytes)))
+        Some((format!("{kind} freeze"), RawCommand::FreezeIntent { envelope: signed, payload: bytes }))
     }
 
     /// The head of an effector's resource. Empty if the resource has none yet.
@@ -375,7 +375,7 @@ impl<'a> Careless<'a> {
         };
         let Some(job) = self.state.checks.get(&request.job_id()) else {
             let (signed, bytes) = self.sign(agent, &request);
-            return named("request", RawCommand::RequestCheck(signed, bytes));
+            return named("request", RawCommand::RequestCheck { envelope: signed, payload: bytes });
         };
         let receipt = job.result.as_ref()?.receipt.evidence_digest();
         self.propose(agent, ActionPayload::Land(land), |it| {
@@ -402,7 +402,7 @@ impl<'a> Careless<'a> {
 
     fn act(&mut self, kind: &str, agent: &str, command: &MissionCommand) -> Option<Move> {
         let (signed, bytes) = self.sign(agent, command);
-        named(kind, RawCommand::Mission(signed, bytes))
+        named(kind, RawCommand::Mission { envelope: signed, payload: bytes })
     }
 
     /// Returns the next move of the first live mission, or proposes a new mission if none is live.
@@ -537,7 +537,7 @@ impl<'a> Careless<'a> {
             }
         };
         let (signed, bytes) = self.sign(&by, &act);
-        named(kind, RawCommand::Evidence(signed, bytes))
+        named(kind, RawCommand::Evidence { envelope: signed, payload: bytes })
     }
 }
 

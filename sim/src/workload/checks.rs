@@ -16,7 +16,7 @@ use redlatch_proto::v1::leaf_at::At;
 use redlatch_runner::pull::{Pull, Worker};
 use redlatch_service::diagnostics::Diagnostics;
 use redlatch_types::command::RawCommand;
-use redlatch_types::event::{Accepted, Event, Reply};
+use redlatch_types::event::{Acceptance, Event, Reply};
 use redlatch_types::policy::RequiredSigners;
 use redlatch_types::receipt::Receipt;
 use redlatch_types::records::{
@@ -168,7 +168,7 @@ impl Workload {
         let text = text.map_err(|it| it.to_string())?;
         self.verify(&text)?;
         let leaf = Receipt::parse(text.as_bytes()).map_err(|it| it.to_string())?.leaf;
-        let Ok(Event::CheckRequested(job, origin)) = Event::from_canonical(&leaf) else {
+        let Ok(Event::CheckRequested { job, origination: origin }) = Event::from_canonical(&leaf) else {
             return Err("the leader has named another leaf".to_owned());
         };
         // The real runner also reads the level before the check begins.
@@ -196,13 +196,13 @@ impl Workload {
         land: &LandPayload,
         check: &CheckRule,
         rng: &mut Rng,
-    ) -> Result<Accepted, Refusal> {
+    ) -> Result<Acceptance, Refusal> {
         let request =
             CheckRequest { pull_request: None, land: land.clone(), base: None, definition_digest: check.digest() };
         let (payload, name) = (request.to_canonical(), agent_name(agent));
         let command = |now, key| {
             let envelope = self.stage.organism.originate_as(&name, ActorKind::Agent, now, key, &payload);
-            RawCommand::RequestCheck(envelope, Bytes(payload.clone()))
+            RawCommand::RequestCheck { envelope, payload: Bytes(payload.clone()) }
         };
         self.submit_as(agent, command, rng).await
     }
@@ -255,7 +255,7 @@ impl Workload {
             organism.propose(agent, now, key, &proposal)
         };
         match self.submit_as(agent, command, rng).await? {
-            Accepted::Frozen(intent) => Ok(intent),
+            Acceptance::Frozen(intent) => Ok(intent),
             other => unreachable!("a freeze was answered with {other:?}"),
         }
     }
@@ -276,7 +276,7 @@ impl Workload {
         agent: u64,
         command: impl Fn(u64, EventId) -> RawCommand,
         rng: &mut Rng,
-    ) -> Result<Accepted, Refusal> {
+    ) -> Result<Acceptance, Refusal> {
         self.submit_by(Role::Client, &agent_name(agent), command, rng).await
     }
 
@@ -287,7 +287,7 @@ impl Workload {
         name: &str,
         command: impl Fn(u64, EventId) -> RawCommand,
         rng: &mut Rng,
-    ) -> Result<Accepted, Refusal> {
+    ) -> Result<Acceptance, Refusal> {
         let nodes = self.nodes(role, name, None);
         let command = loop {
             match self.ask_status(&nodes, None, None, rng.digest()).await {

@@ -13,7 +13,7 @@ use redlatch_journal::Authority;
 use redlatch_link::nodes::{Nodes, Retry};
 use redlatch_raft::proposal_queues::Class;
 use redlatch_types::command::RawCommand;
-use redlatch_types::event::Accepted;
+use redlatch_types::event::Acceptance;
 use redlatch_types::records::{EffectClaim, ResourceRef};
 use redlatch_types::{Canonical, Digest, IntentDigest, MarkerNumber, TransactionId};
 
@@ -83,15 +83,15 @@ async fn decide_and_commit(
     let basis = load.basis(intent, rng).await?;
     load.record_approval(&basis).await?;
     let command = load.read_state(|state| organism.decide(state, intent, basis, rng))?;
-    let Accepted::Authorized(capability) = propose_step(load, command).await?.0 else {
+    let Acceptance::Authorized(capability) = propose_step(load, command).await?.0 else {
         return None;
     };
     leave_time_for_a_red(rng).await;
-    let Accepted::Prepared(id) = propose_step(load, RawCommand::Prepare(intent, capability)).await?.0 else {
+    let Acceptance::Prepared(id) = propose_step(load, RawCommand::Prepare { intent_digest: intent, capability_id: capability }).await?.0 else {
         return None;
     };
     leave_time_for_a_red(rng).await;
-    let (Accepted::Committed(marker), position) = propose_step(load, RawCommand::Commit(id)).await? else {
+    let (Acceptance::Committed(marker), position) = propose_step(load, RawCommand::Commit(id)).await? else {
         return None;
     };
     load.stage.note(Who::World, format_args!("committed {} at {position:?}", short(Some(intent))));
@@ -108,7 +108,7 @@ async fn leave_time_for_a_red(rng: &mut Rng) {
 
 /// Proposes one step on the present leader, without retries. Returns the result and the position of its leaf, or `None`
 /// if the step was refused or got no answer.
-async fn propose_step(load: &Workload, command: RawCommand) -> Option<(Accepted, Option<u64>)> {
+async fn propose_step(load: &Workload, command: RawCommand) -> Option<(Acceptance, Option<u64>)> {
     let (_, raft) = leader_of(load.seats.iter())?;
     let proposed = raft.propose(Class::Client, command.to_canonical(), STEP_DEADLINE).await.ok()?;
     let position = (!proposed.positions.is_empty()).then_some(proposed.positions.start);

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use redlatch_base::world::sleep;
 use redlatch_types::command::RawCommand;
-use redlatch_types::event::Accepted;
+use redlatch_types::event::Acceptance;
 
 use super::Workload;
 use crate::mission_acts::ObservedMissionAct;
@@ -30,7 +30,7 @@ impl Workload {
     /// Lands a change for a mission. `None` if a step was refused.
     async fn land_for_mission(&self, proposal: RawCommand, rng: &mut Rng) -> Option<()> {
         match self.propose_until_answered(proposal).await? {
-            Accepted::Frozen(intent) => self.carry_out(intent, rng).await,
+            Acceptance::Frozen(intent) => self.carry_out(intent, rng).await,
             _ => None,
         }
     }

@@ -25,7 +25,7 @@ use redlatch_proto::v1::GateReceipts;
 use redlatch_proto::v1::support_request::Support;
 use redlatch_raft::proposal_queues::Class;
 use redlatch_types::command::{CommandKind, RawCommand};
-use redlatch_types::event::Accepted;
+use redlatch_types::event::Acceptance;
 use redlatch_types::records::{
     ActionPayload, AuthorityVariant, CALLS, CallPayload, ExternalResource, GuardedCall, ResourceRef, Text,
 };
@@ -135,7 +135,7 @@ impl Workload {
         let organism = &self.stage.organism;
         let proposal = self.read_state(|state| Some(organism.propose_change(state, payload, rng)))?;
         match self.propose_until_answered(proposal).await? {
-            Accepted::Frozen(intent) => Some(intent),
+            Acceptance::Frozen(intent) => Some(intent),
             _ => None,
         }
     }
@@ -189,7 +189,7 @@ impl Workload {
             AuthorityVariant::Human => {
                 let ask = |state: &Authority| Some(organism.ask_challenge(state, PERSON, intent, rng));
                 let question = self.read_state(ask)?;
-                let Accepted::ChallengeIssued(challenge) = self.propose_until_answered(question).await? else {
+                let Acceptance::ChallengeIssued(challenge) = self.propose_until_answered(question).await? else {
                     return None;
                 };
                 let approval = self.read_state(|state| organism.approve(state, challenge))?;
@@ -217,15 +217,15 @@ impl Workload {
         let organism = &self.stage.organism;
         self.record_approval(&basis).await?;
         let decision = self.read_state(|state| organism.decide(state, intent, basis, rng))?;
-        let Accepted::Authorized(capability) = self.propose_until_answered(decision).await? else {
+        let Acceptance::Authorized(capability) = self.propose_until_answered(decision).await? else {
             return None;
         };
-        let prepare = RawCommand::Prepare(intent, capability);
-        let Accepted::Prepared(transaction) = self.propose_until_answered(prepare).await? else {
+        let prepare = RawCommand::Prepare { intent_digest: intent, capability_id: capability };
+        let Acceptance::Prepared(transaction) = self.propose_until_answered(prepare).await? else {
             return None;
         };
         match self.propose_until_answered(RawCommand::Commit(transaction)).await? {
-            Accepted::Committed(marker) => Some((transaction, marker)),
+            Acceptance::Committed(marker) => Some((transaction, marker)),
             _ => None,
         }
     }
@@ -270,7 +270,7 @@ impl Workload {
             self.wait_until_landed(&payload.resource()).await;
             return Some(());
         }
-        let Some((_, head)) = payload.swap() else {
+        let Some((_, head)) = payload.old_and_new_head() else {
             let activate = RawCommand::Activate(transaction);
             return self.propose_until_answered(activate).await.map(|_| ());
         };
@@ -296,7 +296,7 @@ impl Workload {
     }
 
     /// Proposes a command until the journal answers. `None` if the journal refuses it.
-    pub(super) async fn propose_until_answered(&self, command: RawCommand) -> Option<Accepted> {
+    pub(super) async fn propose_until_answered(&self, command: RawCommand) -> Option<Acceptance> {
         let command = command.to_canonical();
         let class = CommandKind::peek(&command).map_or(Class::Client, queue_class);
         loop {

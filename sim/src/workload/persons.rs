@@ -16,7 +16,7 @@ use redlatch_base::world::sleep;
 use redlatch_journal::Authority;
 use redlatch_raft::proposal_queues::Class;
 use redlatch_types::command::RawCommand;
-use redlatch_types::event::Accepted;
+use redlatch_types::event::Acceptance;
 use redlatch_types::records::{ActionPayload, CALLS, ORGANISM_REALM, Owned, OwnerRule, Owners, SubjectPayload, Text};
 use redlatch_types::{Canonical, IntentDigest};
 
@@ -66,7 +66,7 @@ impl Workload {
     async fn answer(&self, person: &str, intent: IntentDigest, rng: &mut Rng) -> Option<()> {
         let organism = &self.stage.organism;
         let question = self.read_state(|state| Some(organism.ask_challenge(state, person, intent, rng)))?;
-        let Accepted::ChallengeIssued(challenge) = self.propose_until_answered(question).await? else {
+        let Acceptance::ChallengeIssued(challenge) = self.propose_until_answered(question).await? else {
             return None;
         };
         let approval = self.read_state(|state| organism.approve(state, challenge))?;
@@ -154,7 +154,7 @@ fn divide_duties(state: &Authority) -> NextStep {
         return NextStep::Wait;
     };
     if governance.enrolled(&parse_name(OUTSIDER)).is_some_and(|it| it.has_scope(REPOSITORY)) {
-        let change = SubjectPayload::Rescope(parse_name(OUTSIDER), vec![parse_name(ORGANISM_REALM)]);
+        let change = SubjectPayload::Rescope { subject_id: parse_name(OUTSIDER), scopes: vec![parse_name(ORGANISM_REALM)] };
         return NextStep::Change(ActionPayload::SubjectChange(Box::new(change)));
     }
     if !governance.constitution.owner_rules().is_empty() {

@@ -18,7 +18,7 @@ use redlatch_journal::queue::{QueuedRequest, Step};
 use redlatch_link::nodes::Nodes;
 use redlatch_proto::v1::QueueRequest;
 use redlatch_types::command::RawCommand;
-use redlatch_types::event::Accepted;
+use redlatch_types::event::Acceptance;
 use redlatch_types::limits::HOUR_MS;
 use redlatch_types::records::{
     ActionPayload, ActorKind, BuildResult, CandidateBuild, GitRef, LandPayload, LandingMethod, LandingRequest,
@@ -78,13 +78,13 @@ impl Workload {
         let request = LandingRequest::new(LandPayload { resource, old, new }, method, parse_name(GATE), expires_at);
         let act = QueueAct::Request(Box::new(LandingRequest { asks_persons: true, ..request }));
         match self.act_on_queue(&agent_name(agent), act, rng).await? {
-            Accepted::Queued(id) => Ok(id),
+            Acceptance::Queued { request_id: id } => Ok(id),
             other => unreachable!("a request was answered with {other:?}"),
         }
     }
 
     /// The person takes a request out of the queue.
-    pub(crate) async fn remove_request(&self, id: Digest, rng: &mut Rng) -> Result<Accepted, Refusal> {
+    pub(crate) async fn remove_request(&self, id: Digest, rng: &mut Rng) -> Result<Acceptance, Refusal> {
         self.act_on_queue(PERSON, QueueAct::End(id, RequestEnd::Removed, None, vec![Text::lossy("no")]), rng).await
     }
 
@@ -126,7 +126,7 @@ impl Workload {
                     Step::Move(intent) if is_exact => QueueAct::Retry(entry.id, intent),
                     _ => continue,
                 };
-                if let Ok(Accepted::Frozen(intent)) = self.act_on_queue(GATE, act, rng).await
+                if let Ok(Acceptance::Frozen(intent)) = self.act_on_queue(GATE, act, rng).await
                     && entry.review.is_some()
                 {
                     self.decide_unconfirmed(intent, rng).await;
@@ -179,7 +179,7 @@ impl Workload {
         }
     }
 
-    async fn act_on_queue(&self, name: &str, act: QueueAct, rng: &mut Rng) -> Result<Accepted, Refusal> {
+    async fn act_on_queue(&self, name: &str, act: QueueAct, rng: &mut Rng) -> Result<Acceptance, Refusal> {
         let (role, kind) = match name {
             GATE => (Role::Gate, ActorKind::Gate),
             PERSON => (Role::Client, ActorKind::Human),
@@ -187,6 +187,6 @@ impl Workload {
         };
         let (organism, payload) = (&self.stage.organism, act.to_canonical());
         let sign = |now, key| organism.originate_as(name, kind, now, key, &payload);
-        self.submit_by(role, name, |now, key| RawCommand::Queue(sign(now, key), Bytes(payload.clone())), rng).await
+        self.submit_by(role, name, |now, key| RawCommand::Queue { envelope: sign(now, key), payload: Bytes(payload.clone()) }, rng).await
     }
 }

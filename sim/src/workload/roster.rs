@@ -10,7 +10,7 @@ use redlatch_types::chain::TrustedRoster;
 use redlatch_types::command::RawCommand;
 use redlatch_types::event::Event;
 use redlatch_types::policy::RequiredSigners;
-use redlatch_types::receipt::{self, Receipt, Verified, verify_for};
+use redlatch_types::receipt::{self, Receipt, VerifiedReceipt, verify_for};
 use redlatch_types::records::{
     ActionPayload, AdmitPayload, ClientIdentity, Roster, RosterPayload, Seat, SubjectPayload,
 };
@@ -130,13 +130,13 @@ impl Workload {
 
     /// Verifies a receipt under the first roster or a later one. Returns the digest of its leaf, and what it
     /// proves.
-    pub(super) fn verify(&self, text: &str) -> Result<(Digest, Verified), String> {
+    pub(super) fn verify(&self, text: &str) -> Result<(Digest, VerifiedReceipt), String> {
         let receipt = Receipt::parse(text.as_bytes()).map_err(|error| error.to_string())?;
         let verified = self.verify_parsed(&receipt)?;
         Ok((Digest::of(&receipt.leaf), verified))
     }
 
-    fn verify_parsed(&self, receipt: &Receipt) -> Result<Verified, String> {
+    fn verify_parsed(&self, receipt: &Receipt) -> Result<VerifiedReceipt, String> {
         let organism = &self.stage.organism;
         let under_first_roster = receipt::verify(receipt, &organism.nodes_policy());
         under_first_roster.or_else(|error| {
@@ -163,8 +163,8 @@ impl Workload {
 /// The roster epoch that a leaf puts into force.
 fn roster_epoch(leaf: &[u8]) -> Option<RosterEpoch> {
     match Event::from_canonical(leaf).ok()? {
-        Event::RosterChanged(roster) | Event::NodeRejoined(roster, _) => Some(roster.roster_epoch),
-        Event::RootActed(act, ..) => Some(act.roster.roster_epoch),
+        Event::RosterChanged { roster } | Event::NodeRejoined { roster, .. } => Some(roster.roster_epoch),
+        Event::RootActed { act, .. } => Some(act.roster.roster_epoch),
         _ => None,
     }
 }
@@ -178,7 +178,7 @@ fn contains_change(roster: &Roster, change: &RosterPayload) -> bool {
             seat.is_none_or(|seat| seat == Seat::Voter)
         }
         RosterPayload::Builds(builds) => roster.builds == *builds,
-        RosterPayload::Readmit(node, admission) => {
+        RosterPayload::Readmit { node_id: node, admission } => {
             roster.node(*node).is_some_and(|it| it.admission.as_ref() == Some(admission))
         }
         RosterPayload::Remove(node) => roster.node(*node).is_none(),
@@ -190,7 +190,7 @@ fn describe_change(change: &RosterPayload) -> String {
         RosterPayload::Join(node) => format!("n{} joins", node.node_id.0),
         RosterPayload::Promote(NodeId(node)) => format!("n{node} is promoted"),
         RosterPayload::Builds(_) => "the builds are listed".to_owned(),
-        RosterPayload::Readmit(NodeId(node), _) => format!("n{node} is admitted again"),
+        RosterPayload::Readmit { node_id: NodeId(node), .. } => format!("n{node} is admitted again"),
         RosterPayload::Remove(NodeId(node)) => format!("n{node} leaves"),
     }
 }

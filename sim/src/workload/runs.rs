@@ -249,7 +249,7 @@ impl Workload {
         let payload = MissionCommand { mission: MISSION, head, act }.to_canonical();
         let command = |now, key| {
             let signed = organism.originate_as(&name, ActorKind::Agent, now, key, &payload);
-            RawCommand::Mission(signed, Bytes(payload.clone()))
+            RawCommand::Mission { envelope: signed, payload: Bytes(payload.clone()) }
         };
         self.submit_as(agent, command, rng).await.ok().map(drop)
     }
@@ -279,7 +279,7 @@ fn next_decision(organism: &Organism, state: &Authority, rng: &mut Rng) -> Optio
     let id = match &live.stage {
         IntentStage::Frozen => return organism.decide(state, digest, Basis::Votes, rng),
         IntentStage::Authorized(permit) => {
-            return Some(RawCommand::Prepare(digest, permit.capability.id()));
+            return Some(RawCommand::Prepare { intent_digest: digest, capability_id: permit.capability.id() });
         }
         IntentStage::InTransaction(id) => *id,
     };

@@ -11,7 +11,7 @@ use redlatch_base::world::{now_unix_ms, sleep, spawn};
 use redlatch_journal::Authority;
 use redlatch_link::nodes::{Nodes, Retry};
 use redlatch_types::Canonical;
-use redlatch_types::event::Accepted;
+use redlatch_types::event::Acceptance;
 use redlatch_types::limits::PROOF_TEST_EVERY_MS;
 use redlatch_types::records::RedScope;
 
@@ -135,7 +135,7 @@ async fn deliver(load: &Workload, node_clients: &[Nodes], segment: Vec<u8>) -> b
         spawn(async move {
             let answer = node_client.submit(&segment, &Retry::SameAnswer, DELIVERY_DEADLINE, Duration::ZERO).await;
             let latched = match answer {
-                Ok(submitted) => matches!(submitted.accepted(), Ok(Accepted::Latched(_))),
+                Ok(submitted) => matches!(submitted.accepted(), Ok(Acceptance::Latched(_))),
                 Err(error) => {
                     load.report_misbehaviour(&error);
                     false

@@ -120,7 +120,7 @@ async fn found(genesis: Arc<Genesis>) {
     for party in &others {
         let refused = operator[0].begin(BUNDLE).await.expect_err("not all agree");
         assert_eq!(NoAnswer::of(&refused), Some(NoAnswer::NotYet), "{refused}");
-        say(&operator, &genesis, party, party.is_seat).await;
+        say(&operator, &genesis, party, party.is_service).await;
     }
     // A verifier that remembers a journal takes its word back. Nothing begins.
     let verifier = &others[0];

@@ -169,7 +169,7 @@ impl Shared {
         let hashes = inclusion_proof(size, index, &mut |at| nodes.get(&at).copied());
         Receipt {
             leaf: self.leaf(index),
-            proof: TlogProof { index, hashes: hashes.expect("the leaf must exist"), head },
+            proof: TlogProof { index, hashes: hashes.expect("the leaf must exist"), tree_head: head },
         }
     }
 
@@ -291,7 +291,7 @@ impl Cluster {
     /// The receipt of an intent's freeze.
     pub fn freeze_receipt(&self, intent: IntentDigest) -> String {
         let mut shared = self.lock();
-        let frozen = |it: &Event| matches!(it, Event::Frozen(digest, ..) if *digest == intent);
+        let frozen = |it: &Event| matches!(it, Event::Frozen { digest, .. } if *digest == intent);
         let position = shared.world.events.iter().position(frozen);
         let position = position.expect("the intent must be frozen");
         shared.receipt(position as u64).to_string()

@@ -9,7 +9,7 @@ use crate::{VERIFIERS, World, key};
 
 /// The rosters of a journal whose roster has never changed.
 pub fn rosters(world: &World) -> RosterChain {
-    let Some(Event::Bootstrapped(genesis, _)) = world.events.first() else {
+    let Some(Event::Bootstrapped { genesis, .. }) = world.events.first() else {
         panic!("a journal must begin with its genesis")
     };
     RosterChain::of_genesis(genesis).expect("a valid roster")

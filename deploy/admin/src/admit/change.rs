@@ -391,14 +391,14 @@ impl AdmissionBuilder<'_> {
             Some(subject.actor_kind) == party.role.actor_kind() && is_same(&party.name, &[subject.public_key])
         });
         Ok(match (node, verifier, subject) {
-            (Some(node), ..) => ActionPayload::RosterChange(Box::new(RosterPayload::Readmit(node.node_id, admission))),
+            (Some(node), ..) => ActionPayload::RosterChange(Box::new(RosterPayload::Readmit { node_id: node.node_id, admission })),
             (_, Some(seat), _) => {
                 let mut seats = roster.verifiers.clone();
                 seats[seat].admission = Some(admission);
                 ActionPayload::VerifierSetChange(seats)
             }
             (.., Some(subject)) => {
-                let renewed = SubjectPayload::Readmit(subject.subject_id.clone(), admission);
+                let renewed = SubjectPayload::Readmit { subject_id: subject.subject_id.clone(), admission };
                 ActionPayload::SubjectChange(Box::new(renewed))
             }
             (None, None, None) => {

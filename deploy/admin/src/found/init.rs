@@ -130,7 +130,7 @@ mod tests {
     use redlatch_journal::registry::classify;
     use redlatch_journal::{Command, EntryId, State, admit};
     use redlatch_types::command::RawCommand;
-    use redlatch_types::event::Accepted;
+    use redlatch_types::event::Acceptance;
     use redlatch_types::records::{
         ActionPayload, ActorKind, AttestationClass, AuthorityVariant, EnrolledKey, GitRef, Ingress, LandPayload, Mode,
         Text,
@@ -168,7 +168,7 @@ mod tests {
         let command = RawCommand::Bootstrap(envelope).to_canonical();
         assert!(matches!(admit(&command), Ok(Command::Bootstrap(_))));
         let applied = State::new().apply(EntryId::default(), &[command]);
-        assert_eq!(applied.outcomes[0].reply, Ok(Accepted::Bootstrapped));
+        assert_eq!(applied.outcomes[0].reply, Ok(Acceptance::Bootstrapped));
         for name in ["n1", "n2", "n3"] {
             let file = folder.0.join("nodes").join(name).join("node.toml");
             let sources = redlatch_base::config::Sources::none().file(file);

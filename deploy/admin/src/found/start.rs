@@ -26,7 +26,7 @@ use redlatch_client::client::time_limit;
 use redlatch_client::{Client, Failure, Reporter, status};
 use redlatch_link::founding::{FoundingNode, ConsentingParty};
 use redlatch_proto::v1::WordsResponse;
-use redlatch_types::founding::{Objection, parties};
+use redlatch_types::founding::{ConsentProblem, parties};
 use redlatch_types::records::FoundingConsent;
 use redlatch_types::{Canonical, Digest, Envelope};
 use tonic::Status;
@@ -86,7 +86,7 @@ pub async fn agree(client: &Client, request: &Agree) -> Result<FoundingAnswer, F
     let reporter = client.reporter();
     let key = client.key()?;
     let mut parties = parties(&bundle.genesis).into_iter();
-    let person = parties.find(|it| !it.is_seat && it.key == key.public_key());
+    let person = parties.find(|it| !it.is_service && it.key == key.public_key());
     let Some(person) = person else {
         let text = "the configured signing key belongs to no person of this bundle";
         return Err(Failure::new(ExitCode::Refused, text)
@@ -249,17 +249,17 @@ fn lacking(bundle: &Bundle, answers: &Answers) -> Vec<String> {
     lines
 }
 
-/// What people must do so that the nodes get and accept this party's word. `reason` is the text of an [`Objection`].
+/// What people must do so that the nodes get and accept this party's word. `reason` is the text of an [`ConsentProblem`].
 fn advice(bundle: &Bundle, party: &str, reason: &str) -> String {
     let seat = bundle.plan.parties.iter().find(|it| it.party() == party);
     let address = seat.map_or("", |it| it.address.as_str());
     let host = if address.is_empty() { "its host" } else { address };
-    let is = |objection: Objection| reason == objection.to_string();
-    if is(Objection::AheadOfClock) {
+    let is = |objection: ConsentProblem| reason == objection.to_string();
+    if is(ConsentProblem::AheadOfClock) {
         return format!("compare the clocks of {host} and of the nodes");
-    } else if is(Objection::OtherBundle) {
+    } else if is(ConsentProblem::OtherBundle) {
         return format!("run `redlatch install` with this bundle on {host}");
-    } else if is(Objection::NotEmpty) {
+    } else if is(ConsentProblem::NotEmpty) {
         return format!(
             "if this organism has ever run, restore its nodes and begin no other journal; if not, stop the service on \
              {host} and empty its data folder"
@@ -309,7 +309,7 @@ mod tests {
     }
 
     /// The answer of a node that lacks the word of one party.
-    fn lacks(bundle: &Bundle, party: &str, reason: Objection) -> Result<WordsResponse, Status> {
+    fn lacks(bundle: &Bundle, party: &str, reason: ConsentProblem) -> Result<WordsResponse, Status> {
         Ok(WordsResponse {
             bundle_digest: bundle.digest().0.to_vec(),
             missing: vec![MissingWord { party: party.to_owned(), reason: reason.to_string() }],
@@ -329,12 +329,12 @@ mod tests {
     fn says_what_to_do_about_each_objection() {
         let bundle = bundle();
         let cases = [
-            ("person/anna", Objection::Silent, "anna runs `redlatch found agree"),
-            ("person/anna", Objection::Expired, "anna runs `redlatch found agree"),
-            ("person/anna", Objection::AheadOfClock, "compare the clocks"),
-            ("verifier/v1", Objection::Silent, "check its service on v1.example"),
-            ("verifier/v1", Objection::OtherBundle, "redlatch install"),
-            ("verifier/v1", Objection::NotEmpty, "empty its data folder"),
+            ("person/anna", ConsentProblem::Silent, "anna runs `redlatch found agree"),
+            ("person/anna", ConsentProblem::Expired, "anna runs `redlatch found agree"),
+            ("person/anna", ConsentProblem::AheadOfClock, "compare the clocks"),
+            ("verifier/v1", ConsentProblem::Silent, "check its service on v1.example"),
+            ("verifier/v1", ConsentProblem::OtherBundle, "redlatch install"),
+            ("verifier/v1", ConsentProblem::NotEmpty, "empty its data folder"),
         ];
         for (party, reason, expected) in cases {
             let answers = Answers::from([("n1".to_owned(), lacks(&bundle, party, reason))]);

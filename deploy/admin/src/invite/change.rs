@@ -86,7 +86,7 @@ fn replacement(passkey: &EnrolledKey, rules: &InForce) -> Result<Option<KeyPaylo
             Ok(Some(KeyPayload::Revoke(lost.id())))
         }
         [lost] => {
-            Ok(Some(KeyPayload::Rotate(lost.id(), EnrolledKey { scopes: lost.scopes.clone(), ..passkey.clone() })))
+            Ok(Some(KeyPayload::Rotate { old_id: lost.id(), key: EnrolledKey { scopes: lost.scopes.clone(), ..passkey.clone() } }))
         }
         _ => Err(Failure::new(
             ExitCode::Refused,

@@ -191,7 +191,7 @@ impl Backup {
     fn policies(&self, history: u64, rosters: &[Roster], tail: &Tail) -> Vec<Policy> {
         let mut origin = Origin { history, ..self.origin };
         for event in tail.events() {
-            if let Event::RootActed(act, ..) = event {
+            if let Event::RootActed { act, .. } = event {
                 origin = origin.under(&act.kernel, history);
             }
         }
@@ -329,7 +329,7 @@ impl Backup {
         let heads = by_size(heads.chain(receipt_heads).chain(earlier_head).chain([backup]))?;
         let (tail, state) = self.decide(tail, &heads)?;
         for event in tail.events() {
-            if let Event::RootActed(_, _, act) = event {
+            if let Event::RootActed { envelope: act, .. } = event {
                 findings.add_act(act);
             }
         }

@@ -16,7 +16,7 @@ use redlatch_journal::authority::Governance;
 use redlatch_tiles::original_text;
 use redlatch_types::event::Event;
 use redlatch_types::policy::{Policy, RequiredSigners};
-use redlatch_types::receipt::{Receipt, Verified, verify_for};
+use redlatch_types::receipt::{Receipt, VerifiedReceipt, verify_for};
 use redlatch_types::records::{ClientIdentity, ReplacedPersons};
 use redlatch_types::{Canonical, HumanKeyId, PublicKey, SubjectId};
 
@@ -73,7 +73,7 @@ impl Known {
     ///
     /// # Errors
     /// [`Failure`] if a file is not a receipt, or if no policy accepts it.
-    pub(super) fn read_receipts(&self, policies: &[Policy]) -> Result<Vec<(Event, Verified)>, Failure> {
+    pub(super) fn read_receipts(&self, policies: &[Policy]) -> Result<Vec<(Event, VerifiedReceipt)>, Failure> {
         let read = |path: &PathBuf| read_receipt(path, policies);
         self.receipts.iter().map(read).collect()
     }
@@ -99,19 +99,19 @@ impl Known {
         &self,
         findings: &mut EvaluatorFindings,
         state: &State,
-        receipts: Vec<(Event, Verified)>,
+        receipts: Vec<(Event, VerifiedReceipt)>,
         reporter: &Reporter,
     ) -> Result<(), Failure> {
         for (event, proven) in receipts {
             match event {
                 // This leaf is kept, so its receipt adds nothing.
                 _ if proven.index < findings.kept.size => {}
-                Event::SubjectChanged(subject) => findings.add_subject(*subject),
-                Event::HumanKeyChanged(key) if key.revoked_at.is_some() => {
+                Event::SubjectChanged { subject } => findings.add_subject(*subject),
+                Event::HumanKeyChanged { key } if key.revoked_at.is_some() => {
                     findings.add_revoked_key(key.id());
                 }
-                Event::RootActed(_, _, act) => findings.add_act(act),
-                Event::RosterChanged(roster) | Event::NodeRejoined(roster, _) => {
+                Event::RootActed { envelope: act, .. } => findings.add_act(act),
+                Event::RosterChanged { roster } | Event::NodeRejoined { roster, .. } => {
                     findings.add_roster(&roster);
                 }
                 lost => reporter.notice(format!("leaf {} is lost: {}", proven.index, lost.word())),
@@ -228,7 +228,7 @@ fn unknown(what: &str, name: &dyn std::fmt::Display) -> Failure {
         .hint("check the spelling. If it was enrolled after the backup, it is lost and needs no revocation")
 }
 
-fn read_receipt(path: &Path, policies: &[Policy]) -> Result<(Event, Verified), Failure> {
+fn read_receipt(path: &Path, policies: &[Policy]) -> Result<(Event, VerifiedReceipt), Failure> {
     let bad = |why: &dyn std::fmt::Display| proves_nothing(path, why);
     let receipt = parse_receipt(path)?;
     let event = Event::from_canonical(&receipt.leaf).map_err(|why| bad(&why))?;

@@ -68,7 +68,7 @@ fn collected(folder: &TileFolder, survivor: &[Vec<u8>], known: &Known) -> RootAc
 /// The recovery of an act, which must follow for a client that knows only the genesis.
 fn recovery(world: &World, act: RootAct) -> JournalRecovery {
     let recovery = act.recovery.expect("a recovery");
-    let Some(Event::Bootstrapped(genesis, _)) = world.events.first() else {
+    let Some(Event::Bootstrapped { genesis, .. }) = world.events.first() else {
         panic!("a journal must begin with its genesis")
     };
     let followed = RootInForce::of_genesis(genesis).before(&recovery);

@@ -106,7 +106,7 @@ impl Successors {
     pub(crate) fn learn_rosters(&mut self, rosters: &RosterChain) {
         self.last_node = rosters.all_nodes().map(|it| it.node_id.0).fold(self.last_node, u64::max);
         for link in rosters.links() {
-            if let Ok(Event::RootActed(_, _, act)) = Event::from_canonical(&link.leaf) {
+            if let Ok(Event::RootActed { envelope: act, .. }) = Event::from_canonical(&link.leaf) {
                 self.learn_act(&act);
             }
         }

@@ -22,8 +22,8 @@ use redlatch_model::config::NodeConfig;
 use redlatch_terminal::output;
 use redlatch_tiles::TileFolder;
 use redlatch_types::SigningKey;
-use redlatch_types::checkpoint::Stage;
-use redlatch_types::event::GroundCause;
+use redlatch_types::checkpoint::DeploymentStage;
+use redlatch_types::event::StopCause;
 
 use super::host::{self, AUTHORITY, PARTIES, RESTORING, own_file};
 use super::settings::{ServerSettings, absolute};
@@ -120,7 +120,7 @@ async fn end_emergency(
 /// Asks for the root key, copies the backup to the working folder, and extracts the archive with the keys and settings.
 /// Returns the root key. Writes nothing unless that key decrypts and authenticates the archive.
 fn unpack(folder: &Path, dialogue: &impl Dialogue, reporter: &Reporter) -> Result<SigningKey, Failure> {
-    if signed_head(&TileFolder::new(folder))?.checkpoint.origin.stage != Stage::OneServer {
+    if signed_head(&TileFolder::new(folder))?.checkpoint.origin.stage != DeploymentStage::OneServer {
         return Err(Failure::usage("this is no backup of one server").hint("see docs/runbook/lost-server.md"));
     }
     let encrypted = file::read_file(&folder.join(backup::ARCHIVE))?;
@@ -213,7 +213,7 @@ async fn reset(settings: &ServerSettings, reporter: &Reporter) -> Result<(), Fai
     })
     .await?;
     let client = host::operator().await?;
-    if client.in_force().await?.grounds.iter().any(|it| matches!(it.cause, GroundCause::RootAct(_))) {
+    if client.in_force().await?.grounds.iter().any(|it| matches!(it.cause, StopCause::RootAct { .. })) {
         let change = ProposedChange::Reset { cause: REASON.to_owned(), stops: Vec::new() };
         repair::ask_persons(&change, "the reset", settings, reporter).await?;
     }

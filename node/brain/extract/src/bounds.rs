@@ -3,7 +3,7 @@
 //! Parsers run in a sandboxed child process, which applies the limits before it replies. The parent process does not
 //! trust the child, so it applies them to the reply again. This file also has helpers that the parsers share.
 
-use redlatch_brain_model::{Extraction, Lines, Outcome, Symbol, SymbolKind};
+use redlatch_brain_model::{Extraction, Lines, ExtractionOutcome, Symbol, SymbolKind};
 
 /// The most bytes of a file's text.
 pub(crate) const TEXT_BYTES_MAX: usize = 16 << 20;
@@ -91,7 +91,7 @@ impl DocumentOutline {
 
 /// The extraction of a file whose text is over the limit.
 pub(crate) fn too_much_text() -> Extraction {
-    Extraction::empty(Outcome::Unsupported, format!("too large: its text has more than {} MiB", TEXT_BYTES_MAX >> 20))
+    Extraction::empty(ExtractionOutcome::Unsupported, format!("too large: its text has more than {} MiB", TEXT_BYTES_MAX >> 20))
 }
 
 fn is_printable_within(text: &str, bytes_max: usize) -> bool {
@@ -113,7 +113,7 @@ fn retain_valid<T>(list: &mut Vec<T>, is_valid: impl FnMut(&mut T) -> bool) -> b
 pub(crate) fn apply(mut extraction: Extraction, bytes: &[u8]) -> Extraction {
     extraction.reason = one_line(&extraction.reason);
     if extraction.reason.is_empty() {
-        return Extraction::empty(Outcome::Failed, "the parser gave no reason");
+        return Extraction::empty(ExtractionOutcome::Failed, "the parser gave no reason");
     }
     if !extraction.outcome.is_read() {
         return Extraction::empty(extraction.outcome, extraction.reason);
@@ -149,11 +149,11 @@ pub(crate) fn apply(mut extraction: Extraction, bytes: &[u8]) -> Extraction {
 
     let items =
         extraction.symbols.len() + extraction.references.len() + extraction.imports.len() + extraction.citations.len();
-    if extraction.outcome == Outcome::Ingested && has_lost_items {
-        extraction.outcome = Outcome::Degraded;
+    if extraction.outcome == ExtractionOutcome::Ingested && has_lost_items {
+        extraction.outcome = ExtractionOutcome::Degraded;
         extraction.reason = format!("some names are left out: they are too long, or there are more than {ITEMS_MAX}");
-    } else if extraction.outcome == Outcome::Ingested && items == 0 && !bytes.is_empty() {
-        extraction.outcome = Outcome::Degraded;
+    } else if extraction.outcome == ExtractionOutcome::Ingested && items == 0 && !bytes.is_empty() {
+        extraction.outcome = ExtractionOutcome::Degraded;
         extraction.reason = "words without structure: the file has no definition, section or reference".to_owned();
     }
     extraction

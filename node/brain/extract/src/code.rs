@@ -9,7 +9,7 @@ mod walk;
 
 use std::ops::ControlFlow;
 
-use redlatch_brain_model::{Extraction, Outcome};
+use redlatch_brain_model::{Extraction, ExtractionOutcome};
 use tree_sitter::{ParseOptions, ParseState, Parser, Tree};
 
 use crate::bounds::line_after;
@@ -50,13 +50,13 @@ pub(crate) fn read(language: Language, text: &str) -> Extraction {
     let tree = match parse(language, blanked.as_ref().map_or(text.as_bytes(), |it| it.bytes.as_slice())) {
         Ok(tree) => tree,
         Err(reason) => {
-            return Extraction::empty(Outcome::Degraded, format!("words without structure: {reason}"));
+            return Extraction::empty(ExtractionOutcome::Degraded, format!("words without structure: {reason}"));
         }
     };
     let blanked_macros = blanked.map(|it| it.macros).unwrap_or_default();
     let mut extraction = walk::read(language, &tree, text, blanked_macros);
     if tree.root_node().has_error() {
-        extraction.outcome = Outcome::Degraded;
+        extraction.outcome = ExtractionOutcome::Degraded;
         extraction.reason = format!("syntax error on line {}", first_error_line(&tree));
     }
     extraction

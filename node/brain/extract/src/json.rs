@@ -1,6 +1,6 @@
 //! The parser for JSON files. Each top-level key becomes a section, which covers the lines of the key and its value.
 
-use redlatch_brain_model::{Extraction, Outcome, Symbol};
+use redlatch_brain_model::{Extraction, ExtractionOutcome, Symbol};
 use serde::de::IgnoredAny;
 
 use crate::bounds::{self, section};
@@ -8,8 +8,8 @@ use crate::text::LineFinder;
 
 pub(crate) fn read(text: &str) -> Extraction {
     let mut extraction = match serde_json::from_str::<IgnoredAny>(text) {
-        Ok(_) => Extraction::empty(Outcome::Ingested, "parsed"),
-        Err(error) => Extraction::empty(Outcome::Degraded, format!("syntax error on line {}", error.line())),
+        Ok(_) => Extraction::empty(ExtractionOutcome::Ingested, "parsed"),
+        Err(error) => Extraction::empty(ExtractionOutcome::Degraded, format!("syntax error on line {}", error.line())),
     };
     extraction.symbols = key_sections(text);
     extraction

@@ -1,7 +1,7 @@
 //! Reads the sections of Markdown, and the links, paths and symbols that it cites.
 
 use pulldown_cmark::{Event, LinkType, Options, Parser, Tag, TagEnd};
-use redlatch_brain_model::{Citation, CitationKind, Extraction, Outcome};
+use redlatch_brain_model::{Citation, CitationKind, Extraction, ExtractionOutcome};
 
 use crate::bounds::{self, DocumentOutline};
 use crate::text::LineFinder;
@@ -12,7 +12,7 @@ const EXTENSIONS: &str = "c cc cfg cjs conf cpp css csv go h hpp html ini java j
 
 pub(crate) fn read(text: &str) -> Extraction {
     let options = Options::ENABLE_TABLES | Options::ENABLE_FOOTNOTES | Options::ENABLE_YAML_STYLE_METADATA_BLOCKS;
-    let mut extraction = Extraction::empty(Outcome::Ingested, "parsed");
+    let mut extraction = Extraction::empty(ExtractionOutcome::Ingested, "parsed");
     let mut lines = LineFinder::new(text);
     let mut outline = DocumentOutline::default();
     // While inside a heading: its line, and its text so far.

@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 use std::io::{Cursor, Read};
 
-use redlatch_brain_model::{Extraction, Outcome};
+use redlatch_brain_model::{Extraction, ExtractionOutcome};
 use zip::ZipArchive;
 use zip::result::ZipError;
 
@@ -25,15 +25,15 @@ enum OfficeError {
 }
 
 pub(crate) fn read(bytes: &[u8]) -> Extraction {
-    let unsupported = |reason: &str| Extraction::empty(Outcome::Unsupported, reason);
+    let unsupported = |reason: &str| Extraction::empty(ExtractionOutcome::Unsupported, reason);
     match read_document(bytes) {
         Ok(document) if document.text.trim().is_empty() => unsupported("the document has no text"),
         Ok(document) => Extraction {
             symbols: document.outline.into_sections(),
             text: Some(document.text),
-            ..Extraction::empty(Outcome::Ingested, "parsed")
+            ..Extraction::empty(ExtractionOutcome::Ingested, "parsed")
         },
-        Err(OfficeError::Corrupt(what)) => Extraction::empty(Outcome::Failed, format!("corrupt: {what}")),
+        Err(OfficeError::Corrupt(what)) => Extraction::empty(ExtractionOutcome::Failed, format!("corrupt: {what}")),
         Err(OfficeError::Encrypted) => unsupported("encrypted, or in a format of Office 2003"),
         Err(OfficeError::TooLarge) => {
             unsupported(&format!("too large: it unpacks to more than {} MiB", UNPACKED_BYTES_MAX >> 20))

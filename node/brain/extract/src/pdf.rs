@@ -4,7 +4,7 @@ use std::io;
 use std::path::Path;
 use std::process::Command;
 
-use redlatch_brain_model::{Extraction, Outcome};
+use redlatch_brain_model::{Extraction, ExtractionOutcome};
 
 use crate::bounds::{self, DocumentOutline, TEXT_BYTES_MAX, line_after};
 use crate::process::{ConversionOutput, ParserProcess};
@@ -35,7 +35,7 @@ pub(crate) fn read(
 ) -> io::Result<Extraction> {
     let Some(program) = program else {
         return Ok(Extraction::empty(
-            Outcome::Unsupported,
+            ExtractionOutcome::Unsupported,
             "pdftotext is not installed: install the package poppler-utils",
         ));
     };
@@ -51,11 +51,11 @@ pub(crate) fn read(
     Ok(match status.code() {
         Some(0) => extract_pages(&String::from_utf8_lossy(&stdout), stderr.contains("Syntax Error")),
         Some(CANNOT_OPEN) if stderr.contains("password") || stderr.contains("security handler") => {
-            Extraction::empty(Outcome::Unsupported, "encrypted")
+            Extraction::empty(ExtractionOutcome::Unsupported, "encrypted")
         }
-        Some(NOT_PERMITTED) => Extraction::empty(Outcome::Unsupported, "encrypted: its text may not be copied"),
-        Some(CANNOT_OPEN) => Extraction::empty(Outcome::Failed, "corrupt: pdftotext cannot open it"),
-        _ => Extraction::empty(Outcome::Failed, format!("pdftotext failed ({status})")),
+        Some(NOT_PERMITTED) => Extraction::empty(ExtractionOutcome::Unsupported, "encrypted: its text may not be copied"),
+        Some(CANNOT_OPEN) => Extraction::empty(ExtractionOutcome::Failed, "corrupt: pdftotext cannot open it"),
+        _ => Extraction::empty(ExtractionOutcome::Failed, format!("pdftotext failed ({status})")),
     })
 }
 
@@ -73,10 +73,10 @@ fn extract_pages(output: &str, is_damaged: bool) -> Extraction {
         }
     }
     let (outcome, reason) = match (text.is_empty(), is_damaged) {
-        (true, true) => (Outcome::Failed, "corrupt: pdftotext finds errors and no text"),
-        (true, false) => (Outcome::Unsupported, "the document has no text: it may be a scan"),
-        (false, true) => (Outcome::Degraded, "syntax errors: some text may be missing"),
-        (false, false) => (Outcome::Ingested, "parsed"),
+        (true, true) => (ExtractionOutcome::Failed, "corrupt: pdftotext finds errors and no text"),
+        (true, false) => (ExtractionOutcome::Unsupported, "the document has no text: it may be a scan"),
+        (false, true) => (ExtractionOutcome::Degraded, "syntax errors: some text may be missing"),
+        (false, false) => (ExtractionOutcome::Ingested, "parsed"),
     };
     Extraction { text: Some(text), symbols: outline.into_sections(), ..Extraction::empty(outcome, reason) }
 }

@@ -6,7 +6,7 @@ use std::process::{Child, ChildStderr, ChildStdin, ChildStdout, Command, ExitSta
 use std::time::{Duration, Instant};
 
 use minicbor::Encode;
-use redlatch_brain_model::{Extraction, Outcome};
+use redlatch_brain_model::{Extraction, ExtractionOutcome};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::fs::{OFlags, fcntl_setfl};
 use rustix::io::Errno;
@@ -126,7 +126,7 @@ impl ParserProcess {
             ErrorKind::InvalidData => "the parser gave an invalid reply",
             _ => "the parser crashed",
         };
-        Extraction::empty(Outcome::Failed, reason)
+        Extraction::empty(ExtractionOutcome::Failed, reason)
     }
 
     /// Waits at most `pause` for a pipe, and returns whether that pipe is ready. `wanted` selects the pipe: `IN` is the

@@ -5,7 +5,7 @@ use std::borrow::Cow;
 use std::io;
 use std::path::Path;
 
-use redlatch_brain_model::{Extraction, Extractor, FILE_BYTES_MAX, Outcome};
+use redlatch_brain_model::{Extraction, Extractor, FILE_BYTES_MAX, ExtractionOutcome};
 
 use crate::code::{self, Language};
 use crate::process::{ParserProcess, TIMEOUT};
@@ -93,7 +93,7 @@ impl FileFormat {
             }
             FileFormat::Office => office::read(bytes),
             _ => match text::decode(bytes) {
-                None => Extraction::empty(Outcome::Unsupported, "binary"),
+                None => Extraction::empty(ExtractionOutcome::Unsupported, "binary"),
                 Some(Cow::Borrowed(text)) => self.read_text(text),
                 // The text was converted, so the extraction must include it: its line numbers refer to this text.
                 Some(Cow::Owned(text)) => {
@@ -109,12 +109,12 @@ impl FileFormat {
         match (self, text::generated_reason(text)) {
             // Markdown is parsed even if it is generated, because links point to the headings of generated pages too.
             (FileFormat::Markdown, _) => markdown::read(text),
-            (_, Some(reason)) => Extraction::empty(Outcome::Degraded, reason),
+            (_, Some(reason)) => Extraction::empty(ExtractionOutcome::Degraded, reason),
             (FileFormat::Code(language), None) => code::read(language, text),
             (FileFormat::Header, None) => code::read(header_language(text), text),
             (FileFormat::Json, None) => json::read(text),
             (FileFormat::Xml, None) => xml::read(text),
-            _ => Extraction::empty(Outcome::Degraded, "words without structure: no parser knows this kind of file"),
+            _ => Extraction::empty(ExtractionOutcome::Degraded, "words without structure: no parser knows this kind of file"),
         }
     }
 }
@@ -127,15 +127,15 @@ fn header_language(text: &str) -> Language {
 /// Returns `None` for any other file.
 pub(crate) fn without_parser(bytes: &[u8]) -> Option<Extraction> {
     if bytes.is_empty() {
-        return Some(Extraction::empty(Outcome::Ingested, "empty"));
+        return Some(Extraction::empty(ExtractionOutcome::Ingested, "empty"));
     }
     if bytes.len() as u64 > FILE_BYTES_MAX {
         return Some(Extraction::empty(
-            Outcome::Unsupported,
+            ExtractionOutcome::Unsupported,
             format!("too large: more than {} MiB", FILE_BYTES_MAX >> 20),
         ));
     }
-    text::unreadable_reason(bytes).map(|reason| Extraction::empty(Outcome::Unsupported, reason))
+    text::unreadable_reason(bytes).map(|reason| Extraction::empty(ExtractionOutcome::Unsupported, reason))
 }
 
 /// Reads files in the calling process, without a sandbox. It is for tests and trusted files.

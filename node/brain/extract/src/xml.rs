@@ -4,7 +4,7 @@
 use quick_xml::Reader;
 use quick_xml::escape::{resolve_xml_entity, unescape};
 use quick_xml::events::{BytesStart, Event};
-use redlatch_brain_model::{Extraction, Outcome};
+use redlatch_brain_model::{Extraction, ExtractionOutcome};
 
 use crate::bounds::{self, ITEMS_MAX, one_line, section};
 use crate::text::LineFinder;
@@ -66,7 +66,7 @@ pub(crate) fn attribute(tag: &BytesStart<'_>, name: &str) -> Option<String> {
 /// Extracts the root element and its direct children as sections. A section is named by its attribute `id` or `name`,
 /// or else by its element.
 pub(crate) fn read(text: &str) -> Extraction {
-    let mut extraction = Extraction::empty(Outcome::Ingested, "parsed");
+    let mut extraction = Extraction::empty(ExtractionOutcome::Ingested, "parsed");
     let mut lines = LineFinder::new(text);
     let mut depth = 0;
     // The depth of each open section, and its index in `extraction.symbols`.
@@ -96,10 +96,10 @@ pub(crate) fn read(text: &str) -> Extraction {
         XmlItem::Text(_) => {}
     });
     if let Err(at) = walked {
-        extraction.outcome = Outcome::Degraded;
+        extraction.outcome = ExtractionOutcome::Degraded;
         extraction.reason = format!("syntax error on line {}", lines.line(at));
     } else if has_entity {
-        extraction.outcome = Outcome::Degraded;
+        extraction.outcome = ExtractionOutcome::Degraded;
         extraction.reason = "its entities are not expanded".to_owned();
     }
     extraction

@@ -12,7 +12,7 @@
 use std::ops::RangeInclusive;
 
 use minicbor::{Decode, Encode};
-use redlatch_brain_model::{HitRate, Verdict};
+use redlatch_brain_model::{HitRate, Confidence};
 
 use crate::git::ObjectId;
 
@@ -75,7 +75,7 @@ impl Thresholds {
         let support = support.clamp(*SUPPORT_RANGE.start(), *SUPPORT_RANGE.end());
         let with_confidence = |confidence| Thresholds { support, confidence: Some(confidence) };
         let is_reliable = |thresholds: &Thresholds| {
-            let acts = replays.iter().filter(|replay| thresholds.verdict(replay.odds) == Verdict::Act);
+            let acts = replays.iter().filter(|replay| thresholds.verdict(replay.odds) == Confidence::Act);
             100 * acts.clone().filter(|it| !it.is_hit).count() < WRONG_ACTS_PERCENT * acts.count()
         };
         CONFIDENCE_RANGE
@@ -85,13 +85,13 @@ impl Thresholds {
             .unwrap_or(with_confidence(*CONFIDENCE_RANGE.end()))
     }
 
-    pub(crate) fn verdict(&self, odds: Odds) -> Verdict {
+    pub(crate) fn verdict(&self, odds: Odds) -> Confidence {
         if odds.support < self.support {
-            Verdict::Abstain
+            Confidence::Abstain
         } else if self.confidence.map_or(odds.is_unique, |least| odds.confidence >= least) {
-            Verdict::Act
+            Confidence::Act
         } else {
-            Verdict::Verify
+            Confidence::Verify
         }
     }
 }
@@ -135,7 +135,7 @@ impl Calibration {
             return Calibration::ShortHistory;
         }
         let thresholds = Thresholds::fit(replays);
-        let [act, verify, abstain] = [Verdict::Act, Verdict::Verify, Verdict::Abstain].map(|verdict| {
+        let [act, verify, abstain] = [Confidence::Act, Confidence::Verify, Confidence::Abstain].map(|verdict| {
             let given = replays.iter().filter(|replay| thresholds.verdict(replay.odds) == verdict);
             given.fold((0, 0), |(answers, hits), replay| (answers + 1, hits + u32::from(replay.is_hit)))
         });
@@ -149,7 +149,7 @@ impl Calibration {
         }
     }
 
-    pub(crate) fn hit_rate(&self, verdict: Verdict) -> HitRate {
+    pub(crate) fn hit_rate(&self, verdict: Confidence) -> HitRate {
         let cause = match self {
             Calibration::Measured(measurement) => return measurement.hit_rate(verdict),
             Calibration::ShortHistory => "the history is too short",
@@ -160,12 +160,12 @@ impl Calibration {
 }
 
 impl MeasuredVerdicts {
-    fn hit_rate(&self, verdict: Verdict) -> HitRate {
+    fn hit_rate(&self, verdict: Confidence) -> HitRate {
         let tasks = self.act.0 + self.verify.0 + self.abstain.0;
         let ((answers, hits), files) = match verdict {
-            Verdict::Act => (self.act, "files"),
-            Verdict::Verify => (self.verify, "files"),
-            Verdict::Abstain => (self.abstain, "guesses"),
+            Confidence::Act => (self.act, "files"),
+            Confidence::Verify => (self.verify, "files"),
+            Confidence::Abstain => (self.abstain, "guesses"),
         };
         let percent = (answers >= ANSWERS_MIN).then(|| 100 * hits / answers);
         let given = format!("{answers} of {tasks} earlier commits got `{}`", verdict.word());

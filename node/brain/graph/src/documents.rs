@@ -12,8 +12,8 @@ mod past;
 #[cfg(test)]
 mod tests;
 
-use redlatch_brain_model::report::{Documents, Finding, FindingState, Truth};
-use redlatch_brain_model::{Answer, CitationKind, Limit, LimitKind, Verdict};
+use redlatch_brain_model::report::{Documents, CitationProblem, CitationFault, CitationReport};
+use redlatch_brain_model::{BrainAnswer, CitationKind, Limit, LimitKind, Confidence};
 
 use self::check::{CitationChecker, CitationValidity, CitedSymbol};
 use self::past::DocumentHistory;
@@ -32,10 +32,10 @@ impl View<'_> {
     /// # Errors
     /// [`Error::Invalid`] if there is no Markdown document at the path. Other errors if the snapshot or git cannot be
     /// read.
-    pub fn documents(&self, request: &Documents) -> Result<Answer, Error> {
+    pub fn documents(&self, request: &Documents) -> Result<BrainAnswer, Error> {
         let limit = bounded("limit", request.limit, 100, 10_000)?;
         let chosen = self.chosen_documents(request.path.as_deref())?;
-        let mut truth = Truth { documents: u32::try_from(chosen.len()).unwrap_or(u32::MAX), ..Truth::default() };
+        let mut truth = CitationReport { documents: u32::try_from(chosen.len()).unwrap_or(u32::MAX), ..CitationReport::default() };
         let mut citing = Vec::new();
         for document in chosen {
             let citations = self.snapshot.extraction(document)?.citations;
@@ -54,19 +54,19 @@ impl View<'_> {
                     CitationValidity::Unchecked => truth.unchecked += 1,
                     CitationValidity::Invalid { state, reason } => {
                         match state {
-                            FindingState::Missing => truth.missing += 1,
-                            FindingState::Changed => truth.changed += 1,
-                            FindingState::Ambiguous => truth.ambiguous += 1,
+                            CitationFault::Missing => truth.missing += 1,
+                            CitationFault::Changed => truth.changed += 1,
+                            CitationFault::Ambiguous => truth.ambiguous += 1,
                         }
                         let document = self.path(*document).to_owned();
                         let cited = citation.text.clone();
-                        truth.findings.push(Finding { state, document, line: citation.line, cited, reason });
+                        truth.findings.push(CitationProblem { state, document, line: citation.line, cited, reason });
                     }
                 }
             }
         }
         let mut answer = self.answer(
-            Verdict::Verify,
+            Confidence::Verify,
             "only the paths, symbols and links in Markdown are checked, and no other statement",
         );
         truth.findings.sort_by_key(|it| it.state);
@@ -78,7 +78,7 @@ impl View<'_> {
             answer.limits.push(Limit { kind: LimitKind::Truncated, text });
             truth.findings.truncate(limit);
         }
-        Ok(Answer { truth: Some(truth), ..answer })
+        Ok(BrainAnswer { truth: Some(truth), ..answer })
     }
 
     /// The Markdown documents at or below `path`, or in the whole repository. A changelog is left out, unless its name

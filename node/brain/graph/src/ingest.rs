@@ -24,7 +24,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
-use redlatch_brain_model::{Extractor, Outcome};
+use redlatch_brain_model::{Extractor, ExtractionOutcome};
 
 use crate::calibration::{Calibration, CalibrationBase};
 use crate::error::Error;
@@ -220,7 +220,7 @@ fn reuse<'a>(plan: &IngestPlan<'a>, entry: &CommitEntry) -> Result<Option<FileWi
     };
     let file = &previous.files()[id];
     // A file that failed is read again, because its parser may have timed out only because the machine was busy.
-    if file.blob != entry.blob || entry.mode != EntryMode::File || file.outcome == Outcome::Failed {
+    if file.blob != entry.blob || entry.mode != EntryMode::File || file.outcome == ExtractionOutcome::Failed {
         return Ok(None);
     }
     let page = previous.pages.read_unverified(FIRST_FILE_PAGE + id)?;

@@ -19,7 +19,7 @@ use std::path::Path;
 use std::sync::OnceLock;
 
 use minicbor::{Decode, Decoder, Encode};
-use redlatch_brain_model::{Extraction, Extractor, Outcome};
+use redlatch_brain_model::{Extraction, Extractor, ExtractionOutcome};
 
 use crate::calibration::{CalibrationBase, Calibration};
 use crate::error::Error;
@@ -50,7 +50,7 @@ pub struct File {
     pub blob: ObjectId,
     /// How much of it was read.
     #[n(2)]
-    pub outcome: Outcome,
+    pub outcome: ExtractionOutcome,
     /// Its purpose.
     #[n(3)]
     pub role: FileRole,

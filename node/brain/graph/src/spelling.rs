@@ -7,7 +7,7 @@ use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
 
 use redlatch_brain_model::Request;
-use redlatch_brain_model::record::{Kind, Query};
+use redlatch_brain_model::record::{RecordKind, Query};
 
 use crate::git::{IndexedRepository, is_head, path_text};
 use crate::{WORK_TREE, commits_of, kinds};
@@ -54,7 +54,7 @@ impl<'a> Folder<'a> {
             Request::Prove(it) => (from_mut(&mut it.target), Expected::AnyPath),
             Request::Documents(it) => (it.path.as_mut_slice(), Expected::AnyPath),
             Request::Remember(it) => match (it.kind, it.query) {
-                (Kind::Lock, _) => (&mut it.on[..], Expected::AnyPath),
+                (RecordKind::Lock, _) => (&mut it.on[..], Expected::AnyPath),
                 (_, Some(Query::Impact)) => (from_mut(&mut it.text), Expected::File),
                 _ => (&mut it.on[..], Expected::File),
             },

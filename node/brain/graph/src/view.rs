@@ -6,7 +6,7 @@
 //! missing.
 
 use redlatch_brain_model::{
-    Anchor, Answer, Extractor, Hit, HitKind, Limit, LimitKind, Lines, Outcome, Symbol, Verdict,
+    Anchor, BrainAnswer, Extractor, Hit, HitKind, Limit, LimitKind, Lines, ExtractionOutcome, Symbol, Confidence,
 };
 use sha2::{Digest, Sha256};
 
@@ -150,12 +150,12 @@ impl View<'_> {
     }
 
     /// Starts an answer. It has no hits yet, but already warns about unread files and a shallow history.
-    pub fn answer(&self, verdict: Verdict, reason: impl Into<String>) -> Answer {
+    pub fn answer(&self, verdict: Confidence, reason: impl Into<String>) -> BrainAnswer {
         let mut limits = Vec::new();
         let mut unread: Vec<_> = self.snapshot.files().iter().filter(|it| !it.outcome.is_read()).collect();
         if !unread.is_empty() {
             // Only the first few paths are shown, so put code first, and then files whose parser failed.
-            unread.sort_by_key(|it| (it.role != FileRole::Code, it.outcome != Outcome::Failed));
+            unread.sort_by_key(|it| (it.role != FileRole::Code, it.outcome != ExtractionOutcome::Failed));
             let text = format!(
                 "{} not read: {}",
                 counted(unread.len(), "file"),
@@ -171,7 +171,7 @@ impl View<'_> {
             };
             limits.push(Limit { kind: LimitKind::ShallowHistory, text: text.to_owned() });
         }
-        Answer {
+        BrainAnswer {
             verdict,
             reason: reason.into(),
             commit: self.commit(),
@@ -179,7 +179,7 @@ impl View<'_> {
             snapshot: self.snapshot.digest(),
             generation: self.generation,
             limits,
-            ..Answer::default()
+            ..BrainAnswer::default()
         }
     }
 

@@ -20,7 +20,7 @@ use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
 use digest_io::IoWrapper;
-use redlatch_brain_model::{Answer, FILE_BYTES_MAX, HitKind, Limit, LimitKind, Request, Verdict};
+use redlatch_brain_model::{BrainAnswer, FILE_BYTES_MAX, HitKind, Limit, LimitKind, Request, Confidence};
 use sha2::{Digest, Sha256};
 use tempfile::TempDir;
 
@@ -112,7 +112,7 @@ impl WorkTree {
 
     /// Adds warnings to an answer about this work tree: open conflicts, a target with uncommitted changes, and changes
     /// that could not be read. Unread changes also lower the verdict.
-    pub fn qualify(&self, request: &Request, answer: &mut Answer) {
+    pub fn qualify(&self, request: &Request, answer: &mut BrainAnswer) {
         if !self.conflicts.is_empty() {
             let text = format!("a merge conflict is open in {}", some_of(self.conflicts.iter().map(String::as_str)));
             answer.limits.push(Limit { kind: LimitKind::UnreadFiles, text });
@@ -122,7 +122,7 @@ impl WorkTree {
             if crate::commits_of(&impact.target).is_none() && targets.any(|it| self.paths().contains(&it.anchor.path)) {
                 let text = format!("the target has changed: only `impact HEAD..{WORK_TREE}` follows what was removed");
                 answer.limits.push(Limit { kind: LimitKind::NamesOnly, text });
-            } else if answer.hits.is_empty() && answer.verdict == Verdict::Verify {
+            } else if answer.hits.is_empty() && answer.verdict == Confidence::Verify {
                 answer.reason = "no file of the work tree differs".to_owned();
             }
         }
@@ -134,14 +134,14 @@ impl WorkTree {
 
 /// Lowers the verdict of an answer for which the brain has not seen all of the caller's files, and adds `text` as a
 /// warning.
-pub fn doubt(request: &Request, answer: &mut Answer, text: String) {
+pub fn doubt(request: &Request, answer: &mut BrainAnswer, text: String) {
     match (request, answer.verdict) {
-        (Request::Impact(_) | Request::Prove(_), Verdict::Act | Verdict::Verify) => {
-            answer.verdict = Verdict::Abstain;
+        (Request::Impact(_) | Request::Prove(_), Confidence::Act | Confidence::Verify) => {
+            answer.verdict = Confidence::Abstain;
             answer.reason = "the brain has not seen all your files, so the change may reach more".to_owned();
         }
-        (Request::Seek(_) | Request::North(_) | Request::Context(_), Verdict::Act) => {
-            answer.verdict = Verdict::Verify;
+        (Request::Seek(_) | Request::North(_) | Request::Context(_), Confidence::Act) => {
+            answer.verdict = Confidence::Verify;
             answer.hit_rate = None;
         }
         _ => {}

@@ -10,8 +10,8 @@ mod uses;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use redlatch_brain_model::report::{Blocks, Drift, DriftKind, Xray};
-use redlatch_brain_model::{Answer, Block, Limit, LimitKind, Verdict};
+use redlatch_brain_model::report::{Blocks, Drift, DriftKind, BlockReport};
+use redlatch_brain_model::{BrainAnswer, Block, Limit, LimitKind, Confidence};
 
 use crate::error::Error;
 use crate::ingest::history;
@@ -43,7 +43,7 @@ impl View<'_> {
         request: &Blocks,
         ratified: &[Block],
         covers: &dyn Fn(&Block, &str) -> bool,
-    ) -> Result<Answer, Error> {
+    ) -> Result<BrainAnswer, Error> {
         let limit = bounded("limit", request.limit, 20, 1_000)?;
         let files = self.snapshot.files();
         let uses = uses::all(*self)?;
@@ -61,7 +61,7 @@ impl View<'_> {
         let mut suggestions = suggest::suggestions(*self, &unowned, &uses, ratified);
 
         let mut answer =
-            self.answer(Verdict::Verify, "references match by name and import, and only a decision ratifies a block");
+            self.answer(Confidence::Verify, "references match by name and import, and only a decision ratifies a block");
         let mut left_out = suggestions.len().saturating_sub(limit);
         suggestions.truncate(limit);
         let mut drift = Vec::new();
@@ -82,7 +82,7 @@ impl View<'_> {
                 text: format!("{left_out} more not listed: raise the limit"),
             });
         }
-        Ok(Answer { xray: Some(Xray { suggestions, drift }), ..answer })
+        Ok(BrainAnswer { xray: Some(BlockReport { suggestions, drift }), ..answer })
     }
 
     /// Reports each file that has moved out of a block, if that block still uses the file, or if the file is in no

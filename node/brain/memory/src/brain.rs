@@ -17,7 +17,7 @@ use std::collections::BTreeMap;
 use redlatch_brain_graph::{PermittedPaths, View};
 use redlatch_brain_model::garden::Garden;
 use redlatch_brain_model::job::Jobs;
-use redlatch_brain_model::{Answer, Block, Request};
+use redlatch_brain_model::{BrainAnswer, Block, Request};
 use redlatch_types::records::{Text, path_matcher};
 
 use crate::error::Error;
@@ -71,7 +71,7 @@ impl Brain<'_> {
     ///
     /// # Errors
     /// If the request is not valid or not allowed, or if git, the snapshot or the store fails.
-    pub fn answer(&self, request: &Request, caller: &Caller, now_ms: u64) -> Result<Answer, Error> {
+    pub fn answer(&self, request: &Request, caller: &Caller, now_ms: u64) -> Result<BrainAnswer, Error> {
         let call = Call { brain: *self, caller, mission: self.organism.mission_of(caller)?, now_ms };
         match request {
             Request::Seek(it) => call.seek(it),

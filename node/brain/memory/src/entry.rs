@@ -11,8 +11,8 @@ use std::sync::{Arc, OnceLock};
 
 use redlatch_base::short_id::ShortId;
 use redlatch_brain_graph::{ObjectId, words};
-use redlatch_brain_model::record::{Kind, Query, Remember};
-use redlatch_brain_model::{Answer, Request};
+use redlatch_brain_model::record::{RecordKind, Query, Remember};
+use redlatch_brain_model::{BrainAnswer, Request};
 use redlatch_types::limits::MINUTE_MS;
 use redlatch_types::sign::{sign_authored, verify_authored};
 use redlatch_types::{Digest, PublicKey, Signature, SigningKey};
@@ -38,7 +38,7 @@ const ID_DIGITS: usize = 12;
 #[serde(deny_unknown_fields)]
 pub(crate) struct Body {
     pub(crate) repository: String,
-    pub(crate) kind: Kind,
+    pub(crate) kind: RecordKind,
     pub(crate) author: String,
     pub(crate) time_ms: u64,
     pub(crate) text: String,
@@ -73,7 +73,7 @@ pub(crate) fn plain_text(text: &str) -> String {
 
 /// The `minutes` of the requested record: the requested number, or else the default if the record is a lock.
 pub(crate) fn minutes_of(request: &Remember) -> Option<u32> {
-    request.minutes.or((request.kind == Kind::Lock).then_some(LOCK_MINUTES))
+    request.minutes.or((request.kind == RecordKind::Lock).then_some(LOCK_MINUTES))
 }
 
 /// Refuses a record whose text, anchors or evidence exceed a limit. It is cheap, so callers run it before any work.
@@ -88,7 +88,7 @@ impl Body {
     /// Whether this is an *audit*: a promotion, which shares a note with all repositories, or a rejection, which
     /// withdraws or refuses that. Audits are kept in the shared store.
     pub(crate) fn is_audit(&self) -> bool {
-        matches!(self.kind, Kind::Promotion | Kind::Rejection)
+        matches!(self.kind, RecordKind::Promotion | RecordKind::Rejection)
     }
 
     pub(crate) fn expires_ms(&self) -> Option<u64> {
@@ -101,7 +101,7 @@ impl Body {
 
     /// Checks that the record has exactly the fields that its kind allows, and that they are within the limits.
     pub(crate) fn validate(&self) -> Result<(), Error> {
-        use Kind::{Lock, Note, Perspective, Promotion, Reply, Soul, Trail};
+        use RecordKind::{Lock, Note, Perspective, Promotion, Reply, Soul, Trail};
         check_sizes(&self.text, self.pins.len() + self.paths.len(), &self.evidence)?;
         at_most("minutes", self.minutes.unwrap_or(0) as usize, LOCK_MINUTES_MAX as usize)?;
         let mut names = self.paths.iter().chain([&self.author]);
@@ -241,7 +241,7 @@ impl Entry {
 ///
 /// # Errors
 /// [`Error::Refused`] if the draft differs from what the author has requested in `asked`.
-pub fn sign(asked: &Remember, answer: &Answer, subject: &str, key: &SigningKey) -> Result<Request, Error> {
+pub fn sign(asked: &Remember, answer: &BrainAnswer, subject: &str, key: &SigningKey) -> Result<Request, Error> {
     let is_as_asked = |body: &Body| {
         let is_previous_id =
             |id: &String| id.parse::<ShortId>().is_ok_and(|id| body.of.as_ref().is_some_and(|it| id.matches(it)));
@@ -252,7 +252,7 @@ pub fn sign(asked: &Remember, answer: &Answer, subject: &str, key: &SigningKey) 
             && body.minutes == minutes_of(asked)
             && body.text == plain_text(&asked.text)
             && body.evidence == asked.evidence
-            && asked.of.as_ref().map_or(body.of.is_none() || body.kind == Kind::Soul, is_previous_id)
+            && asked.of.as_ref().map_or(body.of.is_none() || body.kind == RecordKind::Soul, is_previous_id)
             && (asked.on.is_empty() || asked.on.len() == body.pins.len() + body.paths.len())
     };
     let draft = answer.draft.as_deref().and_then(|it| serde_json::from_str(it).ok()).filter(is_as_asked);

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use redlatch_base::{keys, world};
 use redlatch_brain_graph::{PermittedPaths, View};
-use redlatch_brain_model::{Answer, Request};
+use redlatch_brain_model::{BrainAnswer, Request};
 use redlatch_types::SigningKey;
 
 use crate::brain::Brain;
@@ -57,7 +57,7 @@ impl Local {
         subject: Option<&str>,
         request: &Request,
         now_ms: u64,
-    ) -> Result<Answer, Error> {
+    ) -> Result<BrainAnswer, Error> {
         let has_author = matches!(request, Request::Remember(_) | Request::Prove(_) | Request::Apply(_));
         let subject =
             subject.map(str::to_owned).or_else(|| has_author.then(|| setting(view.repository, "user.name")).flatten());

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Mutex, PoisonError};
 
 use redlatch_base::file::{self, Access};
-use redlatch_brain_model::record::Mark;
+use redlatch_brain_model::record::ProofMark;
 
 use crate::error::Error;
 use crate::store::lock;
@@ -18,7 +18,7 @@ const FILE: &str = "marks.json";
 #[derive(Debug, Default)]
 pub struct Marks {
     /// The marks, if there is no `folder`.
-    held: Mutex<Vec<Mark>>,
+    held: Mutex<Vec<ProofMark>>,
     folder: Option<PathBuf>,
 }
 
@@ -28,7 +28,7 @@ impl Marks {
         Marks { folder: Some(folder.to_owned()), ..Marks::default() }
     }
 
-    pub(crate) fn all(&self) -> Result<Vec<Mark>, Error> {
+    pub(crate) fn all(&self) -> Result<Vec<ProofMark>, Error> {
         let Some(folder) = &self.folder else {
             return Ok(self.held.lock().unwrap_or_else(PoisonError::into_inner).clone());
         };
@@ -38,7 +38,7 @@ impl Marks {
     }
 
     /// Runs `work` with exclusive access to the marks. Its changes are kept only if it succeeds.
-    pub(crate) fn change<R>(&self, work: impl FnOnce(&mut Vec<Mark>) -> Result<R, Error>) -> Result<R, Error> {
+    pub(crate) fn change<R>(&self, work: impl FnOnce(&mut Vec<ProofMark>) -> Result<R, Error>) -> Result<R, Error> {
         let mut held = self.held.lock().unwrap_or_else(PoisonError::into_inner);
         let Some(folder) = &self.folder else {
             let mut marks = held.clone();
@@ -55,13 +55,13 @@ impl Marks {
 }
 
 /// Whether two marks are for the same agent and the same file. The brain keeps only the later of two such marks.
-pub(crate) fn is_same_slot(one: &Mark, other: &Mark) -> bool {
+pub(crate) fn is_same_slot(one: &ProofMark, other: &ProofMark) -> bool {
     one.agent == other.agent && one.path == other.path
 }
 
 /// Returns the reason why `held` has no valid mark for a file, or `None` if it has one. The held mark is compared with
 /// `new`, the mark that `prove` would give for that file now.
-pub(crate) fn why_void(held: &[Mark], new: &Mark) -> Option<&'static str> {
+pub(crate) fn why_void(held: &[ProofMark], new: &ProofMark) -> Option<&'static str> {
     let Some(mark) = held.iter().find(|it| is_same_slot(it, new)) else {
         return Some("you have no mark for it");
     };

@@ -8,7 +8,7 @@ use std::process::Command;
 
 use redlatch_base::file::{self, Access};
 use redlatch_brain_graph::{self as graph, ObjectId, PermittedPaths, IndexedRepository, path_text};
-use redlatch_brain_model::{Answer, Limit, LimitKind};
+use redlatch_brain_model::{BrainAnswer, Limit, LimitKind};
 
 use crate::error::{Error, at_most};
 
@@ -203,7 +203,7 @@ impl<'a> Patched<'a> {
 ///
 /// # Errors
 /// If git cannot unpack the commit.
-pub fn receive(repository: &IndexedRepository, answer: &mut Answer) -> Result<(), Error> {
+pub fn receive(repository: &IndexedRepository, answer: &mut BrainAnswer) -> Result<(), Error> {
     let Some(candidate) = &mut answer.candidate else {
         return Ok(());
     };

@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use redlatch_brain_model::record::Kind;
+use redlatch_brain_model::record::RecordKind;
 
 use crate::entry::Entry;
 use crate::error::Error;
@@ -18,8 +18,8 @@ const WITHDRAWAL_EXTRA_BYTES: u64 = 1_024;
 fn withdraws(entry: &Entry, previous: &Entry) -> bool {
     let ends_previous = match (entry.body.kind, previous.body.kind) {
         // A revision with 0 minutes releases a lock.
-        (Kind::Lock, Kind::Lock) => entry.body.minutes == Some(0) && previous.body.minutes != Some(0),
-        kinds => kinds == (Kind::Rejection, Kind::Promotion),
+        (RecordKind::Lock, RecordKind::Lock) => entry.body.minutes == Some(0) && previous.body.minutes != Some(0),
+        kinds => kinds == (RecordKind::Rejection, RecordKind::Promotion),
     };
     ends_previous && entry.size() <= previous.size() + WITHDRAWAL_EXTRA_BYTES
 }

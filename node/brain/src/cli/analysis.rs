@@ -1,7 +1,7 @@
 //! The arguments and the output of the brain's commands that examine a whole repository.
 //!
-//! `documents` checks what the documents cite, and its report is a `Truth`. `blocks` compares the code with the
-//! ratified blocks and suggests new blocks, and its report is an `Xray`. `bench` measures the brain itself. It turns a
+//! `documents` checks what the documents cite, and its report is a `CitationReport`. `blocks` compares the code with the
+//! ratified blocks and suggests new blocks, and its report is an `BlockReport`. `bench` measures the brain itself. It turns a
 //! clone's past commits into *tasks*: questions whose right answer is known from the history.
 
 use std::ffi::OsString;
@@ -14,8 +14,8 @@ use redlatch_base::exit::ExitCode;
 use redlatch_base::{config, file, text};
 use redlatch_brain_graph::bench::{self, SpeedCallbacks, QualityReport, QualityRun};
 use redlatch_brain_graph::{self as graph, ObjectId, IndexedRepository};
-use redlatch_brain_model::report::{self, DriftKind, FindingState, Truth, Xray};
-use redlatch_brain_model::{Answer, Request};
+use redlatch_brain_model::report::{self, DriftKind, CitationFault, CitationReport, BlockReport};
+use redlatch_brain_model::{BrainAnswer, Request};
 use redlatch_client::{Failure, escape};
 use redlatch_terminal::{Common, Done, output};
 use serde::Deserialize;
@@ -56,7 +56,7 @@ impl Blocks {
 }
 
 /// Formats the reports in an answer: on documents, on blocks, and on what has gone stale. Empty if there is no report.
-pub(super) fn text(answer: &Answer) -> String {
+pub(super) fn text(answer: &BrainAnswer) -> String {
     let truth = answer.truth.iter().map(truth_text);
     let garden = answer.garden.map(|it| format!("{it}\n"));
     truth.chain(answer.xray.iter().map(xray_text)).chain(garden).collect()
@@ -66,23 +66,23 @@ fn table(headings: &[&str], rows: &[Vec<String>]) -> String {
     if rows.is_empty() { String::new() } else { output::table(headings, rows) + "\n" }
 }
 
-fn truth_text(truth: &Truth) -> String {
-    let row = |it: &report::Finding| {
+fn truth_text(truth: &CitationReport) -> String {
+    let row = |it: &report::CitationProblem| {
         let state = match it.state {
-            FindingState::Missing => "missing",
-            FindingState::Changed => "changed",
-            FindingState::Ambiguous => "ambiguous",
+            CitationFault::Missing => "missing",
+            CitationFault::Changed => "changed",
+            CitationFault::Ambiguous => "ambiguous",
         };
         vec![state.to_owned(), format!("{}:{}", it.document, it.line), it.cited.clone(), it.reason.clone()]
     };
-    let Truth { documents, fresh, changed, missing, ambiguous, unchecked, findings } = truth;
+    let CitationReport { documents, fresh, changed, missing, ambiguous, unchecked, findings } = truth;
     let findings = table(&["STATE", "DOCUMENT", "CITES", "WHY"], &Vec::from_iter(findings.iter().map(row)));
     format!(
         "{findings}documents: {documents}; citations: {fresh} fresh, {changed} changed, {missing} missing, {ambiguous} ambiguous, {unchecked} unchecked\n"
     )
 }
 
-fn xray_text(xray: &Xray) -> String {
+fn xray_text(xray: &BlockReport) -> String {
     let row = |it: &report::Drift| {
         let kind = match it.kind {
             DriftKind::MovedMember => "moved member",
@@ -275,17 +275,17 @@ mod tests {
 
     #[test]
     fn a_citation_cannot_add_a_line_to_the_report() {
-        let finding = report::Finding {
-            state: FindingState::Missing,
+        let finding = report::CitationProblem {
+            state: CitationFault::Missing,
             document: "a.md".to_owned(),
             line: 3,
             cited: "b\n\u{1b}[2J".to_owned(),
             reason: "gone".to_owned(),
         };
-        let truth = Some(Truth { missing: 1, findings: vec![finding], ..Truth::default() });
-        let shown = text(&Answer { truth, ..Answer::default() });
+        let truth = Some(CitationReport { missing: 1, findings: vec![finding], ..CitationReport::default() });
+        let shown = text(&BrainAnswer { truth, ..BrainAnswer::default() });
         assert!(shown.contains("missing  a.md:3") && shown.contains(" 1 missing"), "{shown}");
         assert!(shown.lines().count() == 4 && !shown.contains('\u{1b}'), "{shown}");
-        assert_eq!(text(&Answer::default()), "");
+        assert_eq!(text(&BrainAnswer::default()), "");
     }
 }

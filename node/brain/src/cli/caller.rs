@@ -3,7 +3,7 @@
 //! service therefore cannot see.
 
 use redlatch_brain_graph::{Folder, IndexedRepository};
-use redlatch_brain_model::{Answer, HitKind, Impact, Limit, LimitKind, Request};
+use redlatch_brain_model::{BrainAnswer, HitKind, Impact, Limit, LimitKind, Request};
 use redlatch_client::{ExitCode, Failure};
 
 use crate::local::{self, Checkout};
@@ -13,7 +13,7 @@ const UNSEEN: &str = "the service sees only what has landed, and your clone lack
 
 /// Moves the unconfirmed files, which a change may reach but need not, into the answer's hits. A verifier looks only at
 /// hits, and prefers a false alarm to a missed file.
-pub(super) fn for_verifier(answer: &mut Answer) {
+pub(super) fn for_verifier(answer: &mut BrainAnswer) {
     // If a file is in both lists, keep the unconfirmed entry, because its chain of dependencies is the shorter one.
     answer.hits.retain(|hit| answer.unconfirmed.iter().all(|it| it.anchor.path != hit.anchor.path));
     answer.hits.append(&mut answer.unconfirmed);
@@ -24,8 +24,8 @@ pub(super) fn for_verifier(answer: &mut Answer) {
 pub(super) fn with_revisions(
     folder: &Folder<'_>,
     request: Request,
-    ask: impl Fn(Request) -> Result<Answer, Failure>,
-) -> Result<Answer, Failure> {
+    ask: impl Fn(Request) -> Result<BrainAnswer, Failure>,
+) -> Result<BrainAnswer, Failure> {
     let Request::Impact(Impact { target, limit }) = request.clone() else {
         return ask(request);
     };
@@ -51,9 +51,9 @@ pub(super) fn with_revisions(
 pub(super) fn with_own_files(
     clone: &Checkout,
     request: &Request,
-    served: Result<Answer, Failure>,
-    ask_clone: impl Fn(&Request) -> Result<Answer, Failure>,
-) -> Result<Answer, Failure> {
+    served: Result<BrainAnswer, Failure>,
+    ask_clone: impl Fn(&Request) -> Result<BrainAnswer, Failure>,
+) -> Result<BrainAnswer, Failure> {
     use Request::{Blocks, Context, Documents, North, Prove, Seek};
     let is_query =
         matches!(request, Seek(_) | North(_) | Context(_) | Request::Impact(_) | Prove(_) | Documents(_) | Blocks(_));
@@ -88,7 +88,7 @@ pub(super) fn with_own_files(
             );
             let is_about_records = |it: &Limit| it.kind == LimitKind::DegradedPersistence;
             from_clone.limits.extend(served.limits.into_iter().filter(is_about_records).chain([lag(text)]));
-            return Ok(Answer { records: served.records, mission: served.mission, soul: served.soul, ..from_clone });
+            return Ok(BrainAnswer { records: served.records, mission: served.mission, soul: served.soul, ..from_clone });
         }
     }
     Ok(served)
@@ -114,7 +114,7 @@ fn is_pushed(clone: &IndexedRepository) -> bool {
 mod tests {
     use redlatch_brain_extract::InProcessExtractor;
     use redlatch_brain_memory::Organism;
-    use redlatch_brain_model::Verdict;
+    use redlatch_brain_model::Confidence;
     use serde_json::{Value, json};
 
     use super::*;
@@ -133,12 +133,12 @@ mod tests {
         serde_json::from_value(value).unwrap()
     }
 
-    fn ask(clone: &Checkout, at: Option<&str>, request: &Request) -> Result<Answer, Failure> {
+    fn ask(clone: &Checkout, at: Option<&str>, request: &Request) -> Result<BrainAnswer, Failure> {
         let asking = local::Asking { at, subject: Some("ann"), organism: Organism::default(), extractor: &InProcessExtractor };
         clone.answer(request, &asking)
     }
 
-    fn sees_caller(answer: &Answer) -> bool {
+    fn sees_caller(answer: &BrainAnswer) -> bool {
         answer.hits.iter().any(|it| it.anchor.path == "new.py")
     }
 
@@ -147,10 +147,10 @@ mod tests {
         let (_folder, clone) = dirty_clone();
         for question in [json!({"impact": {"target": "app.py"}}), json!({"prove": {"target": "app.py"}})].map(request) {
             let served = ask(&clone, Some("HEAD"), &question).unwrap();
-            assert!(!sees_caller(&served) && served.verdict == Verdict::Verify);
-            let fitted = |it: Answer| with_own_files(&clone, &question, Ok(it), |it| ask(&clone, None, it)).unwrap();
+            assert!(!sees_caller(&served) && served.verdict == Confidence::Verify);
+            let fitted = |it: BrainAnswer| with_own_files(&clone, &question, Ok(it), |it| ask(&clone, None, it)).unwrap();
             assert!(sees_caller(&fitted(served.clone())) && sees_caller(&ask(&clone, None, &question).unwrap()));
-            assert_eq!(fitted(Answer { commit: "1".repeat(40), ..served }).verdict, Verdict::Abstain);
+            assert_eq!(fitted(BrainAnswer { commit: "1".repeat(40), ..served }).verdict, Confidence::Abstain);
         }
     }
 
@@ -159,11 +159,11 @@ mod tests {
         let (folder, clone) = dirty_clone();
         let question = request(json!({"impact": {"target": "app.py"}}));
         for (script, verdict) in [
-            ("git add . && git commit -qm Call", Verdict::Abstain),
-            ("git update-ref refs/remotes/origin/topic HEAD", Verdict::Verify),
+            ("git add . && git commit -qm Call", Confidence::Abstain),
+            ("git update-ref refs/remotes/origin/topic HEAD", Confidence::Verify),
         ] {
             redlatch_fakes::git::script(folder.path(), script);
-            let served = Answer { verdict: Verdict::Verify, commit: "1".repeat(40), ..Answer::default() };
+            let served = BrainAnswer { verdict: Confidence::Verify, commit: "1".repeat(40), ..BrainAnswer::default() };
             let answer = with_own_files(&clone, &question, Ok(served), |it| ask(&clone, None, it)).unwrap();
             assert_eq!((answer.verdict, answer.limits), (verdict, vec![lag(UNSEEN.to_owned())]));
         }

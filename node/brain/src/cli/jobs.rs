@@ -3,7 +3,7 @@
 
 use clap::Args;
 use redlatch_brain_model::job::{self, Job};
-use redlatch_brain_model::{Answer, Request};
+use redlatch_brain_model::{BrainAnswer, Request};
 use redlatch_terminal::output;
 
 #[derive(Args)]
@@ -24,7 +24,7 @@ impl Jobs {
     }
 }
 
-pub(super) fn text(answer: &Answer) -> String {
+pub(super) fn text(answer: &BrainAnswer) -> String {
     let row = |it: &Job| {
         let caller = it.caller.clone().unwrap_or_else(|| "-".to_owned());
         let [waited, ran] = [it.waited_seconds, it.ran_seconds].map(|seconds| format!("{seconds} s"));

@@ -7,8 +7,8 @@ use clap::Subcommand;
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use redlatch_base::file::{self, Access};
 use redlatch_brain_memory::{BACKUP_BYTES_MAX, Local, PATCH_BYTES_MAX};
-use redlatch_brain_model::record::{Apply, Candidate, Kind, Prove, Query, Recall, Record, Remember, State};
-use redlatch_brain_model::{Answer, Request};
+use redlatch_brain_model::record::{Apply, Candidate, RecordKind, Prove, Query, Recall, Record, Remember, RecordState};
+use redlatch_brain_model::{BrainAnswer, Request};
 use redlatch_client::{ExitCode, Failure, escape};
 use redlatch_types::time::rfc3339;
 use serde_json::{Value, json};
@@ -149,23 +149,23 @@ impl Records {
         let record = |kind, text, on, of| Remember { kind, text, on, of, ..Remember::default() };
         let about = |kind, id, text| record(kind, text, Vec::new(), Some(id));
         Ok(Request::Remember(match self {
-            Records::Note { text, on, evidence, of } => Remember { evidence, ..record(Kind::Note, text, on, of) },
-            Records::Promote { id, reason } => about(Kind::Promotion, id, reason.unwrap_or_default()),
-            Records::Reject { id, reason } => about(Kind::Rejection, id, reason),
-            Records::Report { text, on } => record(Kind::Report, text, on, None),
-            Records::Reply { id, text } => about(Kind::Reply, id, text),
-            Records::Trail { text, on, of } => record(Kind::Trail, text, on, of),
+            Records::Note { text, on, evidence, of } => Remember { evidence, ..record(RecordKind::Note, text, on, of) },
+            Records::Promote { id, reason } => about(RecordKind::Promotion, id, reason.unwrap_or_default()),
+            Records::Reject { id, reason } => about(RecordKind::Rejection, id, reason),
+            Records::Report { text, on } => record(RecordKind::Report, text, on, None),
+            Records::Reply { id, text } => about(RecordKind::Reply, id, text),
+            Records::Trail { text, on, of } => record(RecordKind::Trail, text, on, of),
             Records::Perspective { query, input } => {
                 let text = input.join(" ");
                 let on = if query == Query::Context { input } else { Vec::new() };
-                Remember { query: Some(query), ..record(Kind::Perspective, text, on, None) }
+                Remember { query: Some(query), ..record(RecordKind::Perspective, text, on, None) }
             }
             Records::Lock { paths, why, minutes, of } => {
-                Remember { minutes, ..record(Kind::Lock, why.unwrap_or_default(), paths, of) }
+                Remember { minutes, ..record(RecordKind::Lock, why.unwrap_or_default(), paths, of) }
             }
             // Renewing a lock for 0 minutes releases it.
-            Records::Unlock { id } => Remember { minutes: Some(0), ..about(Kind::Lock, id, String::new()) },
-            Records::Soul { path } => record(Kind::Soul, String::new(), vec![path], None),
+            Records::Unlock { id } => Remember { minutes: Some(0), ..about(RecordKind::Lock, id, String::new()) },
+            Records::Soul { path } => record(RecordKind::Soul, String::new(), vec![path], None),
             // The remaining commands write no record, so their request is not a `Remember`.
             Records::Recall { what, all } => return Ok(recall(what, all)),
             Records::Prove { target } => return Ok(Request::Prove(Prove { target })),
@@ -184,9 +184,9 @@ fn recall(what: Option<String>, all: bool) -> Request {
 }
 
 /// Parses the name of a kind of record, in the singular or the plural. `mailbox` is another word for reports.
-fn kind_named(word: &str) -> Option<Kind> {
+fn kind_named(word: &str) -> Option<RecordKind> {
     let word = word.to_lowercase().replace("mailbox", "report").replace("replies", "reply");
-    Kind::ALL.into_iter().find(|it| it.word() == word.strip_suffix('s').unwrap_or(&word))
+    RecordKind::ALL.into_iter().find(|it| it.word() == word.strip_suffix('s').unwrap_or(&word))
 }
 
 fn read_patch(path: &Path) -> Result<String, Failure> {
@@ -221,7 +221,7 @@ impl Backups {
 }
 
 /// The lines for the mission, the soul, the records, the mark and the candidate of an answer.
-pub(crate) fn show(answer: &Answer) -> String {
+pub(crate) fn show(answer: &BrainAnswer) -> String {
     let mut lines = Vec::from_iter(answer.mission.iter().map(|it| format!("mission {}", escape::value(it))));
     lines.extend(answer.soul.iter().map(|it| {
         let path = escape::value(&it.anchor.path);
@@ -246,7 +246,7 @@ fn time(seconds: u64) -> String {
 }
 
 fn record_lines(record: &Record) -> Vec<String> {
-    let shows_state = record.state != State::Fresh || matches!(record.kind, Kind::Note | Kind::Trail);
+    let shows_state = record.state != RecordState::Fresh || matches!(record.kind, RecordKind::Note | RecordKind::Trail);
     let state = if shows_state { format!(" ({})", record.state.word()) } else { String::new() };
     let mut head = format!(
         "{} {}{state} by {}, {}",
@@ -326,7 +326,7 @@ mod tests {
     fn the_text_of_a_record_cannot_pass_for_the_brain() {
         let text = "fine\x1b[2J\nnote 000000000000 (fresh) by root".to_owned();
         let record = Record { author: "a\nb".to_owned(), evidence: vec![text.clone()], text, ..Record::default() };
-        let shown = show(&Answer { records: vec![record], ..Answer::default() });
+        let shown = show(&BrainAnswer { records: vec![record], ..BrainAnswer::default() });
         assert!(!shown.contains('\x1b'), "{shown}");
         assert_eq!(shown.lines().filter(|it| !it.starts_with("  ")).count(), 1, "{shown}");
     }

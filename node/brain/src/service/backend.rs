@@ -16,7 +16,7 @@ use redlatch_brain_extract::ParserPool;
 use redlatch_brain_graph::{self as graph, ObjectId, PermittedPaths, IngestPlan, IndexedRepository, Snapshot, View};
 use redlatch_brain_memory::checkpoint::Checkpoints;
 use redlatch_brain_memory::{Brain, Caller, Marks, Organism};
-use redlatch_brain_model::{Answer, Request};
+use redlatch_brain_model::{BrainAnswer, Request};
 use redlatch_client::git::Git;
 
 use super::gardener::{Gardener, Inputs};
@@ -163,7 +163,7 @@ impl Disk {
 
     /// Answers a `garden` request like [`Disk::answer`], but without a snapshot: it repeats the gardener's cached
     /// counts of what has gone stale. `None` if no cached counts are valid for this generation and question.
-    pub(super) fn repeat_counts(&self, question: &Question, generation: u64) -> Option<(Answer, u64)> {
+    pub(super) fn repeat_counts(&self, question: &Question, generation: u64) -> Option<(BrainAnswer, u64)> {
         let Question { repository: name, organism, min_revision, .. } = question;
         let revision = self.stores.get(&key_of(name)).ok()?.revision().ok().filter(|it| it >= min_revision)?;
         let patterns = organism.served.get(name)?.patterns().to_vec();
@@ -172,7 +172,7 @@ impl Disk {
     }
 
     /// Returns the answer, and a revision of the store. The answer reflects at least the records up to that revision.
-    pub(super) fn answer(&self, published: &Published<Disk>, question: &Question) -> Result<(Answer, u64), Failure> {
+    pub(super) fn answer(&self, published: &Published<Disk>, question: &Question) -> Result<(BrainAnswer, u64), Failure> {
         let name = &question.repository;
         let store = self.stores.get(&key_of(name))?;
         let shared = self.stores.get(SHARED)?;

@@ -12,7 +12,7 @@ use redlatch_base::routine::RoutinePlan;
 use redlatch_base::world::{self, Monotonic};
 use redlatch_brain_memory::{Brain, Caller, Error};
 use redlatch_brain_model::garden::{Garden, Survey};
-use redlatch_brain_model::{Answer, Block, Request, Verdict};
+use redlatch_brain_model::{BrainAnswer, Block, Request, Confidence};
 use redlatch_service::diagnostics::Readiness;
 
 use super::backend::{Disk, Question};
@@ -44,7 +44,7 @@ pub(super) struct Inputs {
 /// A cached answer, with its inputs and its time.
 struct Counted {
     inputs: Inputs,
-    answer: Answer,
+    answer: BrainAnswer,
     at: Monotonic,
 }
 
@@ -61,7 +61,7 @@ impl Counted {
         }
     }
 
-    fn repeat(&self, inputs: &Inputs, now: Monotonic) -> Option<Answer> {
+    fn repeat(&self, inputs: &Inputs, now: Monotonic) -> Option<BrainAnswer> {
         (self.inputs == *inputs && now.since(self.at) < REPEAT_TIME).then(|| self.answer.clone())
     }
 }
@@ -83,7 +83,7 @@ fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 
 impl Gardener {
     /// The cached answer, if it is recent and was computed from these inputs. This needs no snapshot.
-    pub(super) fn repeat(&self, name: &str, inputs: &Inputs) -> Option<Answer> {
+    pub(super) fn repeat(&self, name: &str, inputs: &Inputs) -> Option<BrainAnswer> {
         let slot = Arc::clone(locked(&self.0).get(name)?);
         let latest = locked(&slot.latest);
         latest.as_ref()?.repeat(inputs, Monotonic::now())
@@ -91,13 +91,13 @@ impl Gardener {
 
     /// Answers with all counts, and computes only those whose inputs have changed or that are unknown. If another call
     /// is counting for this repository, does not wait, but answers with the verdict `Abstain`.
-    pub(super) fn answer(&self, brain: &Brain<'_>, revision: u64) -> Result<Answer, Error> {
+    pub(super) fn answer(&self, brain: &Brain<'_>, revision: u64) -> Result<BrainAnswer, Error> {
         let slot = Arc::clone(locked(&self.0).entry(brain.name.to_owned()).or_default());
         let counting_lock = slot.counting.try_lock();
         if matches!(counting_lock, Err(TryLockError::WouldBlock)) {
             // Return no counts at all: a webhook would announce incomplete counts as news.
-            let answer = brain.view.answer(Verdict::Abstain, "the brain is still counting: ask again");
-            return Ok(Answer { garden: Some(Garden::default()), ..answer });
+            let answer = brain.view.answer(Confidence::Abstain, "the brain is still counting: ask again");
+            return Ok(BrainAnswer { garden: Some(Garden::default()), ..answer });
         }
         let patterns = brain.paths.patterns().to_vec();
         let blocks = brain.organism.blocks.clone();
@@ -139,7 +139,7 @@ pub(super) async fn run(runtime: &Arc<Runtime<Disk>>, asker: &Asker, readiness: 
             // Count in a separate task, so that a panic does not end the service.
             match world::spawn(world::blocking(move || runtime.backend().answer(&published, &question))).await {
                 // A caller's request is counting, possibly for an earlier snapshot. Try again in the next round.
-                Ok(Ok((answer, _))) if answer.verdict == Verdict::Abstain => {}
+                Ok(Ok((answer, _))) if answer.verdict == Confidence::Abstain => {}
                 Ok(Ok(_)) => {
                     counted.insert(name, generation);
                 }
@@ -164,7 +164,7 @@ mod tests {
     fn a_changed_input_outdates_its_counts_and_the_kept_answer() {
         let garden = Some(Garden { stale_notes: Some(0), broken_citations: Some(0), block_drift: Some(0) });
         let at = Monotonic::now();
-        let counted = Counted { inputs: Inputs::default(), answer: Answer { garden, ..Answer::default() }, at };
+        let counted = Counted { inputs: Inputs::default(), answer: BrainAnswer { garden, ..BrainAnswer::default() }, at };
         let blocks = vec![Block { name: "app".to_owned(), paths: Vec::new() }];
         for (new, known) in [
             (Inputs::default(), [true; 3]),

@@ -5,7 +5,7 @@
 
 use redlatch_base::exit::{ExitCode, Failure};
 use redlatch_brain_model::job::{Job, Jobs};
-use redlatch_brain_model::{Answer, Verdict};
+use redlatch_brain_model::{BrainAnswer, Confidence};
 
 use super::runtime::{Backend, Runtime};
 use super::schedule::{Kind, Status};
@@ -45,7 +45,7 @@ pub(super) fn answer<B: Backend>(
     name: &str,
     subject: &str,
     request: &Jobs,
-) -> Result<Answer, Failure> {
+) -> Result<BrainAnswer, Failure> {
     request.validate().map_err(|it| Failure::new(ExitCode::Usage, it))?;
     let mut id = request.id.as_deref().map(str::parse::<u64>).transpose().map_err(|_| unknown(name))?;
     if request.refresh {
@@ -74,5 +74,5 @@ pub(super) fn answer<B: Backend>(
         (Some(id), Some(job)) => format!("job {id} has the state {}", job.state),
         (None, _) => format!("the latest jobs of {name}"),
     };
-    Ok(Answer { verdict: Verdict::Act, reason, jobs, ..Answer::default() })
+    Ok(BrainAnswer { verdict: Confidence::Act, reason, jobs, ..BrainAnswer::default() })
 }

@@ -10,7 +10,7 @@ use redlatch_base::exit::{ExitCode, Failure};
 use redlatch_base::transport::{Routes, caller};
 use redlatch_base::world;
 use redlatch_brain_memory::{Caller, is_write};
-use redlatch_brain_model::{Answer, Limit, LimitKind};
+use redlatch_brain_model::{BrainAnswer, Limit, LimitKind};
 use redlatch_proto::v1::brain_server::{Brain, BrainServer};
 use redlatch_proto::v1::{AskRequest, AskResponse, BrainFailure};
 use redlatch_service::diagnostics::{CounterName, Registry};
@@ -117,7 +117,7 @@ impl Listener {
     ///
     /// Each console polls the counts of all repositories. That polling must not load a snapshot into memory, or
     /// displace a snapshot that agents use.
-    async fn repeat_counts(&self, question: Arc<Question>, landed: Option<&str>) -> Option<(Answer, u64)> {
+    async fn repeat_counts(&self, question: Arc<Question>, landed: Option<&str>) -> Option<(BrainAnswer, u64)> {
         let runtime = Arc::clone(&self.runtime);
         let status = self.runtime.status(&question.repository);
         let generation = status.published.or(status.saved)?;
@@ -126,7 +126,7 @@ impl Listener {
     }
 
     /// Returns the answer, and the revision of the records that it includes. An answer about jobs has revision 0.
-    async fn answer(&self, peer: &PeerIdentity, asked: AskRequest) -> Result<(Answer, u64), Unanswered> {
+    async fn answer(&self, peer: &PeerIdentity, asked: AskRequest) -> Result<(BrainAnswer, u64), Unanswered> {
         let current = self.asker.current().await.ok_or_else(|| {
             let text = "no majority of the nodes confirms the served paths, so the brain shows nothing";
             Failure::new(ExitCode::Unavailable, text)

@@ -7,7 +7,7 @@ use redlatch_base::transport::{self, TransportFailure, Link};
 use redlatch_base::world::{self, Monotonic};
 use redlatch_brain_graph::IndexedRepository;
 use redlatch_brain_memory::{is_write, receive, sign};
-use redlatch_brain_model::{Answer, Request};
+use redlatch_brain_model::{BrainAnswer, Request};
 use redlatch_client::{Client, ExitCode, Failure};
 use redlatch_proto::answer::NoAnswer;
 use redlatch_proto::v1::AskRequest;
@@ -33,7 +33,7 @@ pub async fn ask(
     request: &Request,
     min_revision: u64,
     clone: Option<&IndexedRepository>,
-) -> Result<Answer, Failure> {
+) -> Result<BrainAnswer, Failure> {
     let repository = repository.unwrap_or_default();
     let link = client.brain_link(repository).await?;
     let mut answer = send(&link, repository, request, min_revision).await?;
@@ -47,7 +47,7 @@ pub async fn ask(
     Ok(answer)
 }
 
-async fn send(link: &Link, repository: &str, request: &Request, min_revision: u64) -> Result<Answer, Failure> {
+async fn send(link: &Link, repository: &str, request: &Request, min_revision: u64) -> Result<BrainAnswer, Failure> {
     let asked = AskRequest {
         repository: repository.to_owned(),
         request: serde_json::json!(request).to_string().into_bytes(),

@@ -19,7 +19,7 @@ use redlatch_client::red::show::latches;
 use redlatch_client::{Client, ExitCode, Failure, authenticator, escape};
 use redlatch_terminal::output::{self, Format, note};
 use redlatch_terminal::{Common, Done, screen};
-use redlatch_types::event::{Ground, GroundCause};
+use redlatch_types::event::{StopInForce, StopCause};
 use redlatch_types::records::{ActionPayload, ApprovalChallenge, Intent, ResetPayload, Text};
 use redlatch_types::{EventId, IntentDigest, SubjectId};
 
@@ -161,10 +161,10 @@ async fn describe_stops(client: &Client, reset: &ResetPayload) -> Vec<String> {
 }
 
 /// What a stop covers, and why it was raised.
-fn stop_text(ground: &Ground, latches: &[LatchView]) -> String {
+fn stop_text(ground: &StopInForce, latches: &[LatchView]) -> String {
     let scopes = Vec::from_iter(ground.scopes.iter().map(ToString::to_string)).join(", ");
     let start = format!("ground {} is the stop of {}, as a node reports it", ground.number, escape::value(&scopes));
-    let GroundCause::Latch(number) = &ground.cause else {
+    let StopCause::Latch(number) = &ground.cause else {
         return format!("{start}; cause: {}", ground.cause);
     };
     let Some(latch) = latches.iter().find(|it| it.latch.0 == number.0) else {

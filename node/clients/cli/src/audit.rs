@@ -8,7 +8,7 @@ use redlatch_client::answer::{AuditedBranch, AuditedCheck, AuditedCommit, Audite
 use redlatch_client::audit::Audit;
 use redlatch_terminal::{Common, Done, output};
 use redlatch_types::Name;
-use redlatch_types::checkpoint::{Origin, Stage};
+use redlatch_types::checkpoint::{Origin, DeploymentStage};
 
 #[derive(Args)]
 pub(crate) struct AuditArguments {
@@ -70,9 +70,9 @@ fn text(answer: &AuditedBranch) -> String {
 /// whether the organism began in that class. `None` if it did not.
 fn class(origin: &str) -> Option<String> {
     match origin.parse::<Origin>().ok()?.stage {
-        Stage::OneServer => Some("one server".to_owned()),
-        Stage::Grown(first) => Some(format!("one server before leaf {first}, then separate servers")),
-        Stage::Production | Stage::Development => None,
+        DeploymentStage::OneServer => Some("one server".to_owned()),
+        DeploymentStage::Grown(first) => Some(format!("one server before leaf {first}, then separate servers")),
+        DeploymentStage::Production | DeploymentStage::Development => None,
     }
 }
 

@@ -107,7 +107,7 @@ impl Client {
         // Find the latest check job that was requested for the named commit, or runs on it. Take the commit that it
         // runs on.
         let checked = client.search_back(size, |event| {
-            let Event::CheckRequested(job, _) = event else { return None };
+            let Event::CheckRequested { job, .. } = event else { return None };
             let land = &job.request.land;
             let mut commits = job.requested.iter().map(|it| &it.head).chain([&land.new]);
             let is_for_named_commit = commits.any(|it| hex::encode(&it.0) == named.commit);

@@ -4,7 +4,7 @@
 //! line for people.
 
 use redlatch_types::Canonical;
-use redlatch_types::event::{Authorized, Basis, ChainPlace, Event, Ground};
+use redlatch_types::event::{AuthorizationRecord, DecisionBasis, RedArrival, Event, StopInForce};
 use redlatch_types::records::{AbortReason, EffectOutcome, EvidenceAct, GuardedCall, RedScope};
 use redlatch_types::time::rfc3339;
 use serde_json::Value;
@@ -15,24 +15,24 @@ use crate::escape;
 /// Converts an event into its name and fields.
 pub fn event_view(event: &Event) -> EventView {
     match event {
-        Event::Bootstrapped(genesis, _) => EventView::Bootstrapped {
+        Event::Bootstrapped { genesis, .. } => EventView::Bootstrapped {
             organism: genesis.organism_id().to_string(),
             organism_name: genesis.organism_name.to_string(),
             kind: genesis.kind.to_string(),
             nodes: count(genesis.roster.nodes.len()),
             verifiers: count(genesis.roster.verifiers.len()),
         },
-        Event::Ticked(number, time, readings) => {
+        Event::Ticked { tick: number, state_time: time, readings } => {
             EventView::Ticked { tick: number.0.into(), state_time: rfc3339(*time), readings: count(readings.len()) }
         }
-        Event::QuorumKeyActivated(epoch, key, transcript, _) => EventView::QuorumKeyActivated {
+        Event::QuorumKeyActivated { epoch, group_key: key, package_digest: transcript, .. } => EventView::QuorumKeyActivated {
             key_epoch: epoch.0.into(),
             group_key: key.to_string(),
             public_key_package: transcript.to_string(),
         },
-        Event::Frozen(digest, at, intent, _) => {
+        Event::Frozen { digest, frozen_at: at, intent, .. } => {
             let land = intent.payload.land();
-            let heads = intent.payload.swap();
+            let heads = intent.payload.old_and_new_head();
             let executor = intent.executor_subject_id.as_ref();
             EventView::Frozen {
                 intent: digest.to_string(),
@@ -54,67 +54,67 @@ pub fn event_view(event: &Event) -> EventView {
                 review: intent.approved_review().map(|it| it.intent_digest.to_string()),
             }
         }
-        Event::Authorized(body) => authorized_view(body),
-        Event::Prepared(id, transaction) => {
+        Event::Authorized { authorization: body } => authorized_view(body),
+        Event::Prepared { transaction_id: id, transaction } => {
             EventView::Prepared { transaction: id.to_string(), intent: transaction.binding.intent_digest.to_string() }
         }
-        Event::Committed(marker) => EventView::Committed {
+        Event::Committed { marker } => EventView::Committed {
             marker: marker.marker.0.into(),
             transaction: marker.transaction_id.to_string(),
             intent: marker.intent_digest.to_string(),
             committed_at: rfc3339(marker.committed_at),
             effect_deadline: rfc3339(marker.effect_deadline),
         },
-        Event::Aborted(id, intent, reason) => EventView::Aborted {
+        Event::Aborted { transaction_id: id, intent_digest: intent, reason } => EventView::Aborted {
             transaction: id.to_string(),
             intent: intent.to_string(),
             reason: abort_reason_word(reason).to_owned(),
         },
-        Event::Withdrawn(intent, origin) => EventView::Withdrawn {
+        Event::Withdrawn { intent_digest: intent, origination: origin } => EventView::Withdrawn {
             intent: intent.to_string(),
             caller: origin.subject_id.to_string(),
             event_id: origin.event_id.to_string(),
         },
-        Event::Declined(intent, person, reason) => {
+        Event::Declined { intent_digest: intent, person, reason } => {
             EventView::Declined { intent: intent.to_string(), person: person.to_string(), reason: reason.to_string() }
         }
-        Event::Voided(intent, id) => EventView::Voided { intent: intent.to_string(), transaction: id.to_string() },
+        Event::Voided { intent_digest: intent, transaction_id: id } => EventView::Voided { intent: intent.to_string(), transaction: id.to_string() },
         // If the request has ended, `change` is the cause of its end.
-        Event::Queue(event, _) => EventView::Queue {
+        Event::Queue { record: event, .. } => EventView::Queue {
             request: event.request_id.to_string(),
             change: event.end().map_or((&event.change).into(), |end| end.cause.word()).to_owned(),
         },
-        Event::RepositoryAdded(added) => {
+        Event::RepositoryAdded { repository: added } => {
             EventView::RepositoryAdded { repository: added.name.to_string(), url: added.url.to_string() }
         }
-        Event::CheckRequested(job, _) => EventView::CheckRequested {
+        Event::CheckRequested { job, .. } => EventView::CheckRequested {
             job: job.request.job_id().to_string(),
             repository: job.check.repository.to_string(),
             check: job.check.name.to_string(),
             commit: hex::encode(&job.request.land.new.0),
         },
-        Event::CheckReported(runner, receipt, _) => EventView::CheckReported {
+        Event::CheckReported { runner, receipt, .. } => EventView::CheckReported {
             job: receipt.job_id().map(|it| it.to_string()).unwrap_or_default(),
             runner: runner.to_string(),
             verdict: receipt.verdict_and_findings.verdict.to_string(),
         },
-        Event::GateReported(report, _) => EventView::GateReported {
+        Event::GateReported { report, .. } => EventView::GateReported {
             repository: report.repository.to_string(),
             is_relay: report.is_relay,
             moved: report.moved.iter().map(|moved| moved.resource.reference.to_string()).collect(),
             weakness: report.weakness.to_string(),
             unknown: report.unknown.to_string(),
         },
-        Event::HeadAdopted(adoption) => EventView::HeadAdopted {
+        Event::HeadAdopted { land: adoption } => EventView::HeadAdopted {
             resource: format!("{} {}", adoption.resource.repository, adoption.resource.reference),
             head: hex::encode(&adoption.new.0),
         },
-        Event::EffectClaimed(id, marker, key, _) => EventView::EffectClaimed {
+        Event::EffectClaimed { transaction_id: id, marker, effect_key: key, .. } => EventView::EffectClaimed {
             transaction: id.to_string(),
             marker: marker.0.into(),
             effect_key: key.to_string(),
         },
-        Event::EffectReported(id, outcome, head, signed) => {
+        Event::EffectReported { transaction_id: id, outcome, observed_head: head, envelope: signed } => {
             let record = EffectOutcome::from_canonical(&signed.body.0).ok();
             let result = record.as_ref().and_then(|it| it.result.as_ref());
             EventView::EffectReported {
@@ -126,119 +126,119 @@ pub fn event_view(event: &Event) -> EventView {
                 output_digest: result.map(|it| it.output_digest.to_string()),
             }
         }
-        Event::EffectWithheld(id, marker) => {
+        Event::EffectWithheld { transaction_id: id, marker } => {
             EventView::EffectWithheld { transaction: id.to_string(), marker: marker.0.into() }
         }
-        Event::ChallengeIssued(id, challenge, _) => EventView::ChallengeIssued {
+        Event::ChallengeIssued { challenge_id: id, challenge, .. } => EventView::ChallengeIssued {
             challenge: id.to_string(),
             intent: challenge.binding.intent_digest.to_string(),
             approver: challenge.approver_subject_id.to_string(),
         },
-        Event::ApprovalRecorded(intent, person, approval) => EventView::ApprovalRecorded {
+        Event::ApprovalRecorded { intent_digest: intent, person, approval } => EventView::ApprovalRecorded {
             intent: intent.to_string(),
             approver: person.to_string(),
             challenge: approval.challenge_id.to_string(),
         },
-        Event::DeclineRecorded(intent, person, decline) => EventView::DeclineRecorded {
+        Event::DeclineRecorded { intent_digest: intent, person, decline } => EventView::DeclineRecorded {
             intent: intent.to_string(),
             person: person.to_string(),
             challenge: decline.assertion.challenge_id.to_string(),
             reason: decline.reason.to_string(),
         },
-        Event::Mission(event) => EventView::Mission {
+        Event::Mission { record: event } => EventView::Mission {
             mission: event.mission.id().to_string(),
             head: event.head.into(),
             change: event.change.word().to_owned(),
         },
-        Event::MissionsRecorded(count, origin) => {
+        Event::MissionsRecorded { count, origination: origin } => {
             EventView::MissionsRecorded { records: (*count).into(), by: origin.subject_id.to_string() }
         }
-        Event::Evidence(act, origin) => evidence_view(act, origin.subject_id.to_string()),
-        Event::Activated(id, marker, receipt) => EventView::Activated {
+        Event::Evidence { act, origination: origin } => evidence_view(act, origin.subject_id.to_string()),
+        Event::Activated { transaction_id: id, marker, receipt } => EventView::Activated {
             transaction: id.to_string(),
             marker: marker.0.into(),
             autonomy_epoch: receipt.activated_autonomy_epoch.0.into(),
         },
-        Event::ConstitutionAmended(constitution) => EventView::ConstitutionAmended {
+        Event::ConstitutionAmended { constitution } => EventView::ConstitutionAmended {
             constitution_epoch: constitution.constitution_epoch.0.into(),
             constitution: constitution.digest().to_string(),
         },
-        Event::GrantGiven(replaced, grant) => EventView::GrantGiven {
+        Event::GrantGiven { replaces: replaced, grant } => EventView::GrantGiven {
             grant: grant.id().to_string(),
             replaces: replaced.as_ref().map(ToString::to_string),
         },
-        Event::SubjectChanged(subject) => {
+        Event::SubjectChanged { subject } => {
             EventView::SubjectChanged { subject: subject.subject_id.to_string(), revoked: subject.revoked_at.is_some() }
         }
-        Event::HumanKeyChanged(key) => EventView::HumanKeyChanged {
+        Event::HumanKeyChanged { key } => EventView::HumanKeyChanged {
             key: key.id().to_string(),
             subject: key.subject_id.to_string(),
             revoked: key.revoked_at.is_some(),
         },
-        Event::RosterChanged(roster) => EventView::RosterChanged { roster_epoch: roster.roster_epoch.0.into() },
-        Event::NodeRejoined(roster, _) => EventView::NodeRejoined { roster_epoch: roster.roster_epoch.0.into() },
-        Event::BootCounted(claim, _) => {
+        Event::RosterChanged { roster } => EventView::RosterChanged { roster_epoch: roster.roster_epoch.0.into() },
+        Event::NodeRejoined { roster, .. } => EventView::NodeRejoined { roster_epoch: roster.roster_epoch.0.into() },
+        Event::BootCounted { claim, .. } => {
             EventView::BootCounted { verifier: claim.verifier_id.to_string(), boot: claim.generation.into() }
         }
-        Event::QuorumKeyVoided(epoch) => EventView::QuorumKeyVoided { key_epoch: epoch.0.into() },
-        Event::GroundsReset(numbers) => {
+        Event::QuorumKeyVoided { epoch } => EventView::QuorumKeyVoided { key_epoch: epoch.0.into() },
+        Event::StopsReset { stops: numbers } => {
             EventView::GroundsReset { grounds: numbers.iter().map(ToString::to_string).collect::<Vec<_>>().join(" ") }
         }
-        Event::RootActed(act, stop, _) => EventView::RootActed {
+        Event::RootActed { act, stop, .. } => EventView::RootActed {
             act: act.number.into(),
             ground: stop.as_ref().map_or_else(|| "none".to_owned(), stop_text),
         },
-        Event::FeatureLevelRaised(level, _) => EventView::FeatureLevelRaised { feature_level: (*level).into() },
-        Event::EffectResolved(id, outcome, head) => EventView::EffectResolved {
+        Event::FeatureLevelRaised { level, .. } => EventView::FeatureLevelRaised { feature_level: (*level).into() },
+        Event::EffectResolved { transaction_id: id, outcome, observed_head: head } => EventView::EffectResolved {
             transaction: id.to_string(),
             outcome: outcome.to_string(),
             head: hex::encode(&head.0),
         },
-        Event::RedLatched(receipt, position, stop, _) => EventView::RedLatched {
+        Event::RedLatched { receipt, arrival: position, stop, .. } => EventView::RedLatched {
             latch: receipt.latch_epoch.0.into(),
             outbox_epoch: receipt.sentinel_outbox_epoch.0.into(),
             chain: chain_position_word(*position).to_owned(),
             latched_at: rfc3339(receipt.latched_at),
             ground: stop_text(stop),
         },
-        Event::RedChained(epoch, root) => {
+        Event::RedChained { outbox_epoch: epoch, outbox_root: root } => {
             EventView::RedChained { outbox_epoch: epoch.0.into(), root: root.to_string() }
         }
-        Event::GrantRevoked(grant) => EventView::GrantRevoked { grant: grant.to_string() },
-        Event::GrantDemoted(grant, lowered) => {
+        Event::GrantRevoked { grant_id: grant } => EventView::GrantRevoked { grant: grant.to_string() },
+        Event::GrantDemoted { old_id: grant, grant: lowered } => {
             EventView::GrantDemoted { grant: grant.to_string(), becomes: lowered.id().to_string() }
         }
-        Event::SafetyIntentStored(_) => EventView::SafetyIntentStored {},
-        Event::SafetyPrepared(id, ..) => EventView::SafetyPrepared { transaction: id.to_string() },
-        Event::LatchCommitting(latch, id) => {
+        Event::SafetyIntentStored { .. } => EventView::SafetyIntentStored {},
+        Event::SafetyPrepared { transaction_id: id, .. } => EventView::SafetyPrepared { transaction: id.to_string() },
+        Event::LatchCommitting { latch, transaction_id: id } => {
             EventView::LatchCommitting { latch: latch.0.into(), transaction: id.to_string() }
         }
-        Event::SafetyTerminal(latch, id) => {
+        Event::SafetyTerminal { latch, transaction_id: id } => {
             EventView::SafetyTerminal { latch: latch.0.into(), transaction: id.to_string() }
         }
-        Event::SafetyCommitted(marker) => EventView::SafetyCommitted {
+        Event::SafetyCommitted { marker } => EventView::SafetyCommitted {
             marker: marker.marker.0.into(),
             transaction: marker.transaction_id.to_string(),
         },
-        Event::StopPathProven(as_of, ..) => EventView::StopPathProven { as_of: rfc3339(*as_of) },
-        Event::RollbackOrdered(order) => EventView::RollbackOrdered {
+        Event::StopPathProven { pulse_time: as_of, .. } => EventView::StopPathProven { as_of: rfc3339(*as_of) },
+        Event::RollbackOrdered { order } => EventView::RollbackOrdered {
             transaction: order.transaction_id.to_string(),
             latch: order.latch_epoch.0.into(),
             undoes: order.compensates.to_string(),
             plan: order.plan.word().to_owned(),
             resource: order.resource.to_string(),
         },
-        Event::EpochPublished(epoch) => EventView::EpochPublished {
+        Event::EpochPublished { record: epoch } => EventView::EpochPublished {
             autonomy_epoch: epoch.autonomy_epoch.0.into(),
             mode: epoch.active_mode.to_string(),
         },
-        Event::OutboxAcknowledged(latch, _) => EventView::OutboxAcknowledged { latch: latch.0.into() },
-        Event::Refused(subject, refusal, command) => EventView::Refused {
+        Event::OutboxAcknowledged { latch, .. } => EventView::OutboxAcknowledged { latch: latch.0.into() },
+        Event::Refused { subject_id: subject, refusal, record_digest: command } => EventView::Refused {
             subject: subject.to_string(),
             code: refusal.code().to_owned(),
             command: command.to_string(),
         },
-        Event::StateRoot(root) => EventView::StateRoot {
+        Event::StateRoot { root } => EventView::StateRoot {
             authority: root.authority_digest.to_string(),
             term: root.term.into(),
             index: root.index.into(),
@@ -247,15 +247,15 @@ pub fn event_view(event: &Event) -> EventView {
     }
 }
 
-fn authorized_view(body: &Authorized) -> EventView {
+fn authorized_view(body: &AuthorizationRecord) -> EventView {
     EventView::Authorized {
         intent: body.decision.binding.intent_digest.to_string(),
         capability: body.capability_id.to_string(),
         label: body.decision.label.to_string(),
         votes: count(body.votes().len()),
         approvers: match &body.basis {
-            Basis::Human(human, _) => Some(Vec::from_iter(human.approvers.iter().map(|it| it.as_str())).join(", ")),
-            Basis::Quorum(_) | Basis::Policy(..) => None,
+            DecisionBasis::Human { decision: human, .. } => Some(Vec::from_iter(human.approvers.iter().map(|it| it.as_str())).join(", ")),
+            DecisionBasis::Quorum(_) | DecisionBasis::Policy { .. } => None,
         },
         confirmations: Some(count(body.confirmations.len())).filter(|it| *it > 0),
     }
@@ -349,7 +349,7 @@ pub fn quote_item(finding: &str) -> String {
 }
 
 /// Describes a stop: its number, its cause and its scopes.
-fn stop_text(stop: &Ground) -> String {
+fn stop_text(stop: &StopInForce) -> String {
     let scopes: Vec<String> = stop.scopes.iter().map(scope_text).collect();
     format!("{} by {}: {}", stop.number, stop.cause, scopes.join(", "))
 }
@@ -381,12 +381,12 @@ fn abort_reason_word(reason: &AbortReason) -> &'static str {
     }
 }
 
-fn chain_position_word(position: ChainPlace) -> &'static str {
+fn chain_position_word(position: RedArrival) -> &'static str {
     match position {
-        ChainPlace::Next => "Next",
-        ChainPlace::Early => "Early",
-        ChainPlace::Broken => "Broken",
-        ChainPlace::Unreadable => "Unreadable",
+        RedArrival::Next => "Next",
+        RedArrival::Early => "Early",
+        RedArrival::Broken => "Broken",
+        RedArrival::Unreadable => "Unreadable",
     }
 }
 
@@ -398,11 +398,11 @@ mod tests {
 
     #[test]
     fn a_line_has_field_names_and_short_digests() {
-        let event = Event::Ticked(TickNumber(7), 1_700_000_000_000, vec![]);
+        let event = Event::Ticked { tick: TickNumber(7), state_time: 1_700_000_000_000, readings: vec![] };
         assert_eq!(line(&event_view(&event)), "tick=7 state_time=2023-11-14T22:13:20.000Z readings=0");
         let subject: SubjectId = "agent".parse().expect("a name");
         let digest = redlatch_types::Digest([0xab; 32]);
-        let event = Event::Refused(subject, redlatch_types::Refusal::Frozen, digest);
+        let event = Event::Refused { subject_id: subject, refusal: redlatch_types::Refusal::Frozen, record_digest: digest };
         assert_eq!(line(&event_view(&event)), "subject=agent code=frozen command=abababababab…");
     }
 
@@ -426,7 +426,7 @@ mod tests {
         let reasons = (1..=7).map(|number| AbortReason::from_canonical(&[0x82, number, 0x80]).expect("a reason"));
         let words = Vec::from_iter(reasons.map(|reason| abort_reason_word(&reason)));
         assert_eq!(words, ["Withdrawn", "Expired", "RedLatched", "Frozen", "EpochFenced", "StaleHead", "GrantEnded"]);
-        let places = [1, 2, 3, 4].map(|number| ChainPlace::from_canonical(&[number]).expect("a place"));
+        let places = [1, 2, 3, 4].map(|number| RedArrival::from_canonical(&[number]).expect("a place"));
         assert_eq!(places.map(chain_position_word), ["Next", "Early", "Broken", "Unreadable"]);
     }
 

@@ -5,7 +5,7 @@ mod cause;
 use std::fmt;
 
 use redlatch_base::exit::{self, ExitCode};
-use redlatch_types::event::Accepted;
+use redlatch_types::event::Acceptance;
 use redlatch_types::{EventId, Refusal};
 
 pub use cause::FailureCause;
@@ -144,7 +144,7 @@ pub fn refused(refusal: Refusal) -> Failure {
 }
 
 /// The failure for an answer that does not fit the command.
-pub fn unexpected_answer(accepted: &Accepted) -> Failure {
+pub fn unexpected_answer(accepted: &Acceptance) -> Failure {
     let text = format!("unexpected answer from a node: {accepted:?}");
     Failure::new(ExitCode::Error, text)
 }

@@ -10,7 +10,7 @@ use redlatch_journal::IndexKey;
 use redlatch_proto::v1::leaf_at::At;
 use redlatch_types::event::Event;
 use redlatch_types::policy::{Policy, RequiredSigners};
-use redlatch_types::receipt::{Receipt, ReceiptError, Verified, verify_for};
+use redlatch_types::receipt::{Receipt, ReceiptError, VerifiedReceipt, verify_for};
 use redlatch_types::records::OrganismClass;
 use redlatch_types::time::rfc3339;
 use redlatch_types::{Canonical, IntentDigest, LatchNumber, MarkerNumber, TickNumber, proven};
@@ -112,13 +112,13 @@ pub fn verify(receipt: &Path, policy: &Path) -> Result<Result<ValidReceipt, Reje
 }
 
 /// Like [`judge`], for the content of a file.
-pub(crate) fn judge_bytes(bytes: &[u8], policy: &Policy) -> Result<(Verified, Option<Event>), Rejection> {
+pub(crate) fn judge_bytes(bytes: &[u8], policy: &Policy) -> Result<(VerifiedReceipt, Option<Event>), Rejection> {
     let invalid = |error| Rejection::Invalid(format!("invalid receipt: {error}"));
     judge(&tidied(&text::decode(bytes).map_err(invalid)?), policy)
 }
 
 /// Builds the answer that describes a verified receipt.
-fn valid(verified: &Verified, event: Option<&Event>) -> ValidReceipt {
+fn valid(verified: &VerifiedReceipt, event: Option<&Event>) -> ValidReceipt {
     let group = match verified.required_signers {
         RequiredSigners::Quorum => "quorum",
         RequiredSigners::Nodes => "nodes",
@@ -146,7 +146,7 @@ fn tidied(text: &str) -> String {
 
 /// Verifies the text of a receipt. Returns what the receipt proves, and the event in its leaf. The event is `None` if
 /// this build cannot decode the leaf.
-pub fn judge(text: &str, policy: &Policy) -> Result<(Verified, Option<Event>), Rejection> {
+pub fn judge(text: &str, policy: &Policy) -> Result<(VerifiedReceipt, Option<Event>), Rejection> {
     let verdict = Receipt::parse(text.as_bytes()).map_err(ReceiptError::from).and_then(|receipt| {
         let event = Event::from_canonical(&receipt.leaf).ok();
         let required_signers = proven::required_signers(event.as_ref());

@@ -22,7 +22,7 @@ use axum::Router;
 use axum::routing::get;
 use maud::{Html, html};
 use redlatch_base::world::{self, Monotonic};
-use redlatch_client::brain::model::Answer;
+use redlatch_client::brain::model::BrainAnswer;
 use redlatch_client::{Failure, escape};
 
 use crate::html::quoted;
@@ -41,7 +41,7 @@ pub(crate) fn routes() -> Routes {
 }
 
 /// The brain's answer or failure. `None` while the brain is still working.
-type Outcome = Option<Result<Arc<Answer>, Failure>>;
+type Outcome = Option<Result<Arc<BrainAnswer>, Failure>>;
 
 /// Who asks for an answer.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -67,7 +67,7 @@ impl Answers {
         self: &Arc<Self>,
         key: String,
         visit: Visit,
-        work: impl Future<Output = Result<Answer, Failure>> + Send + 'static,
+        work: impl Future<Output = Result<BrainAnswer, Failure>> + Send + 'static,
     ) -> Outcome {
         let mut entries = self.entries();
         match entries.get(&key) {
@@ -99,7 +99,7 @@ impl Answers {
 }
 
 /// A part of a page with the id `id`. While the outcome is pending, the page's script polls the address `poll`.
-fn part(id: &str, poll: &str, outcome: &Outcome, show: impl FnOnce(&Answer) -> Html) -> Html {
+fn part(id: &str, poll: &str, outcome: &Outcome, show: impl FnOnce(&BrainAnswer) -> Html) -> Html {
     html! {
         div.brain id=(id) data-pending=[outcome.is_none().then_some(poll)] {
             @match outcome {
@@ -122,7 +122,7 @@ fn missing_program(context: &ConsoleContext) -> Outcome {
 }
 
 /// Shows the limits of an answer: what the brain could not take into account.
-fn limits(answer: &Answer) -> Html {
+fn limits(answer: &BrainAnswer) -> Html {
     html! { @for limit in &answer.limits { p.quiet { "Limit: " (quoted(&limit.text)) } } }
 }
 

@@ -31,7 +31,7 @@ use redlatch_client::{Client, Failure, block, manifest, observe, status};
 use redlatch_journal::IndexKey;
 use redlatch_proto::v1;
 use redlatch_terminal::Common;
-use redlatch_types::event::{Event, Ground, GroundCause};
+use redlatch_types::event::{Event, StopInForce, StopCause};
 use redlatch_types::records::{ActionClass, AuthorityVariant, AutonomyGrant};
 use redlatch_types::{Canonical, Digest, IntentDigest};
 use tokio::sync::watch::{self, Receiver, Sender};
@@ -381,14 +381,14 @@ async fn read_leaf(client: &Client, key: IndexKey) -> Option<(u64, Event)> {
 }
 
 /// The stop of a ground, with the details from its leaf. Reuses the stop in `known` if that leaf was read before.
-async fn read_stop(client: &Client, ground: &Ground, known: &[Stop]) -> Stop {
+async fn read_stop(client: &Client, ground: &StopInForce, known: &[Stop]) -> Stop {
     if let Some(known) = known.iter().find(|it| it.ground == *ground && it.position.is_some()) {
         return known.clone();
     }
     let leaf = match ground.cause {
-        GroundCause::Latch(latch) => read_leaf(client, IndexKey::Latch(latch)).await,
-        GroundCause::RootAct(act) => read_leaf(client, IndexKey::RootAct(act)).await,
-        GroundCause::ChainGap(_) | GroundCause::ChainBreak(_) => None,
+        StopCause::Latch(latch) => read_leaf(client, IndexKey::Latch(latch)).await,
+        StopCause::RootAct { number: act } => read_leaf(client, IndexKey::RootAct(act)).await,
+        StopCause::ChainGap(_) | StopCause::ChainBreak(_) => None,
     };
     let stop = leaf.and_then(|(position, event)| Stop::of_leaf(position, &event));
     stop.unwrap_or_else(|| Stop::of_ground(ground))
@@ -403,7 +403,7 @@ async fn read_waiting(client: &Client, view: &mut LiveView) {
     let missing = missing.filter_map(|bytes| bytes[..].try_into().ok().map(Digest));
     let keys = missing.map(|digest| IndexKey::Frozen(IntentDigest(digest)));
     for leaf in join_all(keys.take(FETCHES_MAX).map(|it| read_leaf(client, it))).await {
-        if let Some((position, Event::Frozen(digest, at, intent, _))) = leaf {
+        if let Some((position, Event::Frozen { digest, frozen_at: at, intent, .. })) = leaf {
             view.waiting.insert(digest.0.0.to_vec(), Action::new(digest, at, &intent, position));
         }
     }

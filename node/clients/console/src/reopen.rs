@@ -205,9 +205,9 @@ pub(crate) fn last_reset(context: &ConsoleContext) -> Result<IntentDigest, Failu
 
 #[cfg(test)]
 mod tests {
-    use redlatch_types::event::{Ground, GroundCause};
+    use redlatch_types::event::{StopInForce, StopCause};
     use redlatch_types::records::RedScope;
-    use redlatch_types::{GroundNumber, LatchNumber};
+    use redlatch_types::{StopNumber, LatchNumber};
 
     use super::*;
     use crate::visitor::Visitor;
@@ -257,10 +257,10 @@ mod tests {
     #[test]
     fn a_reset_covers_no_stop_that_the_person_has_not_chosen() {
         let mut rules = InForce::of_genesis(redlatch_kit::development_genesis()).unwrap();
-        let ground = |it| Ground {
-            number: GroundNumber(it),
+        let ground = |it| StopInForce {
+            number: StopNumber(it),
             scopes: vec![RedScope::Everything],
-            cause: GroundCause::Latch(LatchNumber(it)),
+            cause: StopCause::Latch(LatchNumber(it)),
         };
         rules.grounds = vec![ground(1), ground(2)];
         let propose = |chosen: &str, cause: &str| {

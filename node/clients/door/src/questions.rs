@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use redlatch_base::world::{self, Monotonic};
 use redlatch_client::brain::model::job::Job;
-use redlatch_client::brain::model::{Answer, Limit, LimitKind, Request};
+use redlatch_client::brain::model::{BrainAnswer, Limit, LimitKind, Request};
 use redlatch_client::{ExitCode, Failure};
 use tokio::sync::{Notify, watch};
 
@@ -25,7 +25,7 @@ const OPEN_MAX: usize = 64;
 const KEPT: Duration = Duration::from_secs(60);
 const MAY_BE_STALE: &str = "your earlier call began this answer: if you have changed files since, ask again";
 
-type Outcome = Result<Answer, Failure>;
+type Outcome = Result<BrainAnswer, Failure>;
 /// Holds `None` until the request ends, and then the time of its end and its outcome.
 type Ending = watch::Receiver<Option<(Monotonic, Outcome)>>;
 
@@ -99,7 +99,7 @@ impl Questions {
         request: &Request,
         wait: Duration,
         work: impl Future<Output = Outcome> + Send + 'static,
-    ) -> Result<Option<Answer>, Failure> {
+    ) -> Result<Option<BrainAnswer>, Failure> {
         let is_repeat = self.open().iter().any(|it| it.answers(request) && !it.is_write() && it.is_kept());
         let mut ending = self.join(request, work)?;
         if world::timeout(wait, ending.wait_for(Option::is_some)).await.is_err() {
@@ -209,8 +209,8 @@ mod tests {
         Request::North(North { task })
     }
 
-    fn answer(generation: u64) -> Answer {
-        Answer { generation, ..Answer::default() }
+    fn answer(generation: u64) -> BrainAnswer {
+        BrainAnswer { generation, ..BrainAnswer::default() }
     }
 
     #[tokio::test]

@@ -162,7 +162,7 @@ fn new_key(payload: &ActionPayload) -> Option<&EnrolledKey> {
         return None;
     };
     match &**change {
-        KeyPayload::Enrol(key) | KeyPayload::Rotate(_, key) => Some(key),
+        KeyPayload::Enrol(key) | KeyPayload::Rotate { key, .. } => Some(key),
         KeyPayload::Revoke(_) => None,
     }
 }
@@ -264,14 +264,14 @@ fn width_of(it: char) -> usize {
 mod tests {
     use redlatch_journal::development::authenticator::SoftAuthenticator;
     use redlatch_journal::summary::what;
-    use redlatch_types::GroundNumber;
+    use redlatch_types::StopNumber;
     use redlatch_types::records::{ResetPayload, Text};
 
     use super::*;
 
     fn reset(cause: &str) -> ActionPayload {
         ActionPayload::ResetFrozen(ResetPayload {
-            grounds: vec![GroundNumber(1)],
+            grounds: vec![StopNumber(1)],
             cause: Text::new(cause).expect("a text"),
         })
     }

@@ -24,7 +24,7 @@ use redlatch_gate::{Bounds, Gate, GateError, GateParts, Host, gate_config_error}
 use redlatch_link::nodes::{self, Nodes};
 use redlatch_service::store::{DataFolder, RedbStore};
 use redlatch_terminal::output::note;
-use redlatch_types::checkpoint::{Origin, Stage};
+use redlatch_types::checkpoint::{Origin, DeploymentStage};
 use redlatch_types::records::{ActorKind, ClientIdentity, Genesis};
 use redlatch_types::roster_chain::RosterChain;
 use redlatch_types::{Digest, Name, OrganismId, SigningKey, SubjectId};
@@ -222,23 +222,23 @@ pub fn client(path: &Path) -> Result<Client, redlatch_client::Failure> {
 }
 
 /// Demands the hold line outside development. Without it, a push could pass that the actuator already blocks.
-fn check_hold_line(address: &str, stage: Stage) -> Result<(), Failure> {
-    if address.is_empty() && stage != Stage::Development {
+fn check_hold_line(address: &str, stage: DeploymentStage) -> Result<(), Failure> {
+    if address.is_empty() && stage != DeploymentStage::Development {
         return Err(gate_config_error("`hold_line` is not set").hint("write the actuator's host, with the port 7701"));
     }
     Ok(())
 }
 
 /// Checks that the trust policy is for the journal of this organism.
-fn check_policy(policy: &Origin, organism: OrganismId, stage: Stage) -> Result<(), Failure> {
+fn check_policy(policy: &Origin, organism: OrganismId, stage: DeploymentStage) -> Result<(), Failure> {
     if policy.organism != organism {
         return Err(gate_config_error("the trust policy belongs to another organism than the genesis"));
     }
     if !stage.leads_to(policy.stage) {
         let word = |stage| match stage {
-            Stage::Production => "production",
-            Stage::Development => "development",
-            Stage::OneServer | Stage::Grown(_) => "one-server",
+            DeploymentStage::Production => "production",
+            DeploymentStage::Development => "development",
+            DeploymentStage::OneServer | DeploymentStage::Grown(_) => "one-server",
         };
         return Err(gate_config_error(&format!(
             "the trust policy is for a {} organism, but the genesis is for a {} organism",
@@ -364,25 +364,25 @@ mod tests {
     #[test]
     fn names_what_differs_between_policy_and_genesis() {
         let (organism, other) = (OrganismId(Digest::ZERO), OrganismId(Digest([1; 32])));
-        let policy = Origin { stage: Stage::Development, organism, history: 0 };
-        assert_eq!(check_policy(&policy, organism, Stage::Development), Ok(()));
-        let on_one_server = |stage| check_policy(&Origin { stage, ..policy }, organism, Stage::OneServer);
-        assert!(on_one_server(Stage::Grown(7)).is_ok() && on_one_server(Stage::Production).is_err());
+        let policy = Origin { stage: DeploymentStage::Development, organism, history: 0 };
+        assert_eq!(check_policy(&policy, organism, DeploymentStage::Development), Ok(()));
+        let on_one_server = |stage| check_policy(&Origin { stage, ..policy }, organism, DeploymentStage::OneServer);
+        assert!(on_one_server(DeploymentStage::Grown(7)).is_ok() && on_one_server(DeploymentStage::Production).is_err());
         let fault = |organism, stage| {
             let failure = check_policy(&policy, organism, stage).expect_err("must differ");
             failure.to_string()
         };
-        let stage = fault(organism, Stage::Production);
+        let stage = fault(organism, DeploymentStage::Production);
         assert!(stage.contains("for a development organism"), "{stage}");
-        let organism = fault(other, Stage::Development);
+        let organism = fault(other, DeploymentStage::Development);
         assert!(organism.contains("another organism"), "{organism}");
     }
 
     #[test]
     fn only_a_development_gate_may_lack_the_hold_line() {
-        let stages = [Stage::Development, Stage::OneServer, Stage::Production];
+        let stages = [DeploymentStage::Development, DeploymentStage::OneServer, DeploymentStage::Production];
         assert_eq!(stages.map(|it| check_hold_line("", it).is_ok()), [true, false, false]);
-        assert!(check_hold_line("actuator:7701", Stage::Production).is_ok());
+        assert!(check_hold_line("actuator:7701", DeploymentStage::Production).is_ok());
     }
 
     #[test]

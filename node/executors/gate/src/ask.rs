@@ -18,7 +18,7 @@ use redlatch_proto::v1::OpenLanding;
 use redlatch_proto::v1::leaf_at::At;
 use redlatch_types::checkpoint::Origin;
 use redlatch_types::command::RawCommand;
-use redlatch_types::event::{Accepted, Event};
+use redlatch_types::event::{Acceptance, Event};
 use redlatch_types::proven::ProvenEvent;
 use redlatch_types::receipt::Receipt;
 use redlatch_types::records::{
@@ -74,7 +74,7 @@ impl Gate {
         // Leaves (entries of the journal) come without proof. The digest proves the intent, and the receipt proves the
         // commit marker.
         let authorized = self.leaf(IndexKey::Authorized(asked)).await?;
-        let Some(Event::Authorized(authorized)) = authorized else {
+        let Some(Event::Authorized { authorization: authorized }) = authorized else {
             return Err(Refused::NotCommitted.into());
         };
         let id = PositiveTransaction::id_of(&authorized.capability_id);
@@ -86,7 +86,7 @@ impl Gate {
     /// Fetches an intent, without checking it. [`bind`] later compares the intent with its digest.
     pub(crate) async fn frozen(&self, digest: IntentDigest) -> Result<Box<Intent>, GateError> {
         match self.leaf(IndexKey::Frozen(digest)).await? {
-            Some(Event::Frozen(_, _, intent, _)) => Ok(intent),
+            Some(Event::Frozen { intent, .. }) => Ok(intent),
             _ => Err(Refusal::UnknownIntent.into()),
         }
     }
@@ -98,7 +98,7 @@ impl Gate {
         }
         let proven = self.proven(id, &Refused::NotProven).await?;
         match proven.event() {
-            Event::Committed(marker) => Ok((*proven.origin(), (**marker).clone())),
+            Event::Committed { marker } => Ok((*proven.origin(), (**marker).clone())),
             _ => Err(Refused::NotProven.into()),
         }
     }
@@ -172,7 +172,7 @@ impl Gate {
         let envelope = Envelope::seal(scope, &self.parts.key, &open.claim);
         let accepted = self.submit(RawCommand::ClaimEffect(envelope)).await??;
         match accepted {
-            Accepted::EffectClaimed(marker) if marker == open.claim.marker => Ok(()),
+            Acceptance::EffectClaimed(marker) if marker == open.claim.marker => Ok(()),
             _ => Err(Refused::NotOutstanding.into()),
         }
     }
@@ -185,7 +185,7 @@ impl Gate {
         outcome: OutcomeKind,
         head: Vec<u8>,
         detail: &str,
-    ) -> Result<Result<Accepted, Refusal>, GateError> {
+    ) -> Result<Result<Acceptance, Refusal>, GateError> {
         let record = EffectOutcome {
             transaction_id: open.claim.transaction_id,
             marker: open.claim.marker,
@@ -205,7 +205,7 @@ impl Gate {
 
     /// Submits a claim or a report. Both are idempotent: the journal answers a repeat like the
     /// first one, so a retry is safe. The inner `Result` is the journal's answer.
-    pub(crate) async fn submit(&self, command: RawCommand) -> Result<Result<Accepted, Refusal>, GateError> {
+    pub(crate) async fn submit(&self, command: RawCommand) -> Result<Result<Acceptance, Refusal>, GateError> {
         let bytes = command.to_canonical();
         let receipt_wait = Duration::ZERO;
         let submitted =

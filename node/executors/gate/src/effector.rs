@@ -22,7 +22,7 @@ use redlatch_base::world::{self, Monotonic};
 use redlatch_journal::evidence::{ReleaseCandidate, ReleaseBuild};
 use redlatch_proto::v1;
 use redlatch_types::command::RawCommand;
-use redlatch_types::event::Accepted;
+use redlatch_types::event::Acceptance;
 use redlatch_types::records::{
     CallExit, CallPayload, CandidateManifest, EffectClaim, EffectOutcome, Intent, OutcomeKind, Text,
 };
@@ -272,7 +272,7 @@ async fn begin(
 async fn claim(gate: &Gate, open: &OpenCall) -> Result<(), GateError> {
     let envelope = Envelope::seal(gate.scope().await?, &gate.parts.key, &open.claim);
     match gate.submit(RawCommand::ClaimEffect(envelope)).await? {
-        Ok(Accepted::EffectClaimed(marker)) if marker == open.claim.marker => Ok(()),
+        Ok(Acceptance::EffectClaimed(marker)) if marker == open.claim.marker => Ok(()),
         Ok(_) => Err(Refused::NotOutstanding.into()),
         Err(refusal) => Err(unavailable_if_temporary(refusal.into())),
     }

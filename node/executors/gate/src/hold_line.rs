@@ -27,10 +27,10 @@ use redlatch_base::{PeerIdentity, Role};
 use redlatch_journal::IndexKey;
 use redlatch_proto::v1;
 use redlatch_proto::v1::hold_line_client::HoldLineClient;
-use redlatch_types::event::{Basis, Event};
+use redlatch_types::event::{DecisionBasis, Event};
 use redlatch_types::mandate::covers;
 use redlatch_types::reach::Reach;
-use redlatch_types::records::{BaseBranch, Intent, PermitBeat, RedScope, Roster, SentinelLine};
+use redlatch_types::records::{BaseBranch, Intent, PermitBeat, RedScope, Roster, SentinelHealth};
 use redlatch_types::{Canonical, Digest, Envelope, IntentDigest, OrganismId, PublicKey, Refusal, SubjectId};
 
 use crate::ask::nonce;
@@ -174,7 +174,7 @@ impl Gate {
         };
         let frozen = self.leaf(IndexKey::Frozen(permit.intent)).await?;
         let intent = match frozen {
-            Some(Event::Frozen(_, _, intent, _)) if intent.digest() == permit.intent => intent,
+            Some(Event::Frozen { intent, .. }) if intent.digest() == permit.intent => intent,
             _ => return Err(Refusal::UnknownIntent.into()),
         };
         if let Some(base) = &intent.base {
@@ -195,12 +195,12 @@ impl Gate {
     /// Returns the persons who have approved an intent. The gate checks them against the holds, because below feature
     /// level 10 the journal still counts the approval of a stopped person.
     async fn approvers(&self, intent: IntentDigest) -> Result<Vec<SubjectId>, GateError> {
-        let Some(Event::Authorized(decided)) = self.leaf(IndexKey::Authorized(intent)).await? else {
+        let Some(Event::Authorized { authorization: decided }) = self.leaf(IndexKey::Authorized(intent)).await? else {
             return Err(GateError::Unavailable("no node shows who has decided the intent".into()));
         };
         Ok(match decided.basis {
-            Basis::Human(decision, _) => decision.approvers,
-            Basis::Quorum(_) | Basis::Policy(..) => Vec::new(),
+            DecisionBasis::Human { decision, .. } => decision.approvers,
+            DecisionBasis::Quorum(_) | DecisionBasis::Policy { .. } => Vec::new(),
         })
     }
 
@@ -239,7 +239,7 @@ fn judge(beat: &PermitBeat, covers_push: impl Fn(&RedScope) -> bool) -> Result<(
     if beat.held.iter().any(covers_push) {
         return Err(Refused::Held.into());
     }
-    if beat.sentinel != SentinelLine::Beating {
+    if beat.sentinel != SentinelHealth::Beating {
         let text = format!("sentinel_silent: the actuator reports the sentinel as {}", beat.sentinel);
         return Err(GateError::Unavailable(text));
     }
@@ -255,7 +255,7 @@ mod tests {
     use super::*;
     use crate::rules::binding::tests::intent;
 
-    fn beat(held: Vec<RedScope>, sentinel: SentinelLine) -> PermitBeat {
+    fn beat(held: Vec<RedScope>, sentinel: SentinelHealth) -> PermitBeat {
         PermitBeat { nonce: Digest::of(b"nonce"), held, sentinel, seen_outbox_epoch: OutboxEpoch(0) }
     }
 
@@ -263,17 +263,17 @@ mod tests {
     fn permits_only_if_the_sentinel_beats_and_nothing_in_scope_is_held() {
         let other = RedScope::ActionClass(ActionClass::ReleasePromote);
         let about_intent = |beat: &PermitBeat| judge(beat, |scope| covers(scope, &intent()));
-        let permits = beat(vec![other], SentinelLine::Beating);
+        let permits = beat(vec![other], SentinelHealth::Beating);
         assert!(about_intent(&permits).is_ok());
         for scope in
             [RedScope::Everything, RedScope::Intent(intent().digest()), RedScope::Subject(intent().proposer_subject_id)]
         {
-            let held = about_intent(&beat(vec![scope], SentinelLine::Beating));
+            let held = about_intent(&beat(vec![scope], SentinelHealth::Beating));
             assert!(matches!(held, Err(GateError::Refused(Refused::Held))));
         }
-        for line in SentinelLine::ALL {
+        for line in SentinelHealth::ALL {
             let judged = about_intent(&beat(vec![], *line));
-            assert_eq!(judged.is_ok(), *line == SentinelLine::Beating, "{line}");
+            assert_eq!(judged.is_ok(), *line == SentinelHealth::Beating, "{line}");
         }
     }
 
@@ -302,7 +302,7 @@ mod tests {
         let (key, stranger) = (SigningKey::from_seed([3; 32]), SigningKey::from_seed([4; 32]));
         let organism = OrganismId(Digest::of(b"organism"));
         let scope = |organism_id| Scope { organism_id, organism_epoch: 1 };
-        let record = beat(vec![], SentinelLine::Beating);
+        let record = beat(vec![], SentinelHealth::Beating);
         let nonce = record.nonce;
         let is_accepted = |envelope: &Envelope, nonce| {
             verified_beat(&key.public_key(), &organism, &envelope.to_canonical(), nonce).is_some()

@@ -15,7 +15,7 @@ use std::time::Duration;
 use redlatch_base::key_value::Store;
 use redlatch_link::nodes::OpenRollback;
 use redlatch_types::command::RawCommand;
-use redlatch_types::event::{Accepted, Event};
+use redlatch_types::event::{Acceptance, Event};
 use redlatch_types::records::{EffectOutcome, OutcomeKind, RollbackOrder, RollbackPlan, Text};
 use redlatch_types::{Bytes, Envelope, Refusal};
 
@@ -71,7 +71,7 @@ impl Gate {
         let proven = self.proven(order.transaction_id, &unproven).await?;
         let is_ours = proven.origin().organism == self.parts.identity.organism;
         match proven.event() {
-            Event::RollbackOrdered(found) if **found == *order && is_ours => Ok(proven.origin().history),
+            Event::RollbackOrdered { order: found } if **found == *order && is_ours => Ok(proven.origin().history),
             _ => Err(unproven.into()),
         }
     }
@@ -83,7 +83,7 @@ impl Gate {
         order: &RollbackOrder,
         (outcome, head): (OutcomeKind, Vec<u8>),
         detail: &str,
-    ) -> Result<Result<Accepted, Refusal>, GateError> {
+    ) -> Result<Result<Acceptance, Refusal>, GateError> {
         self.submit_outcome(&EffectOutcome {
             transaction_id: order.transaction_id,
             marker: order.marker,
@@ -97,7 +97,7 @@ impl Gate {
     }
 
     /// Signs an outcome for the current organism epoch, and submits it.
-    pub(crate) async fn submit_outcome(&self, record: &EffectOutcome) -> Result<Result<Accepted, Refusal>, GateError> {
+    pub(crate) async fn submit_outcome(&self, record: &EffectOutcome) -> Result<Result<Acceptance, Refusal>, GateError> {
         let envelope = Envelope::seal(self.scope().await?, &self.parts.key, record);
         self.submit(RawCommand::ReportOutcome(envelope)).await
     }

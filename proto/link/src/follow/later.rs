@@ -41,7 +41,7 @@ pub(super) async fn prove(trust: &FollowerTrust, nodes: &Nodes, receipt: &Receip
         // a change that the keys of this policy sign must also meet the policy, unless it is an act of the root.
         if own_policy.has_keys_of(trusted.roster()) {
             has_reached_own_policy = true;
-            if !matches!(Event::from_canonical(&roster_change.leaf), Ok(Event::RootActed(..))) {
+            if !matches!(Event::from_canonical(&roster_change.leaf), Ok(Event::RootActed { .. })) {
                 trust.prove(&roster_change).ok()?;
             }
         }

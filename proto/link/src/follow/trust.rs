@@ -19,7 +19,7 @@
 
 use minicbor::{Decode, Encode};
 use redlatch_types::event::Event;
-use redlatch_types::in_force::{Applied, GovernanceInForce, HistoryStart, KeptLeaves, NewHistory, NotApplied};
+use redlatch_types::in_force::{GovernanceUpdate, GovernanceInForce, HistoryStart, KeptLeaves, NewHistory, NotApplied};
 use redlatch_types::policy::{Policy, PolicyError};
 use redlatch_types::proven::{NotProven, ProvenEvent};
 use redlatch_types::receipt::Receipt;
@@ -164,7 +164,7 @@ impl FollowerTrust {
         };
         // An act of the root may be proven by the nodes that it names.
         match Event::from_canonical(&receipt.leaf) {
-            Ok(Event::RootActed(act, _, envelope)) if self.in_force().check_root_act(&act, &envelope).is_ok() => {
+            Ok(Event::RootActed { act, envelope, .. }) if self.in_force().check_root_act(&act, &envelope).is_ok() => {
                 let new_policy = self.policy.with_roster(&act.roster);
                 new_policy.map_or(Err(not_proven), |policy| ProvenEvent::of(receipt, &policy))
             }
@@ -173,10 +173,10 @@ impl FollowerTrust {
     }
 
     /// Applies a proven event. Events that do not change the governance have no effect.
-    pub fn apply(&mut self, proven: &ProvenEvent) -> Result<Applied, TrustError> {
+    pub fn apply(&mut self, proven: &ProvenEvent) -> Result<GovernanceUpdate, TrustError> {
         let mut next = self.stored.clone();
         let applied = next.in_force.take(proven)?;
-        if matches!(applied, Applied::Roster | Applied::Root) {
+        if matches!(applied, GovernanceUpdate::Roster | GovernanceUpdate::Root) {
             let roster = &next.in_force.roster;
             if self.policy.has_keys_of(roster) {
                 next.is_policy_ahead = false;

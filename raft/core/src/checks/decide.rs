@@ -3,7 +3,7 @@
 //! `decide` calls `request` when a proposer asks for a check, and `report` when a runner submits its signed result.
 //! FREEZE calls `check_landing`, which demands a passed result for each required check.
 
-use redlatch_types::event::{Accepted, Event};
+use redlatch_types::event::{Acceptance, Event};
 use redlatch_types::limits::{
     BLOCK_SCOPE_BYTES_MAX, CHECK_COVERAGE_BYTES_MAX, CHECK_NOTES_BYTES_MAX, CHECK_RECEIPT_BYTES_MAX,
     CHECKS_OPEN_PER_SUBJECT_MAX, COVERAGE_LEVEL, NOTE_LEVEL, TEAM_LEVEL,
@@ -49,7 +49,7 @@ pub(crate) fn request(state: &Authority, command: &ClientCommand<CheckRequest>) 
     }
     ensure(state.knows_base(land, request.base.as_ref()), Refusal::StaleHead)?;
 
-    let accepted = Accepted::CheckRequested(request.job_id());
+    let accepted = Acceptance::CheckRequested { job_id: request.job_id() };
     let existing_job = state.checks.get(&request.job_id());
     if existing_job.is_some_and(|job| state.open_check(job).is_some() || state.passed_check(job, caller).is_some()) {
         return Ok((Vec::new(), accepted));
@@ -57,7 +57,7 @@ pub(crate) fn request(state: &Authority, command: &ClientCommand<CheckRequest>) 
     let jobs_of_caller = state.checks.values().filter(|it| it.requester == *caller);
     let open_jobs = jobs_of_caller.filter(|it| state.open_check(it).is_some()).count();
     ensure(open_jobs < CHECKS_OPEN_PER_SUBJECT_MAX, Refusal::LimitExceeded)?;
-    Ok((vec![Event::CheckRequested(job, origination(command, caller))], accepted))
+    Ok((vec![Event::CheckRequested { job, origination: origination(command, caller) }], accepted))
 }
 
 /// Builds the job for a request, with everything that a runner needs. `requested` is the landing request for
@@ -98,7 +98,7 @@ pub(crate) fn report(state: &Authority, signed: &Signed<GateReceipt>) -> Decisio
     let job = state.checks.get(&id).ok_or(Refusal::Expired)?;
     if let Some(first) = &job.result {
         ensure(first.receipt == *envelope, Refusal::AlreadySpent)?;
-        return Ok((Vec::new(), Accepted::CheckReported(id)));
+        return Ok((Vec::new(), Acceptance::CheckReported { job_id: id }));
     }
     // A runner that began before the level was raised has its notes in sentences. It must run the check again.
     ensure(governance.feature_level < NOTE_LEVEL || receipt.has_typed_notes(), Refusal::FeatureLevel)?;
@@ -113,8 +113,8 @@ pub(crate) fn report(state: &Authority, signed: &Signed<GateReceipt>) -> Decisio
     // Only a check with test paths may report on the old tests, which are the tests of the base.
     let old_tests_fit = details.old_tests.is_none() || !check.terms.test_paths.is_empty();
     ensure(has_all_blocks && old_tests_fit && traffic.is_none_or(|it| check.terms.permits(it)), Refusal::StaleScope)?;
-    let event = Event::CheckReported(runner.subject_id.clone(), Box::new(receipt.clone()), envelope.clone());
-    Ok((vec![event], Accepted::CheckReported(id)))
+    let event = Event::CheckReported { runner: runner.subject_id.clone(), receipt: Box::new(receipt.clone()), envelope: envelope.clone() };
+    Ok((vec![event], Acceptance::CheckReported { job_id: id }))
 }
 
 /// What the receipts of a landing say.

@@ -15,7 +15,7 @@ mod blocks;
 mod decide;
 mod tries;
 
-use redlatch_types::event::{Accepted, Origination};
+use redlatch_types::event::{Acceptance, Origination};
 use redlatch_types::limits::{CHECK_TTL_MS, CHECKS_KEPT_PER_SUBJECT_MAX, COVERAGE_LEVEL, TEAM_LEVEL};
 use redlatch_types::records::{
     ActorKind, BaseBranch, CheckAssignment, CheckRequest, CheckRule, ClientIdentity, GateReceipt, GateVerdict, GitRef,
@@ -138,7 +138,7 @@ pub(crate) fn requested(state: &mut Authority, assignment: &CheckAssignment, ori
     let id = assignment.request.job_id();
     let entry = assignment.requested.as_ref().and_then(|it| state.request(&it.request_id));
     let requester = entry.map_or(&origin.subject_id, |it| &it.agent).clone();
-    store_first_outcome(state, origin, Accepted::CheckRequested(id));
+    store_first_outcome(state, origin, Acceptance::CheckRequested { job_id: id });
     state.checks.remove(&id);
     let jobs_of_requester = || state.checks.iter().filter(|(_, it)| it.requester == requester);
     let unneeded = jobs_of_requester().filter(|(_, job)| state.open_check(job).is_none() && !state.is_queued(job));

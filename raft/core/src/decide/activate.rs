@@ -11,7 +11,7 @@
 //!
 //! This file checks the command, and turns each kind of payload into the events that make the change.
 
-use redlatch_types::event::{Accepted, Event, Ground};
+use redlatch_types::event::{Acceptance, Event, StopInForce};
 use redlatch_types::limits::{ADMISSION_LEVEL, KEY_ROTATION_WAIT_MS};
 use redlatch_types::records::{
     ActionPayload, AuthorityVariant, AutonomyActivationReceipt, AutonomyGrant, ClientIdentity, CommitMarker,
@@ -43,7 +43,7 @@ pub(super) fn activate(state: &Authority, id: &TransactionId) -> Decision {
     if tracked.intent.action.is_external() {
         return Err(Refusal::WrongState);
     }
-    let accepted = Accepted::Activated(*id, tracked.intent.autonomy_epoch.next());
+    let accepted = Acceptance::Activated { transaction_id: *id, autonomy_epoch: tracked.intent.autonomy_epoch.next() };
     match effect {
         EffectStage::Unclaimed => {}
         // The change is in force already, so this command is a repeat.
@@ -133,12 +133,12 @@ fn activation_events(
         safety_state: SafetyState::Normal,
         quorum_key_epoch: next.quorum_key.as_ref().map_or(KeyEpoch(0), |k| k.epoch),
     };
-    let activated = Event::Activated(marker.transaction_id, marker.marker, Box::new(receipt));
+    let activated = Event::Activated { transaction_id: marker.transaction_id, marker: marker.marker, receipt: Box::new(receipt) };
     let mut events = vec![activated];
     events.extend(changes);
     let kept = queue::kept_reviews(state, &tracked.intent.payload, epoch.autonomy_epoch);
     let (reviews, keep_events): (Vec<_>, Vec<_>) = kept.into_iter().unzip();
-    events.push(Event::EpochPublished(Box::new(epoch)));
+    events.push(Event::EpochPublished { record: Box::new(epoch) });
     events.extend(voiding_events(state, governance, marker, &reviews));
     events.extend(keep_events);
     Ok(events)
@@ -161,7 +161,7 @@ fn voiding_events(
             && (tracked.intent.autonomy_epoch == governance.epoch.autonomy_epoch || state.keeps_review(&tracked.intent))
             && !kept.contains(digest)
     });
-    waiting.map(|(digest, _)| Event::Voided(*digest, marker.transaction_id)).collect()
+    waiting.map(|(digest, _)| Event::Voided { intent_digest: *digest, transaction_id: marker.transaction_id }).collect()
 }
 
 /// Builds the activation's receipt from the governance before and after the change.
@@ -211,10 +211,10 @@ fn change_events(
     let now = state.clock.state_time;
     // The constitution in force approved the next one, and the new record names that decision.
     let amended = |next| {
-        Event::ConstitutionAmended(Box::new(Constitution {
+        Event::ConstitutionAmended { constitution: Box::new(Constitution {
             old_runtime_approval_digest: transaction.transaction.authority_decision_digest,
             ..next
-        }))
+        }) }
     };
     Ok(match &tracked.intent.payload {
         ActionPayload::ConstitutionAmend(amend) => vec![amended(amend.constitution.clone())],
@@ -238,20 +238,20 @@ fn change_events(
         ActionPayload::KeyChange(change) => key_changes(governance, change, now),
         ActionPayload::RosterChange(change) => {
             let next = roster::after(governance, change).ok_or(Refusal::KernelFloor)?;
-            vec![Event::RosterChanged(Box::new(next))]
+            vec![Event::RosterChanged { roster: Box::new(next) }]
         }
         ActionPayload::VerifierSetChange(verifiers) => {
             let next = roster::with_verifiers(governance, verifiers).ok_or(Refusal::KernelFloor)?;
             vec![
-                Event::RosterChanged(Box::new(next.roster)),
+                Event::RosterChanged { roster: Box::new(next.roster) },
                 amended(next.constitution),
-                Event::QuorumKeyVoided(governance.last_key_epoch),
+                Event::QuorumKeyVoided { epoch: governance.last_key_epoch },
             ]
         }
         ActionPayload::ResetFrozen(reset) => reset_changes(state, governance, reset),
-        ActionPayload::AdoptHead(moved) => vec![Event::HeadAdopted(Box::new(moved.clone()))],
+        ActionPayload::AdoptHead(moved) => vec![Event::HeadAdopted { land: Box::new(moved.clone()) }],
         ActionPayload::ResolveEffect(resolve) => {
-            vec![Event::EffectResolved(resolve.transaction_id, resolve.outcome, resolve.observed_head.clone())]
+            vec![Event::EffectResolved { transaction_id: resolve.transaction_id, outcome: resolve.outcome, observed_head: resolve.observed_head.clone() }]
         }
         ActionPayload::Land(_)
         | ActionPayload::ReleasePromote(_)
@@ -273,16 +273,16 @@ fn grant_changes(governance: &Governance, change: &GrantPayload, marker: &Commit
             autonomy_epoch: governance.epoch.autonomy_epoch.next(),
             ..terms
         };
-        Event::GrantGiven(replaced, Box::new(grant))
+        Event::GrantGiven { replaces: replaced, grant: Box::new(grant) }
     };
     match change {
         GrantPayload::Promote(promotion) => vec![given(promotion.replaces, promotion.grant.clone())],
-        GrantPayload::Demote(id, tier) => {
+        GrantPayload::Demote { grant_id: id, tier } => {
             let stored = governance.grants.get(id).into_iter();
             let demoted = stored.map(|stored| lowered(governance, &stored.grant, *tier, now));
-            demoted.map(|grant| Event::GrantDemoted(*id, Box::new(grant))).collect()
+            demoted.map(|grant| Event::GrantDemoted { old_id: *id, grant: Box::new(grant) }).collect()
         }
-        GrantPayload::Revoke(id) => vec![Event::GrantRevoked(*id)],
+        GrantPayload::Revoke(id) => vec![Event::GrantRevoked { grant_id: *id }],
         GrantPayload::Renew(renewal) => {
             let stored = governance.grants.get(&renewal.grant_id).into_iter();
             // The new grant inherits the old grant's count of committed actions, so its budget must include that count.
@@ -329,24 +329,24 @@ pub(super) fn subject_changes(governance: &Governance, change: &SubjectPayload, 
         let previous = governance.subjects.get(&subject.subject_id);
         let admission = subject.admission.as_ref();
         let admission = admission.or_else(|| previous?.admission.as_ref());
-        Event::SubjectChanged(Box::new(ClientIdentity {
+        Event::SubjectChanged { subject: Box::new(ClientIdentity {
             created_at: now,
             admission: admission.cloned(),
             ..subject.clone()
-        }))
+        }) }
     };
     match change {
         SubjectPayload::Enrol(_)
         | SubjectPayload::Rotate(_)
         | SubjectPayload::Admit(_)
-        | SubjectPayload::Rescope(..)
-        | SubjectPayload::Readmit(..) => {
+        | SubjectPayload::Rescope { .. }
+        | SubjectPayload::Readmit { .. } => {
             let record = change.record(|id| governance.enrolled(id));
             let clients = Vec::from_iter(record.iter().flat_map(|person| clients_with_scopes_of(governance, person)));
             record.iter().chain(&clients).map(enrolled).collect()
         }
         SubjectPayload::AddRepository(added) => {
-            let repository = Event::RepositoryAdded(Box::new(added.repository.clone()));
+            let repository = Event::RepositoryAdded { repository: Box::new(added.repository.clone()) };
             let mut events = vec![repository, enrolled(&added.gate)];
             events.extend(bundled::scope_events(governance, added, now));
             events
@@ -355,7 +355,7 @@ pub(super) fn subject_changes(governance: &Governance, change: &SubjectPayload, 
             let revoked = Vec::from_iter(governance.acting_for(subject));
             let is_revoked = |id: &SubjectId| revoked.iter().any(|it| it.subject_id == *id);
             let grants = governance.grants.iter().filter(|(_, stored)| is_revoked(&stored.grant.subject_id));
-            let events = grants.map(|(id, _)| Event::GrantRevoked(*id));
+            let events = grants.map(|(id, _)| Event::GrantRevoked { grant_id: *id });
             events.chain(revoked.iter().map(|it| revocation_of(it, now))).collect()
         }
     }
@@ -363,7 +363,7 @@ pub(super) fn subject_changes(governance: &Governance, change: &SubjectPayload, 
 
 /// The event that revokes one subject.
 pub(super) fn revocation_of(subject: &ClientIdentity, now: u64) -> Event {
-    Event::SubjectChanged(Box::new(ClientIdentity { revoked_at: Some(now), ..subject.clone() }))
+    Event::SubjectChanged { subject: Box::new(ClientIdentity { revoked_at: Some(now), ..subject.clone() }) }
 }
 
 /// The new records of the clients whose scopes change with those of their person. `next` is the person's next record. A
@@ -385,18 +385,18 @@ fn clients_with_scopes_of(governance: &Governance, next: &ClientIdentity) -> Vec
 pub(super) fn key_changes(governance: &Governance, change: &KeyPayload, now: u64) -> Vec<Event> {
     let retired_key = |id, rotated: Option<u64>, revoked: Option<u64>| {
         governance.human_keys.get(id).map(|stored| {
-            Event::HumanKeyChanged(Box::new(EnrolledKey {
+            Event::HumanKeyChanged { key: Box::new(EnrolledKey {
                 rotated_at: rotated,
                 revoked_at: revoked,
                 ..stored.key.clone()
-            }))
+            }) }
         })
     };
-    let enrolled = |key: &EnrolledKey| Event::HumanKeyChanged(Box::new(EnrolledKey { created_at: now, ..key.clone() }));
+    let enrolled = |key: &EnrolledKey| Event::HumanKeyChanged { key: Box::new(EnrolledKey { created_at: now, ..key.clone() }) };
     match change {
         KeyPayload::Enrol(key) => vec![enrolled(key)],
         // The replaced key is marked as rotated and also as revoked, so that it decides nothing any more.
-        KeyPayload::Rotate(old, key) => {
+        KeyPayload::Rotate { old_id: old, key } => {
             retired_key(old, Some(now), Some(now)).into_iter().chain([enrolled(key)]).collect()
         }
         KeyPayload::Revoke(old) => retired_key(old, None, Some(now)).into_iter().collect(),
@@ -406,7 +406,7 @@ pub(super) fn key_changes(governance: &Governance, change: &KeyPayload, now: u64
 /// The events of a reset, which ends the named stops. After a stop, autonomy starts again at tier A0, so every grant in
 /// the scopes of these stops falls to A0.
 fn reset_changes(state: &Authority, governance: &Governance, reset: &ResetPayload) -> Vec<Event> {
-    let mut events = vec![Event::GroundsReset(reset.grounds.clone())];
+    let mut events = vec![Event::StopsReset { stops: reset.grounds.clone() }];
     for (id, stored) in &governance.grants {
         if reset_lowers(state.stops.values(), reset, &stored.grant) && !Bug::ResetKeepsTiers.planted() {
             let can_restore = governance.feature_level >= ADMISSION_LEVEL;
@@ -414,14 +414,14 @@ fn reset_changes(state: &Authority, governance: &Governance, reset: &ResetPayloa
                 restorable_tier: can_restore.then_some(stored.grant.max_tier),
                 ..lowered(governance, &stored.grant, Tier::A0, state.clock.state_time)
             };
-            events.push(Event::GrantDemoted(*id, Box::new(grant)));
+            events.push(Event::GrantDemoted { old_id: *id, grant: Box::new(grant) });
         }
     }
     events
 }
 
 /// Whether the reset lowers the grant to tier A0. `stops` are all stops in force.
-pub fn reset_lowers<'a>(stops: impl Iterator<Item = &'a Ground>, reset: &ResetPayload, grant: &AutonomyGrant) -> bool {
+pub fn reset_lowers<'a>(stops: impl Iterator<Item = &'a StopInForce>, reset: &ResetPayload, grant: &AutonomyGrant) -> bool {
     let named = stops.filter(|it| reset.grounds.contains(&it.number));
     let is_in_scope = named.flat_map(|it| &it.scopes).any(|scope| match scope {
         RedScope::Everything => true,

@@ -3,7 +3,7 @@
 //! A restored disk counts its boots from the earlier state again. So its next boot gets a number
 //! that the journal already knows, and the journal refuses the boot.
 
-use redlatch_types::event::{Accepted, Event};
+use redlatch_types::event::{Acceptance, Event};
 use redlatch_types::records::BootClaim;
 use redlatch_types::{Refusal, Signed};
 
@@ -23,7 +23,7 @@ pub(super) fn count(state: &Authority, claim: &Signed<BootClaim>) -> Decision {
         .verifier_by_vote_key(claim.key())
         .filter(|verifier| verifier.verifier_id == record.verifier_id)
         .ok_or(Refusal::Unauthorized)?;
-    let accepted = Accepted::BootCounted(record.generation);
+    let accepted = Acceptance::BootCounted { boot: record.generation };
     if let Some(last) = state.boots.get(claim.key()) {
         let is_repeat = (last.generation, last.boot) == (record.generation, record.boot);
         if is_repeat {
@@ -35,6 +35,6 @@ pub(super) fn count(state: &Authority, claim: &Signed<BootClaim>) -> Decision {
             return Err(Refusal::TooEarly);
         }
     }
-    let event = Event::BootCounted(Box::new(record.clone()), claim.envelope().clone());
+    let event = Event::BootCounted { claim: Box::new(record.clone()), envelope: claim.envelope().clone() };
     Ok((vec![event], accepted))
 }

@@ -42,7 +42,7 @@ pub(super) fn check_admissions(
     } else if let ActionPayload::RosterChange(change) = payload {
         match &**change {
             RosterPayload::Join(node) => node_admission_is_valid(node, node.admission.as_deref()),
-            RosterPayload::Readmit(id, admission) => {
+            RosterPayload::Readmit { node_id: id, admission } => {
                 let node = governance.roster.node(*id);
                 node.is_some_and(|node| node_admission_is_valid(node, Some(admission)))
             }
@@ -67,7 +67,7 @@ fn rekeyed_subject(governance: &Governance, payload: &ActionPayload) -> Option<C
         return None;
     };
     let record = change.record(|id| governance.enrolled(id));
-    record.filter(|_| !matches!(**change, SubjectPayload::Rescope(..)))
+    record.filter(|_| !matches!(**change, SubjectPayload::Rescope { .. }))
 }
 
 /// Whether the action gives an admitted subject another key. Persons have admitted the old key, so only persons may
@@ -140,7 +140,7 @@ pub(super) fn scope_events(governance: &Governance, added: &RepositoryPayload, n
         let mut subject = ClientIdentity { created_at: now, ..subject.clone() };
         subject.scopes.push(added.repository.name.clone());
         subject.scopes.sort();
-        Event::SubjectChanged(Box::new(subject))
+        Event::SubjectChanged { subject: Box::new(subject) }
     };
     subjects.map(widened).collect()
 }

@@ -4,7 +4,7 @@
 //! The claim is the last step that a stop can refuse. The effect then never happens, and neither does an effect that is
 //! not claimed before its deadline.
 
-use redlatch_types::event::{Accepted, Event};
+use redlatch_types::event::{Acceptance, Event};
 use redlatch_types::records::{ClientIdentity, EffectClaim, EffectOutcome, OutcomeKind};
 use redlatch_types::{MarkerNumber, Refusal, Signed, TransactionId};
 
@@ -37,7 +37,7 @@ struct ExecutorTransaction<'a> {
     transaction: &'a Transaction,
 }
 
-fn try_claim(state: &Authority, claim: &Signed<EffectClaim>) -> Result<(Vec<Event>, Accepted), RefusedClaim> {
+fn try_claim(state: &Authority, claim: &Signed<EffectClaim>) -> Result<(Vec<Event>, Acceptance), RefusedClaim> {
     let without_events = |refusal| RefusedClaim { refusal, events: Vec::new() };
     let record = claim.record();
     let ExecutorTransaction { tracked, transaction } = transaction_of_claim(state, claim).map_err(without_events)?;
@@ -51,7 +51,7 @@ fn try_claim(state: &Authority, claim: &Signed<EffectClaim>) -> Result<(Vec<Even
         EffectStage::Unclaimed => {}
         // A repeat of the first claim gets the same answer.
         EffectStage::Claimed { effect_key, .. } if *effect_key == record.effect_key => {
-            return Ok((Vec::new(), Accepted::EffectClaimed(marker.marker)));
+            return Ok((Vec::new(), Acceptance::EffectClaimed(marker.marker)));
         }
         EffectStage::Withheld(_) => return Err(without_events(Refusal::RedLatched)),
         EffectStage::Claimed { .. } if Bug::EffectClaimedAgain.planted() => {}
@@ -64,7 +64,7 @@ fn try_claim(state: &Authority, claim: &Signed<EffectClaim>) -> Result<(Vec<Even
     let in_time = state.clock.state_time < marker.effect_deadline;
     require(in_time, Refusal::EffectLapsed, Bug::ClaimedAfterItsTime).map_err(without_events)?;
     if let Err(refusal) = fence(state, Act::Intent(tracked)) {
-        let withheld = Event::EffectWithheld(record.transaction_id, marker.marker);
+        let withheld = Event::EffectWithheld { transaction_id: record.transaction_id, marker: marker.marker };
         return Err(RefusedClaim { refusal, events: vec![withheld] });
     }
     // FREEZE refuses effects on money only from the feature level of missions on. This intent may be older.
@@ -75,8 +75,8 @@ fn try_claim(state: &Authority, claim: &Signed<EffectClaim>) -> Result<(Vec<Even
     // Marker and claim need an entry each, so that a RED can come between them.
     one_step_per_entry(state, &tracked.intent.digest()).map_err(without_events)?;
     Ok((
-        vec![Event::EffectClaimed(record.transaction_id, marker.marker, record.effect_key, claim.envelope().clone())],
-        Accepted::EffectClaimed(marker.marker),
+        vec![Event::EffectClaimed { transaction_id: record.transaction_id, marker: marker.marker, effect_key: record.effect_key, envelope: claim.envelope().clone() }],
+        Acceptance::EffectClaimed(marker.marker),
     ))
 }
 
@@ -143,7 +143,7 @@ pub(super) fn report(state: &Authority, outcome: &Signed<EffectOutcome>) -> Deci
     };
     let is_same_marker = marker.marker == record.marker;
     require(is_same_marker, Refusal::CandidateMismatch, Bug::OutcomeOfAnyMarker)?;
-    let accepted = Accepted::EffectReported(record.outcome);
+    let accepted = Acceptance::EffectReported(record.outcome);
     match (effect, record.outcome) {
         (EffectStage::Claimed { claim_digest, .. }, _) if *claim_digest == record.claim_digest => {}
         // The executor may report later how an unknown outcome ended.
@@ -162,10 +162,5 @@ pub(super) fn report(state: &Authority, outcome: &Signed<EffectOutcome>) -> Deci
 /// The event for the outcome of an effect or of a rollback.
 pub(super) fn outcome_event(outcome: &Signed<EffectOutcome>) -> Event {
     let record = outcome.record();
-    Event::EffectReported(
-        record.transaction_id,
-        record.outcome,
-        record.observed_head.clone(),
-        outcome.envelope().clone(),
-    )
+    Event::EffectReported { transaction_id: record.transaction_id, outcome: record.outcome, observed_head: record.observed_head.clone(), envelope: outcome.envelope().clone() }
 }

@@ -51,7 +51,7 @@ fn check_version_and_head(state: &Authority, intent: &Intent) -> Result<(), Refu
     let resource = state.resources.get(&intent.payload.resource().id());
     let version_fits = resource.map_or(0, |r| r.store_version) == intent.expected_store_version;
     let head = resource.and_then(|r| r.head.as_ref());
-    let head_fits = match (head, intent.payload.swap()) {
+    let head_fits = match (head, intent.payload.old_and_new_head()) {
         // A review intent only collects approvals of a change, and stays valid when the branch moves.
         (Some(head), Some((old, _))) => head == old || intent.is_review(),
         _ => true,

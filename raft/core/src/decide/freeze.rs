@@ -4,7 +4,7 @@
 //! A client sends the proposal directly, or the landing queue derives it from a landing request. FREEZE also fixes who
 //! decides the intent: the quorum, a policy or persons.
 
-use redlatch_types::event::{Accepted, Event, Origination};
+use redlatch_types::event::{Acceptance, Event, Origination};
 use redlatch_types::limits::{
     EFFECT_DEADLINE_MS_MAX, INTENT_TTL_MS_MAX, INTENTS_OPEN_MAX, INTENTS_OPEN_PER_SUBJECT_MAX, NOTE_LEVEL, STOP_LEVEL,
 };
@@ -128,13 +128,13 @@ pub(super) fn record(state: &Authority, intent: Intent, origin: Box<Origination>
     if state.intents.contains_key(&digest) {
         return Err(Refusal::WrongState);
     }
-    Ok((vec![Event::Frozen(digest, state.clock.state_time, Box::new(intent), Some(origin))], Accepted::Frozen(digest)))
+    Ok((vec![Event::Frozen { digest, frozen_at: state.clock.state_time, intent: Box::new(intent), origination: Some(origin) }], Acceptance::Frozen(digest)))
 }
 
 /// The event that freezes a waiting revocation again, if one is due and allowed.
 pub(crate) fn due_revocation(state: &Authority) -> Option<Event> {
     let intent = revocations::without_intent(state).find_map(|it| state.next_intent_of(it).ok())?;
-    Some(Event::Frozen(intent.digest(), state.clock.state_time, Box::new(intent), None))
+    Some(Event::Frozen { digest: intent.digest(), frozen_at: state.clock.state_time, intent: Box::new(intent), origination: None })
 }
 
 impl Authority {

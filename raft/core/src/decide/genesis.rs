@@ -5,7 +5,7 @@
 
 use std::collections::BTreeSet;
 
-use redlatch_types::event::{Accepted, Event};
+use redlatch_types::event::{Acceptance, Event};
 use redlatch_types::limits::{APPROVAL_LEVEL, FIRST_LEVEL, LATEST_LEVEL, NODES_MAX, VERIFIER_SEATS};
 use redlatch_types::records::{ActorKind, Genesis, KeyConfirmation, Mode, OrganismKind, Roster, grants_digest};
 use redlatch_types::sign::check_key;
@@ -36,12 +36,12 @@ pub(super) fn bootstrap(state: &Authority, genesis: &Signed<Genesis>) -> Decisio
     if !is_sound(record) {
         return Err(Refusal::BadGenesis);
     }
-    let event = Event::Bootstrapped(Box::new(record.clone()), genesis.envelope().clone());
+    let event = Event::Bootstrapped { genesis: Box::new(record.clone()), envelope: genesis.envelope().clone() };
     let mut after_genesis = state.clone();
     evolve(&mut after_genesis, &event);
     let can_be_governed = OrganismAfter::unchanged(governance(&after_genesis)?).can_be_governed();
     require(can_be_governed, Refusal::BadGenesis, Bug::NobodyLeft)?;
-    Ok((vec![event], Accepted::Bootstrapped))
+    Ok((vec![event], Acceptance::Bootstrapped))
 }
 
 /// Whether the genesis is consistent and meets the kernel's minimum requirements. It does not count the
@@ -196,7 +196,7 @@ pub(super) fn activate_quorum_key(state: &Authority, confirmations: &[Signed<Key
             && active.epoch == confirmed_key.quorum_key_epoch
             && active.public_key_package_digest == confirmed_key.public_key_package_digest;
         return if repeat {
-            Ok((Vec::new(), Accepted::QuorumKeyActivated(active.epoch)))
+            Ok((Vec::new(), Acceptance::QuorumKeyActivated(active.epoch)))
         } else {
             Err(Refusal::NotSupported)
         };
@@ -226,11 +226,6 @@ pub(super) fn activate_quorum_key(state: &Authority, confirmations: &[Signed<Key
     if confirmed.len() != governance.roster.verifiers.len() {
         return Err(Refusal::InsufficientQuorum);
     }
-    let event = Event::QuorumKeyActivated(
-        confirmed_key.quorum_key_epoch,
-        confirmed_key.group_key,
-        confirmed_key.public_key_package_digest,
-        confirmations.iter().map(|c| c.envelope().clone()).collect(),
-    );
-    Ok((vec![event], Accepted::QuorumKeyActivated(confirmed_key.quorum_key_epoch)))
+    let event = Event::QuorumKeyActivated { epoch: confirmed_key.quorum_key_epoch, group_key: confirmed_key.group_key, package_digest: confirmed_key.public_key_package_digest, confirmations: confirmations.iter().map(|c| c.envelope().clone()).collect() };
+    Ok((vec![event], Acceptance::QuorumKeyActivated(confirmed_key.quorum_key_epoch)))
 }

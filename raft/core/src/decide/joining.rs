@@ -7,7 +7,7 @@
 //!
 //! Each step changes one node, so the majorities before and after the step overlap. A step voids no intent.
 
-use redlatch_types::event::{Accepted, Event};
+use redlatch_types::event::{Acceptance, Event};
 use redlatch_types::records::{Roster, RosterPayload, Seat};
 use redlatch_types::{NodeId, Refusal};
 
@@ -21,7 +21,7 @@ use crate::scope::Act;
 /// Puts the roster `next` into force, if it results from the next step of a join that persons have approved.
 pub(super) fn advance(state: &Authority, next: &Roster) -> Decision {
     let governance = governance(state)?;
-    let accepted = Accepted::RosterAdvanced(next.roster_epoch);
+    let accepted = Acceptance::RosterAdvanced(next.roster_epoch);
     if *next == governance.roster {
         return Ok((Vec::new(), accepted));
     }
@@ -29,7 +29,7 @@ pub(super) fn advance(state: &Authority, next: &Roster) -> Decision {
     let mut nodes = governance.roster.nodes.iter();
     let is_decided = nodes.any(|node| roster_after_step(governance, node.node_id).as_ref() == Some(next));
     require(is_decided, Refusal::WrongState, Bug::UndecidedRosterStep)?;
-    Ok((vec![Event::RosterChanged(Box::new(next.clone()))], accepted))
+    Ok((vec![Event::RosterChanged { roster: Box::new(next.clone()) }], accepted))
 }
 
 /// The roster after the next step of this node's joining. `None` if no step is left or possible.

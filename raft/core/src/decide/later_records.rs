@@ -322,7 +322,7 @@ fn required_level_of_payload(payload: &ActionPayload) -> Option<u64> {
         ActionPayload::ConstitutionAmend(amend) if !amend.constitution.mission_refs.is_empty() => Some(MISSION_LEVEL),
         ActionPayload::ConstitutionAmend(amend) => lists_relying_parties(&amend.constitution).then_some(APPROVAL_LEVEL),
         ActionPayload::KeyChange(change) => match &**change {
-            KeyPayload::Enrol(key) | KeyPayload::Rotate(_, key) => names_relying_party(key).then_some(APPROVAL_LEVEL),
+            KeyPayload::Enrol(key) | KeyPayload::Rotate { key, .. } => names_relying_party(key).then_some(APPROVAL_LEVEL),
             KeyPayload::Revoke(_) => None,
         },
         ActionPayload::Land(..)

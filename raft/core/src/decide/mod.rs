@@ -42,7 +42,7 @@ pub use relying_parties::origin_is_sound;
 pub use crate::fence::names_every_ground;
 pub use crate::persons::explain_answer;
 
-use redlatch_types::event::{Accepted, Event};
+use redlatch_types::event::{Acceptance, Event};
 use redlatch_types::limits::AUDITS_PER_SUBJECT_AND_TICK_MAX;
 use redlatch_types::{Digest, Refusal, Signed};
 
@@ -58,7 +58,7 @@ pub struct CommandOutcome {
     /// The events. A refused command can only have the record of its refusal, or the record of a withheld effect.
     pub events: Vec<Event>,
     /// The reply to the caller.
-    pub reply: Result<Accepted, Refusal>,
+    pub reply: Result<Acceptance, Refusal>,
 }
 
 /// Decides `command` against `state`.
@@ -104,7 +104,7 @@ pub fn decide(state: &Authority, command: &Command) -> CommandOutcome {
         Command::Queue(act) => queue::act(state, act),
         Command::ReportCheck(receipt) => checks::report(state, receipt),
         Command::ReportGate(report) => crate::gates::report(state, report),
-        Command::Checkpoint => governance(state).map(|_| (Vec::new(), Accepted::Checkpointed)),
+        Command::Checkpoint => governance(state).map(|_| (Vec::new(), Acceptance::Checkpointed)),
     };
     // Refuse an accepted command if a stop covers it. A repeat has no events, so it skips the fence and gets its first
     // outcome even during a stop.
@@ -147,5 +147,5 @@ fn refusal_events(state: &Authority, command: &Command, refusal: Refusal) -> Vec
         return Vec::new();
     }
     let command_digest: Digest = envelope.digest();
-    vec![Event::Refused(subject.subject_id.clone(), refusal, command_digest)]
+    vec![Event::Refused { subject_id: subject.subject_id.clone(), refusal, record_digest: command_digest }]
 }

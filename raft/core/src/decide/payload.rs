@@ -90,13 +90,13 @@ fn check_parts(
         return payload.parts().iter().try_for_each(|part| check_payload(state, governance(state)?, proposer, part));
     };
     let mut after = state.without_actions();
-    evolve(&mut after, &Event::SubjectChanged(Box::new(admit.subject.clone())));
+    evolve(&mut after, &Event::SubjectChanged { subject: Box::new(admit.subject.clone()) });
     for part in payload.parts() {
         check_payload(&after, governance(&after)?, proposer, &part)?;
         if let ActionPayload::KeyChange(change) = part
             && let KeyPayload::Enrol(key) = *change
         {
-            evolve(&mut after, &Event::HumanKeyChanged(Box::new(key)));
+            evolve(&mut after, &Event::HumanKeyChanged { key: Box::new(key) });
         }
     }
     Ok(())
@@ -156,7 +156,7 @@ fn check_grant_change(
 ) -> Result<(), Refusal> {
     match change {
         GrantPayload::Promote(promotion) => check_promotion(state, governance, proposer, promotion),
-        GrantPayload::Demote(id, tier) => {
+        GrantPayload::Demote { grant_id: id, tier } => {
             let stored = governance.grants.get(id).ok_or(Refusal::WrongState)?;
             // A grant that a reset has lowered can still be demoted. That lowers the tier up to which persons can
             // restore it.
@@ -249,7 +249,7 @@ fn check_subject_change(
         }
         // Persons read a rotation as a mere change of the key, so it must not also contain a new admission.
         SubjectPayload::Rotate(it) if it.admission.is_some() => Err(Refusal::KernelFloor),
-        SubjectPayload::Rotate(_) | SubjectPayload::Rescope(..) | SubjectPayload::Readmit(..) => {
+        SubjectPayload::Rotate(_) | SubjectPayload::Rescope { .. } | SubjectPayload::Readmit { .. } => {
             let subject = &change.record(|id| governance.enrolled(id)).ok_or(Refusal::WrongState)?;
             let current = governance.enrolled(&subject.subject_id).ok_or(Refusal::WrongState)?;
             let governs = |client: &ClientIdentity| client.scopes.iter().any(|scope| scope.as_str() == ORGANISM_REALM);
@@ -326,7 +326,7 @@ fn check_key_change(governance: &Governance, proposer: &ClientIdentity, change: 
             let is_allowed = key_can_be_enrolled(governance, key);
             ensure(is_allowed, Refusal::KernelFloor)
         }
-        KeyPayload::Rotate(old, key) => {
+        KeyPayload::Rotate { old_id: old, key } => {
             let old_key = unrevoked_key(governance, old)?;
             let is_allowed = old_key.subject_id == key.subject_id
                 && old_key.scopes == key.scopes

@@ -4,7 +4,7 @@
 //! journal. The sentinel sends a test pulse along this path. The pulse changes only the time at
 //! which the stop path was last proven.
 
-use redlatch_types::event::{Accepted, Event};
+use redlatch_types::event::{Acceptance, Event};
 use redlatch_types::records::{PulseHeard, TestPulse};
 use redlatch_types::{Refusal, Signed};
 
@@ -23,7 +23,7 @@ pub(super) fn prove(state: &Authority, pulse: &Signed<TestPulse>, heard: &Signed
     }
     let as_of = pulse.record().state_time;
     let now = state.clock.state_time;
-    let accepted = Accepted::StopPathProven(as_of);
+    let accepted = Acceptance::StopPathProven { proven_until: as_of };
     // Accept a repeat of the last pulse. The time 0 is not a repeat: in the state it means that the stop path was never
     // proven, so no pulse may have it.
     if as_of == state.stop_path_proven_at && as_of > 0 {
@@ -36,6 +36,6 @@ pub(super) fn prove(state: &Authority, pulse: &Signed<TestPulse>, heard: &Signed
     }
     let pulse = pulse.envelope().clone();
     let heard = heard.envelope().clone();
-    let event = Event::StopPathProven(as_of, now, pulse, heard);
+    let event = Event::StopPathProven { pulse_time: as_of, recorded_at: now, pulse, confirmation: heard };
     Ok((vec![event], accepted))
 }

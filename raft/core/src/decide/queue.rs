@@ -4,7 +4,7 @@
 //! the gate takes that step with a command. With `LandingMethod::Exact` the agent's own commit lands. With all other
 //! methods, the gate builds the commit that lands.
 
-use redlatch_types::event::{Accepted, Event, Origination};
+use redlatch_types::event::{Acceptance, Event, Origination};
 use redlatch_types::limits::{
     CHECK_LISTED_MAX, REQUEST_REMARKS_MAX, REQUEST_TTL_MS_MAX, REQUESTS_OPEN_MAX, REQUESTS_OPEN_PER_SUBJECT_MAX,
     STOP_LEVEL, TEAM_LEVEL,
@@ -77,13 +77,13 @@ pub(super) fn request_end_event(
     end.remarks.push((author.clone(), remark.clone()));
     let mut event = queue::ended(state, entry, end);
     event.ended_intents.retain(|it| *it != intent);
-    Some(Event::Queue(Box::new(event), None))
+    Some(Event::Queue { record: Box::new(event), origination: None })
 }
 
 impl<'a> QueueCall<'a> {
     fn record(self, event: QueueEvent) -> Decision {
-        let accepted = Accepted::Queued(event.request_id);
-        Ok((vec![Event::Queue(Box::new(event), Some(self.origin))], accepted))
+        let accepted = Acceptance::Queued { request_id: event.request_id };
+        Ok((vec![Event::Queue { record: Box::new(event), origination: Some(self.origin) }], accepted))
     }
 
     fn change(self, request_id: Digest, change: QueueChange) -> Decision {
@@ -237,7 +237,7 @@ impl<'a> QueueCall<'a> {
             Step::RequestCheck(definition) => {
                 let request = queue::check_request(entry, entry.landing().ok_or(Refusal::WrongState)?, definition);
                 let job = checks::assignment(self.governance, &request, Some(state.requested(entry)))?;
-                Ok((vec![Event::CheckRequested(job, self.origin)], Accepted::CheckRequested(request.job_id())))
+                Ok((vec![Event::CheckRequested { job, origination: self.origin }], Acceptance::CheckRequested { job_id: request.job_id() }))
             }
             Step::Freeze(receipts) => self.freeze(entry, &receipts),
             Step::Drop(intent) => self.record(queue::dropped(state, entry, intent)),
@@ -252,7 +252,7 @@ impl<'a> QueueCall<'a> {
             | Step::Forge(_)
             | Step::Persons(..)
             | Step::Decision(_)
-            | Step::Move(_) => Ok((Vec::new(), Accepted::Queued(*id))),
+            | Step::Move(_) => Ok((Vec::new(), Acceptance::Queued { request_id: *id })),
         }
     }
 

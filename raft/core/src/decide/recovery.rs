@@ -13,7 +13,7 @@ use redlatch_types::event::Event;
 use redlatch_types::in_force::NotApplied;
 use redlatch_types::limits::{EVIDENCE_LEVEL, FOUNDED_RULE_LEVEL, SERVICE_BUILDS_LEVEL};
 use redlatch_types::records::{JournalHead, JournalRecovery, KeyPayload, RootAct, SubjectPayload};
-use redlatch_types::{GroundNumber, Refusal, Signed};
+use redlatch_types::{StopNumber, Refusal, Signed};
 
 use super::activate::{key_changes, subject_changes};
 use super::payload::subject_can_be_rotated;
@@ -57,7 +57,7 @@ pub(crate) fn begin(state: &Authority, kept: JournalHead, act: &Signed<RootAct>)
     if !is_sound {
         return Err(Refusal::KernelFloor);
     }
-    let stop_number = GroundNumber(recovery.last_number).next();
+    let stop_number = StopNumber(recovery.last_number).next();
     put_into_force(state, act, stop_number)
 }
 

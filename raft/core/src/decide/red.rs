@@ -6,11 +6,11 @@
 //! its position in the chain is in doubt, its scope is everything. That applies to a gap or fork in the chain, an entry
 //! that this build cannot read, and an earlier organism epoch.
 
-use redlatch_types::event::{Accepted, ChainPlace, Event, Ground, GroundCause};
+use redlatch_types::event::{Acceptance, RedArrival, Event, StopInForce, StopCause};
 use redlatch_types::limits::RED_EARLY_MAX;
 use redlatch_types::mandate::{Mandate, mandate};
 use redlatch_types::records::{Intent, OutboxAck, RedLatchReceipt, RedRecord, RedScope};
-use redlatch_types::{Digest, GroundNumber, LatchNumber, OutboxEpoch, Refusal, Signed};
+use redlatch_types::{Digest, StopNumber, LatchNumber, OutboxEpoch, Refusal, Signed};
 
 use super::check_signer;
 use crate::admit::RedEntry;
@@ -46,7 +46,7 @@ pub(super) fn latch(state: &Authority, reds: &[RedEntry]) -> Decision {
         }
         numbers.extend(number);
     }
-    Ok((events, Accepted::Latched(numbers)))
+    Ok((events, Acceptance::Latched(numbers)))
 }
 
 struct LatchOutcome {
@@ -71,7 +71,7 @@ fn latch_one(state: &Authority, governance: &Governance, red: &RedEntry, source:
         return if repeated || state.outbox.broken.len() >= RED_EARLY_MAX {
             LatchOutcome { event: None, number: None }
         } else {
-            new_latch(state, governance, red, source, ChainPlace::Unreadable)
+            new_latch(state, governance, red, source, RedArrival::Unreadable)
         };
     };
     // The root alone identifies an entry: `admit` has checked that the root's hash includes the entry's number.
@@ -82,7 +82,7 @@ fn latch_one(state: &Authority, governance: &Governance, red: &RedEntry, source:
     match chain_position(state, entry) {
         ChainPosition::Repeat => no_event,
         ChainPosition::NowInOrder => {
-            let chained = Event::RedChained(entry.outbox_epoch, entry.signed_outbox_root_digest);
+            let chained = Event::RedChained { outbox_epoch: entry.outbox_epoch, outbox_root: entry.signed_outbox_root_digest };
             LatchOutcome { event: Some(chained), number: known_latch }
         }
         ChainPosition::Broken if state.outbox.broken.contains(&body) => no_event,
@@ -90,9 +90,9 @@ fn latch_one(state: &Authority, governance: &Governance, red: &RedEntry, source:
         // more changes nothing.
         ChainPosition::Broken if state.outbox.broken.len() >= RED_EARLY_MAX => no_event,
         ChainPosition::Early if state.outbox.early.len() >= RED_EARLY_MAX => no_event,
-        ChainPosition::Broken => new_latch(state, governance, red, source, ChainPlace::Broken),
-        ChainPosition::Early => new_latch(state, governance, red, source, ChainPlace::Early),
-        ChainPosition::Next => new_latch(state, governance, red, source, ChainPlace::Next),
+        ChainPosition::Broken => new_latch(state, governance, red, source, RedArrival::Broken),
+        ChainPosition::Early => new_latch(state, governance, red, source, RedArrival::Early),
+        ChainPosition::Next => new_latch(state, governance, red, source, RedArrival::Next),
     }
 }
 
@@ -162,14 +162,14 @@ fn new_latch(
     governance: &Governance,
     red: &RedEntry,
     source: Option<&Intent>,
-    chain_position: ChainPlace,
+    chain_position: RedArrival,
 ) -> LatchOutcome {
     let entry = red.entry.as_ref();
     let number = state.issued.latch.next();
     let envelope = red.signed.envelope();
     let current_epoch = envelope.scope.organism_epoch == governance.organism_epoch;
     let mandate = match entry {
-        Some(entry) if (chain_position == ChainPlace::Next && current_epoch) || Bug::GapStopsItsScopeOnly.planted() => {
+        Some(entry) if (chain_position == RedArrival::Next && current_epoch) || Bug::GapStopsItsScopeOnly.planted() => {
             mandate(&entry.red_verdict, source).at_level(governance.feature_level)
         }
         _ => Mandate::everything(),
@@ -187,20 +187,20 @@ fn new_latch(
         autonomy_epoch: governance.epoch.autonomy_epoch,
     };
     let stop = stop_of_latch(state, &receipt, chain_position);
-    let event = Event::RedLatched(Box::new(receipt), chain_position, stop, envelope.clone());
+    let event = Event::RedLatched { receipt: Box::new(receipt), arrival: chain_position, stop, envelope: envelope.clone() };
     LatchOutcome { event: Some(event), number: Some(number) }
 }
 
-fn stop_of_latch(state: &Authority, receipt: &RedLatchReceipt, chain_position: ChainPlace) -> Ground {
-    let number: GroundNumber = state.issued.stop.next();
+fn stop_of_latch(state: &Authority, receipt: &RedLatchReceipt, chain_position: RedArrival) -> StopInForce {
+    let number: StopNumber = state.issued.stop.next();
     let (scopes, cause) = match chain_position {
-        ChainPlace::Next => (receipt.mandate.scopes.clone(), GroundCause::Latch(receipt.latch_epoch)),
-        ChainPlace::Early => (vec![RedScope::Everything], GroundCause::ChainGap(receipt.sentinel_outbox_epoch)),
-        ChainPlace::Broken | ChainPlace::Unreadable => {
-            (vec![RedScope::Everything], GroundCause::ChainBreak(receipt.sentinel_outbox_epoch))
+        RedArrival::Next => (receipt.mandate.scopes.clone(), StopCause::Latch(receipt.latch_epoch)),
+        RedArrival::Early => (vec![RedScope::Everything], StopCause::ChainGap(receipt.sentinel_outbox_epoch)),
+        RedArrival::Broken | RedArrival::Unreadable => {
+            (vec![RedScope::Everything], StopCause::ChainBreak(receipt.sentinel_outbox_epoch))
         }
     };
-    Ground { number, scopes, cause }
+    StopInForce { number, scopes, cause }
 }
 
 /// Records the sentinel's acknowledgement that a stop is complete. The latch then leaves the state, but its stop
@@ -209,7 +209,7 @@ pub(super) fn acknowledge(state: &Authority, ack: &Signed<OutboxAck>) -> Decisio
     let governance = governance(state)?;
     check_signer(governance, ack, &governance.roster.sentinel.key)?;
     let record = ack.record();
-    let accepted = Accepted::OutboxAcknowledged(record.latch);
+    let accepted = Acceptance::OutboxAcknowledged(record.latch);
     let Some(latch) = state.latches.get(&record.latch) else {
         // The latch is acknowledged already, or an act of the root has removed it. Both count as a repeat.
         let was_issued = record.latch.0 >= 1 && record.latch <= state.issued.latch;
@@ -222,5 +222,5 @@ pub(super) fn acknowledge(state: &Authority, ack: &Signed<OutboxAck>) -> Decisio
     if !closes {
         return Err(Refusal::WrongState);
     }
-    Ok((vec![Event::OutboxAcknowledged(record.latch, ack.envelope().clone())], accepted))
+    Ok((vec![Event::OutboxAcknowledged { latch: record.latch, envelope: ack.envelope().clone() }], accepted))
 }

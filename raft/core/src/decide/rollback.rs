@@ -9,7 +9,7 @@
 //!
 //! Only an answer ends an order. So an order in the journal never expires.
 
-use redlatch_types::event::Accepted;
+use redlatch_types::event::Acceptance;
 use redlatch_types::records::{EffectOutcome, OutcomeKind, ResolvePayload, RollbackOrder, SafetyMarker};
 use redlatch_types::{Refusal, Signed};
 
@@ -52,7 +52,7 @@ pub(super) fn answer(state: &Authority, rollback: &OrderedRollback, outcome: &Si
     }
     let matches_head = order.admits(record.outcome, &record.observed_head);
     require(matches_head, Refusal::CandidateMismatch, Bug::UndoneByWord)?;
-    let accepted = Accepted::EffectReported(record.outcome);
+    let accepted = Acceptance::EffectReported(record.outcome);
     if rollback.answer == Some(record.outcome) {
         return Ok((Vec::new(), accepted));
     }

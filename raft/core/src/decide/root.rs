@@ -4,13 +4,13 @@
 
 use std::collections::BTreeSet;
 
-use redlatch_types::event::{Accepted, Event, Ground, GroundCause};
+use redlatch_types::event::{Acceptance, Event, StopInForce, StopCause};
 use redlatch_types::limits::{LATEST_LEVEL, TEAM_LEVEL};
 use redlatch_types::limits::{NODES_MAX, STOP_LEVEL, VERIFIER_SEATS, VOTERS_MAX, VOTERS_MIN};
 use redlatch_types::records::{
     ActorKind, AddedPin, FeatureSupport, KeyPayload, RedScope, Rejoin, ReplacedPersons, RootAct, Seat, SubjectPayload,
 };
-use redlatch_types::{GroundNumber, Refusal, Signed, SubjectId};
+use redlatch_types::{StopNumber, Refusal, Signed, SubjectId};
 
 use super::activate::{key_changes, revocation_of, subject_changes};
 use super::deciders::OrganismAfter;
@@ -47,13 +47,13 @@ pub(super) fn act(state: &Authority, act: &Signed<RootAct>) -> Decision {
 }
 
 /// Puts a checked act into force. The act stops everything, under `stop_number`.
-pub(super) fn put_into_force(state: &Authority, act: &Signed<RootAct>, stop_number: GroundNumber) -> Decision {
+pub(super) fn put_into_force(state: &Authority, act: &Signed<RootAct>, stop_number: StopNumber) -> Decision {
     let before = governance(state)?;
     let record = act.record();
     let stop =
-        Ground { number: stop_number, scopes: vec![RedScope::Everything], cause: GroundCause::RootAct(record.number) };
+        StopInForce { number: stop_number, scopes: vec![RedScope::Everything], cause: StopCause::RootAct { number: record.number } };
     let signed = act.envelope().clone();
-    let event = Event::RootActed(Box::new(record.clone()), Some(stop), signed);
+    let event = Event::RootActed { act: Box::new(record.clone()), stop: Some(stop), envelope: signed };
     let mut after = state.without_actions();
     let mut events = apply(&mut after, vec![event]);
     if let Some(recovery) = &record.recovery {
@@ -69,7 +69,7 @@ pub(super) fn put_into_force(state: &Authority, act: &Signed<RootAct>, stop_numb
     let can_be_governed = OrganismAfter::unchanged(governance(&after)?).can_be_governed();
     let keeps_deciders = can_be_governed || !needs_deciders;
     require(keeps_deciders, Refusal::KernelFloor, Bug::NobodyLeft)?;
-    Ok((events, Accepted::RootActed(record.number)))
+    Ok((events, Acceptance::RootActed { number: record.number }))
 }
 
 /// Allows more builds of the sentinel or the actuator, or more repositories in the sentinel's rules, and stops
@@ -95,8 +95,8 @@ fn add_pins(before: &Governance, act: &Signed<RootAct>) -> Decision {
     let keeps_rules = policies.iter().all(AddedPin::only_adds_repositories);
     require(keeps_rules, Refusal::KernelFloor, Bug::AddedPoliciesUnchecked)?;
     let stop = None;
-    let event = Event::RootActed(Box::new(record.clone()), stop, act.envelope().clone());
-    Ok((vec![event], Accepted::RootActed(record.number)))
+    let event = Event::RootActed { act: Box::new(record.clone()), stop, envelope: act.envelope().clone() };
+    Ok((vec![event], Acceptance::RootActed { number: record.number }))
 }
 
 /// Applies the events to `state`, and returns them.
@@ -178,7 +178,7 @@ pub(super) fn is_allowed(governance: &Governance, act: &RootAct) -> bool {
 pub(super) fn raise_feature_level(state: &Authority, supports: &[Signed<FeatureSupport>]) -> Decision {
     let governance = governance(state)?;
     let level = supports.first().map(|s| s.record().feature_level).ok_or(Refusal::FeatureLevel)?;
-    let accepted = Accepted::FeatureLevelRaised(level);
+    let accepted = Acceptance::FeatureLevelRaised { level };
     if level == governance.feature_level {
         return Ok((Vec::new(), accepted));
     }
@@ -214,7 +214,7 @@ pub(super) fn raise_feature_level(state: &Authority, supports: &[Signed<FeatureS
     let enrolled = governance.subjects.values().filter(|it| it.revoked_at.is_none());
     let left_over = enrolled.filter(|client| level >= STOP_LEVEL && governance.has_revoked_principal(client));
     let revocations = left_over.map(|client| revocation_of(client, state.clock.state_time));
-    Ok(([Event::FeatureLevelRaised(level, envelopes)].into_iter().chain(revocations).collect(), accepted))
+    Ok(([Event::FeatureLevelRaised { level, statements: envelopes }].into_iter().chain(revocations).collect(), accepted))
 }
 
 /// Turns a node that has lost its disk into a learner. The node votes again after its next promotion.
@@ -226,7 +226,7 @@ pub(super) fn rejoin(state: &Authority, rejoin: &Signed<Rejoin>) -> Decision {
     if node.record_key != *rejoin.key() || record.record_key != node.record_key {
         return Err(Refusal::Unauthorized);
     }
-    let accepted = Accepted::Rejoined(record.node_id);
+    let accepted = Acceptance::Rejoined(record.node_id);
     if node.seat == Seat::Learner {
         return Ok((Vec::new(), accepted));
     }
@@ -234,6 +234,6 @@ pub(super) fn rejoin(state: &Authority, rejoin: &Signed<Rejoin>) -> Decision {
         return Err(Refusal::StaleRoster);
     }
     let next = roster::rejoined(governance, record.node_id).ok_or(Refusal::KernelFloor)?;
-    let event = Event::NodeRejoined(Box::new(next), rejoin.envelope().clone());
+    let event = Event::NodeRejoined { roster: Box::new(next), envelope: rejoin.envelope().clone() };
     Ok((vec![event], accepted))
 }

@@ -56,7 +56,7 @@ pub(super) fn after(governance: &Governance, change: &RosterPayload) -> Option<R
             }
             next.builds = builds.clone();
         }
-        RosterPayload::Readmit(id, admission) => {
+        RosterPayload::Readmit { node_id: id, admission } => {
             let node = next.nodes.iter_mut().find(|n| n.node_id == *id)?;
             // Refuse an unchanged admission. Readers of the journal would mistake a new roster with identical nodes for
             // a change of the verifiers.

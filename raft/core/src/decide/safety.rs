@@ -8,7 +8,7 @@
 //! actuator cannot widen or redirect the mandate. Only one attempt claims the latch, and that attempt gets the
 //! stop's marker.
 
-use redlatch_types::event::{Accepted, Event};
+use redlatch_types::event::{Acceptance, Event};
 use redlatch_types::limits::SAFETY_ATTEMPT_TTL_MS;
 use redlatch_types::mandate::{Mandate, NegativeVerb};
 use redlatch_types::records::{
@@ -32,7 +32,7 @@ pub(super) fn store_intent(state: &Authority, attempt: &SafetyActionIntent) -> D
     let digest = attempt.digest();
     if let Some(current) = &latch.attempt {
         if current.intent.digest() == digest {
-            return Ok((Vec::new(), Accepted::SafetyStored(digest)));
+            return Ok((Vec::new(), Acceptance::SafetyStored { attempt_digest: digest }));
         }
         if is_attempt_valid(state, current) {
             return Err(Refusal::WrongState);
@@ -52,7 +52,7 @@ pub(super) fn store_intent(state: &Authority, attempt: &SafetyActionIntent) -> D
     let derived = SafetyActionIntent::derive(&latch.receipt, governance.roster.actuator.pin_digest(), rebase);
     let matches_mandate = !reuses_nonce_or_key && derived == *attempt;
     require(matches_mandate, Refusal::MandateMismatch, Bug::MandateUnchecked)?;
-    Ok((vec![Event::SafetyIntentStored(Box::new(derived))], Accepted::SafetyStored(digest)))
+    Ok((vec![Event::SafetyIntentStored { attempt: Box::new(derived) }], Acceptance::SafetyStored { attempt_digest: digest }))
 }
 
 /// The latch, if it is still PENDING. An attempt that comes too late gets `stale_latch_claim`.
@@ -88,7 +88,7 @@ pub(super) fn prepare(state: &Authority, capability: &Signed<SafetyCapability>) 
     let latch = pending_latch(state, record.latch_epoch)?;
     let attempt = latch.attempt.as_ref().ok_or(Refusal::WrongState)?;
     if attempt.prepared == Some(id) && !Bug::AttemptSpentTwice.planted() {
-        return Ok((Vec::new(), Accepted::SafetyPrepared(id)));
+        return Ok((Vec::new(), Acceptance::SafetyPrepared(id)));
     }
     if *record != SafetyCapability::of(&attempt.intent) {
         return Err(Refusal::MandateMismatch);
@@ -97,8 +97,8 @@ pub(super) fn prepare(state: &Authority, capability: &Signed<SafetyCapability>) 
         return Err(Refusal::Expired);
     }
     Ok((
-        vec![Event::SafetyPrepared(id, Box::new(record.clone()), capability.envelope().clone())],
-        Accepted::SafetyPrepared(id),
+        vec![Event::SafetyPrepared { transaction_id: id, capability: Box::new(record.clone()), envelope: capability.envelope().clone() }],
+        Acceptance::SafetyPrepared(id),
     ))
 }
 
@@ -139,22 +139,22 @@ pub(super) fn claim(state: &Authority, id: &TransactionId) -> Decision {
     marker.compensates = rollbacks.iter().map(|order| order.compensates).collect();
     marker.compensates.sort();
     debug_assert!(marker.is_sound());
-    let accepted = Accepted::SafetyCommitted(marker.marker);
-    let mut events = vec![Event::LatchCommitting(number, *id), Event::SafetyCommitted(Box::new(marker))];
+    let accepted = Acceptance::SafetyCommitted(marker.marker);
+    let mut events = vec![Event::LatchCommitting { latch: number, transaction_id: *id }, Event::SafetyCommitted { marker: Box::new(marker) }];
     let now = state.clock.state_time;
     let grants = grants_after_stop(governance, &latch.receipt.mandate, now);
     if !Bug::EpochNotPublished.planted() {
-        events.push(Event::EpochPublished(Box::new(EpochRecord {
+        events.push(Event::EpochPublished { record: Box::new(EpochRecord {
             autonomy_epoch: old_epoch.next(),
             grants_digest: grants_digest(grants.remaining.iter()),
             effective_at: state.clock.state_time,
             safety_state: SafetyState::Stopped,
             ..governance.epoch.clone()
-        })));
+        }) });
     }
     events.extend(grants.events);
     events.extend(abort_events(state, latch));
-    let ordered = |order| Event::RollbackOrdered(Box::new(order));
+    let ordered = |order| Event::RollbackOrdered { order: Box::new(order) };
     events.extend(rollbacks.into_iter().map(ordered));
     Ok((events, accepted))
 }
@@ -177,13 +177,13 @@ fn grants_after_stop(governance: &Governance, mandate: &Mandate, now: u64) -> Gr
             RedScope::Intent(..) | RedScope::Mission(..) | RedScope::ActionClass(..) => false,
         });
         if is_in_scope && mandate.verbs.contains(&NegativeVerb::Revoke) {
-            events.push(Event::GrantRevoked(*id));
+            events.push(Event::GrantRevoked { grant_id: *id });
         } else if is_in_scope && mandate.verbs.contains(&NegativeVerb::Demote) {
             let grant = &stored.grant;
             let tier = terms::one_lower(grant.restorable_tier.unwrap_or(grant.max_tier));
             let lowered = activate::lowered(governance, grant, tier, now);
             remaining.push(lowered.clone());
-            events.push(Event::GrantDemoted(*id, Box::new(lowered)));
+            events.push(Event::GrantDemoted { old_id: *id, grant: Box::new(lowered) });
         } else {
             remaining.push(stored.grant.clone());
         }
@@ -203,7 +203,7 @@ fn abort_events(state: &Authority, latch: &Latch) -> Vec<Event> {
             let intent = stored.transaction.binding.intent_digest;
             let act = Act::Intent(state.intents.get(&intent)?);
             let covered = state.reach(act, state.feature_level()).meets(&mandate.scopes);
-            covered.then_some(Event::Aborted(*id, intent, AbortReason::RedLatched))
+            covered.then_some(Event::Aborted { transaction_id: *id, intent_digest: intent, reason: AbortReason::RedLatched })
         })
         .collect()
 }
@@ -232,8 +232,8 @@ pub(super) fn finish(state: &Authority, id: &TransactionId) -> Decision {
     let latch = prepared_attempt(state, id)?.latch;
     let number = latch.receipt.latch_epoch;
     match latch.state {
-        LatchState::Terminal(_) => Ok((Vec::new(), Accepted::SafetyTerminal(number))),
-        LatchState::Committing(_) => Ok((vec![Event::SafetyTerminal(number, *id)], Accepted::SafetyTerminal(number))),
+        LatchState::Terminal(_) => Ok((Vec::new(), Acceptance::SafetyTerminal(number))),
+        LatchState::Committing(_) => Ok((vec![Event::SafetyTerminal { latch: number, transaction_id: *id }], Acceptance::SafetyTerminal(number))),
         LatchState::Pending => Err(Refusal::WrongState),
     }
 }

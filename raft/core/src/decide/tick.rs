@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use redlatch_types::event::{Accepted, Event};
+use redlatch_types::event::{Acceptance, Event};
 use redlatch_types::records::ClockReading;
 use redlatch_types::{Refusal, Signed, TickNumber};
 
@@ -37,7 +37,7 @@ pub(super) fn tick(state: &Authority, number: TickNumber, readings: &[Signed<Clo
     }
     let time = state_time(state.clock.state_time, governance.roster.voters().count(), clocks);
     let envelopes = readings.iter().map(|r| r.envelope().clone()).collect();
-    Ok((vec![Event::Ticked(number, time, envelopes)], Accepted::Ticked(number, time)))
+    Ok((vec![Event::Ticked { tick: number, state_time: time, readings: envelopes }], Acceptance::Ticked { tick: number, state_time: time }))
 }
 
 /// The new state time. `clocks` has a reading from at least a majority of the `voters`.

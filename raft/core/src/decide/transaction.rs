@@ -4,7 +4,7 @@
 //! and writes the marker, under which the executor may make the effect. ABORT removes a prepared transaction that can
 //! no longer commit.
 
-use redlatch_types::event::{Accepted, Event};
+use redlatch_types::event::{Acceptance, Event};
 use redlatch_types::limits::{PREPARE_TTL_MS, RESOURCES_MAX};
 use redlatch_types::records::{
     AbortReason, AuthorizationSnapshot, AutonomyCapability, CommitMarker, CommonBindingSet, Intent,
@@ -49,14 +49,14 @@ pub(super) fn prepare(state: &Authority, digest: &IntentDigest, capability: &Cap
     check_reservation(state, &tracked.intent, &id)?;
     check_budget(state, governance, &tracked.intent)?;
     let transaction = Box::new(new_transaction(state, governance, tracked, permit, *capability));
-    Ok((vec![Event::Prepared(id, transaction)], Accepted::Prepared(id)))
+    Ok((vec![Event::Prepared { transaction_id: id, transaction }], Acceptance::Prepared(id)))
 }
 
 /// Answers a PREPARE for an intent that already has the transaction `id`. The same capability gets the first outcome.
 /// Another capability is refused, because this intent is already spent.
 fn repeated_prepare(id: TransactionId, capability: &CapabilityId) -> Decision {
     if PositiveTransaction::id_of(capability) == id {
-        Ok((Vec::new(), Accepted::Prepared(id)))
+        Ok((Vec::new(), Acceptance::Prepared(id)))
     } else {
         Err(Refusal::AlreadySpent)
     }
@@ -202,7 +202,7 @@ pub(super) fn commit(state: &Authority, id: &TransactionId) -> Decision {
     let governance = governance(state)?;
     let transaction = state.transactions.get(id).ok_or(Refusal::UnknownTransaction)?;
     if let TransactionStage::Committed { marker, .. } = &transaction.stage {
-        return Ok((Vec::new(), Accepted::Committed(marker.marker)));
+        return Ok((Vec::new(), Acceptance::Committed(marker.marker)));
     }
     let digest = transaction.transaction.binding.intent_digest;
     let tracked = state.intents.get(&digest).ok_or(Refusal::UnknownIntent)?;
@@ -215,7 +215,7 @@ pub(super) fn commit(state: &Authority, id: &TransactionId) -> Decision {
     check_reservation(state, &tracked.intent, id)?;
     let marker = marker_of(state, governance, tracked, transaction, *id);
     let number = marker.marker;
-    Ok((vec![Event::Committed(Box::new(marker))], Accepted::Committed(number)))
+    Ok((vec![Event::Committed { marker: Box::new(marker) }], Acceptance::Committed(number)))
 }
 
 /// Checks that everything that PREPARE stored is still true.
@@ -286,7 +286,7 @@ pub(super) fn abort(state: &Authority, id: &TransactionId, reason: &AbortReason)
     let is_true = void_reason(state, transaction).as_ref() == Some(reason);
     require(is_true, Refusal::WrongState, Bug::AbortForNoReason)?;
     let intent = transaction.transaction.binding.intent_digest;
-    Ok((vec![Event::Aborted(*id, intent, reason.clone())], Accepted::Aborted(*id)))
+    Ok((vec![Event::Aborted { transaction_id: *id, intent_digest: intent, reason: reason.clone() }], Acceptance::Aborted(*id)))
 }
 
 /// The reason why a prepared transaction can no longer COMMIT. `None` if it still can.

@@ -1,7 +1,7 @@
 //! Decides the command `Withdraw`, with which a proposer takes back an intent that is not committed yet.
 
 use redlatch_types::Refusal;
-use redlatch_types::event::{Accepted, Event};
+use redlatch_types::event::{Acceptance, Event};
 use redlatch_types::records::{RequestEnd, Withdrawal};
 
 use super::queue::request_end_event;
@@ -19,9 +19,9 @@ pub(super) fn withdraw(state: &Authority, command: &ClientCommand<Withdrawal>) -
         ClientCheck::New(subject) => subject,
     };
     let digest = command.payload.intent_digest;
-    let event = Event::Withdrawn(digest, origination(command, &subject.subject_id));
+    let event = Event::Withdrawn { intent_digest: digest, origination: origination(command, &subject.subject_id) };
     if state.may_end_revocation(digest, subject) {
-        return Ok((vec![event], Accepted::Withdrawn(digest)));
+        return Ok((vec![event], Acceptance::Withdrawn(digest)));
     }
     let intent = state.intents.get(&digest).ok_or(Refusal::UnknownIntent)?;
     if intent.intent.proposer_subject_id != subject.subject_id {
@@ -32,5 +32,5 @@ pub(super) fn withdraw(state: &Authority, command: &ClientCommand<Withdrawal>) -
         return Err(Refusal::WrongState);
     }
     let end = request_end_event(state, digest, RequestEnd::Withdrawn, &subject.subject_id, &command.payload.reason);
-    Ok(([event].into_iter().chain(end).collect(), Accepted::Withdrawn(digest)))
+    Ok(([event].into_iter().chain(end).collect(), Acceptance::Withdrawn(digest)))
 }

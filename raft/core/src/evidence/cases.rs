@@ -176,7 +176,7 @@ impl Cases {
     pub fn follow(&mut self, before: &State, event: &Event) {
         let state = &before.authority;
         let leaf_index = before.log.frontier.size();
-        if let Event::ConstitutionAmended(next) = event {
+        if let Event::ConstitutionAmended { constitution: next } = event {
             for role in CaseRole::ALL {
                 let old_spec = state.evidence_rule().map(|rule| rule.spec(*role));
                 let new_spec = next.evidence.as_deref().map(|rule| rule.spec(*role));
@@ -186,7 +186,7 @@ impl Cases {
             }
         } else if let Some(agent) = demoted(state, event) {
             self.demoted.insert(agent.clone(), leaf_index);
-        } else if let Event::Evidence(act, origin) = event {
+        } else if let Event::Evidence { act, origination: origin } = event {
             self.follow_act(before, act, origin);
         } else if state.evidence_rule().is_some() {
             self.follow_action(state, leaf_index, event);
@@ -199,28 +199,28 @@ impl Cases {
         match event {
             // A single decline is an error at once, so an agent cannot hide it by withdrawing the intent. If persons
             // approve the intent after all, the `Authorized` arm clears the error.
-            Event::DeclineRecorded(intent, ..) => {
+            Event::DeclineRecorded { intent_digest: intent, .. } => {
                 self.action_or_insert(state, leaf_index, intent)?.record_error(leaf_index)
             }
-            Event::Queue(queue_event, _) => {
+            Event::Queue { record: queue_event, .. } => {
                 let (intent, _) = queue_event.sent_back()?;
                 self.action_or_insert(state, leaf_index, &intent)?.record_error(leaf_index);
             }
-            Event::Authorized(authorized) => {
+            Event::Authorized { authorization: authorized } => {
                 let action = self.action_or_insert(state, leaf_index, &authorized.decision.binding.intent_digest)?;
                 action.is_approved = true;
                 action.error_leaf = None;
             }
-            Event::EffectReported(id, OutcomeKind::Done, ..)
-            | Event::EffectResolved(id, OutcomeKind::Done, _)
-            | Event::Activated(id, ..) => {
+            Event::EffectReported { transaction_id: id, outcome: OutcomeKind::Done, .. }
+            | Event::EffectResolved { transaction_id: id, outcome: OutcomeKind::Done, .. }
+            | Event::Activated { transaction_id: id, .. } => {
                 let intent = &state.transactions.get(id)?.transaction.binding.intent_digest;
                 self.action(intent)?.done_at = Some(state.clock.state_time);
             }
-            Event::RollbackOrdered(order) if state.is_drill(&order.intent_digest) => {}
-            Event::RollbackOrdered(order) => self.action(&order.intent_digest)?.record_error(leaf_index),
+            Event::RollbackOrdered { order } if state.is_drill(&order.intent_digest) => {}
+            Event::RollbackOrdered { order } => self.action(&order.intent_digest)?.record_error(leaf_index),
             // A review in a mission's run is not sealed, so persons can read it.
-            Event::Mission(event) => {
+            Event::Mission { record: event } => {
                 if let MissionBasis::Command(origin) = &event.basis
                     && let MissionAct::Run(_, act) = MissionCommand::from_canonical(&origin.payload.0).ok()?.act
                     && let RunAct::Review(commit, ..) = *act
@@ -228,15 +228,15 @@ impl Cases {
                     self.shown.insert((origin.subject_id.clone(), commit));
                 }
             }
-            Event::Ticked(..)
-            | Event::GrantDemoted(..)
-            | Event::GrantRevoked(..)
-            | Event::ConstitutionAmended(..)
-            | Event::RedLatched(..)
-            | Event::SubjectChanged(..)
-            | Event::RootActed(..)
-            | Event::EffectReported(..)
-            | Event::EffectResolved(..)
+            Event::Ticked { .. }
+            | Event::GrantDemoted { .. }
+            | Event::GrantRevoked { .. }
+            | Event::ConstitutionAmended { .. }
+            | Event::RedLatched { .. }
+            | Event::SubjectChanged { .. }
+            | Event::RootActed { .. }
+            | Event::EffectReported { .. }
+            | Event::EffectResolved { .. }
             | without_side_effect!() => {}
         }
         Some(())

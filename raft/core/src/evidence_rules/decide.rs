@@ -5,7 +5,7 @@
 //! - A reviewer seals a verdict on a landing before persons answer, and reveals it after their decision.
 //! - Runners and reviewers report the results of a release's tests and of its review.
 
-use redlatch_types::event::{Accepted, Event};
+use redlatch_types::event::{Acceptance, Event};
 use redlatch_types::limits::{COHORT_PARTS_MAX, MEASUREMENTS_MAX, MISSION_BYTES_MAX, SEALS_PER_REVIEWER_MAX};
 use redlatch_types::records::{
     ActorKind, AuthorityVariant, CaseRole, ClientIdentity, Cohort, CohortMeasurement, Constitution, EvidenceAct,
@@ -113,8 +113,8 @@ pub(crate) fn command(state: &Authority, command: &ClientCommand<EvidenceAct>) -
         }
     }
     let origin = origination(command, name);
-    let accepted = Accepted::Evidence(origin.payload_digest);
-    Ok((vec![Event::Evidence(Box::new(act.clone()), origin)], accepted))
+    let accepted = Acceptance::Evidence { act_digest: origin.payload_digest };
+    Ok((vec![Event::Evidence { act: Box::new(act.clone()), origination: origin }], accepted))
 }
 
 fn rule(state: &Authority) -> Result<&EvidenceRequirements, Refusal> {

@@ -172,7 +172,7 @@ impl Governance {
     pub(crate) fn is_lowered_by(&self, payload: &ActionPayload) -> bool {
         matches!(payload, ActionPayload::ModeActivate(it) if it.mode < self.epoch.active_mode)
             || matches!(payload, ActionPayload::GrantChange(change)
-                if matches!(**change, GrantPayload::Demote(..) | GrantPayload::Revoke(_)))
+                if matches!(**change, GrantPayload::Demote { .. } | GrantPayload::Revoke(_)))
     }
 
     /// Whether a worker gets another attempt without a person. Under an evidence rule and in an autonomous mode, the
@@ -216,7 +216,7 @@ impl Governance {
                 .iter()
                 .filter_map(|restored| demand_from_a3(&restored.grant_id, Some(restored.tier)))
                 .collect(),
-            GrantPayload::Promote(_) | GrantPayload::Demote(..) | GrantPayload::Revoke(_) => Vec::new(),
+            GrantPayload::Promote(_) | GrantPayload::Demote { .. } | GrantPayload::Revoke(_) => Vec::new(),
         }
     }
 

@@ -39,45 +39,45 @@ pub use release::GateState;
 /// catch-all arm, so a new kind of event must either be listed here or be handled there.
 macro_rules! without_side_effect {
     () => {
-        Event::Bootstrapped(..)
-            | Event::QuorumKeyActivated(..)
-            | Event::Frozen(..)
-            | Event::Prepared(..)
-            | Event::Committed(..)
-            | Event::Aborted(..)
-            | Event::Withdrawn(..)
-            | Event::EffectClaimed(..)
-            | Event::EffectWithheld(..)
-            | Event::RedChained(..)
-            | Event::SafetyIntentStored(..)
-            | Event::SafetyPrepared(..)
-            | Event::LatchCommitting(..)
-            | Event::SafetyCommitted(..)
-            | Event::EpochPublished(..)
-            | Event::SafetyTerminal(..)
-            | Event::OutboxAcknowledged(..)
-            | Event::Refused(..)
-            | Event::StateRoot(..)
-            | Event::ChallengeIssued(..)
-            | Event::GrantGiven(..)
-            | Event::HumanKeyChanged(..)
-            | Event::RosterChanged(..)
-            | Event::QuorumKeyVoided(..)
-            | Event::GroundsReset(..)
-            | Event::FeatureLevelRaised(..)
-            | Event::NodeRejoined(..)
-            | Event::StopPathProven(..)
-            | Event::BootCounted(..)
-            | Event::ApprovalRecorded(..)
-            | Event::Declined(..)
-            | Event::MissionsRecorded(..)
-            | Event::Voided(..)
-            | Event::RepositoryAdded(..)
-            | Event::CheckRequested(..)
-            | Event::CheckReported(..)
-            | Event::GateReported(..)
-            | Event::HeadAdopted(..)
-            | Event::Evidence(..)
+        Event::Bootstrapped { .. }
+            | Event::QuorumKeyActivated { .. }
+            | Event::Frozen { .. }
+            | Event::Prepared { .. }
+            | Event::Committed { .. }
+            | Event::Aborted { .. }
+            | Event::Withdrawn { .. }
+            | Event::EffectClaimed { .. }
+            | Event::EffectWithheld { .. }
+            | Event::RedChained { .. }
+            | Event::SafetyIntentStored { .. }
+            | Event::SafetyPrepared { .. }
+            | Event::LatchCommitting { .. }
+            | Event::SafetyCommitted { .. }
+            | Event::EpochPublished { .. }
+            | Event::SafetyTerminal { .. }
+            | Event::OutboxAcknowledged { .. }
+            | Event::Refused { .. }
+            | Event::StateRoot { .. }
+            | Event::ChallengeIssued { .. }
+            | Event::GrantGiven { .. }
+            | Event::HumanKeyChanged { .. }
+            | Event::RosterChanged { .. }
+            | Event::QuorumKeyVoided { .. }
+            | Event::StopsReset { .. }
+            | Event::FeatureLevelRaised { .. }
+            | Event::NodeRejoined { .. }
+            | Event::StopPathProven { .. }
+            | Event::BootCounted { .. }
+            | Event::ApprovalRecorded { .. }
+            | Event::Declined { .. }
+            | Event::MissionsRecorded { .. }
+            | Event::Voided { .. }
+            | Event::RepositoryAdded { .. }
+            | Event::CheckRequested { .. }
+            | Event::CheckReported { .. }
+            | Event::GateReported { .. }
+            | Event::HeadAdopted { .. }
+            | Event::Evidence { .. }
     };
 }
 pub(crate) use without_side_effect;

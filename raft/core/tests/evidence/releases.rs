@@ -239,7 +239,7 @@ fn one_objection_stops_a_promotion_that_persons_have_approved() {
     let capability = world.decide(intent);
     world.attest("other", &world.release_review(Reject)).unwrap();
     assert_eq!(world.attest("other", &world.release_review(Approve)), Err(Refusal::AlreadySpent));
-    assert_eq!(world.refused(RawCommand::Prepare(intent, capability)), Refusal::NotProven);
+    assert_eq!(world.refused(RawCommand::Prepare { intent_digest: intent, capability_id: capability }), Refusal::NotProven);
 }
 
 #[test]

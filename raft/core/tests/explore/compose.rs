@@ -122,7 +122,7 @@ impl Composer {
                 let resource = state.resources.get(&self.resource(*w).id());
                 let head_and_version = resource.map(|r| (r.head.clone(), r.store_version));
                 let grants: Vec<GrantId> = state.governance.as_ref()?.grants.keys().copied().collect();
-                let grounds: Vec<GroundNumber> = state.stops.keys().copied().collect();
+                let grounds: Vec<StopNumber> = state.stops.keys().copied().collect();
                 digest_of(&(now, epoch, head_and_version, grants, grounds))
             }
             Move::Challenge(w) | Move::Withdraw(w) => digest_of(&(past.goals[*w].intent?, now)),
@@ -234,7 +234,7 @@ impl Composer {
                 let next = self.scenario.point(world.now()) + 1;
                 let time = self.scenario.time(next);
                 let readings = world.readings(&[(1, time), (2, time)]);
-                Some(RawCommand::Tick(state.clock.tick.next(), readings))
+                Some(RawCommand::Tick { tick: state.clock.tick.next(), readings })
             }
             _ => None,
         }
@@ -259,13 +259,13 @@ impl Composer {
                 (agent.name(), agent.key(), proposal)
             }
             Goal::Demote => {
-                let demotion = GrantPayload::Demote(world.grant("agent"), Tier::A1);
+                let demotion = GrantPayload::Demote { grant_id: world.grant("agent"), tier: Tier::A1 };
                 let payload = ActionPayload::GrantChange(Box::new(demotion));
                 ("governor", GOVERNOR, world.change(payload))
             }
             Goal::Reset(names) => {
                 let live = state.stops.keys().copied();
-                let grounds: Vec<GroundNumber> = match names {
+                let grounds: Vec<StopNumber> = match names {
                     GroundSelection::All => live.collect(),
                     GroundSelection::First => live.take(1).collect(),
                 };
@@ -292,7 +292,7 @@ impl Composer {
         };
         let record = world.envelope_record(subject, &payload);
         let envelope = Envelope::seal(world.scope(), &key(n), &record);
-        Some(RawCommand::Withdraw(envelope, Bytes(payload)))
+        Some(RawCommand::Withdraw { envelope, payload: Bytes(payload) })
     }
 
     fn authorize(
@@ -372,7 +372,7 @@ impl Composer {
         let claim = self.claim(w, Claimer::Gate, state, past)?;
         let open_claim = open_claim(state, &past.goals[w].transaction?);
         let intent = state.intents.get(&past.goals[w].intent?)?;
-        let (old, new) = intent.intent.payload.swap()?;
+        let (old, new) = intent.intent.payload.old_and_new_head()?;
         let record = EffectOutcome {
             transaction_id: past.goals[w].transaction?,
             marker: past.goals[w].marker?,

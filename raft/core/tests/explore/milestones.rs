@@ -2,7 +2,7 @@
 //! nothing happened.
 
 use redlatch_journal::authority::{Authority, EffectStage, IntentStage, LatchState, TransactionStage};
-use redlatch_types::event::{ChainPlace, Event};
+use redlatch_types::event::{RedArrival, Event};
 use redlatch_types::records::AbortReason;
 
 use super::past::Past;
@@ -77,30 +77,30 @@ impl Milestones {
 
     fn add_event(&mut self, event: &Event, before: &Authority, after: &Authority) {
         match event {
-            Event::EffectReported(id, ..) => {
+            Event::EffectReported { transaction_id: id, .. } => {
                 let done = after.transactions.get(id).is_some_and(|t| {
                     matches!(t.stage, TransactionStage::Committed { effect: EffectStage::Done(_), .. })
                 });
                 self.add(Milestone::Landed, done);
             }
-            Event::EffectClaimed(..) => {
+            Event::EffectClaimed { .. } => {
                 let beside = before.pending_latches().next().is_some();
                 self.add(Milestone::LandedBesideALatch, beside);
             }
-            Event::Aborted(_, _, reason) => {
+            Event::Aborted { reason, .. } => {
                 self.add(Milestone::Aborted, *reason == AbortReason::Expired);
             }
-            Event::EffectWithheld(..) => self.add(Milestone::Withheld, true),
-            Event::Ticked(..) => {
+            Event::EffectWithheld { .. } => self.add(Milestone::Withheld, true),
+            Event::Ticked { .. } => {
                 let mut undecided = before.intents.iter();
                 let lapsed = undecided
                     .any(|(digest, live)| live.stage == IntentStage::Frozen && !after.intents.contains_key(digest));
                 self.add(Milestone::Lapsed, lapsed);
             }
-            Event::Activated(..) => self.add(Milestone::Activated, true),
-            Event::GroundsReset(_) => self.add(Milestone::Freed, true),
-            Event::RedLatched(_, ChainPlace::Early, ..) => self.add(Milestone::ChainGap, true),
-            Event::SafetyPrepared(_, capability, _) => {
+            Event::Activated { .. } => self.add(Milestone::Activated, true),
+            Event::StopsReset { .. } => self.add(Milestone::Freed, true),
+            Event::RedLatched { arrival: RedArrival::Early, .. } => self.add(Milestone::ChainGap, true),
+            Event::SafetyPrepared { capability, .. } => {
                 self.add(Milestone::ThirdAttempt, capability.attempt_sequence >= 3);
             }
             _ => {}

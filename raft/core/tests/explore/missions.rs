@@ -20,7 +20,7 @@ use redlatch_journal::mission::{Mission, Missions};
 use redlatch_journal::planted::Bug;
 use redlatch_journal::{Authority, State};
 use redlatch_types::command::RawCommand;
-use redlatch_types::event::{Accepted, Event};
+use redlatch_types::event::{Acceptance, Event};
 use redlatch_types::records::*;
 use redlatch_types::{Bytes, Digest, IntentDigest, LatchNumber, MarkerNumber, MissionNumber, TransactionId};
 
@@ -133,26 +133,26 @@ fn acts(state: &Authority, bound: &Bound) -> Vec<Act> {
 
 /// Lands a commit for the current step of a mission, until the gate has claimed the effect. `None`
 /// if the journal refuses one of the commands.
-fn land(world: &mut World, mission: MissionNumber) -> Option<Accepted> {
+fn land(world: &mut World, mission: MissionNumber) -> Option<Acceptance> {
     let mut proposal = world.proposal("agent", MAIN, NO_COMMIT, 1);
     proposal.mission_id = Some(mission.id());
     if let ActionPayload::Land(land) = &mut proposal.payload {
         land.old = main_head(&world.state.authority).unwrap_or_default();
     }
     let freeze = world.freeze_command(AGENT, "agent", &proposal);
-    let Accepted::Frozen(digest) = world.apply(freeze).reply.ok()? else {
+    let Acceptance::Frozen(digest) = world.apply(freeze).reply.ok()? else {
         return None;
     };
     let authorization = world.authorization(digest, &approvals());
     let authorize = RawCommand::Authorize(Box::new(authorization));
-    let Accepted::Authorized(capability) = world.apply(authorize).reply.ok()? else {
+    let Acceptance::Authorized(capability) = world.apply(authorize).reply.ok()? else {
         return None;
     };
-    let prepare = RawCommand::Prepare(digest, capability);
-    let Accepted::Prepared(id) = world.apply(prepare).reply.ok()? else {
+    let prepare = RawCommand::Prepare { intent_digest: digest, capability_id: capability };
+    let Acceptance::Prepared(id) = world.apply(prepare).reply.ok()? else {
         return None;
     };
-    let Accepted::Committed(marker) = world.apply(RawCommand::Commit(id)).reply.ok()? else {
+    let Acceptance::Committed(marker) = world.apply(RawCommand::Commit(id)).reply.ok()? else {
         return None;
     };
     let claim = world.claim(id, marker);
@@ -195,8 +195,8 @@ fn perform(world: &mut World, act: &Act) {
     };
     let outcome = world.apply(command);
     let was_due = |event: &Event| match event {
-        Event::Mission(event) => event.basis == MissionBasis::Journal,
-        other => matches!(other, Event::Refused(..)),
+        Event::Mission { record: event } => event.basis == MissionBasis::Journal,
+        other => matches!(other, Event::Refused { .. }),
     };
     let is_unchanged = outcome.events.iter().all(was_due);
     assert!(outcome.reply.is_ok() || is_unchanged, "a refusal must change nothing");
@@ -238,7 +238,7 @@ pub(super) fn checked_step<T>(
         let before = replayed.authority.clone();
         let event = replayed.replay(leaf).expect("every leaf must decode");
         observe(&before, &event);
-        if let Event::Mission(event) = &event {
+        if let Event::Mission { record: event } = &event {
             check_event(&before, event, &replayed.authority);
         }
     }

@@ -155,7 +155,7 @@ impl Exploration {
             Ok(accepted) => format!("{accepted:?}"),
             Err(refusal) => format!("refused: {}", refusal.code()),
         };
-        let audits_only = outcome.events.iter().all(|e| matches!(e, Event::Refused(..)));
+        let audits_only = outcome.events.iter().all(|e| matches!(e, Event::Refused { .. }));
         if audits_only {
             let broken = rules::refused(before, past, &step, &outcome);
             let next = Node { broken, ..node.clone() };
@@ -173,7 +173,7 @@ impl Exploration {
         let mut broken = Broken::default();
         self.check_second_step_in_entry(&after, past, &step, &outcome.events, &mut broken);
         after.stepped.clear();
-        let withheld = matches!(outcome.events[..], [Event::EffectWithheld(..)]);
+        let withheld = matches!(outcome.events[..], [Event::EffectWithheld { .. }]);
         broken.unless(outcome.reply.is_ok() || withheld, Rule::Refused);
         let accepted_step = AcceptedStep { before, past, step: &step, command, events: &outcome.events, after: &after };
         broken.add(accepted_step.broken());
@@ -226,7 +226,7 @@ impl Exploration {
                 };
                 self.decided.fetch_add(1, Ordering::Relaxed);
                 let outcome = decide(after, &command);
-                let is_refusal = |e: &Event| matches!(e, Event::Refused(..) | Event::EffectWithheld(..));
+                let is_refusal = |e: &Event| matches!(e, Event::Refused { .. } | Event::EffectWithheld { .. });
                 broken.unless(outcome.events.iter().all(is_refusal), Rule::OneStep);
             }
         }

@@ -96,43 +96,43 @@ impl Past {
 
     fn record_event(&mut self, step: &Move, event: &Event, point: usize) {
         match event {
-            Event::Frozen(digest, ..) => {
+            Event::Frozen { digest, .. } => {
                 if let Move::Freeze(goal) = step {
                     self.goals[*goal].intent = Some(*digest);
                     self.goals[*goal].frozen_at = point;
                 }
             }
-            Event::Authorized(body) => {
+            Event::Authorized { authorization: body } => {
                 if let Some(goal) = self.goal(&body.decision.binding.intent_digest) {
                     self.goals[goal].capability = Some(body.capability_id);
                 }
             }
-            Event::Prepared(id, transaction) => {
+            Event::Prepared { transaction_id: id, transaction } => {
                 if let Some(goal) = self.goal(&transaction.binding.intent_digest) {
                     self.goals[goal].transaction = Some(*id);
                 }
             }
-            Event::Committed(marker) => {
+            Event::Committed { marker } => {
                 if let Some(goal) = self.goal(&marker.intent_digest) {
                     self.goals[goal].marker = Some(marker.marker);
                 }
             }
-            Event::RedLatched(receipt, ..) => {
+            Event::RedLatched { receipt, .. } => {
                 if let Some(red) = red_index(receipt).and_then(|n| self.reds.get_mut(n)) {
                     red.latch.get_or_insert(receipt.latch_epoch);
                 }
             }
-            Event::SafetyIntentStored(attempt) => {
+            Event::SafetyIntentStored { attempt } => {
                 if let Some(red) = self.red(attempt.latch_epoch) {
                     self.reds[red].attempts.push((**attempt).clone());
                 }
             }
-            Event::LatchCommitting(latch, _) => {
+            Event::LatchCommitting { latch, .. } => {
                 if let Some(red) = self.red(*latch) {
                     self.reds[red].claimed = true;
                 }
             }
-            Event::EpochPublished(epoch) => self.epoch_starts.push((epoch.autonomy_epoch, point)),
+            Event::EpochPublished { record: epoch } => self.epoch_starts.push((epoch.autonomy_epoch, point)),
             _ => {}
         }
     }

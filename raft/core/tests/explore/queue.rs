@@ -8,7 +8,7 @@ use std::panic::catch_unwind;
 
 use redlatch_journal::Authority;
 use redlatch_journal::planted::Bug;
-use redlatch_types::event::{Authorized, Event};
+use redlatch_types::event::{AuthorizationRecord, Event};
 use redlatch_types::records::*;
 use redlatch_types::{AutonomyEpoch, Bytes, Digest, LatchNumber};
 
@@ -60,24 +60,24 @@ impl Past {
         let head = before.head_of(&main_ref()).unwrap();
         self.landed.insert(head.clone());
         match event {
-            Event::Queue(it, by) => {
+            Event::Queue { record: it, origination: by } => {
                 assert!(by.iter().all(|it| it.subject_id == id("gate")), "another subject carries");
                 self.take_change(before, it);
             }
-            Event::CheckReported(_, it, _) if it.verdict_and_findings.verdict == GateVerdict::Passed => {
+            Event::CheckReported { receipt: it, .. } if it.verdict_and_findings.verdict == GateVerdict::Passed => {
                 self.passed.insert((it.check.clone().unwrap().base_commit, it.release_candidate_digest));
             }
-            Event::ApprovalRecorded(review, ..) => {
+            Event::ApprovalRecorded { intent_digest: review, .. } => {
                 let review = &before.intents[review].intent;
                 let Some(ChangeApproval::Review(change, _)) = review.change.as_deref() else {
                     panic!("persons answer a final intent")
                 };
                 self.approved.insert(request_of(review), (*change, review.autonomy_epoch));
             }
-            Event::Authorized(it) => {
+            Event::Authorized { authorization: it } => {
                 self.check_decision(&before.intents[&it.decision.binding.intent_digest].intent, it)
             }
-            Event::Committed(marker) => {
+            Event::Committed { marker } => {
                 let intent = &before.intents[&marker.intent_digest].intent;
                 assert!(
                     self.passed.contains(&(head.clone(), intent.payload.candidate_digest())),
@@ -86,7 +86,7 @@ impl Past {
                 self.approved.remove(&request_of(intent));
                 self.committed.insert(request_of(intent), intent.autonomy_epoch);
             }
-            Event::EffectClaimed(id, ..) => {
+            Event::EffectClaimed { transaction_id: id, .. } => {
                 let intent = &before.intents[&before.transactions[id].transaction.binding.intent_digest].intent;
                 assert!(self.claimed.insert(request_of(intent)), "a request lands twice");
             }
@@ -109,7 +109,7 @@ impl Past {
         self.approved.remove(&request);
     }
 
-    fn check_decision(&self, intent: &Intent, decision: &Authorized) {
+    fn check_decision(&self, intent: &Intent, decision: &AuthorizationRecord) {
         match intent.change.as_deref() {
             None => assert!(intent.proposer_subject_id != id(UNGRANTED), "no grant and no approval"),
             Some(ChangeApproval::Review(..)) => panic!("a review is decided"),
@@ -311,7 +311,7 @@ struct StackPast {
 impl StackPast {
     fn take(&mut self, before: &Authority, event: &Event, [parent, child, copy]: [Digest; 3]) {
         match event {
-            Event::Queue(it, _) => {
+            Event::Queue { record: it, .. } => {
                 let cause = it.end().map(|it| it.cause);
                 self.has_removal |= cause == Some(RequestEnd::Removed);
                 self.is_child_stacked |= it.request_id == child && matches!(it.change, QueueChange::Stacked(_));
@@ -321,7 +321,7 @@ impl StackPast {
                     self.has_parent_landed |= cause == Some(RequestEnd::Landed);
                 }
             }
-            Event::Committed(marker) => {
+            Event::Committed { marker } => {
                 let intent = &before.intents[&marker.intent_digest].intent;
                 let request = request_of(intent);
                 assert!(
@@ -388,20 +388,20 @@ impl ReviewPast {
 
     fn take(&mut self, before: &Authority, event: &Event) {
         match event {
-            Event::SubjectChanged(_) => self.has_enrolment = true,
-            Event::GrantRevoked(_) => {
+            Event::SubjectChanged { .. } => self.has_enrolment = true,
+            Event::GrantRevoked { .. } => {
                 self.has_revocation = true;
                 self.is_approved = false;
             }
-            Event::ApprovalRecorded(intent, ..) if before.intents[intent].intent.request.is_some() => {
+            Event::ApprovalRecorded { intent_digest: intent, .. } if before.intents[intent].intent.request.is_some() => {
                 assert!(!self.is_approved, "a harmless change voids an approval");
                 self.is_approved = true;
             }
-            Event::Authorized(it) => {
+            Event::Authorized { authorization: it } => {
                 let is_landing = before.intents[&it.decision.binding.intent_digest].intent.request.is_some();
                 assert!(!is_landing || self.is_approved, "an approval outlives a harmful change");
             }
-            Event::EffectClaimed(..) => {
+            Event::EffectClaimed { .. } => {
                 assert!(self.is_approved, "a landing is claimed after a harmful change");
                 self.is_claimed = true;
             }

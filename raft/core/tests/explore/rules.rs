@@ -5,7 +5,7 @@ use redlatch_journal::CommandOutcome;
 use redlatch_journal::authority::{
     Authority, EffectStage, IntentStage, LatchState, TrackedIntent, Transaction, TransactionStage,
 };
-use redlatch_types::event::{Accepted, ChainPlace, Event};
+use redlatch_types::event::{Acceptance, RedArrival, Event};
 use redlatch_types::limits::PROOF_TEST_AGE_MS_MAX;
 use redlatch_types::mandate::covers;
 use redlatch_types::records::{ActionPayload, Intent, RedScope, ResetPayload};
@@ -126,26 +126,26 @@ impl AcceptedStep<'_> {
         let (mut published, mut announced, mut ticks) = (0, 0, 0);
         for event in self.events {
             let next = match event {
-                Event::Committed(next) => Some(next.marker),
-                Event::SafetyCommitted(next) => {
+                Event::Committed { marker: next } => Some(next.marker),
+                Event::SafetyCommitted { marker: next } => {
                     broken.unless(next.old_autonomy_epoch.0 == epoch, Rule::Epochs);
                     broken.unless(next.new_autonomy_epoch.0 == epoch + 1, Rule::Epochs);
                     announced += 1;
                     Some(next.marker)
                 }
-                Event::Activated(_, _, receipt) => {
+                Event::Activated { receipt, .. } => {
                     let next = receipt.activated_autonomy_epoch.0;
                     broken.unless(next == epoch + 1, Rule::Epochs);
                     announced += 1;
                     None
                 }
-                Event::EpochPublished(next) => {
+                Event::EpochPublished { record: next } => {
                     broken.unless(next.autonomy_epoch.0 == epoch + 1, Rule::Epochs);
                     epoch = next.autonomy_epoch.0;
                     published += 1;
                     None
                 }
-                Event::Ticked(..) => {
+                Event::Ticked { .. } => {
                     ticks += 1;
                     None
                 }
@@ -193,24 +193,24 @@ pub(super) fn refused(state: &Authority, past: &Past, step: &Move, outcome: &Com
 }
 
 /// Whether the answer to a repeat equals the first outcome.
-fn is_first_outcome(state: &Authority, past: &Past, accepted: &Accepted) -> bool {
+fn is_first_outcome(state: &Authority, past: &Past, accepted: &Acceptance) -> bool {
     let effect = |id: &TransactionId| match &state.transactions.get(id)?.stage {
         TransactionStage::Committed { effect, .. } => Some(effect.clone()),
         TransactionStage::Prepared => None,
     };
     match accepted {
-        Accepted::Frozen(digest) => past.goal(digest).is_some(),
-        Accepted::Authorized(id) => past.goals.iter().any(|w| w.capability == Some(*id)),
-        Accepted::Prepared(id) => state.transactions.contains_key(id),
-        Accepted::Committed(marker) | Accepted::EffectClaimed(marker) => {
+        Acceptance::Frozen(digest) => past.goal(digest).is_some(),
+        Acceptance::Authorized(id) => past.goals.iter().any(|w| w.capability == Some(*id)),
+        Acceptance::Prepared(id) => state.transactions.contains_key(id),
+        Acceptance::Committed(marker) | Acceptance::EffectClaimed(marker) => {
             past.goals.iter().any(|w| w.marker == Some(*marker))
         }
-        Accepted::Activated(id, _) => matches!(effect(id), Some(EffectStage::Done(_))),
-        Accepted::Latched(numbers) => numbers.iter().all(|n| past.red(*n).is_some()),
-        Accepted::SafetyTerminal(number) => {
+        Acceptance::Activated { transaction_id: id, .. } => matches!(effect(id), Some(EffectStage::Done(_))),
+        Acceptance::Latched(numbers) => numbers.iter().all(|n| past.red(*n).is_some()),
+        Acceptance::SafetyTerminal(number) => {
             state.latches.get(number).is_none_or(|l| matches!(l.state, LatchState::Terminal(_)))
         }
-        Accepted::Aborted(_) | Accepted::Ticked(..) | Accepted::SafetyCommitted(_) => false,
+        Acceptance::Aborted(_) | Acceptance::Ticked { .. } | Acceptance::SafetyCommitted(_) => false,
         _ => true,
     }
 }

@@ -11,7 +11,7 @@ use redlatch_journal::Authority;
 use redlatch_journal::authority::{EffectStage, TransactionStage};
 use redlatch_journal::planted::Bug;
 use redlatch_types::command::RawCommand;
-use redlatch_types::event::{Accepted, Event};
+use redlatch_types::event::{Acceptance, Event};
 use redlatch_types::records::*;
 use redlatch_types::{Bytes, Canonical, Digest, Envelope, LatchNumber, TransactionId};
 
@@ -75,14 +75,14 @@ struct Past {
 impl Past {
     fn take(&mut self, before: &Authority, event: &Event) {
         match event {
-            Event::Mission(event) => match &event.change {
+            Event::Mission { record: event } => match &event.change {
                 MissionChange::Run(id, change) => self.take_run(before, id, change),
                 MissionChange::Closed(_) => assert!(self.uncleaned == 0, "a checkout remains"),
                 _ => {}
             },
-            Event::Frozen(_, _, intent, _) => self.check_landing(before, intent),
-            Event::Committed(marker) => self.check_landing(before, &before.intents[&marker.intent_digest].intent),
-            Event::EffectClaimed(id, ..) if intent_of(before, id).mission_id.is_some() => {
+            Event::Frozen { intent, .. } => self.check_landing(before, intent),
+            Event::Committed { marker } => self.check_landing(before, &before.intents[&marker.intent_digest].intent),
+            Event::EffectClaimed { transaction_id: id, .. } if intent_of(before, id).mission_id.is_some() => {
                 assert!(before.stops.is_empty(), "work under a RED");
                 assert!(!self.has_landed && self.is_approved(), "a landing outlives its run");
                 self.has_landed = true;
@@ -277,7 +277,7 @@ fn check(world: &mut World, commit: u8, name: &str, verdict: GateVerdict) -> Opt
     let payload = request.to_canonical();
     let record = world.envelope_record("other", &payload);
     let signed = Envelope::seal(world.scope(), &key(OTHER_AGENT), &record);
-    let requested = world.apply(RawCommand::RequestCheck(signed, Bytes(payload)));
+    let requested = world.apply(RawCommand::RequestCheck { envelope: signed, payload: Bytes(payload) });
     requested.reply.ok().filter(|_| !requested.events.is_empty())?;
     let blocks = constitution(&world.state.authority).blocks.iter();
     let checked = CheckReport {
@@ -301,8 +301,8 @@ fn check(world: &mut World, commit: u8, name: &str, verdict: GateVerdict) -> Opt
 fn propose(world: &mut World, subject: &str, proposal: &ActionProposal) -> Option<()> {
     let intent = world.freeze_as(subject, proposal).ok()?;
     let authorize = RawCommand::Authorize(Box::new(world.authorization(intent, &approvals())));
-    if let Accepted::Authorized(capability) = world.apply(authorize).reply.ok()? {
-        world.apply(RawCommand::Prepare(intent, capability));
+    if let Acceptance::Authorized(capability) = world.apply(authorize).reply.ok()? {
+        world.apply(RawCommand::Prepare { intent_digest: intent, capability_id: capability });
     }
     Some(())
 }

@@ -9,7 +9,7 @@ use redlatch_journal::authority::{
     Authority, EffectStage, Governance, IntentStage, Latch, LatchState, OrderedRollback, TrackedIntent,
     TrackedResource, Transaction, TransactionStage,
 };
-use redlatch_types::event::{Ground, GroundCause};
+use redlatch_types::event::{StopInForce, StopCause};
 use redlatch_types::limits::{PROOF_TEST_AGE_MS_MAX, SAFETY_ATTEMPT_TTL_MS};
 use redlatch_types::records::{ActionPayload, RedScope};
 use redlatch_types::{Canonical, Digest};
@@ -208,7 +208,7 @@ impl ShapeBuilder<'_> {
         let resource = state.resources.get(&intent.payload.resource().id());
         let version = resource.map_or(0, |r| r.store_version);
         let head = resource.and_then(|r| r.head.as_ref());
-        let head_is_unchanged = match (head, intent.payload.swap()) {
+        let head_is_unchanged = match (head, intent.payload.old_and_new_head()) {
             (Some(head), Some((old, _))) => head == old,
             _ => true,
         };
@@ -296,11 +296,11 @@ impl ShapeBuilder<'_> {
                         self.number(rank as u64);
                     }
                 }
-                let dead = |n: &&redlatch_types::GroundNumber| !state.stops.contains_key(n);
+                let dead = |n: &&redlatch_types::StopNumber| !state.stops.contains_key(n);
                 self.number(reset.grounds.iter().filter(dead).count() as u64);
             }
             ActionPayload::GrantChange(change) => {
-                if let redlatch_types::records::GrantPayload::Demote(grant, tier) = &**change {
+                if let redlatch_types::records::GrantPayload::Demote { grant_id: grant, tier } = &**change {
                     let stored = governance.grants.get(grant);
                     self.flag(stored.is_some_and(|stored| *tier < stored.grant.max_tier));
                 }
@@ -376,24 +376,24 @@ impl ShapeBuilder<'_> {
         self.bytes.extend(answer.to_canonical());
     }
 
-    fn ground(&mut self, ground: &Ground) {
-        let Ground { number: _, scopes, cause } = ground;
+    fn ground(&mut self, ground: &StopInForce) {
+        let StopInForce { number: _, scopes, cause } = ground;
         self.tag(b'g');
         self.scopes(scopes);
         match cause {
-            GroundCause::Latch(latch) => {
+            StopCause::Latch(latch) => {
                 self.tag(b'l');
                 self.number(self.past.red(*latch).map_or(0, |r| r as u64 + 1));
             }
-            GroundCause::ChainGap(number) => {
+            StopCause::ChainGap(number) => {
                 self.tag(b'c');
                 self.number(number.0);
             }
-            GroundCause::ChainBreak(number) => {
+            StopCause::ChainBreak(number) => {
                 self.tag(b'b');
                 self.number(number.0);
             }
-            GroundCause::RootAct(number) => {
+            StopCause::RootAct { number } => {
                 self.tag(b'r');
                 self.number(*number);
             }

@@ -26,7 +26,7 @@ use redlatch_journal::registry::classify;
 use redlatch_link::nodes::{Nodes, Retry, SubmitOutcome};
 use redlatch_terminal::output::note;
 use redlatch_terminal::{Common, Done};
-use redlatch_types::event::Accepted;
+use redlatch_types::event::Acceptance;
 use redlatch_types::records::{
     ActionPayload, ActionProposal, AuthorityVariant, GitRef, Ingress, LandPayload, ResourceScope, Text, Withdrawal,
 };
@@ -127,7 +127,7 @@ impl Proposer {
         let freeze =
             client.submit_stamped(&self.signer, &request, COMMAND_TTL_MS, |stamp| self.freeze(stamp, &request));
         let digest = match freeze.await?.accepted().map_err(refused)? {
-            Accepted::Frozen(digest) => digest,
+            Acceptance::Frozen(digest) => digest,
             other => return Err(unexpected_answer(&other)),
         };
         let request = RequestIdentity::unrepeatable();
@@ -247,7 +247,7 @@ impl Operation for AppendClient {
         let receipt_wait = Duration::ZERO;
         let submitted = self.nodes.submit(&command, &retry, deadline, receipt_wait).await;
         match submitted.map(SubmitOutcome::accepted) {
-            Ok(Ok(Accepted::Frozen(digest))) => self.frozen = Some(digest),
+            Ok(Ok(Acceptance::Frozen(digest))) => self.frozen = Some(digest),
             Ok(Ok(_)) => {}
             Ok(Err(refusal)) => return Err(refusal.code().to_owned()),
             Err(error) => return Err(super::kind(&error)),

@@ -31,7 +31,7 @@ use redlatch_link::nodes::{Nodes, Retry, SubmitOutcome};
 use redlatch_terminal::output::{self, note};
 use redlatch_terminal::{Common, Done};
 use redlatch_types::IntentDigest;
-use redlatch_types::event::{Accepted, Event};
+use redlatch_types::event::{Acceptance, Event};
 use redlatch_types::records::{ActionPayload, ActionProposal, Text, Withdrawal};
 
 use super::load::{self, Load, Operation};
@@ -175,8 +175,8 @@ pub(super) async fn clients(common: &Common, count: u16) -> Result<Vec<DecideCli
 /// If this event commits or aborts an intent, returns the intent and that outcome.
 fn decision(event: &Event) -> Option<(IntentDigest, Outcome)> {
     match event {
-        Event::Committed(marker) => Some((marker.intent_digest, Ok(()))),
-        Event::Aborted(_, intent, _) => Some((*intent, Err("aborted"))),
+        Event::Committed { marker } => Some((marker.intent_digest, Ok(()))),
+        Event::Aborted { intent_digest: intent, .. } => Some((*intent, Err("aborted"))),
         _ => None,
     }
 }
@@ -213,12 +213,12 @@ impl DecideClient {
         let request = RequestIdentity::unrepeatable();
         let command = context.signer.freeze(&context.stamp, &request, &proposal);
         match self.submit(&command, &request).await? {
-            Accepted::Frozen(intent) => Ok(intent),
+            Acceptance::Frozen(intent) => Ok(intent),
             _ => Err("misbehaved".to_owned()),
         }
     }
 
-    async fn submit(&self, command: &[u8], request: &RequestIdentity) -> Result<Accepted, String> {
+    async fn submit(&self, command: &[u8], request: &RequestIdentity) -> Result<Acceptance, String> {
         let context = &self.context;
         let subject = context.signer.subject.subject_id.clone();
         let retry = Retry::ByKey { subject, event: request.event };
@@ -267,7 +267,7 @@ mod tests {
     fn an_aborted_intent_counts_as_an_error() {
         let intent = IntentDigest(Digest::of(b"intent"));
         let transaction = TransactionId(Digest::of(b"transaction"));
-        let aborted = Event::Aborted(transaction, intent, AbortReason::Expired);
+        let aborted = Event::Aborted { transaction_id: transaction, intent_digest: intent, reason: AbortReason::Expired };
         assert_eq!(decision(&aborted), Some((intent, Err("aborted"))));
     }
 }

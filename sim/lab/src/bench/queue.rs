@@ -185,7 +185,7 @@ impl Team {
         let mut tail = Tail::until_end(&self.operator.nodes, 0);
         let mut jobs = 0;
         while let Next::Leaf(it) = tail.poll(Monotonic::now().plus(STEP_TIMEOUT)).await? {
-            jobs += usize::from(matches!(Event::from_canonical(&it.leaf), Ok(Event::CheckRequested(..))));
+            jobs += usize::from(matches!(Event::from_canonical(&it.leaf), Ok(Event::CheckRequested { .. })));
         }
         Ok((jobs, self.runners.iter().map(|it| log::records(&self.organism.log(it), CHECK_RECORD).count()).sum()))
     }

@@ -144,7 +144,7 @@ fn reds_max(in_force: usize, open: usize) -> usize {
 /// If this event latches a RED, returns the RED's number with a successful outcome.
 fn latch(event: &Event) -> Option<(OutboxEpoch, Outcome)> {
     match event {
-        Event::RedLatched(receipt, ..) => Some((receipt.sentinel_outbox_epoch, Ok(()))),
+        Event::RedLatched { receipt, .. } => Some((receipt.sentinel_outbox_epoch, Ok(()))),
         _ => None,
     }
 }

@@ -99,17 +99,17 @@ impl People {
         for position in log.read(Record::size).. {
             let leaf = log.until(REPAIR_TIMEOUT, |it| it.leaves.get(&position).cloned());
             let Some((_, event)) = leaf.await else { return };
-            if let Event::Mission(event) = &event
+            if let Event::Mission { record: event } = &event
                 && let MissionChange::Drafted(scope) = &event.change
                 && scope.first_agent.as_str() == effects::AGENT
             {
                 releases.push(event.mission);
             }
             let decide = async || match &event {
-                Event::Frozen(digest, _, it, _) if it.caller_subject_id.as_str() == effects::AGENT => {
+                Event::Frozen { digest, intent: it, .. } if it.caller_subject_id.as_str() == effects::AGENT => {
                     self.approve(*digest, log).await.map(drop)
                 }
-                Event::Mission(it)
+                Event::Mission { record: it }
                     if releases.contains(&it.mission) && matches!(it.change, MissionChange::Readied(..)) =>
                 {
                     answer(&self.approver, it.mission, MissionDecision::Confirm).await
@@ -253,9 +253,9 @@ async fn answer(person: &Client, mission: MissionNumber, decision: MissionDecisi
 fn epoch_and_open_stops(record: &Record) -> (u64, i64) {
     let events = record.leaves.values().map(|(_, event)| event);
     events.fold((0, 0), |(epoch, open), event| match event {
-        Event::EpochPublished(it) => (it.autonomy_epoch.0, open),
-        Event::RedLatched(..) => (epoch, open + 1),
-        Event::OutboxAcknowledged(..) => (epoch, open - 1),
+        Event::EpochPublished { record: it } => (it.autonomy_epoch.0, open),
+        Event::RedLatched { .. } => (epoch, open + 1),
+        Event::OutboxAcknowledged { .. } => (epoch, open - 1),
         _ => (epoch, open),
     })
 }

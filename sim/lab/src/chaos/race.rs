@@ -92,7 +92,7 @@ impl Race<'_> {
 
     /// The intent that this event freezes on the resource.
     pub(super) fn frozen(&self, event: &Event) -> Option<Intent> {
-        let Event::Frozen(_, _, intent, _) = event else {
+        let Event::Frozen { intent, .. } = event else {
             return None;
         };
         (intent.payload.resource().path() == self.resource).then(|| (**intent).clone())
@@ -123,7 +123,7 @@ impl Race<'_> {
             log.until(self.patience, |it| it.find(from, |event| is_step(event).then_some(()))).await
         };
         let prepared = |event: &Event| match event {
-            Event::Prepared(id, it) if it.binding.intent_digest == intent => Some(*id),
+            Event::Prepared { transaction_id: id, transaction: it } if it.binding.intent_digest == intent => Some(*id),
             _ => None,
         };
         let spread_ms = match self.gap {
@@ -134,7 +134,7 @@ impl Race<'_> {
             }
             Gap::Commit => {
                 await_step(
-                    &|event| matches!(event, Event::Authorized(it) if it.decision.binding.intent_digest == intent),
+                    &|event| matches!(event, Event::Authorized { authorization: it } if it.decision.binding.intent_digest == intent),
                 )
                 .await;
                 120
@@ -146,7 +146,7 @@ impl Race<'_> {
             Gap::Move => {
                 let transaction = log.until(self.patience, |it| it.find(from, prepared)).await;
                 let transaction = transaction.map(|(_, it)| it);
-                await_step(&|it| matches!(it, Event::EffectClaimed(id, ..) if Some(*id) == transaction)).await;
+                await_step(&|it| matches!(it, Event::EffectClaimed { transaction_id: id, .. } if Some(*id) == transaction)).await;
                 20
             }
         };
@@ -181,5 +181,5 @@ impl Race<'_> {
 
 /// Whether the event is the latch of this RED.
 pub(super) fn latches(event: &Event, red: OutboxEpoch) -> bool {
-    matches!(event, Event::RedLatched(it, ..) if it.sentinel_outbox_epoch == red)
+    matches!(event, Event::RedLatched { receipt: it, .. } if it.sentinel_outbox_epoch == red)
 }

@@ -312,7 +312,7 @@ impl Run {
         let from = self.log.read(Record::size);
         for id in self.log.read(|it| Journal::so_far(it).open_requests()) {
             let is_end =
-                |event: &Event| matches!(event, Event::Queue(it, _) if it.request_id == id && it.end().is_some());
+                |event: &Event| matches!(event, Event::Queue { record: it, .. } if it.request_id == id && it.end().is_some());
             self.log.until(LANDING_TIMEOUT, |record| record.find(from, |it| is_end(it).then_some(()))).await;
         }
         self.log.write(|record| record.queue_wait = from..record.size());
@@ -473,7 +473,7 @@ impl Run {
         let from = self.log.read(Record::size);
         self.injector.hosts.kill(node).await?;
         self.injector.hosts.start(node, "", "--set rejoin=true").await?;
-        let has_rejoined = |it: &_| matches!(it, Event::NodeRejoined(..)).then_some(());
+        let has_rejoined = |it: &_| matches!(it, Event::NodeRejoined { .. }).then_some(());
         self.log.until(LANDING_TIMEOUT, |it| it.find(from, has_rejoined)).await;
         Ok(())
     }

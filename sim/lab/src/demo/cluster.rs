@@ -174,7 +174,7 @@ impl DemoCluster {
         let mut journal = journal::Journal::new(self.client()?.another_connection()?, 0);
         let until = Monotonic::now().plus(READY_TIMEOUT);
         while Monotonic::now() < until {
-            if let Some((at, Event::QuorumKeyActivated(epoch, key, ..))) = journal.next(POLL_INTERVAL).await? {
+            if let Some((at, Event::QuorumKeyActivated { epoch, group_key: key, .. })) = journal.next(POLL_INTERVAL).await? {
                 let line = format!("key epoch {epoch}, group key {}", short(key));
                 print_leaf(at, "QUORUM KEY", &line)?;
                 return Ok(key);

@@ -12,7 +12,7 @@ use redlatch_client::Failure;
 use redlatch_client::git::ObjectId;
 use redlatch_proto::v1::ProgressVote;
 use redlatch_terminal::output;
-use redlatch_types::event::{Authorized, Event};
+use redlatch_types::event::{AuthorizationRecord, Event};
 use redlatch_types::records::{
     GateVerdict, Intent, OutcomeKind, PositiveTransaction, QueueChange, QuorumDecision, SentinelVerdict, Verdict,
     VerifierVote, VoteVerdict,
@@ -128,7 +128,7 @@ pub(super) async fn expect_one_marker(cluster: &DemoCluster, intent: IntentDiges
     for name in cluster.nodes()? {
         let leaves = read_all_leaves(&cluster.node(&name)?).await?;
         let is_marker_of_intent =
-            |event: &Event| matches!(event, Event::Committed(marker) if marker.intent_digest == intent);
+            |event: &Event| matches!(event, Event::Committed { marker } if marker.intent_digest == intent);
         let markers: Vec<usize> = (0..leaves.len()).filter(|at| is_marker_of_intent(&leaves[*at].0)).collect();
         let actual = format!("{} leaves; commit marker of this intent at {markers:?}", leaves.len());
         print_detail(&name, &actual)?;
@@ -158,10 +158,10 @@ pub(super) fn type_land(
 /// Prints what precedes an intent: a new request in the landing queue, or the result of a check. Ignores other events.
 pub(super) fn print_request_or_check(at: u64, event: &Event) -> Result<(), Failure> {
     match event {
-        Event::Queue(queued, _) if matches!(queued.change, QueueChange::Requested(_)) => {
+        Event::Queue { record: queued, .. } if matches!(queued.change, QueueChange::Requested(_)) => {
             print_leaf(at, "QUEUE", &format!("request {} joins the landing queue", short(queued.request_id)))
         }
-        Event::CheckReported(runner, receipt, _) => {
+        Event::CheckReported { runner, receipt, .. } => {
             let verdict = &receipt.verdict_and_findings.verdict;
             print_leaf(at, "CHECK", &format!("{} {verdict} on {runner}", receipt.command))
         }
@@ -267,10 +267,10 @@ impl Landing {
     ) -> Result<Option<Milestone>, Failure> {
         print_request_or_check(at, event)?;
         match event {
-            Event::CheckReported(_, receipt, _) => {
+            Event::CheckReported { receipt, .. } => {
                 self.is_checked = receipt.verdict_and_findings.verdict == GateVerdict::Passed;
             }
-            Event::Frozen(digest, _, intent, _) => {
+            Event::Frozen { digest, intent, .. } => {
                 let landing = intent.payload.land();
                 if let Some(land) = landing.filter(|it| it.new.0 == self.commit.bytes()) {
                     expect(self.is_checked, "a passed check before the freeze", "none")?;
@@ -283,25 +283,25 @@ impl Landing {
                     return Ok(Some(Milestone::Frozen));
                 }
             }
-            Event::Authorized(body) if self.is_about(&body.decision.binding.intent_digest) => {
+            Event::Authorized { authorization: body } if self.is_about(&body.decision.binding.intent_digest) => {
                 let id = PositiveTransaction::id_of(&body.capability_id);
                 self.transaction = Some(id);
                 verify_and_print_decision(cluster, at, body).await?;
             }
-            Event::Prepared(id, _) if Some(*id) == self.transaction => {
+            Event::Prepared { transaction_id: id, .. } if Some(*id) == self.transaction => {
                 print_leaf(at, "PREPARE", &format!("transaction {}; the branch has not moved yet", short(id)))?;
                 return Ok(Some(Milestone::Prepared));
             }
-            Event::Committed(marker) if self.is_about(&marker.intent_digest) => {
+            Event::Committed { marker } if self.is_about(&marker.intent_digest) => {
                 self.marker = Some((at, marker.marker));
                 let time = output::time(marker.committed_at);
                 print_leaf(at, "COMMIT", &format!("marker {}, at {time}", marker.marker))?;
                 return Ok(Some(Milestone::Committed));
             }
-            Event::EffectClaimed(id, ..) if Some(*id) == self.transaction => {
+            Event::EffectClaimed { transaction_id: id, .. } if Some(*id) == self.transaction => {
                 print_leaf(at, "CLAIM", "the git gate is about to move the branch")?;
             }
-            Event::EffectReported(id, outcome, ..) if Some(*id) == self.transaction => {
+            Event::EffectReported { transaction_id: id, outcome, .. } if Some(*id) == self.transaction => {
                 self.outcome = Some((at, *outcome));
                 print_leaf(at, "EFFECT", &format!("{outcome}: the branch moved"))?;
                 return Ok(Some(Milestone::Reported));
@@ -342,7 +342,7 @@ pub(super) fn missing_in_journal(what: &str) -> Failure {
 }
 
 /// Prints a decision: the GREEN, the votes with their findings, and the group signature. Verifies each signature.
-async fn verify_and_print_decision(cluster: &DemoCluster, at: u64, body: &Authorized) -> Result<(), Failure> {
+async fn verify_and_print_decision(cluster: &DemoCluster, at: u64, body: &AuthorizationRecord) -> Result<(), Failure> {
     let intent = body.decision.binding.intent_digest;
     let roster = &cluster.client()?.genesis.roster;
     print_leaf(at, "AUTHORIZED", "one decision and one single-use permission, based on:")?;

@@ -247,7 +247,7 @@ impl Story<'_> {
 /// What happened to which mission, for example `m1 opened`.
 fn mission_event(event: &Event) -> Option<String> {
     match event {
-        Event::Mission(event) => Some(format!("{} {}", event.mission.id(), event.change.word())),
+        Event::Mission { record: event } => Some(format!("{} {}", event.mission.id(), event.change.word())),
         _ => None,
     }
 }

@@ -117,19 +117,19 @@ impl Stop {
     /// Prints an event if it is a step of the stop, and records the steps that `raise` checks.
     fn print_event(&mut self, at: u64, event: &Event) -> Result<(), Failure> {
         match event {
-            Event::RedLatched(receipt, _, ground, _) => {
+            Event::RedLatched { receipt, stop: ground, .. } => {
                 self.latched.get_or_insert(at);
                 let scopes: Vec<String> = ground.scopes.iter().map(ToString::to_string).collect();
                 let line = format!("latch {}: nothing commits any more in {}", receipt.latch_epoch, scopes.join(" "));
                 print_leaf(at, "LATCH", &line)
             }
-            Event::SafetyIntentStored(intent) => {
+            Event::SafetyIntentStored { attempt: intent } => {
                 let line = format!("attempt {} to carry out the stop, signed by the actuator", intent.attempt_sequence);
                 print_leaf(at, "SAFETY INTENT", &line)
             }
-            Event::SafetyPrepared(id, ..) => print_leaf(at, "SAFETY PREPARE", &format!("transaction {}", short(id))),
-            Event::LatchCommitting(latch, _) => print_leaf(at, "SAFETY CLAIM", &format!("latch {latch}")),
-            Event::SafetyCommitted(marker) => {
+            Event::SafetyPrepared { transaction_id: id, .. } => print_leaf(at, "SAFETY PREPARE", &format!("transaction {}", short(id))),
+            Event::LatchCommitting { latch, .. } => print_leaf(at, "SAFETY CLAIM", &format!("latch {latch}")),
+            Event::SafetyCommitted { marker } => {
                 let old = marker.old_autonomy_epoch.0;
                 let new = marker.new_autonomy_epoch.0;
                 self.epochs = Some((old, new));
@@ -137,16 +137,16 @@ impl Stop {
                     format!("marker {}, autonomy epoch {old} to {new}: older permissions are void", marker.marker);
                 print_leaf(at, "SAFETY COMMIT", &line)
             }
-            Event::EpochPublished(epoch) => {
+            Event::EpochPublished { record: epoch } => {
                 let line = format!("mode {}, autonomy epoch {}", epoch.active_mode, epoch.autonomy_epoch);
                 print_leaf(at, "EPOCH", &line)
             }
-            Event::GrantRevoked(grant) => print_leaf(at, "REVOKED", &format!("grant {}", short(grant))),
-            Event::SafetyTerminal(latch, _) => {
+            Event::GrantRevoked { grant_id: grant } => print_leaf(at, "REVOKED", &format!("grant {}", short(grant))),
+            Event::SafetyTerminal { latch, .. } => {
                 self.terminal = Some(at);
                 print_leaf(at, "TERMINAL", &format!("latch {latch}: the stop is complete"))
             }
-            Event::OutboxAcknowledged(latch, _) => {
+            Event::OutboxAcknowledged { latch, .. } => {
                 self.acknowledged = Some(at);
                 print_leaf(at, "ACKNOWLEDGED", &format!("latch {latch}: the sentinel has closed its RED"))
             }
@@ -206,7 +206,7 @@ async fn expect_nothing_positive_after(cluster: &DemoCluster, latched: u64) -> R
         let leaves = read_all_leaves(&cluster.node(&name)?).await?;
         let after = leaves.iter().skip(from).map(|(event, _)| event);
         let positive = after
-            .filter(|event| event.is_positive_marker() || matches!(event, Event::Authorized(..) | Event::Prepared(..)));
+            .filter(|event| event.permits_something() || matches!(event, Event::Authorized { .. } | Event::Prepared { .. }));
         let positive_events: Vec<&str> = positive.map(Event::word).collect();
         let actual = format!("{positive_events:?}");
         expect(positive_events.is_empty(), format!("no decision or commit after the latch on {name}"), actual)?;

@@ -52,7 +52,7 @@ pub(super) async fn play(cluster: &DemoCluster, repository: &Repository, strict:
     held("the branch did not move")?;
     for name in cluster.nodes()? {
         let leaves = read_all_leaves(&cluster.node(&name)?).await?;
-        let decided = leaves.iter().any(|(event, _)| matches!(event, Event::Authorized(..) | Event::Committed(..)));
+        let decided = leaves.iter().any(|(event, _)| matches!(event, Event::Authorized { .. } | Event::Committed { .. }));
         expect(!decided, format!("no decision on {name}"), "a decision")?;
     }
     held("no node's journal has a decision or a commit marker")

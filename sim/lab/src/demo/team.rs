@@ -81,10 +81,10 @@ async fn expect_markers(mut journal: Journal) -> Result<(), Failure> {
         expect(Monotonic::now() < until, format!("a commit marker for {}", agents_without_marker.join(", ")), "none")?;
         let Some((at, event)) = journal.next(POLL_INTERVAL).await? else { continue };
         print_request_or_check(at, &event)?;
-        if let Event::Frozen(digest, _, intent, _) = &event {
+        if let Event::Frozen { digest, intent, .. } = &event {
             callers.insert(*digest, intent.caller_subject_id.to_string());
         }
-        if let Event::Committed(marker) = &event
+        if let Event::Committed { marker } = &event
             && let Some(agent) = callers.get(&marker.intent_digest)
         {
             let line = format!("marker {}: intent {} of {agent}", marker.marker, short(marker.intent_digest));

@@ -149,7 +149,7 @@ impl Story {
     async fn next_event(&mut self, expected: &str) -> Result<(u64, MissionEventRecord), Failure> {
         let until = Monotonic::now().plus(EVENT_TIMEOUT);
         while Monotonic::now() < until {
-            if let Some((at, Event::Mission(event))) = self.journal.next(POLL_INTERVAL).await? {
+            if let Some((at, Event::Mission { record: event })) = self.journal.next(POLL_INTERVAL).await? {
                 return Ok((at, *event));
             }
         }
@@ -168,7 +168,7 @@ impl Story {
         cluster.wait_for_leaves(self.journal.position()).await?;
         for name in cluster.nodes()? {
             let leaves = read_all_leaves(&cluster.node(&name)?).await?;
-            let count = leaves.iter().filter(|(it, _)| matches!(it, Event::Committed(_))).count();
+            let count = leaves.iter().filter(|(it, _)| matches!(it, Event::Committed { .. })).count();
             expect(count == 1, format!("one COMMIT on {name}"), count)?;
         }
         held("three runs led to exactly one landing, in every node's journal")

@@ -12,7 +12,7 @@ use redlatch_kit::{key, node_key};
 use redlatch_proto::answer::NoAnswer;
 use redlatch_proto::v1;
 use redlatch_proto::v1::authority_server::Authority;
-use redlatch_types::event::{Accepted, Event, Reply};
+use redlatch_types::event::{Acceptance, Event, Reply};
 use redlatch_types::records::{EffectState, NodeStatement, ScopeState};
 use redlatch_types::*;
 use tonic::{Request, Response, Status};
@@ -95,7 +95,7 @@ impl Node {
         let (authority, governance) = (&shared.world.state.authority, shared.world.governance());
         let intent = request.intent_digest.as_deref().map(digest);
         let latches = shared.world.events.iter().filter_map(|event| match event {
-            Event::RedLatched(receipt, ..) => Some(receipt.latch_epoch),
+            Event::RedLatched { receipt, .. } => Some(receipt.latch_epoch),
             _ => None,
         });
         let mut status = NodeStatement {
@@ -140,10 +140,10 @@ impl Node {
         let reply = shared.world.apply_bytes(vec![command]).remove(0).reply;
         let leaves = shared.size() - first;
         match (&reply, shared.world.events.last()) {
-            (Ok(Accepted::Frozen(intent)), _) if shared.decides && leaves > 0 => {
+            (Ok(Acceptance::Frozen(intent)), _) if shared.decides && leaves > 0 => {
                 shared.world.commit(*intent);
             }
-            (Ok(Accepted::EffectClaimed(_)), Some(Event::EffectClaimed(id, ..))) => {
+            (Ok(Acceptance::EffectClaimed(_)), Some(Event::EffectClaimed { transaction_id: id, .. })) => {
                 shared.claims.push(*id);
             }
             _ => {}

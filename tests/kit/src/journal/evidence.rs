@@ -84,7 +84,7 @@ impl World {
     }
 
     pub fn demotion(&self, subject: &str, tier: Tier) -> ActionPayload {
-        ActionPayload::GrantChange(Box::new(GrantPayload::Demote(self.grant(subject), tier)))
+        ActionPayload::GrantChange(Box::new(GrantPayload::Demote { grant_id: self.grant(subject), tier }))
     }
 
     /// The promotion of the agent's grant to this tier.
@@ -95,7 +95,7 @@ impl World {
     pub fn evidence_command(&mut self, subject: &str, act: &EvidenceAct) -> RawCommand {
         let payload = act.to_canonical();
         let record = self.envelope_record(subject, &payload);
-        RawCommand::Evidence(Envelope::seal(self.scope(), &key(key_of(subject)), &record), Bytes(payload))
+        RawCommand::Evidence { envelope: Envelope::seal(self.scope(), &key(key_of(subject)), &record), payload: Bytes(payload) }
     }
 
     /// A subject sends an act about evidence.
@@ -151,9 +151,9 @@ impl World {
     pub fn commit_approved(&mut self, intent: IntentDigest) -> (TransactionId, MarkerNumber) {
         let capability = self.decide(intent);
         let id = PositiveTransaction::id_of(&capability);
-        self.ok(RawCommand::Prepare(intent, capability));
+        self.ok(RawCommand::Prepare { intent_digest: intent, capability_id: capability });
         match self.ok(RawCommand::Commit(id)) {
-            Accepted::Committed(marker) => (id, marker),
+            Acceptance::Committed(marker) => (id, marker),
             other => panic!("{other:?}"),
         }
     }
@@ -167,7 +167,7 @@ impl World {
             marker,
             claim_digest: claim.digest(),
             outcome: OutcomeKind::Done,
-            observed_head: self.intent(intent).payload.swap().unwrap().1.clone(),
+            observed_head: self.intent(intent).payload.old_and_new_head().unwrap().1.clone(),
             detail: Text::default(),
             result: None,
         };

@@ -2,7 +2,7 @@
 
 use redlatch_journal::replay::decide_again;
 use redlatch_types::command::RawCommand;
-use redlatch_types::event::{Accepted, Event};
+use redlatch_types::event::{Acceptance, Event};
 use redlatch_types::mandate::covers;
 
 use super::*;
@@ -62,11 +62,11 @@ fn aborted_and_withdrawn(world: &mut World) {
     let digest = world.freeze_landing("refs/heads/late", NO_COMMIT, 7);
     let late = world.prepare(digest);
     world.tick(START + 3 * MINUTE);
-    world.ok(RawCommand::Abort(late, AbortReason::Expired));
+    world.ok(RawCommand::Abort { transaction_id: late, reason: AbortReason::Expired });
     let digest = world.freeze_landing("refs/heads/regret", NO_COMMIT, 7);
     let payload = Withdrawal { intent_digest: digest, reason: Text::new("no longer wanted").unwrap() }.to_canonical();
     let record = world.envelope_record("agent", &payload);
-    world.ok(RawCommand::Withdraw(Envelope::seal(world.scope(), &key(AGENT), &record), Bytes(payload)));
+    world.ok(RawCommand::Withdraw { envelope: Envelope::seal(world.scope(), &key(AGENT), &record), payload: Bytes(payload) });
 }
 
 /// A history of an organism that rises to this feature level, and then changes its own governance.
@@ -114,12 +114,12 @@ fn resolved_effect(world: &mut World) {
     let passed = gate_passed(world);
     let landing = freeze_with_evidence(world, &[&passed]);
     let command = policy_authorization(world, landing, vec![passed]);
-    let Accepted::Authorized(capability) = world.ok(command) else {
+    let Acceptance::Authorized(capability) = world.ok(command) else {
         panic!("the intent must be decided");
     };
     let id = PositiveTransaction::id_of(&capability);
-    world.ok(RawCommand::Prepare(landing, capability));
-    let Accepted::Committed(marker) = world.ok(RawCommand::Commit(id)) else {
+    world.ok(RawCommand::Prepare { intent_digest: landing, capability_id: capability });
+    let Acceptance::Committed(marker) = world.ok(RawCommand::Commit(id)) else {
         panic!("the transaction must be committed");
     };
     let claim = world.claim(id, marker);
@@ -190,9 +190,9 @@ pub fn assert_replays(world: &World) {
 pub fn assert_nothing_positive_in_a_stopped_scope(before: &redlatch_journal::authority::Authority, events: &[Event]) {
     for event in events {
         let intent = match event {
-            Event::Authorized(body) => body.decision.binding.intent_digest,
-            Event::Prepared(_, transaction) => transaction.binding.intent_digest,
-            Event::Committed(marker) => marker.intent_digest,
+            Event::Authorized { authorization: body } => body.decision.binding.intent_digest,
+            Event::Prepared { transaction, .. } => transaction.binding.intent_digest,
+            Event::Committed { marker } => marker.intent_digest,
             _ => continue,
         };
         let stopped = before.stops.values().flat_map(|ground| &ground.scopes);

@@ -3,7 +3,7 @@
 use redlatch_journal::development::{DevSubject, WEBAUTHN_ORIGIN, WEBAUTHN_RP_ID};
 use redlatch_journal::mission::Mission;
 use redlatch_types::command::RawCommand;
-use redlatch_types::event::Accepted;
+use redlatch_types::event::Acceptance;
 
 use super::persons::sign;
 use super::*;
@@ -99,10 +99,10 @@ impl World {
     pub fn mission_command(&mut self, n: u8, subject: &str, command: &MissionCommand) -> RawCommand {
         let payload = command.to_canonical();
         let record = self.envelope_record(subject, &payload);
-        RawCommand::Mission(Envelope::seal(self.scope(), &key(n), &record), Bytes(payload))
+        RawCommand::Mission { envelope: Envelope::seal(self.scope(), &key(n), &record), payload: Bytes(payload) }
     }
     /// The operator confirms the records of this many ended missions.
-    pub fn confirm_records(&mut self, count: u64) -> Accepted {
+    pub fn confirm_records(&mut self, count: u64) -> Acceptance {
         let missions = self.state.authority.missions.as_ref();
         let command = MissionCommand {
             mission: MissionNumber(0),
@@ -113,7 +113,7 @@ impl World {
         self.ok(command)
     }
     /// An act of the mission's first agent that must be accepted.
-    pub fn act(&mut self, mission: MissionNumber, act: MissionAct) -> Accepted {
+    pub fn act(&mut self, mission: MissionNumber, act: MissionAct) -> Acceptance {
         let command = self.act_command(AGENT, "agent", mission, act);
         self.ok(command)
     }
@@ -191,7 +191,7 @@ impl World {
     }
 
     /// The agent's claim that the verifier will find `value`.
-    pub fn claim_value(&mut self, mission: MissionNumber, value: Digest) -> Accepted {
+    pub fn claim_value(&mut self, mission: MissionNumber, value: Digest) -> Acceptance {
         let claim = StepClaim { value, note: LongText::lossy("see for yourself"), used: vec![id("repo")] };
         self.act(mission, MissionAct::Claim(claim))
     }

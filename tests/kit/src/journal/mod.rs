@@ -21,7 +21,7 @@ use redlatch_journal::development::authenticator::SoftAuthenticator;
 use redlatch_journal::development::{DevParties, DevSubject, genesis_at};
 use redlatch_journal::{Authority, EntryId, CommandOutcome, State};
 use redlatch_types::command::{Authorization, RawCommand};
-use redlatch_types::event::{Accepted, Event};
+use redlatch_types::event::{Acceptance, Event};
 use redlatch_types::limits::{LATEST_LEVEL, PROOF_TEST_AGE_MS_MAX};
 use redlatch_types::mandate::NegativeVerb;
 use redlatch_types::records::*;
@@ -281,7 +281,7 @@ impl World {
         self.apply_together(vec![command]).remove(0)
     }
     /// Applies a command that must be accepted.
-    pub fn ok(&mut self, command: RawCommand) -> Accepted {
+    pub fn ok(&mut self, command: RawCommand) -> Acceptance {
         self.apply(command).reply.expect("must be accepted")
     }
     /// Applies a command that must be refused. Apart from audit lines, the refusal must not change
@@ -309,7 +309,7 @@ impl World {
     pub fn tick(&mut self, time: u64) {
         let readings = self.readings(&[(1, time), (2, time)]);
         let number = self.state.authority.clock.tick.next();
-        self.ok(RawCommand::Tick(number, readings));
+        self.ok(RawCommand::Tick { tick: number, readings });
     }
 
     /// A test pulse of the sentinel that names this state time.
@@ -318,7 +318,7 @@ impl World {
         let pulse_digest = pulse.digest();
         let actuator = private_key(&self.governance().roster.actuator.key);
         let heard = Envelope::seal(self.scope(), &actuator, &PulseHeard { pulse_digest });
-        RawCommand::ProveStopPath(pulse, heard)
+        RawCommand::ProveStopPath { pulse, confirmation: heard }
     }
 
     /// A boot claim in the name of the first verifier, signed with this key.
@@ -399,13 +399,13 @@ impl World {
     pub fn freeze_command(&mut self, n: u8, subject: &str, proposal: &ActionProposal) -> RawCommand {
         let payload = proposal.to_canonical();
         let record = self.envelope_record(subject, &payload);
-        RawCommand::FreezeIntent(Envelope::seal(self.scope(), &key(n), &record), Bytes(payload))
+        RawCommand::FreezeIntent { envelope: Envelope::seal(self.scope(), &key(n), &record), payload: Bytes(payload) }
     }
     /// Applies a command that must freeze an intent.
     #[track_caller]
     pub fn freeze(&mut self, command: RawCommand) -> IntentDigest {
         match self.ok(command) {
-            Accepted::Frozen(digest) => digest,
+            Acceptance::Frozen(digest) => digest,
             other => panic!("{other:?}"),
         }
     }
@@ -538,15 +538,15 @@ impl World {
     pub fn authorize(&mut self, digest: IntentDigest) -> CapabilityId {
         let authorization = self.authorization(digest, &approvals());
         match self.ok(RawCommand::Authorize(Box::new(authorization))) {
-            Accepted::Authorized(capability) => capability,
+            Acceptance::Authorized(capability) => capability,
             other => panic!("{other:?}"),
         }
     }
     /// Decides a frozen intent and prepares its transaction.
     pub fn prepare(&mut self, digest: IntentDigest) -> TransactionId {
         let capability = self.authorize(digest);
-        match self.ok(RawCommand::Prepare(digest, capability)) {
-            Accepted::Prepared(id) => id,
+        match self.ok(RawCommand::Prepare { intent_digest: digest, capability_id: capability }) {
+            Acceptance::Prepared(id) => id,
             other => panic!("{other:?}"),
         }
     }
@@ -554,7 +554,7 @@ impl World {
     pub fn commit(&mut self, digest: IntentDigest) -> (TransactionId, MarkerNumber) {
         let id = self.prepare(digest);
         match self.ok(RawCommand::Commit(id)) {
-            Accepted::Committed(marker) => (id, marker),
+            Acceptance::Committed(marker) => (id, marker),
             other => panic!("{other:?}"),
         }
     }

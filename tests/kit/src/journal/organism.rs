@@ -169,7 +169,7 @@ impl World {
 /// A change that ends these freezes, by the numbers of their grounds.
 pub fn reset(grounds: &[u64]) -> ActionPayload {
     ActionPayload::ResetFrozen(ResetPayload {
-        grounds: grounds.iter().map(|n| GroundNumber(*n)).collect(),
+        grounds: grounds.iter().map(|n| StopNumber(*n)).collect(),
         cause: Text::lossy("repaired"),
     })
 }

@@ -2,7 +2,7 @@
 
 use redlatch_journal::development::{WEBAUTHN_ORIGIN, WEBAUTHN_RP_ID};
 use redlatch_types::command::{HumanAuthorization, RawCommand};
-use redlatch_types::event::Accepted;
+use redlatch_types::event::Acceptance;
 
 use super::*;
 
@@ -131,12 +131,12 @@ impl World {
         let payload = request.to_canonical();
         let record = self.envelope_record(person.name, &payload);
         let envelope = Envelope::seal(self.scope(), &key(person.client_key), &record);
-        RawCommand::OpenChallenge(envelope, Bytes(payload))
+        RawCommand::OpenChallenge { envelope, payload: Bytes(payload) }
     }
     pub fn challenge(&mut self, digest: IntentDigest, person: &Person) -> ChallengeId {
         let command = self.challenge_command(digest, person);
         match self.ok(command) {
-            Accepted::ChallengeIssued(id) => id,
+            Acceptance::ChallengeIssued(id) => id,
             other => panic!("{other:?}"),
         }
     }
@@ -193,7 +193,7 @@ impl World {
         self.alice = Some(alice.authenticator);
         let command = self.decision_by(digest, vec![approval]);
         match self.ok(command) {
-            Accepted::Authorized(capability) => capability,
+            Acceptance::Authorized(capability) => capability,
             other => panic!("{other:?}"),
         }
     }
@@ -201,8 +201,8 @@ impl World {
     pub fn commit_change(&mut self, payload: ActionPayload) -> TransactionId {
         let digest = self.freeze_change(payload);
         let capability = self.decide(digest);
-        let transaction = match self.ok(RawCommand::Prepare(digest, capability)) {
-            Accepted::Prepared(id) => id,
+        let transaction = match self.ok(RawCommand::Prepare { intent_digest: digest, capability_id: capability }) {
+            Acceptance::Prepared(id) => id,
             other => panic!("{other:?}"),
         };
         self.ok(RawCommand::Commit(transaction));
@@ -212,7 +212,7 @@ impl World {
     pub fn make_change(&mut self, payload: ActionPayload) -> AutonomyEpoch {
         let transaction = self.commit_change(payload);
         match self.ok(RawCommand::Activate(transaction)) {
-            Accepted::Activated(_, epoch) => epoch,
+            Acceptance::Activated { autonomy_epoch: epoch, .. } => epoch,
             other => panic!("{other:?}"),
         }
     }

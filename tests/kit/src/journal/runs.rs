@@ -162,7 +162,7 @@ impl World {
     pub fn freeze_as(&mut self, subject: &str, proposal: &ActionProposal) -> Result<IntentDigest, Refusal> {
         let command = self.freeze_command(key_of(subject), subject, proposal);
         match self.apply(command).reply? {
-            Accepted::Frozen(intent) => Ok(intent),
+            Acceptance::Frozen(intent) => Ok(intent),
             other => panic!("{other:?}"),
         }
     }

@@ -1,7 +1,7 @@
 //! REDs, and the steps of their stops.
 
 use redlatch_types::command::RawCommand;
-use redlatch_types::event::Accepted;
+use redlatch_types::event::Acceptance;
 use redlatch_types::mandate::NegativeVerb;
 
 use super::*;
@@ -76,7 +76,7 @@ impl World {
     /// Applies a RED. Returns the number of its latch.
     pub fn latch(&mut self, command: RawCommand) -> LatchNumber {
         match self.ok(command) {
-            Accepted::Latched(numbers) => *numbers.last().expect("must return a latch"),
+            Acceptance::Latched(numbers) => *numbers.last().expect("must return a latch"),
             other => panic!("{other:?}"),
         }
     }
@@ -110,7 +110,7 @@ impl World {
         let attempt = self.store_attempt(latch);
         let command = self.capability_command(&attempt, ACTUATOR);
         match self.ok(command) {
-            Accepted::SafetyPrepared(id) => id,
+            Acceptance::SafetyPrepared(id) => id,
             other => panic!("{other:?}"),
         }
     }

@@ -17,7 +17,7 @@ pub use crate::journal;
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 
-use redlatch_types::checkpoint::{Checkpoint, Origin, Stage};
+use redlatch_types::checkpoint::{Checkpoint, Origin, DeploymentStage};
 use redlatch_types::event::Event;
 use redlatch_types::in_force::HistoryStart;
 use redlatch_types::mandate::NegativeVerb;
@@ -36,7 +36,7 @@ use redlatch_watch::outbox::{
 pub use journal::{ACTUATOR, AGENT, GATE, MAIN, MINUTE, SENTINEL, START, World, approvals, digest, id, key};
 
 pub fn origin(scope: Scope) -> Origin {
-    Origin { stage: Stage::Development, organism: scope.organism_id, history: 0 }
+    Origin { stage: DeploymentStage::Development, organism: scope.organism_id, history: 0 }
 }
 
 pub fn policy(scope: Scope) -> Policy {
@@ -53,7 +53,7 @@ pub fn policy(scope: Scope) -> Policy {
 pub fn receipt(scope: Scope, event: &Event, nodes: &[u8]) -> Receipt {
     let leaf = event.to_canonical();
     let head = head(scope, 1, leaf_hash(&leaf), nodes);
-    Receipt { leaf, proof: TlogProof { index: 0, hashes: Vec::new(), head } }
+    Receipt { leaf, proof: TlogProof { index: 0, hashes: Vec::new(), tree_head: head } }
 }
 
 /// A head, cosigned by `nodes`.

@@ -17,7 +17,7 @@ pub fn recover(world: &mut World, backup: &Backup, last_red: Head) {
 
 /// The governance of the genesis.
 pub fn genesis_in_force(world: &World) -> GovernanceInForce {
-    let Event::Bootstrapped(genesis, _) = &world.events[0] else {
+    let Event::Bootstrapped { genesis, .. } = &world.events[0] else {
         panic!("the first event is the genesis");
     };
     GovernanceInForce::of_genesis(genesis)

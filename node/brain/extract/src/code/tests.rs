@@ -1,6 +1,6 @@
 //! What each language gives, and the limits of parsing.
 
-use redlatch_brain_model::{Extraction, Outcome};
+use redlatch_brain_model::{Extraction, ExtractionOutcome};
 
 use super::grammar::{Language, entries};
 use super::parse_within;
@@ -23,7 +23,7 @@ fn signature<'a>(read: &'a Extraction, name: &str) -> &'a str {
 #[track_caller]
 fn check(path: &str, source: &str, expected: [&str; 3]) -> Extraction {
     let read = read(path, source);
-    assert_eq!(read.outcome, Outcome::Ingested, "{}", read.reason);
+    assert_eq!(read.outcome, ExtractionOutcome::Ingested, "{}", read.reason);
     assert_eq!([outline(&read), names(&read), imports(&read)], expected);
     read
 }
@@ -246,7 +246,7 @@ fn every_rule_names_a_kind_and_a_field_of_its_grammar() {
 fn a_syntax_error_degrades_the_file_and_keeps_the_rest() {
     for (path, source) in samples::CODE {
         let broken = read(path, format!("{source}) ] ) ?\n"));
-        assert_eq!(broken.outcome, Outcome::Degraded, "{path}");
+        assert_eq!(broken.outcome, ExtractionOutcome::Degraded, "{path}");
         assert_eq!(broken.reason, format!("syntax error on line {}", source.lines().count() + 1), "{path}");
         assert_eq!(broken.imports, read(path, source).imports, "{path}");
     }
@@ -263,6 +263,6 @@ fn parsing_stops_after_its_steps() {
 #[test]
 fn very_large_code_gives_only_words() {
     let read = read("a.c", "int a;\n".repeat(700_000));
-    assert_eq!((read.outcome, read.symbols.len()), (Outcome::Degraded, 0));
+    assert_eq!((read.outcome, read.symbols.len()), (ExtractionOutcome::Degraded, 0));
     assert!(read.reason.contains("more than 4 MiB"), "{}", read.reason);
 }

@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, HashMap};
 
-use redlatch_brain_model::{Extraction, Import, Lines, Outcome, Reference, Symbol, SymbolKind};
+use redlatch_brain_model::{Extraction, Import, Lines, ExtractionOutcome, Reference, Symbol, SymbolKind};
 use tree_sitter::{Node, Tree, TreeCursor};
 
 use super::grammar::{KindRules, Language, NodeClass, NodeRole};
@@ -92,7 +92,7 @@ pub(super) fn read(language: Language, tree: &Tree, text: &str, blanked_macros: 
         file_scope: VariableScope::default(),
         uses: blanked_macros,
         attributes: Vec::new(),
-        extraction: Extraction::empty(Outcome::Ingested, "parsed"),
+        extraction: Extraction::empty(ExtractionOutcome::Ingested, "parsed"),
     };
     let mut cursor = tree.walk();
     loop {

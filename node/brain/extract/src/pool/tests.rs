@@ -5,7 +5,7 @@ use std::io::{self, Write};
 use std::process::Command;
 use std::time::Duration;
 
-use redlatch_brain_model::{Extraction, Extractor, Import, Outcome};
+use redlatch_brain_model::{Extraction, Extractor, Import, ExtractionOutcome};
 use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process, waitid};
 
 use super::ParserPool;
@@ -27,7 +27,7 @@ impl Extractor for Faulty {
     }
 
     fn extract(&self, path: &str, bytes: &[u8]) -> io::Result<Extraction> {
-        let report = |reason: String| Ok(Extraction::empty(Outcome::Degraded, reason));
+        let report = |reason: String| Ok(Extraction::empty(ExtractionOutcome::Degraded, reason));
         match path {
             "crash" => std::process::abort(),
             "hang" => loop {
@@ -38,7 +38,7 @@ impl Extractor for Faulty {
             "lie" => Ok(Extraction {
                 symbols: vec![section("kept", 1, 99), section("outside", 99, 99)],
                 imports: vec![Import { target: "two\nlines".to_owned(), line: 1 }],
-                ..Extraction::empty(Outcome::Ingested, "a\u{1b}\n".repeat(999))
+                ..Extraction::empty(ExtractionOutcome::Ingested, "a\u{1b}\n".repeat(999))
             }),
             #[cfg(target_os = "linux")]
             "probe" => report(linux::allowed(str::from_utf8(bytes).unwrap())),
@@ -113,7 +113,7 @@ fn a_crash_or_an_invalid_reply_fails_only_its_file() {
         ("raw", b"\0\0\0\x01\xff", "the parser gave an invalid reply"),
     ] {
         let before = child_id(&parsers);
-        assert_eq!(parsers.extract(path, bytes).unwrap(), Extraction::empty(Outcome::Failed, reason));
+        assert_eq!(parsers.extract(path, bytes).unwrap(), Extraction::empty(ExtractionOutcome::Failed, reason));
         assert_ne!(child_id(&parsers), before);
     }
 }
@@ -129,7 +129,7 @@ fn a_child_that_hangs_or_stops_reading_times_out() {
         parsers = parsers.with_timeout(Duration::from_millis(100));
         assert_eq!(
             parsers.extract("hang", &vec![b'a'; 1 << 20]).unwrap(),
-            Extraction::empty(Outcome::Failed, "the parser timed out")
+            Extraction::empty(ExtractionOutcome::Failed, "the parser timed out")
         );
         parsers = parsers.with_timeout(super::TIMEOUT);
         assert_ne!(child_id(&parsers), before);
@@ -150,7 +150,7 @@ fn the_parent_bounds_a_reply() {
     let read = parsers().extract("lie", b"one\ntwo\n").unwrap();
     assert_eq!(
         (read.outcome, samples::outline(&read).as_str(), read.imports.len()),
-        (Outcome::Degraded, "Section kept 1-2", 0)
+        (ExtractionOutcome::Degraded, "Section kept 1-2", 0)
     );
 }
 

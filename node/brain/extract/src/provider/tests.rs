@@ -3,7 +3,7 @@
 use proptest::prelude::*;
 use proptest::sample::Index;
 use proptest::test_runner::{Config, RngSeed};
-use redlatch_brain_model::Outcome::{self, Degraded, Failed, Ingested, Unsupported};
+use redlatch_brain_model::ExtractionOutcome::{self, Degraded, Failed, Ingested, Unsupported};
 use redlatch_brain_model::{Extractor, FILE_BYTES_MAX};
 
 use super::{FileFormat, InProcessExtractor};
@@ -11,7 +11,7 @@ use crate::bounds::ITEMS_MAX;
 use crate::samples::{self, outline, page, pdf, read};
 
 #[track_caller]
-fn expect(path: &str, bytes: impl AsRef<[u8]>, outcome: Outcome, reason: &str) {
+fn expect(path: &str, bytes: impl AsRef<[u8]>, outcome: ExtractionOutcome, reason: &str) {
     let read = read(path, bytes);
     assert!(read.outcome == outcome && read.reason.starts_with(reason), "{path}: {:?}, {}", read.outcome, read.reason);
     assert!(outcome.is_read() || (read.text.is_none() && read.symbols.is_empty()));

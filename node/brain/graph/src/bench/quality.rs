@@ -6,7 +6,7 @@
 
 use std::collections::BTreeSet;
 
-use redlatch_brain_model::{HitKind, Impact, Seek, SymbolKind, Verdict};
+use redlatch_brain_model::{HitKind, Impact, Seek, SymbolKind, Confidence};
 use serde::{Deserialize, Serialize};
 
 use super::BrainBench;
@@ -56,7 +56,7 @@ pub struct QualitySample {
     /// The source files that the brain ranked highest, even if it abstained.
     pub found: Vec<String>,
     /// The brain's verdict.
-    pub verdict: Verdict,
+    pub verdict: Confidence,
     /// The hit rate that the answer printed with its verdict, in percent.
     #[serde(default)]
     pub printed_rate: Option<u32>,
@@ -157,8 +157,8 @@ impl TaskScorer<'_> {
         let answer = self.view.seek(&Seek { words: words.to_owned(), limit: Some(SEEK_FILES) })?;
         let found = self.best_sources(words, &Weights::MIXED)?;
         let is_right = match answer.verdict {
-            Verdict::Abstain => expected.is_empty(),
-            Verdict::Act | Verdict::Verify => found.iter().any(|it| expected.contains(it)),
+            Confidence::Abstain => expected.is_empty(),
+            Confidence::Act | Confidence::Verify => found.iter().any(|it| expected.contains(it)),
         };
         Ok(QualitySample {
             question,
@@ -235,7 +235,7 @@ impl TaskScorer<'_> {
         Ok(Some(QualitySample {
             question: QuestionKind::Impact,
             printed_rate: None,
-            score: if verdict == Verdict::Abstain { 0.0 } else { recall(&found) },
+            score: if verdict == Confidence::Abstain { 0.0 } else { recall(&found) },
             baseline: Some(recall(&by_history)),
             reached: reached.map(|it| it as f64 / sources as f64),
             commit,

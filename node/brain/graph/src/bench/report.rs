@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use redlatch_brain_model::Verdict;
+use redlatch_brain_model::Confidence;
 use serde::Serialize;
 
 use super::quality::{QualityRun, QualitySample, QuestionKind};
@@ -107,11 +107,11 @@ const MEASURES: [Measure; 20] = [
     ("impact: source files reached, median", median_reached),
     ("abstains: deleted symbols", |all| share(asked(all, QuestionKind::Deleted).map(abstains))),
     ("abstains: unrelated subjects", |all| share(asked(all, QuestionKind::Unrelated).map(abstains))),
-    ("act: of all questions", |all| share(seeks(all).map(|it| it.verdict == Verdict::Act))),
+    ("act: of all questions", |all| share(seeks(all).map(|it| it.verdict == Confidence::Act))),
     ("wrong act: of all questions", wrong_acts),
     ("wrong act: of the act answers", wrong_among_acts),
-    ("act: printed minus true hit rate", |all| hit_rate_bias(all, Verdict::Act)),
-    ("verify: printed minus true hit rate", |all| hit_rate_bias(all, Verdict::Verify)),
+    ("act: printed minus true hit rate", |all| hit_rate_bias(all, Confidence::Act)),
+    ("verify: printed minus true hit rate", |all| hit_rate_bias(all, Confidence::Verify)),
 ];
 
 fn asked<'a>(all: &'a Samples<'a>, question: QuestionKind) -> impl Iterator<Item = &'a QualitySample> {
@@ -127,12 +127,12 @@ fn is_hit(sample: &QualitySample) -> bool {
 }
 
 fn abstains(sample: &QualitySample) -> bool {
-    sample.verdict == Verdict::Abstain
+    sample.verdict == Confidence::Abstain
 }
 
 /// Whether the brain gave the verdict `act` although it showed no right file.
 fn is_wrong_act(sample: &QualitySample) -> bool {
-    sample.verdict == Verdict::Act && !sample.is_shown
+    sample.verdict == Confidence::Act && !sample.is_shown
 }
 
 fn findable_hits(all: &Samples<'_>) -> Option<Estimate> {
@@ -148,11 +148,11 @@ fn wrong_acts(all: &Samples<'_>) -> Option<Estimate> {
 }
 
 fn wrong_among_acts(all: &Samples<'_>) -> Option<Estimate> {
-    share(seeks(all).filter(|it| it.verdict == Verdict::Act).map(is_wrong_act))
+    share(seeks(all).filter(|it| it.verdict == Confidence::Act).map(is_wrong_act))
 }
 
 /// How far the hit rate printed with `verdict` exceeds the share of those answers that really showed a right file.
-fn hit_rate_bias(all: &Samples<'_>, verdict: Verdict) -> Option<Estimate> {
+fn hit_rate_bias(all: &Samples<'_>, verdict: Confidence) -> Option<Estimate> {
     let with_verdict = asked(all, QuestionKind::Subject).filter(|it| it.verdict == verdict);
     mean(with_verdict.filter_map(|sample| Some(f64::from(sample.printed_rate?) / 100.0 - f64::from(sample.is_shown))))
 }
@@ -243,7 +243,7 @@ fn regressions(all: &Samples<'_>, earlier: &[QualityRun]) -> Vec<BenchGoal> {
         goal("impact", &[QuestionKind::Impact], |it| it.score),
         goal("abstention", &[QuestionKind::Deleted, QuestionKind::Unrelated], |it| it.score),
         goal("no wrong act", &seeks, |it| f64::from(!is_wrong_act(it))),
-        goal("acts", &[QuestionKind::Subject], |sample| f64::from(sample.verdict == Verdict::Act)),
+        goal("acts", &[QuestionKind::Subject], |sample| f64::from(sample.verdict == Confidence::Act)),
     ]
 }
 

@@ -4,7 +4,7 @@ use std::io;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use redlatch_brain_extract::InProcessExtractor;
-use redlatch_brain_model::{Extraction, Outcome, Verdict};
+use redlatch_brain_model::{Extraction, ExtractionOutcome, Confidence};
 
 use super::*;
 use crate::testing::Project;
@@ -71,7 +71,7 @@ fn asks_only_the_parent_and_counts_abstaining_as_a_miss() {
     assert_eq!(result(subjects[1]), (true, 1.0, Some(1.0), has_rg.then_some(1.0)));
     // Only the commit itself has these words.
     assert_eq!(result(subjects[2]), (false, 0.0, Some(0.0), has_rg.then_some(0.0)));
-    assert_eq!(subjects[2].verdict, Verdict::Abstain);
+    assert_eq!(subjects[2].verdict, Confidence::Abstain);
     assert_eq!(
         Vec::from_iter(asked(QuestionKind::Impact).iter().map(|it| (it.score, it.reached))),
         [(1.0, Some(1.0 / 3.0))]
@@ -93,7 +93,7 @@ fn run(name: &str, misses: usize) -> QualityRun {
         input: String::new(),
         expected: Vec::new(),
         found: Vec::new(),
-        verdict: Verdict::Act,
+        verdict: Confidence::Act,
         printed_rate: Some(100),
         score: f64::from(number >= misses),
         baseline: Some(f64::from(number >= 10)),
@@ -126,7 +126,7 @@ fn judges_the_pooled_samples_and_meets_no_gate_without_samples() {
 #[test]
 fn judges_the_verdicts_and_compares_the_printed_rate_with_the_true_one() {
     let mut now = run("a", 4);
-    now.samples[80..].iter_mut().for_each(|it| it.verdict = Verdict::Abstain);
+    now.samples[80..].iter_mut().for_each(|it| it.verdict = Confidence::Abstain);
     now.samples[90..].iter_mut().for_each(|it| it.question = QuestionKind::Unrelated);
     let report = QualityReport::new(vec![now], &[run("a", 4)]);
     let gates = ["seek, top five", "abstains on unrelated", "abstains wrongly", "wrong among", "acts minus"];
@@ -152,7 +152,7 @@ fn notices_an_incremental_ingest_that_differs() {
             "unsteady/1"
         }
         fn extract(&self, _: &str, _: &[u8]) -> io::Result<Extraction> {
-            Ok(Extraction::empty(Outcome::Degraded, self.0.fetch_add(1, Ordering::Relaxed).to_string()))
+            Ok(Extraction::empty(ExtractionOutcome::Degraded, self.0.fetch_add(1, Ordering::Relaxed).to_string()))
         }
     }
     let project = shop();

@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
-use redlatch_brain_model::report::FindingState::{self, Ambiguous, Changed, Missing};
+use redlatch_brain_model::report::CitationFault::{self, Ambiguous, Changed, Missing};
 use redlatch_brain_model::{Citation, CitationKind, Symbol, SymbolKind};
 
 use super::past::{DocumentHistory, ParsedVersion};
@@ -24,7 +24,7 @@ pub(super) enum CitationValidity {
     /// The repository cannot show whether the citation is valid.
     Unchecked,
     /// A problem to report.
-    Invalid { state: FindingState, reason: String },
+    Invalid { state: CitationFault, reason: String },
 }
 
 pub(super) struct CitationChecker<'a> {

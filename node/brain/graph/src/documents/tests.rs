@@ -7,13 +7,13 @@ use crate::{PermittedPaths, ingest};
 const CODE: &str = "pub fn read_file() {}\n\npub fn write_file() {}\n\npub fn old_name() {}\n";
 const GUIDE: &str = "# Set up & run\n\nOne.\n\n# Usage\n\nTwo.\n\n# Usage\n\n<a id=\"later\"></a>\n";
 
-fn check(project: &Project, paths: &PermittedPaths, path: Option<&str>) -> Truth {
+fn check(project: &Project, paths: &PermittedPaths, path: Option<&str>) -> CitationReport {
     let snapshot = ingest(&project.repository, &project.plan(paths)).unwrap().snapshot;
     let request = Documents { path: path.map(str::to_owned), limit: None };
     project.view(&snapshot).documents(&request).unwrap().truth.unwrap()
 }
 
-fn findings(truth: &Truth) -> Vec<String> {
+fn findings(truth: &CitationReport) -> Vec<String> {
     truth.findings.iter().map(|it| format!("{:?} {}", it.state, it.cited)).collect()
 }
 

@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use std::fmt::Write as _;
 
 use minicbor::Encoder;
-use redlatch_brain_model::{CitationKind, Extraction, Extractor, FILE_BYTES_MAX, Outcome, SymbolKind};
+use redlatch_brain_model::{CitationKind, Extraction, Extractor, FILE_BYTES_MAX, ExtractionOutcome, SymbolKind};
 use rustc_hash::FxHashMap;
 
 use super::FileWithPage;
@@ -33,12 +33,12 @@ pub(super) fn read(
     let unread = |provider, outcome, reason: &str| (provider, Extraction::empty(outcome, reason), Vec::new());
     let provider = extractor.provider(&entry.path);
     let (provider, mut extraction, bytes) = match entry.mode {
-        EntryMode::Link => unread(NO_PARSER, Outcome::Unsupported, "a symbolic link"),
-        EntryMode::Submodule => unread(NO_PARSER, Outcome::Unsupported, "a submodule"),
+        EntryMode::Link => unread(NO_PARSER, ExtractionOutcome::Unsupported, "a symbolic link"),
+        EntryMode::Submodule => unread(NO_PARSER, ExtractionOutcome::Unsupported, "a submodule"),
         EntryMode::File => match repository.read(entry.blob)? {
-            Blob::Missing => unread(NO_PARSER, Outcome::Failed, "the clone lacks its content"),
+            Blob::Missing => unread(NO_PARSER, ExtractionOutcome::Failed, "the clone lacks its content"),
             Blob::TooLarge => {
-                unread(provider, Outcome::Unsupported, &format!("larger than {} MiB", FILE_BYTES_MAX >> 20))
+                unread(provider, ExtractionOutcome::Unsupported, &format!("larger than {} MiB", FILE_BYTES_MAX >> 20))
             }
             Blob::Bytes(bytes) => {
                 (provider, extractor.extract(&entry.path, &bytes).map_err(Error::io("run the parser"))?, bytes)

@@ -6,7 +6,7 @@ use std::os::unix::ffi::OsStrExt;
 
 use proptest::prelude::*;
 use proptest::test_runner::{Config, RngAlgorithm, TestRng, TestRunner};
-use redlatch_brain_model::{Extraction, FILE_BYTES_MAX, LimitKind, Outcome, Verdict};
+use redlatch_brain_model::{Extraction, FILE_BYTES_MAX, LimitKind, ExtractionOutcome, Confidence};
 
 use super::*;
 use crate::SnapshotCache;
@@ -69,7 +69,7 @@ fn a_later_ingest_parses_only_changed_blobs_and_those_of_another_provider() {
             }
         }
         fn extract(&self, _: &str, _: &[u8]) -> std::io::Result<Extraction> {
-            Ok(Extraction::empty(Outcome::Failed, "it has crashed"))
+            Ok(Extraction::empty(ExtractionOutcome::Failed, "it has crashed"))
         }
     }
     let project = Project::new();
@@ -83,7 +83,7 @@ fn a_later_ingest_parses_only_changed_blobs_and_those_of_another_provider() {
     let paths = PermittedPaths::all();
     let plan = IngestPlan { previous: Some(&second), extractor: &Newer, ..project.plan(&paths) };
     let IngestOutput { snapshot: third, timing } = ingest(&project.repository, &plan).unwrap();
-    assert_eq!((timing.parsed, third.files()[0].outcome), (1, Outcome::Failed));
+    assert_eq!((timing.parsed, third.files()[0].outcome), (1, ExtractionOutcome::Failed));
     assert!(third.mentions("alpha").unwrap().is_empty(), "nothing of a failed file enters the graph");
 }
 
@@ -101,7 +101,7 @@ fn every_entry_has_an_outcome_and_a_reason() {
 
     let snapshot = project.snapshot();
     let outcomes: Vec<_> = snapshot.files().iter().map(|it| (it.path.as_str(), it.outcome)).collect();
-    use Outcome::{Degraded, Failed, Ingested, Unsupported};
+    use ExtractionOutcome::{Degraded, Failed, Ingested, Unsupported};
     let expected = [
         ("broken.go", Degraded),
         ("caf\\xe9\n.rs", Ingested),
@@ -113,7 +113,7 @@ fn every_entry_has_an_outcome_and_a_reason() {
     ];
     assert_eq!(outcomes, expected);
     assert!((0..expected.len()).all(|it| !snapshot.extraction(it).unwrap().reason.is_empty()));
-    let limits = project.view(&snapshot).answer(Verdict::Verify, "").limits;
+    let limits = project.view(&snapshot).answer(Confidence::Verify, "").limits;
     assert_eq!(limits[0].text, "4 files not read: lost.rs, huge.c, link.py and 1 more");
 }
 
@@ -216,7 +216,7 @@ fn a_shallow_clone_is_a_limit_until_it_has_its_history() {
     );
     let (cache, paths) = (SnapshotCache::new(&folder.path().join("brain")), PermittedPaths::all());
     let get = || cache.get(&IndexedRepository::open(folder.path()).unwrap(), &project.plan(&paths)).unwrap().snapshot;
-    assert_eq!(project.view(&get()).answer(Verdict::Verify, "").limits[0].kind, LimitKind::ShallowHistory);
+    assert_eq!(project.view(&get()).answer(Confidence::Verify, "").limits[0].kind, LimitKind::ShallowHistory);
     git(folder.path(), &["fetch", "--quiet", "--unshallow"]);
     assert_eq!(get().digest(), project.snapshot().digest());
 }

@@ -6,7 +6,7 @@
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
-use redlatch_brain_model::{Answer, Context, Hit, HitKind, Limit, LimitKind, Lines, Verdict};
+use redlatch_brain_model::{BrainAnswer, Context, Hit, HitKind, Limit, LimitKind, Lines, Confidence};
 
 use crate::error::Error;
 use crate::view::{Place, View, bounded, counted, lines_of, not_listed, some_of};
@@ -26,7 +26,7 @@ struct Neighbours {
 
 /// An answer that is being filled.
 struct BudgetedAnswer {
-    answer: Answer,
+    answer: BrainAnswer,
     /// The bytes that are still free.
     budget: usize,
     /// The path and lines of each hit so far, to avoid duplicates.
@@ -54,13 +54,13 @@ impl View<'_> {
     ///
     /// # Errors
     /// [`Error::Invalid`] for a request over a limit, and if the snapshot or git cannot be read.
-    pub fn context(&self, request: &Context) -> Result<Answer, Error> {
+    pub fn context(&self, request: &Context) -> Result<BrainAnswer, Error> {
         if !(1..=ANCHORS_MAX).contains(&request.anchors.len()) {
             return Err(Error::Invalid(format!("name 1 to {ANCHORS_MAX} anchors")));
         }
         let budget = bounded("budget", request.budget, 16_000, 1_000_000)?;
         let mut budgeted =
-            BudgetedAnswer { answer: self.answer(Verdict::Act, "this is the source"), budget, listed: BTreeSet::new() };
+            BudgetedAnswer { answer: self.answer(Confidence::Act, "this is the source"), budget, listed: BTreeSet::new() };
         let mut locations = Vec::new();
         let mut unknown = Vec::new();
         let mut left_out = 0;
@@ -73,7 +73,7 @@ impl View<'_> {
             if found.iter().any(|it| it.file != found[0].file) {
                 let text = self.ambiguity(spec, &found);
                 budgeted.answer.limits.push(Limit { kind: LimitKind::AmbiguousName, text });
-                budgeted.answer.verdict = Verdict::Verify;
+                budgeted.answer.verdict = Confidence::Verify;
                 budgeted.answer.reason = format!("{spec} is ambiguous: name it as PATH:SYMBOL");
             }
             left_out += found.len().saturating_sub(LOCATIONS_MAX);
@@ -101,7 +101,7 @@ impl View<'_> {
             });
         }
         if !unknown.is_empty() {
-            answer.verdict = if locations.is_empty() { Verdict::Abstain } else { Verdict::Verify };
+            answer.verdict = if locations.is_empty() { Confidence::Abstain } else { Confidence::Verify };
             answer.reason = format!("{} that the code index could read", self.unknown(&some_of(unknown)));
         }
         Ok(answer)

@@ -19,7 +19,7 @@ mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use redlatch_brain_model::{Answer, Hit, HitKind, Impact, Limit, LimitKind, Verdict};
+use redlatch_brain_model::{BrainAnswer, Hit, HitKind, Impact, Limit, LimitKind, Confidence};
 
 use super::rank::{self, Weights};
 use crate::error::Error;
@@ -93,11 +93,11 @@ impl View<'_> {
     ///
     /// # Errors
     /// [`Error::Invalid`] for a request over a limit, and if the snapshot or git cannot be read.
-    pub fn impact(&self, request: &Impact) -> Result<Answer, Error> {
+    pub fn impact(&self, request: &Impact) -> Result<BrainAnswer, Error> {
         check_question(&request.target)?;
         let limit = bounded("limit", request.limit, 20, FILES_MAX)?;
         let spec = request.target.trim();
-        let mut answer = self.answer(Verdict::Abstain, self.unknown(spec));
+        let mut answer = self.answer(Confidence::Abstain, self.unknown(spec));
         answer.limits.extend(gaps::unparsed_callers(self.snapshot));
         let commits = commits_of(spec).filter(|_| self.snapshot.find(spec).is_none());
         let CodeChange { targets, walk, unparsed } = match commits {
@@ -121,7 +121,7 @@ impl View<'_> {
         }
         answer.limits.extend(self.unfollowed_warnings(&related).map(|text| Limit { kind: LimitKind::NamesOnly, text }));
         let has_unfollowed_uses = !related.hubs.is_empty() || related.name_matches().next().is_some();
-        answer.verdict = Verdict::Verify;
+        answer.verdict = Confidence::Verify;
         answer.reason = format!(
             "references lead to {}, and {} may need a change{}",
             counted(related.reached.len(), "file"),
@@ -135,7 +135,7 @@ impl View<'_> {
 
     /// Adds at most `limit` related files to `answer`, which already has the targets. The tests to run go before the
     /// targets, and the other files after them.
-    fn list_related(&self, related: &RelatedFiles, limit: usize, answer: &mut Answer) -> Result<(), Error> {
+    fn list_related(&self, related: &RelatedFiles, limit: usize, answer: &mut BrainAnswer) -> Result<(), Error> {
         let is_test = |file: FileId| {
             self.snapshot.files()[file].role == FileRole::Test
                 && (related.reached.contains_key(&file) || related.signals[file].is_named_alike)
@@ -203,7 +203,7 @@ impl View<'_> {
     }
 
     /// Resolves `spec` to locations, and adds each to `answer` as a target. Returns none if there are too many.
-    fn named_locations(&self, spec: &str, answer: &mut Answer) -> Result<Vec<Place>, Error> {
+    fn named_locations(&self, spec: &str, answer: &mut BrainAnswer) -> Result<Vec<Place>, Error> {
         let mut locations = self.places(spec)?;
         if locations.iter().any(|it| it.file != locations[0].file) {
             answer.limits.push(Limit { kind: LimitKind::AmbiguousName, text: self.ambiguity(spec, &locations) });

@@ -4,7 +4,7 @@
 //! `act`, `verify` or `abstain`.
 
 use redlatch_brain_model::{
-    Answer, Context, Hit, HitKind, Limit, LimitKind, North, Request, Seek, Symbol, SymbolKind, Verdict,
+    BrainAnswer, Context, Hit, HitKind, Limit, LimitKind, North, Request, Seek, Symbol, SymbolKind, Confidence,
 };
 
 use crate::error::Error;
@@ -21,7 +21,7 @@ const WEAK_HITS_MAX: usize = 3;
 const SEARCHED_LINES_MAX: usize = 20_000;
 
 struct ExplainedVerdict {
-    verdict: Verdict,
+    verdict: Confidence,
     reason: String,
 }
 
@@ -30,7 +30,7 @@ impl View<'_> {
     ///
     /// # Errors
     /// [`Error::Invalid`] for an empty or long question, and if the snapshot or git cannot be read.
-    pub fn seek(&self, request: &Seek) -> Result<Answer, Error> {
+    pub fn seek(&self, request: &Seek) -> Result<BrainAnswer, Error> {
         check_question(&request.words)?;
         let limit = bounded("limit", request.limit, 10, 100)?;
         let mut evidence = Evidence::gather(self.snapshot, &request.words)?;
@@ -38,7 +38,7 @@ impl View<'_> {
         let named = self.named_file(&request.words, &mut ranked)?;
         let ExplainedVerdict { verdict, reason } = match named {
             Some(file) => {
-                ExplainedVerdict { verdict: Verdict::Act, reason: format!("the question names {}", self.path(file)) }
+                ExplainedVerdict { verdict: Confidence::Act, reason: format!("the question names {}", self.path(file)) }
             }
             None => self.judge(&evidence, &ranked),
         };
@@ -48,7 +48,7 @@ impl View<'_> {
             let locations: Vec<Place> = name.definitions.iter().copied().map(Place::whole).collect();
             answer.limits.push(Limit { kind: LimitKind::AmbiguousName, text: self.ambiguity(&name.text, &locations) });
         }
-        let (hits, count) = if verdict == Verdict::Abstain {
+        let (hits, count) = if verdict == Confidence::Abstain {
             (&mut answer.weak_hits, limit.min(WEAK_HITS_MAX))
         } else {
             let left_out = ranked.len().saturating_sub(limit);
@@ -62,7 +62,7 @@ impl View<'_> {
     }
 
     /// Says where to start a task: returns the best hits of `seek`, and suggests the `context` query that reads them.
-    pub fn north(&self, request: &North) -> Result<Answer, Error> {
+    pub fn north(&self, request: &North) -> Result<BrainAnswer, Error> {
         let mut answer = self.seek(&Seek { words: request.task.clone(), limit: Some(BEST_FILES) })?;
         let anchors: Vec<String> = answer.hits.iter().take(NEXT_ANCHORS).map(|it| it.anchor.to_string()).collect();
         answer.next = (!anchors.is_empty()).then_some(Request::Context(Context { anchors, budget: None }));
@@ -89,14 +89,14 @@ impl View<'_> {
         let unique = ranked.first().and_then(|&(file, _)| Some((self.path(file), evidence.unique_name(file)?)));
         let are_all_words_known = unknown.is_empty();
         let reason = match (verdict, are_all_words_known, unique) {
-            (Verdict::Abstain, true, _) => {
+            (Confidence::Abstain, true, _) => {
                 "no file has enough of these words: ask with fewer words, or with a name".to_owned()
             }
-            (Verdict::Abstain, false, _) => format!("no file has {unknown}: ask with other words"),
+            (Confidence::Abstain, false, _) => format!("no file has {unknown}: ask with other words"),
             (_, false, _) => format!("these files fit the words, but no file has {unknown}"),
-            (Verdict::Act, true, Some((path, name))) => format!("only {path} defines {}", name.text),
-            (Verdict::Act, true, None) => "these files fit the words closely".to_owned(),
-            (Verdict::Verify, true, _) => "these files fit the words: read them first".to_owned(),
+            (Confidence::Act, true, Some((path, name))) => format!("only {path} defines {}", name.text),
+            (Confidence::Act, true, None) => "these files fit the words closely".to_owned(),
+            (Confidence::Verify, true, _) => "these files fit the words: read them first".to_owned(),
         };
         ExplainedVerdict { verdict, reason }
     }

@@ -1,6 +1,6 @@
 //! Tests of the queries, on a small shop.
 
-use redlatch_brain_model::{Answer, Context, HitKind, Impact, LimitKind, North, Request, Seek, Verdict};
+use redlatch_brain_model::{BrainAnswer, Context, HitKind, Impact, LimitKind, North, Request, Seek, Confidence};
 
 use crate::Error;
 use crate::testing::Project;
@@ -25,20 +25,20 @@ fn shop() -> Project {
     project
 }
 
-fn seek(project: &Project, words: &str) -> Answer {
+fn seek(project: &Project, words: &str) -> BrainAnswer {
     project.view(&project.snapshot()).seek(&Seek { words: words.to_owned(), limit: None }).unwrap()
 }
 
-fn impact(project: &Project, target: &str) -> Answer {
+fn impact(project: &Project, target: &str) -> BrainAnswer {
     project.view(&project.snapshot()).impact(&Impact { target: target.to_owned(), limit: None }).unwrap()
 }
 
-fn context(project: &Project, anchor: &str, budget: Option<u32>) -> Answer {
+fn context(project: &Project, anchor: &str, budget: Option<u32>) -> BrainAnswer {
     project.view(&project.snapshot()).context(&Context { anchors: vec![anchor.to_owned()], budget }).unwrap()
 }
 
 /// Kind, path and hops of each hit, sorted.
-fn listed(answer: &Answer) -> Vec<String> {
+fn listed(answer: &BrainAnswer) -> Vec<String> {
     let line =
         |it: &redlatch_brain_model::Hit| format!("{} {} {}", it.kind.word(), it.anchor.path, it.hops.unwrap_or(0));
     let mut lines: Vec<String> = answer.hits.iter().map(line).collect();
@@ -46,7 +46,7 @@ fn listed(answer: &Answer) -> Vec<String> {
     lines
 }
 
-fn has_limit(answer: &Answer, kind: LimitKind) -> bool {
+fn has_limit(answer: &BrainAnswer, kind: LimitKind) -> bool {
     answer.limits.iter().any(|it| it.kind == kind)
 }
 
@@ -55,10 +55,10 @@ fn seek_acts_on_a_name_with_one_definition_in_any_spelling_and_on_a_path() {
     let project = shop();
     for words in ["add_tax", "where is AddTax?"] {
         let answer = seek(&project, words);
-        assert_eq!((answer.verdict, answer.hits[0].anchor.to_string()), (Verdict::Act, "shop/tax.py:6-7".to_owned()));
+        assert_eq!((answer.verdict, answer.hits[0].anchor.to_string()), (Confidence::Act, "shop/tax.py:6-7".to_owned()));
     }
     let answer = seek(&project, "Cart.PY");
-    assert_eq!((answer.verdict, answer.hits[0].anchor.to_string()), (Verdict::Act, "shop/cart.py:1-4".to_owned()));
+    assert_eq!((answer.verdict, answer.hits[0].anchor.to_string()), (Confidence::Act, "shop/cart.py:1-4".to_owned()));
 }
 
 #[test]
@@ -75,7 +75,7 @@ fn seek_finds_stems_sections_and_the_words_of_earlier_commits() {
     let project = shop();
     let first = |words| {
         let answer = seek(&project, words);
-        assert_eq!(answer.verdict, Verdict::Verify, "{words}");
+        assert_eq!(answer.verdict, Confidence::Verify, "{words}");
         (answer.hits[0].anchor.path.clone(), answer.hits[0].name.clone().unwrap_or_default())
     };
     assert_eq!(first("retry deliveries"), ("shop/mail.py".to_owned(), "send".to_owned()));
@@ -87,7 +87,7 @@ fn seek_finds_stems_sections_and_the_words_of_earlier_commits() {
 #[test]
 fn seek_does_not_act_on_an_ambiguous_name() {
     let answer = seek(&shop(), "main");
-    assert!(answer.verdict == Verdict::Verify && has_limit(&answer, LimitKind::AmbiguousName));
+    assert!(answer.verdict == Confidence::Verify && has_limit(&answer, LimitKind::AmbiguousName));
 }
 
 #[test]
@@ -95,7 +95,7 @@ fn seek_abstains_on_foreign_words_and_on_an_unknown_name_of_known_words() {
     let project = shop();
     for words in ["rotate the kubernetes ingress certificate order", "tax_total", "?!"] {
         let answer = seek(&project, words);
-        assert_eq!((answer.verdict, answer.hits.len()), (Verdict::Abstain, 0), "{words}");
+        assert_eq!((answer.verdict, answer.hits.len()), (Confidence::Abstain, 0), "{words}");
     }
     let guessed = seek(&project, "rotate the kubernetes ingress certificate order");
     assert!((1..=3).contains(&guessed.weak_hits.len()), "{guessed:?}");
@@ -141,9 +141,9 @@ fn impact_follows_a_private_function_through_its_callers_for_three_hops() {
 #[test]
 fn an_empty_impact_never_says_act() {
     let answer = impact(&shop(), "shop/mail.py");
-    assert_eq!((answer.verdict, answer.hits.len()), (Verdict::Verify, 1));
+    assert_eq!((answer.verdict, answer.hits.len()), (Confidence::Verify, 1));
     assert!(has_limit(&answer, LimitKind::NamesOnly));
-    assert_eq!(impact(&shop(), "no_such_thing").verdict, Verdict::Abstain);
+    assert_eq!(impact(&shop(), "no_such_thing").verdict, Confidence::Abstain);
 }
 
 #[test]
@@ -184,7 +184,7 @@ fn impact_abstains_if_a_changed_source_file_is_unread_and_says_when_it_lists_onl
     let part = project.view(&snapshot).impact(&Impact { target: "tax.py".to_owned(), limit: Some(1) }).unwrap();
     assert!(part.hits.len() == 2 && has_limit(&part, LimitKind::Truncated));
     project.commit("Break", &[("shop/tax.py", &"\0\u{1}\u{2}".repeat(99))]);
-    assert_eq!(impact(&project, "HEAD~..HEAD").verdict, Verdict::Abstain);
+    assert_eq!(impact(&project, "HEAD~..HEAD").verdict, Confidence::Abstain);
 }
 
 #[test]

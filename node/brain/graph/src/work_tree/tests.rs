@@ -22,7 +22,7 @@ fn read(top: &Path) -> WorkTree {
     WorkTree::read(&IndexedRepository::open(top).unwrap(), &top.join("cache"))
 }
 
-fn impact(top: &Path, target: &str) -> Answer {
+fn impact(top: &Path, target: &str) -> BrainAnswer {
     let (tree, extractor) = (read(top), &InProcessExtractor);
     let (repository, commit) = (tree.repository(), tree.commit().unwrap());
     let plan =
@@ -35,7 +35,7 @@ fn impact(top: &Path, target: &str) -> Answer {
     answer
 }
 
-fn listed(answer: &Answer) -> Vec<&str> {
+fn listed(answer: &BrainAnswer) -> Vec<&str> {
     let mut paths = Vec::from_iter(answer.hits.iter().map(|it| it.anchor.path.as_str()));
     paths.sort_unstable();
     paths
@@ -133,7 +133,7 @@ fn abstains_if_a_part_of_the_change_is_not_read() {
     let grow = |path: &str, bytes| fs::File::create(top.join(path)).unwrap().set_len(bytes).unwrap();
     let assert_abstains = |words: &str| {
         let answer = impact(top, CHANGE);
-        assert!(answer.verdict == Verdict::Abstain && format!("{:?}", answer.limits).contains(words), "{answer:?}");
+        assert!(answer.verdict == Confidence::Abstain && format!("{:?}", answer.limits).contains(words), "{answer:?}");
     };
     grow("retry.py", FILE_BYTES_MAX + 1);
     assert_abstains("not read: retry.py");

@@ -5,7 +5,7 @@ use std::process::Command;
 use super::*;
 use crate::testing::Project;
 
-fn xray(project: &Project, ratified: &[(&str, &[&str])]) -> Xray {
+fn xray(project: &Project, ratified: &[(&str, &[&str])]) -> BlockReport {
     let block = |(name, paths): &(&str, &[&str])| Block {
         name: (*name).to_owned(),
         paths: paths.iter().map(|it| (*it).to_owned()).collect(),
@@ -76,7 +76,7 @@ fn reports_each_kind_of_drift_until_the_blocks_fit() {
     ];
     assert_eq!(Vec::from_iter(found.drift.iter().map(|it| (it.kind, it.block.as_deref(), it.path.as_str()))), expected);
     assert_eq!(Vec::from_iter(found.suggestions.iter().map(|it| it.paths.join(" "))), ["src/*.py"]);
-    assert_eq!(xray(&project, &[("pay", &["src/pay", "src/fee.py", "src/store/rows.py"]), others]), Xray::default());
+    assert_eq!(xray(&project, &[("pay", &["src/pay", "src/fee.py", "src/store/rows.py"]), others]), BlockReport::default());
 }
 
 #[test]

@@ -7,9 +7,9 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use redlatch_brain_graph::words;
-use redlatch_brain_model::record::{Kind, Soul};
+use redlatch_brain_model::record::{RecordKind, Soul};
 use redlatch_brain_model::report::Documents;
-use redlatch_brain_model::{Answer, Context, HitKind, Impact, Limit, LimitKind, North, Seek, Verdict};
+use redlatch_brain_model::{BrainAnswer, Context, HitKind, Impact, Limit, LimitKind, North, Seek, Confidence};
 
 use super::recall::{Memory, truncated};
 use super::{Call, is_within, members};
@@ -43,7 +43,7 @@ struct Interest<'a> {
 }
 
 /// The paths of an answer's hits, with the targets first.
-fn paths(answer: &Answer) -> Vec<String> {
+fn paths(answer: &BrainAnswer) -> Vec<String> {
     // An impact lists its tests first, but the notes and locks of its targets matter most.
     let mut hits = Vec::from_iter(&answer.hits);
     hits.sort_by_key(|it| it.kind != HitKind::Target);
@@ -51,24 +51,24 @@ fn paths(answer: &Answer) -> Vec<String> {
 }
 
 impl Call<'_> {
-    pub(super) fn seek(&self, request: &Seek) -> Result<Answer, Error> {
+    pub(super) fn seek(&self, request: &Seek) -> Result<BrainAnswer, Error> {
         let answer = self.brain.view.seek(request)?;
         let files = paths(&answer).into_iter().take(FIRST_HITS).collect();
         self.advise(answer, &Interest { words: &request.words, files, ..Interest::default() })
     }
 
-    pub(super) fn impact(&self, request: &Impact) -> Result<Answer, Error> {
+    pub(super) fn impact(&self, request: &Impact) -> Result<BrainAnswer, Error> {
         self.advise_on_change(self.brain.view.impact(request)?, None)
     }
 
     /// Adds the blocks, notes and locks for the answer's hits, and for `new_file`, a file that does not exist yet.
-    pub(super) fn advise_on_change(&self, mut answer: Answer, new_file: Option<&String>) -> Result<Answer, Error> {
+    pub(super) fn advise_on_change(&self, mut answer: BrainAnswer, new_file: Option<&String>) -> Result<BrainAnswer, Error> {
         let files: Vec<String> = new_file.cloned().into_iter().chain(paths(&answer)).collect();
         answer.blocks = self.blocks_of(&files);
         self.advise(answer, &Interest { locked: files.clone(), files, ..Interest::default() })
     }
 
-    pub(super) fn context(&self, request: &Context) -> Result<Answer, Error> {
+    pub(super) fn context(&self, request: &Context) -> Result<BrainAnswer, Error> {
         let answer = self.brain.view.context(request)?;
         let used: usize = answer.hits.iter().filter_map(|it| it.data.as_ref()).map(String::len).sum();
         let budget = (request.budget.unwrap_or(CONTEXT_BYTES) as usize).saturating_sub(used);
@@ -77,7 +77,7 @@ impl Call<'_> {
         self.advise(answer, &Interest { files, budget: Some(budget), ..Interest::default() })
     }
 
-    pub(super) fn north(&self, request: &North) -> Result<Answer, Error> {
+    pub(super) fn north(&self, request: &North) -> Result<BrainAnswer, Error> {
         let mut answer = self.brain.view.north(request)?;
         let files = paths(&answer);
         answer.blocks = self.blocks_of(&files);
@@ -95,7 +95,7 @@ impl Call<'_> {
 
     /// Adds the locks and notes that `interest` selects, and for `north` the soul. If the answer abstains but a note
     /// matches the words of the question, the verdict becomes `verify`.
-    fn advise(&self, mut answer: Answer, interest: &Interest<'_>) -> Result<Answer, Error> {
+    fn advise(&self, mut answer: BrainAnswer, interest: &Interest<'_>) -> Result<BrainAnswer, Error> {
         // The hits need only the snapshot. So if the store is broken, return them with a warning instead of failing.
         let memory = match self.memory() {
             Ok(memory) => memory,
@@ -107,7 +107,7 @@ impl Call<'_> {
         };
         let is_wanted =
             |lock: &&Entry| lock.body.paths.iter().any(|path| interest.locked.iter().any(|it| is_within(it, path)));
-        let locks: Vec<&Entry> = current(&memory, Kind::Lock).filter(is_wanted).collect();
+        let locks: Vec<&Entry> = current(&memory, RecordKind::Lock).filter(is_wanted).collect();
         let notes = self.ranked_notes(&memory, interest);
         let found = locks.len() + notes.len();
         let mut budget = interest.budget.unwrap_or(usize::MAX);
@@ -122,15 +122,15 @@ impl Call<'_> {
         let shown = locks.into_iter().take(RECORDS_MAX).chain(fitting);
         answer.records = shown.map(|entry| memory.show(entry)).collect::<Result<_, _>>()?;
         answer.limits.extend(truncated(found - answer.records.len(), "list them with recall"));
-        if answer.verdict == Verdict::Abstain && notes.iter().any(|(rank, _)| rank.terms > 0) {
-            answer.verdict = Verdict::Verify;
+        if answer.verdict == Confidence::Abstain && notes.iter().any(|(rank, _)| rank.terms > 0) {
+            answer.verdict = Confidence::Verify;
             answer.reason = "no file matches, but a note does".to_owned();
             answer.weak_hits.clear();
             // Drop the hit rate: it was measured for `abstain`, and no rate is measured for notes.
             answer.hit_rate = None;
         }
         if interest.is_orientation
-            && let Some(soul) = current(&memory, Kind::Soul).next()
+            && let Some(soul) = current(&memory, RecordKind::Soul).next()
         {
             self.add_soul(&memory, soul, &mut answer)?;
         }
@@ -139,7 +139,7 @@ impl Call<'_> {
 
     /// The notes that matter, best first. Among equal notes the newest is first.
     fn ranked_notes<'m>(&self, memory: &'m Memory<'_>, interest: &Interest<'_>) -> Vec<(Rank, &'m Entry)> {
-        let notes: Vec<&Entry> = current(memory, Kind::Note).collect();
+        let notes: Vec<&Entry> = current(memory, RecordKind::Note).collect();
         if notes.is_empty() {
             return Vec::new();
         }
@@ -182,7 +182,7 @@ impl Call<'_> {
 
     /// Adds the soul document to `answer`, with counts of its fresh and broken citations. If the document has changed
     /// or is gone since the record `soul` was stored, only that record is added.
-    fn add_soul(&self, memory: &Memory<'_>, soul: &Entry, answer: &mut Answer) -> Result<(), Error> {
+    fn add_soul(&self, memory: &Memory<'_>, soul: &Entry, answer: &mut BrainAnswer) -> Result<(), Error> {
         let view = self.brain.view;
         let record = memory.show(soul)?;
         let Some(path) = record.anchors.first().map(|it| it.path.clone()).filter(|_| record.changed.is_empty()) else {
@@ -219,6 +219,6 @@ struct Rank {
 }
 
 /// The records of a kind that apply to the caller and are still valid, newest first.
-fn current<'m>(memory: &'m Memory<'_>, kind: Kind) -> impl Iterator<Item = &'m Entry> {
+fn current<'m>(memory: &'m Memory<'_>, kind: RecordKind) -> impl Iterator<Item = &'m Entry> {
     memory.reached().rev().map(|it| &**it).filter(move |it| it.body.kind == kind && memory.is_current(it))
 }

@@ -4,8 +4,8 @@
 //! turns a patch into a candidate commit, but only if the agent has a valid mark for every file that the patch touches.
 //! The commit uses those marks up.
 
-use redlatch_brain_model::record::{Apply, Candidate, Mark, Prove, Touched};
-use redlatch_brain_model::{Answer, Impact, Verdict};
+use redlatch_brain_model::record::{Apply, Candidate, ProofMark, Prove, TouchedFile};
+use redlatch_brain_model::{BrainAnswer, Impact, Confidence};
 use redlatch_types::Digest;
 
 use super::{Call, is_within};
@@ -22,13 +22,13 @@ const TARGET_BYTES_MAX: usize = 4_096;
 impl Call<'_> {
     /// The mark that the caller would get now for the file at `path`. `blob` is the git id of the file's content, or
     /// `None` for a file that does not exist yet.
-    fn mark(&self, path: &str, blob: Option<String>) -> Mark {
+    fn mark(&self, path: &str, blob: Option<String>) -> ProofMark {
         let brain = &self.brain;
         // The generation alone does not identify a snapshot, because a clone restarts that counter when its cache is
         // removed. So the scope includes the snapshot's digest too.
         let scope =
             serde_json::json!([brain.name, brain.paths.patterns(), self.mission_id(), brain.view.snapshot.digest()]);
-        Mark {
+        ProofMark {
             agent: self.caller.subject.clone(),
             scope: Digest::of(scope.to_string().as_bytes()).to_string(),
             path: path.to_owned(),
@@ -39,7 +39,7 @@ impl Call<'_> {
     }
 
     /// Answers with the impact of changing the target, and stores a mark for the target's file.
-    pub(super) fn prove(&self, request: &Prove) -> Result<Answer, Error> {
+    pub(super) fn prove(&self, request: &Prove) -> Result<BrainAnswer, Error> {
         at_most("bytes in the target", request.target.len(), TARGET_BYTES_MAX)?;
         let view = self.brain.view;
         let target = request.target.trim();
@@ -60,11 +60,11 @@ impl Call<'_> {
             marks.push(mark.clone());
             at_most("unused marks", marks.iter().filter(|it| it.agent == mark.agent).count(), MARKS_MAX)
         })?;
-        Ok(Answer { mark: Some(mark), ..answer })
+        Ok(BrainAnswer { mark: Some(mark), ..answer })
     }
 
     /// The answer of `prove` for a path that is not in the snapshot. Fails if the path is a folder or is not served.
-    fn new_file(&self, path: &str) -> Result<Answer, Error> {
+    fn new_file(&self, path: &str) -> Result<BrainAnswer, Error> {
         let view = self.brain.view;
         let reason = match view.snapshot.files().iter().find(|it| is_within(&it.path, path)) {
             // `is_within` ignores letter case, so a match of equal length is the same path in another case.
@@ -77,7 +77,7 @@ impl Call<'_> {
             None => format!("{path} is a new file, so nothing depends on it"),
         };
         if self.brain.paths.permits(path) {
-            Ok(view.answer(Verdict::Verify, reason))
+            Ok(view.answer(Confidence::Verify, reason))
         } else {
             Err(Error::Refused(format!("{path} is outside the served paths")))
         }
@@ -85,7 +85,7 @@ impl Call<'_> {
 
     /// Creates a commit from the patch, and uses up the caller's marks for the touched files. A request without a
     /// message is only a preview, which lists the touched files.
-    pub(super) fn apply(&self, request: &Apply) -> Result<Answer, Error> {
+    pub(super) fn apply(&self, request: &Apply) -> Result<BrainAnswer, Error> {
         let view = self.brain.view;
         let message = request.message.as_deref().map(plain_text);
         if message.as_ref().is_some_and(|it| it.is_empty() || it.len() > TEXT_BYTES_MAX || it.contains('\0')) {
@@ -96,9 +96,9 @@ impl Call<'_> {
         let Some(message) = message else {
             let candidate =
                 Candidate { files: self.touched(&differences, &self.brain.marks.all()?), ..Candidate::default() };
-            return Ok(Answer {
+            return Ok(BrainAnswer {
                 candidate: Some(candidate),
-                ..view.answer(Verdict::Verify, "this is a preview: add a message to create the commit")
+                ..view.answer(Confidence::Verify, "this is a preview: add a message to create the commit")
             });
         };
         self.brain.marks.change(|marks| {
@@ -112,9 +112,9 @@ impl Call<'_> {
             marks.retain(|mark| mark.agent != self.caller.subject || files.iter().all(|it| it.path != mark.path));
             let (commit, pack) = patched.commit(&message, &self.caller.subject, &self.email(), self.now_ms / 1_000)?;
             let candidate = Candidate { files, commit: Some(commit), pack: Some(hex::encode(pack)) };
-            let mut answer = Answer {
+            let mut answer = BrainAnswer {
                 candidate: Some(candidate),
-                ..view.answer(Verdict::Act, "the commit is on no branch: it lands by the ordinary decision")
+                ..view.answer(Confidence::Act, "the commit is on no branch: it lands by the ordinary decision")
             };
             if !self.caller.is_remote {
                 receive(view.repository, &mut answer)?;
@@ -124,7 +124,7 @@ impl Call<'_> {
     }
 
     /// Describes each file that the patch touches: how it changes and, if the caller lacks a valid mark for it, why.
-    fn touched(&self, differences: &[Difference], marks: &[Mark]) -> Vec<Touched> {
+    fn touched(&self, differences: &[Difference], marks: &[ProofMark]) -> Vec<TouchedFile> {
         let touched = |it: &Difference| {
             let change = match (&it.old, it.is_deleted) {
                 (None, _) => "added",
@@ -132,7 +132,7 @@ impl Call<'_> {
                 _ => "changed",
             };
             let unproven = why_void(marks, &self.mark(&it.path, it.old.clone()));
-            Touched { path: it.path.clone(), change: change.to_owned(), unproven: unproven.map(str::to_owned) }
+            TouchedFile { path: it.path.clone(), change: change.to_owned(), unproven: unproven.map(str::to_owned) }
         };
         differences.iter().map(touched).collect()
     }

@@ -5,9 +5,9 @@
 //! unchanged. A worker asks for them before a run.
 
 use redlatch_brain_model::garden::{FreshNotes, Garden};
-use redlatch_brain_model::record::{Kind, Record, State};
+use redlatch_brain_model::record::{RecordKind, Record, RecordState};
 use redlatch_brain_model::report::{Blocks, Documents};
-use redlatch_brain_model::{Answer, Block, Outcome, Request, Seek, Verdict};
+use redlatch_brain_model::{BrainAnswer, Block, ExtractionOutcome, Request, Seek, Confidence};
 
 use super::recall::truncated;
 use super::{Brain, Call, members};
@@ -30,7 +30,7 @@ impl Brain<'_> {
     ///
     /// # Errors
     /// If the snapshot is damaged.
-    pub fn garden(&self, known: Garden, now_ms: u64) -> Result<Answer, Error> {
+    pub fn garden(&self, known: Garden, now_ms: u64) -> Result<BrainAnswer, Error> {
         let caller = Caller::default();
         let call = Call { brain: *self, caller: &caller, mission: None, now_ms };
         let mut reason = "`recall notes`, `documents` and `blocks` list what is counted".to_owned();
@@ -45,11 +45,11 @@ impl Brain<'_> {
             }
         };
         let garden = Garden {
-            stale_notes: count(known.stale_notes, "notes", &|| Ok(call.notes_in(State::Stale)?.len().try_into().ok()))?,
+            stale_notes: count(known.stale_notes, "notes", &|| Ok(call.notes_in(RecordState::Stale)?.len().try_into().ok()))?,
             broken_citations: count(known.broken_citations, "citations", &|| call.count_citations())?,
             block_drift: count(known.block_drift, "drift", &|| call.count_drift())?,
         };
-        Ok(Answer { garden: Some(garden), ..self.view.answer(Verdict::Verify, reason) })
+        Ok(BrainAnswer { garden: Some(garden), ..self.view.answer(Confidence::Verify, reason) })
     }
 }
 
@@ -59,7 +59,7 @@ impl Call<'_> {
     fn count_citations(&self) -> Result<Option<u32>, Error> {
         let view = self.brain.view;
         let count = view.documents(&Documents::default())?.truth.map(|it| it.missing);
-        let mut failed = view.snapshot.files().iter().filter(|it| it.outcome == Outcome::Failed);
+        let mut failed = view.snapshot.files().iter().filter(|it| it.outcome == ExtractionOutcome::Failed);
         let unread_document = failed.find(|it| MARKDOWN.iter().any(|end| it.path.to_lowercase().ends_with(*end)));
         match (count, unread_document) {
             (Some(0), Some(file)) => Err(Error::Invalid(format!("the brain cannot read {}", file.path))),
@@ -84,10 +84,10 @@ impl Call<'_> {
     }
 
     /// The current notes that apply to the caller and are in this state, newest first.
-    fn notes_in(&self, state: State) -> Result<Vec<Record>, Error> {
+    fn notes_in(&self, state: RecordState) -> Result<Vec<Record>, Error> {
         let memory = self.memory()?;
         let mut notes = Vec::new();
-        for entry in memory.reached().rev().filter(|it| it.body.kind == Kind::Note && memory.is_current(it)) {
+        for entry in memory.reached().rev().filter(|it| it.body.kind == RecordKind::Note && memory.is_current(it)) {
             notes.push(memory.show(entry)?);
         }
         notes.retain(|it| it.state == state);
@@ -95,13 +95,13 @@ impl Call<'_> {
     }
 
     /// Lists the fresh notes on the requested paths. Notes on the files that best match the task's words come first.
-    pub(super) fn fresh_notes(&self, request: &FreshNotes) -> Result<Answer, Error> {
+    pub(super) fn fresh_notes(&self, request: &FreshNotes) -> Result<BrainAnswer, Error> {
         if request.paths.iter().map(|it| it.len() + 1).sum::<usize>() > PATTERN_BYTES_MAX {
             return Err(Error::Invalid(format!("the paths have more than {PATTERN_BYTES_MAX} bytes: name folders")));
         }
         // The paths are patterns, which match files in the same way as the paths of a block.
         let covers = members(&Block { name: String::new(), paths: request.paths.clone() });
-        let mut records = self.notes_in(State::Fresh)?;
+        let mut records = self.notes_in(RecordState::Fresh)?;
         records.retain(|note| note.anchors.iter().any(|it| request.paths.is_empty() || covers(&it.path)));
         let hits = match self.brain.view.seek(&Seek { words: request.task.clone(), limit: None }) {
             // `seek` refuses an empty or very long task. The notes then stay in their order, newest first.
@@ -112,9 +112,9 @@ impl Call<'_> {
             let best_rank = hits.iter().position(|hit| note.anchors.iter().any(|it| it.path == hit.anchor.path));
             best_rank.unwrap_or(usize::MAX)
         });
-        let mut answer = self.brain.view.answer(Verdict::Verify, "records are claims of their authors");
+        let mut answer = self.brain.view.answer(Confidence::Verify, "records are claims of their authors");
         answer.limits.extend(truncated(records.len().saturating_sub(NOTES_MAX), "name fewer paths"));
         records.truncate(NOTES_MAX);
-        Ok(Answer { records, ..answer })
+        Ok(BrainAnswer { records, ..answer })
     }
 }

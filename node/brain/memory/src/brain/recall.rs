@@ -12,8 +12,8 @@ use std::sync::Arc;
 
 use redlatch_base::short_id::{LookupError, ShortId};
 use redlatch_brain_graph::{IngestPlan, View, ingest};
-use redlatch_brain_model::record::{Kind, Query, Recall, Record, State};
-use redlatch_brain_model::{Answer, Context, Impact, Limit, LimitKind, North, Seek, Verdict};
+use redlatch_brain_model::record::{RecordKind, Query, Recall, Record, RecordState};
+use redlatch_brain_model::{BrainAnswer, Context, Impact, Limit, LimitKind, North, Seek, Confidence};
 
 use super::{Brain, Call};
 use crate::entry::{Body, Entry};
@@ -46,7 +46,7 @@ impl<'a> Call<'a> {
     /// Whether a record applies to the caller. Locks apply to everyone, and so do records written outside a mission.
     /// Any other record applies only inside its own mission.
     pub(super) fn reaches(&self, body: &Body) -> bool {
-        body.kind == Kind::Lock || body.mission.is_none() || body.mission.as_ref() == self.mission_id()
+        body.kind == RecordKind::Lock || body.mission.is_none() || body.mission.as_ref() == self.mission_id()
     }
 
     /// Whether all files and folders that the record refers to are within the served paths.
@@ -95,7 +95,7 @@ impl<'a> Call<'a> {
             {
                 memory.successors.insert(of.clone(), entry.clone());
             }
-            let is_reply_to_hidden = body.kind == Kind::Reply && body.of.as_ref().is_some_and(|it| hidden.contains(it));
+            let is_reply_to_hidden = body.kind == RecordKind::Reply && body.of.as_ref().is_some_and(|it| hidden.contains(it));
             if self.is_served(body) && !is_reply_to_hidden {
                 memory.entries.push(entry.clone());
             } else {
@@ -108,11 +108,11 @@ impl<'a> Call<'a> {
     }
 
     /// Shows the requested record with its history, or lists the latest records if the request has no id.
-    pub(super) fn recall(&self, request: &Recall) -> Result<Answer, Error> {
+    pub(super) fn recall(&self, request: &Recall) -> Result<BrainAnswer, Error> {
         let memory = self.memory()?;
         // Here a maintainer may also read the records of other missions. Queries such as `seek` never show those.
         let is_visible = |it: &&Arc<Entry>| self.reaches(&it.body) || self.is_maintainer();
-        let mut answer = self.brain.view.answer(Verdict::Verify, "records are claims of their authors");
+        let mut answer = self.brain.view.answer(Confidence::Verify, "records are claims of their authors");
         let listed: Vec<&Arc<Entry>> = match &request.id {
             Some(id) => {
                 let entry = memory.find(id, is_visible)?;
@@ -125,7 +125,7 @@ impl<'a> Call<'a> {
             None => {
                 let is_listed = |it: &&Arc<Entry>| match request.kind {
                     Some(kind) => it.body.kind == kind && (request.all || memory.is_current(it)),
-                    None => request.all || (memory.is_current(it) && it.body.kind != Kind::Reply),
+                    None => request.all || (memory.is_current(it) && it.body.kind != RecordKind::Reply),
                 };
                 memory.entries.iter().filter(is_visible).filter(is_listed).collect()
             }
@@ -134,14 +134,14 @@ impl<'a> Call<'a> {
         answer.records = latest.iter().map(|it| memory.show(it)).collect::<Result<_, _>>()?;
         answer.limits.extend(truncated(older.len(), "name a kind, or find notes with seek"));
         if listed.is_empty() {
-            answer.verdict = Verdict::Abstain;
+            answer.verdict = Confidence::Abstain;
             answer.reason = "there is no such record".to_owned();
         }
         Ok(answer)
     }
 
     /// Runs the query of a perspective at its commit, within the paths that are served now.
-    pub(super) fn open(&self, body: &Body, query: Query, commit: &str) -> Result<Answer, Error> {
+    pub(super) fn open(&self, body: &Body, query: Query, commit: &str) -> Result<BrainAnswer, Error> {
         let mut view = self.brain.view;
         let rebuilt_snapshot;
         if commit != view.snapshot.commit().to_string() {
@@ -182,7 +182,7 @@ impl Memory<'_> {
         } else if !self.foreign.contains(&note.id) {
             let served = brain.organism.served.get(origin);
             let is_served = note.body.pins.iter().all(|pin| served.is_some_and(|it| it.permits(&pin.anchor.path)));
-            if audit.body.kind != Kind::Promotion || !is_served {
+            if audit.body.kind != RecordKind::Promotion || !is_served {
                 return;
             }
             self.foreign.insert(note.id.clone());
@@ -232,7 +232,7 @@ impl Memory<'_> {
     }
 
     /// The state of a record before its anchors are checked. So this never returns `Stale`.
-    fn standing(&self, entry: &Entry) -> State {
+    fn standing(&self, entry: &Entry) -> RecordState {
         let body = &entry.body;
         let call = &self.call;
         let successor_kind = self.successors.get(&entry.id).map(|it| it.body.kind);
@@ -240,22 +240,22 @@ impl Memory<'_> {
         let latest_audit = self.audits.get(&entry.note.as_deref().unwrap_or(entry).id);
         let has_mission_ended = body.mission.as_ref().is_some_and(|it| !call.brain.organism.is_open(it));
         match body.kind {
-            Kind::Report if successor_kind == Some(Kind::Reply) => State::Settled,
-            _ if successor_kind.is_some() => State::Superseded,
-            Kind::Report => State::Open,
-            Kind::Promotion | Kind::Rejection if latest_audit.is_some_and(|it| it.id != entry.id) => State::Superseded,
+            RecordKind::Report if successor_kind == Some(RecordKind::Reply) => RecordState::Settled,
+            _ if successor_kind.is_some() => RecordState::Superseded,
+            RecordKind::Report => RecordState::Open,
+            RecordKind::Promotion | RecordKind::Rejection if latest_audit.is_some_and(|it| it.id != entry.id) => RecordState::Superseded,
             // This brain cannot check a foreign note's anchors. The note holds until it is rejected.
-            Kind::Note if self.is_foreign(entry) => match latest_audit.map(|it| it.body.kind) {
-                Some(Kind::Promotion) => State::Unchecked,
-                _ => State::Superseded,
+            RecordKind::Note if self.is_foreign(entry) => match latest_audit.map(|it| it.body.kind) {
+                Some(RecordKind::Promotion) => RecordState::Unchecked,
+                _ => RecordState::Superseded,
             },
-            _ if has_mission_ended || body.expires_ms().is_some_and(|it| it <= call.now_ms) => State::Expired,
-            _ => State::Fresh,
+            _ if has_mission_ended || body.expires_ms().is_some_and(|it| it <= call.now_ms) => RecordState::Expired,
+            _ => RecordState::Fresh,
         }
     }
 
     pub(super) fn is_current(&self, entry: &Entry) -> bool {
-        !matches!(self.standing(entry), State::Superseded | State::Settled | State::Expired)
+        !matches!(self.standing(entry), RecordState::Superseded | RecordState::Settled | RecordState::Expired)
     }
 
     /// Converts a record to the form that answers show, with its anchors checked against the snapshot.
@@ -265,7 +265,7 @@ impl Memory<'_> {
         let mut changed = Vec::new();
         for pin in &body.pins {
             // These anchors refer to another repository or to the saved query's commit, so they are not checked.
-            let found = if self.is_foreign(entry) || body.kind == Kind::Perspective {
+            let found = if self.is_foreign(entry) || body.kind == RecordKind::Perspective {
                 Found::Fresh(pin.anchor.clone())
             } else {
                 pin.find(&self.call.brain.view)?
@@ -276,7 +276,7 @@ impl Memory<'_> {
                     continue;
                 }
                 // A soul only says which document to show, so an edit of that document does not make it stale.
-                Found::Changed if body.kind == Kind::Soul => None,
+                Found::Changed if body.kind == RecordKind::Soul => None,
                 Found::Changed => Some("has changed"),
                 Found::Gone => Some("is gone"),
             };
@@ -285,16 +285,16 @@ impl Memory<'_> {
         }
         let standing = self.standing(entry);
         // A trail's successor is its next step, not a replacement. So an earlier step is still fresh or stale.
-        let is_continued_trail = standing == State::Superseded && body.kind == Kind::Trail;
-        let state = if standing != State::Fresh && !is_continued_trail {
+        let is_continued_trail = standing == RecordState::Superseded && body.kind == RecordKind::Trail;
+        let state = if standing != RecordState::Fresh && !is_continued_trail {
             standing
         } else if changed.is_empty() {
-            State::Fresh
+            RecordState::Fresh
         } else {
-            State::Stale
+            RecordState::Stale
         };
         // The audit tells from which repository a shared note comes.
-        let is_shared = |it: &&Arc<Entry>| it.body.kind == Kind::Promotion || self.is_foreign(entry);
+        let is_shared = |it: &&Arc<Entry>| it.body.kind == RecordKind::Promotion || self.is_foreign(entry);
         let audit =
             if body.is_audit() { Some(entry) } else { self.audits.get(&entry.id).filter(is_shared).map(Arc::as_ref) };
         Ok(Record {

@@ -8,8 +8,8 @@
 
 use std::sync::Arc;
 
-use redlatch_brain_model::record::{Kind, Query, Remember, State};
-use redlatch_brain_model::{Answer, Verdict};
+use redlatch_brain_model::record::{RecordKind, Query, Remember, RecordState};
+use redlatch_brain_model::{BrainAnswer, Confidence};
 use redlatch_types::limits::MINUTE_MS;
 
 use super::Call;
@@ -28,18 +28,18 @@ fn refuse_unless(holds: bool, reason: &str) -> Result<(), Error> {
 impl Call<'_> {
     /// The mission that a new record of this kind belongs to. `None` if the caller works in no mission, or if records
     /// of this kind never belong to a mission.
-    fn mission_for(&self, kind: Kind) -> Option<String> {
-        self.mission_id().filter(|_| matches!(kind, Kind::Note | Kind::Trail | Kind::Perspective | Kind::Lock)).cloned()
+    fn mission_for(&self, kind: RecordKind) -> Option<String> {
+        self.mission_id().filter(|_| matches!(kind, RecordKind::Note | RecordKind::Trail | RecordKind::Perspective | RecordKind::Lock)).cloned()
     }
 
     /// Builds and checks the requested record, and returns it for the author to sign. Stores nothing.
-    pub(super) fn draft(&self, request: &Remember) -> Result<Answer, Error> {
+    pub(super) fn draft(&self, request: &Remember) -> Result<BrainAnswer, Error> {
         check_sizes(&request.text, request.on.len(), &request.evidence)?;
         let view = self.brain.view;
         let kind = request.kind;
         let memory = self.memory()?;
         let previous = request.of.as_ref().map(|id| memory.find(id, |it| self.reaches(&it.body))).transpose()?;
-        let query = request.query.or((kind == Kind::Perspective).then_some(Query::Seek));
+        let query = request.query.or((kind == RecordKind::Perspective).then_some(Query::Seek));
         let mut body = Body {
             repository: self.brain.name.to_owned(),
             kind,
@@ -59,7 +59,7 @@ impl Call<'_> {
             // An audit embeds the signed note. `previous` is that note, or an earlier audit that embeds it.
             body.note = previous.map(|it| it.note.as_ref().unwrap_or(it).line());
         }
-        if kind == Kind::Soul && body.of.is_none() {
+        if kind == RecordKind::Soul && body.of.is_none() {
             // A new soul replaces the current one, even if the request does not say so.
             body.of =
                 memory.reached().rfind(|it| it.body.kind == kind && memory.is_current(it)).map(|it| it.id.clone());
@@ -70,9 +70,9 @@ impl Call<'_> {
             // Run the query once, so that a query that fails is not saved.
             self.open(&body, *query, commit)?;
         }
-        Ok(Answer {
+        Ok(BrainAnswer {
             draft: Some(body.json()),
-            ..view.answer(Verdict::Verify, "nothing is stored until the author signs the draft")
+            ..view.answer(Confidence::Verify, "nothing is stored until the author signs the draft")
         })
     }
 
@@ -82,9 +82,9 @@ impl Call<'_> {
         let view = &self.brain.view;
         let path_of = |spec: &String| if spec.contains(':') { Ok(view.anchor(spec)?.path) } else { plain_path(spec) };
         match (body.kind, previous.filter(|_| on.is_empty())) {
-            (Kind::Lock, Some(lock)) => body.paths = lock.body.paths.clone(),
-            (Kind::Lock, None) => body.paths = on.iter().map(path_of).collect::<Result<_, _>>()?,
-            (Kind::Note, Some(note)) => {
+            (RecordKind::Lock, Some(lock)) => body.paths = lock.body.paths.clone(),
+            (RecordKind::Lock, None) => body.paths = on.iter().map(path_of).collect::<Result<_, _>>()?,
+            (RecordKind::Note, Some(note)) => {
                 body.pins = note.body.pins.iter().map(|it| it.renewed(view)).collect::<Result<_, _>>()?
             }
             _ => body.pins = on.iter().map(|it| Pin::new(view, it)).collect::<Result<_, _>>()?,
@@ -97,7 +97,7 @@ impl Call<'_> {
     }
 
     /// Verifies and stores a signed draft. `signed` is the record's line in hexadecimal.
-    pub(super) fn store(&self, signed: &str) -> Result<Answer, Error> {
+    pub(super) fn store(&self, signed: &str) -> Result<BrainAnswer, Error> {
         let line = hex::decode(signed).map_err(|_| Error::Invalid("a signed record must be hexadecimal".to_owned()))?;
         let entry = Arc::new(Entry::open(&line).map_err(|error| Error::Refused(error.to_string()))?);
         let body = &entry.body;
@@ -116,7 +116,7 @@ impl Call<'_> {
         let revision = store.insert(&entry, |entries| draft_check.and_then(|()| self.check_revision(body, entries)))?;
         let records = vec![self.memory()?.show(&entry)?];
         let reason = format!("the {} is stored", body.kind.word());
-        Ok(Answer { records, revision: Some(revision), ..self.brain.view.answer(Verdict::Act, reason) })
+        Ok(BrainAnswer { records, revision: Some(revision), ..self.brain.view.answer(Confidence::Act, reason) })
     }
 
     /// Checks that the draft is recent, and that the caller may still write it.
@@ -144,7 +144,7 @@ impl Call<'_> {
 
     /// Checks that the caller may write this record.
     fn check(&self, body: &Body, memory: &Memory<'_>) -> Result<(), Error> {
-        use Kind::{Lock, Note, Promotion, Rejection, Reply, Report, Soul};
+        use RecordKind::{Lock, Note, Promotion, Rejection, Reply, Report, Soul};
         refuse_unless(self.is_served(body), "the record names a file outside the served paths")?;
         refuse_unless(body.kind != Soul || self.is_maintainer(), "only a maintainer chooses the soul")?;
         let Some(id) = &body.of else { return Ok(()) };
@@ -185,7 +185,7 @@ impl Call<'_> {
                 "a note needs a maintainer as its author, or another subject must verify and promote it",
             )?;
             refuse_unless(
-                memory.show(note)?.state == State::Fresh,
+                memory.show(note)?.state == RecordState::Fresh,
                 "the note is stale or superseded: promote a fresh revision",
             )?;
         }

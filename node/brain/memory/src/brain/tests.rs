@@ -12,7 +12,7 @@ use std::process::Command;
 
 use redlatch_brain_extract::InProcessExtractor;
 use redlatch_brain_graph::{IngestPlan, IndexedRepository, Snapshot, ingest};
-use redlatch_brain_model::record::{Record, State};
+use redlatch_brain_model::record::{Record, RecordState};
 use redlatch_service::store::SimDisk;
 use redlatch_types::{Digest, SigningKey};
 use serde_json::{Value, json};
@@ -88,7 +88,7 @@ fn mission(id: &str, agent: &str) -> Mission {
     }
 }
 
-fn states(answer: &Answer) -> Vec<(&str, State)> {
+fn states(answer: &BrainAnswer) -> Vec<(&str, RecordState)> {
     answer.records.iter().map(|it| (it.text.as_str(), it.state)).collect()
 }
 
@@ -153,13 +153,13 @@ impl World {
         }
     }
 
-    fn answer(&self, subject: &str, request: &Request) -> Result<Answer, Error> {
+    fn answer(&self, subject: &str, request: &Request) -> Result<BrainAnswer, Error> {
         let World { name, paths, store, shared, marks, organism, .. } = self;
         let caller = Caller { subject: subject.to_owned(), mission: None, is_remote: self.is_remote };
         Brain { view: self.view(), name, paths, store, shared, marks, organism }.answer(request, &caller, self.now_ms)
     }
 
-    fn ask(&self, subject: &str, request: Value) -> Result<Answer, Error> {
+    fn ask(&self, subject: &str, request: Value) -> Result<BrainAnswer, Error> {
         self.answer(subject, &serde_json::from_value(request).unwrap())
     }
 
@@ -177,7 +177,7 @@ impl World {
         self.remember(subject, json!({ "text": text, "on": [on] })).unwrap()
     }
 
-    fn recall(&self, subject: &str, request: Value) -> Answer {
+    fn recall(&self, subject: &str, request: Value) -> BrainAnswer {
         self.ask(subject, json!({ "recall": request })).unwrap()
     }
 
@@ -185,11 +185,11 @@ impl World {
         self.recall("mia", json!({ "id": id })).records.into_iter().find(|it| it.id == id).unwrap()
     }
 
-    fn seek(&self, subject: &str, words: &str) -> Answer {
+    fn seek(&self, subject: &str, words: &str) -> BrainAnswer {
         self.ask(subject, json!({ "seek": { "words": words } })).unwrap()
     }
 
-    fn north(&self, subject: &str) -> Answer {
+    fn north(&self, subject: &str) -> BrainAnswer {
         self.ask(subject, json!({ "north": { "task": "change give_up" } })).unwrap()
     }
 }

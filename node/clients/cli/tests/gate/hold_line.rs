@@ -9,7 +9,7 @@ use redlatch_base::transport::{Credentials, Limits, Listener, Routes, caller, se
 use redlatch_proto::v1;
 use redlatch_proto::v1::hold_line_server::{HoldLine, HoldLineServer};
 use redlatch_types::limits::MINUTE_MS;
-use redlatch_types::records::{ActionClass, PermitBeat, RedScope, ScopeState, SentinelLine};
+use redlatch_types::records::{ActionClass, PermitBeat, RedScope, ScopeState, SentinelHealth};
 use redlatch_types::{Canonical, Digest, Envelope, IntentDigest, OutboxEpoch, Scope};
 use tonic::{Request, Response, Status};
 
@@ -77,7 +77,7 @@ impl HoldLine for FakeActuator {
         let beat = PermitBeat {
             nonce: Digest(request.into_inner().nonce.try_into().expect("32 bytes")),
             held,
-            sentinel: SentinelLine::Beating,
+            sentinel: SentinelHealth::Beating,
             seen_outbox_epoch: OutboxEpoch(0),
         };
         let scope = state.scope.expect("the actuator must be running");

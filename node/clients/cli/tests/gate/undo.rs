@@ -198,7 +198,7 @@ async fn undoes_only_orders_from_a_majority_with_a_receipt() {
     let [a, b, _] = bench.first_commits();
     let marker = bench.cluster.lock().world.state.authority.issued.marker;
     let landing = bench.cluster.lock().world.intent(intent);
-    let (old, new) = landing.payload.swap().expect("a landing");
+    let (old, new) = landing.payload.old_and_new_head().expect("a landing");
     let invented = RollbackOrder {
         transaction_id: redlatch_types::TransactionId(Digest::of(b"nobody's")),
         marker: marker.next(),

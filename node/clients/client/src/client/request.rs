@@ -195,12 +195,12 @@ pub(crate) fn stored_digest(leaf: &[u8]) -> Result<EventId, Failure> {
 /// The client's command that the event answers.
 fn origination(event: &Event) -> Option<&Origination> {
     match event {
-        Event::Frozen(.., Some(origin))
-        | Event::Withdrawn(_, origin)
-        | Event::Queue(_, Some(origin))
-        | Event::ChallengeIssued(.., origin)
-        | Event::MissionsRecorded(_, origin) => Some(origin),
-        Event::Mission(event) => match &event.basis {
+        Event::Frozen { origination: Some(origin), .. }
+        | Event::Withdrawn { origination: origin, .. }
+        | Event::Queue { origination: Some(origin), .. }
+        | Event::ChallengeIssued { origination: origin, .. }
+        | Event::MissionsRecorded { origination: origin, .. } => Some(origin),
+        Event::Mission { record: event } => match &event.basis {
             MissionBasis::Command(origin) => Some(origin),
             _ => None,
         },

@@ -55,48 +55,48 @@ impl SubjectSigner {
     pub fn freeze(&self, stamp: &Stamp, request: &RequestIdentity, proposal: &ActionProposal) -> Vec<u8> {
         let payload = Bytes(proposal.to_canonical());
         let record = CommandHeader { block_id: proposal.block_id(), ..self.header(stamp, request, &payload) };
-        RawCommand::FreezeIntent(self.sign(stamp.scope, &record), payload).to_canonical()
+        RawCommand::FreezeIntent { envelope: self.sign(stamp.scope, &record), payload }.to_canonical()
     }
 
     /// Builds a signed Withdraw command.
     pub fn withdraw(&self, stamp: &Stamp, request: &RequestIdentity, withdrawal: &Withdrawal) -> Vec<u8> {
         let payload = Bytes(withdrawal.to_canonical());
         let envelope = self.envelope(stamp, request, &payload);
-        RawCommand::Withdraw(envelope, payload).to_canonical()
+        RawCommand::Withdraw { envelope, payload }.to_canonical()
     }
 
     /// Builds a signed OpenChallenge command.
     pub(crate) fn challenge(&self, stamp: &Stamp, request: &RequestIdentity, question: &ChallengeRequest) -> Vec<u8> {
         let payload = Bytes(question.to_canonical());
         let envelope = self.envelope(stamp, request, &payload);
-        RawCommand::OpenChallenge(envelope, payload).to_canonical()
+        RawCommand::OpenChallenge { envelope, payload }.to_canonical()
     }
 
     /// Builds a signed RequestCheck command.
     pub(crate) fn request_check(&self, stamp: &Stamp, request: &RequestIdentity, check: &CheckRequest) -> Vec<u8> {
         let payload = Bytes(check.to_canonical());
         let envelope = self.envelope(stamp, request, &payload);
-        RawCommand::RequestCheck(envelope, payload).to_canonical()
+        RawCommand::RequestCheck { envelope, payload }.to_canonical()
     }
 
     /// Builds a signed command about evidence.
     pub(crate) fn evidence(&self, stamp: &Stamp, request: &RequestIdentity, act: &EvidenceAct) -> Vec<u8> {
         let payload = Bytes(act.to_canonical());
         let envelope = self.envelope(stamp, request, &payload);
-        RawCommand::Evidence(envelope, payload).to_canonical()
+        RawCommand::Evidence { envelope, payload }.to_canonical()
     }
 
     /// Builds a signed command about the landing queue.
     pub fn queue(&self, stamp: &Stamp, request: &RequestIdentity, act: &QueueAct) -> Vec<u8> {
         let payload = Bytes(act.to_canonical());
-        RawCommand::Queue(self.envelope(stamp, request, &payload), payload).to_canonical()
+        RawCommand::Queue { envelope: self.envelope(stamp, request, &payload), payload }.to_canonical()
     }
 
     /// Builds a signed command about a mission.
     pub(crate) fn mission(&self, stamp: &Stamp, request: &RequestIdentity, command: &MissionCommand) -> Vec<u8> {
         let payload = Bytes(command.to_canonical());
         let envelope = self.envelope(stamp, request, &payload);
-        RawCommand::Mission(envelope, payload).to_canonical()
+        RawCommand::Mission { envelope, payload }.to_canonical()
     }
 
     /// The failure of a command that needs a repository, if the subject may use no repository.

@@ -21,7 +21,7 @@ use redlatch_proto::v1::leaf_at::At;
 use redlatch_types::SubjectId;
 use redlatch_types::event::Event;
 use redlatch_types::policy::RequiredSigners;
-use redlatch_types::receipt::{Receipt, Verified, verify_for};
+use redlatch_types::receipt::{Receipt, VerifiedReceipt, verify_for};
 
 use crate::answer::AutonomyReport;
 use crate::client::Client;
@@ -128,7 +128,7 @@ impl Client {
 
     /// Fetches and verifies a tree head that covers every leaf written so far. The nodes' signatures suffice, because
     /// a demotion must not wait for witnesses.
-    pub async fn fresh_tree_head(&self) -> Result<Verified, Failure> {
+    pub async fn fresh_tree_head(&self) -> Result<VerifiedReceipt, Failure> {
         let size = self.signed_status().await?.record().tree_size;
         let last = At::Position(size.saturating_sub(1));
         let receipt = self.nodes.receipt_for(last, RequiredSigners::Nodes, self.left()).await?;

@@ -191,7 +191,7 @@ fn rules_after(rules: &InForce, change: &ActionPayload) -> InForce {
         ActionPayload::KeyChange(change) => {
             let (removed_id, added_key) = match &**change {
                 KeyPayload::Enrol(key) => (None, Some(key)),
-                KeyPayload::Rotate(old, key) => (Some(old), Some(key)),
+                KeyPayload::Rotate { old_id: old, key } => (Some(old), Some(key)),
                 KeyPayload::Revoke(old) => (Some(old), None),
             };
             after.human_keys.retain(|it| Some(&it.id()) != removed_id);
@@ -330,7 +330,7 @@ mod tests {
     fn warns_of_scopes_that_leave_too_few_approvers() {
         let mut rules = crate::in_force::InForce::of_genesis(redlatch_kit::genesis_of_init()).expect("a mode");
         for (subject, warning) in [("gate", "can approve in ops"), ("deputy", "cannot decide without approver")] {
-            let moved = SubjectPayload::Rescope(redlatch_kit::id(subject), vec![redlatch_kit::id("ops")]);
+            let moved = SubjectPayload::Rescope { subject_id: redlatch_kit::id(subject), scopes: vec![redlatch_kit::id("ops")] };
             let change = ActionPayload::SubjectChange(Box::new(moved));
             for level in [TEAM_LEVEL - 1, TEAM_LEVEL] {
                 rules.feature_level = level;

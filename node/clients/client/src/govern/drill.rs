@@ -251,8 +251,8 @@ fn with_stop_hint(failure: Failure) -> Failure {
 
 #[cfg(test)]
 mod tests {
-    use redlatch_types::GroundNumber;
-    use redlatch_types::event::{Ground, GroundCause};
+    use redlatch_types::StopNumber;
+    use redlatch_types::event::{StopInForce, StopCause};
 
     use super::*;
 
@@ -269,8 +269,8 @@ mod tests {
         let with_grant = ClientIdentity { subject_id: rules.grants[0].0.subject_id.clone(), ..operator.clone() };
         assert!(refusal(&with_grant, &rules).contains("lower the grant"));
 
-        let cause = GroundCause::Latch(redlatch_types::LatchNumber(1));
-        rules.grounds.push(Ground { number: GroundNumber(1), scopes: vec![RedScope::Everything], cause });
+        let cause = StopCause::Latch(redlatch_types::LatchNumber(1));
+        rules.grounds.push(StopInForce { number: StopNumber(1), scopes: vec![RedScope::Everything], cause });
         assert!(refusal(&operator, &rules).contains("during a stop"));
         rules.feature_level = redlatch_types::limits::WORK_LEVEL - 1;
         assert!(refusal(&operator, &rules).contains("feature level"));

@@ -41,13 +41,13 @@ use redlatch_journal::IndexKey;
 use redlatch_journal::decide::names_every_ground;
 use redlatch_link::nodes::CallError;
 use redlatch_proto::v1;
-use redlatch_types::event::{Accepted, Event};
+use redlatch_types::event::{Acceptance, Event};
 use redlatch_types::limits::INTENT_TTL_MS_MAX;
 use redlatch_types::records::{
     ActionPayload, AmendPayload, AuthorityVariant, AutonomyGrant, ClientIdentity, EnrolledKey, ExternalResource,
     GrantPayload, KeyPayload, Mode, PromotionPayload, ResetPayload, SubjectPayload, SwapPayload, Text, Tier,
 };
-use redlatch_types::{AutonomyEpoch, Canonical, Digest, EventId, GroundNumber, IntentDigest, Name, SubjectId};
+use redlatch_types::{AutonomyEpoch, Canonical, Digest, EventId, StopNumber, IntentDigest, Name, SubjectId};
 
 use crate::answer::ProposedIntent;
 use crate::client::Client;
@@ -209,7 +209,7 @@ async fn freeze(
         }
     };
     let digest = match submitted.accepted().map_err(refused)? {
-        Accepted::Frozen(digest) => digest,
+        Acceptance::Frozen(digest) => digest,
         other => return Err(unexpected_answer(&other)),
     };
     let variant = authority_variant(client, digest).await?;
@@ -274,7 +274,7 @@ pub async fn propose_once(client: &Client, mut payload: ActionPayload) -> Result
     let proposal = intent::proposal(&signer, &in_force, payload, None, state_time)?;
     let request = RequestIdentity::unrepeatable();
     match intent::submit(client, &signer, proposal, &request, ttl_seconds).await?.accepted().map_err(refused)? {
-        Accepted::Frozen(digest) => Ok(digest),
+        Acceptance::Frozen(digest) => Ok(digest),
         other => Err(unexpected_answer(&other)),
     }
 }
@@ -319,7 +319,7 @@ async fn authority_variant(client: &Client, digest: IntentDigest) -> Result<Auth
     let absent = || CallError::Absent(format!("the freeze of {digest}"));
     let (_, bytes) = client.leaf(&IndexKey::Frozen(digest)).await?;
     match Event::from_canonical(&bytes) {
-        Ok(Event::Frozen(_, _, intent, _)) => Ok(intent.required_authority_variant),
+        Ok(Event::Frozen { intent, .. }) => Ok(intent.required_authority_variant),
         _ => Err(absent().into()),
     }
 }
@@ -345,7 +345,7 @@ async fn build_action(
         ProposedChange::Evidence(it) => it.payload(client, in_force).await?,
         ProposedChange::RemoveEvidence => evidence::removal(in_force)?,
         ProposedChange::DemoteGrant { grant: name, tier } => {
-            grant(GrantPayload::Demote(grants::id_of(in_force, name)?, *tier))
+            grant(GrantPayload::Demote { grant_id: grants::id_of(in_force, name)?, tier: *tier })
         }
         ProposedChange::RenewGrant(it) => grant(GrantPayload::Renew(it.payload(in_force, now)?)),
         ProposedChange::RestoreGrants(it) => grant(GrantPayload::Restore(it.payload(in_force)?)),
@@ -357,7 +357,7 @@ async fn build_action(
         }
         ProposedChange::RevokeSubject(id) => subject(SubjectPayload::Revoke(id.clone())),
         ProposedChange::EnrolKey(file) => key(KeyPayload::Enrol(key_record(file)?)),
-        ProposedChange::RotateKey { key: id, file } => key(KeyPayload::Rotate(*id, key_record(file)?)),
+        ProposedChange::RotateKey { key: id, file } => key(KeyPayload::Rotate { old_id: *id, key: key_record(file)? }),
         ProposedChange::RevokeKey(id) => key(KeyPayload::Revoke(*id)),
         ProposedChange::Constitution(file) => amend(constitution::edited(file, in_force, now, reporter)?),
         ProposedChange::Check(it) => amend(check::amended(it, in_force, now)?),
@@ -409,7 +409,7 @@ fn rescoped(
     for scope in scopes.iter().filter(is_new) {
         reporter.notice(format!("no subject has the scope {scope} yet: check its spelling"));
     }
-    Ok(SubjectPayload::Rescope(name.clone(), scopes.to_vec()))
+    Ok(SubjectPayload::Rescope { subject_id: name.clone(), scopes: scopes.to_vec() })
 }
 
 fn find_subject<'a>(in_force: &'a InForce, name: &SubjectId) -> Result<&'a ClientIdentity, Failure> {
@@ -507,9 +507,9 @@ pub fn key_record(path: &Path) -> Result<EnrolledKey, Failure> {
 /// Builds the reset of the stops with the numbers `stops`, or of all stops if that list is empty. Warns if the
 /// journal will not carry out this reset.
 fn reset(cause: &str, stops: &[u64], in_force: &InForce, reporter: &Reporter) -> Result<ResetPayload, Failure> {
-    let mut numbers: Vec<GroundNumber> = match stops {
+    let mut numbers: Vec<StopNumber> = match stops {
         [] => in_force.grounds.iter().map(|it| it.number).collect(),
-        named => named.iter().map(|it| GroundNumber(*it)).collect(),
+        named => named.iter().map(|it| StopNumber(*it)).collect(),
     };
     numbers.sort();
     numbers.dedup();

@@ -23,7 +23,7 @@ use redlatch_base::world;
 use redlatch_journal::IndexKey;
 use redlatch_journal::mission::WorkerRun;
 use redlatch_proto::v1::leaf_at::At;
-use redlatch_types::event::{Accepted, Event};
+use redlatch_types::event::{Acceptance, Event};
 use redlatch_types::records::{
     CheckTerms, Contract, GitRef, MissionAct, MissionBasis, MissionChange, MissionCommand, MissionEventRecord,
     ProofMethod, RunAct, RunChange, Stall,
@@ -223,7 +223,7 @@ impl Assignment {
             self.client.for_call().await?.submit_stamped(&self.signer, request, COMMAND_TTL_MS, sign).await
         };
         match through_outage(submit).await?.accepted().map_err(refused)? {
-            Accepted::Mission(_, head) => Ok(head),
+            Acceptance::Mission { event_number: head, .. } => Ok(head),
             other => Err(unexpected_answer(&other)),
         }
     }
@@ -253,7 +253,7 @@ impl Assignment {
             self.client.for_call().await?.proven_event(at).await
         };
         match through_outage(read).await?.0 {
-            Event::Mission(event) if (event.mission, event.head) == (mission, head) => Ok(*event),
+            Event::Mission { record: event } if (event.mission, event.head) == (mission, head) => Ok(*event),
             _ => Err(unproven("an event of the mission")),
         }
     }

@@ -32,7 +32,7 @@ use redlatch_journal::IndexKey;
 use redlatch_link::nodes::CallError;
 use redlatch_proto::v1::leaf_at::At;
 use redlatch_types::command::RawCommand;
-use redlatch_types::event::{Accepted, Event};
+use redlatch_types::event::{Acceptance, Event};
 use redlatch_types::records::{
     CommitMarker, EffectClaim, EffectOutcome, Intent, OutcomeKind, PositiveTransaction, Text,
 };
@@ -133,7 +133,7 @@ impl Committed {
         let at = |key: IndexKey| At::IndexKey(key.to_bytes());
         let (frozen, _) = client.proven_event(at(IndexKey::Frozen(digest))).await?;
         let capability = match fetch_event(client, IndexKey::Authorized(digest)).await? {
-            Event::Authorized(body) => body.capability_id,
+            Event::Authorized { authorization: body } => body.capability_id,
             _ => return Err(not_committed()),
         };
         let id = PositiveTransaction::id_of(&capability);
@@ -141,7 +141,7 @@ impl Committed {
         fetch_event(client, IndexKey::Committed(id)).await?;
         let (committed, origin) = client.proven_event(at(IndexKey::Committed(id))).await?;
         match (frozen, committed) {
-            (Event::Frozen(found, _, intent, _), Event::Committed(marker))
+            (Event::Frozen { digest: found, intent, .. }, Event::Committed { marker })
                 if found == digest && intent.digest() == digest && marker.intent_digest == digest =>
             {
                 Ok(Committed { intent: *intent, marker: *marker, history: origin.history })
@@ -154,7 +154,7 @@ impl Committed {
     fn swap(&self) -> Result<(&Bytes, &Bytes), Failure> {
         let payload = &self.intent.payload;
         let refuse = |text: String| Failure::new(ExitCode::Refused, text);
-        match (payload.land(), payload.swap()) {
+        match (payload.land(), payload.old_and_new_head()) {
             (None, Some(swap)) => Ok(swap),
             (Some(_), _) => Err(refuse("an effector cannot claim a landing".to_owned())
                 .hint("its git gate claims it when the branch is pushed: run redlatch land")),
@@ -228,7 +228,7 @@ async fn claim(
     let command = RawCommand::ClaimEffect(signer.sign(scope, &claim));
     let token = Token { history: committed.history, marker: claim.marker };
     match submit(client, &command).await {
-        Ok(Accepted::EffectClaimed(marker)) if marker == claim.marker => {}
+        Ok(Acceptance::EffectClaimed(marker)) if marker == claim.marker => {}
         Ok(other) => return Err(unexpected_answer(&other)),
         Err(failure) => return Err(not_claimed(failure, intent, key)),
     }
@@ -356,7 +356,7 @@ struct ReportTarget {
 
 impl ReportTarget {
     fn of_effect(committed: &Committed, claim: &EffectClaim) -> ReportTarget {
-        let heads = committed.intent.payload.swap();
+        let heads = committed.intent.payload.old_and_new_head();
         let (failed, done) = heads.map_or_else(Default::default, |(old, new)| (old.clone(), new.clone()));
         ReportTarget {
             transaction_id: claim.transaction_id,
@@ -386,7 +386,7 @@ impl ReportTarget {
         })?;
         let key = IndexKey::Committed(order.transaction_id);
         let (event, _) = client.proven_event(At::IndexKey(key.to_bytes())).await?;
-        if !matches!(event, Event::RollbackOrdered(found) if *found == order) {
+        if !matches!(event, Event::RollbackOrdered { order: found } if *found == order) {
             let text = "the nodes show a rollback order that is not in the journal";
             return Err(Failure::new(ExitCode::Error, text));
         }
@@ -432,6 +432,6 @@ async fn report(client: &Client, signer: &SubjectSigner, record: &EffectOutcome)
     Ok(EffectReportView { transaction: record.transaction_id.to_string(), outcome: record.outcome.to_string() })
 }
 
-async fn submit(client: &Client, command: &RawCommand) -> Result<Accepted, Failure> {
+async fn submit(client: &Client, command: &RawCommand) -> Result<Acceptance, Failure> {
     client.submit(command).await?.accepted().map_err(refused)
 }

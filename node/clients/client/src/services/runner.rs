@@ -388,7 +388,7 @@ impl Client {
     pub async fn proven_job(&self, key: Vec<u8>) -> Result<ProvenJob, Failure> {
         let client = self.for_call().await?;
         let (event, _) = client.proven_event(At::IndexKey(key)).await?;
-        let Event::CheckRequested(job, origin) = event else {
+        let Event::CheckRequested { job, origination: origin } = event else {
             return Err(Failure::new(ExitCode::Error, format!("unexpected leaf from a node: {}", event.word())));
         };
         let name = job.check.repository.as_str();

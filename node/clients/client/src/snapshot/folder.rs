@@ -30,7 +30,7 @@ use redlatch_types::checkpoint::Checkpoint;
 use redlatch_types::event::Event;
 use redlatch_types::merkle::leaf_hash;
 use redlatch_types::note::Note;
-use redlatch_types::policy::{Group, Policy, RequiredSigners};
+use redlatch_types::policy::{CosignerGroup, Policy, RequiredSigners};
 use redlatch_types::records::{Genesis, Roster};
 use redlatch_types::roster_chain::RosterChain;
 use redlatch_types::time::rfc3339;
@@ -118,7 +118,7 @@ impl SignedHead {
 }
 
 /// The members of a group that have signed a head.
-fn signers(head: &Note, group: Option<&Group>) -> Vec<String> {
+fn signers(head: &Note, group: Option<&CosignerGroup>) -> Vec<String> {
     let members = group.into_iter().flat_map(|it| &it.members);
     let signed = members.filter(|it| head.signatures().iter().any(|line| it.key.is_named_by(line)));
     signed.map(|it| it.label.clone()).collect()

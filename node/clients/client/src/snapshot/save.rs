@@ -334,7 +334,7 @@ async fn checkpoint(client: &Client) -> Result<Note, Failure> {
     let mut leaves = Tail::new(&client.nodes, first);
     let until = Monotonic::now().plus(client.deadline());
     while let Some(leaf) = leaves.next(until).await? {
-        if let Ok(Event::StateRoot(_)) = Event::from_canonical(&leaf.leaf) {
+        if let Ok(Event::StateRoot { .. }) = Event::from_canonical(&leaf.leaf) {
             return head_over(client, &client.nodes, leaf.position).await;
         }
     }
@@ -375,7 +375,7 @@ async fn head_over(client: &Client, nodes: &Nodes, position: u64) -> Result<Note
         let text = format!("invalid receipt from a node: {error}");
         Failure::new(ExitCode::Error, text)
     })?;
-    Ok(receipt.proof.head)
+    Ok(receipt.proof.tree_head)
 }
 
 fn other_journal(folder: &TileFolder, head: &Checkpoint) -> Failure {

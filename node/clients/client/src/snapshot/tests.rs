@@ -113,7 +113,7 @@ fn keeps_the_act_that_began_the_history_for_nodes_that_join_later() {
     let begun = world.state.begin_history(&act).expect("the act must follow");
     let link = Receipt {
         leaf: begun.leaves[0].clone(),
-        proof: TlogProof { index: begun.first_leaf, hashes: Vec::new(), head: head(&world, VERIFIERS.len()) },
+        proof: TlogProof { index: begun.first_leaf, hashes: Vec::new(), tree_head: head(&world, VERIFIERS.len()) },
     };
     folder.store_rosters(&[link]).expect("written");
     let stored = Envelope::from_canonical(&fs::read(&path).expect("a file"))
@@ -140,9 +140,9 @@ fn names_the_first_bad_leaf() {
 
     let committed = world.events.iter().position(|it| it.word() == "committed");
     let committed = committed.expect("the journal must have a landing");
-    let Event::Committed(mut marker) = world.events[committed].clone() else { panic!("another event") };
+    let Event::Committed { mut marker } = world.events[committed].clone() else { panic!("another event") };
     marker.marker = marker.marker.next();
-    replace_leaf(&folder, committed, Event::Committed(marker).to_canonical());
+    replace_leaf(&folder, committed, Event::Committed { marker }.to_canonical());
     let found = fault(&folder);
     let expected = format!("leaf {committed} (committed) is bad");
     assert!(found.starts_with(&expected), "{found}");

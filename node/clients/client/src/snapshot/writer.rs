@@ -90,7 +90,7 @@ impl<'a> LeafWriter<'a> {
     /// Adds a leaf, and writes each file that it completes. `is_stored` says that the leaf's bundle is on disk already.
     fn append(&mut self, leaf: Vec<u8>, is_stored: bool) -> Result<(), Failure> {
         let event = Event::from_canonical(&leaf).ok();
-        if let Some(Event::Bootstrapped(_, genesis)) = &event {
+        if let Some(Event::Bootstrapped { envelope: genesis, .. }) = &event {
             self.folder.store_genesis(genesis)?;
         }
         if let Some(roster) = event.as_ref().and_then(Event::roster) {

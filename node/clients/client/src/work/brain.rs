@@ -20,7 +20,7 @@ use redlatch_base::Ignore;
 use redlatch_base::config::ENV_PREFIX;
 use redlatch_base::exit::ExitCode;
 use redlatch_base::world;
-use redlatch_brain_model::{Answer, Request};
+use redlatch_brain_model::{BrainAnswer, Request};
 use tokio::io::AsyncWriteExt;
 use tokio::process::{Child, Command};
 
@@ -106,7 +106,7 @@ impl Brain {
     ///
     /// # Errors
     /// The program's own [`Failure`]. After the time limit, a failure with [`ExitCode::Unavailable`].
-    pub async fn ask(&self, request: &Request, within: Duration) -> Result<Answer, Failure> {
+    pub async fn ask(&self, request: &Request, within: Duration) -> Result<BrainAnswer, Failure> {
         let failed = |why: io::Error| error(format!("cannot run {}: {why}", self.program.display())).hint(INSTALL);
         let request = serde_json::to_vec(request).map_err(|it| failed(it.into()))?;
         let child = self.command().spawn().map_err(failed)?;
@@ -152,7 +152,7 @@ async fn exchange(mut child: Child, request: &[u8]) -> io::Result<Output> {
 }
 
 /// Parses the program's output as an answer, or as the failure that the program reports.
-fn answer_of(output: &Output) -> Result<Answer, Failure> {
+fn answer_of(output: &Output) -> Result<BrainAnswer, Failure> {
     if output.stdout.len() as u64 >= ANSWER_BYTES_MAX {
         let text = format!("the brain's answer exceeds the limit of {ANSWER_BYTES_MAX} bytes");
         return Err(error(text).hint("ask for less"));
@@ -183,7 +183,7 @@ mod tests {
     const LONG: Duration = Duration::from_secs(600);
 
     /// Asks a shell script, which gets the options as its arguments.
-    async fn ask(script: &str, within: Duration) -> Result<Answer, Failure> {
+    async fn ask(script: &str, within: Duration) -> Result<BrainAnswer, Failure> {
         let mut brain = Brain::with_program("/bin/sh".into(), Path::new("-clone"));
         let before = ["-c", script, PROGRAM].map(OsString::from);
         brain.options.splice(..0, before);
@@ -192,10 +192,10 @@ mod tests {
 
     #[tokio::test]
     async fn passes_options_and_request_and_reads_the_answer() {
-        let answer = serde_json::to_string(&Answer::default()).unwrap();
+        let answer = serde_json::to_string(&BrainAnswer::default()).unwrap();
         let script =
             format!(r#"[ "$* $(cat)" = '--repo=-clone -o json ask {{"north":{{"task":""}}}}' ] && echo '{answer}'"#);
-        assert_eq!(ask(&script, LONG).await, Ok(Answer::default()));
+        assert_eq!(ask(&script, LONG).await, Ok(BrainAnswer::default()));
     }
 
     #[tokio::test]

@@ -26,7 +26,7 @@ use redlatch_base::file;
 use redlatch_base::world::{self, Monotonic};
 use redlatch_journal::IndexKey;
 use redlatch_proto::v1;
-use redlatch_types::event::{Accepted, Event};
+use redlatch_types::event::{Acceptance, Event};
 use redlatch_types::limits::CALL_INPUT_BYTES_MAX;
 use redlatch_types::records::{
     ActionPayload, AuthorityVariant, CallPayload, ExternalResource, GuardedCall, ResourceRef, Text,
@@ -120,7 +120,7 @@ impl Client {
     pub async fn repeated_call(&self, intent: IntentDigest) -> Option<IntentDigest> {
         // For the freeze of a call: the intent's digest, and the parts that must be equal in a repeat.
         let content = |event: &Event| {
-            let Event::Frozen(digest, _, frozen, _) = event else { return None };
+            let Event::Frozen { digest, intent: frozen, .. } = event else { return None };
             let CallPayload { swap, call } = frozen.payload.call()?.clone();
             Some((
                 *digest,
@@ -311,7 +311,7 @@ async fn propose(client: &Client, call: &Call) -> Result<(IntentDigest, EventId)
         }
     };
     match reply.map_err(refused)? {
-        Accepted::Frozen(digest) => Ok((digest, request.event)),
+        Acceptance::Frozen(digest) => Ok((digest, request.event)),
         other => Err(unexpected_answer(&other).into()),
     }
 }

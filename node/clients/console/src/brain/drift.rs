@@ -13,7 +13,7 @@ use http::Uri;
 use maud::{Html, html};
 use redlatch_client::brain::Brain;
 use redlatch_client::brain::model::report::{Blocks, DriftKind};
-use redlatch_client::brain::model::{Answer, LimitKind, Request};
+use redlatch_client::brain::model::{BrainAnswer, LimitKind, Request};
 use redlatch_client::git::ObjectId;
 use redlatch_client::{ExitCode, Failure};
 use redlatch_types::Digest;
@@ -76,7 +76,7 @@ fn drift_of(context: &Arc<ConsoleContext>, branch: &GitRef, visit: Visit) -> Htm
 
 /// Fetches the branch's head, and asks `redlatch-brain` for its drift. That program reads the blocks from the nodes, so
 /// it gets the console's client configuration.
-async fn ask(context: Arc<ConsoleContext>, branch: GitRef) -> Result<Answer, Failure> {
+async fn ask(context: Arc<ConsoleContext>, branch: GitRef) -> Result<BrainAnswer, Failure> {
     let common = &context.common;
     let client = common.current_client("approver").await?;
     let state = client.nodes.resource(branch.id(), client.left()).await?;
@@ -97,7 +97,7 @@ async fn ask(context: Arc<ConsoleContext>, branch: GitRef) -> Result<Answer, Fai
     brain.ask(&Request::Blocks(Blocks::default()), TIME_LIMIT).await
 }
 
-fn show(answer: &Answer) -> Html {
+fn show(answer: &BrainAnswer) -> Html {
     // The answer has the limit `Lag` if `redlatch-brain` could not read the blocks. The drift is then unknown.
     let is_current = answer.limits.iter().all(|it| it.kind != LimitKind::Lag);
     let drift = answer.xray.as_ref().filter(|_| is_current).map(|it| &it.drift);
@@ -129,7 +129,7 @@ fn show(answer: &Answer) -> Html {
 #[cfg(test)]
 mod tests {
     use redlatch_client::brain::model::Limit;
-    use redlatch_client::brain::model::report::{Drift, Xray};
+    use redlatch_client::brain::model::report::{Drift, BlockReport};
 
     use super::*;
 
@@ -141,7 +141,7 @@ mod tests {
             path: "<b>".into(),
             reason: "<i>".into(),
         }];
-        let mut answer = Answer { xray: Some(Xray { drift, suggestions: Vec::new() }), ..Answer::default() };
+        let mut answer = BrainAnswer { xray: Some(BlockReport { drift, suggestions: Vec::new() }), ..BrainAnswer::default() };
         let page = show(&answer).into_string();
         for part in ["&lt;b&gt;", "&lt;i&gt;", "moved member", "An estimate"] {
             assert!(page.contains(part), "no {part:?} in {page}");

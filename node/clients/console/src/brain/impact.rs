@@ -10,7 +10,7 @@ use http::Uri;
 use maud::{Html, html};
 use redlatch_client::Failure;
 use redlatch_client::brain::Brain;
-use redlatch_client::brain::model::{Answer, Hit, HitKind, Impact, LimitKind, Request, Verdict};
+use redlatch_client::brain::model::{BrainAnswer, Hit, HitKind, Impact, LimitKind, Request, Confidence};
 use redlatch_client::git::ObjectId;
 use redlatch_types::records::RepositoryBlock;
 
@@ -59,7 +59,7 @@ pub(crate) fn of(context: &ConsoleContext, range: &Range, visit: Visit) -> Html 
 fn question(
     context: &ConsoleContext,
     range: &Range,
-) -> Result<impl Future<Output = Result<Answer, Failure>> + use<>, Failure> {
+) -> Result<impl Future<Output = Result<BrainAnswer, Failure>> + use<>, Failure> {
     let (new, format) = ObjectId::of_bytes(&range.new.0).ok_or_else(|| invalid("new"))?;
     let old = ObjectId::of_bytes(&range.old.0).map(|(id, _)| id);
     let repository = Repository::of(context, &range.branch.repository, format)?;
@@ -74,7 +74,7 @@ fn question(
     })
 }
 
-fn show<'a>(answer: &Answer, blocks: impl Iterator<Item = &'a RepositoryBlock>) -> Html {
+fn show<'a>(answer: &BrainAnswer, blocks: impl Iterator<Item = &'a RepositoryBlock>) -> Html {
     let hits_of_kind = |kind| answer.hits.iter().filter(move |it| it.kind == kind);
     // The blocks that the change touches or reaches, each with one of its files as the example.
     let blocks = Vec::from_iter(blocks.filter_map(|it| Some((it, first_member(answer, it)?))));
@@ -114,7 +114,7 @@ fn show<'a>(answer: &Answer, blocks: impl Iterator<Item = &'a RepositoryBlock>) 
 }
 
 /// The summary line: how many files of each kind the change reaches. The line never says that a change is safe.
-fn headline(answer: &Answer) -> Html {
+fn headline(answer: &BrainAnswer) -> Html {
     let count_of = |kind: HitKind| answer.hits.iter().filter(|hit| hit.kind == kind).count();
     let counts = KINDS.iter().filter_map(|(kind, word)| match count_of(*kind) {
         0 => None,
@@ -126,7 +126,7 @@ fn headline(answer: &Answer) -> Html {
     let counts = Vec::from_iter(counts).join(", ");
     let is_truncated = answer.limits.iter().any(|it| it.kind == LimitKind::Truncated);
     html! {
-        @if answer.verdict == Verdict::Abstain { (badge(Tone::Doubt, "not known")) " " (quoted(&answer.reason)) }
+        @if answer.verdict == Confidence::Abstain { (badge(Tone::Doubt, "not known")) " " (quoted(&answer.reason)) }
         @else if counts.is_empty() { "No reference to the change was found. It may still reach other files." }
         @else { (counts) @if is_truncated { ", and more" } }
     }
@@ -134,7 +134,7 @@ fn headline(answer: &Answer) -> Html {
 
 /// The first file of the block that the change touches (`Target`), or else the first that it reaches. Ignores files
 /// that only tend to change together with the touched files (`CoChange`). `None` if the block has no such file.
-fn first_member<'a>(answer: &'a Answer, block: &RepositoryBlock) -> Option<&'a Hit> {
+fn first_member<'a>(answer: &'a BrainAnswer, block: &RepositoryBlock) -> Option<&'a Hit> {
     let is_member = block.matcher();
     let hits = answer.hits.iter().filter(|it| it.kind != HitKind::CoChange);
     hits.filter(|it| is_member(&it.anchor.path)).min_by_key(|it| it.kind != HitKind::Target)

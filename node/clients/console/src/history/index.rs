@@ -14,7 +14,7 @@ use redlatch_client::red::show::verdict_of;
 use redlatch_journal::summary;
 use redlatch_model::view::shorten;
 use redlatch_terminal::screen::split_cause;
-use redlatch_types::event::{Event, Ground};
+use redlatch_types::event::{Event, StopInForce};
 use redlatch_types::mandate::NegativeVerb;
 use redlatch_types::records::{
     AbortReason, ActionClass, ActionPayload, EffectOutcome, EvidenceAct, Intent, MissionAct, MissionBasis,
@@ -245,7 +245,7 @@ fn short(text: &str) -> String {
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct Stop {
     #[n(0)]
-    pub(crate) ground: Ground,
+    pub(crate) ground: StopInForce,
     #[n(1)]
     pub(crate) latch: Option<u64>,
     #[n(2)]
@@ -265,7 +265,7 @@ pub(crate) struct Stop {
 
 impl Stop {
     /// A stop of which only the ground is known, and not the leaf with the details.
-    pub(crate) fn of_ground(ground: &Ground) -> Stop {
+    pub(crate) fn of_ground(ground: &StopInForce) -> Stop {
         Stop {
             ground: ground.clone(),
             latch: None,
@@ -282,7 +282,7 @@ impl Stop {
     pub(crate) fn of_leaf(position: u64, event: &Event) -> Option<Stop> {
         let position = Some(position);
         match event {
-            Event::RedLatched(receipt, _, ground, envelope) => {
+            Event::RedLatched { receipt, stop: ground, envelope, .. } => {
                 let red = verdict_of(envelope).map(|(_, it)| it);
                 Some(Stop {
                     latch: Some(receipt.latch_epoch.0),
@@ -294,7 +294,7 @@ impl Stop {
                     ..Stop::of_ground(ground)
                 })
             }
-            Event::RootActed(act, Some(ground), _) => {
+            Event::RootActed { act, stop: Some(ground), .. } => {
                 Some(Stop { reason: act.reason.to_string(), position, ..Stop::of_ground(ground) })
             }
             _ => None,
@@ -387,7 +387,7 @@ impl Index {
     /// Updates the rows with the next leaf of the journal.
     pub(crate) fn apply(&mut self, position: u64, event: &Event) {
         match event {
-            Event::Ticked(_, state_time, _) => {
+            Event::Ticked { state_time, .. } => {
                 self.state_time = *state_time;
                 // An act of the root carries no time, so its stop gets the time of the next tick. The previous tick
                 // would be wrong after a recovery, because that tick is as old as the backup.
@@ -396,11 +396,11 @@ impl Index {
                 }
                 self.end_open(*state_time, Outcome::Expired);
             }
-            Event::EpochPublished(_) => {
+            Event::EpochPublished { .. } => {
                 let outcome = if self.acting_ground.is_some() { Outcome::Stopped } else { Outcome::Voided };
                 self.end_open(u64::MAX, outcome);
             }
-            Event::Frozen(digest, at, intent, _) => {
+            Event::Frozen { digest, frozen_at: at, intent, .. } => {
                 let action =
                     Action { run_verdict: self.run_verdict(intent), ..Action::new(*digest, *at, intent, position) };
                 self.realms.insert(action.realm.clone());
@@ -409,7 +409,7 @@ impl Index {
                 self.deadlines.insert(*digest, intent.expires_at);
                 self.actions.push(action);
             }
-            Event::RedLatched(..) | Event::RootActed(..) => {
+            Event::RedLatched { .. } | Event::RootActed { .. } => {
                 if let Some(stop) = Stop::of_leaf(position, event) {
                     self.acting_ground = Some(stop.ground.number.0);
                     // An act of the root begins a new epoch without an `EpochPublished` leaf, so end all open intents.
@@ -419,15 +419,15 @@ impl Index {
                     self.stops.push(stop);
                 }
             }
-            Event::LatchCommitting(latch, _) => self.acting_ground = self.ground_of(*latch),
-            Event::GroundsReset(grounds) => {
+            Event::LatchCommitting { latch, .. } => self.acting_ground = self.ground_of(*latch),
+            Event::StopsReset { stops: grounds } => {
                 for stop in self.stops.iter_mut().filter(|it| grounds.contains(&it.ground.number)) {
                     stop.reset = self.acting_intent.map(|it| (it, self.state_time));
                 }
             }
-            Event::Queue(event, _) => self.apply_to_request(position, event),
-            Event::Mission(event) => self.apply_to_mission(event),
-            Event::Evidence(act, origin) => _ = self.apply_evidence(act, origin.subject_id.clone()),
+            Event::Queue { record: event, .. } => self.apply_to_request(position, event),
+            Event::Mission { record: event } => self.apply_to_mission(event),
+            Event::Evidence { act, origination: origin } => _ = self.apply_evidence(act, origin.subject_id.clone()),
             _ => {
                 self.apply_to_decision(position, event);
                 self.apply_to_effect(event);
@@ -509,17 +509,17 @@ impl Index {
     /// Records a step in deciding an intent. `None` if the event is no such step, or if the intent is unknown.
     fn apply_to_decision(&mut self, position: u64, event: &Event) -> Option<()> {
         let action = match event {
-            Event::Authorized(it) => {
+            Event::Authorized { authorization: it } => {
                 let deadline = self.deadlines.get_mut(&it.decision.binding.intent_digest)?;
                 *deadline = it.capability.expires_at.min(*deadline);
                 return Some(());
             }
-            Event::DeclineRecorded(intent, person, it) => {
+            Event::DeclineRecorded { intent_digest: intent, person, decline: it } => {
                 let action = self.actions.get_mut(*self.places.get(intent)?)?;
                 action.declines.push((person.clone(), it.reason.to_string()));
                 return Some(());
             }
-            Event::Committed(marker) => {
+            Event::Committed { marker } => {
                 let intent = marker.intent_digest;
                 self.spend_review(position, intent);
                 let action = self.actions.get_mut(*self.places.get(&intent)?)?;
@@ -527,7 +527,7 @@ impl Index {
                 self.deadlines.insert(intent, marker.effect_deadline);
                 action
             }
-            Event::Withdrawn(intent, origin) => {
+            Event::Withdrawn { intent_digest: intent, origination: origin } => {
                 let reason = Withdrawal::from_canonical(&origin.payload.0).ok()?.reason;
                 // No leaf records a refusal. But redlatch's tools withdraw a refused intent, with the refusal's code as
                 // the reason.
@@ -540,9 +540,9 @@ impl Index {
                 };
                 self.prevent(*intent, outcome, reason.as_str())?
             }
-            Event::Declined(intent, _, reason) => self.end(*intent, Outcome::Declined, reason.as_str())?,
-            Event::Voided(intent, _) => self.prevent(*intent, Outcome::Voided, "")?,
-            Event::Aborted(_, intent, reason) => {
+            Event::Declined { intent_digest: intent, reason, .. } => self.end(*intent, Outcome::Declined, reason.as_str())?,
+            Event::Voided { intent_digest: intent, .. } => self.prevent(*intent, Outcome::Voided, "")?,
+            Event::Aborted { intent_digest: intent, reason, .. } => {
                 let outcome = match reason {
                     AbortReason::Withdrawn => Outcome::Withdrawn,
                     AbortReason::Expired => Outcome::Expired,
@@ -560,29 +560,29 @@ impl Index {
     /// Records what happens after COMMIT. `None` if the event is about something else, or about an unknown transaction.
     fn apply_to_effect(&mut self, event: &Event) -> Option<()> {
         match event {
-            Event::Activated(id, ..) => {
+            Event::Activated { transaction_id: id, .. } => {
                 self.acting_ground = None;
                 self.acting_intent = self.transactions.remove(id);
                 self.end(self.acting_intent?, Outcome::Done, "")?;
             }
-            Event::EffectClaimed(id, ..) => {
+            Event::EffectClaimed { transaction_id: id, .. } => {
                 self.deadlines.remove(self.transactions.get(id)?);
             }
-            Event::EffectWithheld(id, _) => {
+            Event::EffectWithheld { transaction_id: id, .. } => {
                 let intent = self.transactions.remove(id)?;
                 self.prevent(intent, Outcome::Stopped, "")?;
             }
-            Event::RollbackOrdered(order) => {
+            Event::RollbackOrdered { order } => {
                 // From now on only the rollback's outcome counts, even if the effect's outcome arrives later.
                 self.transactions.remove(&order.compensates);
                 self.transactions.insert(order.transaction_id, order.intent_digest);
                 self.end(order.intent_digest, Outcome::BeingUndone, "")?.ground = self.ground_of(order.latch_epoch);
             }
-            Event::EffectReported(id, kind, _, envelope) => {
+            Event::EffectReported { transaction_id: id, outcome: kind, envelope, .. } => {
                 let detail = EffectOutcome::from_canonical(&envelope.body.0).ok()?.detail;
                 self.report(id, *kind, detail.as_str())?;
             }
-            Event::EffectResolved(id, kind, _) => self.report(id, *kind, "")?,
+            Event::EffectResolved { transaction_id: id, outcome: kind, .. } => self.report(id, *kind, "")?,
             _ => return None,
         }
         Some(())

@@ -140,9 +140,9 @@ fn a_withdrawal_with_a_refusal_code_is_a_refusal() {
     {
         let mut world = World::new();
         let intent_digest = world.freeze_landing(MAIN, 0, 1);
-        let Some(Event::Frozen(.., Some(mut origin))) = world.events.last().cloned() else { panic!("no freeze") };
+        let Some(Event::Frozen { origination: Some(mut origin), .. }) = world.events.last().cloned() else { panic!("no freeze") };
         origin.payload.0 = Withdrawal { intent_digest, reason: Text::lossy(reason) }.to_canonical();
-        world.events.push(Event::Withdrawn(intent_digest, origin));
+        world.events.push(Event::Withdrawn { intent_digest, origination: origin });
         assert_eq!(outcomes(&world), [expected]);
     }
 }
@@ -152,7 +152,7 @@ fn queue_leaf(intent: IntentDigest, cause: Option<RequestEnd>) -> Event {
     let remarks = vec![(id("alice"), Text::lossy("a.rs:1: why?"))];
     let end = |cause| EndedRequest { cause, refusal: None, remarks, receipt: None, intent: None };
     let change = cause.map(end).map_or(QueueChange::Dropped(intent), |it| QueueChange::Ended(Box::new(it)));
-    Event::Queue(Box::new(QueueEvent { request_id: Digest::ZERO, change, ended_intents: vec![intent] }), None)
+    Event::Queue { record: Box::new(QueueEvent { request_id: Digest::ZERO, change, ended_intents: vec![intent] }), origination: None }
 }
 
 #[test]
@@ -177,7 +177,7 @@ fn a_spent_review_is_neither_stopped_nor_a_second_landing() {
     let mut world = World::new();
     let [review, landing] = [1, 2].map(|it| world.freeze_landing(MAIN, 0, it));
     let reviewed = ReviewedCommits { intent_digest: review, land: world.moved(MAIN, 0, 1) };
-    let Some(Event::Frozen(_, _, intent, _)) = world.events.last_mut() else { panic!("no freeze") };
+    let Some(Event::Frozen { intent, .. }) = world.events.last_mut() else { panic!("no freeze") };
     intent.change = Some(Box::new(ChangeApproval::Approved(Digest::ZERO, reviewed)));
     world.finish_landing(landing);
     world.events.push(queue_leaf(review, Some(RequestEnd::Stopped)));
@@ -196,7 +196,7 @@ fn a_review_that_is_kept_stays_open_in_the_next_epoch() {
     let change = QueueChange::ReviewKept(epoch.autonomy_epoch);
     let kept = QueueEvent { request_id: Digest::ZERO, change, ended_intents: Vec::new() };
     for (event, outcome) in
-        [(Event::EpochPublished(Box::new(epoch)), Outcome::Voided), (Event::Queue(Box::new(kept), None), Outcome::Open)]
+        [(Event::EpochPublished { record: Box::new(epoch) }, Outcome::Voided), (Event::Queue { record: Box::new(kept), origination: None }, Outcome::Open)]
     {
         index.apply(99, &event);
         assert_eq!(index.actions[0].outcome, outcome);

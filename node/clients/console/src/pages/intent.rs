@@ -240,7 +240,7 @@ mod tests {
         let events = histories.map(|it| it(redlatch_types::limits::LATEST_LEVEL).events).concat();
         let mut terms = 0;
         for event in events {
-            let Event::Frozen(digest, _, intent, _) = event else {
+            let Event::Frozen { digest, intent, .. } = event else {
                 continue;
             };
             let text = summary(&intent, &digest);

@@ -8,7 +8,7 @@ use maud::{Html, html};
 use redlatch_client::answer::SourceReply;
 use redlatch_client::in_force::InForce;
 use redlatch_types::SubjectId;
-use redlatch_types::event::GroundCause;
+use redlatch_types::event::StopCause;
 use redlatch_types::mandate::NegativeVerb;
 use redlatch_types::records::{ActionClass, RedScope};
 
@@ -150,7 +150,7 @@ fn author(view: &LiveView, stop: &Stop) -> Html {
     html! {
         @match (officer(view, stop), &stop.ground.cause) {
             (Some(officer), _) => strong { (plain(officer)) },
-            (None, GroundCause::RootAct(_)) => "the holder of the root key",
+            (None, StopCause::RootAct { .. }) => "the holder of the root key",
             (None, _) => "the sentinel, which names no person",
         }
     }

@@ -186,7 +186,7 @@ fn effect_key(origin: &Origin, marker: &CommitMarker) -> Digest {
 
 #[cfg(test)]
 pub(crate) mod tests {
-    use redlatch_types::checkpoint::Stage;
+    use redlatch_types::checkpoint::DeploymentStage;
     use redlatch_types::records::*;
     use redlatch_types::*;
 
@@ -308,7 +308,7 @@ pub(crate) mod tests {
             wanted: Move { reference: Text::lossy("refs/heads/main"), old: id(1), new: id(2) },
             asked: intent().digest(),
             intent: intent(),
-            origin: Origin { stage: Stage::Development, organism, history: 3 },
+            origin: Origin { stage: DeploymentStage::Development, organism, history: 3 },
             marker: marker(intent().digest()),
         }
     }

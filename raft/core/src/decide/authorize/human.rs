@@ -7,7 +7,7 @@
 
 use std::collections::BTreeSet;
 
-use redlatch_types::event::{Accepted, Basis, Event};
+use redlatch_types::event::{Acceptance, DecisionBasis, Event};
 use redlatch_types::limits::{CHALLENGE_TTL_MS, CHALLENGES_PER_INTENT_MAX};
 use redlatch_types::records::{
     ApprovalChallenge, ChallengeRequest, CommonBindingSet, EnrolledKey, HumanApproval, HumanDecision, Intent, Text,
@@ -71,8 +71,8 @@ pub(in crate::decide) fn open_challenge(state: &Authority, command: &ClientComma
         None => return Err(Refusal::LimitExceeded),
     };
     let id = challenge.id();
-    let event = Event::ChallengeIssued(id, Box::new(challenge), origination(command, &subject.subject_id));
-    Ok((vec![event], Accepted::ChallengeIssued(id)))
+    let event = Event::ChallengeIssued { challenge_id: id, challenge: Box::new(challenge), origination: origination(command, &subject.subject_id) };
+    Ok((vec![event], Acceptance::ChallengeIssued(id)))
 }
 
 /// Whether the challenge leaves enough time to a person who asks now. It does if half of its lifetime remains, or if it
@@ -88,7 +88,7 @@ fn leaves_enough_time(state: &Authority, challenge: &ApprovalChallenge) -> bool 
 /// must stop until the journal has forgotten some of its requests.
 fn recent_requests(state: &Authority, client: &SubjectId, challenge: ChallengeId) -> usize {
     let outcomes = state.idempotency.get(client).into_iter().flatten();
-    let issued = Accepted::ChallengeIssued(challenge);
+    let issued = Acceptance::ChallengeIssued(challenge);
     outcomes.filter(|(_, it)| it.accepted == issued).count()
 }
 
@@ -173,7 +173,7 @@ pub(super) fn decide(
     let approval_records = approvals.iter().map(|it| it.record.clone()).collect();
     Ok(VariantDecision {
         decision_digest: decision.digest(),
-        basis: Basis::Human(Box::new(decision), approval_records),
+        basis: DecisionBasis::Human { decision: Box::new(decision), approvals: approval_records },
     })
 }
 

@@ -20,7 +20,7 @@ pub(super) use human::open_challenge;
 pub use human::{ValidAnswer, check_approval};
 pub(super) use recorded::{record_approval, record_decline};
 
-use redlatch_types::event::{Accepted, Authorized, Basis, Event};
+use redlatch_types::event::{Acceptance, AuthorizationRecord, DecisionBasis, Event};
 use redlatch_types::limits::{CAPABILITY_TTL_MS, VERDICT_TTL_MS_MAX};
 use redlatch_types::records::{
     AuthorityDecision, AuthorityVariant, AutonomyCapability, ChangeConfirmation, CommonBindingSet, Intent,
@@ -43,7 +43,7 @@ struct VariantDecision {
     /// Digest of the decision record.
     decision_digest: Digest,
     /// The evidence for the decision.
-    basis: Basis,
+    basis: DecisionBasis,
 }
 
 /// Decides an intent by its quorum and issues its capability.
@@ -100,7 +100,7 @@ fn first_outcome(tracked: &TrackedIntent, is_same_decision: impl Fn(Digest) -> b
     match &tracked.stage {
         IntentStage::Frozen => None,
         IntentStage::Authorized(permit) if is_same_decision(permit.decision.decision_digest) => {
-            Some(Ok((Vec::new(), Accepted::Authorized(permit.capability.id()))))
+            Some(Ok((Vec::new(), Acceptance::Authorized(permit.capability.id()))))
         }
         // One intent has at most one positive decision.
         IntentStage::Authorized(_) if Bug::DecidedTwice.planted() => None,
@@ -202,7 +202,7 @@ fn issue_capability(
     };
     let capability = capability_of(&decision, intent, budget, now);
     let capability_id = capability.id();
-    let event = Event::Authorized(Box::new(Authorized {
+    let event = Event::Authorized { authorization: Box::new(AuthorizationRecord {
         decision,
         capability,
         capability_id,
@@ -210,8 +210,8 @@ fn issue_capability(
         green: green.envelope().clone(),
         basis: variant_decision.basis,
         confirmations: confirmations.iter().map(|it| it.envelope().clone()).collect(),
-    }));
-    Ok((vec![event], Accepted::Authorized(capability_id)))
+    }) };
+    Ok((vec![event], Acceptance::Authorized(capability_id)))
 }
 
 /// The capability of a final decision. It can be spent once.

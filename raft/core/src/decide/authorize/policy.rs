@@ -4,7 +4,7 @@
 
 use std::collections::BTreeSet;
 
-use redlatch_types::event::Basis;
+use redlatch_types::event::DecisionBasis;
 use redlatch_types::records::{CommonBindingSet, GateReceipt, Intent, PolicyClause, PolicyDecision};
 use redlatch_types::{Canonical, Digest, Name, Refusal, Signed};
 
@@ -54,7 +54,7 @@ pub(super) fn decide(
     let receipt_envelopes = submitted.receipts.iter().map(|r| r.envelope().clone()).collect();
     Ok(VariantDecision {
         decision_digest: decision.digest(),
-        basis: Basis::Policy(Box::new(decision), receipt_envelopes),
+        basis: DecisionBasis::Policy { decision: Box::new(decision), receipts: receipt_envelopes },
     })
 }
 

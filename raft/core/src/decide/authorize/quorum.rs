@@ -7,7 +7,7 @@
 
 use std::collections::BTreeSet;
 
-use redlatch_types::event::{Basis, QuorumBasis};
+use redlatch_types::event::{DecisionBasis, QuorumBasis};
 use redlatch_types::limits::GROUP_SIGNERS;
 use redlatch_types::records::{
     CommonBindingSet, CountedVote, Intent, QuorumDecision, SealLine, SealList, VerifierVote, VoteVerdict,
@@ -34,7 +34,7 @@ pub(super) fn decide(
     check_signature(governance, &expected, &submitted.decision)?;
     Ok(VariantDecision {
         decision_digest: submitted.decision.digest(),
-        basis: Basis::Quorum(Box::new(QuorumBasis {
+        basis: DecisionBasis::Quorum(Box::new(QuorumBasis {
             votes: recorded_votes(&submitted.votes),
             sheet: submitted.seal_list.clone(),
             decision: submitted.decision.envelope().clone(),

@@ -14,7 +14,7 @@
 
 use std::collections::BTreeSet;
 
-use redlatch_types::event::{Accepted, Event};
+use redlatch_types::event::{Acceptance, Event};
 use redlatch_types::limits::{APPROVALS_PER_INTENT_MAX, STOP_LEVEL};
 use redlatch_types::records::{
     ActionPayload, HumanApproval, HumanDecline, KeyPayload, RequestEnd, SubjectPayload, Text,
@@ -36,10 +36,10 @@ use crate::scope::Act;
 pub(in crate::decide) fn record_approval(state: &Authority, approval: &SignedApproval) -> Decision {
     let ValidAnswer { intent, person } = match check_recordable(state, approval, None)? {
         AnswerCheck::New(answer) => answer,
-        AnswerCheck::Repeat(intent) => return Ok((Vec::new(), Accepted::ApprovalRecorded(intent))),
+        AnswerCheck::Repeat(intent) => return Ok((Vec::new(), Acceptance::ApprovalRecorded(intent))),
     };
     let record = Box::new(approval.record().clone());
-    Ok((vec![Event::ApprovalRecorded(intent, person, record)], Accepted::ApprovalRecorded(intent)))
+    Ok((vec![Event::ApprovalRecorded { intent_digest: intent, person, approval: record }], Acceptance::ApprovalRecorded(intent)))
 }
 
 /// Records that a person declines an intent. Ends the intent if too few persons remain who could
@@ -49,17 +49,17 @@ pub(in crate::decide) fn record_decline(state: &Authority, decline: &SignedDecli
     let reason = &decline.reason;
     let ValidAnswer { intent, person } = match check_recordable(state, assertion, Some(reason))? {
         AnswerCheck::New(answer) => answer,
-        AnswerCheck::Repeat(intent) => return Ok((Vec::new(), Accepted::DeclineRecorded(intent))),
+        AnswerCheck::Repeat(intent) => return Ok((Vec::new(), Acceptance::DeclineRecorded(intent))),
     };
     let can_still_be_approved = enough_remain(state, intent, &person)?;
     let record = HumanDecline { assertion: assertion.record().clone(), reason: reason.clone() };
-    let mut events = vec![Event::DeclineRecorded(intent, person.clone(), Box::new(record))];
+    let mut events = vec![Event::DeclineRecorded { intent_digest: intent, person: person.clone(), decline: Box::new(record) }];
     if !can_still_be_approved && !Bug::DeclinedIntentGoesOn.planted() {
         let end = request_end_event(state, intent, RequestEnd::SentBack, &person, reason);
-        events.push(Event::Declined(intent, person, reason.clone()));
+        events.push(Event::Declined { intent_digest: intent, person, reason: reason.clone() });
         events.extend(end);
     }
-    Ok((events, Accepted::DeclineRecorded(intent)))
+    Ok((events, Acceptance::DeclineRecorded(intent)))
 }
 
 /// Whether enough persons could still approve the intent after this person has declined it. Always `false` for an

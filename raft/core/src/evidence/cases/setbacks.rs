@@ -10,7 +10,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use minicbor::{Decode, Encode};
-use redlatch_types::event::{Authorized, Event};
+use redlatch_types::event::{AuthorizationRecord, Event};
 use redlatch_types::limits::{DAY_MS, HOUR_MS};
 use redlatch_types::records::{
     AutonomyGrant, CaseRole, Cohort, EvidenceAct, EvidenceRequirements, MissionBasis, MissionChange,
@@ -91,7 +91,7 @@ fn has_tier(state: &Authority, agent: &SubjectId, tier: Tier) -> bool {
 
 /// Whether this event lowers or revokes a grant that a setback concerns.
 fn is_demotion_for(state: &Authority, event: &Event, setback: Setback) -> bool {
-    let (Event::GrantDemoted(id, _) | Event::GrantRevoked(id)) = event else {
+    let (Event::GrantDemoted { old_id: id, .. } | Event::GrantRevoked { grant_id: id }) = event else {
         return false;
     };
     let stored = state.governance.as_ref().and_then(|it| it.grants.get(id));
@@ -141,7 +141,7 @@ impl Setbacks {
     }
 
     /// Extends or ends the agent's series of decisions that lack a verifier's vote. A long series is a setback.
-    fn follow_votes(&mut self, state: &Authority, decided: &Authorized) -> Option<()> {
+    fn follow_votes(&mut self, state: &Authority, decided: &AuthorizationRecord) -> Option<()> {
         let lacks_a_vote = decided.quorum()?.votes.len() < state.governance.as_ref()?.roster.verifiers.len();
         let agent = state.intents.get(&decided.decision.binding.intent_digest)?.intent.measured_subject();
         let now = state.clock.state_time;
@@ -160,7 +160,7 @@ impl Cases {
     /// Updates the setbacks with the next event, after the cases have been updated with it. `None` is only an early
     /// return, not a failure.
     pub(super) fn follow_setbacks(&mut self, state: &Authority, leaf_index: u64, event: &Event) -> Option<()> {
-        if let Event::Mission(mission_event) = event {
+        if let Event::Mission { record: mission_event } = event {
             self.setbacks.follow_workers(state, mission_event);
         }
         let Some(rule) = state.governance.as_ref()?.ladder_rule() else {
@@ -176,15 +176,15 @@ impl Cases {
                 demoted_for: settled.or(conduct.demoted_for),
                 ..AgentConduct::default()
             };
-        } else if let Event::GrantGiven(_, grant) = event {
+        } else if let Event::GrantGiven { grant, .. } = event {
             let conduct = self.setbacks.conduct(&grant.subject_id);
             conduct.due = conduct.due.filter(|setback| has_tier(state, &grant.subject_id, setback.tier()));
             conduct.demoted_for = None;
-        } else if let Event::Mission(mission_event) = event {
+        } else if let Event::Mission { record: mission_event } = event {
             self.setbacks.follow_violation(state, leaf_index, mission_event)?;
-        } else if let Event::Authorized(authorized) = event {
+        } else if let Event::Authorized { authorization: authorized } = event {
             self.setbacks.follow_votes(state, authorized)?;
-        } else if let Event::RollbackOrdered(order) = event {
+        } else if let Event::RollbackOrdered { order } = event {
             self.follow_rollback(state, rule, order)?;
         } else {
             // Continue only if persons reject an action with this event, and that is the action's first error.
@@ -257,11 +257,11 @@ impl Cases {
 
 /// The intent that a person declines, sends back or marks as wrong with this event.
 fn refused_by_persons(event: &Event) -> Option<IntentDigest> {
-    if let Event::DeclineRecorded(intent, ..) = event {
+    if let Event::DeclineRecorded { intent_digest: intent, .. } = event {
         Some(*intent)
-    } else if let Event::Queue(queue_event, _) = event {
+    } else if let Event::Queue { record: queue_event, .. } = event {
         queue_event.sent_back().map(|(intent, _)| intent)
-    } else if let Event::Evidence(act, _) = event
+    } else if let Event::Evidence { act, .. } = event
         && let EvidenceAct::MarkWrong(intent, ..) = &**act
     {
         Some(*intent)

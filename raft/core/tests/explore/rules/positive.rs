@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use redlatch_types::IntentDigest;
-use redlatch_types::event::{Authorized, Basis};
+use redlatch_types::event::{AuthorizationRecord, DecisionBasis};
 use redlatch_types::records::{
     AbortReason, AuthorityVariant, SentinelVerdict, TransactionVariant, Verdict, VerifierVote, VoteVerdict,
 };
@@ -13,8 +13,8 @@ use super::*;
 impl AcceptedStep<'_> {
     pub(super) fn positive(&self, event: &Event, broken: &mut Broken) {
         match event {
-            Event::Authorized(body) => self.check_decision(body, broken),
-            Event::Prepared(id, transaction) => {
+            Event::Authorized { authorization: body } => self.check_decision(body, broken),
+            Event::Prepared { transaction_id: id, transaction } => {
                 let digest = transaction.binding.intent_digest;
                 self.check_not_stopped(&digest, Rule::I34, broken);
                 let stage = self.before.intents.get(&digest).map(|i| &i.stage);
@@ -32,7 +32,7 @@ impl AcceptedStep<'_> {
                     && transaction.capability_kind == permit.decision.authority_kind;
                 broken.unless(positive, Rule::I29);
             }
-            Event::Committed(marker) => {
+            Event::Committed { marker } => {
                 self.check_not_stopped(&marker.intent_digest, Rule::I34, broken);
                 self.check_head(&marker.intent_digest, broken);
                 let now = self.before.clock.state_time;
@@ -43,10 +43,10 @@ impl AcceptedStep<'_> {
                 let is_valid = now < transaction.transaction.expires_at && now < transaction.verdict_expires_at;
                 broken.unless(is_valid && now < intent.intent.expires_at, Rule::I14);
             }
-            Event::EffectClaimed(id, ..) | Event::Activated(id, ..) => {
+            Event::EffectClaimed { transaction_id: id, .. } | Event::Activated { transaction_id: id, .. } => {
                 self.check_effect(event, id, broken);
             }
-            Event::EffectWithheld(id, _) => {
+            Event::EffectWithheld { transaction_id: id, .. } => {
                 let stopped = transaction_with_intent(self.before, id).is_some_and(|(intent, _)| {
                     let stopped = Stopped::is(self.before, &intent.intent);
                     let old = intent.intent.autonomy_epoch.0 != epoch(self.before);
@@ -54,10 +54,10 @@ impl AcceptedStep<'_> {
                 });
                 broken.unless(stopped, Rule::Ended);
             }
-            Event::Aborted(id, _, reason) => {
+            Event::Aborted { transaction_id: id, reason, .. } => {
                 broken.unless(self.abort_reason_holds(id, reason), Rule::Ended);
             }
-            Event::Withdrawn(digest, _) => {
+            Event::Withdrawn { intent_digest: digest, .. } => {
                 let stage = self.before.intents.get(digest).map(|i| &i.stage);
                 let can_be_withdrawn = match stage {
                     Some(IntentStage::InTransaction(id)) => transaction_with_intent(self.before, id)
@@ -70,7 +70,7 @@ impl AcceptedStep<'_> {
                     && self.after.intents.get(digest).map(|it| &it.stage) == stage;
                 broken.unless(can_be_withdrawn || ends_only_a_revocation, Rule::Ended);
             }
-            Event::GroundsReset(grounds) => self.check_reset(grounds, broken),
+            Event::StopsReset { stops: grounds } => self.check_reset(grounds, broken),
             _ => {}
         }
     }
@@ -104,7 +104,7 @@ impl AcceptedStep<'_> {
         broken.unless(keys.len() >= 3, Rule::L1);
     }
 
-    fn check_decision(&self, body: &Authorized, broken: &mut Broken) {
+    fn check_decision(&self, body: &AuthorizationRecord, broken: &mut Broken) {
         let digest = body.decision.binding.intent_digest;
         self.check_not_stopped(&digest, Rule::I15, broken);
         let Some(live) = self.before.intents.get(&digest) else {
@@ -117,15 +117,15 @@ impl AcceptedStep<'_> {
         broken.unless(now < live.intent.expires_at, Rule::I14);
 
         let kind = match &body.basis {
-            Basis::Quorum(basis) => {
+            DecisionBasis::Quorum(basis) => {
                 self.check_votes(&basis.votes, broken);
                 AuthorityVariant::AgentQuorum
             }
-            Basis::Human(_, approvals) => {
+            DecisionBasis::Human { approvals, .. } => {
                 broken.unless(!approvals.is_empty(), Rule::Approved);
                 AuthorityVariant::Human
             }
-            Basis::Policy(..) => AuthorityVariant::Policy,
+            DecisionBasis::Policy { .. } => AuthorityVariant::Policy,
         };
         let frozen = live.intent.required_authority_variant;
         let variants = [kind, body.decision.authority_kind, body.capability.capability_kind];
@@ -155,9 +155,9 @@ impl AcceptedStep<'_> {
         broken.unless(*effect == EffectStage::Unclaimed, Rule::Executor);
         let now = self.before.clock.state_time;
         broken.unless(now < marker.effect_deadline, Rule::Executor);
-        let external = matches!(event, Event::EffectClaimed(..));
+        let external = matches!(event, Event::EffectClaimed { .. });
         broken.unless(intent.intent.action.is_external() == external, Rule::I2);
-        if let Event::EffectClaimed(_, _, _, envelope) = event {
+        if let Event::EffectClaimed { envelope, .. } = event {
             let governance = self.before.governance.as_ref();
             let signer = governance.and_then(|g| g.subject_by_key(&envelope.key));
             let executor = intent.intent.executor_subject_id.as_ref();
@@ -188,7 +188,7 @@ impl AcceptedStep<'_> {
     }
 
     /// After a reset the grants in its scope are at tier A0, and no ground of this scope remains.
-    fn check_reset(&self, grounds: &[redlatch_types::GroundNumber], broken: &mut Broken) {
+    fn check_reset(&self, grounds: &[redlatch_types::StopNumber], broken: &mut Broken) {
         let reset = ResetPayload { grounds: grounds.to_vec(), cause: redlatch_types::records::Text::default() };
         broken.unless(names_all_grounds(self.before, &reset), Rule::Whole);
         let scopes: Vec<&RedScope> =

@@ -11,15 +11,15 @@ use super::*;
 impl AcceptedStep<'_> {
     pub(super) fn stop(&self, event: &Event, broken: &mut Broken) {
         match event {
-            Event::RedLatched(receipt, place, ground, _) => {
+            Event::RedLatched { receipt, arrival: place, stop: ground, .. } => {
                 let past = red_index(receipt).and_then(|n| self.past.reds.get(n));
                 broken.unless(past.is_some_and(|r| r.latch.is_none()), Rule::I32);
                 // The sentinel's chain in these scenarios has no broken or unreadable entry.
-                let chained = matches!(place, ChainPlace::Next | ChainPlace::Early);
+                let chained = matches!(place, RedArrival::Next | RedArrival::Early);
                 broken.unless(chained, Rule::I32);
                 // An early RED stops everything.
                 let stops_everything = receipt.mandate.scopes == [RedScope::Everything];
-                broken.unless(*place != ChainPlace::Early || stops_everything, Rule::I32);
+                broken.unless(*place != RedArrival::Early || stops_everything, Rule::I32);
                 let frozen = receipt
                     .mandate
                     .scopes
@@ -28,8 +28,8 @@ impl AcceptedStep<'_> {
                 broken.unless(frozen, Rule::I34);
                 broken.unless(self.after.stops.contains_key(&ground.number), Rule::I34);
             }
-            Event::SafetyIntentStored(attempt) => self.check_attempt(attempt, broken),
-            Event::SafetyPrepared(_, capability, envelope) => {
+            Event::SafetyIntentStored { attempt } => self.check_attempt(attempt, broken),
+            Event::SafetyPrepared { capability, envelope, .. } => {
                 self.check_actuator(envelope, broken);
                 let latch = self.before.latches.get(&capability.latch_epoch);
                 let attempt = latch.and_then(|l| l.attempt.as_ref());
@@ -37,9 +37,9 @@ impl AcceptedStep<'_> {
                     attempt.is_some_and(|a| a.intent.digest() == capability.safety_intent_digest && self.is_valid(a));
                 broken.unless(is_valid, Rule::I35);
             }
-            Event::LatchCommitting(latch, id) => self.check_claim(*latch, id, broken),
-            Event::SafetyCommitted(marker) => self.check_marker(marker, broken),
-            Event::SafetyTerminal(latch, id) => {
+            Event::LatchCommitting { latch, transaction_id: id } => self.check_claim(*latch, id, broken),
+            Event::SafetyCommitted { marker } => self.check_marker(marker, broken),
+            Event::SafetyTerminal { latch, transaction_id: id } => {
                 let state_before = self.before.latches.get(latch).map(|l| l.state);
                 broken.unless(state_before == Some(LatchState::Committing(*id)), Rule::I36);
             }
@@ -100,14 +100,14 @@ impl AcceptedStep<'_> {
         let is_valid = attempt.is_some_and(|a| a.prepared == Some(*id) && self.is_valid(a));
         broken.unless(is_valid, Rule::I35);
         let ordered = match self.events {
-            [Event::LatchCommitting(..), Event::SafetyCommitted(marker), Event::EpochPublished(_), effects @ ..] => {
+            [Event::LatchCommitting { .. }, Event::SafetyCommitted { marker }, Event::EpochPublished { .. }, effects @ ..] => {
                 let negative = |e: &Event| {
                     matches!(
                         e,
-                        Event::GrantDemoted(..)
-                            | Event::GrantRevoked(_)
-                            | Event::Aborted(..)
-                            | Event::RollbackOrdered(_)
+                        Event::GrantDemoted { .. }
+                            | Event::GrantRevoked { .. }
+                            | Event::Aborted { .. }
+                            | Event::RollbackOrdered { .. }
                     )
                 };
                 marker.transaction_id == *id && marker.latch_epoch == latch && effects.iter().all(negative)
@@ -120,7 +120,7 @@ impl AcceptedStep<'_> {
     fn check_marker(&self, marker: &SafetyMarker, broken: &mut Broken) {
         let alone = marker.transaction_variant == TransactionVariant::SafetyKernel
             && marker.positive_authority_decision_forbidden
-            && !self.events.iter().any(|e| matches!(e, Event::Committed(_) | Event::Prepared(..)));
+            && !self.events.iter().any(|e| matches!(e, Event::Committed { .. } | Event::Prepared { .. }));
         broken.unless(alone, Rule::I29);
         let latch = self.before.latches.get(&marker.latch_epoch);
         let same_mandate = latch.is_some_and(|l| l.receipt.mandate == marker.mandate);
@@ -133,7 +133,7 @@ impl AcceptedStep<'_> {
         for (number, latch) in &self.before.latches {
             let holds = match (latch.state, self.after.latches.get(number).map(|l| l.state)) {
                 (LatchState::Terminal(_), None) => {
-                    let closed = |e: &Event| matches!(e, Event::OutboxAcknowledged(n, _) if n == number);
+                    let closed = |e: &Event| matches!(e, Event::OutboxAcknowledged { latch: n, .. } if n == number);
                     self.events.iter().any(closed)
                 }
                 (old, Some(new)) if old == new => true,
@@ -145,7 +145,7 @@ impl AcceptedStep<'_> {
         }
         let removed_grounds = self.before.stops.keys().filter(|n| !self.after.stops.contains_key(n));
         let mut reset_grounds = self.events.iter().filter_map(|e| match e {
-            Event::GroundsReset(grounds) => Some(grounds),
+            Event::StopsReset { stops: grounds } => Some(grounds),
             _ => None,
         });
         let reset_grounds = reset_grounds.next().cloned().unwrap_or_default();
@@ -153,7 +153,7 @@ impl AcceptedStep<'_> {
         if let Move::Red(first, last) = self.step {
             let mut latched = self.past.reds.clone();
             for event in self.events {
-                if let Event::RedLatched(receipt, ..) = event
+                if let Event::RedLatched { receipt, .. } = event
                     && let Some(red) = red_index(receipt).and_then(|n| latched.get_mut(n))
                 {
                     red.latch = Some(receipt.latch_epoch);

@@ -204,7 +204,7 @@ fn answer(effects: Vec<VerifierEffect>) -> Option<Answer> {
 fn frozen_intent(leaf: &[u8]) -> Result<FrozenIntent, Failure> {
     let proof = FreezeProof::of_verified_leaf(leaf).map_err(broken)?;
     match Event::from_canonical(leaf) {
-        Ok(Event::Frozen(_, _, intent, _)) => FrozenIntent::check(&proof, &intent.to_canonical()).map_err(broken),
+        Ok(Event::Frozen { intent, .. }) => FrozenIntent::check(&proof, &intent.to_canonical()).map_err(broken),
         _ => Err(broken("the leaf is not a freeze")),
     }
 }
@@ -371,7 +371,7 @@ mod tests {
         let record = CommandHeader::new(event, agent, ActorKind::Agent, &payload, now, expires_at);
         let key = load_key(&folder.join("clients/agent/signing.key")).expect("a key");
         let envelope = Envelope::seal(genesis.scope(), &key, &record);
-        let freeze = RawCommand::FreezeIntent(envelope, Bytes(payload));
+        let freeze = RawCommand::FreezeIntent { envelope, payload: Bytes(payload) };
         let entry = EntryId { index: 1, ..EntryId::default() };
         let applied = state.apply(entry, &[freeze.to_canonical()]);
         let outcome = applied.outcomes.first().expect("an outcome");

@@ -6,7 +6,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use redlatch_promises::acts::Acts;
+use redlatch_promises::acts::ActTracker;
 use redlatch_promises::facts::{Fact, Step, fact_of_event};
 use redlatch_promises::steps::IntentStep;
 use redlatch_types::event::Event;
@@ -23,7 +23,7 @@ pub(in crate::chaos) struct Journal<'a> {
     pub(super) events: BTreeMap<u64, &'a Event>,
     pub(super) facts: BTreeMap<u64, Fact>,
     pub(super) steps: BTreeMap<u64, IntentStep>,
-    pub(super) acts: Acts,
+    pub(super) acts: ActTracker,
     pub(super) landings: BTreeMap<IntentDigest, Landing>,
     pub(super) requests: BTreeMap<Digest, Request>,
     /// By position: the scopes that a latch stops.
@@ -85,7 +85,7 @@ impl<'a> Journal<'a> {
     fn add(&mut self, position: u64, event: &'a Event) {
         self.events.insert(position, event);
         let fact = fact_of_event(event);
-        if let Event::Frozen(intent, ..) = event {
+        if let Event::Frozen { digest: intent, .. } = event {
             self.intents.insert(*intent);
         }
         let step = IntentStep::of(event, &self.transactions);
@@ -113,10 +113,10 @@ impl<'a> Journal<'a> {
 
     fn follow_landings(&mut self, position: u64, event: &Event, fact: &Fact) {
         match (event, fact) {
-            (Event::Frozen(digest, _, intent, _), Fact::Frozen { scopes, .. }) => {
+            (Event::Frozen { digest, intent, .. }, Fact::Frozen { scopes, .. }) => {
                 let payload = &intent.payload;
                 // An action that only changes the journal, such as a reset, moves nothing and is not a landing.
-                let Some((old, new)) = payload.swap() else {
+                let Some((old, new)) = payload.old_and_new_head() else {
                     return;
                 };
                 let call_id = payload.call().and_then(|it| it.call.argument(CALL_ID));
@@ -130,9 +130,9 @@ impl<'a> Journal<'a> {
                 };
                 self.landings.insert(*digest, landing);
             }
-            (Event::Queue(event, _), _) => self.follow_request(position, event),
-            (Event::EffectReported(id, OutcomeKind::Failed, ..), _) => self.forget_claim(id),
-            (Event::RollbackOrdered(order), _) => {
+            (Event::Queue { record: event, .. }, _) => self.follow_request(position, event),
+            (Event::EffectReported { transaction_id: id, outcome: OutcomeKind::Failed, .. }, _) => self.forget_claim(id),
+            (Event::RollbackOrdered { order }, _) => {
                 self.transactions.insert(order.transaction_id, order.intent_digest);
                 let undone = self.landings.get(&order.intent_digest);
                 self.allowed.extend(undone.map(|it| ((it.branch.clone(), it.old.clone()), position)));

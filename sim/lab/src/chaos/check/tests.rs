@@ -25,15 +25,15 @@ fn position(events: &[Event], is_wanted: impl Fn(&Event) -> bool) -> usize {
 }
 
 fn is_commit(event: &Event) -> bool {
-    matches!(event, Event::Committed(_))
+    matches!(event, Event::Committed { .. })
 }
 
 fn is_claim(event: &Event) -> bool {
-    matches!(event, Event::EffectClaimed(..))
+    matches!(event, Event::EffectClaimed { .. })
 }
 
 fn is_latch(event: &Event) -> bool {
-    matches!(event, Event::RedLatched(..))
+    matches!(event, Event::RedLatched { .. })
 }
 
 /// One landing, and then a RED on everything.
@@ -49,7 +49,7 @@ fn history() -> Vec<Event> {
 fn record_of(events: &[Event]) -> Record {
     let numbered = || (0..).zip(events.iter().cloned());
     let intent = events.iter().find_map(|it| match it {
-        Event::Frozen(intent, ..) => Some(*intent),
+        Event::Frozen { digest: intent, .. } => Some(*intent),
         _ => None,
     });
     let intent = intent.expect("the history has a landing");
@@ -152,7 +152,7 @@ fn finds_every_kind_of_loss() {
 #[test]
 fn finds_each_step_after_a_latch() {
     let steps: [fn(&Event) -> bool; 4] =
-        [|it| matches!(it, Event::Authorized(_)), |it| matches!(it, Event::Prepared(..)), is_commit, is_claim];
+        [|it| matches!(it, Event::Authorized { .. }), |it| matches!(it, Event::Prepared { .. }), is_commit, is_claim];
     for step in steps {
         assert_eq!(broken(&record_of(&latched_before(step))), ["nothing_after_latch"]);
     }
@@ -176,13 +176,13 @@ fn allows_a_move_after_a_latch_only_within_the_freshness_limit() {
 fn finds_a_permission_that_is_used_twice() {
     let mut events = history();
     let at = position(&events, is_commit);
-    let prepared = position(&events, |it| matches!(it, Event::Prepared(..)));
+    let prepared = position(&events, |it| matches!(it, Event::Prepared { .. }));
     events.insert(at, events[prepared].clone());
     assert_eq!(broken(&record_of(&events)), ["used_once"]);
 }
 
 fn queue_event(change: QueueChange) -> Event {
-    Event::Queue(Box::new(QueueEvent { request_id: Digest::ZERO, change, ended_intents: Vec::new() }), None)
+    Event::Queue { record: Box::new(QueueEvent { request_id: Digest::ZERO, change, ended_intents: Vec::new() }), origination: None }
 }
 
 /// A history with this many landings, which all name one request. The request does not end.
@@ -193,7 +193,7 @@ fn history_of_request(landings: u8) -> Vec<Event> {
         world.land(MAIN, old, new);
     }
     for event in &mut world.events[start..] {
-        let Event::Frozen(_, _, intent, _) = event else { continue };
+        let Event::Frozen { intent, .. } = event else { continue };
         let land = intent.payload.land().cloned().expect("a landing");
         let (request_id, base, head) = (Digest::ZERO, land.old.clone(), land.new.clone());
         let requested =

@@ -2,7 +2,7 @@
 
 use std::fmt::Write as _;
 
-use redlatch_brain_model::{Answer, HitRate, Seek, Verdict};
+use redlatch_brain_model::{BrainAnswer, HitRate, Seek, Confidence};
 
 use super::*;
 use crate::testing::Project;
@@ -33,8 +33,8 @@ fn predictable() -> Project {
     history(|it| (format!("Tune part{0} gear{0} lever{0}", it % 8), format!("def gear{0}(lever{0}): pass", it % 8)))
 }
 
-fn seek(project: &Project, snapshot: &Snapshot, words: &str) -> (Verdict, HitRate) {
-    let Answer { verdict, hit_rate, .. } =
+fn seek(project: &Project, snapshot: &Snapshot, words: &str) -> (Confidence, HitRate) {
+    let BrainAnswer { verdict, hit_rate, .. } =
         project.view(snapshot).seek(&Seek { words: words.to_owned(), limit: None }).unwrap();
     (verdict, hit_rate.unwrap())
 }
@@ -44,9 +44,9 @@ fn acts_on_plain_words_only_after_a_measurement_and_gives_each_verdict_its_own_r
     let (project, words) = (predictable(), "tune the lever3 and gear3 of part3");
     let snapshot = project.snapshot();
     let (verdict, rate) = seek(&project, &snapshot, words);
-    assert_eq!((verdict, rate.percent, rate.hits), (Verdict::Act, Some(100), rate.tasks));
+    assert_eq!((verdict, rate.percent, rate.hits), (Confidence::Act, Some(100), rate.tasks));
     let (verdict, rate) = seek(&project, &snapshot, "pass the kerberos keytab to ingress");
-    assert_eq!((verdict, rate.percent, rate.answers), (Verdict::Abstain, None, 0));
+    assert_eq!((verdict, rate.percent, rate.answers), (Confidence::Abstain, None, 0));
 
     // Commits of other paths are no history, whatever the previous snapshot has measured.
     let paths = PermittedPaths::new(vec!["part3.py".to_owned()], |it| it == "part3.py");
@@ -54,7 +54,7 @@ fn acts_on_plain_words_only_after_a_measurement_and_gives_each_verdict_its_own_r
         .unwrap()
         .snapshot;
     let (verdict, rate) = seek(&project, &served, words);
-    assert_eq!((verdict, rate.text.as_str()), (Verdict::Verify, "not measured, because the history is too short"));
+    assert_eq!((verdict, rate.text.as_str()), (Confidence::Verify, "not measured, because the history is too short"));
 }
 
 #[test]

@@ -7,7 +7,7 @@
 use std::collections::BTreeSet;
 
 use redlatch_brain_model::{
-    Anchor, Answer, Extraction, Hit, HitKind, Limit, LimitKind, Lines, Outcome, SymbolKind, Verdict,
+    Anchor, BrainAnswer, Extraction, Hit, HitKind, Limit, LimitKind, Lines, ExtractionOutcome, SymbolKind, Confidence,
 };
 
 use super::{CodeChange, FILES_MAX, ImpactTarget};
@@ -59,7 +59,7 @@ impl ComparedVersion {
 ///
 /// `new` must be empty or the snapshot's commit. If `old` is empty, every file counts as added. With three dots, the
 /// change starts at the merge base of the two commits.
-pub(super) fn between<'a>(view: &View<'a>, old: &str, new: &str, answer: &mut Answer) -> Result<CodeChange<'a>, Error> {
+pub(super) fn between<'a>(view: &View<'a>, old: &str, new: &str, answer: &mut BrainAnswer) -> Result<CodeChange<'a>, Error> {
     let commit = view.snapshot.commit();
     // The third dot of `OLD...NEW` is at the start of `new`.
     let is_from_merge_base = new.starts_with('.');
@@ -98,7 +98,7 @@ fn compare<'a>(
     view: &View<'a>,
     old_commit: ObjectId,
     differences: Vec<PathDifference>,
-    answer: &mut Answer,
+    answer: &mut BrainAnswer,
 ) -> Result<CodeChange<'a>, Error> {
     let mut change = CodeChange::of(*view, &[])?;
     let mut removed = BTreeSet::new();
@@ -108,7 +108,7 @@ fn compare<'a>(
         return Ok(change);
     }
     if differences.is_empty() {
-        answer.verdict = Verdict::Verify;
+        answer.verdict = Confidence::Verify;
         answer.reason = "no file differs between the two commits".to_owned();
     }
     for difference in &differences {
@@ -127,7 +127,7 @@ fn compare<'a>(
             removed_here.remove(&symbol.name);
         }
         change.unparsed.record(&difference.path, &new.text, &new.extraction);
-        if difference.old.is_some() && new.extraction.outcome == Outcome::Ingested {
+        if difference.old.is_some() && new.extraction.outcome == ExtractionOutcome::Ingested {
             change.unparsed.record_old_version(&difference.path, &old.extraction);
         }
         change.walk.start_removed(&difference.path, &old.text, &old.extraction, &removed_here)?;
@@ -135,7 +135,7 @@ fn compare<'a>(
         let names: BTreeSet<String> =
             old.symbols().symmetric_difference(&new.symbols()).map(|&(name, _)| name.to_owned()).collect();
         let comment_prefix = if Language::of(&difference.path) == Some(Language::Python) { "#" } else { "//" };
-        let is_parsed = [&old, &new].iter().all(|version| version.extraction.outcome == Outcome::Ingested)
+        let is_parsed = [&old, &new].iter().all(|version| version.extraction.outcome == ExtractionOutcome::Ingested)
             && view.snapshot.files()[file].role != FileRole::Document;
         let is_whole =
             !is_parsed || old.lines_outside_symbols(comment_prefix) != new.lines_outside_symbols(comment_prefix);
@@ -184,13 +184,13 @@ fn old_version(view: &View<'_>, difference: &PathDifference) -> Result<ComparedV
     let Some(Blob::Bytes(bytes)) = difference.old.map(|it| view.repository.read(it)).transpose()? else {
         return Ok(ComparedVersion {
             text: String::new(),
-            extraction: Extraction::empty(Outcome::Unsupported, "no content"),
+            extraction: Extraction::empty(ExtractionOutcome::Unsupported, "no content"),
         });
     };
     let mut extraction = if is_source {
         view.extractor.extract(&difference.path, &bytes).map_err(Error::io("run the parser"))?
     } else {
-        Extraction::empty(Outcome::Degraded, "")
+        Extraction::empty(ExtractionOutcome::Degraded, "")
     };
     Ok(ComparedVersion { text: extraction.text.take().unwrap_or_else(|| text_of(&bytes)), extraction })
 }

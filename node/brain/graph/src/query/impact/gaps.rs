@@ -5,7 +5,7 @@
 
 use std::collections::BTreeSet;
 
-use redlatch_brain_model::{Answer, Extraction, Limit, LimitKind, Outcome, Verdict};
+use redlatch_brain_model::{BrainAnswer, Extraction, Limit, LimitKind, ExtractionOutcome, Confidence};
 
 use crate::kinds::{self, FileRole, Language};
 use crate::snapshot::{File, Snapshot};
@@ -82,7 +82,7 @@ impl UnparsedFiles {
             let has_structure =
                 !(extraction.symbols.is_empty() && extraction.references.is_empty() && extraction.imports.is_empty());
             let files = if has_structure { &mut self.partial } else { &mut self.code };
-            if extraction.outcome != Outcome::Ingested {
+            if extraction.outcome != ExtractionOutcome::Ingested {
                 files.insert(format!("{path} ({language}: {})", extraction.reason));
             }
         } else if is_script || FileRole::of(kinds::file_name(path), "") != FileRole::Document {
@@ -95,14 +95,14 @@ impl UnparsedFiles {
     /// no symbol is recorded too.
     pub(super) fn record_deleted(&mut self, path: &str, text: &str, extraction: &Extraction) {
         self.record(path, text, extraction);
-        if extraction.outcome == Outcome::Ingested && extraction.symbols.is_empty() {
+        if extraction.outcome == ExtractionOutcome::Ingested && extraction.symbols.is_empty() {
             self.partial.insert(format!("{path} (deleted, and defined no name)"));
         }
     }
 
     /// Records a source file whose old version was not fully parsed, because some removed symbols may then be unknown.
     pub(super) fn record_old_version(&mut self, path: &str, extraction: &Extraction) {
-        if Language::of(path).is_some() && extraction.outcome != Outcome::Ingested {
+        if Language::of(path).is_some() && extraction.outcome != ExtractionOutcome::Ingested {
             self.partial.insert(format!("the old version of {path}"));
         }
     }
@@ -111,7 +111,7 @@ impl UnparsedFiles {
     ///
     /// A data file does so too if `is_named`, which means that the question names a file or symbol and not two commits.
     /// Between commits, a data file only adds a warning, because most commits change some data.
-    pub(super) fn add_to(mut self, answer: &mut Answer, is_named: bool) {
+    pub(super) fn add_to(mut self, answer: &mut BrainAnswer, is_named: bool) {
         if is_named {
             self.code.append(&mut self.data);
         }
@@ -125,7 +125,7 @@ impl UnparsedFiles {
             answer.reason += &format!("; the effect of {} is not known", counted(self.data.len(), "data file"));
         }
         if !self.code.is_empty() {
-            answer.verdict = Verdict::Abstain;
+            answer.verdict = Confidence::Abstain;
             answer.reason =
                 format!("the brain could not read {}, so it does not know what the change reaches", listed(&self.code));
         }
@@ -136,7 +136,7 @@ impl UnparsedFiles {
 /// `None` if there is no such file.
 pub(super) fn unparsed_callers(snapshot: &Snapshot) -> Option<Limit> {
     let is_unparsed = |file: &&File| match Language::of(&file.path) {
-        Some(_) => !file.outcome.is_read() || (file.role == FileRole::Generated && file.outcome == Outcome::Degraded),
+        Some(_) => !file.outcome.is_read() || (file.role == FileRole::Generated && file.outcome == ExtractionOutcome::Degraded),
         None => kinds::unparsed_language(&file.path).is_some(),
     };
     let mut files = Vec::from_iter(snapshot.files().iter().filter(is_unparsed));

@@ -9,7 +9,7 @@
 
 use std::collections::BTreeSet;
 
-use redlatch_brain_model::{Extraction, Outcome, Symbol, SymbolKind};
+use redlatch_brain_model::{Extraction, ExtractionOutcome, Symbol, SymbolKind};
 
 use crate::kinds::{self, FileRole, Language};
 use crate::snapshot::FileId;
@@ -180,7 +180,7 @@ impl ParsedSource {
         let outer = std::iter::successors(self.parents[at], |it| self.parents[*it]);
         // Trust the nesting only after a clean parse: a syntax error can make one function seem to contain the next
         // ones.
-        let is_exact = self.extraction.outcome == Outcome::Ingested;
+        let is_exact = self.extraction.outcome == ExtractionOutcome::Ingested;
         let function =
             outer.filter(|outer_at| is_exact && self.symbols()[*outer_at].kind == SymbolKind::Function).last();
         function.or(self.parents[at].filter(|_| is_implicit)).unwrap_or(at)

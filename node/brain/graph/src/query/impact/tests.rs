@@ -1,6 +1,6 @@
 //! Tests of what an impact follows, what it admits not to know, and its order.
 
-use redlatch_brain_model::{Answer, Hit, HitKind, Impact, Verdict};
+use redlatch_brain_model::{BrainAnswer, Hit, HitKind, Impact, Confidence};
 
 use crate::testing::Project;
 
@@ -11,7 +11,7 @@ fn project(files: &[(&str, &str)]) -> Project {
 }
 
 /// Asks the snapshot of `HEAD`, as a verifier does.
-fn impacts(project: &Project) -> impl Fn(&str) -> Answer {
+fn impacts(project: &Project) -> impl Fn(&str) -> BrainAnswer {
     let snapshot = project.snapshot();
     move |target| project.view(&snapshot).impact(&Impact { target: target.to_owned(), limit: Some(1_000) }).unwrap()
 }
@@ -23,7 +23,7 @@ fn reached(hits: &[Hit]) -> String {
 }
 
 #[track_caller]
-fn assert_limit(answer: &Answer, text: &str) {
+fn assert_limit(answer: &BrainAnswer, text: &str) {
     assert!(answer.limits.iter().any(|it| it.text.contains(text)), "{:?}", answer.limits);
 }
 
@@ -42,17 +42,17 @@ fn abstains_on_unparsed_code_and_names_the_language() {
     let impact = impacts(&project);
     for (path, _, language) in unparsed {
         let answer = impact(path);
-        assert!(answer.verdict == Verdict::Abstain && answer.reason.contains(language), "{answer:?}");
+        assert!(answer.verdict == Confidence::Abstain && answer.reason.contains(language), "{answer:?}");
     }
     let answer = impact("HEAD~..HEAD");
-    assert_eq!(answer.verdict, Verdict::Verify);
+    assert_eq!(answer.verdict, Confidence::Verify);
     for text in ["reads b.toml (TOML)", "missing: b.py (Python: syntax error", "cannot parse (Go, Swift)"] {
         assert_limit(&answer, text);
     }
     project.git(&["rm", "--quiet", "a.swift", "c.py"]);
     project.commit("Change and delete", &[("a.nim", "proc b()")]);
     let answer = impacts(&project)("HEAD~..HEAD");
-    assert!(answer.verdict == Verdict::Abstain && answer.reason.contains("a.nim (NIM), a.swift (Swift)"), "{answer:?}");
+    assert!(answer.verdict == Confidence::Abstain && answer.reason.contains("a.nim (NIM), a.swift (Swift)"), "{answer:?}");
     assert_limit(&answer, "c.py (deleted");
 }
 

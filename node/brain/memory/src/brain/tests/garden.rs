@@ -1,6 +1,6 @@
 //! Tests the gardener's counts, and the fresh notes for workers.
 
-use redlatch_brain_model::{Extraction, Extractor, Outcome};
+use redlatch_brain_model::{Extraction, Extractor, ExtractionOutcome};
 
 use super::*;
 
@@ -39,7 +39,7 @@ fn an_unread_document_or_a_shallow_clone_never_has_zero_broken_citations() {
             InProcessExtractor.provider(path)
         }
         fn extract(&self, _: &str, _: &[u8]) -> std::io::Result<Extraction> {
-            Ok(Extraction::empty(Outcome::Failed, "it has crashed"))
+            Ok(Extraction::empty(ExtractionOutcome::Failed, "it has crashed"))
         }
     }
     let mut world = World::new();
@@ -63,7 +63,7 @@ fn a_worker_gets_only_fresh_notes_on_its_paths_and_those_of_its_task_first() {
     world.note("ann", "seven", "secret/keys.py");
     world.commit(&[("src/retry.py", &RETRY.replace('2', "3"))]);
     let answer = world.ask("bob", json!({ "fresh_notes": { "paths": ["src"], "task": "give_up" } })).unwrap();
-    assert_eq!(states(&answer), [("five tries", State::Fresh), ("one page", State::Fresh)]);
+    assert_eq!(states(&answer), [("five tries", RecordState::Fresh), ("one page", RecordState::Fresh)]);
     world.serve(without_secrets());
     assert_eq!(world.ask("bob", json!({ "fresh_notes": {} })).unwrap().records.len(), 2);
 }

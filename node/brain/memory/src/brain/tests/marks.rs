@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use redlatch_brain_model::record::Mark;
+use redlatch_brain_model::record::ProofMark;
 
 use super::*;
 use crate::receive;
@@ -21,11 +21,11 @@ impl World {
         self.patch(&[("src/retry.py", &RETRY.replace("= 2", "= 3"))])
     }
 
-    fn prove(&self, target: &str) -> Mark {
+    fn prove(&self, target: &str) -> ProofMark {
         self.ask("ann", json!({"prove": {"target": target}})).unwrap().mark.unwrap()
     }
 
-    fn apply(&self, subject: &str, patch: &str) -> Result<Answer, Error> {
+    fn apply(&self, subject: &str, patch: &str) -> Result<BrainAnswer, Error> {
         self.ask(subject, json!({"apply": {"patch": patch, "message": "Wait longer"}}))
     }
 }

@@ -1,7 +1,7 @@
 //! Tests of the records of one repository.
 
-use redlatch_brain_model::record::State::{Expired, Fresh, Open, Settled, Stale, Superseded};
-use redlatch_brain_model::{LimitKind, Verdict};
+use redlatch_brain_model::record::RecordState::{Expired, Fresh, Open, Settled, Stale, Superseded};
+use redlatch_brain_model::{LimitKind, Confidence};
 
 use super::*;
 use crate::Local;
@@ -69,7 +69,7 @@ fn every_query_shows_the_notes_about_its_files_or_words() {
         assert_eq!(states(&world.ask("bob", query.clone()).unwrap()), [(text, Fresh)], "{query}");
     }
     let by_words = world.seek("bob", "throttled burst");
-    assert_eq!((by_words.verdict, by_words.records.len()), (Verdict::Verify, 1));
+    assert_eq!((by_words.verdict, by_words.records.len()), (Confidence::Verify, 1));
     assert_eq!(world.seek("bob", "the zebra").records, []);
     let tight = world.ask("bob", context(RETRY.len())).unwrap();
     assert!(tight.records.is_empty() && tight.limits.iter().any(|it| it.kind == LimitKind::Truncated));

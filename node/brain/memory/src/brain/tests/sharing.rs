@@ -1,6 +1,6 @@
 //! Tests of signatures, and of the notes that all brains share.
 
-use redlatch_brain_model::record::Kind;
+use redlatch_brain_model::record::RecordKind;
 
 use super::*;
 use crate::entry::{Body, Sealed};
@@ -100,7 +100,7 @@ fn a_shared_note_keeps_its_origin_and_its_audit() {
 
     let shared = elsewhere(&mut world, |it| it.seek("bob", "zebra")).records;
     let seen: Vec<_> = shared.iter().map(|it| (it.author.as_str(), it.origin.as_deref(), it.state)).collect();
-    assert_eq!(seen, [("ann", Some("app"), State::Unchecked)]);
+    assert_eq!(seen, [("ann", Some("app"), RecordState::Unchecked)]);
     assert_fails(elsewhere(&mut world, |it| it.remember("mia", audit("rejection", &promotion))), "comes from");
 
     world.organism.served.insert("app".to_owned(), without_secrets());
@@ -114,9 +114,9 @@ fn a_shared_note_keeps_its_origin_and_its_audit() {
     assert_eq!(
         seen,
         [
-            (Kind::Note, "ann", Some("app")),
-            (Kind::Promotion, "bob", Some("app")),
-            (Kind::Rejection, "ann", Some("app"))
+            (RecordKind::Note, "ann", Some("app")),
+            (RecordKind::Promotion, "bob", Some("app")),
+            (RecordKind::Rejection, "ann", Some("app"))
         ]
     );
 }

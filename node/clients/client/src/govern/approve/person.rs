@@ -175,7 +175,7 @@ impl<'a> Person<'a> {
         let origin = IndexKey::Origin(self.signer.subject.subject_id.clone(), request.event);
         let (event, _) = self.client.proven_event(At::IndexKey(origin.to_bytes())).await?;
         let challenge = match event {
-            Event::ChallengeIssued(id, challenge, _) if challenge.id() == id => *challenge,
+            Event::ChallengeIssued { challenge_id: id, challenge, .. } if challenge.id() == id => *challenge,
             other => return Err(unexpected_answer(&other)),
         };
         if !is_about(&digest, &intent, self.name(), &challenge) {
@@ -233,7 +233,7 @@ impl<'a> Person<'a> {
             return false;
         };
         match self.find(&IndexKey::Ended(intent)).await {
-            Some(Event::Declined(_, person, reason)) => person == *self.name() && reason == *given,
+            Some(Event::Declined { person, reason, .. }) => person == *self.name() && reason == *given,
             _ => false,
         }
     }

@@ -104,7 +104,7 @@ impl Client {
         let agent = intent.measured_subject();
         let is_repeat = matches!(
             client.event_by_key(IndexKey::MarkedWrong(digest)).await?,
-            Some(Event::Evidence(act, _)) if matches!(&*act, EvidenceAct::MarkWrong(_, it, _) if it == agent)
+            Some(Event::Evidence { act, .. }) if matches!(&*act, EvidenceAct::MarkWrong(_, it, _) if it == agent)
         );
         if !is_repeat {
             let act = EvidenceAct::MarkWrong(digest, agent.clone(), reason);
@@ -138,7 +138,7 @@ struct CompletedLanding {
 
 /// The landing that this event completes. `None` for any other event.
 fn completed_landing(ledger: &CaseLedger, event: &Event) -> Option<CompletedLanding> {
-    let (Event::EffectReported(id, OutcomeKind::Done, ..) | Event::EffectResolved(id, OutcomeKind::Done, _)) = event
+    let (Event::EffectReported { transaction_id: id, outcome: OutcomeKind::Done, .. } | Event::EffectResolved { transaction_id: id, outcome: OutcomeKind::Done, .. }) = event
     else {
         return None;
     };

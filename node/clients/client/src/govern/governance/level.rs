@@ -5,7 +5,7 @@
 
 use redlatch_base::exit::ExitCode;
 use redlatch_types::command::RawCommand;
-use redlatch_types::event::Accepted;
+use redlatch_types::event::Acceptance;
 use redlatch_types::records::FeatureSupport;
 use redlatch_types::{Envelope, Refusal};
 
@@ -61,7 +61,7 @@ impl Client {
                 .hint("redlatch upgrade check proposes what the persons lack")
         };
         let level = match submitted.accepted().map_err(explained)? {
-            Accepted::FeatureLevelRaised(level) => level,
+            Acceptance::FeatureLevelRaised { level } => level,
             other => return Err(unexpected_answer(&other)),
         };
         Ok(RaisedLevel { feature_level: level.into() })

@@ -245,8 +245,8 @@ fn compare(mut upgrade: UpgradeReport, release: ReleasedBuilds) -> UpgradeReport
 
 #[cfg(test)]
 mod tests {
-    use redlatch_types::GroundNumber;
-    use redlatch_types::event::{Ground, GroundCause};
+    use redlatch_types::StopNumber;
+    use redlatch_types::event::{StopInForce, StopCause};
     use redlatch_types::records::RedScope;
 
     use super::*;
@@ -293,8 +293,8 @@ mod tests {
         assert!(upgrade.next.contains("suggested commands") && upgrade.obstacles.len() == 2, "{upgrade:?}");
         assert_eq!(upgrade.raise_obstacles, ["at level 11, too few persons could approve in ops"]);
 
-        let cause = GroundCause::RootAct(1);
-        rules.grounds.push(Ground { number: GroundNumber(1), scopes: vec![RedScope::Everything], cause });
+        let cause = StopCause::RootAct { number: 1 };
+        rules.grounds.push(StopInForce { number: StopNumber(1), scopes: vec![RedScope::Everything], cause });
         let upgrade = check(&rules, running("node/n1", LATEST_LEVEL));
         assert!(upgrade.next.contains("redlatch propose reset") && upgrade.obstacles[0].contains("a stop"));
         assert_eq!(upgrade.obstacles, upgrade.raise_obstacles);

@@ -85,7 +85,7 @@ impl BlockDefinition {
 pub(super) fn archival(repository: Option<&Name>, name: &Name, in_force: &InForce) -> Result<ActionPayload, Failure> {
     // A named repository is accepted even if it has no git gate, because a block can outlive that gate.
     let repository = repository.cloned().map_or_else(|| gated_repository(None, in_force), Ok)?;
-    validated_action(BlockPayload::Archive(repository, name.clone()), name, in_force)
+    validated_action(BlockPayload::Archive { repository, name: name.clone() }, name, in_force)
 }
 
 /// Returns the named repository if it has a git gate. Without a name, returns the only repository that has one.

@@ -72,7 +72,7 @@ impl Client {
         let opened = facts.events.iter().find(|it| it.change == MissionChange::Opened);
         let key = IndexKey::Mission(mission, opened.ok_or_else(unconfirmed)?.head);
         match client.proven_event(At::IndexKey(key.to_bytes())).await?.0 {
-            Event::Mission(it) if it.mission == mission && it.change == MissionChange::Opened => Ok(ProvenRelease {
+            Event::Mission { record: it } if it.mission == mission && it.change == MissionChange::Opened => Ok(ProvenRelease {
                 address: client.address_for_service(&rules, &manifest.terms.branch.repository)?,
                 protection: rules.constitution.protection_of(&manifest.terms.branch.repository),
                 manifest,
@@ -197,7 +197,7 @@ impl ProvenRelease {
     async fn passed_gate(&self, gate: &Name) -> Result<Remark, Failure> {
         let client = self.client.for_call().await?;
         let key = IndexKey::ReleaseGate(self.mission, gate.clone());
-        if let Event::Evidence(act, origin) = client.proven_event(At::IndexKey(key.to_bytes())).await?.0
+        if let Event::Evidence { act, origination: origin } = client.proven_event(At::IndexKey(key.to_bytes())).await?.0
             && let EvidenceAct::Gate(_, receipt) = *act
             && receipt.gate_id == *gate
             && receipt.check(&self.manifest.digest()).is_ok()

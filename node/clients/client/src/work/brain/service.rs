@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use redlatch_base::exit::ExitCode;
 use redlatch_base::{transport, world};
-use redlatch_brain_model::{Answer, Request};
+use redlatch_brain_model::{BrainAnswer, Request};
 use redlatch_proto::v1::AskRequest;
 use redlatch_proto::v1::brain_client::BrainClient;
 
@@ -23,7 +23,7 @@ impl Client {
     ///
     /// # Errors
     /// [`Failure`] if the configuration names no service, or if the service gives no answer `within` this time.
-    pub async fn ask_brain(&self, repository: &str, request: &Request, within: Duration) -> Result<Answer, Failure> {
+    pub async fn ask_brain(&self, repository: &str, request: &Request, within: Duration) -> Result<BrainAnswer, Failure> {
         if self.config().brain.is_empty() {
             return Err(
                 Failure::usage("`brain` is not set in the configuration").hint("set it to the service's host:port")
@@ -34,7 +34,7 @@ impl Client {
     }
 }
 
-async fn ask(client: &Client, repository: &str, request: &Request) -> Result<Answer, Failure> {
+async fn ask(client: &Client, repository: &str, request: &Request) -> Result<BrainAnswer, Failure> {
     let link = client.for_call().await?.brain_link(repository).await?;
     let request = serde_json::json!(request).to_string().into_bytes();
     let mut brain = BrainClient::with_interceptor(link.channel(), link.interceptor());

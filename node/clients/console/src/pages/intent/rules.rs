@@ -63,7 +63,7 @@ pub(super) fn content(context: &ConsoleContext, intent: &Intent, rules: &InForce
 pub(super) fn codes(payload: &ActionPayload) -> Vec<String> {
     match payload {
         ActionPayload::KeyChange(change) => match &**change {
-            KeyPayload::Enrol(key) | KeyPayload::Rotate(_, key) => vec![key.fingerprint()],
+            KeyPayload::Enrol(key) | KeyPayload::Rotate { key, .. } => vec![key.fingerprint()],
             KeyPayload::Revoke(_) => Vec::new(),
         },
         ActionPayload::SubjectChange(change) => match &**change {
@@ -162,7 +162,7 @@ fn terms_at(payload: &ActionPayload, level: Option<u64>) -> Terms {
 fn block_in_force(change: &BlockPayload, rules: &InForce, level: Option<u64>) -> Terms {
     let block = match change {
         BlockPayload::Ratify(it) => rules.constitution.block(&it.branch.repository, &it.name),
-        BlockPayload::Archive(repository, name) => rules.constitution.block(repository, name),
+        BlockPayload::Archive { repository, name } => rules.constitution.block(repository, name),
     };
     let ratified = block.cloned().map(BlockPayload::Ratify);
     ratified.map_or_else(Vec::new, |it| terms_at(&ActionPayload::BlockChange(Box::new(it)), level))
@@ -190,7 +190,7 @@ fn sides(payload: &ActionPayload, rules: &InForce, level: Option<u64>) -> (Terms
         }
         ActionPayload::KeyChange(change) => match &**change {
             KeyPayload::Enrol(_) => Vec::new(),
-            KeyPayload::Rotate(id, _) | KeyPayload::Revoke(id) => {
+            KeyPayload::Rotate { old_id: id, .. } | KeyPayload::Revoke(id) => {
                 let keys = rules.human_keys.iter().filter(|it| it.id() == *id);
                 keys.flat_map(|it| terms(&ActionPayload::KeyChange(Box::new(KeyPayload::Enrol(it.clone()))))).collect()
             }
@@ -211,7 +211,7 @@ fn sides(payload: &ActionPayload, rules: &InForce, level: Option<u64>) -> (Terms
         }
         _ => {
             return payload
-                .swap()
+                .old_and_new_head()
                 .map(|(old, new)| (single_term("head", &head(old)), single_term("head", &head(new))))
                 .unwrap_or_default();
         }
@@ -228,8 +228,8 @@ fn subject_sides(change: &SubjectPayload, rules: &InForce) -> Option<(Terms, Ter
             (&it.subject_id, Some(ClientIdentity { admission, ..it.clone() }))
         }
         SubjectPayload::Revoke(name) => (name, None),
-        SubjectPayload::Rescope(name, scopes) => (name, Some(ClientIdentity { scopes: scopes.clone(), ..find(name)? })),
-        SubjectPayload::Readmit(name, it) => {
+        SubjectPayload::Rescope { subject_id: name, scopes } => (name, Some(ClientIdentity { scopes: scopes.clone(), ..find(name)? })),
+        SubjectPayload::Readmit { subject_id: name, admission: it } => {
             (name, Some(ClientIdentity { admission: Some(it.clone()), ..find(name)? }))
         }
         SubjectPayload::Enrol(_) | SubjectPayload::Admit(_) | SubjectPayload::AddRepository(_) => {
@@ -255,7 +255,7 @@ fn grant_sides(change: &GrantPayload, rules: &InForce) -> (Terms, Terms) {
             let budget = it.grant.budget.saturating_sub(replaced.map_or(0, |(_, used)| *used));
             vec![(it.replaces.as_ref().and_then(find), Some(AutonomyGrant { budget, ..it.grant.clone() }))]
         }
-        GrantPayload::Demote(id, tier) => vec![with_tier(id, *tier)],
+        GrantPayload::Demote { grant_id: id, tier } => vec![with_tier(id, *tier)],
         GrantPayload::Restore(restoration) => {
             restoration.grants.iter().map(|it| with_tier(&it.grant_id, it.tier)).collect()
         }
@@ -324,10 +324,10 @@ mod tests {
             rows(ActionPayload::RosterChange(no_lists), &rules),
             [format!("build of a node: {} > -", Digest::ZERO)]
         );
-        let demotion = GrantPayload::Demote(rules.grants[0].0.id(), Tier::A1);
+        let demotion = GrantPayload::Demote { grant_id: rules.grants[0].0.id(), tier: Tier::A1 };
         assert_eq!(rows(ActionPayload::GrantChange(Box::new(demotion)), &rules), ["grant of agent: tier: A3 > A1"]);
         let subject = |it| rows(ActionPayload::SubjectChange(Box::new(it)), &rules);
-        assert_eq!(subject(SubjectPayload::Rescope(id("agent"), vec![id("web")])), ["acts in: repo > web"]);
+        assert_eq!(subject(SubjectPayload::Rescope { subject_id: id("agent"), scopes: vec![id("web")] }), ["acts in: repo > web"]);
         assert_eq!(subject(SubjectPayload::Revoke(id("agent")))[0], "subject: agent > -");
     }
 }

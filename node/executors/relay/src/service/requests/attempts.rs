@@ -138,15 +138,15 @@ impl Attempts {
     /// Applies a leaf. The result is an `Option` only so that `?` can skip a leaf that adds no attempt.
     pub(super) fn take(&mut self, event: Event, repository: &Name) -> Option<()> {
         let new = match event {
-            Event::CheckRequested(job, _) => {
+            Event::CheckRequested { job, .. } => {
                 Attempt::new(job.request.land, job.request.pull_request?, job.requested.map(Queued::from))
             }
-            Event::Frozen(digest, _, intent, _) => {
+            Event::Frozen { digest, intent, .. } => {
                 let land = intent.payload.land()?.clone();
                 let queued = intent.request.map(|it| Queued::from(*it));
                 Attempt { intent: Some(digest), ..Attempt::new(land, intent.pull_request?, queued) }
             }
-            Event::Queue(event, _) => self.take_from_queue(*event)?,
+            Event::Queue { record: event, .. } => self.take_from_queue(*event)?,
             other => return self.take_step(other),
         };
         if new.land.resource.repository != *repository {
@@ -183,18 +183,18 @@ impl Attempts {
     /// Applies a COMMIT, an outcome or a rollback order to its attempt. `None` if the event changes no attempt.
     fn take_step(&mut self, event: Event) -> Option<()> {
         match event {
-            Event::Committed(marker) => {
+            Event::Committed { marker } => {
                 self.change(|it| it.intent == Some(marker.intent_digest))?.transaction = Some(marker.transaction_id);
             }
-            Event::EffectReported(id, OutcomeKind::Failed, _, report) => {
+            Event::EffectReported { transaction_id: id, outcome: OutcomeKind::Failed, envelope: report, .. } => {
                 let reason = EffectOutcome::from_canonical(&report.body.0).map(|it| it.detail.to_string());
                 self.change(|it| it.transaction == Some(id))?.reason = reason.ok();
             }
-            Event::EffectReported(id, OutcomeKind::Done, ..) => {
+            Event::EffectReported { transaction_id: id, outcome: OutcomeKind::Done, .. } => {
                 self.change(|it| it.transaction == Some(id))?.is_done = true
             }
             // Only marks the page for an update.
-            Event::RollbackOrdered(order) => _ = self.change(|it| it.intent == Some(order.intent_digest))?,
+            Event::RollbackOrdered { order } => _ = self.change(|it| it.intent == Some(order.intent_digest))?,
             _ => return None,
         }
         Some(())
