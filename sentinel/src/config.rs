@@ -17,11 +17,11 @@ use redlatch_service::store::is_new;
 use redlatch_types::pins::ReportedPins;
 use redlatch_types::policy::Policy;
 use redlatch_types::{Digest, Envelope, SigningKey};
-use redlatch_watch::Rules;
+use redlatch_watch::JudgeRules;
 use redlatch_watch::signals::Signal;
 use serde::{Deserialize, Serialize};
 
-use crate::counter::Counter;
+use crate::counter::CounterFile;
 use crate::policies;
 use crate::process::own_genesis;
 use crate::rules::{RulesConfig, rules};
@@ -98,15 +98,15 @@ pub struct SentinelFiles {
     /// Signs verdicts, REDs, beats and acknowledgements.
     pub key: SigningKey,
     /// The build and policy of this process. They must match the pins in the roster.
-    pub runs_as: ReportedPins,
+    pub reported_pins: ReportedPins,
     /// The rules for verdicts and REDs.
-    pub rules: Rules,
+    pub rules: JudgeRules,
     /// Cedar policies that must permit an intent too.
     pub policies: Option<Policies>,
     /// Measured values that the sentinel watches, besides intents.
     pub signals: Vec<Signal>,
     /// The copy of the last RED's number and hash on other storage.
-    pub counter: Option<Counter>,
+    pub counter: Option<CounterFile>,
     /// Whether the genesis names the sentinel's key. If not, a later roster must name it.
     pub is_in_genesis: bool,
 }
@@ -149,7 +149,7 @@ impl SentinelFiles {
             policy,
             is_in_genesis: roster.sentinel.key == key.public_key(),
             key,
-            runs_as: pins::runs_as(&config.builds, &pinned_settings)?,
+            reported_pins: pins::reported_pins(&config.builds, &pinned_settings)?,
             rules,
             policies,
             signals,
@@ -190,9 +190,9 @@ fn pinned_settings(config: &SentinelConfig, cedar: Option<&[u8]>) -> Result<Sent
 
 /// The configured counter, or `None` if no path is set. The file is not read here, because an unreadable
 /// counter must not prevent the start. The running sentinel then stops everything instead.
-fn counter(config: &SentinelConfig) -> Option<Counter> {
+fn counter(config: &SentinelConfig) -> Option<CounterFile> {
     let path = &config.counter;
-    (!path.as_os_str().is_empty()).then(|| Counter::new(path.clone()))
+    (!path.as_os_str().is_empty()).then(|| CounterFile::new(path.clone()))
 }
 
 #[cfg(all(test, not(madsim)))]
@@ -234,7 +234,7 @@ mod tests {
     fn each_rule_signal_and_cedar_policy_changes_the_pinned_digest() {
         let digest = |config: &SentinelConfig, cedar: Option<&[u8]>| {
             let settings = pinned_settings(config, cedar).unwrap();
-            pins::runs_as(Path::new(""), &settings).unwrap().policy
+            pins::reported_pins(Path::new(""), &settings).unwrap().policy
         };
         let config = SentinelConfig::default();
         let original = digest(&config, None);

@@ -1,8 +1,8 @@
-//! Handles every input of the sentinel, for the RPC handlers in `service` and the tasks in `follow`. The *judge*, which
-//! gives verdicts, and the outbox share one lock. A *freeze* is the journal's leaf that stores an intent.
+//! Handles every input of the sentinel, for the RPC handlers in `service` and the tasks in `follow`. The judge and the
+//! outbox share one lock.
 //!
 //! ```text
-//!   freeze receipt ─▶ evaluate ──┐
+//!   frozen intent ──▶ evaluate ──┐
 //!   signed order ───▶ raise ─────┤        ┌─▶ verdict, answer
 //!   alarm ──────────▶ alarm ─────┤        │
 //!   actuator, nodes ▶ compare ───┼─ lock ─┤
@@ -14,7 +14,7 @@
 //! the store fails, the state is dropped for good and the process ends.
 //!
 //! Requests for verdicts, and the decisions that use them, can pile up, and each holds the lock during a disk sync. So
-//! they wait in a queue of their own (`lock_in_turn`), and a stop waits for at most one of them.
+//! they wait in a queue of their own (`lock_low_priority`), and a stop waits for at most one of them.
 
 mod former_reds;
 mod memories;
@@ -30,7 +30,7 @@ use redlatch_base::key_value::Store;
 use redlatch_base::world::{self, Monotonic};
 use redlatch_cedar::Policies;
 use redlatch_link::follow::Trust;
-use redlatch_service::alarm::Stopping;
+use redlatch_service::alarm::MustExit;
 use redlatch_service::logs::INTENT_ID;
 use redlatch_service::stored_state::StoredState;
 use redlatch_types::event::{ChainPlace, Event};
@@ -44,31 +44,33 @@ use redlatch_types::{
     SigningKey, SubjectId,
 };
 use redlatch_watch::beats::BeatCounter;
-use redlatch_watch::outbox::{Effect, Forgotten, Head, Memory, Progress, RedRequest};
-use redlatch_watch::rules::{Epochs, Finding};
-use redlatch_watch::verdict::{FreezeFacts, Silence, VerdictIds};
-use redlatch_watch::{Alarms, Causes, Health, Judge, Officers, Outbox, Pulses, Signals};
+use redlatch_watch::outbox::{
+    ActuatorRollback, EntryProgress, OutboxEffect, OutboxPosition, RedRequest, RememberingParty, StoredEntry,
+};
+use redlatch_watch::rules::{Epochs, RuleFinding};
+use redlatch_watch::verdict::{FreezeFacts, NoVerdictReason, VerdictIds};
+use redlatch_watch::{ForkAlarms, IntentJudge, Officers, Outbox, OutboxHealth, Pulses, RedsByCause, Signals};
 use tokio::sync::{Mutex, Notify};
 
 use crate::alarm::{Alarm, FatalCause};
 use crate::delivery::DeliveryClients;
 use crate::driver;
-use crate::metrics::{Cause, SentinelMetrics};
+use crate::metrics::{RedOrigin, SentinelMetrics};
 use crate::policies;
-use crate::store::{self, JournalKnowledge, StoredDataError};
+use crate::store::{self, SentinelReadState, StoredDataError};
 
 /// Why there is no verdict.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum NoVerdict {
+pub(crate) enum EvaluateError {
     /// The text is not a receipt, or the receipt does not prove a freeze.
     #[error("the freeze is not proven: {0}")]
     NotProven(#[from] NotProven),
     /// The judge gives no verdict. The caller may ask again.
     #[error(transparent)]
-    Silent(#[from] Silence),
+    NoVerdict(#[from] NoVerdictReason),
     /// The sentinel is about to end.
     #[error("the sentinel is stopping")]
-    Stopping,
+    MustExit,
 }
 
 /// Why an order, alarm or report is refused. It had no effect.
@@ -94,12 +96,12 @@ pub(crate) enum RequestError {
     CannotSign(#[from] CannotSign),
     /// The sentinel is about to end.
     #[error("the sentinel is stopping")]
-    Stopping,
+    MustExit,
 }
 
-impl From<Stopping> for NoVerdict {
-    fn from(_: Stopping) -> NoVerdict {
-        NoVerdict::Stopping
+impl From<MustExit> for EvaluateError {
+    fn from(_: MustExit) -> EvaluateError {
+        EvaluateError::MustExit
     }
 }
 
@@ -110,51 +112,74 @@ impl RequestError {
     }
 }
 
-/// A proven freeze.
-struct Freeze {
+/// An intent that the journal is proven to have stored.
+struct ProvenFreeze {
     event: ProvenEvent,
-    /// State time of the freeze. State time is the journal's clock.
+    /// When the intent was stored, by the journal's clock.
     frozen_at: u64,
     /// When the nodes signed the proof, by their clocks.
     proven_at: u64,
 }
 
+pub(crate) struct ReadProgress {
+    pub(crate) read_state: SentinelReadState,
+    /// Position of the highest proven latch. 0 if it is unknown.
+    pub(crate) last_latch_leaf: u64,
+}
+
 /// The outbox as people see it.
 pub(crate) struct OutboxView {
-    /// The stored entries with their progress.
-    pub(crate) entries: Vec<(Envelope, Progress)>,
-    pub(crate) head: Head,
-    pub(crate) health: Health,
-    /// The causes of standing REDs, each with the number of its RED.
+    pub(crate) entries: Vec<StoredEntry>,
+    pub(crate) last_red: OutboxPosition,
+    pub(crate) health: OutboxHealth,
+    /// The causes of the REDs in force, each with the number of its RED.
     pub(crate) causes: Vec<(Name, OutboxEpoch)>,
+}
+
+struct VerifiedOrder {
+    order: Signed<RaiseOrder>,
+    officer: SubjectId,
+}
+
+/// The RED that an officer's order has raised.
+pub(crate) struct OrderedRed {
+    pub(crate) number: OutboxEpoch,
+    /// `None` if the outbox has deleted the entry already.
+    pub(crate) entry: Option<Envelope>,
+}
+
+/// A signed beat, with the last RED that it names.
+pub(crate) struct CachedBeat {
+    last_red: OutboxPosition,
+    beat: Envelope,
 }
 
 /// The state of a sentinel.
 pub(crate) struct SentinelState {
-    pub(crate) judge: Judge,
+    pub(crate) judge: IntentJudge,
     pub(crate) outbox: Outbox,
     pub(crate) beats: BeatCounter,
-    /// The last signed beat for verifiers, with the outbox head that it names. It is reused until the head changes.
-    pub(crate) verifiers_beat: Option<(Head, Envelope)>,
+    /// The last beat for verifiers. It is reused until the next RED.
+    pub(crate) verifiers_beat: Option<CachedBeat>,
     pub(crate) rng: ChaCha20Rng,
     /// How far the journal was read, and which latches and REDs it is proven to have.
-    pub(crate) known: JournalKnowledge,
+    pub(crate) read_state: SentinelReadState,
     /// Position of the highest proven latch. 0 if it is unknown.
-    pub(crate) latched_at: u64,
+    pub(crate) last_latch_leaf: u64,
     /// The highest proven state time.
     pub(crate) state_time: u64,
     /// The roster, constitution and epochs in force, and the policy that receipts must meet.
     pub(crate) trust: Trust,
-    /// The alarms about contradicting journal heads that the sentinel has answered with a RED.
-    pub(crate) alarms: Alarms,
+    /// The alarms about contradicting tree heads that the sentinel has answered with a RED.
+    pub(crate) alarms: ForkAlarms,
     /// The test pulses, which show whether a RED would get through.
     pub(crate) pulses: Pulses,
     /// The measured values that are watched.
     pub(crate) signals: Signals,
     /// The REDs that no intent has triggered, by cause.
-    pub(crate) causes: Causes,
-    /// When a reset last got a GREEN. A signal that trips later gets a new RED after that reset.
-    pub(crate) cleared_at: u64,
+    pub(crate) causes: RedsByCause,
+    /// When a reset last got a GREEN. A signal that triggers later gets a new RED after that reset.
+    pub(crate) reset_green_at: u64,
     /// Number of leaves that the journal is proven to have.
     pub(crate) proven_leaves: u64,
 }
@@ -174,26 +199,23 @@ pub(crate) struct SentinelContext<S> {
     /// order does not wait until a change of the state is stored.
     pub(crate) officers: RwLock<Officers>,
     /// Held while an order is carried out. Two copies of one order must not raise two REDs.
-    pub(crate) current_order: Mutex<()>,
+    pub(crate) order_lock: Mutex<()>,
     /// Notified when the next due time may have changed.
     pub(crate) rescheduled: Notify,
     /// Notified when the journal may have new leaves.
-    pub(crate) news: Notify,
+    pub(crate) journal_changed: Notify,
 }
 
 impl SentinelState {
-    /// Generates 32 random bytes.
-    pub(crate) fn draw(&mut self) -> Digest {
+    pub(crate) fn random_digest(&mut self) -> Digest {
         let mut bytes = Digest::ZERO;
         self.rng.fill_bytes(&mut bytes.0);
         bytes
     }
 
-    /// The stored RED with this number.
-    fn red(&self, number: OutboxEpoch) -> Option<Envelope> {
-        let mut entries = self.outbox.entries();
-        let found = entries.find(|(it, _)| *it == number);
-        found.map(|(_, entry)| entry.envelope.clone())
+    fn ordered_red(&self, number: OutboxEpoch) -> OrderedRed {
+        let found = self.outbox.entries().find(|(it, _)| *it == number);
+        OrderedRed { number, entry: found.map(|(_, entry)| entry.envelope.clone()) }
     }
 
     /// The proven epochs in force.
@@ -214,8 +236,8 @@ impl<S: Store> SentinelContext<S> {
     /// Runs the closure with the locked state and the present time, and carries out the outbox effects that it adds.
     async fn update<R>(
         self: &Arc<Self>,
-        update: impl FnOnce(&mut SentinelState, u64, &mut Vec<Effect>) -> R,
-    ) -> Result<R, Stopping> {
+        update: impl FnOnce(&mut SentinelState, u64, &mut Vec<OutboxEffect>) -> R,
+    ) -> Result<R, MustExit> {
         let result = self.run_without_wakeup(update).await?;
         self.rescheduled.notify_one();
         Ok(result)
@@ -225,37 +247,37 @@ impl<S: Store> SentinelContext<S> {
     /// function itself, and would otherwise never pause.
     async fn run_without_wakeup<R>(
         self: &Arc<Self>,
-        update: impl FnOnce(&mut SentinelState, u64, &mut Vec<Effect>) -> R,
-    ) -> Result<R, Stopping> {
+        update: impl FnOnce(&mut SentinelState, u64, &mut Vec<OutboxEffect>) -> R,
+    ) -> Result<R, MustExit> {
         let mut guard = self.state.lock().await?;
         let state = &mut *guard;
         let mut out = Vec::new();
         let result = update(state, self.now(), &mut out);
-        driver::run_outbox(self, state.outbox.stored(), out).await?;
+        driver::run_outbox(self, state.outbox.acknowledged(), out).await?;
         Ok(result)
     }
 
     /// The roster, constitution and epochs in force, and the policy that receipts must meet.
-    pub(crate) async fn trust(&self) -> Result<Trust, Stopping> {
+    pub(crate) async fn trust(&self) -> Result<Trust, MustExit> {
         let guard = self.state.lock().await?;
         Ok(guard.trust.clone())
     }
 
     /// The policy that receipts must meet now.
-    async fn policy(&self) -> Result<Policy, Stopping> {
-        let guard = self.state.lock_in_turn().await?;
+    async fn policy(&self) -> Result<Policy, MustExit> {
+        let guard = self.state.lock_low_priority().await?;
         Ok(guard.trust.policy().clone())
     }
 
     /// Judges the intent of a freeze receipt. Returns the signed verdict.
-    pub(crate) async fn evaluate(self: &Arc<Self>, text: &str) -> Result<Envelope, NoVerdict> {
+    pub(crate) async fn evaluate(self: &Arc<Self>, text: &str) -> Result<Envelope, EvaluateError> {
         let policy = self.policy().await?;
         let freeze = verify_freeze(text, &policy)?;
         let policy_finding = self.policy_finding(freeze.event.event()).await;
-        let mut guard = self.state.lock_in_turn().await?;
+        let mut guard = self.state.lock_low_priority().await?;
         let state = &mut *guard;
         state.state_time = state.state_time.max(freeze.frozen_at);
-        let fresh = VerdictIds { verdict_id: state.draw(), nonce: state.draw() };
+        let ids = VerdictIds { verdict_id: state.random_digest(), nonce: state.random_digest() };
         let now = self.now();
         let mut other_findings = match freeze.event.event() {
             Event::Frozen(_, _, intent, _) => state.missing_readings(intent, now),
@@ -267,19 +289,19 @@ impl<S: Store> SentinelContext<S> {
             proven_at: freeze.proven_at,
             state_time: state.state_time,
             epochs: state.epochs(),
-            may_lack_reset: state.known.next < state.trust.in_force().epoch_next,
+            may_lack_reset: state.read_state.next < state.trust.in_force().epoch_next,
             // The verifiers check evidence. The sentinel fetches none and holds none.
             evidence_held: &Default::default(),
             other_findings: &other_findings,
-            tripping: &state.signals.tripping(now),
+            signal_triggers: &state.signals.active_triggers(now),
         };
         let mut out = Vec::new();
         let outbox_status = state.outbox.outbox_status();
-        let findings = state.judge.handle_intent(&facts, outbox_status, fresh, &mut out);
+        let findings = state.judge.handle_intent(&facts, outbox_status, ids, &mut out);
         let answer = driver::run_judge(self, state, out).await;
         // The findings alone do not show a GREEN, because the judge also answers from its memory.
         if monitoring::is_reset(freeze.event.event()) && verdict(&answer) == Some(Verdict::Green) {
-            state.cleared_at = now;
+            state.reset_green_at = now;
         }
         if let Event::Frozen(intent, ..) = freeze.event.event() {
             for finding in &findings {
@@ -287,14 +309,14 @@ impl<S: Store> SentinelContext<S> {
                 let outcome = finding.outcome;
                 tracing::debug!({ INTENT_ID } = %intent, %rule, ?outcome, text = %finding.text);
             }
-            tracing::info!({ INTENT_ID } = %intent, said = verdict_word(&answer), "judged");
+            tracing::info!({ INTENT_ID } = %intent, said = describe_answer(&answer), "judged");
         }
         self.rescheduled.notify_one();
-        answer?.map_err(NoVerdict::Silent)
+        answer?.map_err(EvaluateError::NoVerdict)
     }
 
     /// What the Cedar policies say about a frozen intent. `None` if no policies are configured.
-    async fn policy_finding(&self, event: &Event) -> Option<Finding> {
+    async fn policy_finding(&self, event: &Event) -> Option<RuleFinding> {
         let policies = Arc::clone(self.policies.as_ref()?);
         let Event::Frozen(digest, frozen_at, intent, _) = event else {
             return None;
@@ -307,44 +329,44 @@ impl<S: Store> SentinelContext<S> {
         Some(world::blocking(judge).await)
     }
 
-    /// Raises and stores the RED for an officer's signed order. Returns the RED's number, and its entry unless the
-    /// outbox has deleted that entry already. A repeated order returns the same RED.
-    pub(crate) async fn raise(self: &Arc<Self>, order: &[u8]) -> Result<(OutboxEpoch, Option<Envelope>), RequestError> {
-        let (order, officer) = self.verify_order(order)?;
+    /// Raises and stores the RED for an officer's signed order. A repeated order returns the same RED.
+    pub(crate) async fn raise(self: &Arc<Self>, order: &[u8]) -> Result<OrderedRed, RequestError> {
+        let VerifiedOrder { order, officer } = self.verify_order(order)?;
         let id = order.record().order_id;
-        let _current = self.current_order.lock().await;
+        let _order_guard = self.order_lock.lock().await;
         if let Some(number) = self.red_for_order(id).await? {
             let state = self.state.lock().await?;
-            return Ok((number, state.red(number)));
+            return Ok(state.ordered_red(number));
         }
         failpoint::reach("sentinel.ordered");
         let raised = self.update(|state, now, out| {
             // State time stands still while the nodes are down, so an order is dated by the clock.
             let request = red_request(order.record(), &officer, world::now_unix_ms());
             let number = state.outbox.handle_order(&request, now, out);
-            (number, state.red(number))
+            state.ordered_red(number)
         });
-        let (number, red) = raised.await?;
-        self.metrics.raised(Cause::Order);
+        let red = raised.await?;
+        let number = red.number;
+        self.metrics.count_red(RedOrigin::Order);
         tracing::warn!(outbox_epoch = %number, %officer, reason = %order.record().reason, "RED raised by a signed order");
         failpoint::reach("sentinel.chained");
         let store = self.store.clone();
-        let written = world::blocking(move || store::keep_order(&store, &id, number)).await;
+        let written = world::blocking(move || store::save_order(&store, &id, number)).await;
         written.map_err(|error| self.fatal(&error))?;
-        self.news.notify_one();
-        Ok((number, red))
+        self.journal_changed.notify_one();
+        Ok(red)
     }
 
-    /// Checks an order, and returns it with its signer. The signer must be an enrolled operator or person of this
+    /// Checks an order. The signer must be an enrolled operator or person of this
     /// organism. Agents can connect too, so their orders are refused before the slow check of the signature.
-    fn verify_order(&self, order: &[u8]) -> Result<(Signed<RaiseOrder>, SubjectId), RequestError> {
+    fn verify_order(&self, order: &[u8]) -> Result<VerifiedOrder, RequestError> {
         let refused = |refusal, why: &str| RequestError::refused(refusal, why);
         let envelope = Envelope::from_canonical(order)
             .map_err(|_| refused(Refusal::NotCanonical, "the order is not a canonical envelope"))?;
         if envelope.scope.organism_id != self.organism {
             return Err(refused(Refusal::WrongOrganism, "the order is for another organism"));
         }
-        let Some(officer) = self.officers().name_of(&envelope.key).cloned() else {
+        let Some(officer) = self.officers().officer_with_key(&envelope.key).cloned() else {
             let why = "the signer is not an enrolled operator or person";
             return Err(refused(Refusal::Unauthorized, why));
         };
@@ -354,14 +376,14 @@ impl<S: Store> SentinelContext<S> {
         if signed.record().reason.as_str().trim().is_empty() {
             return Err(refused(Refusal::NotCanonical, "the order gives no reason"));
         }
-        Ok((signed, officer))
+        Ok(VerifiedOrder { order: signed, officer })
     }
 
     /// The RED that this order has caused. `None` if the order is new.
     async fn red_for_order(&self, id: Digest) -> Result<Option<OutboxEpoch>, RequestError> {
         let store = self.store.clone();
-        let known = world::blocking(move || store::red_for_order(&store, &id)).await;
-        known.map_err(|error| self.fatal(&error))
+        let red = world::blocking(move || store::red_for_order(&store, &id)).await;
+        red.map_err(|error| self.fatal(&error))
     }
 
     /// The subjects that may order a stop. Never hold this lock across an await.
@@ -379,61 +401,64 @@ impl<S: Store> SentinelContext<S> {
     }
 
     /// The outbox, for people.
-    pub(crate) async fn outbox(&self) -> Result<OutboxView, Stopping> {
+    pub(crate) async fn outbox_view(&self) -> Result<OutboxView, MustExit> {
         let guard = self.state.lock().await?;
         let SentinelState { outbox, causes, .. } = &*guard;
-        let entries = outbox.entries();
-        let entries = entries.map(|(_, entry)| (entry.envelope.clone(), entry.progress));
-        let causes = causes.all_standing(outbox.outbox_status());
+        let entries = outbox.entries().map(|(_, entry)| entry.clone());
+        let causes = causes.in_force(outbox.outbox_status());
         Ok(OutboxView {
             entries: entries.collect(),
-            head: outbox.head(),
+            last_red: outbox.last_red(),
             health: outbox.health(),
             causes: causes.map(|(cause, red)| (cause.clone(), red)).collect(),
         })
     }
 
     /// Updates the metrics of the outbox. Returns a reason if the signing key or the outbox allows no GREEN.
-    pub(crate) async fn update_metrics(&self) -> Result<Option<String>, Stopping> {
+    pub(crate) async fn update_metrics(&self) -> Result<Option<String>, MustExit> {
         let guard = self.state.lock().await?;
         let outbox = &guard.outbox;
         let entries = outbox.entries();
-        let open = entries.filter(|(_, entry)| entry.progress != Progress::Closed);
+        let open = entries.filter(|(_, entry)| entry.progress != EntryProgress::Closed);
         let open: Vec<OutboxEpoch> = open.map(|(number, _)| number).collect();
-        self.metrics.update_metrics(outbox.head().number, &open);
-        Ok(self.key.fault().map(|it| it.0).or_else(|| memories::unsound_reason(outbox)))
+        self.metrics.update_metrics(outbox.last_red().number, &open);
+        Ok(self.key.fault().map(|it| it.0).or_else(|| memories::unhealthy_reason(outbox)))
     }
 
-    /// Handles an answer of the actuator. `stored` is the last RED that the actuator had acknowledged when the request
-    /// was sent. Returns the actuator's first loss of memory since this process started, if there was one.
+    /// Handles an answer of the actuator. `acknowledged` is its last acknowledged RED when the request was sent.
+    /// Returns the actuator's first loss of REDs since this process started, if there was one.
     pub(crate) async fn handle_actuator_answer(
         self: &Arc<Self>,
-        stored: OutboxEpoch,
-        head: Head,
-    ) -> Result<Option<Forgotten>, Stopping> {
+        acknowledged: OutboxEpoch,
+        remembered: OutboxPosition,
+    ) -> Result<Option<ActuatorRollback>, MustExit> {
         let update = self.update(|state, now, out| {
-            let known_loss = state.outbox.forgotten();
-            state.outbox.handle_answer(stored, head, now, out);
-            let forgotten = state.outbox.forgotten();
-            if let (None, Some(new_loss)) = (known_loss, forgotten) {
+            let earlier_loss = state.outbox.actuator_rollback();
+            state.outbox.handle_answer(acknowledged, remembered, now, out);
+            let actuator_rollback = state.outbox.actuator_rollback();
+            if let (None, Some(new_loss)) = (earlier_loss, actuator_rollback) {
                 tracing::error!("{new_loss}");
             }
-            forgotten
+            actuator_rollback
         });
         update.await
     }
 
-    /// Compares the outbox with the head that the journal or the counter remembers.
-    pub(crate) async fn compare_remembered(self: &Arc<Self>, memory: Memory, head: Head) -> Result<(), Stopping> {
+    /// Compares the outbox with the last RED that the journal or the counter remembers.
+    pub(crate) async fn compare_remembered(
+        self: &Arc<Self>,
+        party: RememberingParty,
+        remembered: OutboxPosition,
+    ) -> Result<(), MustExit> {
         let update = self.update(|state, now, out| {
-            state.outbox.handle_remembered(memory, head, now, out);
+            state.outbox.handle_remembered(party, remembered, now, out);
         });
         update.await
     }
 
     /// Applies a proven event of the journal. Decisions, changed subjects and test pulses have handlers of their own.
     /// All other events go to the outbox.
-    pub(crate) async fn handle_event(self: &Arc<Self>, event: &ProvenEvent) -> Result<(), Stopping> {
+    pub(crate) async fn handle_event(self: &Arc<Self>, event: &ProvenEvent) -> Result<(), MustExit> {
         {
             let mut state = self.state.lock().await?;
             let leaves = event.index().saturating_add(1);
@@ -445,15 +470,15 @@ impl<S: Store> SentinelContext<S> {
             Event::StopPathProven(..) => return self.handle_pulse_proven(event).await,
             // The journal has this RED of a former sentinel, so this sentinel need not raise it again.
             Event::RedLatched(receipt, _, _, red) if red.key != self.key.public_key() => {
-                self.settle_former_red(receipt.sentinel_outbox_root_digest, event.index()).await?;
+                self.skip_former_red(receipt.sentinel_outbox_root_digest, event.index()).await?;
             }
             Event::RedLatched(..) => failpoint::reach("sentinel.latched"),
             Event::SafetyTerminal(..) => failpoint::reach("sentinel.terminal"),
             _ => {}
         }
         let update = self.update(|state, now, out| {
-            if update_known(&mut state.known, event, self.key.public_key()) {
-                state.latched_at = event.index();
+            if update_read_state(&mut state.read_state, event, self.key.public_key()) {
+                state.last_latch_leaf = event.index();
             }
             state.outbox.handle_event(event, now, out);
         });
@@ -466,7 +491,7 @@ impl<S: Store> SentinelContext<S> {
 
     /// Raises a RED again for each rule or signal whose cause is still present after a reset. If
     /// the process dies before that is stored, the next process reads the reset again.
-    async fn handle_reset(self: &Arc<Self>) -> Result<(), Stopping> {
+    async fn handle_reset(self: &Arc<Self>) -> Result<(), MustExit> {
         let mut guard = self.state.lock().await?;
         let state = &mut *guard;
         let mut out = Vec::new();
@@ -482,22 +507,22 @@ impl<S: Store> SentinelContext<S> {
     }
 
     /// Stores a changed subject before the position in the journal advances.
-    async fn handle_subject_changed(&self, event: &ProvenEvent) -> Result<(), Stopping> {
+    async fn handle_subject_changed(&self, event: &ProvenEvent) -> Result<(), MustExit> {
         let changed = {
             let mut officers = self.officers.write().unwrap_or_else(PoisonError::into_inner);
-            officers.take(event)
+            officers.handle_event(event)
         };
         let Some(officer) = changed else {
             return Ok(());
         };
         let store = self.store.clone();
-        let written = world::blocking(move || store::keep_officers(&store, &[officer])).await;
-        driver::durable(self, written)
+        let written = world::blocking(move || store::save_officers(&store, &[officer])).await;
+        driver::exit_on_store_error(self, written)
     }
 
-    /// Marks the GREEN of each proven decision (an [`Event::Authorized`]) as used, and stores the marks with one sync.
-    pub(crate) async fn handle_decisions(self: &Arc<Self>, decisions: &[&ProvenEvent]) -> Result<(), Stopping> {
-        let mut guard = self.state.lock_in_turn().await?;
+    /// Records with one sync that each proven decision (an [`Event::Authorized`]) has used its GREEN.
+    pub(crate) async fn handle_decisions(self: &Arc<Self>, decisions: &[&ProvenEvent]) -> Result<(), MustExit> {
+        let mut guard = self.state.lock_low_priority().await?;
         let state = &mut *guard;
         let mut out = Vec::new();
         for event in decisions {
@@ -512,9 +537,9 @@ impl<S: Store> SentinelContext<S> {
     /// Switches to a new trust, and sends REDs to the nodes of its roster from now on. Returns `true` if an act of the
     /// root has raised the organism's epoch. The process must then restart before it signs anything. An act that only
     /// adds builds or repositories does not raise the epoch.
-    pub(crate) async fn follow(self: &Arc<Self>, trust: &Trust) -> Result<bool, Stopping> {
+    pub(crate) async fn set_trust(self: &Arc<Self>, trust: &Trust) -> Result<bool, MustExit> {
         let roster = &trust.in_force().roster;
-        self.delivery_clients.follow(roster);
+        self.delivery_clients.set_roster(roster);
         let nodes: Vec<NodeId> = roster.nodes.iter().map(|it| it.node_id).collect();
         let verifiers = roster.verifiers.iter().map(|it| it.verifier_id.clone());
         let update = self.update(|state, now, out| {
@@ -532,7 +557,7 @@ impl<S: Store> SentinelContext<S> {
     }
 
     /// Records the state time that a majority of nodes has reached.
-    pub(crate) async fn state_time(self: &Arc<Self>, state_time: u64) -> Result<(), Stopping> {
+    pub(crate) async fn advance_state_time(self: &Arc<Self>, state_time: u64) -> Result<(), MustExit> {
         let mut guard = self.state.lock().await?;
         let state = &mut *guard;
         state.state_time = state.state_time.max(state_time);
@@ -542,32 +567,35 @@ impl<S: Store> SentinelContext<S> {
         run.map(drop)
     }
 
-    /// Records that all leaves before `next` were read, and stores this if `must_save` is set. Returns the current
-    /// knowledge of the journal. The lock is released before the write, so that a RED need not wait for it. That is
-    /// safe, because only the task that reads the journal calls this.
-    pub(crate) async fn advance_read_position(&self, next: u64, must_save: bool) -> Result<JournalKnowledge, Stopping> {
-        let (known, trust) = {
+    /// Records that all leaves before `next` were read, and stores this if `must_save` is set. Returns the new state.
+    /// The lock is released before the write, so that a RED need not wait for it. That is safe, because only the task
+    /// that reads the journal calls this.
+    pub(crate) async fn advance_read_position(
+        &self,
+        next: u64,
+        must_save: bool,
+    ) -> Result<SentinelReadState, MustExit> {
+        let (read_state, trust) = {
             let mut guard = self.state.lock().await?;
             let state = &mut *guard;
-            state.known.next = next;
-            (state.known, must_save.then(|| state.trust.kept().clone()))
+            state.read_state.next = next;
+            (state.read_state, must_save.then(|| state.trust.kept().clone()))
         };
         if let Some(trust) = trust {
             let store = self.store.clone();
-            let write = world::blocking(move || store::keep_known(&store, &known, Some(&trust)));
-            driver::durable(self, write.await)?;
+            let write = world::blocking(move || store::save_read_state(&store, &read_state, Some(&trust)));
+            driver::exit_on_store_error(self, write.await)?;
         }
-        Ok(known)
+        Ok(read_state)
     }
 
-    /// The knowledge of the journal, and the position of its highest proven latch.
-    pub(crate) async fn known(&self) -> Result<(JournalKnowledge, u64), Stopping> {
+    pub(crate) async fn read_progress(&self) -> Result<ReadProgress, MustExit> {
         let state = self.state.lock().await?;
-        Ok((state.known, state.latched_at))
+        Ok(ReadProgress { read_state: state.read_state, last_latch_leaf: state.last_latch_leaf })
     }
 
     /// Repeats the deliveries that are due. Returns the time until the next one, or `None` if none is pending.
-    pub(crate) async fn repeat_due_deliveries(self: &Arc<Self>) -> Result<Option<Duration>, Stopping> {
+    pub(crate) async fn repeat_due_deliveries(self: &Arc<Self>) -> Result<Option<Duration>, MustExit> {
         let due = self.run_without_wakeup(|state, now, out| {
             state.outbox.handle_timeout(now, out);
             let due = state.outbox.next_wakeup();
@@ -578,15 +606,14 @@ impl<S: Store> SentinelContext<S> {
 
     /// The last RED that the actuator has acknowledged. Read it before a request is sent to the
     /// actuator.
-    pub(crate) async fn stored(&self) -> Result<OutboxEpoch, Stopping> {
+    pub(crate) async fn acknowledged(&self) -> Result<OutboxEpoch, MustExit> {
         let guard = self.state.lock().await?;
-        Ok(guard.outbox.stored())
+        Ok(guard.outbox.acknowledged())
     }
 
-    /// Generates 32 random bytes.
-    pub(crate) async fn draw(&self) -> Result<Digest, Stopping> {
+    pub(crate) async fn random_digest(&self) -> Result<Digest, MustExit> {
         let mut guard = self.state.lock().await?;
-        Ok(guard.draw())
+        Ok(guard.random_digest())
     }
 
     /// Whether an entry of the outbox waits for the journal.
@@ -596,36 +623,35 @@ impl<S: Store> SentinelContext<S> {
     }
 }
 
-/// Updates the knowledge of the journal with a proven event. Reading an old leaf again changes nothing. Returns whether
-/// the event was the latch that follows `known.latches`. The *watermark* is the last RED of this sentinel that the
-/// journal has latched in order.
-fn update_known(known: &mut JournalKnowledge, event: &ProvenEvent, own_key: PublicKey) -> bool {
+/// Updates `read_state` with a proven event. Reading an old leaf again changes nothing. Returns whether the event was
+/// the next latch.
+fn update_read_state(read_state: &mut SentinelReadState, event: &ProvenEvent, own_key: PublicKey) -> bool {
     let position = event.index();
-    // Leaves before `chain_from` are about the REDs of a former sentinel, or of an earlier history.
-    let in_chain = position >= known.chain_from;
-    let mut advance = |number, root| {
-        if in_chain && number > known.watermark.number {
-            known.watermark = Head { number, root };
+    // Leaves before `chain_start_leaf` are about the REDs of a former sentinel, or of an earlier history.
+    let in_chain = position >= read_state.chain_start_leaf;
+    let mut advance = |number, hash| {
+        if in_chain && number > read_state.last_latched_red.number {
+            read_state.last_latched_red = OutboxPosition { number, hash };
         }
     };
     match event.event() {
-        Event::RedLatched(receipt, place, _, envelope) => {
-            if *place == ChainPlace::Next && envelope.key == own_key {
-                let root = receipt.sentinel_outbox_root_digest;
-                advance(receipt.sentinel_outbox_epoch, root);
+        Event::RedLatched(receipt, chain_place, _, envelope) => {
+            if *chain_place == ChainPlace::Next && envelope.key == own_key {
+                let hash = receipt.sentinel_outbox_root_digest;
+                advance(receipt.sentinel_outbox_epoch, hash);
             }
             // Count a latch only if all earlier ones are proven, because a node may have hidden an earlier latch.
-            if receipt.latch_epoch == known.latches.next() {
-                known.latches = receipt.latch_epoch;
+            if receipt.latch_epoch == read_state.last_proven_latch.next() {
+                read_state.last_proven_latch = receipt.latch_epoch;
                 return true;
             }
         }
-        Event::RedChained(number, root) => advance(*number, *root),
+        Event::RedChained(number, hash) => advance(*number, *hash),
         Event::RootActed(act, ..) if in_chain => {
             let recovery = act.recovery.as_ref();
             if recovery.is_some() || act.replaces_sentinel() {
-                known.watermark = recovery.map_or(Head::ZERO, Head::named_by);
-                known.chain_from = position.saturating_add(1);
+                read_state.last_latched_red = recovery.map_or(OutboxPosition::ZERO, OutboxPosition::named_by);
+                read_state.chain_start_leaf = position.saturating_add(1);
             }
         }
         _ => {}
@@ -633,9 +659,13 @@ fn update_known(known: &mut JournalKnowledge, event: &ProvenEvent, own_key: Publ
     false
 }
 
-/// The knowledge of the journal before the first leaf is read.
-pub(crate) const NOTHING_KNOWN: JournalKnowledge =
-    JournalKnowledge { next: 0, latches: LatchNumber(0), watermark: Head::ZERO, chain_from: 0, history: None };
+pub(crate) const NOTHING_READ: SentinelReadState = SentinelReadState {
+    next: 0,
+    last_proven_latch: LatchNumber(0),
+    last_latched_red: OutboxPosition::ZERO,
+    chain_start_leaf: 0,
+    history: None,
+};
 
 /// The request to the outbox that follows from an order.
 fn red_request(order: &RaiseOrder, officer: &SubjectId, issued_at: u64) -> RedRequest {
@@ -658,7 +688,7 @@ fn red_request(order: &RaiseOrder, officer: &SubjectId, issued_at: u64) -> RedRe
 }
 
 /// Checks the receipt of a freeze.
-fn verify_freeze(text: &str, policy: &Policy) -> Result<Freeze, NotProven> {
+fn verify_freeze(text: &str, policy: &Policy) -> Result<ProvenFreeze, NotProven> {
     let receipt = Receipt::parse(text.as_bytes()).map_err(ReceiptError::from)?;
     let (event, verified) = ProvenEvent::with_proof(&receipt, policy)?;
     let frozen_at = match event.event() {
@@ -668,20 +698,20 @@ fn verify_freeze(text: &str, policy: &Policy) -> Result<Freeze, NotProven> {
     };
     // The receipt's time is in whole seconds, so it can seem earlier than the freeze. But no proof is older than that.
     let proven_at = verified.time_s.saturating_mul(1_000).max(frozen_at);
-    Ok(Freeze { event, frozen_at, proven_at })
+    Ok(ProvenFreeze { event, frozen_at, proven_at })
 }
 
 /// The verdict in an answer. This sentinel has just signed it, so the signature needs no check.
-fn verdict(answer: &Result<Result<Envelope, Silence>, Stopping>) -> Option<Verdict> {
+fn verdict(answer: &Result<Result<Envelope, NoVerdictReason>, MustExit>) -> Option<Verdict> {
     let Ok(Ok(envelope)) = answer else { return None };
     Some(SentinelVerdict::from_canonical(&envelope.body.0).ok()?.verdict)
 }
 
 /// The answer about an intent, for the log.
-fn verdict_word(answer: &Result<Result<Envelope, Silence>, Stopping>) -> String {
+fn describe_answer(answer: &Result<Result<Envelope, NoVerdictReason>, MustExit>) -> String {
     match answer {
         Ok(Ok(_)) => verdict(answer).map_or_else(|| "unreadable".to_owned(), |it| it.to_string()),
-        Ok(Err(silence)) => format!("no verdict: {silence}"),
+        Ok(Err(why)) => format!("no verdict: {why}"),
         Err(_) => "no verdict: stopping".to_owned(),
     }
 }

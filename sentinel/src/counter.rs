@@ -1,6 +1,5 @@
-//! The counter: a file on other storage with a copy of the outbox's head, which is the number and hash
-//! of the last RED. It detects a rollback of the sentinel's disk even if all other parties went
-//! back in time as well.
+//! The counter file: a copy of the last RED's number and hash, on other storage. It detects a rollback of the
+//! sentinel's disk even if all other parties went back in time as well.
 //!
 //! ```text
 //!   start ─▶ read ──▶ compare with the outbox ──▶ write after every RED ──▶ GREEN is possible
@@ -19,10 +18,10 @@ use minicbor::{Decode, Encode};
 use redlatch_base::file::{self, Access, FileError};
 use redlatch_base::key_value::Store;
 use redlatch_base::world;
-use redlatch_service::alarm::Stopping;
+use redlatch_service::alarm::MustExit;
 use redlatch_service::diagnostics::Condition;
 use redlatch_types::{Canonical, PublicKey};
-use redlatch_watch::outbox::{Head, Memory};
+use redlatch_watch::outbox::{OutboxPosition, RememberingParty};
 
 use crate::context::SentinelContext;
 
@@ -35,7 +34,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// The path of the counter file.
 #[derive(Clone, Debug)]
-pub struct Counter(PathBuf);
+pub struct CounterFile(PathBuf);
 
 /// The contents of the file. An empty file is a counter without any RED.
 #[derive(Debug, PartialEq, Eq, Encode, Decode)]
@@ -44,9 +43,9 @@ struct StoredCounter {
     /// The key of the sentinel that writes the file.
     #[n(0)]
     sentinel: PublicKey,
-    /// The last head written.
+    /// The last position written.
     #[n(1)]
-    head: Head,
+    last_red: OutboxPosition,
 }
 
 /// Why the counter cannot be read or written.
@@ -64,19 +63,19 @@ enum CounterError {
     OtherSentinel,
 }
 
-impl Counter {
+impl CounterFile {
     /// The counter in this file. The operator must create the file, empty.
-    pub fn new(path: PathBuf) -> Counter {
-        Counter(path)
+    pub fn new(path: PathBuf) -> CounterFile {
+        CounterFile(path)
     }
 
-    fn read(&self, sentinel: PublicKey) -> Result<Head, CounterError> {
+    fn read(&self, sentinel: PublicKey) -> Result<OutboxPosition, CounterError> {
         let bytes = file::read_file(&self.0)?;
         if bytes.is_empty() {
-            return Ok(Head::ZERO);
+            return Ok(OutboxPosition::ZERO);
         }
-        let counted = StoredCounter::from_canonical(&bytes).map_err(|_| CounterError::Unreadable)?;
-        if counted.sentinel == sentinel { Ok(counted.head) } else { Err(CounterError::OtherSentinel) }
+        let stored = StoredCounter::from_canonical(&bytes).map_err(|_| CounterError::Unreadable)?;
+        if stored.sentinel == sentinel { Ok(stored.last_red) } else { Err(CounterError::OtherSentinel) }
     }
 
     /// Why the counter cannot be read now. `None` if it can.
@@ -85,40 +84,44 @@ impl Counter {
         failure.map(|error| error.to_string())
     }
 
-    fn write(&self, sentinel: PublicKey, head: Head) -> Result<Head, CounterError> {
-        let counted = StoredCounter { sentinel, head }.to_canonical();
-        file::replace_file(&self.0, &counted, Access::Private)?;
-        Ok(head)
+    fn write(&self, sentinel: PublicKey, last_red: OutboxPosition) -> Result<OutboxPosition, CounterError> {
+        let stored = StoredCounter { sentinel, last_red }.to_canonical();
+        file::replace_file(&self.0, &stored, Access::Private)?;
+        Ok(last_red)
     }
 }
 
 /// Keeps the counter current until the sentinel exits.
-pub(crate) async fn keep<S: Store>(context: Arc<SentinelContext<S>>, counter: Counter, condition: Condition) {
+pub(crate) async fn keep_current<S: Store>(
+    context: Arc<SentinelContext<S>>,
+    counter: CounterFile,
+    condition: Condition,
+) {
     // `synchronize` returns only when the sentinel is exiting.
     let Err(_) = synchronize(&context, &counter, &condition).await;
 }
 
-/// Compares the outbox with the counter, and then writes every new head to the counter.
+/// Compares the outbox with the counter, and then writes the position of every new RED to the counter.
 async fn synchronize<S: Store>(
     context: &Arc<SentinelContext<S>>,
-    counter: &Counter,
+    counter: &CounterFile,
     condition: &Condition,
-) -> Result<!, Stopping> {
-    let mut known = read(context, counter, condition).await?;
+) -> Result<!, MustExit> {
+    let mut last_red = read(context, counter, condition).await?;
     loop {
-        context.compare_remembered(Memory::Counter, known).await?;
+        context.compare_remembered(RememberingParty::CounterFile, last_red).await?;
         condition.met();
-        known = write_next(context, counter, condition).await?;
+        last_red = write_next(context, counter, condition).await?;
     }
 }
 
-/// Reads the head that was written before this start, and retries until that succeeds. Stops
+/// Reads the position that was written before this start, and retries until that succeeds. Stops
 /// everything if the storage fails or takes too long.
 async fn read<S: Store>(
     context: &Arc<SentinelContext<S>>,
-    counter: &Counter,
+    counter: &CounterFile,
     condition: &Condition,
-) -> Result<Head, Stopping> {
+) -> Result<OutboxPosition, MustExit> {
     loop {
         let file = counter.clone();
         let sentinel = context.key.public_key();
@@ -131,7 +134,7 @@ async fn read<S: Store>(
             }
         };
         match result {
-            Ok(known) => return Ok(known),
+            Ok(last_red) => return Ok(last_red),
             Err(error) => stop_for_unreadable_counter(context, condition, &error).await?,
         }
         world::sleep(RETRY_PAUSE).await;
@@ -142,27 +145,27 @@ async fn stop_for_unreadable_counter<S: Store>(
     context: &Arc<SentinelContext<S>>,
     condition: &Condition,
     why: &(dyn std::error::Error + Sync),
-) -> Result<(), Stopping> {
+) -> Result<(), MustExit> {
     tracing::error!(%why, "cannot read the counter of the outbox: everything is stopped");
     condition.unmet(why.to_string());
     context.handle_counter_unreadable().await
 }
 
-/// Waits for a new RED and writes the new head.
+/// Waits for a new RED and writes its position.
 async fn write_next<S: Store>(
     context: &Arc<SentinelContext<S>>,
-    counter: &Counter,
+    counter: &CounterFile,
     condition: &Condition,
-) -> Result<Head, Stopping> {
+) -> Result<OutboxPosition, MustExit> {
     loop {
-        let Some(head) = context.head_to_count().await? else {
+        let Some(last_red) = context.position_for_counter().await? else {
             world::sleep(POLL_INTERVAL).await;
             continue;
         };
         let file = counter.clone();
         let sentinel = context.key.public_key();
-        match world::blocking(move || file.write(sentinel, head)).await {
-            Ok(head) => return Ok(head),
+        match world::blocking(move || file.write(sentinel, last_red)).await {
+            Ok(last_red) => return Ok(last_red),
             Err(error) => {
                 tracing::error!(%error, "cannot write the counter of the outbox: no GREEN until it is written");
                 condition.unmet(error.to_string());
@@ -182,14 +185,14 @@ mod tests {
     fn counter_returns_only_this_sentinels_head() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("counter");
-        let counter = Counter::new(path.clone());
+        let counter = CounterFile::new(path.clone());
         let [own, other] = [1, 2].map(|n| SigningKey::from_seed([n; 32]).public_key());
         assert!(matches!(counter.read(own), Err(CounterError::File(_))));
         std::fs::write(&path, "").unwrap();
-        assert_eq!(counter.read(own).unwrap(), Head::ZERO);
-        let head = Head { number: OutboxEpoch(3), root: Digest::of(b"3") };
-        counter.write(own, head).unwrap();
-        assert_eq!(counter.read(own).unwrap(), head);
+        assert_eq!(counter.read(own).unwrap(), OutboxPosition::ZERO);
+        let last_red = OutboxPosition { number: OutboxEpoch(3), hash: Digest::of(b"3") };
+        counter.write(own, last_red).unwrap();
+        assert_eq!(counter.read(own).unwrap(), last_red);
         assert!(matches!(counter.read(other), Err(CounterError::OtherSentinel)));
         std::fs::write(&path, "3").unwrap();
         assert!(matches!(counter.read(own), Err(CounterError::Unreadable)));

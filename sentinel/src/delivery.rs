@@ -1,5 +1,5 @@
 //! Delivers REDs to the actuator and to all nodes, and beats and test pulses to the actuator.
-//! A *beat* is a signed sign of life. A *test pulse* takes the same path as a RED, but stops nothing.
+//! A test pulse takes the same path as a RED, but stops nothing.
 //!
 //! Each delivery is one attempt. The outbox decides when to try again. The answer of a node proves
 //! nothing: the sentinel reads latches and ends of stops from the journal, with receipts.
@@ -18,7 +18,7 @@ use redlatch_proto::v1::red_line_client::RedLineClient;
 use redlatch_types::command::RawCommand;
 use redlatch_types::records::Roster;
 use redlatch_types::{Canonical, Digest, Envelope, NodeId, OutboxEpoch};
-use redlatch_watch::outbox::{Delivery, Head, Receiver};
+use redlatch_watch::outbox::{OutboxPosition, RedDelivery, RedReceiver};
 
 use crate::context::SentinelContext;
 use crate::metrics::{CallOutcome, SentinelMetrics};
@@ -28,8 +28,8 @@ const CALL_TIMEOUT: Duration = Duration::from_secs(5);
 /// Time limit for a beat. It is short, because the next beat follows soon.
 const BEAT_TIMEOUT: Duration = Duration::from_secs(1);
 
-type Node = client_type!(AuthorityClient);
-type Actuator = client_type!(RedLineClient);
+type NodeClient = client_type!(AuthorityClient);
+type ActuatorClient = client_type!(RedLineClient);
 
 /// The actuator's name in the metrics.
 const ACTUATOR: &str = "actuator";
@@ -39,9 +39,23 @@ pub(crate) struct DeliveryClients {
     dialer: Dialer,
     /// `host:port` of each node, by its name.
     addresses: BTreeMap<String, String>,
-    /// Clients for the nodes of the roster in force that have an address, with their names.
-    nodes: RwLock<BTreeMap<NodeId, (String, Node)>>,
-    actuator: Actuator,
+    /// Clients for the nodes of the roster in force that have an address.
+    nodes: RwLock<BTreeMap<NodeId, NamedNodeClient>>,
+    actuator: ActuatorClient,
+}
+
+#[derive(Clone)]
+struct NamedNodeClient {
+    name: String,
+    client: NodeClient,
+}
+
+/// The actuator's answer to a beat.
+pub(crate) struct ActuatorAnswer {
+    /// The last RED that the actuator has stored.
+    pub(crate) last_red: OutboxPosition,
+    /// The signed REDs of former sentinels.
+    pub(crate) former_reds: Vec<Vec<u8>>,
 }
 
 /// Why a call has no usable answer.
@@ -74,7 +88,7 @@ impl DeliveryClients {
     }
 
     /// Delivers to the nodes of this roster from now on.
-    pub(crate) fn follow(&self, roster: &Roster) {
+    pub(crate) fn set_roster(&self, roster: &Roster) {
         match clients(&self.dialer, roster, &self.addresses) {
             Ok(clients) => *self.nodes.write().unwrap_or_else(PoisonError::into_inner) = clients,
             Err(error) => {
@@ -83,7 +97,7 @@ impl DeliveryClients {
         }
     }
 
-    fn node(&self, node: NodeId) -> Option<(String, Node)> {
+    fn node(&self, node: NodeId) -> Option<NamedNodeClient> {
         let nodes = self.nodes.read().unwrap_or_else(PoisonError::into_inner);
         nodes.get(&node).cloned()
     }
@@ -94,25 +108,25 @@ impl DeliveryClients {
     }
 
     /// Sends consecutive REDs to the actuator. Returns the last RED that the actuator has stored.
-    async fn red(&self, segment: &[Envelope]) -> Result<Head, DeliveryError> {
+    async fn send_reds(&self, segment: &[Envelope]) -> Result<OutboxPosition, DeliveryError> {
         let request = v1::RedRequest { segment: segment.iter().map(Canonical::to_canonical).collect() };
         let mut client = self.actuator.clone();
         let answer = read_answer(world::timeout(CALL_TIMEOUT, client.red(request)).await, "RED")?;
-        parse_head(answer.acknowledged_outbox_epoch, &answer.outbox_root)
+        parse_position(answer.acknowledged_outbox_epoch, &answer.outbox_root)
     }
 
-    /// Sends a beat to the actuator. Returns the last RED that the actuator has stored, and the
-    /// REDs of former sentinels.
-    pub(crate) async fn beat(&self, beat: &Envelope) -> Result<(Head, Vec<Vec<u8>>), DeliveryError> {
+    /// Sends a beat to the actuator.
+    pub(crate) async fn send_beat(&self, beat: &Envelope) -> Result<ActuatorAnswer, DeliveryError> {
         let request = v1::BeatRequest { beat: beat.to_canonical() };
         let mut client = self.actuator.clone();
         let answer = world::timeout(BEAT_TIMEOUT, client.beat(request)).await;
         let answer = read_answer(answer, "beat")?;
-        Ok((parse_head(answer.acknowledged_outbox_epoch, &answer.outbox_root)?, answer.former_reds))
+        let last_red = parse_position(answer.acknowledged_outbox_epoch, &answer.outbox_root)?;
+        Ok(ActuatorAnswer { last_red, former_reds: answer.former_reds })
     }
 
     /// Sends a test pulse to the actuator. The journal shows whether the pulse arrives.
-    pub(crate) async fn prove(&self, pulse: &Envelope) {
+    pub(crate) async fn send_pulse(&self, pulse: &Envelope) {
         let request = v1::ProveRequest { pulse: pulse.to_canonical() };
         let mut client = self.actuator.clone();
         let answer = world::timeout(CALL_TIMEOUT, client.prove(request)).await;
@@ -122,7 +136,7 @@ impl DeliveryClients {
     /// Sends a command to one node. The answer is only counted in the metrics, because a node keeps a RED as
     /// pending as soon as it has checked it, whatever it answers. A node without an address is skipped and not counted.
     async fn submit(&self, node: NodeId, command: &RawCommand, metrics: &SentinelMetrics) {
-        let Some((name, mut client)) = self.node(node) else {
+        let Some(NamedNodeClient { name, mut client }) = self.node(node) else {
             return;
         };
         let request = v1::SubmitRequest { command: command.to_canonical(), receipt_wait_ms: 0 };
@@ -143,7 +157,7 @@ fn clients(
     dialer: &Dialer,
     roster: &Roster,
     addresses: &BTreeMap<String, String>,
-) -> Result<BTreeMap<NodeId, (String, Node)>, TransportError> {
+) -> Result<BTreeMap<NodeId, NamedNodeClient>, TransportError> {
     dialer.directory().learn_roster(roster);
     let addresses = dialer.directory().addresses(Service::Node, addresses);
     let mut clients = BTreeMap::new();
@@ -151,7 +165,7 @@ fn clients(
         if let Some(address) = addresses.get(node.name.as_str()) {
             let link = link(dialer, Role::Node, node.name.as_str(), address)?;
             let client = AuthorityClient::with_interceptor(link.channel(), link.interceptor());
-            clients.insert(node.node_id, (node.name.to_string(), client));
+            clients.insert(node.node_id, NamedNodeClient { name: node.name.to_string(), client });
         }
     }
     Ok(clients)
@@ -179,28 +193,28 @@ fn read_answer<T>(
 }
 
 /// The actuator's last stored RED, from its answer.
-fn parse_head(number: u64, root: &[u8]) -> Result<Head, DeliveryError> {
-    let root = root.try_into().map_err(|_| DeliveryError::Failed)?;
-    Ok(Head { number: OutboxEpoch(number), root: Digest(root) })
+fn parse_position(number: u64, hash: &[u8]) -> Result<OutboxPosition, DeliveryError> {
+    let hash = hash.try_into().map_err(|_| DeliveryError::Failed)?;
+    Ok(OutboxPosition { number: OutboxEpoch(number), hash: Digest(hash) })
 }
 
 /// Starts a delivery in a task of its own, so that a silent receiver does not delay the others.
-/// `stored` is the last RED that the actuator has acknowledged so far. Its answer is checked against that number.
-pub(crate) fn dispatch<S: Store>(context: Arc<SentinelContext<S>>, stored: OutboxEpoch, delivery: Delivery) {
-    world::spawn(deliver(context, stored, delivery));
+/// The actuator's answer is checked against `acknowledged`, the last RED that it has acknowledged so far.
+pub(crate) fn dispatch<S: Store>(context: Arc<SentinelContext<S>>, acknowledged: OutboxEpoch, delivery: RedDelivery) {
+    world::spawn(deliver(context, acknowledged, delivery));
 }
 
-async fn deliver<S: Store>(context: Arc<SentinelContext<S>>, stored: OutboxEpoch, delivery: Delivery) {
+async fn deliver<S: Store>(context: Arc<SentinelContext<S>>, acknowledged: OutboxEpoch, delivery: RedDelivery) {
     match delivery.to {
-        Receiver::Actuator => {
+        RedReceiver::Actuator => {
             failpoint::reach("sentinel.to-actuator");
-            let answer = context.delivery_clients.red(&delivery.segment).await;
+            let answer = context.delivery_clients.send_reds(&delivery.segment).await;
             context.metrics.count_delivery(ACTUATOR, CallOutcome::of(&answer));
-            if let Ok(head) = answer {
-                context.handle_actuator_answer(stored, head).await.ignore("the next pulse asks again");
+            if let Ok(last_red) = answer {
+                context.handle_actuator_answer(acknowledged, last_red).await.ignore("the next pulse asks again");
             }
         }
-        Receiver::Node(node) => {
+        RedReceiver::Node(node) => {
             if !delivery.segment.is_empty() {
                 failpoint::reach("sentinel.to-node");
                 let command = RawCommand::LatchRed(delivery.segment);
@@ -211,7 +225,7 @@ async fn deliver<S: Store>(context: Arc<SentinelContext<S>>, stored: OutboxEpoch
                 let command = RawCommand::AcknowledgeOutbox(acknowledgement);
                 context.delivery_clients.submit(node, &command, &context.metrics).await;
             }
-            context.news.notify_one();
+            context.journal_changed.notify_one();
         }
     }
 }

@@ -1,6 +1,5 @@
 //! The sentinel's background tasks: beats, test pulses, metrics, repeated deliveries, and reading the journal.
-//! `process` starts them. A *beat* is a signed sign of life. A *test pulse* takes the same path as a RED, but
-//! stops nothing. A task's `condition` is its part of the readiness check.
+//! `process` starts them. A task's `condition` is its part of the readiness check.
 //!
 //! ```text
 //!   every 250 ms ─▶ beat ─▶ actuator ─▶ the last RED that it has stored
@@ -19,17 +18,17 @@ use redlatch_base::world::{self, Monotonic};
 use redlatch_link::follow::{Batch, FollowedEvent, Follower, ProvenLatches, SyncState, Wanted};
 use redlatch_link::nodes::Nodes;
 use redlatch_proto::v1::PartyReport;
-use redlatch_service::alarm::Stopping;
+use redlatch_service::alarm::MustExit;
 use redlatch_service::diagnostics::Condition;
 use redlatch_service::pins::ExpectedParty;
 use redlatch_types::event::Event;
 use redlatch_types::limits::PROOF_TEST_AGE_MS_MAX;
 use redlatch_types::proven::ProvenEvent;
-use redlatch_watch::outbox::Memory;
+use redlatch_watch::outbox::RememberingParty;
 use tokio::sync::watch;
 
 use crate::alarm::FatalCause;
-use crate::context::SentinelContext;
+use crate::context::{ReadProgress, SentinelContext};
 use crate::delivery::DeliveryError;
 use crate::metrics::CallOutcome;
 
@@ -53,14 +52,14 @@ const COMPARE_TIMEOUT: Duration = Duration::from_secs(3);
 const LEAVES_PER_SAVE: u64 = 1_024;
 
 /// Sends beats until the sentinel exits. The actuator's answers contain the REDs of former sentinels, and
-/// this task first *inherits* those: it raises them again if the journal lacks them.
+/// this task first raises those again if the journal lacks them.
 ///
 /// If the actuator has lost a RED that it had stored, the condition stays unmet until the next start. The
 /// actuator's disk went back in time, and people must find out why.
-pub(crate) async fn beat<S: Store>(context: Arc<SentinelContext<S>>, condition: Condition) {
-    let mut has_inherited = false;
+pub(crate) async fn send_beats<S: Store>(context: Arc<SentinelContext<S>>, condition: Condition) {
+    let mut has_repeated_former_reds = false;
     loop {
-        let (Ok(stored), Ok(beat)) = (context.stored().await, context.beat().await) else {
+        let (Ok(acknowledged), Ok(beat)) = (context.acknowledged().await, context.next_beat().await) else {
             return;
         };
         let Ok(beat) = beat else {
@@ -68,20 +67,20 @@ pub(crate) async fn beat<S: Store>(context: Arc<SentinelContext<S>>, condition: 
             world::sleep(BEAT_INTERVAL).await;
             continue;
         };
-        let beat_result = context.delivery_clients.beat(&beat).await;
-        context.metrics.beat_result(CallOutcome::of(&beat_result));
-        if !has_inherited && let Ok((_, former_reds)) = &beat_result {
-            let Ok(is_done) = context.inherit_reds(former_reds).await else {
+        let beat_result = context.delivery_clients.send_beat(&beat).await;
+        context.metrics.count_beat(CallOutcome::of(&beat_result));
+        if !has_repeated_former_reds && let Ok(answer) = &beat_result {
+            let Ok(is_done) = context.repeat_former_reds(&answer.former_reds).await else {
                 return;
             };
-            has_inherited = is_done;
+            has_repeated_former_reds = is_done;
         }
         match beat_result {
-            Ok(_) if !has_inherited => {
+            Ok(_) if !has_repeated_former_reds => {
                 condition.unmet("the former sentinel's REDs were not yet compared with the journal")
             }
-            Ok((head, _)) => match context.handle_actuator_answer(stored, head).await {
-                Ok(Some(forgotten)) => condition.unmet(forgotten.to_string()),
+            Ok(answer) => match context.handle_actuator_answer(acknowledged, answer.last_red).await {
+                Ok(Some(actuator_rollback)) => condition.unmet(actuator_rollback.to_string()),
                 Ok(None) => condition.met(),
                 Err(_) => return,
             },
@@ -94,9 +93,9 @@ pub(crate) async fn beat<S: Store>(context: Arc<SentinelContext<S>>, condition: 
 
 /// Sends test pulses and checks the signals until the sentinel exits. The signals need this regular check,
 /// because a signal can become stale without any input.
-pub(crate) async fn prove<S: Store>(context: Arc<SentinelContext<S>>, condition: Condition) {
-    while let Ok((pulse, age)) = context.pulse().await {
-        match age {
+pub(crate) async fn send_pulses<S: Store>(context: Arc<SentinelContext<S>>, condition: Condition) {
+    while let Ok(status) = context.poll_pulse().await {
+        match status.age {
             Some(age) if age <= PROOF_TEST_AGE_MS_MAX => condition.met(),
             Some(age) => condition.unmet(format!(
                 "the last test pulse that reached the journal was sent {} s ago; nothing positive is decided",
@@ -104,9 +103,9 @@ pub(crate) async fn prove<S: Store>(context: Arc<SentinelContext<S>>, condition:
             )),
             None => condition.unmet("no test pulse has reached the journal yet"),
         }
-        if let Some(pulse) = pulse {
-            context.delivery_clients.prove(&pulse).await;
-            context.news.notify_one();
+        if let Some(pulse) = status.due {
+            context.delivery_clients.send_pulse(&pulse).await;
+            context.journal_changed.notify_one();
         }
         if context.check_signals().await.is_err() {
             return;
@@ -121,9 +120,9 @@ pub(crate) async fn update_metrics<S: Store>(
     condition: Condition,
     report: watch::Sender<PartyReport>,
 ) {
-    while let Ok(unsound_reason) = context.update_metrics().await {
-        report.send_replace(context.metrics.report(unsound_reason.as_deref()));
-        match unsound_reason {
+    while let Ok(unhealthy_reason) = context.update_metrics().await {
+        report.send_replace(context.metrics.report(unhealthy_reason.as_deref()));
+        match unhealthy_reason {
             None => condition.met(),
             Some(why) => condition.unmet(why),
         }
@@ -132,7 +131,7 @@ pub(crate) async fn update_metrics<S: Store>(
 }
 
 /// Repeats deliveries when they are due.
-pub(crate) async fn repeat<S: Store>(context: Arc<SentinelContext<S>>) {
+pub(crate) async fn repeat_deliveries<S: Store>(context: Arc<SentinelContext<S>>) {
     while let Ok(due) = context.repeat_due_deliveries().await {
         let wait = due.unwrap_or(MAX_REPEAT_PAUSE).min(MAX_REPEAT_PAUSE);
         // Check the deliveries after a timeout as well as after a notification.
@@ -157,9 +156,9 @@ fn wanted(event: &Event) -> Wanted {
 }
 
 /// Asks each watched node to sign a nonce. An answer counts as its heartbeat.
-async fn ask_nodes<S: Store>(context: &Arc<SentinelContext<S>>, nodes: &Nodes) -> Result<(), Stopping> {
+async fn ask_for_heartbeats<S: Store>(context: &Arc<SentinelContext<S>>, nodes: &Nodes) -> Result<(), MustExit> {
     for (node, signal) in context.watched_nodes().await? {
-        let nonce = context.draw().await?;
+        let nonce = context.random_digest().await?;
         let context = Arc::clone(context);
         let nodes = nodes.clone();
         world::spawn(async move {
@@ -177,7 +176,7 @@ async fn ask_nodes<S: Store>(context: &Arc<SentinelContext<S>>, nodes: &Nodes) -
 
 /// Reads the journal until the sentinel exits, and regularly asks the watched nodes for a heartbeat. Updates
 /// `actuator` with the actuator's pins from each new roster.
-pub(crate) async fn journal<S: Store>(
+pub(crate) async fn read_journal<S: Store>(
     context: Arc<SentinelContext<S>>,
     mut follower: Follower,
     actuator: ExpectedParty,
@@ -191,7 +190,7 @@ pub(crate) async fn journal<S: Store>(
     loop {
         if Monotonic::now() >= next_heartbeats {
             next_heartbeats = Monotonic::now().plus(world::poll_pause(COMPARE_INTERVAL));
-            if ask_nodes(&context, follower.nodes()).await.is_err() {
+            if ask_for_heartbeats(&context, follower.nodes()).await.is_err() {
                 return;
             }
         }
@@ -209,7 +208,7 @@ pub(crate) async fn journal<S: Store>(
                     return;
                 }
                 if batch.at_end && Monotonic::now() >= next_comparison {
-                    match compare(&context, &mut follower).await {
+                    match compare_with_majority(&context, &mut follower).await {
                         Ok(true) => {
                             next_comparison = Monotonic::now().plus(world::poll_pause(COMPARE_INTERVAL));
                             condition.met();
@@ -220,20 +219,20 @@ pub(crate) async fn journal<S: Store>(
                 }
             }
             Err(error) => {
-                // The error names a node, so it would be new to the routine's log in every round.
+                // The error names a node, so it would be new to the routine's log on every read.
                 tracing::debug!(%error, "cannot read the next leaves of the journal yet");
                 following.note(Err("no node sends the next leaves"));
             }
         }
         let pause = if is_busy { READ_PAUSE_BUSY } else { world::poll_pause(READ_PAUSE_IDLE) };
         // Read on after a timeout as well as after a notification.
-        is_notified = world::timeout(pause, context.news.notified()).await.is_ok();
+        is_notified = world::timeout(pause, context.journal_changed.notified()).await.is_ok();
     }
 }
 
 /// The proven events of a batch.
 fn proven_events(batch: &Batch) -> Vec<&ProvenEvent> {
-    let proven = batch.news.iter().filter_map(|(_, news)| match news {
+    let proven = batch.news.iter().filter_map(|(_, followed)| match followed {
         FollowedEvent::Proven(event) => Some(&**event),
         FollowedEvent::Unproven(_) => None,
     });
@@ -243,7 +242,7 @@ fn proven_events(batch: &Batch) -> Vec<&ProvenEvent> {
 /// Splits the events into groups, and keeps their order. Consecutive decisions form one group, so that they can
 /// share a disk sync. Every other event is a group of its own.
 fn grouped_events<'a, 'b>(events: &'a [&'b ProvenEvent]) -> Vec<&'a [&'b ProvenEvent]> {
-    let is_decision = |it: &ProvenEvent| matches!(it.event(), Event::Authorized(_));
+    let is_decision = |proven: &ProvenEvent| matches!(proven.event(), Event::Authorized(_));
     let groups = events.chunk_by(|earlier, later| is_decision(earlier) && is_decision(later));
     groups.collect()
 }
@@ -254,7 +253,7 @@ async fn apply_batch<S: Store>(
     context: &Arc<SentinelContext<S>>,
     batch: &Batch,
     saved_position: &mut u64,
-) -> Result<(), Stopping> {
+) -> Result<(), MustExit> {
     if let Some(trust) = &batch.trust
         && context.leave_history(trust).await?
     {
@@ -270,7 +269,7 @@ async fn apply_batch<S: Store>(
         }
     }
     let root_has_acted = match &batch.trust {
-        Some(trust) => context.follow(trust).await?,
+        Some(trust) => context.set_trust(trust).await?,
         None => false,
     };
     let must_save =
@@ -288,8 +287,11 @@ async fn apply_batch<S: Store>(
 /// Compares what was read with the end of the journal at a majority of nodes. If the sentinel has
 /// caught up, also compares the outbox with the last RED that the journal has latched in order. Returns `false`
 /// if no majority answers, or if the sentinel still lacks leaves.
-async fn compare<S: Store>(context: &Arc<SentinelContext<S>>, follower: &mut Follower) -> Result<bool, Stopping> {
-    let nonce = context.draw().await?;
+async fn compare_with_majority<S: Store>(
+    context: &Arc<SentinelContext<S>>,
+    follower: &mut Follower,
+) -> Result<bool, MustExit> {
+    let nonce = context.random_digest().await?;
     let point = match follower.read_point(nonce, COMPARE_TIMEOUT).await {
         Ok(point) => point,
         Err(error) => {
@@ -297,14 +299,14 @@ async fn compare<S: Store>(context: &Arc<SentinelContext<S>>, follower: &mut Fol
             return Ok(false);
         }
     };
-    context.state_time(point.state_time).await?;
+    context.advance_state_time(point.state_time).await?;
     context.check_journal_size(point.size).await?;
-    let (known, at) = context.known().await?;
-    let up_to = known.latches;
+    let ReadProgress { read_state, last_latch_leaf: at } = context.read_progress().await?;
+    let up_to = read_state.last_proven_latch;
     let sync_state = follower.compare(&point, Some(ProvenLatches { up_to, at }));
     if sync_state != SyncState::CaughtUp {
         return Ok(false);
     }
-    context.compare_remembered(Memory::Journal, known.watermark).await?;
+    context.compare_remembered(RememberingParty::Journal, read_state.last_latched_red).await?;
     Ok(true)
 }

@@ -1,5 +1,4 @@
-//! Adjusts the sentinel to a new history of the journal, which begins with each recovery. The *trust* is the
-//! roster and epochs in force, and says which history is current.
+//! Adjusts the sentinel to a new history of the journal, which begins with each recovery.
 //!
 //! ```text
 //!   a later history is proven ─▶ store the trust, exit ─▶ next start: adjust read position, officers, outbox
@@ -14,34 +13,34 @@
 use redlatch_base::key_value::Store;
 use redlatch_base::world;
 use redlatch_link::follow::Trust;
-use redlatch_service::alarm::Stopping;
+use redlatch_service::alarm::MustExit;
 use redlatch_types::LatchNumber;
-use redlatch_watch::outbox::Head;
+use redlatch_watch::outbox::OutboxPosition;
 
-use crate::context::{NOTHING_KNOWN, SentinelContext};
+use crate::context::{NOTHING_READ, SentinelContext};
 use crate::driver;
-use crate::store::{self, JournalKnowledge, Stored, StoredDataError};
+use crate::store::{self, SentinelReadState, SentinelStoreContents, StoredDataError};
 
 /// The leaf position that an officer's record gets if a recovery has lost the officer's last change. Every real
 /// leaf about a subject has a higher position, so any such leaf replaces the record. Until then the lost change
 /// stays valid, because in doubt the sentinel obeys an order to stop.
 const LOST_CHANGE: u64 = 1;
 
-/// Returns the sentinel's knowledge of the journal when it starts, adjusted to a new history if one has begun.
+/// Returns how far the sentinel has read the journal when it starts, adjusted to a new history if one has begun.
 /// The result is stored later, when the next leaf is read. This function writes only what depends on lost
 /// leaves: the records of officers, and which REDs of former sentinels the journal has latched.
-pub(crate) async fn known_at_start<S: Store>(
+pub(crate) async fn read_state_at_start<S: Store>(
     store: &S,
-    stored: &mut Stored,
+    stored: &mut SentinelStoreContents,
     trust: &Trust,
-) -> Result<JournalKnowledge, StoredDataError> {
-    let known = stored.known.unwrap_or(NOTHING_KNOWN);
+) -> Result<SentinelReadState, StoredDataError> {
+    let read_state = stored.read_state.unwrap_or(NOTHING_READ);
     let Some(start) = trust.history_start() else {
-        return Ok(known);
+        return Ok(read_state);
     };
     let history = Some(start.recovery.history);
-    if known.history >= history {
-        return Ok(known);
+    if read_state.history >= history {
+        return Ok(read_state);
     }
     let history_start = start.position();
     let mut lost_changes = Vec::new();
@@ -52,7 +51,7 @@ pub(crate) async fn known_at_start<S: Store>(
         }
     }
     let next = if lost_changes.is_empty() {
-        known.next.min(history_start)
+        read_state.next.min(history_start)
     } else {
         // Read the whole journal again, because it may have an earlier change of these officers.
         0
@@ -60,15 +59,15 @@ pub(crate) async fn known_at_start<S: Store>(
     let store = store.clone();
     world::blocking(move || {
         store::reopen_former_reds(&store, history_start)?;
-        store::keep_officers(&store, &lost_changes)
+        store::save_officers(&store, &lost_changes)
     })
     .await?;
-    Ok(JournalKnowledge {
+    Ok(SentinelReadState {
         next,
         // The REDs of earlier latches are signed again, so these latches do not matter any more.
-        latches: LatchNumber(start.recovery.last_number),
-        watermark: Head::ZERO,
-        chain_from: history_start,
+        last_proven_latch: LatchNumber(start.recovery.last_number),
+        last_latched_red: OutboxPosition::ZERO,
+        chain_start_leaf: history_start,
         history,
     })
 }
@@ -76,18 +75,18 @@ pub(crate) async fn known_at_start<S: Store>(
 impl<S: Store> SentinelContext<S> {
     /// Stores the trust if the journal has begun a later history. Returns whether it has. The
     /// process must then end before it signs anything.
-    pub(crate) async fn leave_history(&self, trust: &Trust) -> Result<bool, Stopping> {
-        let known = {
+    pub(crate) async fn leave_history(&self, trust: &Trust) -> Result<bool, MustExit> {
+        let read_state = {
             let state = self.state.lock().await?;
             if trust.history() <= state.trust.history() {
                 return Ok(false);
             }
-            state.known
+            state.read_state
         };
         let store = self.store.clone();
         let trust = trust.kept().clone();
-        let write = move || store::keep_known(&store, &known, Some(&trust));
-        driver::durable(self, world::blocking(write).await)?;
+        let write = move || store::save_read_state(&store, &read_state, Some(&trust));
+        driver::exit_on_store_error(self, world::blocking(write).await)?;
         Ok(true)
     }
 }

@@ -38,6 +38,6 @@ pub mod store;
 
 pub use alarm::FatalCause;
 pub use config::SentinelConfig;
-pub use counter::Counter;
+pub use counter::CounterFile;
 pub use process::{SentinelParts, SentinelProcess};
 pub use start::StartFailure;

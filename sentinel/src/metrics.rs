@@ -23,7 +23,7 @@ const DELIVERIES: CounterName = CounterName::new("redlatch_sentinel_deliveries_t
 /// Beats sent to the actuator. Labels: `result`.
 const BEATS: CounterName = CounterName::new("redlatch_sentinel_beats_total");
 /// Number of the last RED in the outbox.
-const HEAD: GaugeName = GaugeName::new("redlatch_sentinel_outbox_head_number");
+const LAST_RED: GaugeName = GaugeName::new("redlatch_sentinel_outbox_head_number");
 /// REDs whose stop is not complete or not acknowledged in the journal.
 const OPEN: GaugeName = GaugeName::new("redlatch_sentinel_outbox_unacknowledged_count");
 /// Time since this process first saw the oldest of these REDs, or 0.
@@ -31,7 +31,7 @@ const OLDEST: GaugeName = GaugeName::new("redlatch_sentinel_outbox_oldest_age_mi
 /// Time since the actuator answered a beat. Beyond 1000, executors with a hold line deny.
 const BEAT_AGE: GaugeName = GaugeName::new("redlatch_sentinel_beat_age_milliseconds");
 /// Age of the last test pulse that reached the journal through the actuator. Before the first one, age of the process.
-const PROOF_AGE: GaugeName = GaugeName::new("redlatch_sentinel_stop_path_age_milliseconds");
+const PULSE_AGE: GaugeName = GaugeName::new("redlatch_sentinel_stop_path_age_milliseconds");
 /// Writer generation of the outbox. Each start adds one.
 const GENERATION: GaugeName = GaugeName::new("redlatch_sentinel_writer_generation_number");
 
@@ -43,27 +43,27 @@ pub(crate) const SILENT: &str = "silent";
 
 /// Why a RED was raised.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Cause {
+pub(crate) enum RedOrigin {
     /// A rule of the sentinel.
     Rule,
     /// A signed order.
     Order,
-    /// Two heads that contradict each other.
+    /// Two tree heads that contradict each other.
     Alarm,
     /// A signal that is out of bounds or stale.
     Signal,
 }
 
-impl Cause {
-    const ALL: [Cause; 4] = [Cause::Rule, Cause::Order, Cause::Alarm, Cause::Signal];
+impl RedOrigin {
+    const ALL: [RedOrigin; 4] = [RedOrigin::Rule, RedOrigin::Order, RedOrigin::Alarm, RedOrigin::Signal];
 
     /// The cause as a metric label.
     pub(crate) const fn word(self) -> &'static str {
         match self {
-            Cause::Rule => "rule",
-            Cause::Order => "order",
-            Cause::Alarm => "alarm",
-            Cause::Signal => "signal",
+            RedOrigin::Rule => "rule",
+            RedOrigin::Order => "order",
+            RedOrigin::Alarm => "alarm",
+            RedOrigin::Signal => "signal",
         }
     }
 }
@@ -105,16 +105,16 @@ impl CallOutcome {
 /// The sentinel's metrics.
 pub(crate) struct SentinelMetrics {
     registry: Registry,
-    head: Gauge,
+    last_red: Gauge,
     open: Gauge,
     oldest: Gauge,
     beat_age: Gauge,
-    proof_age: Gauge,
-    times: Mutex<Times>,
+    pulse_age: Gauge,
+    times: Mutex<StartTimes>,
 }
 
 /// Start times for the ages, by this process's clock.
-struct Times {
+struct StartTimes {
     /// When this process first saw each entry that is not acknowledged.
     open: BTreeMap<OutboxEpoch, Monotonic>,
     /// When the actuator last answered a beat. Before the first answer, when the process started.
@@ -126,24 +126,24 @@ impl SentinelMetrics {
     pub(crate) fn new<'a>(registry: &Registry, targets: impl Iterator<Item = &'a str>) -> SentinelMetrics {
         let gauge = |name, help| registry.gauge(name, help, &[]);
         let metrics = SentinelMetrics {
-            head: gauge(HEAD, "Number of the last RED in the outbox."),
+            last_red: gauge(LAST_RED, "Number of the last RED in the outbox."),
             open: gauge(OPEN, "REDs whose stop is not complete and acknowledged."),
             oldest: gauge(OLDEST, "Time since this process first saw the oldest unacknowledged RED."),
             beat_age: gauge(BEAT_AGE, "Time since the actuator answered a beat."),
-            proof_age: gauge(
-                PROOF_AGE,
+            pulse_age: gauge(
+                PULSE_AGE,
                 "Age of the last test pulse that reached the journal; before the first, the age of this process.",
             ),
             registry: registry.clone(),
-            times: Mutex::new(Times { open: BTreeMap::new(), beat: Monotonic::now() }),
+            times: Mutex::new(StartTimes { open: BTreeMap::new(), beat: Monotonic::now() }),
         };
         // Create all counters now, so that they are visible from the start.
         for verdict in Verdict::ALL {
             metrics.verdicts(verdict.word());
         }
         metrics.verdicts(SILENT);
-        for cause in Cause::ALL {
-            metrics.reds(cause);
+        for origin in RedOrigin::ALL {
+            metrics.reds(origin);
         }
         for target in targets {
             metrics.deliveries(target, CallOutcome::Answered);
@@ -157,9 +157,9 @@ impl SentinelMetrics {
         self.registry.counter(VERDICTS, help, &[("kind", kind)])
     }
 
-    fn reds(&self, cause: Cause) -> Counter {
+    fn reds(&self, origin: RedOrigin) -> Counter {
         let help = "REDs raised, by cause.";
-        let labels = [("cause", cause.word())];
+        let labels = [("cause", origin.word())];
         self.registry.counter(REDS, help, &labels)
     }
 
@@ -175,20 +175,19 @@ impl SentinelMetrics {
         self.registry.counter(BEATS, help, &labels)
     }
 
-    /// Sets the writer generation of the outbox.
-    pub(crate) fn opened(&self, generation: u64) {
+    pub(crate) fn set_generation(&self, generation: u64) {
         let help = "Writer generation of the outbox.";
         self.registry.gauge(GENERATION, help, &[]).set(generation);
     }
 
-    /// Counts an answer about an intent: the word of a verdict, or `silent`.
+    /// Counts an answer about an intent: the name of a verdict, or `silent`.
     pub(crate) fn count_verdict(&self, kind: &str) {
         self.verdicts(kind).increment();
     }
 
     /// Counts a raised RED.
-    pub(crate) fn raised(&self, cause: Cause) {
-        self.reds(cause).increment();
+    pub(crate) fn count_red(&self, origin: RedOrigin) {
+        self.reds(origin).increment();
     }
 
     /// Counts a call that delivered REDs or acknowledgements.
@@ -197,21 +196,21 @@ impl SentinelMetrics {
     }
 
     /// Sets the age of the last test pulse that reached the journal, in milliseconds.
-    pub(crate) fn proven(&self, age: u64) {
-        self.proof_age.set(age);
+    pub(crate) fn set_pulse_age(&self, age: u64) {
+        self.pulse_age.set(age);
     }
 
     /// Counts a beat and its result.
-    pub(crate) fn beat_result(&self, outcome: CallOutcome) {
+    pub(crate) fn count_beat(&self, outcome: CallOutcome) {
         if outcome == CallOutcome::Answered {
             self.lock().beat = Monotonic::now();
         }
         self.beats(outcome).increment();
     }
 
-    /// Updates the metrics of the outbox, and the age of the last answered beat. `head` is the number of the last
-    /// RED, and `open` lists the REDs whose stop is not complete or not acknowledged.
-    pub(crate) fn update_metrics(&self, head: OutboxEpoch, open: &[OutboxEpoch]) {
+    /// Updates the metrics of the outbox, and the age of the last answered beat. `open` lists the REDs whose stop is
+    /// not complete or not acknowledged.
+    pub(crate) fn update_metrics(&self, last_red: OutboxEpoch, open: &[OutboxEpoch]) {
         let now = Monotonic::now();
         let mut times = self.lock();
         times.open.retain(|number, _| open.contains(number));
@@ -221,27 +220,27 @@ impl SentinelMetrics {
         let oldest = times.open.values().map(|since| now.since(*since)).max();
         let beat = now.since(times.beat);
         drop(times);
-        self.head.set(head.0);
+        self.last_red.set(last_red.0);
         self.open.set(open.len());
         self.oldest.set(oldest.unwrap_or(Duration::ZERO).as_millis());
         self.beat_age.set(beat.as_millis());
     }
 
     /// Builds the status report for callers: the number of open REDs, and why the sentinel is not ready.
-    /// `unsound_reason` says why the outbox allows no GREEN.
-    pub(crate) fn report(&self, unsound_reason: Option<&str>) -> PartyReport {
+    /// `unhealthy_reason` says why the outbox allows no GREEN.
+    pub(crate) fn report(&self, unhealthy_reason: Option<&str>) -> PartyReport {
         let times = self.lock();
         let is_unanswered = times.beat.elapsed() > BEAT_AGE_MAX;
         let unanswered = is_unanswered.then(|| "the actuator does not answer it".to_owned());
-        let unsound = unsound_reason.map(|why| format!("its outbox allows no GREEN: {why}"));
+        let unhealthy = unhealthy_reason.map(|why| format!("its outbox allows no GREEN: {why}"));
         PartyReport {
             open_reds: u64::try_from(times.open.len()).unwrap_or(u64::MAX),
-            unready: unanswered.or(unsound).unwrap_or_default(),
+            unready: unanswered.or(unhealthy).unwrap_or_default(),
             ..PartyReport::default()
         }
     }
 
-    fn lock(&self) -> std::sync::MutexGuard<'_, Times> {
+    fn lock(&self) -> std::sync::MutexGuard<'_, StartTimes> {
         self.times.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -277,10 +276,10 @@ mod tests {
         let metrics = SentinelMetrics::new(&Registry::new(), std::iter::empty());
         let started_at = metrics.lock().beat;
         for outcome in [CallOutcome::TimedOut, CallOutcome::NotTrusted, CallOutcome::Failed] {
-            metrics.beat_result(outcome);
+            metrics.count_beat(outcome);
             assert_eq!(metrics.lock().beat, started_at);
         }
-        metrics.beat_result(CallOutcome::Answered);
+        metrics.count_beat(CallOutcome::Answered);
         assert_ne!(metrics.lock().beat, started_at);
     }
 }

@@ -8,7 +8,7 @@ use redlatch_base::{setup, text};
 use redlatch_cedar::{Policies, Question};
 use redlatch_types::records::{Intent, Text};
 use redlatch_types::{IntentDigest, Name};
-use redlatch_watch::rules::{Finding, Outcome};
+use redlatch_watch::rules::{RuleFinding, RuleOutcome};
 
 /// The attributes that policies can use. They describe only the intent, because the sentinel does
 /// not track grants or ballots.
@@ -33,7 +33,7 @@ pub fn parse(bytes: &[u8]) -> Result<Policies, SetupFailure> {
 
 /// Evaluates the policies for a frozen intent. If evaluating a policy fails, there is no verdict. A
 /// WITHHELD would be final, and would outlive the mistake in the policy.
-pub(crate) fn judge(policies: &Policies, digest: IntentDigest, intent: &Intent, frozen_at: u64) -> Finding {
+pub(crate) fn judge(policies: &Policies, digest: IntentDigest, intent: &Intent, frozen_at: u64) -> RuleFinding {
     // An action can bundle other actions, as an admission bundles keys and a grant. Each such part must be
     // permitted as if it were proposed alone. The strictest finding wins.
     let parts = intent.payload.parts().into_iter().map(|payload| {
@@ -41,20 +41,20 @@ pub(crate) fn judge(policies: &Policies, digest: IntentDigest, intent: &Intent, 
         judge_action(policies, digest, &part, frozen_at)
     });
     let whole = judge_action(policies, digest, intent, frozen_at);
-    parts.fold(whole, |worst, it| if it.outcome > worst.outcome { it } else { worst })
+    parts.fold(whole, |worst, part| if part.outcome > worst.outcome { part } else { worst })
 }
 
-fn judge_action(policies: &Policies, digest: IntentDigest, intent: &Intent, frozen_at: u64) -> Finding {
+fn judge_action(policies: &Policies, digest: IntentDigest, intent: &Intent, frozen_at: u64) -> RuleFinding {
     let answer = policies.ask(Question { digest, intent, frozen_at, known: Vec::new() });
     let (outcome, text) = match answer {
-        Err(why) => (Outcome::CannotJudge, why),
+        Err(why) => (RuleOutcome::CannotJudge, why),
         Ok(answer) => match answer.failures.first() {
-            Some(failure) => (Outcome::CannotJudge, failure.clone()),
-            None if answer.permitted => (Outcome::Satisfied, answer.to_string()),
-            None => (Outcome::Withholds, answer.to_string()),
+            Some(failure) => (RuleOutcome::CannotJudge, failure.clone()),
+            None if answer.permitted => (RuleOutcome::Satisfied, answer.to_string()),
+            None => (RuleOutcome::Withholds, answer.to_string()),
         },
     };
-    Finding { rule: Name::new("policies").expect("the name must be valid"), outcome, text: Text::lossy(&text) }
+    RuleFinding { rule: Name::new("policies").expect("the name must be valid"), outcome, text: Text::lossy(&text) }
 }
 
 #[cfg(test)]

@@ -2,14 +2,12 @@
 //! parts start in this order:
 //!
 //! ```text
-//!   does the stored roster name this process? ─▶ open the outbox, store a new writer generation ─▶ server, tasks
+//!   does the stored roster name this process? ─▶ open the outbox, store its new generation ─▶ server, tasks
 //!     └─ no: read the journal to its end, and check the roster that is in force there
 //! ```
 //!
-//! The start waits for no other process, with one exception: a *replacement*, a sentinel that takes over from
-//! a lost one, first asks the nodes whether the root has named it. A sentinel that reaches no other process
-//! accepts orders to stop, but gives no GREEN. The *writer generation* counts the processes that have opened the
-//! outbox.
+//! The start waits for no other process, with one exception: a sentinel that replaces a lost one first asks the nodes
+//! whether the root has named it. A sentinel that reaches no other process accepts orders to stop, but gives no GREEN.
 
 use std::collections::BTreeMap;
 use std::future::Future;
@@ -26,22 +24,22 @@ use redlatch_cedar::Policies;
 use redlatch_link::follow::{FOLLOWING, Follower, Trust, catch_up_and_check};
 use redlatch_service::diagnostics::{Condition, Readiness, Registry};
 use redlatch_service::pins::{ExpectedParty, PartyService, monitor_party};
-use redlatch_service::running::Running;
+use redlatch_service::running::RunningService;
 use redlatch_service::stored_state::StoredState;
 use redlatch_types::pins::ReportedPins;
 use redlatch_types::policy::Policy;
 use redlatch_types::records::{Genesis, Roster};
 use redlatch_types::{Envelope, NodeId, SigningKey};
 use redlatch_watch::beats::BeatCounter;
-use redlatch_watch::outbox::{self, Corrupt, OtherMemories, Writer};
+use redlatch_watch::outbox::{CorruptOutbox, OtherParties, OutboxEffect, OutboxWriter};
 use redlatch_watch::signals::Signal;
-use redlatch_watch::verdict::Identity;
-use redlatch_watch::{Alarms, Causes, Judge, Officers, Outbox, Pulses, Rules, Signals};
+use redlatch_watch::verdict::JudgeSettings;
+use redlatch_watch::{ForkAlarms, IntentJudge, JudgeRules, Officers, Outbox, Pulses, RedsByCause, Signals};
 use tokio::sync::{Mutex, Notify, watch};
 
 use crate::alarm::Alarm;
 use crate::context::{SentinelContext, SentinelState};
-use crate::counter::{self, Counter};
+use crate::counter::{self, CounterFile};
 use crate::delivery::{self, DeliveryClients};
 use crate::driver;
 use crate::follow;
@@ -49,7 +47,7 @@ use crate::history;
 use crate::metrics::SentinelMetrics;
 use crate::service::{self, CALLERS, SentinelService};
 use crate::start::StartFailure;
-use crate::store::{self, Stored};
+use crate::store::{self, SentinelStoreContents};
 
 /// The parts of a sentinel.
 pub struct SentinelParts<S> {
@@ -62,9 +60,9 @@ pub struct SentinelParts<S> {
     /// Signs verdicts, REDs, beats and acknowledgements.
     pub key: SigningKey,
     /// The build and policy of this process. They must match the pins in the roster.
-    pub runs_as: ReportedPins,
+    pub reported_pins: ReportedPins,
     /// The rules for verdicts and REDs.
-    pub rules: Rules,
+    pub rules: JudgeRules,
     /// Cedar policies that must permit an intent too.
     pub policies: Option<Policies>,
     /// Measured values that the sentinel watches, besides intents.
@@ -80,7 +78,7 @@ pub struct SentinelParts<S> {
     /// `host:port` of the actuator's RED listener.
     pub actuator: String,
     /// The copy of the last RED's number and hash on other storage.
-    pub counter: Option<Counter>,
+    pub counter: Option<CounterFile>,
     /// Source of random values.
     pub rng: ChaCha20Rng,
     /// Registry for its metrics.
@@ -94,7 +92,7 @@ pub struct SentinelProcess {
     address: SocketAddr,
     alarm: Alarm,
     generation: u64,
-    running: Running,
+    running: RunningService,
 }
 
 /// The parts of the readiness check, by name.
@@ -134,7 +132,7 @@ impl SentinelProcess {
         let node_addresses = parts.nodes.clone();
         let start_state = load_start_state(&mut parts, &genesis, &dialer, &conditions.journal).await?;
         let credentials = parts.credentials.clone();
-        let runs_as = parts.runs_as;
+        let reported_pins = parts.reported_pins;
         let listener = Listener::bind(parts.address, &credentials, &CALLERS, service::limits()).await?;
         let address = listener.address();
         let actuator = start_state.trust.in_force().roster.actuator.clone();
@@ -145,27 +143,27 @@ impl SentinelProcess {
             (counter, parts.readiness.condition("counter", reason))
         });
         let routines = parts.readiness.routines().clone();
-        let party_service = PartyService { credentials, own: runs_as, caller: None, routines };
-        let (context, generation) = assemble(parts, start_state, &genesis, &dialer).await?;
+        let party_service = PartyService { credentials, own: reported_pins, caller: None, routines };
+        let SentinelCore { context, generation } = assemble(parts, start_state, &genesis, &dialer).await?;
         let follower = follower(&context, &dialer, &node_addresses).await?;
         let (report_sender, report_receiver) = watch::channel(Default::default());
         let routes = Routes::new()
             .service(SentinelService::server(Arc::clone(&context)))
             .service(party_service.reporting(report_receiver));
-        let mut running = Running::default();
+        let mut running = RunningService::default();
         running.serve(listener, routes);
         let alarm = context.alarm.clone();
-        running.spawn(follow::repeat(Arc::clone(&context)));
-        running.spawn(follow::beat(Arc::clone(&context), conditions.actuator));
-        running.spawn(follow::prove(Arc::clone(&context), conditions.stop_path));
+        running.spawn(follow::repeat_deliveries(Arc::clone(&context)));
+        running.spawn(follow::send_beats(Arc::clone(&context), conditions.actuator));
+        running.spawn(follow::send_pulses(Arc::clone(&context), conditions.stop_path));
         running.spawn(follow::update_metrics(Arc::clone(&context), conditions.outbox, report_sender));
         let actuator = ExpectedParty::new(actuator, genesis.kind);
-        running.spawn(monitor_party(actuator_link, runs_as, actuator.clone(), conditions.pins));
+        running.spawn(monitor_party(actuator_link, reported_pins, actuator.clone(), conditions.pins));
         let journal =
-            follow::journal(Arc::clone(&context), follower, actuator, conditions.journal, conditions.following);
+            follow::read_journal(Arc::clone(&context), follower, actuator, conditions.journal, conditions.following);
         running.spawn(journal);
         if let Some((counter, condition)) = counter {
-            running.spawn(counter::keep(context, counter, condition));
+            running.spawn(counter::keep_current(context, counter, condition));
         }
         Ok(SentinelProcess { address, alarm, generation, running })
     }
@@ -183,7 +181,7 @@ impl SentinelProcess {
     /// Runs until `stop` resolves, then lets open calls finish.
     ///
     /// # Errors
-    /// [`StartFailure::Fatal`] at once if the sentinel must stop. [`StartFailure::Transport`] if
+    /// [`StartFailure::Fatal`] at once if the sentinel must exit. [`StartFailure::Transport`] if
     /// the server ends by itself.
     pub async fn run(self, stop: impl Future<Output = ()> + Send) -> Result<(), StartFailure> {
         Ok(self.running.run(self.alarm.raised(), stop).await?)
@@ -198,8 +196,8 @@ async fn follower<S: Store>(
 ) -> Result<Follower, StartFailure> {
     let store_failed = |_| StartFailure::setting("data", "the store failed while starting");
     let trust = context.trust().await.map_err(store_failed)?;
-    let (known, _) = context.known().await.map_err(store_failed)?;
-    Ok(Follower::new(dialer, node_addresses, trust, known.next)?)
+    let read_state = context.read_progress().await.map_err(store_failed)?.read_state;
+    Ok(Follower::new(dialer, node_addresses, trust, read_state.next)?)
 }
 
 /// Opens the genesis, and checks that certificate and policy are those of a sentinel of its
@@ -220,9 +218,9 @@ pub(crate) fn own_genesis(
     Ok(genesis)
 }
 
-/// What a sentinel starts with: its stored data, and its *trust*, which has the roster and epochs in force.
+/// What a sentinel starts with.
 struct StartState {
-    stored: Stored,
+    stored: SentinelStoreContents,
     trust: Trust,
 }
 
@@ -235,7 +233,7 @@ async fn load_start_state<S: Store>(
     journal_condition: &Condition,
 ) -> Result<StartState, StartFailure> {
     let store = parts.store.clone();
-    let stored = world::blocking(move || store::stored(&store)).await?;
+    let stored = world::blocking(move || store::load(&store)).await?;
     let own_key = parts.key.public_key();
     // A store of the first release records no owner. Such a store belongs to the sentinel in the genesis.
     let owner = stored.owner.unwrap_or(genesis.roster.sentinel.key);
@@ -246,10 +244,10 @@ async fn load_start_state<S: Store>(
         .map_err(|error| StartFailure::setting("policy", error.to_string()))?;
     let next = trust.in_force().next;
     let mut follower = Follower::new(dialer, &parts.nodes, trust, next)?;
-    let runs_as = parts.runs_as;
+    let reported_pins = parts.reported_pins;
     let kind = genesis.kind;
     let is_as_pinned =
-        |roster: &Roster| roster.sentinel.key == own_key && runs_as.check(&roster.sentinel, kind).is_ok();
+        |roster: &Roster| roster.sentinel.key == own_key && reported_pins.check(&roster.sentinel, kind).is_ok();
     let asks_nodes = !is_as_pinned(&follower.trust().in_force().roster);
     if asks_nodes {
         journal_condition
@@ -265,38 +263,43 @@ async fn load_start_state<S: Store>(
         return Err(StartFailure::NotTheSentinel(identity.short()));
     }
     let pinned = &trust.in_force().roster.sentinel;
-    runs_as.check(pinned, kind)?;
+    reported_pins.check(pinned, kind)?;
     let new_trust = asks_nodes.then(|| trust.kept().clone());
     let store = parts.store.clone();
-    world::blocking(move || store::own(&store, &own_key, new_trust.as_ref())).await?;
+    world::blocking(move || store::save_owner(&store, &own_key, new_trust.as_ref())).await?;
     // From here on, an admitted gate, runner or brain is accepted only with the key of its admission.
     dialer.directory().pin_services();
     let has_replacement = trust.in_force().roster.replacement().is_some();
     // A new sentinel may be a successor. It must then raise the REDs of its predecessor that the journal lacks.
     if stored.is_new && has_replacement {
         let store = parts.store.clone();
-        world::blocking(move || store::begin_inheriting(&store)).await?;
+        world::blocking(move || store::enable_repeating_former_reds(&store)).await?;
     }
     Ok(StartState { stored, trust })
 }
 
-/// Builds the shared context from the stored data, and opens the outbox. Also returns the outbox's new
-/// writer generation, which is already stored.
+struct SentinelCore<S> {
+    context: Arc<SentinelContext<S>>,
+    /// The outbox's new generation, which is already stored.
+    generation: u64,
+}
+
+/// Builds the shared context from the stored data, and opens the outbox.
 async fn assemble<S: Store>(
     parts: SentinelParts<S>,
     start_state: StartState,
     genesis: &Genesis,
     dialer: &Dialer,
-) -> Result<(Arc<SentinelContext<S>>, u64), StartFailure> {
+) -> Result<SentinelCore<S>, StartFailure> {
     let StartState { mut stored, trust } = start_state;
-    let known = history::known_at_start(&parts.store, &mut stored, &trust).await?;
+    let read_state = history::read_state_at_start(&parts.store, &mut stored, &trust).await?;
     let scope = trust.scope();
     let roster = trust.in_force().roster.clone();
-    let identity = Identity { pin: roster.sentinel.pin_digest(), verdict_ttl_ms: parts.verdict_ttl_ms };
-    let mut judge = Judge::open(identity, parts.rules, stored.judgements.iter().map(Vec::as_slice))?;
+    let settings = JudgeSettings { pin: roster.sentinel.pin_digest(), verdict_ttl_ms: parts.verdict_ttl_ms };
+    let mut judge = IntentJudge::open(settings, parts.rules, stored.judgements.iter().map(Vec::as_slice))?;
     judge.set_repositories(trust.in_force().repositories.keys());
     let mut effects = Vec::new();
-    let others = OtherMemories {
+    let others = OtherParties {
         verifiers: roster.verifiers.iter().map(|it| it.verifier_id.clone()).collect(),
         counter: parts.counter.is_some(),
     };
@@ -304,25 +307,25 @@ async fn assemble<S: Store>(
     let generation = outbox.generation();
     let delivery_clients = DeliveryClients::new(dialer, &roster, &parts.nodes, &parts.actuator)?;
     let metrics = SentinelMetrics::new(&parts.metrics, delivery_clients.targets());
-    metrics.opened(generation);
+    metrics.set_generation(generation);
     let alarm = Alarm::new("sentinel");
-    let acknowledged = outbox.stored();
+    let acknowledged = outbox.acknowledged();
     let state = SentinelState {
         judge,
         outbox,
         beats: BeatCounter::default(),
         verifiers_beat: None,
         rng: parts.rng,
-        known,
-        latched_at: 0,
+        read_state,
+        last_latch_leaf: 0,
         state_time: genesis.created_at,
         proven_leaves: trust.in_force().next,
         trust,
-        alarms: Alarms::resume(stored.alarms),
+        alarms: ForkAlarms::resume(stored.alarms),
         pulses: Pulses::default(),
         signals: Signals::new(parts.signals, 0),
-        causes: Causes::resume(stored.causes),
-        cleared_at: 0,
+        causes: RedsByCause::resume(stored.causes),
+        reset_green_at: 0,
     };
     let officers = Officers::resume(&genesis.subjects, stored.officers);
     let context = Arc::new(SentinelContext {
@@ -336,14 +339,14 @@ async fn assemble<S: Store>(
         state: StoredState::new(state, alarm.clone()),
         officers: RwLock::new(officers),
         alarm,
-        current_order: Mutex::default(),
+        order_lock: Mutex::default(),
         rescheduled: Notify::new(),
-        news: Notify::new(),
+        journal_changed: Notify::new(),
     });
     if driver::run_outbox(&context, acknowledged, effects).await.is_err() {
         return Err(StartFailure::Fatal(context.alarm.raised().await));
     }
-    Ok((context, generation))
+    Ok(SentinelCore { context, generation })
 }
 
 /// Opens the stored outbox. If the journal has begun a new history, the outbox enters that history here.
@@ -352,20 +355,21 @@ async fn assemble<S: Store>(
 /// the journal and the actuator still remember the last RED, and the outbox is compared with them. If the outbox
 /// is missing or unreadable in a store with other data, the new outbox is marked as damaged.
 fn open_outbox(
-    stored: &Stored,
+    stored: &SentinelStoreContents,
     key: &SigningKey,
-    others: OtherMemories,
+    others: OtherParties,
     trust: &Trust,
-    effects: &mut Vec<outbox::Effect>,
+    effects: &mut Vec<OutboxEffect>,
 ) -> Outbox {
     let nodes = trust.in_force().roster.nodes.iter();
     let nodes: Vec<NodeId> = nodes.map(|it| it.node_id).collect();
-    let writer = || Writer { scope: trust.scope(), key: key.clone(), nodes: nodes.clone(), others: others.clone() };
+    let writer =
+        || OutboxWriter { scope: trust.scope(), key: key.clone(), nodes: nodes.clone(), others: others.clone() };
     // The sentinel's clock counts milliseconds since its start.
     let now = 0;
     let mut outbox = match Outbox::open(writer(), &stored.outbox, now, effects) {
         Ok(outbox) => outbox,
-        Err(Corrupt::Missing) if stored.is_new => Outbox::first(writer(), effects),
+        Err(CorruptOutbox::Missing) if stored.is_new => Outbox::first(writer(), effects),
         Err(corrupt) => {
             tracing::error!(%corrupt, "the stored outbox cannot be used; this sentinel states no GREEN any more");
             Outbox::after_loss(writer(), stored.generation(), effects)

@@ -1,8 +1,7 @@
-//! The section `[rules]` of the configuration, and its conversion to [`redlatch_watch::Rules`].
+//! The section `[rules]` of the configuration, and its conversion to [`redlatch_watch::JudgeRules`].
 //!
-//! The sentinel judges each frozen intent by these rules. It withholds its GREEN from an intent that exceeds a *limit*,
-//! such as the highest risk. It raises a RED if an intent meets all conditions of a *tripwire*. The *verbs* of a
-//! tripwire say what that RED orders, for example a rollback.
+//! The sentinel judges each frozen intent by these rules. It withholds its GREEN from an intent that exceeds a limit,
+//! such as the highest risk. It raises a RED if an intent meets all conditions of a tripwire.
 //!
 //! Values are spelled as in records (`land`, `high`, `A3`, `fence_epoch`). A resource is written
 //! `repository:ref-prefix`. The sentinel reads the rules when it starts, and refuses to start if a rule is invalid.
@@ -17,8 +16,8 @@ use redlatch_types::mandate::NegativeVerb;
 use redlatch_types::records::{ActionClass, ResourceScope, RiskClass, Text, Tier};
 use redlatch_types::sentinel_rules::EVERY_ADDED;
 use redlatch_types::{Name, SubjectId};
-use redlatch_watch::Rules;
-use redlatch_watch::rules::{AllowedOrAdded, Condition, Limit, Quota, TripScope, Tripwire};
+use redlatch_watch::JudgeRules;
+use redlatch_watch::rules::{AllowedOrAdded, IntentLimit, Quota, TripCondition, TripScope, Tripwire};
 use serde::{Deserialize, Serialize};
 
 /// The section `[rules]`.
@@ -86,7 +85,7 @@ impl RulesConfig {
             .filter_map(|(key, rule)| Some(format!("`rules.{key}`: {}", realms.flaw(rule)?)));
         let quota_flaws = [("rate", self.rate), ("budget", self.budget)]
             .into_iter()
-            .chain(tripwires.map(|it| ("tripwires.more_than", it.more_than)))
+            .chain(tripwires.map(|tripwire| ("tripwires.more_than", tripwire.more_than)))
             .filter(|(_, quota)| quota.intents_max > 0 && quota.window_ms == 0)
             .map(|(key, _)| format!("`rules.{key}`: intents_max counts nothing without a period: set window_ms"));
         prefix_flaws.chain(quota_flaws).collect()
@@ -131,36 +130,40 @@ pub struct TripwireConfig {
 }
 
 /// Converts the configured rules.
-pub fn rules(config: &RulesConfig) -> Result<Rules, SetupFailure> {
+pub fn rules(config: &RulesConfig) -> Result<JudgeRules, SetupFailure> {
     let mut limits = vec![
         allowed_limit(&config.allowed)?,
-        Limit::Forbidden(resources("rules.forbidden", &config.forbidden)?),
-        Limit::Risk(risk("rules.risk_max", &config.risk_max)?),
+        IntentLimit::Forbidden(resources("rules.forbidden", &config.forbidden)?),
+        IntentLimit::Risk(risk("rules.risk_max", &config.risk_max)?),
     ];
-    limits.extend((config.evidence_min > 0).then_some(Limit::NamedEvidence(config.evidence_min)));
-    limits.extend(config.rate.quota().map(Limit::Rate));
-    limits.extend(config.budget.quota().map(Limit::Budget));
+    limits.extend((config.evidence_min > 0).then_some(IntentLimit::NamedEvidence(config.evidence_min)));
+    limits.extend(config.rate.quota().map(IntentLimit::Rate));
+    limits.extend(config.budget.quota().map(IntentLimit::Budget));
     if config.proof_age_ms_max == 0 || config.verdict_ttl_ms == 0 {
         let key = "rules.proof_age_ms_max, rules.verdict_ttl_ms";
         return Err(SetupFailure::setting(key, "must be above 0"));
     }
     let tripwires = config.tripwires.iter().map(tripwire);
-    Ok(Rules { limits, tripwires: tripwires.collect::<Result<_, _>>()?, proof_age_ms_max: config.proof_age_ms_max })
+    Ok(JudgeRules {
+        limits,
+        tripwires: tripwires.collect::<Result<_, _>>()?,
+        proof_age_ms_max: config.proof_age_ms_max,
+    })
 }
 
 /// Converts the entries of `rules.allowed` to one limit. An entry that begins with `*:` allows its ref prefix in every
 /// repository that persons have added. Those repositories are not known yet, so their set starts empty.
-fn allowed_limit(entries: &[String]) -> Result<Limit, SetupFailure> {
+fn allowed_limit(entries: &[String]) -> Result<IntentLimit, SetupFailure> {
     let key = "rules.allowed";
     let (wildcard_entries, named_entries): (Vec<String>, Vec<String>) =
         entries.iter().cloned().partition(|it| it.starts_with(EVERY_ADDED));
     let scopes = resources(key, &named_entries)?;
     if wildcard_entries.is_empty() {
-        return Ok(Limit::Allowed(scopes));
+        return Ok(IntentLimit::Allowed(scopes));
     }
-    let prefixes = wildcard_entries.iter().map(|it| Text::new(&it[EVERY_ADDED.len()..]));
+    let prefixes = wildcard_entries.iter().map(|entry| Text::new(&entry[EVERY_ADDED.len()..]));
     let ref_prefixes = prefixes.collect::<Result<_, _>>();
-    Ok(Limit::AllowedOrAdded(AllowedOrAdded {
+    Ok(IntentLimit::AllowedOrAdded(AllowedOrAdded {
         scopes,
         ref_prefixes: ref_prefixes.map_err(|error| SetupFailure::setting(key, error.to_string()))?,
         repositories: BTreeSet::new(),
@@ -196,31 +199,31 @@ fn tripwire(config: &TripwireConfig) -> Result<Tripwire, SetupFailure> {
     Ok(Tripwire { verbs: verbs.collect::<Result<_, _>>()?, name, when, scope })
 }
 
-fn conditions(config: &TripwireConfig) -> Result<Vec<Condition>, SetupFailure> {
+fn conditions(config: &TripwireConfig) -> Result<Vec<TripCondition>, SetupFailure> {
     let key = "rules.tripwires";
     let mut when = Vec::new();
     if !config.resource.is_empty() {
-        when.push(Condition::Resource(resource(key, &config.resource)?));
+        when.push(TripCondition::Resource(resource(key, &config.resource)?));
     }
     if !config.action.is_empty() {
         let found = ActionClass::ALL.iter().find(|it| it.word() == config.action);
-        when.push(Condition::Action(*require_known(key, &config.action, found)?));
+        when.push(TripCondition::Action(*require_known(key, &config.action, found)?));
     }
     if !config.risk_at_least.is_empty() {
-        when.push(Condition::RiskAtLeast(risk(key, &config.risk_at_least)?));
+        when.push(TripCondition::RiskAtLeast(risk(key, &config.risk_at_least)?));
     }
     if !config.tier_at_least.is_empty() {
         let found = Tier::ALL.iter().find(|it| it.word() == config.tier_at_least);
-        when.push(Condition::TierAtLeast(*require_known(key, &config.tier_at_least, found)?));
+        when.push(TripCondition::TierAtLeast(*require_known(key, &config.tier_at_least, found)?));
     }
     if !config.involves.is_empty() {
         let subject = config.involves.parse::<SubjectId>().ok();
-        when.push(Condition::Involves(require_known(key, &config.involves, subject)?));
+        when.push(TripCondition::Involves(require_known(key, &config.involves, subject)?));
     }
     if config.without_evidence {
-        when.push(Condition::WithoutEvidence);
+        when.push(TripCondition::WithoutEvidence);
     }
-    when.extend(config.more_than.quota().map(Condition::MoreThan));
+    when.extend(config.more_than.quota().map(TripCondition::MoreThan));
     Ok(when)
 }
 
@@ -267,7 +270,7 @@ mod tests {
     #[test]
     fn allows_nothing_by_default_and_reads_tripwires() {
         let defaults = rules(&RulesConfig::default()).unwrap();
-        assert_eq!(defaults.limits[0], Limit::Allowed(Vec::new()));
+        assert_eq!(defaults.limits[0], IntentLimit::Allowed(Vec::new()));
         let config = RulesConfig { tripwires: vec![tripwire_config()], ..RulesConfig::default() };
         let tripwire = &rules(&config).unwrap().tripwires[0];
         assert_eq!(tripwire.scope, TripScope::Proposer);

@@ -16,23 +16,22 @@ use redlatch_proto::v1;
 use redlatch_proto::v1::sentinel_server::{Sentinel, SentinelServer};
 use redlatch_types::{AutonomyEpoch, Canonical, Refusal};
 use redlatch_watch::demotion::AgentReading;
-use redlatch_watch::outbox::Progress;
-use redlatch_watch::signals::Reading;
+use redlatch_watch::outbox::{EntryProgress, StoredEntry};
+use redlatch_watch::signals::SignalReading;
 use tonic::{Request, Response, Status};
 
-use crate::context::{NoVerdict, RequestError, SentinelContext};
+use crate::context::{EvaluateError, OrderedRed, RequestError, SentinelContext};
 
 /// The calls of the service.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Call {
+pub(crate) enum SentinelCall {
     /// Ask for a verdict.
     Evaluate,
     /// Order a stop.
     Raise,
-    /// Report two signed heads of the journal that contradict each other.
+    /// Report two signed tree heads of the journal that contradict each other.
     Alarm,
-    /// Compare the outbox with the last beat that a verifier remembers. A *beat* is the sentinel's signed sign of life,
-    /// and contains the number and hash of its last RED.
+    /// Compare the outbox with the last beat that a verifier remembers.
     Remember,
     /// Report readings of signals.
     Report,
@@ -41,15 +40,15 @@ pub(crate) enum Call {
 }
 
 /// The roles that may make a call.
-pub(crate) const fn callers_of(call: Call) -> &'static [Role] {
+pub(crate) const fn callers_of(call: SentinelCall) -> &'static [Role] {
     match call {
-        Call::Evaluate => &[Role::Node],
+        SentinelCall::Evaluate => &[Role::Node],
         // Persons and agents both have the role client, so the role cannot exclude agents. The sentinel does that
         // later, by the key that has signed the order, or by the name of the caller.
-        Call::Raise | Call::Outbox => &[Role::Operator, Role::Client],
-        Call::Alarm => &[Role::Verifier, Role::Node],
-        Call::Remember => &[Role::Verifier],
-        Call::Report => &[Role::Runner, Role::Operator, Role::Gate],
+        SentinelCall::Raise | SentinelCall::Outbox => &[Role::Operator, Role::Client],
+        SentinelCall::Alarm => &[Role::Verifier, Role::Node],
+        SentinelCall::Remember => &[Role::Verifier],
+        SentinelCall::Report => &[Role::Runner, Role::Operator, Role::Gate],
     }
 }
 
@@ -80,7 +79,7 @@ impl<S: Store> SentinelService<S> {
 }
 
 /// Refuses a caller whose role is not allowed to make this call.
-fn check_role<T>(request: &Request<T>, call: Call) -> Result<(), Status> {
+fn check_role<T>(request: &Request<T>, call: SentinelCall) -> Result<(), Status> {
     let caller = transport::caller(request)?;
     if callers_of(call).contains(&caller.role) {
         return Ok(());
@@ -94,12 +93,12 @@ async fn run_to_completion<T: Send + 'static>(call: impl Future<Output = T> + Se
     world::spawn(call).await.map_err(|_| NoAnswer::Unavailable.status("the call failed"))
 }
 
-fn no_verdict_status(silence: &NoVerdict) -> Status {
-    match silence {
-        NoVerdict::NotProven(why) => NoAnswer::Invalid.status(why.to_string()),
-        NoVerdict::Silent(_) | NoVerdict::Stopping => {
+fn no_verdict_status(error: &EvaluateError) -> Status {
+    match error {
+        EvaluateError::NotProven(why) => NoAnswer::Invalid.status(why.to_string()),
+        EvaluateError::NoVerdict(_) | EvaluateError::MustExit => {
             let code = Refusal::SentinelRequired.code();
-            NoAnswer::Unavailable.status(format!("{code}: {silence}"))
+            NoAnswer::Unavailable.status(format!("{code}: {error}"))
         }
     }
 }
@@ -111,13 +110,17 @@ fn request_error_status(why: &RequestError) -> Status {
         RequestError::OtherStopRunning
         | RequestError::NotCompared
         | RequestError::CannotSign(_)
-        | RequestError::Stopping => NoAnswer::Unavailable,
+        | RequestError::MustExit => NoAnswer::Unavailable,
     };
     kind.status(why.to_string())
 }
 
-/// Parses the readings of a report. Returns first the ordinary readings, and then the readings that are about an agent.
-fn readings(report: v1::ReportRequest) -> Result<(Vec<Reading>, Vec<AgentReading>), Status> {
+struct ReportedReadings {
+    plain_readings: Vec<SignalReading>,
+    agent_readings: Vec<AgentReading>,
+}
+
+fn parse_readings(report: v1::ReportRequest) -> Result<ReportedReadings, Status> {
     let invalid = |what: String| NoAnswer::Invalid.status(what);
     if report.readings.len() > READINGS_MAX {
         return Err(invalid(format!("more than {READINGS_MAX} readings")));
@@ -125,7 +128,7 @@ fn readings(report: v1::ReportRequest) -> Result<(Vec<Reading>, Vec<AgentReading
     let mut plain_readings = Vec::new();
     let mut agent_readings = Vec::new();
     for reported in report.readings {
-        let reading = Reading {
+        let reading = SignalReading {
             name: reported.name.parse().map_err(|error| invalid(format!("{error}")))?,
             lowest: reported.lowest,
             highest: reported.highest,
@@ -139,35 +142,36 @@ fn readings(report: v1::ReportRequest) -> Result<(Vec<Reading>, Vec<AgentReading
             }),
         }
     }
-    Ok((plain_readings, agent_readings))
+    Ok(ReportedReadings { plain_readings, agent_readings })
 }
 
-/// Converts the progress of an outbox entry to two fields of the answer: the name of the stage, and the number of the
-/// RED's latch if that stage has a number.
-const fn progress_fields(progress: Progress) -> (&'static str, Option<u64>) {
-    match progress {
-        Progress::Chained => ("chained", None),
-        Progress::Latched(latch) => ("latched", Some(latch.0)),
-        Progress::Terminal(latch) => ("terminal", Some(latch.0)),
-        Progress::Closed => ("closed", None),
-    }
+/// Converts an entry of the outbox for the answer.
+fn entry_to_wire(entry: &StoredEntry, ordered_by: Option<String>) -> v1::OutboxEntry {
+    let (progress, latch) = match entry.progress {
+        _ if entry.envelope.lacks_signature() => ("unsigned", None),
+        EntryProgress::Chained => ("chained", None),
+        EntryProgress::Latched(latch) => ("latched", Some(latch.0)),
+        EntryProgress::Terminal(latch) => ("terminal", Some(latch.0)),
+        EntryProgress::Closed => ("closed", None),
+    };
+    v1::OutboxEntry { entry: entry.envelope.to_canonical(), progress: progress.to_owned(), latch, ordered_by }
 }
 
 #[tonic::async_trait]
 impl<S: Store> Sentinel for SentinelService<S> {
     async fn evaluate(&self, request: Request<v1::EvaluateRequest>) -> Result<Response<v1::EvaluateResponse>, Status> {
-        check_role(&request, Call::Evaluate)?;
+        check_role(&request, SentinelCall::Evaluate)?;
         let context = Arc::clone(&self.0);
         let receipt = request.into_inner().freeze_receipt;
         let evaluate = async move { context.evaluate(&receipt).await };
         match run_to_completion(evaluate).await? {
             Ok(verdict) => Ok(Response::new(v1::EvaluateResponse { verdict_envelope: verdict.to_canonical() })),
-            Err(silence) => Err(no_verdict_status(&silence)),
+            Err(error) => Err(no_verdict_status(&error)),
         }
     }
 
     async fn raise(&self, request: Request<v1::RaiseRequest>) -> Result<Response<v1::RaiseResponse>, Status> {
-        check_role(&request, Call::Raise)?;
+        check_role(&request, SentinelCall::Raise)?;
         let permit = transport::call_permit(&request);
         let context = Arc::clone(&self.0);
         let order = request.into_inner().order;
@@ -179,10 +183,13 @@ impl<S: Store> Sentinel for SentinelService<S> {
         };
         match run_to_completion(raise).await? {
             // The hardware token that holds the sentinel's key has failed to sign the RED.
-            Ok((number, Some(entry))) if entry.lacks_signature() => Err(NoAnswer::Indeterminate.status(format!(
-                "RED {number} is stored, but takes effect in the journal only when the sentinel's token signs again"
-            ))),
-            Ok((number, entry)) => Ok(Response::new(v1::RaiseResponse {
+            Ok(OrderedRed { number, entry: Some(entry) }) if entry.lacks_signature() => {
+                let text = format!(
+                    "RED {number} is stored, but takes effect in the journal only when the sentinel's token signs again"
+                );
+                Err(NoAnswer::Indeterminate.status(text))
+            }
+            Ok(OrderedRed { number, entry }) => Ok(Response::new(v1::RaiseResponse {
                 outbox_epoch: number.0,
                 entry: entry.map(|it| it.to_canonical()).unwrap_or_default(),
             })),
@@ -191,10 +198,10 @@ impl<S: Store> Sentinel for SentinelService<S> {
     }
 
     async fn alarm(&self, request: Request<v1::AlarmRequest>) -> Result<Response<v1::AlarmResponse>, Status> {
-        check_role(&request, Call::Alarm)?;
+        check_role(&request, SentinelCall::Alarm)?;
         let context = Arc::clone(&self.0);
         let alarm = request.into_inner().alarm;
-        let answer_alarm = async move { context.alarm(&alarm).await };
+        let answer_alarm = async move { context.handle_fork_alarm(&alarm).await };
         match run_to_completion(answer_alarm).await? {
             Ok(number) => Ok(Response::new(v1::AlarmResponse { outbox_epoch: number.0 })),
             Err(why) => Err(request_error_status(&why)),
@@ -202,7 +209,7 @@ impl<S: Store> Sentinel for SentinelService<S> {
     }
 
     async fn remember(&self, request: Request<v1::RememberRequest>) -> Result<Response<v1::RememberResponse>, Status> {
-        check_role(&request, Call::Remember)?;
+        check_role(&request, SentinelCall::Remember)?;
         let verifier = transport::caller(&request)?.name;
         let context = Arc::clone(&self.0);
         let beat = request.into_inner().beat;
@@ -216,11 +223,11 @@ impl<S: Store> Sentinel for SentinelService<S> {
     }
 
     async fn report(&self, request: Request<v1::ReportRequest>) -> Result<Response<v1::ReportResponse>, Status> {
-        check_role(&request, Call::Report)?;
+        check_role(&request, SentinelCall::Report)?;
         let reporter = transport::caller(&request)?.name;
-        let (readings, agent_readings) = readings(request.into_inner())?;
+        let ReportedReadings { plain_readings, agent_readings } = parse_readings(request.into_inner())?;
         let context = Arc::clone(&self.0);
-        let report = async move { context.report(&reporter, &readings, &agent_readings).await };
+        let report = async move { context.handle_report(&reporter, &plain_readings, &agent_readings).await };
         match run_to_completion(report).await? {
             Ok(reds) => Ok(Response::new(v1::ReportResponse { reds: reds.into_iter().map(|red| red.0).collect() })),
             Err(why) => Err(request_error_status(&why)),
@@ -228,7 +235,7 @@ impl<S: Store> Sentinel for SentinelService<S> {
     }
 
     async fn outbox(&self, request: Request<v1::OutboxRequest>) -> Result<Response<v1::OutboxResponse>, Status> {
-        check_role(&request, Call::Outbox)?;
+        check_role(&request, SentinelCall::Outbox)?;
         let caller = transport::caller(&request)?;
         let name = caller.name;
         if self.0.is_revoked(&name) {
@@ -239,20 +246,18 @@ impl<S: Store> Sentinel for SentinelService<S> {
                 NoAnswer::Denied.status(format!("{name} is no person or operator, and may not read the outbox"))
             );
         }
-        let outbox = self.0.outbox().await;
+        let outbox = self.0.outbox_view().await;
         let outbox = outbox.map_err(|_| NoAnswer::Unavailable.status("the sentinel is stopping"))?;
         let causes =
             outbox.causes.into_iter().map(|(cause, red)| v1::Cause { name: cause.to_string(), outbox_epoch: red.0 });
-        let entries = outbox.entries.into_iter().map(|(entry, progress)| {
-            let (progress, latch) =
-                if entry.lacks_signature() { ("unsigned", None) } else { progress_fields(progress) };
-            let ordered_by = self.0.officers().author_of(&entry).map(ToString::to_string);
-            v1::OutboxEntry { entry: entry.to_canonical(), progress: progress.to_owned(), latch, ordered_by }
+        let entries = outbox.entries.into_iter().map(|entry| {
+            let ordered_by = self.0.officers().author_of(&entry.envelope).map(ToString::to_string);
+            entry_to_wire(&entry, ordered_by)
         });
         Ok(Response::new(v1::OutboxResponse {
             entries: entries.collect(),
-            head: outbox.head.number.0,
-            head_root: outbox.head.root.0.to_vec(),
+            head: outbox.last_red.number.0,
+            head_root: outbox.last_red.hash.0.to_vec(),
             health: outbox.health.to_string(),
             causes: causes.collect(),
             sentinel_key: self.0.key.public_key().0.to_vec(),

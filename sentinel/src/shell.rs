@@ -1,8 +1,5 @@
-//! The entry point of the program `redlatch-sentinel`.
-//!
-//! The *shell* (`redlatch_service::shell`) is the `main` function that all services share. It handles the command line,
-//! the configuration and the logs. This file implements the shell's trait `Service`, which tells the shell how to check
-//! the sentinel's configuration, and how to start and run the sentinel.
+//! Runs the sentinel as a program. Tells `redlatch_service::shell` how to check the sentinel's configuration, and how
+//! to start and run it.
 
 use std::future::Future;
 
@@ -15,7 +12,7 @@ use redlatch_base::transport::{Credentials, Dialer};
 use redlatch_base::{build_id, setup, world};
 use redlatch_link::founding;
 use redlatch_service::diagnostics::{Condition, Diagnostics};
-use redlatch_service::shell::{HostResources, LATER_ROSTER, Service, Settings};
+use redlatch_service::shell::{HostResources, LATER_ROSTER, Service, ShellSettings};
 use redlatch_service::store::{DataFolder, RedbStore, is_new};
 use redlatch_types::pins::ReportedPins;
 
@@ -36,8 +33,8 @@ impl Service for Sentinel {
     type Files = SentinelFiles;
     type Process = SentinelProcess;
 
-    fn settings(config: &SentinelConfig) -> Settings<'_> {
-        Settings { logs: &config.logs, diagnostics: config.listen.diagnostics }
+    fn settings(config: &SentinelConfig) -> ShellSettings<'_> {
+        ShellSettings { logs: &config.logs, diagnostics: config.listen.diagnostics }
     }
 
     fn host_resources(config: &SentinelConfig) -> HostResources<'_> {
@@ -71,8 +68,8 @@ impl Service for Sentinel {
         remarks.chain(policy_remarks(files).cloned()).collect()
     }
 
-    fn runs_as(files: &SentinelFiles) -> Option<ReportedPins> {
-        Some(files.runs_as)
+    fn reported_pins(files: &SentinelFiles) -> Option<ReportedPins> {
+        Some(files.reported_pins)
     }
 
     fn policy(config: &SentinelConfig) -> Result<Option<String>, Failure> {
@@ -103,7 +100,7 @@ impl Service for Sentinel {
             genesis: files.genesis,
             policy: files.policy,
             key: files.key,
-            runs_as: files.runs_as,
+            reported_pins: files.reported_pins,
             rules: files.rules,
             policies: files.policies,
             signals: files.signals,
@@ -140,8 +137,8 @@ impl Service for Sentinel {
 /// key, or if the data folder has been used before.
 fn may_be_pinned(config: &SentinelConfig, files: &SentinelFiles) -> bool {
     let genesis = setup::read_genesis(&config.genesis);
-    let founding_policy = genesis.map(|it| it.record().roster.sentinel.policy_digest);
-    founding_policy.is_ok_and(|it| it == files.runs_as.policy) || !files.is_in_genesis || !is_new(&config.data)
+    let founding_policy = genesis.map(|genesis| genesis.record().roster.sentinel.policy_digest);
+    founding_policy.is_ok_and(|it| it == files.reported_pins.policy) || !files.is_in_genesis || !is_new(&config.data)
 }
 
 /// Warnings about the Cedar policies.

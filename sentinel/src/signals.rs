@@ -1,8 +1,7 @@
 //! The section `[[signals]]` of the configuration, and the signals that the sentinel measures
 //! itself.
 //!
-//! A signal is a measurement that causes a RED when it is out of bounds. Its *reporter* is the subject that sends the
-//! readings. The *verbs* of a signal say what its RED orders. The sentinel watches four kinds of signals:
+//! A signal is a measurement that causes a RED when it is out of bounds. The sentinel watches four kinds:
 //!
 //! ```text
 //!   [[signals]] ─▶ a signal that a subject reports

@@ -1,4 +1,4 @@
-//! Why a sentinel does not start or has to stop. Each reason has its own text, exit code and
+//! Why a sentinel does not start or has to exit. Each reason has its own text, exit code and
 //! advice.
 
 use redlatch_base::exit::{ExitCode, ProcessError};
@@ -6,7 +6,7 @@ use redlatch_base::key_value::StoreError;
 use redlatch_base::setup::SetupFailure;
 use redlatch_base::transport::TransportError;
 use redlatch_service::pins::{NOT_PINNED_HINT, PinsError};
-use redlatch_service::running::Ended;
+use redlatch_service::running::ServiceFailure;
 use redlatch_types::pins::NotPinned;
 use redlatch_watch::verdict::CorruptMemory;
 
@@ -39,11 +39,11 @@ pub enum StartFailure {
     Transport(#[from] TransportError),
     /// The store cannot be used.
     #[error(transparent)]
-    Kept(#[from] StoredDataError),
+    Store(#[from] StoredDataError),
     /// The stored judgements cannot be read. If the sentinel ran without them, it could allow an intent that it has
     /// withheld before.
     #[error("this sentinel must not judge from its store: {0}")]
-    Memory(#[from] CorruptMemory),
+    Judgements(#[from] CorruptMemory),
     /// The sentinel had to stop.
     #[error("this sentinel had to stop: {0}")]
     Fatal(FatalCause),
@@ -58,15 +58,15 @@ impl StartFailure {
 
 impl From<StoreError> for StartFailure {
     fn from(error: StoreError) -> StartFailure {
-        StartFailure::Kept(StoredDataError::Store(error))
+        StartFailure::Store(StoredDataError::Store(error))
     }
 }
 
-impl From<Ended<FatalCause>> for StartFailure {
-    fn from(ended: Ended<FatalCause>) -> StartFailure {
-        match ended {
-            Ended::Fatal(cause) => StartFailure::Fatal(cause),
-            Ended::Server(error) => StartFailure::Transport(error),
+impl From<ServiceFailure<FatalCause>> for StartFailure {
+    fn from(failure: ServiceFailure<FatalCause>) -> StartFailure {
+        match failure {
+            ServiceFailure::Fatal(cause) => StartFailure::Fatal(cause),
+            ServiceFailure::Server(error) => StartFailure::Transport(error),
         }
     }
 }
@@ -81,9 +81,9 @@ impl ProcessError for StartFailure {
             F::Pins(error) => error.code(),
             F::NotPinned(_) => ExitCode::Refused,
             F::Transport(error) => error.code(),
-            F::Kept(StoredDataError::Store(error)) => error.code(),
-            F::Kept(_) => ExitCode::Error,
-            F::Memory(_) => ExitCode::Refused,
+            F::Store(StoredDataError::Store(error)) => error.code(),
+            F::Store(_) => ExitCode::Error,
+            F::Judgements(_) => ExitCode::Refused,
             F::Fatal(_) => ExitCode::Error,
         }
     }
@@ -95,13 +95,15 @@ impl ProcessError for StartFailure {
             F::Pins(error) => return error.hint(),
             F::NotPinned(_) => NOT_PINNED_HINT,
             F::Transport(error) => return error.hint(),
-            F::Kept(StoredDataError::Store(error)) => return error.hint(),
+            F::Store(StoredDataError::Store(error)) => return error.hint(),
             F::NotTheSentinel(_) => "give it the certificate of the sentinel that the roster names",
             F::WrongKey => "keys.sentinel must be the key that the genesis names, or the last act of the root",
             F::OtherSentinelsStore => {
                 "a sentinel that replaces another needs an empty folder; keep the old folder as evidence"
             }
-            F::Memory(_) => "do not delete anything; the offline root must replace this sentinel: redlatch root draft",
+            F::Judgements(_) => {
+                "do not delete anything; the offline root must replace this sentinel: redlatch root draft"
+            }
             _ => return None,
         };
         Some(hint.to_owned())

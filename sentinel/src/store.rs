@@ -1,15 +1,12 @@
-//! Reads and writes what the sentinel must remember after a restart.
+//! Reads and writes what the sentinel must remember after a restart: the outbox, its judgements of intents, the stop
+//! orders and alarms that it has acted on, the officers, the trusted roster, and how far it has read the journal.
 //!
-//! The store holds the outbox, the *judgements* (the sentinel's verdicts on intents), the stop orders and alarms that
-//! the sentinel has acted on, the officers, and how far the sentinel has read the journal. It also holds the *trust*:
-//! the proven roster and rules by which the sentinel checks the journal's signatures.
+//! Every change of the outbox is one synced transaction, which first checks the outbox's generation. Each process
+//! raises that number when it opens the outbox. So if a second process opens the same store, the next write of the
+//! first process fails.
 //!
-//! Every change of the outbox is one synced transaction, which first checks the *writer generation*. That is a number
-//! that each process raises when it opens the outbox. So if a second process opens the same store, the next write of
-//! the first process fails.
-//!
-//! A sentinel that replaces another *inherits* its REDs: it raises them again if the journal lacks them. Such a *former
-//! RED* is *settled* once the journal has latched it, or this sentinel has raised it again.
+//! A sentinel that replaces another repeats the former sentinel's REDs if the journal lacks them. The store records
+//! which of them need no repeat any more.
 
 use minicbor::{Decode, Encode};
 use redlatch_base::key_value::{Reader, Store, StoreError, Table, clear};
@@ -18,13 +15,13 @@ use redlatch_types::{Canonical, Digest, IntentDigest, LatchNumber, OutboxEpoch, 
 use redlatch_watch::alarms::StoredAlarms;
 use redlatch_watch::causes::StoredCauses;
 use redlatch_watch::officers::EnrolledOfficer;
-use redlatch_watch::outbox::{Found, Head, Keep, OutboxState, Write};
+use redlatch_watch::outbox::{OtherEntries, OutboxPosition, OutboxRecords, OutboxState, OutboxWrite};
 use redlatch_watch::verdict::JudgedIntent;
 
 const OUTBOX: Table = Table("outbox");
 const ENTRIES: Table = Table("outbox-entries");
 const JUDGEMENTS: Table = Table("judgements");
-/// Has a row for each settled former RED, keyed by the RED's hash (its *root*). Also has the row [`INHERITS`].
+/// Has a row for each former RED that needs no repeat, keyed by its hash. Also has the row [`REPEATS_FORMER_REDS`].
 const FORMER_REDS: Table = Table("former-reds");
 const ORDERS: Table = Table("orders");
 const JOURNAL: Table = Table("journal");
@@ -33,10 +30,10 @@ const ALARMS: Table = Table("alarms");
 
 const STATE: &[u8] = b"state";
 const CAUSES: &[u8] = b"causes";
-const KNOWN: &[u8] = b"known";
+const READ_STATE: &[u8] = b"known";
 const TRUST: &[u8] = b"trust";
-/// This row exists if the sentinel inherits former REDs.
-const INHERITS: &[u8] = b"inherits";
+/// This row exists if the sentinel repeats former REDs.
+const REPEATS_FORMER_REDS: &[u8] = b"inherits";
 const OWNER: &[u8] = b"owner";
 
 /// Why the store cannot answer.
@@ -53,23 +50,23 @@ pub enum StoredDataError {
     Unreadable(&'static str),
 }
 
-/// The sentinel's knowledge of the journal. It has read every leaf before `next`.
+/// How far the sentinel has read the journal. It has read every leaf before `next`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
-pub struct JournalKnowledge {
+pub struct SentinelReadState {
     /// The first leaf that was not read yet.
     #[n(0)]
     pub next: u64,
     /// All latches up to this one are proven.
     #[n(1)]
-    pub latches: LatchNumber,
+    pub last_proven_latch: LatchNumber,
     /// The last RED of this sentinel that the journal latched in order.
     #[n(2)]
-    pub watermark: Head,
+    pub last_latched_red: OutboxPosition,
     /// The position of the first leaf that can be about this sentinel's chain of REDs. Earlier leaves date from the
     /// time of a sentinel that the root has replaced, whose REDs form another chain.
     #[n(3)]
-    pub chain_from: u64,
+    pub chain_start_leaf: u64,
     /// The history of the journal to which these positions refer. `None` means the first history, before any recovery.
     #[n(4)]
     pub history: Option<u64>,
@@ -77,10 +74,10 @@ pub struct JournalKnowledge {
 
 /// The contents of the store.
 #[derive(Debug, Default)]
-pub(crate) struct Stored {
-    pub(crate) outbox: Found,
+pub(crate) struct SentinelStoreContents {
+    pub(crate) outbox: OutboxRecords,
     pub(crate) judgements: Vec<Vec<u8>>,
-    pub(crate) known: Option<JournalKnowledge>,
+    pub(crate) read_state: Option<SentinelReadState>,
     pub(crate) trust: Option<StoredTrust>,
     /// The sentinel that owns the store.
     pub(crate) owner: Option<PublicKey>,
@@ -92,8 +89,8 @@ pub(crate) struct Stored {
     pub(crate) is_new: bool,
 }
 
-impl Stored {
-    /// The writer generation on disk, if it can be read.
+impl SentinelStoreContents {
+    /// The outbox's generation on disk, if it can be read.
     pub(crate) fn generation(&self) -> Option<u64> {
         generation_of(self.outbox.state.as_deref())
     }
@@ -105,25 +102,25 @@ fn generation_of(state: Option<&[u8]>) -> Option<u64> {
 }
 
 /// Reads the whole store.
-pub(crate) fn stored<S: Store>(store: &S) -> Result<Stored, StoredDataError> {
+pub(crate) fn load<S: Store>(store: &S) -> Result<SentinelStoreContents, StoredDataError> {
     store.read(|view| {
         let state = view.get(OUTBOX, STATE)?;
         let entries = values(view, ENTRIES)?;
         let judgements = values(view, JUDGEMENTS)?;
-        let known: Option<JournalKnowledge> = row(view, JOURNAL, KNOWN, "position in the journal")?;
-        let is_new = state.is_none() && entries.is_empty() && judgements.is_empty() && known.is_none();
+        let read_state: Option<SentinelReadState> = row(view, JOURNAL, READ_STATE, "position in the journal")?;
+        let is_new = state.is_none() && entries.is_empty() && judgements.is_empty() && read_state.is_none();
         let trust: Option<StoredTrust> = row(view, JOURNAL, TRUST, "roster in force")?;
         let owner: Option<PublicKey> = row(view, JOURNAL, OWNER, "owner")?;
         let officers = values(view, OFFICERS)?;
-        let officers = officers.iter().map(|it| EnrolledOfficer::from_canonical(it));
+        let officers = officers.iter().map(|bytes| EnrolledOfficer::from_canonical(bytes));
         let officers = officers.collect::<Result<_, _>>();
         let officers = officers.map_err(|_| StoredDataError::Unreadable("officers"))?;
         let alarms: Option<StoredAlarms> = row(view, ALARMS, STATE, "alarms")?;
         let causes: Option<StoredCauses> = row(view, ALARMS, CAUSES, "causes of REDs")?;
-        Ok(Stored {
-            outbox: Found { state, entries },
+        Ok(SentinelStoreContents {
+            outbox: OutboxRecords { state, entries },
             judgements,
-            known,
+            read_state,
             trust,
             owner,
             officers,
@@ -137,9 +134,9 @@ pub(crate) fn stored<S: Store>(store: &S) -> Result<Stored, StoredDataError> {
 /// Whether this sentinel remembers no journal, no judgement and no RED. Returns `false` if the store cannot be read,
 /// because the store might then hold any of these.
 pub fn knows_no_journal<S: Store>(store: &S) -> bool {
-    stored(store).is_ok_and(|it| {
-        let has_judged = !it.judgements.is_empty() || !it.outbox.entries.is_empty();
-        it.known.is_none() && it.trust.is_none() && !has_judged
+    load(store).is_ok_and(|contents| {
+        let has_judged = !contents.judgements.is_empty() || !contents.outbox.entries.is_empty();
+        contents.read_state.is_none() && contents.trust.is_none() && !has_judged
     })
 }
 
@@ -165,13 +162,13 @@ fn key(number: OutboxEpoch) -> [u8; 8] {
 }
 
 /// Carries out one write of the outbox. Fails if another process has opened the outbox after this process did.
-pub(crate) fn persist<S: Store>(store: &S, write: &Write) -> Result<(), StoredDataError> {
+pub(crate) fn persist<S: Store>(store: &S, write: &OutboxWrite) -> Result<(), StoredDataError> {
     store.write(|view| {
         let stored_generation = generation_of(view.get(OUTBOX, STATE)?.as_deref());
         if stored_generation != write.expected_generation {
             return Err(StoredDataError::AnotherWriter);
         }
-        if write.keep == Keep::Nothing {
+        if write.other_entries == OtherEntries::Delete {
             clear(view, ENTRIES)?;
         }
         view.put(OUTBOX, STATE, &write.state.to_canonical())?;
@@ -189,7 +186,7 @@ pub(crate) fn persist<S: Store>(store: &S, write: &Write) -> Result<(), StoredDa
 #[derive(Debug)]
 pub(crate) enum JudgementChange {
     /// Store the judgement under its intent.
-    Keep(Box<JudgedIntent>),
+    Save(Box<JudgedIntent>),
     /// Delete the judgement of the intent.
     Forget(IntentDigest),
 }
@@ -199,7 +196,7 @@ pub(crate) fn change_judgements<S: Store>(store: &S, changes: &[JudgementChange]
     store.write(|view| {
         for change in changes {
             match change {
-                JudgementChange::Keep(judgement) => {
+                JudgementChange::Save(judgement) => {
                     let key = judgement.intent_digest.0.0;
                     view.put(JUDGEMENTS, &key, &judgement.to_canonical())?;
                 }
@@ -221,53 +218,51 @@ pub(crate) fn red_for_order<S: Store>(store: &S, order: &Digest) -> Result<Optio
 }
 
 /// Stores which RED an order has caused.
-pub(crate) fn keep_order<S: Store>(store: &S, order: &Digest, number: OutboxEpoch) -> Result<(), StoredDataError> {
+pub(crate) fn save_order<S: Store>(store: &S, order: &Digest, number: OutboxEpoch) -> Result<(), StoredDataError> {
     Ok(store.put(ORDERS, &order.0, &key(number))?)
 }
 
-/// Records that this sentinel inherits former REDs. The caller does this only for a new store, for which the sentinel
-/// reads the journal from the first leaf on and settles each latched former RED. A store of an earlier build has no
-/// record of settled REDs, so its sentinel must not inherit.
-pub(crate) fn begin_inheriting<S: Store>(store: &S) -> Result<(), StoredDataError> {
-    Ok(store.put(FORMER_REDS, INHERITS, &[])?)
+/// Records that this sentinel repeats former REDs. The caller does this only for a new store, for which the sentinel
+/// reads the whole journal and records each latched former RED. A store of an earlier build has no such records, so its
+/// sentinel must repeat nothing.
+pub(crate) fn enable_repeating_former_reds<S: Store>(store: &S) -> Result<(), StoredDataError> {
+    Ok(store.put(FORMER_REDS, REPEATS_FORMER_REDS, &[])?)
 }
 
-/// Records that the former RED with the hash `root` is settled. The RED stays settled as long as the journal has the
-/// leaf at `position`.
-pub(crate) fn settle_former_red<S: Store>(store: &S, root: &Digest, position: u64) -> Result<(), StoredDataError> {
-    Ok(store.put(FORMER_REDS, &root.0, &position.to_be_bytes())?)
+/// Records that this former RED needs no repeat, as long as the journal has the leaf at `position`.
+pub(crate) fn skip_former_red<S: Store>(store: &S, hash: &Digest, position: u64) -> Result<(), StoredDataError> {
+    Ok(store.put(FORMER_REDS, &hash.0, &position.to_be_bytes())?)
 }
 
-/// Marks former REDs as unsettled again after a recovery has dropped the leaves from position `first_lost` on. This
-/// affects each RED that was settled by such a leaf.
+/// After a recovery has dropped the leaves from `first_lost` on, the former REDs that depend on them need a repeat.
 pub(crate) fn reopen_former_reds<S: Store>(store: &S, first_lost: u64) -> Result<(), StoredDataError> {
-    for (root, position) in store.range(FORMER_REDS, &[], None, usize::MAX)? {
-        // The row `INHERITS` has an empty value, so it is never deleted.
-        let is_leaf_lost = <[u8; 8]>::try_from(position).is_ok_and(|it| u64::from_be_bytes(it) >= first_lost);
+    for (hash, position) in store.range(FORMER_REDS, &[], None, usize::MAX)? {
+        // The row `REPEATS_FORMER_REDS` has an empty value, so it is never deleted.
+        let is_leaf_lost = <[u8; 8]>::try_from(position).is_ok_and(|bytes| u64::from_be_bytes(bytes) >= first_lost);
         if is_leaf_lost {
-            store.write(|view| view.delete(FORMER_REDS, &root))?;
+            store.write(|view| view.delete(FORMER_REDS, &hash))?;
         }
     }
     Ok(())
 }
 
-/// Whether this sentinel must still raise the former RED with the hash `root`.
-pub(crate) fn must_inherit<S: Store>(store: &S, root: &Digest) -> Result<bool, StoredDataError> {
-    Ok(store.get(FORMER_REDS, INHERITS)?.is_some() && store.get(FORMER_REDS, &root.0)?.is_none())
+/// Whether this sentinel must still raise the former RED with this hash.
+pub(crate) fn must_repeat_former_red<S: Store>(store: &S, hash: &Digest) -> Result<bool, StoredDataError> {
+    Ok(store.get(FORMER_REDS, REPEATS_FORMER_REDS)?.is_some() && store.get(FORMER_REDS, &hash.0)?.is_none())
 }
 
 /// Stores the answered alarms.
-pub(crate) fn keep_alarms<S: Store>(store: &S, alarms: &StoredAlarms) -> Result<(), StoredDataError> {
+pub(crate) fn save_alarms<S: Store>(store: &S, alarms: &StoredAlarms) -> Result<(), StoredDataError> {
     Ok(store.put(ALARMS, STATE, &alarms.to_canonical())?)
 }
 
-/// Stores which RED each cause has raised. A *cause* is a reason to stop other than an intent, such as a signal.
-pub(crate) fn keep_causes<S: Store>(store: &S, causes: &StoredCauses) -> Result<(), StoredDataError> {
+/// Stores which RED each signal and alarm has raised.
+pub(crate) fn save_causes<S: Store>(store: &S, causes: &StoredCauses) -> Result<(), StoredDataError> {
     Ok(store.put(ALARMS, CAUSES, &causes.to_canonical())?)
 }
 
 /// Stores changed subjects.
-pub(crate) fn keep_officers<S: Store>(store: &S, officers: &[EnrolledOfficer]) -> Result<(), StoredDataError> {
+pub(crate) fn save_officers<S: Store>(store: &S, officers: &[EnrolledOfficer]) -> Result<(), StoredDataError> {
     store.write(|view| {
         for officer in officers {
             let key = officer.subject.subject_id.as_str().as_bytes();
@@ -278,22 +273,26 @@ pub(crate) fn keep_officers<S: Store>(store: &S, officers: &[EnrolledOfficer]) -
 }
 
 /// Stores the position in the journal. Also stores the trust, if it has changed.
-pub(crate) fn keep_known<S: Store>(
+pub(crate) fn save_read_state<S: Store>(
     store: &S,
-    known: &JournalKnowledge,
+    read_state: &SentinelReadState,
     trust: Option<&StoredTrust>,
 ) -> Result<(), StoredDataError> {
     store.write(|view| {
         if let Some(trust) = trust {
             view.put(JOURNAL, TRUST, &trust.to_canonical())?;
         }
-        Ok(view.put(JOURNAL, KNOWN, &known.to_canonical())?)
+        Ok(view.put(JOURNAL, READ_STATE, &read_state.to_canonical())?)
     })
 }
 
 /// Marks the store as owned by this sentinel. Also stores `trust`, which is given if the sentinel has fetched it from
 /// the nodes.
-pub(crate) fn own<S: Store>(store: &S, owner: &PublicKey, trust: Option<&StoredTrust>) -> Result<(), StoredDataError> {
+pub(crate) fn save_owner<S: Store>(
+    store: &S,
+    owner: &PublicKey,
+    trust: Option<&StoredTrust>,
+) -> Result<(), StoredDataError> {
     store.write(|view| {
         if let Some(trust) = trust {
             view.put(JOURNAL, TRUST, &trust.to_canonical())?;
@@ -308,8 +307,8 @@ mod tests {
     use redlatch_types::records::{RedScope, Text};
     use redlatch_types::{OrganismId, Scope, SigningKey};
     use redlatch_watch::Outbox;
-    use redlatch_watch::outbox::{Effect, OtherMemories, RedRequest, Writer as Owner};
-    use redlatch_watch::verdict::Stage;
+    use redlatch_watch::outbox::{OtherParties, OutboxEffect, OutboxWriter, RedRequest};
+    use redlatch_watch::verdict::JudgementStage;
 
     use super::*;
 
@@ -319,20 +318,20 @@ mod tests {
         let store = disk.open().unwrap();
         let kept = Digest::of(b"kept");
         let lost = Digest::of(b"lost");
-        begin_inheriting(&store).unwrap();
-        settle_former_red(&store, &kept, 9).unwrap();
-        settle_former_red(&store, &lost, 10).unwrap();
+        enable_repeating_former_reds(&store).unwrap();
+        skip_former_red(&store, &kept, 9).unwrap();
+        skip_former_red(&store, &lost, 10).unwrap();
         reopen_former_reds(&store, 10).unwrap();
-        assert!(!must_inherit(&store, &kept).unwrap());
-        assert!(must_inherit(&store, &lost).unwrap());
+        assert!(!must_repeat_former_red(&store, &kept).unwrap());
+        assert!(must_repeat_former_red(&store, &lost).unwrap());
     }
 
-    fn owner() -> Owner {
-        Owner {
+    fn owner() -> OutboxWriter {
+        OutboxWriter {
             scope: Scope { organism_id: OrganismId(Digest::ZERO), organism_epoch: 1 },
             key: SigningKey::from_seed([2; 32]),
             nodes: Vec::new(),
-            others: OtherMemories::default(),
+            others: OtherParties::default(),
         }
     }
 
@@ -349,9 +348,9 @@ mod tests {
         }
     }
 
-    fn writes(out: Vec<Effect>) -> Vec<Write> {
+    fn writes(out: Vec<OutboxEffect>) -> Vec<OutboxWrite> {
         let persist = |effect| match effect {
-            Effect::Persist(write) => Some(*write),
+            OutboxEffect::Persist(write) => Some(*write),
             _ => None,
         };
         out.into_iter().filter_map(persist).collect()
@@ -366,7 +365,7 @@ mod tests {
         for write in writes(std::mem::take(&mut out)) {
             persist(&store, &write).unwrap();
         }
-        let found = stored(&store).unwrap();
+        let found = load(&store).unwrap();
         assert!(!found.is_new);
         let second = Outbox::open(owner(), &found.outbox, 0, &mut out).unwrap();
         assert!(second.generation() > first.generation());
@@ -376,7 +375,7 @@ mod tests {
         first.handle_reds(vec![red()], 0, &mut out);
         let refused = persist(&store, &writes(out)[0]);
         assert!(matches!(refused, Err(StoredDataError::AnotherWriter)));
-        assert_eq!(stored(&store).unwrap().generation(), Some(second.generation()));
+        assert_eq!(load(&store).unwrap().generation(), Some(second.generation()));
     }
 
     #[test]
@@ -388,18 +387,18 @@ mod tests {
             proposer: "agent".parse().expect("a name"),
             frozen_at: 1,
             forget_at: 2,
-            stage: Stage::Used,
+            stage: JudgementStage::Used,
             withheld: Vec::new(),
             tripped: None,
         };
-        let keep = |number| JudgementChange::Keep(Box::new(judgement(number)));
+        let keep = |number| JudgementChange::Save(Box::new(judgement(number)));
         let before = disk.syncs();
         let forget = JudgementChange::Forget(judgement(1).intent_digest);
         change_judgements(&store, &[keep(1), keep(2), forget]).expect("written");
         assert_eq!(disk.syncs(), before + 1);
         drop(store);
         disk.crash();
-        let found = stored(&disk.open().expect("opens")).expect("read");
+        let found = load(&disk.open().expect("opens")).expect("read");
         assert_eq!(found.judgements, [judgement(2).to_canonical()]);
     }
 
@@ -407,18 +406,23 @@ mod tests {
     fn orders_and_journal_position_survive_power_loss() {
         let disk = SimDisk::new();
         let store = disk.open().unwrap();
-        assert!(stored(&store).unwrap().is_new);
-        let known =
-            JournalKnowledge { next: 7, latches: LatchNumber(1), watermark: Head::ZERO, chain_from: 0, history: None };
+        assert!(load(&store).unwrap().is_new);
+        let read_state = SentinelReadState {
+            next: 7,
+            last_proven_latch: LatchNumber(1),
+            last_latched_red: OutboxPosition::ZERO,
+            chain_start_leaf: 0,
+            history: None,
+        };
         assert!(knows_no_journal(&store));
-        keep_known(&store, &known, None).unwrap();
+        save_read_state(&store, &read_state, None).unwrap();
         assert!(!knows_no_journal(&store));
-        keep_order(&store, &Digest::of(b"order"), OutboxEpoch(3)).unwrap();
+        save_order(&store, &Digest::of(b"order"), OutboxEpoch(3)).unwrap();
         drop(store);
         disk.crash();
         let store = disk.open().unwrap();
-        let found = stored(&store).unwrap();
-        assert_eq!(found.known, Some(known));
+        let found = load(&store).unwrap();
+        assert_eq!(found.read_state, Some(read_state));
         assert!(!found.is_new, "a lost outbox is not a new one");
         let number = red_for_order(&store, &Digest::of(b"order")).unwrap();
         assert_eq!(number, Some(OutboxEpoch(3)));

@@ -1,21 +1,21 @@
-//! The alarm that stops a process. Any task can raise it with a cause. The main task waits for the first cause, and
-//! then ends the process.
+//! The alarm that ends a process. Any task can raise it with a cause. The main task waits for the first cause, and
+//! then exits.
 
 use std::fmt::Display;
 use std::sync::Arc;
 
 use tokio::sync::watch;
 
-/// The error of an operation that did not happen because the process must stop. Other crates get this value only from
+/// The error of an operation that did not happen because the process must exit. Other crates get this value only from
 /// an alarm, so they cannot return it unless the alarm is raised.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Stopping(());
+pub struct MustExit(());
 
-impl Stopping {
+impl MustExit {
     /// Creates the error without raising an alarm. `StoredState` returns it if a panic may have left its state half
     /// changed.
-    pub(crate) fn after_panic() -> Stopping {
-        Stopping(())
+    pub(crate) fn after_panic() -> MustExit {
+        MustExit(())
     }
 }
 
@@ -52,14 +52,14 @@ impl<C: Clone + Display> Alarm<C> {
     }
 
     /// Records `cause`, unless there is already a cause. Returns the error for the caller.
-    pub fn stop(&self, cause: C) -> Stopping {
+    pub fn stop(&self, cause: C) -> MustExit {
         self.raise(cause);
-        Stopping(())
+        MustExit(())
     }
 
     /// Returns an error if the alarm is raised.
-    pub fn check(&self) -> Result<(), Stopping> {
-        if self.is_raised() { Err(Stopping(())) } else { Ok(()) }
+    pub fn check(&self) -> Result<(), MustExit> {
+        if self.is_raised() { Err(MustExit(())) } else { Ok(()) }
     }
 
     /// The cause, if there is one.

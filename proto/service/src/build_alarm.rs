@@ -1,6 +1,6 @@
 //! The alarm of a gate, effector, runner or brain whose own build is not in the roster's list.
 //!
-//! Unlike the alarm in `alarm.rs`, this one does not stop the process. It only sets a metric and gives a warning.
+//! Unlike the alarm in `alarm.rs`, this one does not end the process. It only sets a metric and gives a warning.
 
 use redlatch_base::build_id::build_id;
 use redlatch_types::records::Roster;

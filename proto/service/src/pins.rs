@@ -22,7 +22,7 @@ use redlatch_types::pins::{ReportedPins, any_build};
 use redlatch_types::{Digest, builds};
 use serde::Serialize;
 
-pub use meet::{ExpectedParty, PartyService, Reporting, monitor_party};
+pub use meet::{ExpectedParty, PartyService, ReportingPartyService, monitor_party};
 
 /// The hint of a service that cannot start because the roster pins another build list or policy.
 pub const NOT_PINNED_HINT: &str = "install what is pinned, or have the offline root pin this: redlatch root draft";
@@ -35,7 +35,7 @@ pub enum PinsError {
     File(#[from] FileError),
     /// The list is not in its canonical form. Only one form has the pinned digest.
     #[error("{} line {line}: one SHA-256 per line, lower case, ascending, each once", path.display())]
-    Line {
+    InvalidLine {
         /// The file.
         path: PathBuf,
         /// The line, from 1.
@@ -43,7 +43,7 @@ pub enum PinsError {
     },
     /// The list has a byte-order mark or CRLF line ends, as a Windows editor saves it. That changes its digest.
     #[error("{} has a byte-order mark or CRLF line ends: they change its digest", path.display())]
-    Saved {
+    WindowsText {
         /// The file.
         path: PathBuf,
     },
@@ -64,7 +64,7 @@ impl ProcessError for PinsError {
     fn code(&self) -> ExitCode {
         match self {
             PinsError::File(error) => error.code(),
-            PinsError::Line { .. } | PinsError::Saved { .. } => ExitCode::Usage,
+            PinsError::InvalidLine { .. } | PinsError::WindowsText { .. } => ExitCode::Usage,
             PinsError::NotListed { .. } => ExitCode::Refused,
             PinsError::Policy(error) => error.code(),
         }
@@ -74,8 +74,10 @@ impl ProcessError for PinsError {
         let hint = match self {
             PinsError::File(error) => return error.hint(),
             PinsError::Policy(error) => return error.hint(),
-            PinsError::Saved { .. } => "save it as UTF-8 without a byte-order mark, with Unix line ends: dos2unix FILE",
-            PinsError::Line { .. } => "sha256sum FILE… | cut -c1-64 | sort -u > builds.txt",
+            PinsError::WindowsText { .. } => {
+                "save it as UTF-8 without a byte-order mark, with Unix line ends: dos2unix FILE"
+            }
+            PinsError::InvalidLine { .. } => "sha256sum FILE… | cut -c1-64 | sort -u > builds.txt",
             PinsError::NotListed { .. } => {
                 "install a build that is on the list, or have the offline root add this one: redlatch root draft \
                  --add-sentinel-build or --add-actuator-build, see docs/operate/boot.md#after-an-unplanned-upgrade"
@@ -109,7 +111,7 @@ pub fn policy_digest<P: Serialize>(policy: &P) -> Result<Digest, ConfigError> {
 
 /// Returns the digests of this process. `list` is the path of the list of builds. An empty path allows every build,
 /// which only a development organism accepts.
-pub fn runs_as<P: Serialize>(list: &Path, policy: &P) -> Result<ReportedPins, PinsError> {
+pub fn reported_pins<P: Serialize>(list: &Path, policy: &P) -> Result<ReportedPins, PinsError> {
     let policy = policy_digest(policy)?;
     let build_id = build_id();
     let build = build_id.parse().unwrap_or(Digest::ZERO);
@@ -120,9 +122,9 @@ pub fn runs_as<P: Serialize>(list: &Path, policy: &P) -> Result<ReportedPins, Pi
     let text = file::read_file(list)?;
     if text::without_byte_order_mark(&text).len() < text.len() || text.contains(&b'\r') {
         let path = list.to_owned();
-        return Err(PinsError::Saved { path });
+        return Err(PinsError::WindowsText { path });
     }
-    let builds = builds::parse(&text).map_err(|line| PinsError::Line { path: list.to_owned(), line })?;
+    let builds = builds::parse(&text).map_err(|line| PinsError::InvalidLine { path: list.to_owned(), line })?;
     if !builds.contains(&build) {
         return Err(PinsError::NotListed { path: list.to_owned(), build: build_id.to_owned() });
     }
@@ -141,7 +143,7 @@ mod tests {
         let list = folder.path().join("builds.txt");
         let runs = |text: &str| {
             std::fs::write(&list, text).unwrap();
-            runs_as(&list, &BTreeMap::<&str, &str>::new())
+            reported_pins(&list, &BTreeMap::<&str, &str>::new())
         };
         let own = build_id();
         let other = "00".repeat(32);
@@ -160,20 +162,20 @@ mod tests {
             (format!("{other}  redlatch-sentinel\n"), 1),
         ] {
             let refused = runs(&text);
-            assert!(matches!(refused, Err(PinsError::Line { line, .. }) if line == at), "{text:?}: {refused:?}");
+            assert!(matches!(refused, Err(PinsError::InvalidLine { line, .. }) if line == at), "{text:?}: {refused:?}");
         }
         for text in [format!("{own}\r\n"), format!("\u{feff}{own}\n")] {
-            assert!(matches!(runs(&text), Err(PinsError::Saved { .. })), "{text:?}");
+            assert!(matches!(runs(&text), Err(PinsError::WindowsText { .. })), "{text:?}");
         }
         let nothing = BTreeMap::<&str, &str>::new();
-        assert!(runs_as(Path::new("/nowhere/builds.txt"), &nothing).is_err());
+        assert!(reported_pins(Path::new("/nowhere/builds.txt"), &nothing).is_err());
     }
 
     #[test]
     fn different_policies_have_different_digests() {
         let of = |text: &str| {
             let policy = BTreeMap::from([("allowed", text)]);
-            runs_as(Path::new(""), &policy).unwrap().policy
+            reported_pins(Path::new(""), &policy).unwrap().policy
         };
         assert_eq!(of("a"), of("a"));
         assert_ne!(of("a"), of("b"));

@@ -18,7 +18,7 @@ const ABORT_WAIT: Duration = Duration::from_secs(1);
 
 /// The servers and tasks of a service.
 #[derive(Debug, Default)]
-pub struct Running {
+pub struct RunningService {
     stop: watch::Sender<bool>,
     servers: Vec<JoinHandle<Result<(), TransportError>>>,
     tasks: Vec<JoinHandle<()>>,
@@ -27,14 +27,14 @@ pub struct Running {
 
 /// Why a service ended without being asked to.
 #[derive(Debug)]
-pub enum Ended<C> {
+pub enum ServiceFailure<C> {
     /// The process must stop.
     Fatal(C),
     /// A server ended by itself, or a task has panicked.
     Server(TransportError),
 }
 
-impl Running {
+impl RunningService {
     /// Starts to answer on a listener.
     pub fn serve(&mut self, listener: Listener, routes: Routes) {
         let server = transport::serve(listener, routes, self.stopped());
@@ -67,19 +67,19 @@ impl Running {
     /// Runs until `stop` resolves, then lets open calls finish. Ends at once if `fatal` resolves.
     ///
     /// # Errors
-    /// [`Ended`], if `stop` was not the reason.
+    /// [`ServiceFailure`], if `stop` was not the reason.
     pub async fn run<C>(
         mut self,
         fatal: impl Future<Output = C>,
         stop: impl Future<Output = ()>,
-    ) -> Result<(), Ended<C>> {
+    ) -> Result<(), ServiceFailure<C>> {
         let mut has_panicked = self.has_panicked.subscribe();
         let panicked = has_panicked.wait_for(|it| *it).map(drop);
         let ended = tokio::select! {
             biased;
-            cause = fatal => Err(Ended::Fatal(cause)),
-            () = panicked => Err(Ended::Server(TransportError::Stopped("a background task has panicked".to_owned()))),
-            (ended, _, _) = select_all(self.servers.iter_mut()) => Err(Ended::Server(server_error(ended))),
+            cause = fatal => Err(ServiceFailure::Fatal(cause)),
+            () = panicked => Err(ServiceFailure::Server(TransportError::Stopped("a background task has panicked".to_owned()))),
+            (ended, _, _) = select_all(self.servers.iter_mut()) => Err(ServiceFailure::Server(server_error(ended))),
             () = stop => Ok(()),
         };
         for task in &self.tasks {

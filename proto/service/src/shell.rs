@@ -72,7 +72,7 @@ pub trait Service {
     type Process;
 
     /// Returns the settings that the shell itself uses.
-    fn settings(config: &Self::Config) -> Settings<'_>;
+    fn settings(config: &Self::Config) -> ShellSettings<'_>;
 
     /// Returns the data folder and the addresses that `config check` tries.
     fn host_resources(_: &Self::Config) -> HostResources<'_> {
@@ -94,13 +94,13 @@ pub trait Service {
         Vec::new()
     }
 
-    /// Returns the *flaws*: settings with which the process can run, but which cannot work as written.
+    /// Returns the settings with which the process can run, but which cannot work as written.
     fn flaws(_: &Self::Config, _: &Self::Files) -> Vec<Flaw> {
         Vec::new()
     }
 
     /// Returns the build and policy of the process, if the roster pins them.
-    fn runs_as(_: &Self::Files) -> Option<ReportedPins> {
+    fn reported_pins(_: &Self::Files) -> Option<ReportedPins> {
         None
     }
 
@@ -134,7 +134,7 @@ pub trait Service {
 
 /// The settings that the shell itself uses.
 #[derive(Clone, Copy, Debug)]
-pub struct Settings<'a> {
+pub struct ShellSettings<'a> {
     /// Format and filter of the log.
     pub logs: &'a Logs,
     /// The loopback address for health and metrics.
@@ -284,10 +284,10 @@ fn certificate_remark(credentials: &Credentials) -> Option<String> {
 
 /// Returns build and policy in the form that `redlatch root draft` reads. The offline root pins them in the roster.
 fn roster_pins<S: Service>(files: &S::Files) -> String {
-    S::runs_as(files).map_or_else(String::new, |it| {
-        let build = it.build;
-        let builds = it.builds;
-        let policy = it.policy;
+    S::reported_pins(files).map_or_else(String::new, |pins| {
+        let build = pins.build;
+        let builds = pins.builds;
+        let policy = pins.policy;
         format!("build   {build}\nbuilds  {builds}\npolicy  {policy}\n")
     })
 }

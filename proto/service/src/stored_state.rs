@@ -1,7 +1,7 @@
 //! State in memory that has a copy on disk.
 //!
 //! A task changes the state and writes the change to disk before it acts on it. After a failed write, memory is ahead
-//! of the disk. The process must then stop, and must not use the state any more. [`StoredState::lock`] ensures this: it
+//! of the disk. The process must then exit, and must not use the state any more. [`StoredState::lock`] ensures this: it
 //! refuses once the [`Alarm`] is raised. It also refuses after a panic that may have left the state half changed.
 
 use std::fmt::Display;
@@ -10,14 +10,14 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use tokio::sync::{Mutex, MutexGuard};
 
-use crate::alarm::{Alarm, Stopping};
+use crate::alarm::{Alarm, MustExit};
 
-/// State behind a lock that refuses all access once the process must stop.
+/// State behind a lock that refuses all access once the process must exit.
 #[derive(Debug)]
 pub struct StoredState<T, C> {
     state: Mutex<T>,
-    /// The queue of [`StoredState::lock_in_turn`]. Only its first task waits for `state`.
-    turn: Mutex<()>,
+    /// The queue of [`StoredState::lock_low_priority`]. Only its first task waits for `state`.
+    low_priority_queue: Mutex<()>,
     panicked: AtomicBool,
     alarm: Alarm<C>,
 }
@@ -26,27 +26,32 @@ pub struct StoredState<T, C> {
 #[derive(Debug)]
 pub struct StateGuard<'a, T> {
     state: MutexGuard<'a, T>,
-    turn: Option<MutexGuard<'a, ()>>,
+    queue_guard: Option<MutexGuard<'a, ()>>,
     panicked: &'a AtomicBool,
 }
 
 impl<T, C: Clone + Display> StoredState<T, C> {
     /// Protects `state` with the alarm that a failed write raises.
     pub fn new(state: T, alarm: Alarm<C>) -> StoredState<T, C> {
-        StoredState { state: Mutex::new(state), turn: Mutex::new(()), panicked: AtomicBool::new(false), alarm }
+        StoredState {
+            state: Mutex::new(state),
+            low_priority_queue: Mutex::new(()),
+            panicked: AtomicBool::new(false),
+            alarm,
+        }
     }
 
     /// Waits for the state.
     ///
     /// # Errors
-    /// [`Stopping`] if the alarm is raised or a task panicked with the state, also during the wait.
-    pub async fn lock(&self) -> Result<StateGuard<'_, T>, Stopping> {
+    /// [`MustExit`] if the alarm is raised or a task panicked with the state, also during the wait.
+    pub async fn lock(&self) -> Result<StateGuard<'_, T>, MustExit> {
         let state = self.state.lock().await;
         self.alarm.check()?;
         if self.panicked.load(Ordering::Acquire) {
-            return Err(Stopping::after_panic());
+            return Err(MustExit::after_panic());
         }
-        Ok(StateGuard { state, turn: None, panicked: &self.panicked })
+        Ok(StateGuard { state, queue_guard: None, panicked: &self.panicked })
     }
 
     /// Locks the state with low priority, for work that may pile up. Such tasks wait in a queue of their own. So a
@@ -54,10 +59,10 @@ impl<T, C: Clone + Display> StoredState<T, C> {
     ///
     /// # Errors
     /// As [`StoredState::lock`].
-    pub async fn lock_in_turn(&self) -> Result<StateGuard<'_, T>, Stopping> {
-        let turn = self.turn.lock().await;
+    pub async fn lock_low_priority(&self) -> Result<StateGuard<'_, T>, MustExit> {
+        let queue_guard = self.low_priority_queue.lock().await;
         let mut guard = self.lock().await?;
-        guard.turn = Some(turn);
+        guard.queue_guard = Some(queue_guard);
         Ok(guard)
     }
 }
@@ -104,8 +109,8 @@ mod tests {
     #[test]
     fn a_plain_lock_passes_all_tasks_that_wait_in_turn() {
         let served = StoredState::new(Vec::new(), Alarm::<&str>::new("sentinel"));
-        let first = block_on(served.lock_in_turn()).expect("usable");
-        let ballot = async || served.lock_in_turn().await.expect("usable").push("ballot");
+        let first = block_on(served.lock_low_priority()).expect("usable");
+        let ballot = async || served.lock_low_priority().await.expect("usable").push("ballot");
         let stop = async { served.lock().await.expect("usable").push("stop") };
         let release = async move { drop(first) };
         // `join!` polls in this order, so the stop arrives last.

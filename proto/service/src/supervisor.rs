@@ -1,5 +1,4 @@
-//! Notifies the process's supervisor by the systemd protocol (sd_notify(3)), and finds the credentials that the
-//! supervisor provides.
+//! Notifies the process's supervisor by the systemd protocol (sd_notify(3)).
 //!
 //! Without `NOTIFY_SOCKET` in the environment there is no supervisor, and nothing is sent. A process must also run
 //! while its supervisor is unreachable, so callers may ignore errors.

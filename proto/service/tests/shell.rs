@@ -21,7 +21,7 @@ use redlatch_base::transport::{Credentials, Tls};
 use redlatch_base::world;
 use redlatch_fakes::certificates::{self, Authority, leaf, peer, uri};
 use redlatch_service::diagnostics::{Condition, Diagnostics, Readiness};
-use redlatch_service::shell::{self, Service, Settings};
+use redlatch_service::shell::{self, Service, ShellSettings};
 use serde::{Deserialize, Serialize};
 use tempfile::TempDir;
 
@@ -61,8 +61,8 @@ impl Service for Toy {
     type Files = Credentials;
     type Process = (String, Readiness);
 
-    fn settings(config: &ToyConfig) -> Settings<'_> {
-        Settings { logs: &config.logs, diagnostics: config.diagnostics }
+    fn settings(config: &ToyConfig) -> ShellSettings<'_> {
+        ShellSettings { logs: &config.logs, diagnostics: config.diagnostics }
     }
 
     fn read(config: &ToyConfig) -> Result<Credentials, Failure> {
@@ -184,10 +184,10 @@ impl Scene {
         self.command(arguments).output().expect("the start must succeed")
     }
 
-    fn start(&self, arguments: &[&str]) -> Running {
+    fn start(&self, arguments: &[&str]) -> RunningProcess {
         let mut child = self.command(arguments).spawn().expect("the start must succeed");
         let errors = BufReader::new(child.stderr.take().expect("piped"));
-        Running { child, errors }
+        RunningProcess { child, errors }
     }
 
     /// Waits for the child's next notification to its supervisor.
@@ -199,12 +199,12 @@ impl Scene {
 }
 
 /// A child process. Dropping this value kills it.
-struct Running {
+struct RunningProcess {
     child: Child,
     errors: BufReader<ChildStderr>,
 }
 
-impl Running {
+impl RunningProcess {
     fn signal(&self, name: &str) {
         let id = self.child.id().to_string();
         let sent = Command::new("kill").args([name, &id]).status();
@@ -226,7 +226,7 @@ impl Running {
     }
 }
 
-impl Drop for Running {
+impl Drop for RunningProcess {
     fn drop(&mut self) {
         self.child.kill().ignore("fails only if the process has ended");
         self.child.wait().ignore("fails only if the process has ended");

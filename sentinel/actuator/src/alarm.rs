@@ -1,7 +1,7 @@
 //! The reasons for which a running actuator must exit. A task that meets such a reason raises the alarm,
 //! and `ActuatorProcess::run` then returns.
 
-/// Why an actuator must stop. The next start continues from its disk.
+/// Why an actuator must exit. The next start continues from its disk.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum FatalCause {
     /// A write could not be made durable.
@@ -13,5 +13,5 @@ pub enum FatalCause {
     RootActed,
 }
 
-/// The alarm that stops the process.
+/// The alarm that ends the process.
 pub(crate) type Alarm = redlatch_service::alarm::Alarm<FatalCause>;

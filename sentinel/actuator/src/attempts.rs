@@ -1,28 +1,25 @@
-//! Attempts: carries out the stop of a proven latch.
-//!
-//! A *latch* is the journal's record of a RED, and its *mandate* is what the RED stops. The stop is a transaction of
-//! the journal in four commands. It ends with a *terminal* event. An *attempt* is one try at this transaction. An
-//! attempt is *fenced* once the autonomy epoch has risen, and to *rebase* is to replace an attempt by a new one.
+//! Carries out the stop of a proven latch. A stop is a journal transaction of four commands, and may need several
+//! attempts.
 //!
 //! ```text
 //!   proven latch ─derive─▶ Derived ─Store─▶ Stored ─sign, Prepare─▶ Prepared ─Claim─▶ Claimed ─Finish─▶ done
 //!                             ▲                │                       │
-//!                             └─ new attempt ◀─┴── expired, or fenced ─┘
+//!                             └─ new attempt ◀─┴── expired, or the autonomy epoch has risen
 //! ```
 //!
-//! - An attempt is computed from its latch ([`SafetyActionIntent::derive`]). Only the *fresh fields*, those of
-//!   `Rebase`, change between attempts. The actuator does not sign a stored attempt that differs in anything else.
+//! - An attempt is computed from its latch ([`SafetyActionIntent::derive`]). Only the fields of `Rebase` change
+//!   between attempts. The actuator does not sign a stored attempt that differs in anything else.
 //! - The actuator signs an attempt's capability only after a receipt proves that the journal has stored the attempt.
 //!   The signature is deterministic, so a repeat has the same bytes and the same transaction.
-//! - A latch is PENDING until its terminal event, and keeps its mandate. If an attempt expires or is fenced, a new one
-//!   follows, as often as needed. Only a receipt ends a latch, never a node's answer.
+//! - A latch is PENDING and keeps its mandate until its stop is complete. New attempts follow as often as needed.
+//!   Only a receipt ends a latch, never a node's answer.
 //! - The actuator works on one latch at a time, because each claim raises the autonomy epoch and so
 //!   ends the other attempts.
 //! - Every step is stored before it is sent, and every command may be repeated.
 //!
 //! This module sends only [`SafetyCommand`]s. It does not hold anything ([`crate::hold`] does), and does not judge
 //! whether a RED was right. `context` calls its handlers, and `driver` carries out the effects that they append to
-//! `out`. The argument `now` is in milliseconds, and `draw` generates random bytes.
+//! `out`. The argument `now` is in milliseconds.
 
 use std::collections::BTreeMap;
 
@@ -71,7 +68,7 @@ impl From<SafetyCommand> for RawCommand {
 
 /// The progress of the current attempt.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
-pub enum Stage {
+pub enum AttemptStage {
     /// Derived from the latch. The journal may not have it yet.
     #[n(1)]
     Derived,
@@ -101,12 +98,12 @@ pub struct StopInProgress {
     pub stored: Option<SafetyActionIntent>,
     /// The progress of the current attempt.
     #[n(3)]
-    pub stage: Stage,
+    pub stage: AttemptStage,
 }
 
 /// The work for the caller, in order. If a `Persist` fails, the caller must do nothing after it.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Effect {
+pub enum AttemptEffect {
     /// Write and sync this under the latch's number.
     Persist(Box<StopInProgress>),
     /// Delete the record of this latch, because its stop is complete.
@@ -121,22 +118,27 @@ pub enum Effect {
         command: SafetyCommand,
     },
     /// Fetch the proven events of this latch.
-    Ask(LatchNumber),
+    FetchEvents(LatchNumber),
     /// Fetch all live latches with their proven events.
-    AskLive,
+    FetchLiveLatches,
     /// Tell the operator.
-    Alarm(Alarm),
+    Alarm(StuckStop),
 }
 
-/// A situation that must not happen. The latch stays PENDING meanwhile and keeps its scope stopped.
+/// Why a stop is stuck. This must not happen. The latch stays PENDING meanwhile and keeps its scope stopped.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum Alarm {
+pub enum StuckStop {
     /// The journal stored an attempt that does not follow from its latch.
     #[error("latch {0}: the stored attempt does not follow from the latch")]
     NotDerived(LatchNumber),
     /// The journal does not accept this actuator's key or pin.
-    #[error("latch {0}: the journal does not accept this actuator: {1}")]
-    NotAccepted(LatchNumber, Refusal),
+    #[error("latch {latch}: the journal does not accept this actuator: {refusal}")]
+    NotAccepted {
+        /// The latch.
+        latch: LatchNumber,
+        /// The journal's answer.
+        refusal: Refusal,
+    },
 }
 
 /// Why the actuator makes no attempt for a latch.
@@ -162,11 +164,11 @@ pub enum LatchRefused {
 /// A stored attempt cannot be read. It is dropped, because the journal's events will restore it.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("a stored attempt cannot be read: {0}")]
-pub struct Unreadable(#[from] NotCanonical);
+pub struct UnreadableAttempt(#[from] NotCanonical);
 
 /// The actuator's key and pin.
 #[derive(Debug)]
-pub struct Signer {
+pub struct AttemptSigner {
     /// Organism and its epoch.
     pub scope: Scope,
     /// The actuator's key.
@@ -177,15 +179,24 @@ pub struct Signer {
 
 /// The latches whose stop is in progress.
 #[derive(Debug)]
-pub struct Attempts {
-    signer: Signer,
+pub struct StopAttempts {
+    signer: AttemptSigner,
     /// The highest known autonomy epoch.
     epoch: AutonomyEpoch,
     active_stops: BTreeMap<LatchNumber, ActiveStop>,
     /// The stops of all latches up to this one are complete.
     complete_through: LatchNumber,
     /// Latches after `complete_through` whose stop is complete.
-    complete_later: BTreeMap<LatchNumber, ()>,
+    complete_out_of_order: BTreeMap<LatchNumber, ()>,
+}
+
+/// The result of [`StopAttempts::open`].
+#[derive(Debug)]
+pub struct ResumedAttempts {
+    /// The attempts that could be read.
+    pub attempts: StopAttempts,
+    /// An error for each other record. Its loss does no harm.
+    pub unreadable: Vec<UnreadableAttempt>,
 }
 
 #[derive(Debug)]
@@ -199,23 +210,22 @@ struct ActiveStop {
     slow_repeats: u32,
 }
 
-impl Attempts {
-    /// Resumes the stored attempts and asks for the live latches. Also returns an error for each unreadable record,
-    /// whose loss does no harm. `epoch` is the autonomy epoch in force, as far as the actuator knows. The caller must
-    /// supply it, because an act of the root raises the epoch without an `EpochPublished` event.
+impl StopAttempts {
+    /// Resumes the stored attempts and asks for the live latches. `epoch` is the autonomy epoch in force, as far as the
+    /// actuator knows. The caller must supply it, because an act of the root raises it without `EpochPublished`.
     pub fn open<'a>(
-        signer: Signer,
+        signer: AttemptSigner,
         epoch: AutonomyEpoch,
         stored: impl IntoIterator<Item = &'a [u8]>,
         now: u64,
-        out: &mut Vec<Effect>,
-    ) -> (Attempts, Vec<Unreadable>) {
-        let mut attempts = Attempts {
+        out: &mut Vec<AttemptEffect>,
+    ) -> ResumedAttempts {
+        let mut attempts = StopAttempts {
             signer,
             epoch,
             active_stops: BTreeMap::new(),
             complete_through: LatchNumber(0),
-            complete_later: BTreeMap::new(),
+            complete_out_of_order: BTreeMap::new(),
         };
         let mut unreadable = Vec::new();
         for bytes in stored {
@@ -224,9 +234,9 @@ impl Attempts {
                 Err(error) => unreadable.push(error.into()),
             }
         }
-        out.push(Effect::AskLive);
+        out.push(AttemptEffect::FetchLiveLatches);
         attempts.send_due_command(now, out);
-        (attempts, unreadable)
+        ResumedAttempts { attempts, unreadable }
     }
 
     /// The latches whose stop is in progress.
@@ -234,7 +244,7 @@ impl Attempts {
         self.active_stops.values().map(|stop| &stop.record)
     }
 
-    /// When [`Attempts::handle_timeout`] is due next. `None` if no stop is in progress.
+    /// When [`StopAttempts::handle_timeout`] is due next. `None` if no stop is in progress.
     pub fn next_wakeup(&self) -> Option<u64> {
         self.current_stop().map(|stop| stop.due)
     }
@@ -250,19 +260,19 @@ impl Attempts {
         verifier: &RedVerifier,
         source: Option<&Intent>,
         now: u64,
-        draw: &mut dyn FnMut() -> Digest,
-        out: &mut Vec<Effect>,
+        random: &mut dyn FnMut() -> Digest,
+        out: &mut Vec<AttemptEffect>,
     ) -> Result<(), LatchRefused> {
-        let Event::RedLatched(receipt, place, _, envelope) = event.event() else {
+        let Event::RedLatched(receipt, chain_place, _, envelope) = event.event() else {
             return Err(LatchRefused::NotALatch);
         };
         if self.active_stops.contains_key(&receipt.latch_epoch) || self.is_complete(receipt.latch_epoch) {
             return Ok(());
         }
-        check_mandate(receipt, *place, envelope, verifier, source)?;
-        let attempt = self.derive(receipt, None, draw);
-        let record = StopInProgress { latch: (**receipt).clone(), attempt, stored: None, stage: Stage::Derived };
-        out.push(Effect::Persist(Box::new(record.clone())));
+        check_mandate(receipt, *chain_place, envelope, verifier, source)?;
+        let attempt = self.derive(receipt, None, random);
+        let record = StopInProgress { latch: (**receipt).clone(), attempt, stored: None, stage: AttemptStage::Derived };
+        out.push(AttemptEffect::Persist(Box::new(record.clone())));
         self.insert(record, now);
         self.send_due_command(now, out);
         Ok(())
@@ -273,11 +283,11 @@ impl Attempts {
         &mut self,
         event: &ProvenEvent,
         now: u64,
-        draw: &mut dyn FnMut() -> Digest,
-        out: &mut Vec<Effect>,
+        random: &mut dyn FnMut() -> Digest,
+        out: &mut Vec<AttemptEffect>,
     ) {
         match event.event() {
-            Event::SafetyIntentStored(stored) => self.handle_stored(stored, now, draw, out),
+            Event::SafetyIntentStored(stored) => self.handle_stored(stored, now, random, out),
             Event::SafetyPrepared(id, capability, _) => {
                 let attempt = capability.safety_intent_digest;
                 self.handle_prepared(capability.latch_epoch, attempt, *id, now, out);
@@ -286,7 +296,7 @@ impl Attempts {
             Event::SafetyCommitted(marker) => {
                 self.handle_claimed(marker.latch_epoch, marker.transaction_id, now, out);
             }
-            Event::EpochPublished(epoch) => self.handle_epoch(epoch.autonomy_epoch, now, draw, out),
+            Event::EpochPublished(epoch) => self.advance_epoch(epoch.autonomy_epoch, now, random, out),
             Event::SafetyTerminal(latch, _) | Event::OutboxAcknowledged(latch, _) => {
                 self.complete(*latch, out);
             }
@@ -296,14 +306,14 @@ impl Attempts {
     }
 
     /// Records the autonomy epoch in force. This covers acts of the root, which raise it without `EpochPublished`.
-    pub fn handle_in_force(
+    pub fn handle_epoch_in_force(
         &mut self,
         epoch: AutonomyEpoch,
         now: u64,
-        draw: &mut dyn FnMut() -> Digest,
-        out: &mut Vec<Effect>,
+        random: &mut dyn FnMut() -> Digest,
+        out: &mut Vec<AttemptEffect>,
     ) {
-        self.handle_epoch(epoch, now, draw, out);
+        self.advance_epoch(epoch, now, random, out);
         self.send_due_command(now, out);
     }
 
@@ -315,8 +325,8 @@ impl Attempts {
         attempt: Digest,
         reply: &Result<Accepted, Refusal>,
         now: u64,
-        draw: &mut dyn FnMut() -> Digest,
-        out: &mut Vec<Effect>,
+        random: &mut dyn FnMut() -> Digest,
+        out: &mut Vec<AttemptEffect>,
     ) {
         let current = self.active_stops.get(&latch).map(|stop| stop.record.attempt.digest());
         if current != Some(attempt) {
@@ -325,18 +335,18 @@ impl Attempts {
         match reply {
             Ok(Accepted::SafetyPrepared(id)) => self.handle_prepared(latch, attempt, *id, now, out),
             Ok(Accepted::SafetyCommitted(_)) => {
-                if let Some(Stage::Prepared(id)) = self.stage(latch) {
+                if let Some(AttemptStage::Prepared(id)) = self.stage(latch) {
                     self.handle_claimed(latch, id, now, out);
                 }
             }
-            Ok(_) => out.push(Effect::Ask(latch)),
-            Err(refusal) => self.handle_refusal(latch, *refusal, now, draw, out),
+            Ok(_) => out.push(AttemptEffect::FetchEvents(latch)),
+            Err(refusal) => self.handle_refusal(latch, *refusal, now, random, out),
         }
         self.send_due_command(now, out);
     }
 
     /// Repeats the command that is due.
-    pub fn handle_timeout(&mut self, now: u64, out: &mut Vec<Effect>) {
+    pub fn handle_timeout(&mut self, now: u64, out: &mut Vec<AttemptEffect>) {
         self.send_due_command(now, out);
     }
 
@@ -345,34 +355,34 @@ impl Attempts {
         latch: LatchNumber,
         refusal: Refusal,
         now: u64,
-        draw: &mut dyn FnMut() -> Digest,
-        out: &mut Vec<Effect>,
+        random: &mut dyn FnMut() -> Digest,
+        out: &mut Vec<AttemptEffect>,
     ) {
         match refusal {
             // The attempt has ended, but the latch has not.
             Refusal::Expired | Refusal::EpochFenced => {
-                out.push(Effect::Ask(latch));
-                self.rebase(latch, draw, out);
+                out.push(AttemptEffect::FetchEvents(latch));
+                self.replace_attempt(latch, random, out);
                 self.delay_next_command(latch, now);
             }
             // The journal has an attempt or epoch that is not known here. Derive a new attempt from
             // what is known, and ask for the missing events.
-            Refusal::MandateMismatch if self.stage(latch) == Some(Stage::Derived) => {
-                out.push(Effect::Ask(latch));
-                self.rebase(latch, draw, out);
+            Refusal::MandateMismatch if self.stage(latch) == Some(AttemptStage::Derived) => {
+                out.push(AttemptEffect::FetchEvents(latch));
+                self.replace_attempt(latch, random, out);
                 self.delay_next_command(latch, now);
             }
             // The journal stores no new attempt while its stored attempt is still valid.
-            Refusal::WrongState if self.stage(latch) == Some(Stage::Derived) => {
-                out.push(Effect::Ask(latch));
+            Refusal::WrongState if self.stage(latch) == Some(AttemptStage::Derived) => {
+                out.push(AttemptEffect::FetchEvents(latch));
                 self.return_to_stored(latch, out);
                 self.delay_next_command(latch, now);
             }
             Refusal::Unauthorized | Refusal::WrongOrganism | Refusal::BadSignature => {
-                out.push(Effect::Alarm(Alarm::NotAccepted(latch, refusal)));
+                out.push(AttemptEffect::Alarm(StuckStop::NotAccepted { latch, refusal }));
             }
             // The step is done already, or another attempt is in progress. Only the events can tell.
-            _ => out.push(Effect::Ask(latch)),
+            _ => out.push(AttemptEffect::FetchEvents(latch)),
         }
     }
 
@@ -385,39 +395,39 @@ impl Attempts {
         &mut self,
         stored: &SafetyActionIntent,
         now: u64,
-        draw: &mut dyn FnMut() -> Digest,
-        out: &mut Vec<Effect>,
+        random: &mut dyn FnMut() -> Digest,
+        out: &mut Vec<AttemptEffect>,
     ) {
         let pin = self.signer.pin;
         let Some(stop) = self.active_stops.get_mut(&stored.latch_epoch) else {
             return;
         };
         let record = &mut stop.record;
-        if matches!(record.stage, Stage::Claimed(_)) || is_older(stored, record.stored.as_ref()) {
+        if matches!(record.stage, AttemptStage::Claimed(_)) || is_older(stored, record.stored.as_ref()) {
             return;
         }
         let is_current = record.attempt == *stored;
         let is_known = record.stored.as_ref() == Some(stored);
-        let awaits_this_proof = is_current && record.stage == Stage::Derived;
+        let awaits_this_proof = is_current && record.stage == AttemptStage::Derived;
         if is_known && !awaits_this_proof {
             return;
         }
         let has_own_pin = stored.actuator_identity_key_binary_policy_digest == pin;
         let has_ended = stored.expected_autonomy_epoch < self.epoch;
         if !follows_from_latch(stored, record) || !(has_own_pin || has_ended) {
-            out.push(Effect::Alarm(Alarm::NotDerived(stored.latch_epoch)));
+            out.push(AttemptEffect::Alarm(StuckStop::NotDerived(stored.latch_epoch)));
             return;
         }
         record.stored = Some(stored.clone());
         if has_own_pin {
             record.attempt = stored.clone();
-            record.stage = Stage::Stored;
+            record.stage = AttemptStage::Stored;
         }
-        stop.progress(now);
+        stop.reset_backoff(now);
         if !has_own_pin {
-            return self.rebase(stored.latch_epoch, draw, out);
+            return self.replace_attempt(stored.latch_epoch, random, out);
         }
-        out.push(Effect::Persist(Box::new(stop.record.clone())));
+        out.push(AttemptEffect::Persist(Box::new(stop.record.clone())));
     }
 
     fn handle_prepared(
@@ -426,98 +436,103 @@ impl Attempts {
         attempt: Digest,
         id: TransactionId,
         now: u64,
-        out: &mut Vec<Effect>,
+        out: &mut Vec<AttemptEffect>,
     ) {
         let Some(stop) = self.active_stops.get_mut(&latch) else {
             return;
         };
         let record = &mut stop.record;
         let is_own_transaction = SafetyCapability::of(&record.attempt).transaction_id() == id;
-        if is_own_transaction && record.attempt.digest() == attempt && record.stage == Stage::Stored {
-            record.stage = Stage::Prepared(id);
-            stop.progress(now);
-            out.push(Effect::Persist(Box::new(stop.record.clone())));
+        if is_own_transaction && record.attempt.digest() == attempt && record.stage == AttemptStage::Stored {
+            record.stage = AttemptStage::Prepared(id);
+            stop.reset_backoff(now);
+            out.push(AttemptEffect::Persist(Box::new(stop.record.clone())));
         }
     }
 
-    fn handle_claimed(&mut self, latch: LatchNumber, id: TransactionId, now: u64, out: &mut Vec<Effect>) {
+    fn handle_claimed(&mut self, latch: LatchNumber, id: TransactionId, now: u64, out: &mut Vec<AttemptEffect>) {
         let Some(stop) = self.active_stops.get_mut(&latch) else {
             return;
         };
-        if stop.record.stage != Stage::Claimed(id) {
-            stop.record.stage = Stage::Claimed(id);
-            stop.progress(now);
-            out.push(Effect::Persist(Box::new(stop.record.clone())));
+        if stop.record.stage != AttemptStage::Claimed(id) {
+            stop.record.stage = AttemptStage::Claimed(id);
+            stop.reset_backoff(now);
+            out.push(AttemptEffect::Persist(Box::new(stop.record.clone())));
         }
     }
 
     /// Drops the attempt of a completed stop. Remembers the latch, so that reading it again starts no new attempt.
-    fn complete(&mut self, latch: LatchNumber, out: &mut Vec<Effect>) {
+    fn complete(&mut self, latch: LatchNumber, out: &mut Vec<AttemptEffect>) {
         if self.active_stops.remove(&latch).is_some() {
-            out.push(Effect::Forget(latch));
+            out.push(AttemptEffect::Forget(latch));
         }
-        self.complete_later.insert(latch, ());
-        while self.complete_later.remove(&self.complete_through.next()).is_some() {
+        self.complete_out_of_order.insert(latch, ());
+        while self.complete_out_of_order.remove(&self.complete_through.next()).is_some() {
             self.complete_through = self.complete_through.next();
         }
-        while self.complete_later.len() > COMPLETE_LATER_MAX {
-            self.complete_later.pop_first();
+        while self.complete_out_of_order.len() > COMPLETE_OUT_OF_ORDER_MAX {
+            self.complete_out_of_order.pop_first();
         }
     }
 
     fn is_complete(&self, latch: LatchNumber) -> bool {
-        latch <= self.complete_through || self.complete_later.contains_key(&latch)
+        latch <= self.complete_through || self.complete_out_of_order.contains_key(&latch)
     }
 
     /// Records the epoch in force, and replaces each attempt that expects a lower epoch, because such an attempt has
     /// ended. A claimed attempt stays, because its own claim has raised the epoch.
-    fn handle_epoch(
+    fn advance_epoch(
         &mut self,
         epoch: AutonomyEpoch,
         now: u64,
-        draw: &mut dyn FnMut() -> Digest,
-        out: &mut Vec<Effect>,
+        random: &mut dyn FnMut() -> Digest,
+        out: &mut Vec<AttemptEffect>,
     ) {
         self.epoch = self.epoch.max(epoch);
-        let fenced: Vec<_> = self
+        let outdated: Vec<_> = self
             .active_stops
             .iter()
-            .filter(|(_, stop)| !matches!(stop.record.stage, Stage::Claimed(_)))
+            .filter(|(_, stop)| !matches!(stop.record.stage, AttemptStage::Claimed(_)))
             .filter(|(_, stop)| stop.record.attempt.expected_autonomy_epoch < self.epoch)
             .map(|(latch, _)| *latch)
             .collect();
-        for latch in fenced {
-            self.rebase(latch, draw, out);
+        for latch in outdated {
+            self.replace_attempt(latch, random, out);
             if let Some(stop) = self.active_stops.get_mut(&latch) {
-                stop.progress(now);
+                stop.reset_backoff(now);
             }
         }
     }
 
-    /// Derives a new attempt for the same latch. Only the fresh fields differ. A claimed attempt is never replaced.
-    fn rebase(&mut self, latch: LatchNumber, draw: &mut dyn FnMut() -> Digest, out: &mut Vec<Effect>) {
+    /// Only the fields of `Rebase` differ in the new attempt. A claimed attempt is never replaced.
+    fn replace_attempt(
+        &mut self,
+        latch: LatchNumber,
+        random: &mut dyn FnMut() -> Digest,
+        out: &mut Vec<AttemptEffect>,
+    ) {
         let Some(stop) = self.active_stops.get(&latch) else {
             return;
         };
-        if matches!(stop.record.stage, Stage::Claimed(_)) || Bug::DeadAttemptKept.planted() {
+        if matches!(stop.record.stage, AttemptStage::Claimed(_)) || Bug::DeadAttemptKept.planted() {
             return;
         }
-        let attempt = self.derive(&stop.record.latch, stop.record.stored.as_ref(), draw);
+        let attempt = self.derive(&stop.record.latch, stop.record.stored.as_ref(), random);
         if let Some(stop) = self.active_stops.get_mut(&latch) {
             stop.record.attempt = attempt;
-            stop.record.stage = Stage::Derived;
-            out.push(Effect::Persist(Box::new(stop.record.clone())));
+            stop.record.stage = AttemptStage::Derived;
+            out.push(AttemptEffect::Persist(Box::new(stop.record.clone())));
         }
     }
 
     /// Continues with the stored attempt, because it is still valid.
-    fn return_to_stored(&mut self, latch: LatchNumber, out: &mut Vec<Effect>) {
+    fn return_to_stored(&mut self, latch: LatchNumber, out: &mut Vec<AttemptEffect>) {
         if let Some(stop) = self.active_stops.get_mut(&latch)
             && let Some(stored) = &stop.record.stored
         {
             stop.record.attempt = stored.clone();
-            stop.record.stage = Stage::Stored;
-            out.push(Effect::Persist(Box::new(stop.record.clone())));
+            stop.record.stage = AttemptStage::Stored;
+            out.push(AttemptEffect::Persist(Box::new(stop.record.clone())));
         }
     }
 
@@ -526,7 +541,7 @@ impl Attempts {
     fn delay_next_command(&mut self, latch: LatchNumber, now: u64) {
         if let Some(stop) = self.active_stops.get_mut(&latch) {
             stop.due = now.saturating_add(stop.pause);
-            stop.slow_down();
+            stop.back_off();
         }
     }
 
@@ -535,13 +550,13 @@ impl Attempts {
         &self,
         latch: &RedLatchReceipt,
         stored: Option<&SafetyActionIntent>,
-        draw: &mut dyn FnMut() -> Digest,
+        random: &mut dyn FnMut() -> Digest,
     ) -> SafetyActionIntent {
-        let attempt_sequence = stored.map_or(1, |s| s.attempt_sequence.saturating_add(1));
-        // The idempotency key and the nonce include the sequence number. So they are new even if `draw` repeats itself.
+        let attempt_sequence = stored.map_or(1, |stored| stored.attempt_sequence.saturating_add(1));
+        // The idempotency key and the nonce include the sequence number. So they are new even if `random` repeats.
         let mut fresh = |purpose: &[u8]| {
             let sequence = attempt_sequence.to_be_bytes();
-            Digest::of_parts(&[purpose, &latch.digest().0, &sequence, &draw().0])
+            Digest::of_parts(&[purpose, &latch.digest().0, &sequence, &random().0])
         };
         let rebase = Rebase {
             attempt_sequence,
@@ -553,7 +568,7 @@ impl Attempts {
         SafetyActionIntent::derive(latch, self.signer.pin, rebase)
     }
 
-    fn stage(&self, latch: LatchNumber) -> Option<Stage> {
+    fn stage(&self, latch: LatchNumber) -> Option<AttemptStage> {
         self.active_stops.get(&latch).map(|stop| stop.record.stage)
     }
 
@@ -571,7 +586,7 @@ impl Attempts {
     }
 
     /// Sends the next command of the current stop, if it is due.
-    fn send_due_command(&mut self, now: u64, out: &mut Vec<Effect>) {
+    fn send_due_command(&mut self, now: u64, out: &mut Vec<AttemptEffect>) {
         let Some(latch) = self.current_stop().map(|stop| stop.record.latch.latch_epoch) else {
             return;
         };
@@ -580,42 +595,42 @@ impl Attempts {
         };
         let is_repeat = stop.pause != RETRY_FIRST_MS;
         stop.due = now.saturating_add(stop.pause);
-        stop.slow_down();
+        stop.back_off();
         let record = &stop.record;
         let command = match record.stage {
-            Stage::Derived => SafetyCommand::Store(Box::new(record.attempt.clone())),
-            Stage::Stored => {
+            AttemptStage::Derived => SafetyCommand::Store(Box::new(record.attempt.clone())),
+            AttemptStage::Stored => {
                 match Envelope::try_seal(self.signer.scope, &self.signer.key, &SafetyCapability::of(&record.attempt)) {
                     Ok(capability) => SafetyCommand::Prepare(capability),
                     // Signing has failed. The command is due again after the pause.
                     Err(_) => return,
                 }
             }
-            Stage::Prepared(id) => SafetyCommand::Claim(id),
-            Stage::Claimed(id) => SafetyCommand::Finish(id),
+            AttemptStage::Prepared(id) => SafetyCommand::Claim(id),
+            AttemptStage::Claimed(id) => SafetyCommand::Finish(id),
         };
         let attempt = record.attempt.digest();
-        out.push(Effect::Submit { latch, attempt, command });
+        out.push(AttemptEffect::Submit { latch, attempt, command });
         // The earlier command may have succeeded although its answer was lost. The journal's events will tell.
         if is_repeat {
-            out.push(Effect::Ask(latch));
+            out.push(AttemptEffect::FetchEvents(latch));
         }
     }
 }
 
-/// Size limit of `Attempts::complete_later`, which remembers stops that were completed out of order.
-const COMPLETE_LATER_MAX: usize = 1_024;
+/// Size limit of `StopAttempts::complete_out_of_order`.
+const COMPLETE_OUT_OF_ORDER_MAX: usize = 1_024;
 
 impl ActiveStop {
     /// After progress the next command is due at once.
-    fn progress(&mut self, now: u64) {
+    fn reset_backoff(&mut self, now: u64) {
         self.pause = RETRY_FIRST_MS;
         self.due = now;
         self.slow_repeats = 0;
     }
 
     /// Doubles the pause. At its maximum, raises `slow_repeats` instead, so that `current_stop` prefers another latch.
-    fn slow_down(&mut self) {
+    fn back_off(&mut self) {
         self.pause = self.pause.saturating_mul(2);
         if self.pause > RETRY_MAX_MS {
             self.pause = RETRY_MAX_MS;
@@ -625,10 +640,10 @@ impl ActiveStop {
 }
 
 fn is_older(attempt: &SafetyActionIntent, stored: Option<&SafetyActionIntent>) -> bool {
-    stored.is_some_and(|s| attempt.attempt_sequence < s.attempt_sequence)
+    stored.is_some_and(|stored| attempt.attempt_sequence < stored.attempt_sequence)
 }
 
-/// Whether a stored attempt follows from its latch. The fresh fields and the actuator's pin may have any value.
+/// Whether a stored attempt follows from its latch. The pin and the fields of `Rebase` may have any value.
 fn follows_from_latch(attempt: &SafetyActionIntent, record: &StopInProgress) -> bool {
     let pin = attempt.actuator_identity_key_binary_policy_digest;
     let rebase = Rebase {
@@ -646,12 +661,12 @@ fn follows_from_latch(attempt: &SafetyActionIntent, record: &StopInProgress) -> 
 /// names.
 fn check_mandate(
     receipt: &RedLatchReceipt,
-    place: ChainPlace,
+    chain_place: ChainPlace,
     envelope: &Envelope,
     verifier: &RedVerifier,
     source: Option<&Intent>,
 ) -> Result<(), LatchRefused> {
-    let red = verifier.latched(envelope)?;
+    let red = verifier.latched_red(envelope)?;
     let is_its_red = match red.entry() {
         Some(entry) => {
             receipt.red_verdict_digest == entry.red_verdict_digest()
@@ -668,7 +683,7 @@ fn check_mandate(
     }
     let source = source.filter(|intent| red.source() == Some(intent.digest()));
     // A mandate of less than everything is valid only for a RED that was latched in the order of the outbox.
-    if place == ChainPlace::Next && receipt.mandate == red.mandate(source) {
+    if chain_place == ChainPlace::Next && receipt.mandate == red.mandate(source) {
         return Ok(());
     }
     match red.source() {

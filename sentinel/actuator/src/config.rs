@@ -80,7 +80,7 @@ pub struct ActuatorFiles {
     /// Signs safety capabilities and permit beats.
     pub key: SigningKey,
     /// The build and policy of this process. They must match the pins in the roster.
-    pub runs_as: ReportedPins,
+    pub reported_pins: ReportedPins,
     /// Whether the genesis names the actuator's key. If not, a later roster must name it.
     pub is_in_genesis: bool,
 }
@@ -115,7 +115,7 @@ impl ActuatorFiles {
             is_in_genesis: roster.actuator.key == key.public_key(),
             key,
             // No setting changes what the actuator decides, so its policy is empty.
-            runs_as: pins::runs_as(&config.builds, &BTreeMap::<String, String>::new())?,
+            reported_pins: pins::reported_pins(&config.builds, &BTreeMap::<String, String>::new())?,
         })
     }
 }

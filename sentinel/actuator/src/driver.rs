@@ -1,4 +1,4 @@
-//! Does the I/O for the pure modules `hold` and `attempts`, which return their work as lists of *effects*.
+//! Does the I/O for the pure modules `hold` and `attempts`, which return their work as lists of effects.
 //! `context` calls this file while it holds the lock on the state. The effects run in their order: first the
 //! durable write, then the answer or the command.
 
@@ -9,14 +9,14 @@ use redlatch_base::Ignore;
 use redlatch_base::key_value::Store;
 use redlatch_base::{failpoint, world};
 use redlatch_link::nodes::Retry;
-use redlatch_service::alarm::Stopping;
+use redlatch_service::alarm::MustExit;
 use redlatch_types::command::RawCommand;
 use redlatch_types::{Canonical, Digest, Envelope, LatchNumber};
 
 use crate::alarm::{Alarm, FatalCause};
-use crate::attempts::{self, SafetyCommand};
+use crate::attempts::{AttemptEffect, SafetyCommand};
 use crate::context::ActuatorContext;
-use crate::hold::{self, RedChainPosition};
+use crate::hold::{HoldEffect, RedChainPosition};
 use crate::metrics::{self, ACCEPTED, NO_ANSWER};
 use crate::signed_reds::SignedReds;
 use crate::store::{self, StoredDataError};
@@ -29,20 +29,20 @@ const COMMAND_DEADLINE: Duration = Duration::from_secs(3);
 pub(crate) async fn run_hold<S: Store>(
     context: &Arc<ActuatorContext<S>>,
     reds: &mut SignedReds,
-    effects: Vec<hold::Effect>,
-) -> Result<Option<RedChainPosition>, Stopping> {
+    effects: Vec<HoldEffect>,
+) -> Result<Option<RedChainPosition>, MustExit> {
     let mut stored = None;
     for effect in effects {
         match effect {
-            hold::Effect::Persist(state) => {
+            HoldEffect::Persist(state) => {
                 failpoint::reach("actuator.hold");
                 let store = context.store.clone();
                 let unstored = reds.take_unstored();
-                let written = world::blocking(move || store::keep_hold(&store, &state, unstored.as_deref())).await;
-                durable(context, written)?;
+                let written = world::blocking(move || store::save_hold(&store, &state, unstored.as_deref())).await;
+                exit_on_store_error(context, written)?;
                 failpoint::reach("actuator.held");
             }
-            hold::Effect::Stored(seen) => stored = Some(seen),
+            HoldEffect::Stored(last_red) => stored = Some(last_red),
         }
     }
     Ok(stored)
@@ -51,32 +51,30 @@ pub(crate) async fn run_hold<S: Store>(
 /// Carries out the effects of the attempts.
 pub(crate) async fn run_attempts<S: Store>(
     context: &Arc<ActuatorContext<S>>,
-    effects: Vec<attempts::Effect>,
-) -> Result<(), Stopping> {
+    effects: Vec<AttemptEffect>,
+) -> Result<(), MustExit> {
     for effect in effects {
         match effect {
-            attempts::Effect::Persist(attempt) => {
+            AttemptEffect::Persist(attempt) => {
                 let current = attempt.attempt.digest();
                 context.metrics.record_attempt(attempt.latch.latch_epoch, current);
                 failpoint::reach("actuator.attempt");
                 let store = context.store.clone();
-                let written = world::blocking(move || store::keep_attempt(&store, &attempt)).await;
-                durable(context, written)?;
+                let written = world::blocking(move || store::save_attempt(&store, &attempt)).await;
+                exit_on_store_error(context, written)?;
                 failpoint::reach("actuator.attempted");
             }
-            attempts::Effect::Forget(latch) => {
+            AttemptEffect::Forget(latch) => {
                 context.metrics.record_complete(latch);
                 let store = context.store.clone();
-                let written = world::blocking(move || store::forget_attempt(&store, latch)).await;
-                durable(context, written)?;
+                let written = world::blocking(move || store::delete_attempt(&store, latch)).await;
+                exit_on_store_error(context, written)?;
             }
-            attempts::Effect::Submit { latch, attempt, command } => {
-                dispatch(Arc::clone(context), latch, attempt, command)
-            }
+            AttemptEffect::Submit { latch, attempt, command } => dispatch(Arc::clone(context), latch, attempt, command),
             // Waking the journal's reader is enough. While a stop is in progress, the reader regularly reads
             // again from that stop's latch, so it finds the requested events.
-            attempts::Effect::Ask(_) | attempts::Effect::AskLive => context.news.notify_one(),
-            attempts::Effect::Alarm(alarm) => {
+            AttemptEffect::FetchEvents(_) | AttemptEffect::FetchLiveLatches => context.journal_changed.notify_one(),
+            AttemptEffect::Alarm(alarm) => {
                 tracing::error!(%alarm, "a stop is stuck; its scope stays stopped")
             }
         }
@@ -90,16 +88,16 @@ fn dispatch<S: Store>(context: Arc<ActuatorContext<S>>, latch: LatchNumber, atte
 }
 
 /// Stores a test pulse durably.
-pub(crate) async fn keep_pulse<S: Store>(context: &Arc<ActuatorContext<S>>, pulse: &Envelope) -> Result<(), Stopping> {
+pub(crate) async fn save_pulse<S: Store>(context: &Arc<ActuatorContext<S>>, pulse: &Envelope) -> Result<(), MustExit> {
     let store = context.store.clone();
     let pulse = pulse.to_canonical();
-    let written = world::blocking(move || store::keep_pulse(&store, &pulse)).await;
-    durable(context, written)
+    let written = world::blocking(move || store::save_pulse(&store, &pulse)).await;
+    exit_on_store_error(context, written)
 }
 
 /// Sends a stored pulse to the journal, once. The sentinel repeats the pulse until it finds the pulse
 /// in the journal.
-pub(crate) fn prove<S: Store>(context: Arc<ActuatorContext<S>>, command: RawCommand) {
+pub(crate) fn submit_pulse<S: Store>(context: Arc<ActuatorContext<S>>, command: RawCommand) {
     world::spawn(async move {
         let command = command.to_canonical();
         let retry = Retry::SameAnswer;
@@ -123,7 +121,7 @@ async fn submit<S: Store>(
     attempt: Digest,
     command: SafetyCommand,
 ) {
-    let label = metrics::word(&command);
+    let label = metrics::command_label(&command);
     failpoint::reach(failpoint_before(&command));
     let command = RawCommand::from(command).to_canonical();
     let retry = Retry::SameAnswer;
@@ -139,7 +137,7 @@ async fn submit<S: Store>(
                 tracing::debug!(%latch, %refusal, "the journal refused a safety command");
             }
             context
-                .reply(latch, attempt, &reply)
+                .handle_reply(latch, attempt, &reply)
                 .await
                 .ignore("this fails only if the actuator is exiting, and then the answer does not matter");
         }
@@ -148,7 +146,7 @@ async fn submit<S: Store>(
             tracing::debug!(%latch, %error, "no answer to a safety command");
         }
     }
-    context.news.notify_one();
+    context.journal_changed.notify_one();
 }
 
 /// The failpoint before a command is sent.
@@ -162,14 +160,13 @@ const fn failpoint_before(command: &SafetyCommand) -> &'static str {
 }
 
 /// Ends the process if the write failed.
-pub(crate) fn durable<S: Store>(
+pub(crate) fn exit_on_store_error<S: Store>(
     context: &ActuatorContext<S>,
     written: Result<(), StoredDataError>,
-) -> Result<(), Stopping> {
+) -> Result<(), MustExit> {
     written.map_err(|error| fatal(&context.alarm, &error))
 }
 
-/// Ends the process because the store failed.
-fn fatal(alarm: &Alarm, error: &StoredDataError) -> Stopping {
+fn fatal(alarm: &Alarm, error: &StoredDataError) -> MustExit {
     alarm.stop(FatalCause::Storage(error.to_string()))
 }

@@ -1,14 +1,10 @@
-//! The actuator's two background tasks: `repeat` repeats commands, and `Reader` reads the journal.
-//!
-//! HOLD is the set of scopes that gates must deny. A *latch* is the journal's record of a RED.
-//! Its *ground* is the numbered reason for the freeze, and is live until a reset. A latch is *open* until its
-//! stop is complete. The *trust* is the roster and epochs in force, with the policy that receipts must meet.
+//! The actuator's two background tasks: `repeat_commands`, and `JournalReader`.
 //!
 //! ```text
 //!   when due ─▶ tick ─▶ commands again
 //!   journal  ─▶ frozen intents, proven events ─▶ HOLD and attempts
 //!            ─▶ at its end: compare with a majority ─▶ read again, if something was left out
-//!                                                   ─▶ narrow HOLD, if it is wider than the live grounds
+//!                                                   ─▶ narrow HOLD, if it is wider than the stops in force
 //! ```
 
 use std::sync::Arc;
@@ -20,8 +16,8 @@ use redlatch_base::Ignore;
 use redlatch_base::key_value::Store;
 use redlatch_base::routine::Routine;
 use redlatch_base::world::{self, Monotonic};
-use redlatch_link::follow::{Batch, FollowedEvent, Follower, ProvenLatches, SyncState, Wanted, freeze_leaf_key};
-use redlatch_service::alarm::Stopping;
+use redlatch_link::follow::{Batch, FollowedEvent, Follower, SyncState, Wanted, freeze_leaf_key};
+use redlatch_service::alarm::MustExit;
 use redlatch_service::diagnostics::Condition;
 use redlatch_service::pins::ExpectedParty;
 use redlatch_types::event::Event;
@@ -30,7 +26,7 @@ use redlatch_types::records::Intent;
 use redlatch_types::{Canonical, Digest, IntentDigest, Scope};
 
 use crate::alarm::FatalCause;
-use crate::context::ActuatorContext;
+use crate::context::{ActuatorContext, PendingStopWork};
 use crate::planted::Bug;
 
 /// Longest pause between two checks for due commands.
@@ -39,10 +35,10 @@ const MAX_REPEAT_PAUSE: Duration = Duration::from_secs(1);
 const READ_PAUSE_BUSY: Duration = Duration::from_millis(30);
 /// Pause between two reads while no stop is in progress.
 const READ_PAUSE_IDLE: Duration = Duration::from_millis(300);
-/// Shortest time after which the leaves of open latches are read again. An event may have arrived
+/// Shortest time after which the leaves of incomplete stops are read again. An event may have arrived
 /// before its latch, or a latch may wait for its frozen intent.
 const REREAD_INTERVAL_MIN: Duration = Duration::from_secs(2);
-/// How often a majority is asked for the live grounds while HOLD may be too wide.
+/// How often a majority is asked for the stops in force while HOLD may be too wide.
 const COMPARE_INTERVAL: Duration = Duration::from_millis(500);
 /// How often a majority is asked while HOLD is not too wide. Asking is still necessary, because the node
 /// from which the actuator reads may hide a latch.
@@ -53,7 +49,7 @@ const NODE_TIMEOUT: Duration = Duration::from_secs(3);
 const LEAVES_PER_SAVE: u64 = 1_024;
 
 /// Repeats commands when they are due.
-pub(crate) async fn repeat<S: Store>(context: Arc<ActuatorContext<S>>) {
+pub(crate) async fn repeat_commands<S: Store>(context: Arc<ActuatorContext<S>>) {
     while let Ok(due) = context.repeat_due_commands().await {
         let wait = due.unwrap_or(MAX_REPEAT_PAUSE).min(MAX_REPEAT_PAUSE);
         // Check the commands after a timeout as well as after a notification.
@@ -81,11 +77,11 @@ fn wanted(event: &Event) -> Wanted {
 }
 
 /// Reads the journal for one actuator.
-pub(crate) struct Reader<S> {
+pub(crate) struct JournalReader<S> {
     pub(crate) context: Arc<ActuatorContext<S>>,
     pub(crate) follower: Follower,
     pub(crate) rng: ChaCha20Rng,
-    /// The readiness condition that HOLD has been compared with the journal's live grounds.
+    /// The readiness condition that HOLD has been compared with the journal's stops in force.
     pub(crate) condition: Condition,
     following: Routine,
     /// The position that was last stored.
@@ -106,7 +102,7 @@ pub(crate) struct Reader<S> {
     lacks_intent: bool,
 }
 
-impl<S: Store> Reader<S> {
+impl<S: Store> JournalReader<S> {
     pub(crate) fn new(
         context: Arc<ActuatorContext<S>>,
         follower: Follower,
@@ -114,8 +110,8 @@ impl<S: Store> Reader<S> {
         rng: ChaCha20Rng,
         condition: Condition,
         following: Routine,
-    ) -> Reader<S> {
-        Reader {
+    ) -> JournalReader<S> {
+        JournalReader {
             saved_position: follower.position(),
             scope: follower.trust().scope(),
             history: follower.trust().history(),
@@ -136,22 +132,22 @@ impl<S: Store> Reader<S> {
     /// Reads the journal until the actuator exits.
     pub(crate) async fn run(mut self) {
         let mut is_notified = false;
-        while let Ok(pause) = self.round(is_notified).await {
+        while let Ok(pause) = self.read_once(is_notified).await {
             // Read on after a timeout as well as after a notification.
-            is_notified = world::timeout(pause, self.context.news.notified()).await.is_ok();
+            is_notified = world::timeout(pause, self.context.journal_changed.notified()).await.is_ok();
         }
     }
 
     /// Reads once. Returns the pause before the next read.
-    async fn round(&mut self, is_notified: bool) -> Result<Duration, Stopping> {
-        let (could_narrow, working) = self.context.pending_work().await;
-        if !working && !self.lacks_intent {
+    async fn read_once(&mut self, is_notified: bool) -> Result<Duration, MustExit> {
+        let PendingStopWork { could_narrow, has_active_stop } = self.context.pending_work().await;
+        if !has_active_stop && !self.lacks_intent {
             self.reread_interval = REREAD_INTERVAL_MIN;
         } else if self.last_reread.elapsed() >= self.reread_interval {
             self.reread().await;
         }
         self.has_more = false;
-        let is_idle = !(is_notified || working || self.lacks_intent);
+        let is_idle = !(is_notified || has_active_stop || self.lacks_intent);
         let read =
             if is_idle { self.follower.read_on_change(wanted).await } else { self.follower.read_on(wanted).await };
         match read {
@@ -160,24 +156,24 @@ impl<S: Store> Reader<S> {
                 self.has_more = !batch.at_end;
                 self.apply_batch(&batch).await?;
                 if batch.at_end {
-                    self.compare(could_narrow).await?;
+                    self.compare_with_majority(could_narrow).await?;
                 }
             }
             Err(error) => {
-                // The error names a node, so it would be new to the routine's log in every round.
+                // The error names a node, so it would be new to the routine's log on every read.
                 tracing::debug!(%error, "cannot read the next leaves of the journal yet");
                 self.following.note(Err("no node sends the next leaves"));
             }
         }
-        let (_, working) = self.context.pending_work().await;
-        Ok(if self.has_more || working { READ_PAUSE_BUSY } else { READ_PAUSE_IDLE })
+        let has_active_stop = self.context.pending_work().await.has_active_stop;
+        Ok(if self.has_more || has_active_stop { READ_PAUSE_BUSY } else { READ_PAUSE_IDLE })
     }
 
-    /// Begins a new pass over the journal: goes back to the first open latch, and reads from another node.
+    /// Begins a new pass over the journal: goes back to the first incomplete stop, and reads from another node.
     ///
     /// A pass has a time limit, `reread_interval`, because one node could otherwise stall the reader with endless
     /// leaves. But the next step of a stop is at the end of the journal. So if a pass has not reached the end, the
-    /// limit doubles. It returns to its minimum when no stop is open.
+    /// limit doubles. It returns to its minimum when all stops are complete.
     async fn reread(&mut self) {
         self.last_reread = Monotonic::now();
         if self.has_more && !Bug::RereadsEarly.planted() {
@@ -185,12 +181,12 @@ impl<S: Store> Reader<S> {
         }
         // If an intent is still missing, `apply_event` sets this flag again when it reads the latch.
         self.lacks_intent = false;
-        if let Some(first) = self.context.first_open_leaf().await {
+        if let Some(first) = self.context.first_incomplete_leaf().await {
             self.follower.reread(first);
         }
     }
 
-    async fn apply_batch(&mut self, batch: &Batch) -> Result<(), Stopping> {
+    async fn apply_batch(&mut self, batch: &Batch) -> Result<(), MustExit> {
         if let Some(trust) = batch.trust.as_deref()
             && trust.history() > self.history
         {
@@ -199,11 +195,11 @@ impl<S: Store> Reader<S> {
             self.context.advance_read_position(batch.next, Some(trust)).await?;
             return Err(self.context.alarm.stop(FatalCause::RootActed));
         }
-        for (_, news) in &batch.news {
-            match news {
+        for (_, followed) in &batch.news {
+            match followed {
                 FollowedEvent::Unproven(event) => {
                     if let Event::Frozen(_, _, intent, _) = &**event {
-                        self.context.keep_intent((**intent).clone()).await?;
+                        self.context.cache_intent((**intent).clone()).await?;
                     }
                 }
                 FollowedEvent::Proven(event) => self.apply_event(event).await?,
@@ -211,10 +207,10 @@ impl<S: Store> Reader<S> {
         }
         if let Some(trust) = &batch.trust {
             self.sentinel.update(&trust.in_force().roster.sentinel);
-            self.context.follow(self.follower.nodes().clone());
-            self.context.in_force(trust.in_force().autonomy_epoch).await?;
+            self.context.set_nodes(self.follower.nodes().clone());
+            self.context.handle_epoch_in_force(trust.in_force().autonomy_epoch).await?;
         }
-        let is_proven = |(_, news): &(u64, FollowedEvent)| matches!(news, FollowedEvent::Proven(_));
+        let is_proven = |(_, followed): &(u64, FollowedEvent)| matches!(followed, FollowedEvent::Proven(_));
         let trust = batch.trust.as_deref();
         let is_save_due = batch.is_outside(self.saved_position, LEAVES_PER_SAVE);
         if trust.is_some() || is_save_due || batch.news.iter().any(is_proven) {
@@ -228,14 +224,14 @@ impl<S: Store> Reader<S> {
     }
 
     /// Applies a proven event. Fetches the frozen intent first, if it is needed and missing.
-    async fn apply_event(&mut self, event: &ProvenEvent) -> Result<(), Stopping> {
+    async fn apply_event(&mut self, event: &ProvenEvent) -> Result<(), MustExit> {
         tracing::debug!(event = event.event().word(), position = event.index(), "read");
         let Some(missing) = self.context.handle_event(event).await? else {
             return Ok(());
         };
-        match self.fetch(&missing).await {
+        match self.fetch_intent(&missing).await {
             Some(intent) => {
-                self.context.keep_intent(intent).await?;
+                self.context.cache_intent(intent).await?;
                 self.context.handle_event(event).await?;
             }
             None => {
@@ -248,7 +244,7 @@ impl<S: Store> Reader<S> {
 
     /// Asks the nodes in turn for a frozen intent. Returns `None` if no node sends an intent with this
     /// digest in time.
-    async fn fetch(&self, digest: &IntentDigest) -> Option<Intent> {
+    async fn fetch_intent(&self, digest: &IntentDigest) -> Option<Intent> {
         let nodes = self.follower.nodes().with_own_preference();
         let started_at = Monotonic::now();
         for _ in 0..nodes.members().count() {
@@ -266,8 +262,8 @@ impl<S: Store> Reader<S> {
     }
 
     /// Asks a majority for the end of the journal. If all latches up to there are known and HOLD is
-    /// wider than the live grounds, narrows HOLD.
-    async fn compare(&mut self, could_narrow: bool) -> Result<(), Stopping> {
+    /// wider than the stops in force, narrows HOLD.
+    async fn compare_with_majority(&mut self, could_narrow: bool) -> Result<(), MustExit> {
         let interval = if could_narrow {
             COMPARE_INTERVAL
         } else {
@@ -289,8 +285,8 @@ impl<S: Store> Reader<S> {
                 return Ok(());
             }
         };
-        let (up_to, at) = self.context.latches().await?;
-        let sync_state = self.follower.compare(&point, Some(ProvenLatches { up_to, at }));
+        let proven_latches = self.context.proven_latches().await?;
+        let sync_state = self.follower.compare(&point, Some(proven_latches));
         let can_narrow = could_narrow && sync_state == SyncState::CaughtUp;
         if can_narrow && self.context.narrow(point.size).await? {
             self.condition.met();

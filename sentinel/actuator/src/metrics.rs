@@ -50,7 +50,7 @@ pub(crate) const ACCEPTED: &str = "accepted";
 pub(crate) const NO_ANSWER: &str = "none";
 /// The command that sends a test pulse.
 pub(crate) const PROVE: &str = "prove";
-/// All results of [`word`], and [`PROVE`].
+/// All results of [`command_label`], and [`PROVE`].
 const COMMANDS_ALL: [&str; 5] = ["store", "prepare", "claim", "finish", PROVE];
 
 /// The actuator's metrics.
@@ -64,11 +64,11 @@ pub(crate) struct ActuatorMetrics {
     running_stops: Gauge,
     attempts: Counter,
     stop_duration: Histogram,
-    active_stops: Mutex<BTreeMap<LatchNumber, ActiveStop>>,
+    active_stops: Mutex<BTreeMap<LatchNumber, MeasuredStop>>,
 }
 
 /// A latch whose stop is in progress.
-struct ActiveStop {
+struct MeasuredStop {
     /// The current attempt.
     attempt: Digest,
     /// When this process started the stop. `None` if an earlier process started it.
@@ -86,7 +86,7 @@ impl ActuatorMetrics {
         let gauge = |name, help| registry.gauge(name, help, &[]);
         let taken_over = |(latch, attempt)| {
             let since = None;
-            (latch, ActiveStop { attempt, since })
+            (latch, MeasuredStop { attempt, since })
         };
         let metrics = ActuatorMetrics {
             reds: counter(SEEN, "REDs received and stored."),
@@ -136,7 +136,7 @@ impl ActuatorMetrics {
     }
 
     /// Counts a message on the sentinel's line that the sentinel did not sign.
-    pub(crate) fn refused(&self, reason: NotAuthentic) {
+    pub(crate) fn count_refusal(&self, reason: NotAuthentic) {
         self.refusals(reason).increment();
     }
 
@@ -163,7 +163,7 @@ impl ActuatorMetrics {
             }
             None => {
                 let since = Some(Monotonic::now());
-                active_stops.insert(latch, ActiveStop { attempt, since });
+                active_stops.insert(latch, MeasuredStop { attempt, since });
             }
         }
         self.attempts.increment();
@@ -199,13 +199,12 @@ impl ActuatorMetrics {
         self.registry.counter(ENDED, help, &[("result", result)])
     }
 
-    fn lock(&self) -> std::sync::MutexGuard<'_, BTreeMap<LatchNumber, ActiveStop>> {
+    fn lock(&self) -> std::sync::MutexGuard<'_, BTreeMap<LatchNumber, MeasuredStop>> {
         self.active_stops.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-/// The command as a metric label.
-pub(crate) const fn word(command: &SafetyCommand) -> &'static str {
+pub(crate) const fn command_label(command: &SafetyCommand) -> &'static str {
     match command {
         SafetyCommand::Store(_) => "store",
         SafetyCommand::Prepare(_) => "prepare",

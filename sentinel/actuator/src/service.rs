@@ -18,8 +18,7 @@ use redlatch_proto::v1::red_line_server::{RedLine, RedLineServer};
 use redlatch_types::{Canonical, Digest};
 use tonic::{Request, Response, Status};
 
-use crate::context::{ActuatorContext, MessageRefused};
-use crate::hold::RedChainPosition;
+use crate::context::{ActuatorContext, BeatAnswer, MessageRefused};
 use crate::metrics::ActuatorMetrics;
 
 /// Roles that may connect to the RED line.
@@ -95,10 +94,10 @@ async fn run_to_completion<T: Send + 'static>(
 ) -> Result<T, Status> {
     match world::spawn(call).await {
         Ok(Ok(done)) => Ok(done),
-        Ok(Err(MessageRefused::Stopping)) => Err(stopping()),
+        Ok(Err(MessageRefused::MustExit)) => Err(stopping()),
         Ok(Err(MessageRefused::NotAuthentic(reason))) => {
             tracing::warn!(%reason, "refused a message on the RED line");
-            metrics.refused(reason);
+            metrics.count_refusal(reason);
             Err(NoAnswer::Invalid.status(reason.to_string()))
         }
         Ok(Err(error)) => Err(NoAnswer::Invalid.status(error.to_string())),
@@ -110,38 +109,37 @@ fn stopping() -> Status {
     NoAnswer::Unavailable.status("the actuator is stopping")
 }
 
-/// Returns the number and the outbox hash of the last stored RED, in the form that an answer needs.
-fn acknowledged(seen: RedChainPosition) -> (u64, Vec<u8>) {
-    (seen.number.0, seen.root.0.to_vec())
-}
-
 #[tonic::async_trait]
 impl<S: Store> RedLine for RedService<S> {
     async fn red(&self, request: Request<v1::RedRequest>) -> Result<Response<v1::RedResponse>, Status> {
         self.check_caller(&request)?;
         let context = Arc::clone(&self.context);
         let segment = request.into_inner().segment;
-        let seen = run_to_completion(&self.context.metrics, async move { context.red(&segment).await }).await?;
-        let (acknowledged_outbox_epoch, outbox_root) = acknowledged(seen);
+        let last_red =
+            run_to_completion(&self.context.metrics, async move { context.handle_reds(&segment).await }).await?;
+        let acknowledged_outbox_epoch = last_red.number.0;
         tracing::warn!(acknowledged_outbox_epoch, "RED held and stored");
-        Ok(Response::new(v1::RedResponse { acknowledged_outbox_epoch, outbox_root }))
+        Ok(Response::new(v1::RedResponse { acknowledged_outbox_epoch, outbox_root: last_red.hash.0.to_vec() }))
     }
 
     async fn beat(&self, request: Request<v1::BeatRequest>) -> Result<Response<v1::BeatResponse>, Status> {
         self.check_caller(&request)?;
         let context = Arc::clone(&self.context);
         let beat = request.into_inner().beat;
-        let (seen, former_reds) =
-            run_to_completion(&self.context.metrics, async move { context.beat(&beat).await }).await?;
-        let (acknowledged_outbox_epoch, outbox_root) = acknowledged(seen);
-        Ok(Response::new(v1::BeatResponse { acknowledged_outbox_epoch, outbox_root, former_reds }))
+        let BeatAnswer { last_red, former_reds } =
+            run_to_completion(&self.context.metrics, async move { context.handle_beat(&beat).await }).await?;
+        Ok(Response::new(v1::BeatResponse {
+            acknowledged_outbox_epoch: last_red.number.0,
+            outbox_root: last_red.hash.0.to_vec(),
+            former_reds,
+        }))
     }
 
     async fn prove(&self, request: Request<v1::ProveRequest>) -> Result<Response<v1::ProveResponse>, Status> {
         self.check_caller(&request)?;
         let context = Arc::clone(&self.context);
         let pulse = request.into_inner().pulse;
-        run_to_completion(&self.context.metrics, async move { context.prove(&pulse).await }).await?;
+        run_to_completion(&self.context.metrics, async move { context.handle_pulse(&pulse).await }).await?;
         Ok(Response::new(v1::ProveResponse {}))
     }
 }
@@ -156,7 +154,7 @@ impl<S: Store> HoldLine for HoldService<S> {
         }
         let nonce: Result<[u8; 32], _> = request.into_inner().nonce.try_into();
         let nonce = nonce.map_err(|_| NoAnswer::Invalid.status("the nonce must have 32 bytes"))?;
-        let beat = self.0.permit(Digest(nonce)).await;
+        let beat = self.0.permit_beat(Digest(nonce)).await;
         let beat = beat.map_err(|_| stopping())?.map_err(|it| NoAnswer::Unavailable.status(it.0))?;
         Ok(Response::new(v1::PermitResponse { permit_beat: beat.to_canonical() }))
     }

@@ -1,6 +1,5 @@
-//! Runs the actuator as a program. The *shell* is the part of `main` that all services share: arguments,
-//! configuration, logs, diagnostics and signal handling. This file tells the shell how to read the actuator's
-//! files, and how to start and run it.
+//! Runs the actuator as a program. Tells `redlatch_service::shell` how to read the actuator's files, and how to start
+//! and run it.
 
 use std::future::Future;
 
@@ -13,7 +12,7 @@ use redlatch_base::transport::{Credentials, Dialer};
 use redlatch_base::{build_id, world};
 use redlatch_link::founding;
 use redlatch_service::diagnostics::{Condition, Diagnostics};
-use redlatch_service::shell::{HostResources, LATER_ROSTER, Service, Settings};
+use redlatch_service::shell::{HostResources, LATER_ROSTER, Service, ShellSettings};
 use redlatch_service::store::{DataFolder, RedbStore};
 use redlatch_types::pins::ReportedPins;
 
@@ -34,8 +33,8 @@ impl Service for Actuator {
     type Files = ActuatorFiles;
     type Process = ActuatorProcess;
 
-    fn settings(config: &ActuatorConfig) -> Settings<'_> {
-        Settings { logs: &config.logs, diagnostics: config.listen.diagnostics }
+    fn settings(config: &ActuatorConfig) -> ShellSettings<'_> {
+        ShellSettings { logs: &config.logs, diagnostics: config.listen.diagnostics }
     }
 
     fn host_resources(config: &ActuatorConfig) -> HostResources<'_> {
@@ -59,8 +58,8 @@ impl Service for Actuator {
         key_remark.into_iter().collect()
     }
 
-    fn runs_as(files: &ActuatorFiles) -> Option<ReportedPins> {
-        Some(files.runs_as)
+    fn reported_pins(files: &ActuatorFiles) -> Option<ReportedPins> {
+        Some(files.reported_pins)
     }
 
     async fn start(
@@ -82,7 +81,7 @@ impl Service for Actuator {
             genesis: files.genesis,
             policy: files.policy,
             key: files.key,
-            runs_as: files.runs_as,
+            reported_pins: files.reported_pins,
             credentials: files.credentials,
             red_line: config.listen.red,
             hold_line: config.listen.hold,

@@ -19,7 +19,7 @@ pub(crate) struct SignedReds {
 impl SignedReds {
     /// Reads the stored row. An unreadable row counts as empty, because HOLD does not depend on it.
     pub(crate) fn load(stored: Option<&[u8]>) -> SignedReds {
-        let reds = stored.and_then(|it| Vec::<Envelope>::from_canonical(it).ok());
+        let reds = stored.and_then(|bytes| Vec::<Envelope>::from_canonical(bytes).ok());
         SignedReds { reds: reds.unwrap_or_default(), is_changed: false }
     }
 
@@ -55,6 +55,6 @@ impl SignedReds {
 mod tests {
     #[test]
     fn has_room_for_all_open_reds_of_a_sentinel() {
-        assert_eq!(super::REDS_MAX, redlatch_watch::outbox::OPEN_MAX);
+        assert_eq!(super::REDS_MAX, redlatch_watch::outbox::INCOMPLETE_STOPS_MAX);
     }
 }

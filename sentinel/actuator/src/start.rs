@@ -1,4 +1,4 @@
-//! Why an actuator does not start or has to stop. Each reason has its own text, exit code and
+//! Why an actuator does not start or has to exit. Each reason has its own text, exit code and
 //! advice.
 
 use redlatch_base::exit::{ExitCode, ProcessError};
@@ -6,7 +6,7 @@ use redlatch_base::key_value::StoreError;
 use redlatch_base::setup::SetupFailure;
 use redlatch_base::transport::TransportError;
 use redlatch_service::pins::{NOT_PINNED_HINT, PinsError};
-use redlatch_service::running::Ended;
+use redlatch_service::running::ServiceFailure;
 use redlatch_types::pins::NotPinned;
 
 use crate::alarm::FatalCause;
@@ -35,7 +35,7 @@ pub enum StartFailure {
     Transport(#[from] TransportError),
     /// The store cannot be used.
     #[error(transparent)]
-    Kept(#[from] StoredDataError),
+    Store(#[from] StoredDataError),
     /// The actuator had to stop.
     #[error("this actuator had to stop: {0}")]
     Fatal(FatalCause),
@@ -50,15 +50,15 @@ impl StartFailure {
 
 impl From<StoreError> for StartFailure {
     fn from(error: StoreError) -> StartFailure {
-        StartFailure::Kept(StoredDataError::Store(error))
+        StartFailure::Store(StoredDataError::Store(error))
     }
 }
 
-impl From<Ended<FatalCause>> for StartFailure {
-    fn from(ended: Ended<FatalCause>) -> StartFailure {
-        match ended {
-            Ended::Fatal(cause) => StartFailure::Fatal(cause),
-            Ended::Server(error) => StartFailure::Transport(error),
+impl From<ServiceFailure<FatalCause>> for StartFailure {
+    fn from(failure: ServiceFailure<FatalCause>) -> StartFailure {
+        match failure {
+            ServiceFailure::Fatal(cause) => StartFailure::Fatal(cause),
+            ServiceFailure::Server(error) => StartFailure::Transport(error),
         }
     }
 }
@@ -72,8 +72,8 @@ impl ProcessError for StartFailure {
             F::Pins(error) => error.code(),
             F::NotPinned(_) => ExitCode::Refused,
             F::Transport(error) => error.code(),
-            F::Kept(StoredDataError::Store(error)) => error.code(),
-            F::Kept(StoredDataError::Unreadable(_)) => ExitCode::Error,
+            F::Store(StoredDataError::Store(error)) => error.code(),
+            F::Store(StoredDataError::Unreadable(_)) => ExitCode::Error,
             F::Fatal(_) => ExitCode::Error,
         }
     }
@@ -85,7 +85,7 @@ impl ProcessError for StartFailure {
             F::Pins(error) => return error.hint(),
             F::NotPinned(_) => NOT_PINNED_HINT,
             F::Transport(error) => return error.hint(),
-            F::Kept(StoredDataError::Store(error)) => return error.hint(),
+            F::Store(StoredDataError::Store(error)) => return error.hint(),
             F::NotTheActuator(_) => "give it the certificate of the actuator that the roster names",
             F::WrongKey => "keys.actuator must be the key that the genesis names, or the last act of the root",
             _ => return None,

@@ -1,10 +1,6 @@
-//! The actuator's store: HOLD, attempts, grounds that are not reset, and the position in the
-//! journal.
+//! The actuator's store: HOLD, attempts, the stops in force, the position in the journal, and the trusted roster.
 //!
-//! The store also has the *trust*: the roster and epochs in force, from which the actuator knows whose
-//! signatures a receipt needs. A *ground* is the journal's numbered reason for a freeze.
-//!
-//! HOLD is one row. If its bytes differ from what was written, HOLD is *everything*.
+//! HOLD is one row. If its bytes differ from what was written, HOLD is everything.
 
 use std::collections::BTreeMap;
 
@@ -15,18 +11,18 @@ use redlatch_types::event::Ground;
 use redlatch_types::{Canonical, GroundNumber, LatchNumber};
 
 use crate::attempts::StopInProgress;
-use crate::hold::{Hold, NOTHING_SEEN, RedChainPosition};
+use crate::hold::{Hold, NO_RED, RedChainPosition};
 use crate::planted::Bug;
 
 const HOLD: Table = Table("hold");
 const ATTEMPTS: Table = Table("attempts");
-const GROUNDS: Table = Table("grounds");
+const STOPS: Table = Table("grounds");
 const JOURNAL: Table = Table("journal");
 
 const STATE: &[u8] = b"state";
 const REDS: &[u8] = b"reds";
 const PULSE: &[u8] = b"pulse";
-const KNOWN: &[u8] = b"known";
+const READ_STATE: &[u8] = b"known";
 const TRUST: &[u8] = b"trust";
 
 /// Why the store cannot answer.
@@ -40,24 +36,24 @@ pub enum StoredDataError {
     Unreadable(&'static str),
 }
 
-/// The actuator's knowledge of the journal. It has processed every leaf before `next`.
+/// How far the actuator has read the journal. It has processed every leaf before `next`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
-pub struct JournalKnowledge {
+pub struct ActuatorReadState {
     /// Where reading continues after a restart: at the first unprocessed leaf, or at the first latch whose stop
     /// is not complete, whichever is earlier.
     #[n(0)]
     pub next: u64,
     /// The last RED that the journal latched in order.
     #[n(1)]
-    pub watermark: RedChainPosition,
+    pub last_latched_red: RedChainPosition,
     /// All latches up to this one were processed.
     #[n(2)]
-    pub latches: LatchNumber,
+    pub last_proven_latch: LatchNumber,
     /// Leaves before this one belong to a sentinel that the root has replaced. Its REDs are in
     /// another chain.
     #[n(3)]
-    pub chain_from: u64,
+    pub chain_start_leaf: u64,
     /// The number of the journal's history that this record describes. `None` if there has been no recovery.
     #[n(4)]
     pub history: Option<u64>,
@@ -65,45 +61,45 @@ pub struct JournalKnowledge {
 
 /// The contents of the store.
 #[derive(Debug, Default)]
-pub(crate) struct Stored {
+pub(crate) struct ActuatorStoreContents {
     pub(crate) hold: Option<Vec<u8>>,
     pub(crate) reds: Option<Vec<u8>>,
     pub(crate) attempts: Vec<Vec<u8>>,
-    pub(crate) grounds: BTreeMap<GroundNumber, Ground>,
-    pub(crate) known: Option<JournalKnowledge>,
+    pub(crate) stops_in_force: BTreeMap<GroundNumber, Ground>,
+    pub(crate) read_state: Option<ActuatorReadState>,
     pub(crate) trust: Option<StoredTrust>,
 }
 
 /// Reads the whole store. Rows that cannot be read are left out. Reading the journal restores their
 /// content, and until then HOLD is not narrowed. Only an unreadable trust is an error, because proving
 /// the trust again would need the nodes of earlier rosters.
-pub(crate) fn stored<S: Store>(store: &S) -> Result<Stored, StoredDataError> {
+pub(crate) fn load<S: Store>(store: &S) -> Result<ActuatorStoreContents, StoredDataError> {
     let attempts = read_table(store, ATTEMPTS)?.into_iter().map(|(_, value)| value);
-    let mut grounds = BTreeMap::new();
+    let mut stops_in_force = BTreeMap::new();
     let mut all_readable = true;
-    for (key, value) in read_table(store, GROUNDS)? {
+    for (key, value) in read_table(store, STOPS)? {
         let number = key.try_into().map(u64::from_be_bytes).map(GroundNumber);
         let number = number.ok();
         match (number, Ground::from_canonical(&value).ok()) {
-            (Some(number), Some(ground)) => {
-                grounds.insert(number, ground);
+            (Some(number), Some(stop)) => {
+                stops_in_force.insert(number, stop);
             }
             _ => all_readable = false,
         }
     }
-    let known = store.get(JOURNAL, KNOWN)?;
-    let known = known.and_then(|bytes| JournalKnowledge::from_canonical(&bytes).ok());
+    let read_state = store.get(JOURNAL, READ_STATE)?;
+    let read_state = read_state.and_then(|bytes| ActuatorReadState::from_canonical(&bytes).ok());
     let trust = store.get(JOURNAL, TRUST)?;
     let trust = trust.map(|bytes| StoredTrust::from_canonical(&bytes));
     let trust = trust.transpose().map_err(|_| StoredDataError::Unreadable("roster in force"))?;
-    let is_complete = all_readable && known.is_some();
-    Ok(Stored {
+    let is_complete = all_readable && read_state.is_some();
+    Ok(ActuatorStoreContents {
         hold: store.get(HOLD, STATE)?,
         reds: store.get(HOLD, REDS)?,
         attempts: attempts.collect(),
         // If anything is missing, the journal is read from its beginning.
-        grounds: if is_complete { grounds } else { BTreeMap::new() },
-        known: known.filter(|_| all_readable),
+        stops_in_force: if is_complete { stops_in_force } else { BTreeMap::new() },
+        read_state: read_state.filter(|_| all_readable),
         trust,
     })
 }
@@ -111,7 +107,7 @@ pub(crate) fn stored<S: Store>(store: &S) -> Result<Stored, StoredDataError> {
 /// Whether the store has neither a position in the journal nor a trust. Returns `false` if the store cannot
 /// be read.
 pub fn knows_no_journal<S: Store>(store: &S) -> bool {
-    let mut keys = [KNOWN, TRUST].into_iter();
+    let mut keys = [READ_STATE, TRUST].into_iter();
     keys.all(|key| matches!(store.get(JOURNAL, key), Ok(None)))
 }
 
@@ -125,7 +121,7 @@ fn read_table<S: Store>(store: &S, table: Table) -> Result<Vec<Pair>, StoreError
 pub(crate) fn reset_for_new_actuator<S: Store>(store: &S, trust: &StoredTrust) -> Result<(), StoredDataError> {
     store.write(|view| {
         view.put(JOURNAL, TRUST, &trust.to_canonical())?;
-        view.delete(JOURNAL, KNOWN)?;
+        view.delete(JOURNAL, READ_STATE)?;
         Ok(view.delete(HOLD, STATE)?)
     })
 }
@@ -133,22 +129,22 @@ pub(crate) fn reset_for_new_actuator<S: Store>(store: &S, trust: &StoredTrust) -
 /// Prepares the store for the given `history` of the journal, and returns the store's contents.
 ///
 /// Contents that describe an earlier history may depend on leaves that a recovery has lost. In that case HOLD
-/// becomes everything, attempts and grounds are deleted, and the actuator reads the journal from its first
+/// becomes everything, attempts and stops are deleted, and the actuator reads the journal from its first
 /// leaf again. Otherwise `stored` is returned unchanged.
 pub(crate) fn enter_history<S: Store>(
     store: &S,
-    stored: Stored,
+    stored: ActuatorStoreContents,
     history: u64,
     trust: &StoredTrust,
-) -> Result<Stored, StoredDataError> {
-    if stored.known.is_some_and(|it| it.history.unwrap_or(0) >= history) {
+) -> Result<ActuatorStoreContents, StoredDataError> {
+    if stored.read_state.is_some_and(|it| it.history.unwrap_or(0) >= history) {
         return Ok(stored);
     }
-    let known = JournalKnowledge {
+    let read_state = ActuatorReadState {
         next: 0,
-        watermark: NOTHING_SEEN,
-        latches: LatchNumber(0),
-        chain_from: 0,
+        last_latched_red: NO_RED,
+        last_proven_latch: LatchNumber(0),
+        chain_start_leaf: 0,
         history: Some(history),
     };
     let hold = stored.hold.as_deref().and_then(Hold::in_new_history);
@@ -159,11 +155,11 @@ pub(crate) fn enter_history<S: Store>(
             None => view.delete(HOLD, STATE)?,
         }
         clear(view, ATTEMPTS)?;
-        clear(view, GROUNDS)?;
+        clear(view, STOPS)?;
         view.put(JOURNAL, TRUST, &trust.to_canonical())?;
-        view.put(JOURNAL, KNOWN, &known.to_canonical())
+        view.put(JOURNAL, READ_STATE, &read_state.to_canonical())
     })?;
-    self::stored(store)
+    load(store)
 }
 
 fn key(latch: LatchNumber) -> [u8; 8] {
@@ -171,7 +167,7 @@ fn key(latch: LatchNumber) -> [u8; 8] {
 }
 
 /// Replaces the stored HOLD, and its signed REDs if they have changed.
-pub(crate) fn keep_hold<S: Store>(store: &S, state: &[u8], reds: Option<&[u8]>) -> Result<(), StoredDataError> {
+pub(crate) fn save_hold<S: Store>(store: &S, state: &[u8], reds: Option<&[u8]>) -> Result<(), StoredDataError> {
     store.write(|view| {
         if let Some(reds) = reds {
             view.put(HOLD, REDS, reds)?;
@@ -181,41 +177,41 @@ pub(crate) fn keep_hold<S: Store>(store: &S, state: &[u8], reds: Option<&[u8]>) 
 }
 
 /// Stores a test pulse in the table of HOLD. This proves that a RED would have been stored.
-pub(crate) fn keep_pulse<S: Store>(store: &S, pulse: &[u8]) -> Result<(), StoredDataError> {
+pub(crate) fn save_pulse<S: Store>(store: &S, pulse: &[u8]) -> Result<(), StoredDataError> {
     Ok(store.put(HOLD, PULSE, pulse)?)
 }
 
 /// Stores the attempt for a latch.
-pub(crate) fn keep_attempt<S: Store>(store: &S, attempt: &StopInProgress) -> Result<(), StoredDataError> {
+pub(crate) fn save_attempt<S: Store>(store: &S, attempt: &StopInProgress) -> Result<(), StoredDataError> {
     let key = key(attempt.latch.latch_epoch);
     Ok(store.put(ATTEMPTS, &key, &attempt.to_canonical())?)
 }
 
 /// Deletes the attempt for a latch whose stop is complete.
-pub(crate) fn forget_attempt<S: Store>(store: &S, latch: LatchNumber) -> Result<(), StoredDataError> {
+pub(crate) fn delete_attempt<S: Store>(store: &S, latch: LatchNumber) -> Result<(), StoredDataError> {
     store.write(|view| Ok(view.delete(ATTEMPTS, &key(latch))?))
 }
 
-/// Stores the position in the journal and the changed grounds. A ground that is `None` was reset
+/// Stores the position in the journal and the changed stops. A stop that is `None` was reset
 /// and is deleted. Also stores the trust, if it has changed.
-pub(crate) fn keep_known<S: Store>(
+pub(crate) fn save_read_state<S: Store>(
     store: &S,
-    known: &JournalKnowledge,
-    grounds: &[(GroundNumber, Option<Ground>)],
+    read_state: &ActuatorReadState,
+    changed_stops: &[(GroundNumber, Option<Ground>)],
     trust: Option<&StoredTrust>,
 ) -> Result<(), StoredDataError> {
     store.write(|view| {
-        for (number, ground) in grounds {
+        for (number, stop) in changed_stops {
             let key = number.0.to_be_bytes();
-            match ground {
-                Some(ground) => view.put(GROUNDS, &key, &ground.to_canonical())?,
-                None => view.delete(GROUNDS, &key)?,
+            match stop {
+                Some(stop) => view.put(STOPS, &key, &stop.to_canonical())?,
+                None => view.delete(STOPS, &key)?,
             }
         }
         if let Some(trust) = trust {
             view.put(JOURNAL, TRUST, &trust.to_canonical())?;
         }
-        Ok(view.put(JOURNAL, KNOWN, &known.to_canonical())?)
+        Ok(view.put(JOURNAL, READ_STATE, &read_state.to_canonical())?)
     })
 }
 
@@ -232,19 +228,19 @@ mod tests {
     fn a_replacement_keeps_only_attempts_and_trust() {
         let disk = SimDisk::new();
         let store = disk.open().unwrap();
-        let known = JournalKnowledge {
+        let read_state = ActuatorReadState {
             next: 100,
-            watermark: crate::hold::NOTHING_SEEN,
-            latches: LatchNumber(3),
-            chain_from: 7,
+            last_latched_red: crate::hold::NO_RED,
+            last_proven_latch: LatchNumber(3),
+            chain_start_leaf: 7,
             history: None,
         };
-        keep_hold(&store, b"narrow", None).unwrap();
+        save_hold(&store, b"narrow", None).unwrap();
         assert!(knows_no_journal(&store));
-        keep_known(&store, &known, &[], None).unwrap();
+        save_read_state(&store, &read_state, &[], None).unwrap();
         assert!(!knows_no_journal(&store));
         store.put(ATTEMPTS, &key(LatchNumber(3)), b"attempt").unwrap();
-        assert_eq!(stored(&store).unwrap().known, Some(known));
+        assert_eq!(load(&store).unwrap().read_state, Some(read_state));
 
         let trust = StoredTrust {
             in_force: GovernanceInForce::of_genesis(&development_genesis()),
@@ -252,8 +248,8 @@ mod tests {
             history_start: None,
         };
         reset_for_new_actuator(&store, &trust).unwrap();
-        let found = stored(&store).unwrap();
-        assert_eq!((found.hold, found.known), (None, None));
+        let found = load(&store).unwrap();
+        assert_eq!((found.hold, found.read_state), (None, None));
         assert_eq!((found.trust, found.attempts.len()), (Some(trust), 1));
     }
 
@@ -262,16 +258,16 @@ mod tests {
     fn a_new_history_leaves_nothing_of_the_earlier_one() {
         let disk = SimDisk::new();
         let store = disk.open().expect("opens");
-        let known = JournalKnowledge {
+        let read_state = ActuatorReadState {
             next: 100,
-            watermark: NOTHING_SEEN,
-            latches: LatchNumber(3),
-            chain_from: 0,
+            last_latched_red: NO_RED,
+            last_proven_latch: LatchNumber(3),
+            chain_start_leaf: 0,
             history: None,
         };
-        let ground = Ground { number: GroundNumber(4), scopes: Vec::new(), cause: GroundCause::Latch(LatchNumber(3)) };
-        keep_known(&store, &known, &[(ground.number, Some(ground))], None).expect("written");
-        keep_hold(&store, b"narrow", None).expect("written");
+        let stop = Ground { number: GroundNumber(4), scopes: Vec::new(), cause: GroundCause::Latch(LatchNumber(3)) };
+        save_read_state(&store, &read_state, &[(stop.number, Some(stop))], None).expect("written");
+        save_hold(&store, b"narrow", None).expect("written");
         store.put(ATTEMPTS, &key(LatchNumber(3)), b"attempt").expect("written");
         let trust = StoredTrust {
             in_force: GovernanceInForce::of_genesis(&development_genesis()),
@@ -279,17 +275,17 @@ mod tests {
             history_start: None,
         };
         let enter = |history| {
-            let found = stored(&store).expect("read");
+            let found = load(&store).expect("read");
             enter_history(&store, found, history, &trust).expect("written")
         };
-        assert_eq!(enter(0).known, Some(known), "it is in this history already");
+        assert_eq!(enter(0).read_state, Some(read_state), "it is in this history already");
         let found = enter(1);
         assert_eq!(found.hold, None);
-        assert!(found.attempts.is_empty() && found.grounds.is_empty());
-        let entered = found.known.expect("a position");
+        assert!(found.attempts.is_empty() && found.stops_in_force.is_empty());
+        let entered = found.read_state.expect("a position");
         assert_eq!((entered.next, entered.history), (0, Some(1)));
         // A RED that arrives afterwards stays.
-        keep_hold(&store, b"a later RED", None).expect("written");
+        save_hold(&store, b"a later RED", None).expect("written");
         assert!(enter(1).hold.is_some());
     }
 

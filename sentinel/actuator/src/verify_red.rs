@@ -1,6 +1,5 @@
-//! Checks the sentinel's messages before the actuator acts on them: REDs, test pulses and *beats*, its
-//! regular signs of life. The pinned sentinel must have signed them, for this organism. Only the RED of a
-//! latch may come from an earlier sentinel.
+//! Checks the sentinel's messages before the actuator acts on them: REDs, test pulses and beats. The pinned
+//! sentinel must have signed them, for this organism. Only the RED of a latch may come from an earlier sentinel.
 //!
 //! ```text
 //!   Envelope ─▶ organism? key? signature? ─▶ AuthenticRed ─▶ scopes to hold (mandate)
@@ -87,7 +86,7 @@ impl RedVerifier {
     ///
     /// # Errors
     /// [`NotAuthentic`]. The actuator then makes no attempt for it.
-    pub fn latched(&self, envelope: &Envelope) -> Result<AuthenticRed, NotAuthentic> {
+    pub fn latched_red(&self, envelope: &Envelope) -> Result<AuthenticRed, NotAuthentic> {
         if self.former.contains(&envelope.key) {
             self.check_organism(envelope)?;
         } else {
@@ -138,7 +137,7 @@ fn open_red(envelope: &Envelope, is_in_epoch: bool) -> Result<AuthenticRed, NotA
 }
 
 impl AuthenticRed {
-    /// The entry, if this build can read it and its chain hash (the outbox root) is correct.
+    /// The entry, if this build can read it and its chain hash is correct.
     pub fn entry(&self) -> Option<&RedRecord> {
         self.entry.as_ref()
     }

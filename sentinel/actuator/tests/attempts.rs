@@ -2,7 +2,7 @@
 //! and end only with a proof.
 
 use redlatch_actuator::SafetyCommand;
-use redlatch_actuator::attempts::{Alarm, Effect, LatchRefused, Stage, StopInProgress};
+use redlatch_actuator::attempts::{AttemptEffect, AttemptStage, LatchRefused, StopInProgress, StuckStop};
 use redlatch_base::Ignore;
 use redlatch_types::command::RawCommand;
 use redlatch_types::event::{Accepted, ChainPlace, Event};
@@ -98,7 +98,7 @@ fn signs_no_attempt_before_its_storage_is_proven() {
     // A node's claim that the stop is complete does not end it either.
     actuator.reply(&sent, &Ok(Accepted::SafetyTerminal(latch)));
     actuator.reply(&sent, &Err(Refusal::StaleLatchClaim));
-    assert_eq!(active_stop(&actuator).stage, Stage::Derived);
+    assert_eq!(active_stop(&actuator).stage, AttemptStage::Derived);
     assert!(actuator.attempt_disk.contains_key(&latch));
     world.ok(sent.command.into());
     actuator.event(&last_event(&world), None);
@@ -154,10 +154,10 @@ fn m1_i31_a_stored_attempt_that_does_not_follow_is_not_signed() {
         let mut wrong = good.clone();
         edit(&mut wrong);
         actuator.event(&Event::SafetyIntentStored(Box::new(wrong)), None);
-        assert_eq!(actuator.alarms.pop(), Some(Alarm::NotDerived(latch)));
+        assert_eq!(actuator.alarms.pop(), Some(StuckStop::NotDerived(latch)));
         assert!(actuator.submitted.is_empty());
     }
-    assert_eq!(active_stop(&actuator).stage, Stage::Derived);
+    assert_eq!(active_stop(&actuator).stage, AttemptStage::Derived);
 }
 
 /// Expiry, a new epoch or another party's attempt end an attempt, and never the latch. No
@@ -217,7 +217,7 @@ fn continues_the_stop_after_a_false_expiry() {
     let stored = active_stop(&actuator).attempt;
     let sent = take_submitted(&mut actuator);
     actuator.reply(&sent, &Err(Refusal::Expired));
-    assert_eq!(active_stop(&actuator).stage, Stage::Derived);
+    assert_eq!(active_stop(&actuator).stage, AttemptStage::Derived);
     actuator.timeout();
     // An honest node refuses the new attempt, because the stored one is still valid. The actuator
     // returns to it.
@@ -250,10 +250,10 @@ fn repeated_and_reordered_events_change_nothing() {
     for event in news.iter().chain(&news) {
         actuator.event(event, None);
     }
-    assert_eq!(active_stop(&actuator).stage, Stage::Claimed(id));
+    assert_eq!(active_stop(&actuator).stage, AttemptStage::Claimed(id));
     // A late refusal of an earlier command changes nothing.
     actuator.reply(&prepare, &Err(Refusal::Expired));
-    assert_eq!(active_stop(&actuator).stage, Stage::Claimed(id));
+    assert_eq!(active_stop(&actuator).stage, AttemptStage::Claimed(id));
     world.ok(RawCommand::FinishSafety(id));
     actuator.event(&last_event(&world), None);
     actuator.event(&last_event(&world), None);
@@ -308,7 +308,7 @@ fn starts_a_stop_only_if_the_latch_matches_its_red() {
         let event = Event::RedLatched(Box::new(receipt.clone()), place, ground.clone(), envelope.clone());
         let mut actuator = Actuator::new(&fresh);
         let source = source.then(|| fresh.intent(intent));
-        let mut out: Vec<Effect> = Vec::new();
+        let mut out: Vec<AttemptEffect> = Vec::new();
         let started = actuator.attempts.handle_latch(
             &prove(fresh.scope(), &event),
             &verifier(fresh.scope()),
@@ -434,13 +434,13 @@ fn an_attempt_uses_the_epoch_in_force() {
     let mut out = Vec::new();
     let mut draw = || digest("draw");
     let attempts = &mut actuator.attempts;
-    attempts.handle_in_force(published.next(), 0, &mut draw, &mut out);
+    attempts.handle_epoch_in_force(published.next(), 0, &mut draw, &mut out);
     actuator.run_attempts(out);
     assert_eq!(active_stop(&actuator).attempt.expected_autonomy_epoch, published.next());
     // A lower epoch changes nothing.
     let mut out = Vec::new();
     let attempts = &mut actuator.attempts;
-    attempts.handle_in_force(published, 0, &mut draw, &mut out);
+    attempts.handle_epoch_in_force(published, 0, &mut draw, &mut out);
     assert_eq!(active_stop(&actuator).attempt.expected_autonomy_epoch, published.next());
     world.tick(START + MINUTE);
 }

@@ -1,7 +1,8 @@
 //! Tests HOLD: a RED raises it at once, restarts keep it, and only a proof lowers it.
 
 use redlatch_actuator::hold::{
-    Answer, BEAT_AGE_MAX_MS, Cause, Denial, Effect, HELD_MAX, Hold, LiveGrounds, NotNarrowed, RedChainPosition,
+    BEAT_AGE_MAX_MS, HELD_MAX, Hold, HoldAnswer, HoldCause, HoldDenial, HoldEffect, JournalStops, NotNarrowed,
+    RedChainPosition,
 };
 use redlatch_actuator::verify_red::NotAuthentic;
 use redlatch_types::command::RawCommand;
@@ -49,27 +50,27 @@ impl Bench {
         let beat = verifier(self.world.scope()).beat(beat).unwrap();
         self.actuator.hold.handle_beat(&beat, self.actuator.now);
     }
-    fn live_grounds(&self) -> LiveGrounds {
+    fn journal_stops(&self) -> JournalStops {
         let authority = &self.world.state.authority;
-        LiveGrounds {
+        JournalStops {
             size: self.world.leaves.len() as u64,
-            watermark: RedChainPosition {
+            last_latched_red: RedChainPosition {
                 number: authority.outbox.number,
-                root: authority.outbox.root.unwrap_or(Digest::ZERO),
+                hash: authority.outbox.root.unwrap_or(Digest::ZERO),
             },
-            grounds: authority.grounds.values().cloned().collect(),
+            stops_in_force: authority.grounds.values().cloned().collect(),
         }
     }
     fn narrow(&mut self) -> Result<(), NotNarrowed> {
         let mut out = Vec::new();
-        let (live, now) = (self.live_grounds(), self.actuator.now);
+        let (live, now) = (self.journal_stops(), self.actuator.now);
         let narrowed = self.actuator.hold.narrow(&live, now, &mut out);
         self.actuator.run_hold(out);
         narrowed
     }
     /// Raises a RED. Returns its entry, which is not delivered yet.
     fn red(&mut self, scope: RedScope) -> Envelope {
-        let n = self.sentinel.outbox.head().number.0;
+        let n = self.sentinel.outbox.last_red().number.0;
         let (_, deliveries) = self.sentinel.red(request(n, scope));
         deliveries[0].segment.last().unwrap().clone()
     }
@@ -77,10 +78,10 @@ impl Bench {
         let digest = self.world.freeze_landing(MAIN, 0, 7);
         self.world.intent(digest)
     }
-    fn answer(&self, intent: &Intent) -> Answer {
+    fn answer(&self, intent: &Intent) -> HoldAnswer {
         self.actuator.hold.permits(intent, self.actuator.now)
     }
-    /// Resets this ground, and shows the receipt to the actuator.
+    /// Resets this stop, and shows the receipt to the actuator.
     fn reset(&mut self, ground: u64) {
         let payload = ResetPayload { grounds: vec![GroundNumber(ground)], cause: Text::lossy("repaired") };
         self.world.make_change(ActionPayload::ResetFrozen(payload));
@@ -99,8 +100,8 @@ fn sentinel_key() -> PublicKey {
     key(SENTINEL).public_key()
 }
 
-fn denied(cause: Cause) -> Answer {
-    Answer::Deny(Denial::Held(cause))
+fn denied(cause: HoldCause) -> HoldAnswer {
+    HoldAnswer::Deny(HoldDenial::Held(cause))
 }
 
 fn holds_everything(hold: &Hold) -> bool {
@@ -141,7 +142,7 @@ fn hold_survives_restarts_of_both_processes() {
         bench.actuator.restart();
         bench.beats = BeatCounter::default();
         bench.beat();
-        assert_eq!(bench.answer(&intent), denied(Cause::Red(OutboxEpoch(1))));
+        assert_eq!(bench.answer(&intent), denied(HoldCause::Red(OutboxEpoch(1))));
     }
 }
 
@@ -149,28 +150,28 @@ fn hold_survives_restarts_of_both_processes() {
 fn a_red_of_one_moment_is_held_until_the_journal_has_no_ground_for_it() {
     let mut bench = Bench::new();
     let intent = bench.intent();
-    assert_eq!(bench.answer(&intent), Answer::Permit);
+    assert_eq!(bench.answer(&intent), HoldAnswer::Permit);
     let red = bench.red(subject("agent"));
     bench.actuator.red(&red, None);
     // The RED is held at once, before it is latched, with or without beats.
-    assert_eq!(bench.answer(&intent), denied(Cause::Red(OutboxEpoch(1))));
+    assert_eq!(bench.answer(&intent), denied(HoldCause::Red(OutboxEpoch(1))));
     bench.beat();
-    assert_eq!(bench.answer(&intent), denied(Cause::Red(OutboxEpoch(1))));
-    // The journal has not latched the RED yet, so its grounds do not end it.
+    assert_eq!(bench.answer(&intent), denied(HoldCause::Red(OutboxEpoch(1))));
+    // The journal has not latched the RED yet, so its stops do not end it.
     bench.world.tick(START + 5_000);
     bench.narrow().unwrap();
-    assert_eq!(bench.answer(&intent), denied(Cause::Red(OutboxEpoch(1))));
+    assert_eq!(bench.answer(&intent), denied(HoldCause::Red(OutboxEpoch(1))));
     let latch = bench.latch(&red);
     bench.world.stop(latch);
     bench.narrow().unwrap();
-    assert_eq!(bench.answer(&intent), denied(Cause::Ground(GroundNumber(1))));
-    // The ground was reset. A repeated delivery of the same RED holds nothing.
+    assert_eq!(bench.answer(&intent), denied(HoldCause::Stop(GroundNumber(1))));
+    // The stop was reset. A repeated delivery of the same RED holds nothing.
     bench.world.state.authority.grounds.clear();
     bench.world.tick(START + 9_000);
     bench.narrow().unwrap();
     bench.actuator.red(&red, None);
-    assert_eq!(bench.answer(&intent), Answer::Permit);
-    // An older list of grounds changes nothing.
+    assert_eq!(bench.answer(&intent), HoldAnswer::Permit);
+    // An older list of stops changes nothing.
     assert_eq!(bench.narrow(), Err(NotNarrowed::Stale));
 }
 
@@ -186,9 +187,9 @@ fn the_latch_alone_raises_hold_too() {
     // ignore the event. A new actuator takes it.
     let mut fresh = Hold::load(None, sentinel_key());
     fresh.handle_latch(&proven, &mut Vec::new());
-    assert!(fresh.held().any(|h| h.cause == Cause::Ground(GroundNumber(1))));
+    assert!(fresh.held().any(|h| h.cause == HoldCause::Stop(GroundNumber(1))));
     bench.narrow().unwrap();
-    assert_eq!(bench.answer(&intent), denied(Cause::Ground(GroundNumber(1))));
+    assert_eq!(bench.answer(&intent), denied(HoldCause::Stop(GroundNumber(1))));
 }
 
 #[test]
@@ -197,16 +198,16 @@ fn denies_everything_without_a_fresh_beat() {
     let intent = bench.intent();
     let beat = bench.beat();
     bench.actuator.now += BEAT_AGE_MAX_MS;
-    assert_eq!(bench.answer(&intent), Answer::Permit);
+    assert_eq!(bench.answer(&intent), HoldAnswer::Permit);
     bench.actuator.now += 1;
-    assert_eq!(bench.answer(&intent), Answer::Deny(Denial::SentinelSilent));
+    assert_eq!(bench.answer(&intent), HoldAnswer::Deny(HoldDenial::SentinelSilent));
     bench.receive_beat(&beat);
-    assert_eq!(bench.answer(&intent), Answer::Deny(Denial::SentinelSilent));
+    assert_eq!(bench.answer(&intent), HoldAnswer::Deny(HoldDenial::SentinelSilent));
     bench.beat();
-    assert_eq!(bench.answer(&intent), Answer::Permit);
+    assert_eq!(bench.answer(&intent), HoldAnswer::Permit);
     // After a restart the actuator needs a new beat.
     bench.actuator.restart();
-    assert_eq!(bench.answer(&intent), Answer::Deny(Denial::SentinelSilent));
+    assert_eq!(bench.answer(&intent), HoldAnswer::Deny(HoldDenial::SentinelSilent));
 }
 
 #[test]
@@ -215,15 +216,15 @@ fn a_beat_names_the_red_that_did_not_arrive() {
     let intent = bench.intent();
     let red = bench.red(subject("other"));
     bench.beat();
-    assert_eq!(bench.answer(&intent), Answer::Deny(Denial::RedOutstanding));
+    assert_eq!(bench.answer(&intent), HoldAnswer::Deny(HoldDenial::RedOutstanding));
     bench.actuator.red(&red, None);
-    assert_eq!(bench.answer(&intent), Answer::Permit);
+    assert_eq!(bench.answer(&intent), HoldAnswer::Permit);
     // A sentinel that remembers fewer REDs than the actuator has lost its outbox.
     let old = Sentinel::new(bench.world.scope());
     bench.sentinel = old;
     bench.sentinel.restart();
     bench.beat();
-    assert_eq!(bench.answer(&intent), Answer::Deny(Denial::OutboxBehind));
+    assert_eq!(bench.answer(&intent), HoldAnswer::Deny(HoldDenial::OutboxBehind));
 }
 
 #[test]
@@ -236,10 +237,10 @@ fn a_missed_red_denies_until_the_journal_shows_it() {
     let latch = bench.latch(&red);
     bench.world.stop(latch);
     bench.beat();
-    assert_eq!(bench.answer(&intent), Answer::Deny(Denial::RedOutstanding));
+    assert_eq!(bench.answer(&intent), HoldAnswer::Deny(HoldDenial::RedOutstanding));
     assert!(bench.actuator.hold.could_narrow());
     bench.narrow().unwrap();
-    assert_eq!(bench.answer(&intent), Answer::Permit);
+    assert_eq!(bench.answer(&intent), HoldAnswer::Permit);
     assert!(!bench.actuator.hold.could_narrow());
 }
 
@@ -249,16 +250,16 @@ fn denies_everything_without_a_stored_state() {
     let mut bench = Bench::new();
     let intent = bench.intent();
     let actuator = Actuator::new(&world);
-    assert_eq!(actuator.hold.permits(&intent, 0), denied(Cause::NoMemory));
-    // Grounds alone cannot narrow it: only the sentinel knows which REDs are missing.
+    assert_eq!(actuator.hold.permits(&intent, 0), denied(HoldCause::StateLost));
+    // The journal's stops alone cannot narrow it: only the sentinel knows which REDs are missing.
     let mut hold = Hold::load(None, sentinel_key());
-    let narrowed = hold.narrow(&bench.live_grounds(), 0, &mut Vec::new());
+    let narrowed = hold.narrow(&bench.journal_stops(), 0, &mut Vec::new());
     assert_eq!(narrowed, Err(NotNarrowed::SentinelSilent));
     bench.red(subject("agent"));
     bench.actuator.hold = Hold::load(None, sentinel_key());
     bench.beat();
     assert_eq!(bench.narrow(), Err(NotNarrowed::NotLatched));
-    assert_eq!(bench.answer(&intent), denied(Cause::NoMemory));
+    assert_eq!(bench.answer(&intent), denied(HoldCause::StateLost));
 }
 
 #[test]
@@ -277,7 +278,7 @@ fn too_many_scopes_are_everything() {
     // HOLD becomes narrower only when the journal has latched all REDs.
     assert!(bench.narrow().is_err());
     let intent = bench.intent();
-    assert_ne!(bench.answer(&intent), Answer::Permit);
+    assert_ne!(bench.answer(&intent), HoldAnswer::Permit);
 }
 
 #[test]
@@ -293,18 +294,18 @@ fn reordered_and_repeated_reds_lead_to_the_same_hold() {
             let red = verifier(bench.world.scope()).red(&reds[at]).unwrap();
             let mut out = Vec::new();
             hold.handle_red(&red, None, &mut out);
-            assert!(matches!(out.last(), Some(Effect::Stored(_))), "every RED is answered");
+            assert!(matches!(out.last(), Some(HoldEffect::Stored(_))), "every RED is answered");
             last = out.pop();
         }
-        let seen = hold.seen();
+        let seen = hold.last_red();
         assert_eq!(seen.number, OutboxEpoch(4));
-        assert_eq!(seen.root, bench.sentinel.outbox.head().root);
-        assert_eq!(last, Some(Effect::Stored(seen)));
+        assert_eq!(seen.hash, bench.sentinel.outbox.last_red().hash);
+        assert_eq!(last, Some(HoldEffect::Stored(seen)));
         for name in names {
             let held = |h: &&redlatch_actuator::hold::HeldScope| h.scope == subject(name);
             assert_eq!(hold.held().filter(held).count(), 1, "{order:?} {name}");
         }
-        assert!(!hold.held().any(|h| matches!(h.cause, Cause::Fork(_))), "{order:?}");
+        assert!(!hold.held().any(|h| matches!(h.cause, HoldCause::Fork(_))), "{order:?}");
     }
 }
 
@@ -316,7 +317,7 @@ fn a_fork_holds_everything_until_the_journal_freezes_it() {
     let (_, theirs) = other.red(request(99, subject("b")));
     bench.actuator.red(&ours, None);
     bench.actuator.red(&theirs[0].segment[0], None);
-    let fork = Cause::Fork(OutboxEpoch(1));
+    let fork = HoldCause::Fork(OutboxEpoch(1));
     assert!(bench.actuator.hold.held().any(|h| h.cause == fork));
     bench.latch(&ours);
     bench.narrow().unwrap();
@@ -403,11 +404,11 @@ fn a_stuck_stop_leaves_beats_and_permits_alone() {
     while bench.actuator.now < 600_000 {
         bench.actuator.timeout();
         bench.beat();
-        assert_eq!(bench.answer(&intent), Answer::Permit);
+        assert_eq!(bench.answer(&intent), HoldAnswer::Permit);
     }
     assert!(bench.actuator.submitted.len() > 100);
     assert!(bench.actuator.holds(&subject("other")));
-    // The stop completes, a reset ends the ground, and its proof lowers HOLD.
+    // The stop completes, a reset ends it, and its proof lowers HOLD.
     bench.world.stop(LatchNumber(1));
     bench.reset(1);
     bench.narrow().unwrap();
@@ -436,7 +437,7 @@ fn only_the_proven_reset_of_its_ground_ends_a_hold() {
     elsewhere.organism_id = OrganismId(digest("other"));
     let foreign = bench::world::receipt(elsewhere, &reset_of(1), &[1, 2]);
     assert!(ProvenEvent::of(&foreign, &policy).is_err());
-    // Nothing is held for this ground.
+    // Nothing is held for this stop.
     bench.actuator.event(&reset_of(3), None);
     assert_eq!(holds(&bench), (true, true));
     bench.reset(1);
@@ -444,7 +445,7 @@ fn only_the_proven_reset_of_its_ground_ends_a_hold() {
     // The change is stored.
     bench.actuator.restart();
     assert_eq!(holds(&bench), (false, true));
-    // A new RED on the same subject has another ground, so the old receipt does not end it.
+    // A new RED on the same subject has another stop number, so the old receipt does not end it.
     let again = with_verbs(request(9, agent.clone()), &[NegativeVerb::Revoke]);
     let (_, deliveries) = bench.sentinel.red(again);
     let red = deliveries[0].segment.last().unwrap().clone();
@@ -454,7 +455,7 @@ fn only_the_proven_reset_of_its_ground_ends_a_hold() {
     bench.narrow().unwrap();
     bench.actuator.event(&reset_of(1), None);
     assert_eq!(holds(&bench), (true, true));
-    // A RED without a latch has no ground, so no reset ends it.
+    // A RED without a latch has no stop number, so no reset ends it.
     let red = bench.red(subject("third"));
     bench.actuator.red(&red, None);
     bench.actuator.event(&Event::GroundsReset((0..99).map(GroundNumber).collect()), None);
@@ -493,11 +494,11 @@ fn a_root_act_holds_everything_until_its_reset() {
         assert!(holds_everything(&bench.actuator.hold));
         bench.actuator.verifier.sentinel = key(sentinel).public_key();
         bench.actuator.restart();
-        let of_red = |h: &redlatch_actuator::hold::HeldScope| matches!(h.cause, Cause::Red(_));
+        let of_red = |h: &redlatch_actuator::hold::HeldScope| matches!(h.cause, HoldCause::Red(_));
         assert_eq!(bench.actuator.hold.held().any(of_red), !replaced);
-        assert_eq!(bench.actuator.hold.seen().number.0, u64::from(!replaced));
+        assert_eq!(bench.actuator.hold.last_red().number.0, u64::from(!replaced));
         // The memory of another sentinel's chain does not count. HOLD stays *everything* until the
-        // grounds are proven.
+        // stops are proven.
         bench.actuator.event(&Event::GroundsReset(vec![GroundNumber(5)]), None);
         assert_eq!(holds_everything(&bench.actuator.hold), replaced);
         if !replaced {
@@ -512,13 +513,13 @@ fn a_new_history_holds_everything_and_forgets_no_red() {
     let mut bench = Bench::new();
     let red = bench.red(subject("agent"));
     bench.actuator.red(&red, None);
-    let seen = bench.actuator.hold.seen();
+    let seen = bench.actuator.hold.last_red();
     let stored = bench.actuator.hold_disk.clone().unwrap();
     assert!(!holds_everything(&bench.actuator.hold));
     bench.actuator.hold_disk = Hold::in_new_history(&stored);
     bench.actuator.restart();
     assert!(holds_everything(&bench.actuator.hold));
-    assert_eq!(bench.actuator.hold.seen(), seen);
+    assert_eq!(bench.actuator.hold.last_red(), seen);
     // Nothing is released before the journal has latched this RED.
     bench.beat();
     assert_eq!(bench.narrow(), Err(NotNarrowed::NotLatched));

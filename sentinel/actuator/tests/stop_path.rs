@@ -10,13 +10,13 @@
 use std::collections::BTreeMap;
 
 use proptest::prelude::*;
-use redlatch_actuator::hold::{Answer, Denial};
+use redlatch_actuator::hold::{HoldAnswer, HoldDenial};
 use redlatch_types::command::RawCommand;
 use redlatch_types::event::Event;
 use redlatch_types::records::*;
 use redlatch_types::*;
 use redlatch_watch::BeatCounter;
-use redlatch_watch::outbox::{Delivery, Head, Memory, Receiver};
+use redlatch_watch::outbox::{OutboxPosition, RedDelivery, RedReceiver, RememberingParty};
 
 use crate::bench::world::{MAIN, SENTINEL, Sentinel, World, approvals, key, request, subject};
 use crate::bench::{Actuator, Submitted, latch_of, verifier};
@@ -24,9 +24,9 @@ use crate::bench::{Actuator, Submitted, latch_of, verifier};
 /// A message in transit.
 #[derive(Debug, Clone)]
 enum Packet {
-    Delivery(Delivery),
+    RedDelivery(RedDelivery),
     /// The actuator's answer to the sentinel.
-    Stored(Head),
+    Stored(OutboxPosition),
     /// An event of the journal for the sentinel, by position.
     NewsToSentinel(usize),
     /// An event of the journal for the actuator, by position.
@@ -72,8 +72,8 @@ impl Net {
         self.send(deliveries);
     }
 
-    fn send(&mut self, deliveries: Vec<Delivery>) {
-        self.packets.extend(deliveries.into_iter().map(Packet::Delivery));
+    fn send(&mut self, deliveries: Vec<RedDelivery>) {
+        self.packets.extend(deliveries.into_iter().map(Packet::RedDelivery));
     }
 
     /// Puts all output of the actuator and the journal on the wire.
@@ -81,7 +81,7 @@ impl Net {
         let submitted = std::mem::take(&mut self.actuator.submitted);
         self.packets.extend(submitted.into_iter().map(Packet::Command));
         for seen in std::mem::take(&mut self.actuator.answers) {
-            self.packets.push(Packet::Stored(Head { number: seen.number, root: seen.root }));
+            self.packets.push(Packet::Stored(OutboxPosition { number: seen.number, hash: seen.hash }));
         }
         for at in self.events_shown..self.world.events.len() {
             self.packets.push(Packet::NewsToSentinel(at));
@@ -100,9 +100,9 @@ impl Net {
 
     fn arrive(&mut self, packet: Packet) {
         match packet {
-            Packet::Delivery(delivery) => self.deliver(delivery),
+            Packet::RedDelivery(delivery) => self.deliver(delivery),
             Packet::Stored(head) => {
-                let more = self.sentinel.remembered(Memory::Actuator, head);
+                let more = self.sentinel.remembered(RememberingParty::Actuator, head);
                 self.send(more);
             }
             Packet::NewsToSentinel(at) => {
@@ -124,8 +124,8 @@ impl Net {
         self.collect();
     }
 
-    fn deliver(&mut self, delivery: Delivery) {
-        if delivery.to == Receiver::Actuator {
+    fn deliver(&mut self, delivery: RedDelivery) {
+        if delivery.to == RedReceiver::Actuator {
             for envelope in &delivery.segment {
                 let source = self.source_in(envelope);
                 self.actuator.red(envelope, source.as_ref());
@@ -280,7 +280,7 @@ proptest! {
         }
         net.settle();
         let count = |word: &str| net.world.events.iter().filter(|e| e.word() == word).count();
-        let reds = net.sentinel.outbox.head().number.0;
+        let reds = net.sentinel.outbox.last_red().number.0;
         for word in ["red_latched", "safety_committed", "safety_terminal", "outbox_acknowledged"] {
             prop_assert_eq!(count(word) as u64, reds, "{}", word);
         }
@@ -305,12 +305,12 @@ fn a_red_after_prepare_stops_the_commit() {
     let prepared = net.world.prepare(digest);
     let (_, deliveries) = net.sentinel.red(request(1, RedScope::Intent(digest)));
     // Only the actuator has the RED. Its gate denies, without a quorum or a latch.
-    let to_actuator = deliveries.iter().find(|d| d.to == Receiver::Actuator);
+    let to_actuator = deliveries.iter().find(|d| d.to == RedReceiver::Actuator);
     net.deliver(to_actuator.unwrap().clone());
     assert!(net.world.state.authority.latches.is_empty());
-    assert!(matches!(net.actuator.hold.permits(&intent, 0), Answer::Deny(Denial::Held(_))));
+    assert!(matches!(net.actuator.hold.permits(&intent, 0), HoldAnswer::Deny(HoldDenial::Held(_))));
     // Only one node has the RED.
-    let to_node = deliveries.iter().find(|d| d.to == Receiver::Node(NodeId(3)));
+    let to_node = deliveries.iter().find(|d| d.to == RedReceiver::Node(NodeId(3)));
     net.deliver(to_node.unwrap().clone());
     let refused = net.world.refused(RawCommand::Commit(prepared));
     assert_eq!(refused, Refusal::RedLatched);
@@ -326,8 +326,8 @@ fn a_red_and_its_latch_lead_to_the_same_stop_in_either_order() {
         let intent = net.freeze(0);
         net.raise(1, RedScope::Intent(intent));
         let place = |p: &Packet| match p {
-            Packet::Delivery(d) if d.to == Receiver::Actuator => 1,
-            Packet::Delivery(_) => 0,
+            Packet::RedDelivery(d) if d.to == RedReceiver::Actuator => 1,
+            Packet::RedDelivery(_) => 0,
             _ => 2,
         };
         net.packets.sort_by_key(place);
@@ -360,5 +360,5 @@ fn a_beat_that_overtakes_its_red_denies() {
     let beat = verifier(net.world.scope()).beat(&beat).unwrap();
     net.actuator.hold.handle_beat(&beat, 0);
     let answer = net.actuator.hold.permits(&net.intents[&intent], 0);
-    assert!(matches!(answer, Answer::Deny(_)));
+    assert!(matches!(answer, HoldAnswer::Deny(_)));
 }

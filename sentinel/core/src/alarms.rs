@@ -1,19 +1,17 @@
-//! Alarms: a verifier or node shows two signed heads that cannot belong to one journal. A *head* is
-//! the journal's size and root hash, signed by its nodes.
+//! Fork alarms: a verifier or node shows two signed tree heads that cannot belong to one journal.
 //!
 //! ```text
-//!   ForkReport ─▶ signed by a verifier or node? ─▶ two heads that nodes of this journal have signed?
+//!   ForkReport ─▶ signed by a verifier or node? ─▶ two tree heads that nodes of this journal have signed?
 //!                              one size, two roots ──▶ proven ───────────────┐
 //!                              two sizes ──▶ only claimed by the accuser ────┴─▶ RED of scope everything
 //! ```
 //!
-//! A *consistency proof* shows that a larger head extends a smaller one. An accuser cannot prove that
-//! no such proof exists, and an invalid proof shows nothing, because anyone can make one up. So for two
-//! heads of different sizes, the accuser's claim is enough for a stop.
+//! An accuser cannot prove that a larger tree does not extend a smaller one: an invalid consistency proof shows
+//! nothing, because anyone can make one up. So for two different sizes, the accuser's claim is enough for a stop.
 //!
-//! Such stops have two limits. While the RED of an alarm *stands* (is not reset), further alarms with the same cause
-//! raise no RED. After the reset, the same two heads raise no second RED, as long as the sentinel remembers that alarm.
-//! But an accuser can stop everything again with two other heads.
+//! Such stops have two limits. While the RED of an alarm is in force, further alarms with the same cause raise no RED.
+//! After the reset, the same two tree heads raise no second RED, as long as the sentinel remembers that alarm. But an
+//! accuser can stop everything again with two other tree heads.
 
 use minicbor::{Decode, Encode};
 use redlatch_types::checkpoint::{Checkpoint, Origin};
@@ -22,15 +20,15 @@ use redlatch_types::note::{Algorithm, KeyError, Note, VerifierKey};
 use redlatch_types::records::{ForkReport, RedScope, Roster, Text};
 use redlatch_types::{Bytes, Digest, Name, PublicKey, Signed};
 
-use crate::causes::Trip;
-use crate::rules::RedCall;
+use crate::causes::RedTrigger;
+use crate::rules::RedDemand;
 
 /// Most alarms that are remembered. A remembered alarm is not raised again after its reset.
 pub const ALARMS_KEPT_MAX: usize = 64;
 
-/// The journal that the heads must belong to, and its parties.
+/// The journal that the tree heads must belong to, and its parties.
 #[derive(Debug, Clone, Copy)]
-pub struct Watched<'a> {
+pub struct WatchedJournal<'a> {
     /// The journal's origin.
     pub origin: &'a Origin,
     /// The roster in force.
@@ -39,20 +37,20 @@ pub struct Watched<'a> {
 
 /// Why an alarm is refused. It has no effect then.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-pub enum NoAlarm {
+pub enum AlarmRefused {
     /// The signer may not raise alarms.
     #[error("the signer is not a verifier or node of the roster in force")]
     NotEnrolled,
     /// One of the two notes is too long or is not a checkpoint.
     #[error("the alarm must contain two signed heads of at most {HEAD_BYTES_MAX} bytes each")]
-    NotHeads,
-    /// A head belongs to another organism, or to another history of this one.
+    NotTreeHeads,
+    /// A tree head belongs to another organism, or to another history of this one.
     #[error("at least one head belongs to another journal")]
     OtherJournal,
-    /// At least one of the heads has no signature of a node.
+    /// At least one of the tree heads has no signature of a node.
     #[error("no node of the roster in force has signed both heads")]
     NotSigned,
-    /// Both heads can belong to one journal.
+    /// Both tree heads can belong to one journal.
     #[error("the heads do not contradict each other: they are equal, or one is of an empty journal")]
     NoContradiction,
 }
@@ -61,121 +59,123 @@ pub enum NoAlarm {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
 pub struct StoredAlarms {
-    /// For each answered alarm, the digest of its two heads. The oldest alarm comes first.
+    /// For each answered alarm, the digest of its two tree heads. The oldest alarm comes first.
     #[n(0)]
-    pub heard: Vec<Digest>,
+    pub answered: Vec<Digest>,
 }
 
 /// The alarms that the sentinel has answered with a RED.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Alarms(StoredAlarms);
+pub struct ForkAlarms(StoredAlarms);
 
-impl Alarms {
+impl ForkAlarms {
     /// Resumes from the stored alarms.
-    pub fn resume(kept: StoredAlarms) -> Alarms {
-        Alarms(kept)
+    pub fn resume(stored: StoredAlarms) -> ForkAlarms {
+        ForkAlarms(stored)
     }
 
-    /// Checks an alarm, and returns the stop that it asks for. `None` if an alarm with the same two heads was
+    /// Checks an alarm, and returns the stop that it asks for. `None` if an alarm with the same tree heads was
     /// answered before.
     ///
     /// # Errors
-    /// [`NoAlarm`] if the signer may not raise alarms, or if the heads prove nothing about this
+    /// [`AlarmRefused`] if the signer may not raise alarms, or if the tree heads prove nothing about this
     /// journal.
-    pub fn judge(&self, alarm: &Signed<ForkReport>, watched: Watched<'_>) -> Result<Option<Trip>, NoAlarm> {
-        let accuser = accuser(alarm.key(), watched.roster).ok_or(NoAlarm::NotEnrolled)?;
-        let (heads, signed_both) = Heads::read(alarm.record(), watched)?;
-        let is_new = !self.0.heard.contains(&heads.digest());
-        Ok(is_new.then(|| Trip {
-            cause: heads.cause(),
+    pub fn judge(
+        &self,
+        alarm: &Signed<ForkReport>,
+        journal: WatchedJournal<'_>,
+    ) -> Result<Option<RedTrigger>, AlarmRefused> {
+        let accuser = accuser(alarm.key(), journal.roster).ok_or(AlarmRefused::NotEnrolled)?;
+        let tree_heads = ConflictingTreeHeads::parse(alarm.record())?;
+        let signed_both = tree_heads.check_signers(alarm.record(), journal)?;
+        let is_new = !self.0.answered.contains(&tree_heads.digest());
+        Ok(is_new.then(|| RedTrigger {
+            cause: tree_heads.cause(),
             reporter: None,
-            call: RedCall {
+            demand: RedDemand {
                 scope: RedScope::Everything,
                 verbs: Vec::new(),
                 rollback_plan: None,
                 source: None,
                 proposer: None,
-                reason: Text::lossy(&format!("{accuser} {}{}", heads.accusation(), list_signers(&signed_both))),
+                reason: Text::lossy(&format!("{accuser} {}{}", tree_heads.accusation(), list_signers(&signed_both))),
             },
         }))
     }
 
     /// Records that a RED answers this alarm. Returns the record to store before the answer is
     /// sent, or `None` if it is stored already.
-    pub fn answered(&mut self, alarm: &ForkReport) -> Option<&StoredAlarms> {
-        let digest = Heads::parse(alarm).ok()?.digest();
-        if self.0.heard.contains(&digest) {
+    pub fn record_answered(&mut self, alarm: &ForkReport) -> Option<&StoredAlarms> {
+        let digest = ConflictingTreeHeads::parse(alarm).ok()?.digest();
+        if self.0.answered.contains(&digest) {
             return None;
         }
-        self.0.heard.push(digest);
-        let excess = self.0.heard.len().saturating_sub(ALARMS_KEPT_MAX);
-        self.0.heard.drain(..excess);
+        self.0.answered.push(digest);
+        let excess = self.0.answered.len().saturating_sub(ALARMS_KEPT_MAX);
+        self.0.answered.drain(..excess);
         Some(&self.0)
     }
 }
 
-/// The name of an alarm's cause. While a RED stands for this cause, the cause raises no further RED.
-pub fn cause(alarm: &ForkReport) -> Result<Name, NoAlarm> {
-    Ok(Heads::parse(alarm)?.cause())
+/// The name of an alarm's cause. While its RED is in force, the cause raises no further RED.
+pub fn cause(alarm: &ForkReport) -> Result<Name, AlarmRefused> {
+    Ok(ConflictingTreeHeads::parse(alarm)?.cause())
 }
 
 /// The name of the verifier or node that signs with `key`. `None` if the roster has no such party.
 fn accuser(key: &PublicKey, roster: &Roster) -> Option<String> {
     let verifier = roster.verifier_by_vote_key(key);
-    let verifier = verifier.map(|it| format!("verifier {}", it.verifier_id));
+    let verifier = verifier.map(|verifier| format!("verifier {}", verifier.verifier_id));
     let node = roster.nodes.iter().find(|it| it.record_key == *key);
     verifier.or_else(|| node.map(|it| format!("node {}", it.name)))
 }
 
-/// Two different heads of one journal.
-struct Heads {
+struct ConflictingTreeHeads {
     smaller: Checkpoint,
     larger: Checkpoint,
 }
 
-impl Heads {
-    /// Parses the two heads, and checks that each belongs to the watched journal and is signed by a node. Also
-    /// returns the nodes that signed both.
-    fn read(alarm: &ForkReport, watched: Watched<'_>) -> Result<(Heads, Vec<Name>), NoAlarm> {
-        let heads = Heads::parse(alarm)?;
-        if heads.smaller.origin != *watched.origin || heads.larger.origin != *watched.origin {
-            return Err(NoAlarm::OtherJournal);
+impl ConflictingTreeHeads {
+    /// Checks that both belong to the watched journal, and that a node has signed each. Returns the nodes that signed
+    /// both.
+    fn check_signers(&self, alarm: &ForkReport, journal: WatchedJournal<'_>) -> Result<Vec<Name>, AlarmRefused> {
+        if self.smaller.origin != *journal.origin || self.larger.origin != *journal.origin {
+            return Err(AlarmRefused::OtherJournal);
         }
         let first = parse_note(&alarm.first)?;
         let second = parse_note(&alarm.second)?;
-        let first_signers = signers(&first, watched);
-        let second_signers = signers(&second, watched);
+        let first_signers = signers(&first, journal);
+        let second_signers = signers(&second, journal);
         if first_signers.is_empty() || second_signers.is_empty() {
-            return Err(NoAlarm::NotSigned);
+            return Err(AlarmRefused::NotSigned);
         }
-        let signed_both = second_signers.into_iter().filter(|node| first_signers.contains(node)).collect();
-        Ok((heads, signed_both))
+        Ok(second_signers.into_iter().filter(|node| first_signers.contains(node)).collect())
     }
 
-    /// The two heads, without a check of their signatures.
-    fn parse(alarm: &ForkReport) -> Result<Heads, NoAlarm> {
-        let head = |note| {
+    /// Does not check the signatures.
+    fn parse(alarm: &ForkReport) -> Result<ConflictingTreeHeads, AlarmRefused> {
+        let tree_head = |note| {
             let note = parse_note(note)?;
-            Checkpoint::parse(note.text()).map_err(|_| NoAlarm::NotHeads)
+            Checkpoint::parse(note.text()).map_err(|_| AlarmRefused::NotTreeHeads)
         };
-        let mut heads = [head(&alarm.first)?, head(&alarm.second)?];
-        heads.sort_by_key(|it| (it.size, it.root));
-        let [smaller, larger] = heads;
-        // Every journal began empty, so an empty head contradicts no other one.
+        let mut tree_heads = [tree_head(&alarm.first)?, tree_head(&alarm.second)?];
+        tree_heads.sort_by_key(|tree_head| (tree_head.size, tree_head.root));
+        let [smaller, larger] = tree_heads;
+        // Every journal began empty, so an empty tree contradicts no other one.
         if smaller == larger || smaller.size == 0 {
-            return Err(NoAlarm::NoContradiction);
+            return Err(AlarmRefused::NoContradiction);
         }
-        Ok(Heads { smaller, larger })
+        Ok(ConflictingTreeHeads { smaller, larger })
     }
 
     /// The name of the cause. A proven fork has a cause of its own. So a proven fork still stops
     /// everything after people have reset an accusation without proof.
     fn cause(&self) -> Name {
-        let word = if self.smaller.size == self.larger.size { "two-histories-proven" } else { "two-histories" };
-        Name::new(word).expect("the name must be valid")
+        let name = if self.smaller.size == self.larger.size { "two-histories-proven" } else { "two-histories" };
+        Name::new(name).expect("the name must be valid")
     }
 
-    /// The digest of the two heads. It does not depend on their signers.
+    /// Does not depend on the signers.
     fn digest(&self) -> Digest {
         let texts = [self.smaller, self.larger].map(|it| it.to_string());
         Digest::of(texts.concat().as_bytes())
@@ -193,30 +193,30 @@ impl Heads {
     }
 }
 
-fn parse_note(note: &Bytes) -> Result<Note, NoAlarm> {
+fn parse_note(note: &Bytes) -> Result<Note, AlarmRefused> {
     let text = std::str::from_utf8(&note.0).ok();
     let text = text.filter(|text| text.len() <= HEAD_BYTES_MAX);
     let note = text.and_then(|text| Note::parse(text).ok());
-    note.ok_or(NoAlarm::NotHeads)
+    note.ok_or(AlarmRefused::NotTreeHeads)
 }
 
-/// The nodes that signed a head. Signatures of witnesses do not count here.
-fn signers(head: &Note, watched: Watched<'_>) -> Vec<Name> {
-    let Watched { origin, roster } = watched;
+/// The nodes that signed a tree head. Signatures of witnesses do not count here.
+fn signers(tree_head: &Note, journal: WatchedJournal<'_>) -> Vec<Name> {
+    let WatchedJournal { origin, roster } = journal;
     let has_signed = |key: Result<VerifierKey, KeyError>| {
-        let lines = head.signatures().iter();
-        key.is_ok_and(|key| lines.into_iter().any(|line| key.verify(head.text(), line).is_ok()))
+        let lines = tree_head.signatures().iter();
+        key.is_ok_and(|key| lines.into_iter().any(|line| key.verify(tree_head.text(), line).is_ok()))
     };
     let signed = roster.nodes.iter().filter(|node| {
         let log = VerifierKey::new(origin.log_name(), Algorithm::Ed25519, node.log_key);
         let name = origin.cosigner_name(node.name.as_str());
-        let cosigner = name.and_then(|it| VerifierKey::new(it, Algorithm::Cosignature, node.cosigner_key));
+        let cosigner = name.and_then(|name| VerifierKey::new(name, Algorithm::Cosignature, node.cosigner_key));
         has_signed(log) || has_signed(cosigner)
     });
     signed.map(|node| node.name.clone()).collect()
 }
 
-/// Lists the nodes that signed both heads, for the reason of the RED. They are suspects, because an honest
+/// Lists the nodes that signed both tree heads, for the reason of the RED. They are suspects, because an honest
 /// node signs only one history.
 fn list_signers(signed_both: &[Name]) -> String {
     let names: Vec<&str> = signed_both.iter().map(Name::as_str).collect();

@@ -1,5 +1,4 @@
-//! Beats: the sentinel's signed signs of life to the actuator. Each beat names the last RED of the
-//! outbox.
+//! Beats: the sentinel's signed heartbeats to the actuator. Each beat names the last RED of the outbox.
 //!
 //! A beat does not prove that a node lives or that all is well. If beats stop, the actuator holds
 //! everything. It also denies everything if a beat names a RED that it has not received.
@@ -10,7 +9,7 @@ use redlatch_types::records::SentinelBeat;
 use crate::outbox::Outbox;
 
 /// Numbers the beats of one process. The numbers start at one in every process. Receivers compare
-/// the outbox's writer generation first, which grows with every start.
+/// the outbox's generation first, which grows with every start.
 #[derive(Debug, Default)]
 pub struct BeatCounter {
     sequence: u64,
@@ -21,12 +20,12 @@ impl BeatCounter {
     /// this only after the outbox's effects have been carried out.
     pub fn next(&mut self, outbox: &Outbox) -> SentinelBeat {
         self.sequence = self.sequence.saturating_add(1);
-        let head = outbox.head();
+        let last_red = outbox.last_red();
         SentinelBeat {
             sequence: self.sequence,
             writer_generation: outbox.generation(),
-            outbox_epoch: head.number,
-            outbox_root_digest: head.root,
+            outbox_epoch: last_red.number,
+            outbox_root_digest: last_red.hash,
         }
     }
 }

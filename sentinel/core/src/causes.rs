@@ -1,12 +1,9 @@
-//! Decides whether a signal or an alarm needs a new RED, or whether an existing RED covers it.
-//!
-//! A *trip* is the demand for a stop that no intent has triggered. Its *cause* is the name of the signal or
-//! alarm. This file remembers the last RED of each cause, and who reported the cause. A RED *stands* until
-//! it is reset.
+//! Decides whether a signal or an alarm needs a new RED, or whether a RED in force covers it. Remembers the last RED
+//! of each signal and alarm, and who reported it.
 //!
 //! ```text
-//!   Trip ─▶ does a standing RED cover its scope, with the same cause or the same reporter? ── yes ─▶ that RED
-//!                                                                                           └─ no ──▶ a new RED
+//!   RedTrigger ─▶ does a RED in force cover its scope, with the same cause or reporter? ── yes ─▶ that RED
+//!                                                                                       └─ no ──▶ a new RED
 //! ```
 //!
 //! Every RED raises the autonomy epoch, which voids every permission that was issued before, for
@@ -20,21 +17,21 @@ use minicbor::{Decode, Encode};
 use redlatch_types::records::RedScope;
 use redlatch_types::{Name, OutboxEpoch, SubjectId};
 
-use crate::outbox::{OutboxStatus, stops};
-use crate::rules::RedCall;
+use crate::outbox::{OutboxStatus, scope_covers};
+use crate::rules::RedDemand;
 
 /// Most causes that are remembered. Those with the oldest REDs are dropped first.
 pub const CAUSES_MAX: usize = 512;
 
-/// A stop that no intent has triggered.
+/// A signal or an alarm that demands a RED.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Trip {
-    /// The cause: the name of a signal or of an alarm.
+pub struct RedTrigger {
+    /// The name of the signal or alarm.
     pub cause: Name,
-    /// The reporter. `None` if the sentinel measured the value itself, or was shown signed heads.
+    /// The reporter. `None` if the sentinel measured the value itself, or was shown signed tree heads.
     pub reporter: Option<SubjectId>,
     /// The RED to raise.
-    pub call: RedCall,
+    pub demand: RedDemand,
 }
 
 /// The RED of a cause.
@@ -60,54 +57,49 @@ pub struct StoredCauses {
 
 /// The last RED of each cause.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Causes(StoredCauses);
+pub struct RedsByCause(StoredCauses);
 
-impl Causes {
+impl RedsByCause {
     /// Resumes from the stored causes.
-    pub fn resume(kept: StoredCauses) -> Causes {
-        Causes(kept)
+    pub fn resume(stored: StoredCauses) -> RedsByCause {
+        RedsByCause(stored)
     }
 
     /// The last RED of a cause. 0 if there is none.
-    pub fn last(&self, cause: &Name) -> OutboxEpoch {
+    pub fn last_red(&self, cause: &Name) -> OutboxEpoch {
         self.0.reds.get(cause).map(|it| it.red).unwrap_or_default()
     }
 
-    /// Returns the standing RED that covers a trip, or `None` if the trip needs a new RED. A covering RED stops
-    /// at least the trip's scope. It also has the same cause or the same reporter, or was triggered by an
-    /// intent of that reporter.
-    pub fn standing(&self, trip: &Trip, outbox_status: OutboxStatus<'_>) -> Option<OutboxEpoch> {
-        let same_cause = self.0.reds.get(&trip.cause);
-        let reporter = trip.reporter.as_ref();
-        let has_same_reporter = |it: &&RaisedRed| reporter.is_some() && it.reporter.as_ref() == reporter;
+    /// Returns the RED in force that covers a trigger, or `None` if the trigger needs a new RED. A covering RED stops
+    /// at least the trigger's scope. It also has the same cause or reporter, or comes from an intent of that reporter.
+    pub fn covering_red(&self, trigger: &RedTrigger, outbox_status: OutboxStatus<'_>) -> Option<OutboxEpoch> {
+        let same_cause = self.0.reds.get(&trigger.cause);
+        let reporter = trigger.reporter.as_ref();
+        let has_same_reporter = |raised: &&RaisedRed| reporter.is_some() && raised.reporter.as_ref() == reporter;
         let same_reporter = self.0.reds.values().filter(has_same_reporter);
         let mut reds = same_cause.into_iter().chain(same_reporter).map(|it| it.red);
-        reds.find(|red| stands(*red, &trip.call.scope, outbox_status))
-            .or_else(|| outbox_status.red_triggered_by(reporter?, &trip.call.scope))
+        reds.find(|red| is_in_force_for(*red, &trigger.demand.scope, outbox_status))
+            .or_else(|| outbox_status.red_triggered_by(reporter?, &trigger.demand.scope))
     }
 
-    /// Whether a new RED for this trip must wait until the current stop on the same scope ends.
+    /// Whether a new RED for this trigger must wait until the current stop on the same scope ends.
     /// Otherwise the outbox would merge both, and one reset would end both.
-    pub fn has_to_wait(&self, trip: &Trip, outbox_status: OutboxStatus<'_>) -> bool {
-        let mut open = outbox_status.standing.iter().filter(|it| !it.is_over);
-        self.standing(trip, outbox_status).is_none() && open.any(|it| it.scope == trip.call.scope)
+    pub fn has_to_wait(&self, trigger: &RedTrigger, outbox_status: OutboxStatus<'_>) -> bool {
+        let mut incomplete = outbox_status.reds_in_force.iter().filter(|it| !it.is_stop_complete);
+        self.covering_red(trigger, outbox_status).is_none() && incomplete.any(|it| it.scope == trigger.demand.scope)
     }
 
-    /// Every cause with a standing RED, and the present number of that RED. The number changes when a RED is
+    /// Every cause with a RED in force, and the present number of that RED. The number changes when a RED is
     /// signed again after a recovery of the journal.
-    pub fn all_standing<'a>(
-        &'a self,
-        outbox_status: OutboxStatus<'a>,
-    ) -> impl Iterator<Item = (&'a Name, OutboxEpoch)> {
-        let all = self.0.reds.iter().map(|(cause, it)| (cause, it.red));
-        all.filter_map(move |(cause, red)| {
-            let standing = outbox_status.standing.iter().find(|it| it.is(red))?;
-            Some((cause, standing.number))
+    pub fn in_force<'a>(&'a self, outbox_status: OutboxStatus<'a>) -> impl Iterator<Item = (&'a Name, OutboxEpoch)> {
+        self.0.reds.iter().filter_map(move |(cause, raised)| {
+            let in_force = outbox_status.reds_in_force.iter().find(|it| it.is_or_repeats(raised.red))?;
+            Some((cause, in_force.number))
         })
     }
 
-    /// Records which RED covers a cause. That RED may be new, or may have stood already. Returns the record to store.
-    pub fn raised(&mut self, cause: Name, reporter: Option<SubjectId>, red: OutboxEpoch) -> &StoredCauses {
+    /// Records which RED covers a cause. That RED may be new, or in force already. Returns the record to store.
+    pub fn record_red(&mut self, cause: Name, reporter: Option<SubjectId>, red: OutboxEpoch) -> &StoredCauses {
         let reds = &mut self.0.reds;
         reds.insert(cause, RaisedRed { red, reporter });
         while reds.len() > CAUSES_MAX {
@@ -121,30 +113,33 @@ impl Causes {
     }
 }
 
-/// Whether this RED stands and stops at least this scope. A standing RED with number 0 matches every `red`,
+/// Whether this RED is in force and stops at least this scope. A RED with number 0 matches every `red`,
 /// because it replaces all REDs for which the outbox had no room.
-fn stands(red: OutboxEpoch, asked: &RedScope, outbox_status: OutboxStatus<'_>) -> bool {
+fn is_in_force_for(red: OutboxEpoch, asked: &RedScope, outbox_status: OutboxStatus<'_>) -> bool {
     const NO_ROOM: OutboxEpoch = OutboxEpoch(0);
-    let mut standing = outbox_status.standing.iter();
-    standing.any(|it| (it.is(red) || it.number == NO_ROOM) && stops(&it.scope, asked))
+    let mut reds_in_force = outbox_status.reds_in_force.iter();
+    reds_in_force.any(|in_force| {
+        (in_force.is_or_repeats(red) || in_force.number == NO_ROOM) && scope_covers(&in_force.scope, asked)
+    })
 }
 
-/// Prepares simultaneous trips, so that they raise few REDs. Trips on everything come first,
-/// because their RED covers the others. Trips with the same reporter and scope will share one RED,
-/// so each of them gets the verbs of all of them.
-pub(crate) fn merge_trips(mut trips: Vec<Trip>) -> Vec<Trip> {
-    let all = trips.clone();
-    for trip in &mut trips {
-        let is_one_stop = |other: &&Trip| {
-            trip.reporter.is_some() && other.reporter == trip.reporter && other.call.scope == trip.call.scope
+/// Prepares simultaneous triggers, so that they raise few REDs. Triggers on everything come first, because their RED
+/// covers the others. Triggers with the same reporter and scope will share one RED, so each gets the verbs of all.
+pub(crate) fn merge_triggers(mut triggers: Vec<RedTrigger>) -> Vec<RedTrigger> {
+    let all = triggers.clone();
+    for trigger in &mut triggers {
+        let is_one_stop = |other: &&RedTrigger| {
+            trigger.reporter.is_some()
+                && other.reporter == trigger.reporter
+                && other.demand.scope == trigger.demand.scope
         };
         let same_stop = all.iter().filter(is_one_stop);
-        let verbs: Vec<_> = same_stop.flat_map(|it| it.call.verbs.iter().copied()).collect();
-        trip.call.verbs.extend(verbs);
-        trip.call.verbs.sort();
-        trip.call.verbs.dedup();
+        let verbs: Vec<_> = same_stop.flat_map(|it| it.demand.verbs.iter().copied()).collect();
+        trigger.demand.verbs.extend(verbs);
+        trigger.demand.verbs.sort();
+        trigger.demand.verbs.dedup();
     }
     // `false` sorts first.
-    trips.sort_by_key(|it| it.call.scope != RedScope::Everything);
-    trips
+    triggers.sort_by_key(|trigger| trigger.demand.scope != RedScope::Everything);
+    triggers
 }

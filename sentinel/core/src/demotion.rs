@@ -1,8 +1,8 @@
-//! The demotion signal: runners report an agent that has too many errors. This file checks such a *reading*, and
-//! turns it into a *trip*, the demand for a RED.
+//! The demotion signal: runners report an agent that has too many errors. This file checks such a report, and
+//! turns it into the trigger of a RED.
 //!
 //! ```text
-//!   reading about an agent ─▶ runner of the evidence rule? · present epoch? ─▶ Trip on that agent, with `demote`
+//!   reading about an agent ─▶ runner of the evidence rule? · present epoch? ─▶ RED on that agent, with `demote`
 //! ```
 //!
 //! Unlike other signals, this one keeps no reading. The demotion itself removes the cause, because the agent's track
@@ -17,15 +17,15 @@ use redlatch_types::mandate::NegativeVerb;
 use redlatch_types::records::{DEMOTION_SIGNAL, RedScope, Text};
 use redlatch_types::{AutonomyEpoch, Digest, Name, SubjectId};
 
-use crate::causes::Trip;
-use crate::signals::Reading;
-use crate::{Officers, RedCall, Signals};
+use crate::causes::RedTrigger;
+use crate::signals::SignalReading;
+use crate::{Officers, RedDemand, Signals};
 
 /// A reading that names an agent.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct AgentReading {
     /// The number of the agent's errors if they are too many, or else 0.
-    pub reading: Reading,
+    pub reading: SignalReading,
     /// The agent.
     pub agent: SubjectId,
     /// The autonomy epoch in which the runner has counted.
@@ -34,7 +34,7 @@ pub struct AgentReading {
 
 /// Why a report with such a reading is refused. None of its readings counts.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum NoDemotion {
+pub enum DemotionRefused {
     /// The configuration lacks the demotion signal, or the reading is of another signal.
     #[error("the sentinel has no signal {0} that names an agent: see docs/operate/sentinel.md#demotion")]
     NoSignal(Name),
@@ -50,23 +50,23 @@ impl AgentReading {
     /// The stop that the reading asks for. `None` if the reading reports no errors, or is from an earlier epoch.
     ///
     /// # Errors
-    /// [`NoDemotion`]. With a reading of 0, a runner learns whether its reports would be accepted.
-    pub fn trip(
+    /// [`DemotionRefused`]. With a reading of 0, a runner learns whether its reports would be accepted.
+    pub fn trigger(
         &self,
         reporter: &SubjectId,
         signals: &Signals,
         in_force: &GovernanceInForce,
         subjects: &Officers,
-    ) -> Result<Option<Trip>, NoDemotion> {
+    ) -> Result<Option<RedTrigger>, DemotionRefused> {
         let name = &self.reading.name;
         let errors = self.reading.highest;
         let agent = &self.agent;
         if !signals.is_demotion(name) {
-            return Err(NoDemotion::NoSignal(name.clone()));
+            return Err(DemotionRefused::NoSignal(name.clone()));
         }
         let rule = in_force.constitution.evidence.as_ref();
         if rule.is_none_or(|it| !it.runners.contains(reporter)) {
-            return Err(NoDemotion::NotListed(reporter.clone()));
+            return Err(DemotionRefused::NotListed(reporter.clone()));
         }
         // A reading from a later epoch than the known one is accepted, because a stop must not wait until the
         // sentinel has read the journal.
@@ -74,14 +74,14 @@ impl AgentReading {
             return Ok(None);
         }
         if !subjects.is_agent(agent) {
-            return Err(NoDemotion::NoAgent(agent.clone()));
+            return Err(DemotionRefused::NoAgent(agent.clone()));
         }
-        Ok(Some(Trip {
+        Ok(Some(RedTrigger {
             cause: cause(agent),
-            // Name no reporter. Otherwise the trip could join another RED of this runner, and that RED would not
+            // Name no reporter. Otherwise the trigger could join another RED of this runner, and that RED would not
             // demote the agent.
             reporter: None,
-            call: RedCall {
+            demand: RedDemand {
                 scope: RedScope::Subject(agent.clone()),
                 verbs: vec![NegativeVerb::Demote],
                 rollback_plan: None,

@@ -10,15 +10,14 @@
 //!                              └── proven events of the journal, and time for retries
 //! ```
 //!
-//! A *freeze* is the journal's leaf that stores an intent. A *beat* is the sentinel's signed sign of life.
 //! The crate `redlatch-sentinel` runs this core as a service.
 //!
 //! This crate keeps two promises. A signed RED is never lost: it is stored before it is
 //! sent, and sent until the journal has recorded it and the end of its stop. The sentinel gives no GREEN
-//! while another party remembers a longer or different outbox ([`outbox::Health`]).
+//! while another party remembers a longer or different outbox ([`outbox::OutboxHealth`]).
 //!
-//! The caller passes each input to a method, which returns the resulting I/O as a list of *effects*. The caller
-//! must carry out the effects in order. If an [`outbox::Effect::Persist`] fails, the process must end before the
+//! The caller passes each input to a method, which returns the resulting I/O as a list of effects. The caller
+//! must carry out the effects in order. If an [`outbox::OutboxEffect::Persist`] fails, the process must end before the
 //! next effect.
 //!
 //! This crate does not send, store, sign verdicts, read a clock or generate random values. It does not
@@ -40,12 +39,12 @@ pub mod rules;
 pub mod signals;
 pub mod verdict;
 
-pub use alarms::Alarms;
+pub use alarms::ForkAlarms;
 pub use beats::BeatCounter;
-pub use causes::Causes;
+pub use causes::RedsByCause;
 pub use officers::Officers;
-pub use outbox::{Health, Outbox};
+pub use outbox::{Outbox, OutboxHealth};
 pub use pulse::Pulses;
-pub use rules::{Assessment, RedCall, Rules};
+pub use rules::{Assessment, JudgeRules, RedDemand};
 pub use signals::Signals;
-pub use verdict::{FreezeFacts, Judge};
+pub use verdict::{FreezeFacts, IntentJudge};

@@ -40,16 +40,16 @@ impl EnrolledOfficer {
     }
 }
 
-/// All known subjects. Only some of them may order a stop: see [`Officers::name_of`].
+/// All known subjects. Only some of them may order a stop: see [`Officers::officer_with_key`].
 #[derive(Debug, Clone, Default)]
 pub struct Officers(BTreeMap<SubjectId, EnrolledOfficer>);
 
 impl Officers {
     /// The subjects of the genesis, updated by the stored ones.
-    pub fn resume(genesis: &[ClientIdentity], kept: Vec<EnrolledOfficer>) -> Officers {
+    pub fn resume(genesis: &[ClientIdentity], stored: Vec<EnrolledOfficer>) -> Officers {
         let founding = genesis.iter().map(|subject| EnrolledOfficer { position: 0, subject: subject.clone() });
         let mut officers = Officers::default();
-        for officer in founding.chain(kept) {
+        for officer in founding.chain(stored) {
             officers.insert_if_later(officer);
         }
         officers
@@ -57,7 +57,7 @@ impl Officers {
 
     /// Applies a proven event. Returns the subject's record if it has changed. The caller must store it before
     /// the next leaf is read.
-    pub fn take(&mut self, proven: &ProvenEvent) -> Option<EnrolledOfficer> {
+    pub fn handle_event(&mut self, proven: &ProvenEvent) -> Option<EnrolledOfficer> {
         let Event::SubjectChanged(subject) = proven.event() else {
             return None;
         };
@@ -84,7 +84,7 @@ impl Officers {
 
     /// Whether this subject is proven to be an agent.
     pub fn is_agent(&self, subject: &SubjectId) -> bool {
-        self.0.get(subject).is_some_and(|it| it.subject.actor_kind == ActorKind::Agent)
+        self.0.get(subject).is_some_and(|known| known.subject.actor_kind == ActorKind::Agent)
     }
 
     /// Whether this subject is proven to be revoked.
@@ -104,7 +104,10 @@ impl Officers {
     }
 
     /// The owner of this key, if the owner may order a stop.
-    pub fn name_of(&self, key: &PublicKey) -> Option<&SubjectId> {
-        self.0.values().find(|it| it.may_order() && it.subject.public_key == *key).map(|it| &it.subject.subject_id)
+    pub fn officer_with_key(&self, key: &PublicKey) -> Option<&SubjectId> {
+        self.0
+            .values()
+            .find(|known| known.may_order() && known.subject.public_key == *key)
+            .map(|it| &it.subject.subject_id)
     }
 }

@@ -5,10 +5,9 @@
 //!   due ─▶ TestPulse ─▶ actuator ─▶ journal ─▶ StopPathProven, proven ─▶ age = now - time of sending
 //! ```
 //!
-//! A pulse has arrived only when its leaf is proven. *State time* is the journal's clock, and
-//! each pulse contains the latest state time that the sentinel knows. Ages are measured with the monotonic
-//! clock of the process that sent the pulse. So this file ignores the pulses of an earlier process, although
-//! the journal accepts them.
+//! A pulse has arrived only when its leaf is proven. Each pulse contains the latest time of the journal's clock
+//! (`state_time`) that the sentinel knows. Ages are measured with the monotonic clock of the process that sent the
+//! pulse. So this file ignores the pulses of an earlier process, although the journal accepts them.
 
 use std::collections::BTreeMap;
 

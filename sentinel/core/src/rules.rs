@@ -5,15 +5,12 @@
 //!   earlier intents                └▶ tripwires ─▶ satisfied · trips (RED)
 //! ```
 //!
-//! The judge in `verdict` calls these rules for each intent. A [`Limit`] can only withhold an intent, and a
-//! [`Tripwire`] can only *trip*, which means that it calls for a RED. So a limit on evidence never stops an agent,
-//! and an intent that trips a tripwire is never merely withheld. An empty list of allowed resources allows nothing,
-//! and a tripwire without conditions never trips.
+//! The judge in `verdict` calls these rules for each intent. An [`IntentLimit`] can only withhold an intent, and a
+//! [`Tripwire`] can only demand a RED. So a limit on evidence never stops an agent, and an intent that trips a tripwire
+//! is never merely withheld. An empty list of allowed resources allows nothing, and a tripwire without conditions never
+//! trips.
 //!
-//! A subject *freezes* an intent when it has the journal store the intent. A *case* here is one intent, with
-//! everything that the rules need to judge it.
-//!
-//! Rules read no clock. Every time is *state time*, the journal's clock, and comes from a proof.
+//! Rules read no clock. Every time comes from a proof, and is a time of the journal's clock (state time).
 //! Rules remember nothing. The caller passes the earlier intents as [`EarlierIntents`].
 
 use std::collections::BTreeSet;
@@ -27,10 +24,10 @@ use crate::outbox::RedRequest;
 
 /// The rules of one sentinel, from its configuration file.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Rules {
+pub struct JudgeRules {
     /// Rules that can only withhold.
-    pub limits: Vec<Limit>,
-    /// Rules that can only call RED.
+    pub limits: Vec<IntentLimit>,
+    /// Rules that can only demand a RED.
     pub tripwires: Vec<Tripwire>,
     /// Highest allowed age of the proof that an intent was frozen, in milliseconds. The age is measured at the
     /// highest state time that the sentinel knows.
@@ -39,10 +36,10 @@ pub struct Rules {
 
 /// A rule that withholds.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Limit {
+pub enum IntentLimit {
     /// The resource must be in one of these.
     Allowed(Vec<ResourceScope>),
-    /// Like [`Limit::Allowed`], but also allows the repositories that persons have added.
+    /// Like [`IntentLimit::Allowed`], but also allows the repositories that persons have added.
     AllowedOrAdded(AllowedOrAdded),
     /// The resource must be in none of these.
     Forbidden(Vec<ResourceScope>),
@@ -78,23 +75,23 @@ impl AllowedOrAdded {
     ///
     /// If that realm is not known to be added, there is no verdict. The proof of its addition may still wait for
     /// witnesses, and a WITHHELD would be final.
-    fn judge(&self, case: &Case<'_>) -> Finding {
-        let finding_by_scopes = Limit::Allowed(self.scopes.clone()).judge(case);
-        let payload = &case.intent.payload;
+    fn judge(&self, input: &RuleInput<'_>) -> RuleFinding {
+        let finding_by_scopes = IntentLimit::Allowed(self.scopes.clone()).judge(input);
+        let payload = &input.intent.payload;
         let resource = payload.resource();
-        if payload.land().is_none() && payload.call().is_none() && case.intent.promoted_manifest().is_none() {
+        if payload.land().is_none() && payload.call().is_none() && input.intent.promoted_manifest().is_none() {
             return finding_by_scopes;
         }
-        let allows = |it: &Text| !it.as_str().is_empty() && resource.path().starts_with(it.as_str());
+        let allows = |prefix: &Text| !prefix.as_str().is_empty() && resource.path().starts_with(prefix.as_str());
         let is_added = self.repositories.iter().any(|it| it.as_str() == resource.realm());
-        let is_named = self.scopes.iter().any(|it| it.repository.as_str() == resource.realm());
+        let is_named = self.scopes.iter().any(|scope| scope.repository.as_str() == resource.realm());
         if !self.ref_prefixes.iter().any(allows) || is_named {
             return finding_by_scopes;
         }
         if is_added {
-            finding("allowed-resources", Outcome::Satisfied, "persons have added it")
+            finding("allowed-resources", RuleOutcome::Satisfied, "persons have added it")
         } else {
-            finding("allowed-resources", Outcome::CannotJudge, "the repository is not known to be added")
+            finding("allowed-resources", RuleOutcome::CannotJudge, "the repository is not known to be added")
         }
     }
 }
@@ -108,23 +105,23 @@ pub struct Quota {
     pub window_ms: u64,
 }
 
-/// A forbidden combination of conditions. It calls RED.
+/// A forbidden combination of conditions. It demands a RED.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Tripwire {
     /// Its name in findings.
     pub name: Name,
     /// The conditions. All of them must hold.
-    pub when: Vec<Condition>,
+    pub when: Vec<TripCondition>,
     /// The scope to stop.
     pub scope: TripScope,
-    /// What the stop does besides freezing the scope and raising the autonomy epoch (*fencing*).
+    /// What the stop does besides stopping the scope and raising the autonomy epoch.
     /// [`NegativeVerb::Rollback`] uses the rollback plan that the intent contains.
     pub verbs: Vec<NegativeVerb>,
 }
 
 /// One condition of a tripwire.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Condition {
+pub enum TripCondition {
     /// The intent's resource is in this scope.
     Resource(ResourceScope),
     /// The action has this class.
@@ -176,7 +173,7 @@ pub struct EarlierIntents {
 
 /// Everything that is known when an intent is judged.
 #[derive(Debug, Clone, Copy)]
-pub struct Case<'a> {
+pub struct RuleInput<'a> {
     /// The frozen intent.
     pub intent: &'a Intent,
     /// State time of the freeze.
@@ -198,7 +195,7 @@ pub struct Case<'a> {
 
 /// The result of one rule.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Outcome {
+pub enum RuleOutcome {
     /// The rule has no objection.
     Satisfied,
     /// Information is missing or old. No verdict is possible.
@@ -211,21 +208,21 @@ pub enum Outcome {
 
 /// The finding of one rule.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Finding {
+pub struct RuleFinding {
     /// The rule's name.
     pub rule: Name,
     /// The result.
-    pub outcome: Outcome,
+    pub outcome: RuleOutcome,
     /// The reason, for people.
     pub text: Text,
 }
 
 /// A RED to be raised.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct RedCall {
+pub struct RedDemand {
     /// The scope to stop.
     pub scope: RedScope,
-    /// Verbs in addition to freeze and fence, in ascending order.
+    /// What the stop does besides stopping the scope and raising the autonomy epoch, in ascending order.
     pub verbs: Vec<NegativeVerb>,
     /// If a rollback is requested, the digest of the rollback plan that the intent contains.
     pub rollback_plan: Option<Digest>,
@@ -237,7 +234,7 @@ pub struct RedCall {
     pub reason: Text,
 }
 
-impl RedCall {
+impl RedDemand {
     /// The request for the outbox. The caller generates the id and passes the state time.
     pub fn into_request(self, verdict_id: Digest, issued_at: u64) -> RedRequest {
         RedRequest {
@@ -263,39 +260,39 @@ pub enum Conclusion {
     /// At least one limit withholds, and no tripwire trips.
     Withheld(Text),
     /// At least one tripwire trips.
-    Red(Vec<RedCall>),
+    Red(Vec<RedDemand>),
 }
 
 /// All findings and the conclusion.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Assessment {
     /// One finding per rule, in the order of the configuration.
-    pub findings: Vec<Finding>,
+    pub findings: Vec<RuleFinding>,
     /// The conclusion.
     pub conclusion: Conclusion,
 }
 
-impl Rules {
-    /// Checks `case` against every rule.
-    pub fn assess(&self, case: &Case<'_>) -> Assessment {
-        let mut findings = vec![self.proof_is_fresh(case), is_current(case)];
-        findings.extend(self.limits.iter().map(|limit| limit.judge(case)));
-        let mut calls = Vec::new();
-        for wire in &self.tripwires {
-            let tripped = wire.trips(case);
-            findings.push(wire.finding(tripped));
+impl JudgeRules {
+    /// Checks an intent against every rule.
+    pub fn assess(&self, input: &RuleInput<'_>) -> Assessment {
+        let mut findings = vec![self.proof_age_finding(input), epochs_finding(input)];
+        findings.extend(self.limits.iter().map(|limit| limit.judge(input)));
+        let mut demands = Vec::new();
+        for tripwire in &self.tripwires {
+            let tripped = tripwire.trips(input);
+            findings.push(tripwire.finding(tripped));
             if tripped {
-                calls.push(wire.call(case.intent));
+                demands.push(tripwire.demand(input.intent));
             }
         }
-        let conclusion = conclude(&findings, calls);
+        let conclusion = conclude(&findings, demands);
         Assessment { findings, conclusion }
     }
 
     /// Sets the repositories that persons are proven to have added.
     pub fn set_repositories(&mut self, repositories: &BTreeSet<Name>) {
         for limit in &mut self.limits {
-            if let Limit::AllowedOrAdded(allowed) = limit {
+            if let IntentLimit::AllowedOrAdded(allowed) = limit {
                 allowed.repositories.clone_from(repositories);
             }
         }
@@ -303,41 +300,41 @@ impl Rules {
 
     /// Checks the age of the freeze proof. For an old proof there is no verdict. A WITHHELD would
     /// be final, and the old proof is not a fault of the intent.
-    fn proof_is_fresh(&self, case: &Case<'_>) -> Finding {
-        let age = case.now.saturating_sub(case.proven_at);
+    fn proof_age_finding(&self, input: &RuleInput<'_>) -> RuleFinding {
+        let age = input.now.saturating_sub(input.proven_at);
         let bound = self.proof_age_ms_max;
         if age > bound {
             let text = format!("the freeze proof is {age} ms old, at most {bound} are allowed");
-            return finding("freeze-proof", Outcome::CannotJudge, &text);
+            return finding("freeze-proof", RuleOutcome::CannotJudge, &text);
         }
-        if case.frozen_at > case.proven_at {
+        if input.frozen_at > input.proven_at {
             let text = "the proof is older than the freeze";
-            return finding("freeze-proof", Outcome::CannotJudge, text);
+            return finding("freeze-proof", RuleOutcome::CannotJudge, text);
         }
-        finding("freeze-proof", Outcome::Satisfied, "fresh")
+        finding("freeze-proof", RuleOutcome::Satisfied, "fresh")
     }
 }
 
 /// Adds a finding that does not come from the configured rules. It can only make the conclusion
 /// stricter.
-pub(crate) fn add_finding(conclusion: Conclusion, extra_finding: &Finding) -> Conclusion {
+pub(crate) fn add_finding(conclusion: Conclusion, extra_finding: &RuleFinding) -> Conclusion {
     match (conclusion, extra_finding.outcome) {
-        (Conclusion::Green | Conclusion::CannotJudge(_), Outcome::Withholds | Outcome::Trips) => {
+        (Conclusion::Green | Conclusion::CannotJudge(_), RuleOutcome::Withholds | RuleOutcome::Trips) => {
             Conclusion::Withheld(extra_finding.text.clone())
         }
-        (Conclusion::Green, Outcome::CannotJudge) => Conclusion::CannotJudge(extra_finding.text.clone()),
+        (Conclusion::Green, RuleOutcome::CannotJudge) => Conclusion::CannotJudge(extra_finding.text.clone()),
         (conclusion, _) => conclusion,
     }
 }
 
 /// Combines the findings. A RED outweighs a WITHHELD, and a WITHHELD outweighs a missing verdict.
-fn conclude(findings: &[Finding], calls: Vec<RedCall>) -> Conclusion {
-    let first = |outcome| findings.iter().find(|f| f.outcome == outcome);
-    if !calls.is_empty() {
-        Conclusion::Red(calls)
-    } else if let Some(finding) = first(Outcome::Withholds) {
+fn conclude(findings: &[RuleFinding], demands: Vec<RedDemand>) -> Conclusion {
+    let first = |outcome| findings.iter().find(|it| it.outcome == outcome);
+    if !demands.is_empty() {
+        Conclusion::Red(demands)
+    } else if let Some(finding) = first(RuleOutcome::Withholds) {
         Conclusion::Withheld(finding.text.clone())
-    } else if let Some(finding) = first(Outcome::CannotJudge) {
+    } else if let Some(finding) = first(RuleOutcome::CannotJudge) {
         Conclusion::CannotJudge(finding.text.clone())
     } else {
         Conclusion::Green
@@ -345,146 +342,148 @@ fn conclude(findings: &[Finding], calls: Vec<RedCall>) -> Conclusion {
 }
 
 /// Whether the intent can never be carried out, because it has expired or its epoch has ended.
-fn is_over(case: &Case<'_>) -> bool {
-    let intent = case.intent;
-    let epochs = case.epochs;
-    case.now >= intent.expires_at
+fn has_intent_ended(input: &RuleInput<'_>) -> bool {
+    let intent = input.intent;
+    let epochs = input.epochs;
+    input.now >= intent.expires_at
         || intent.constitution_epoch < epochs.constitution
         || intent.autonomy_epoch < epochs.autonomy
 }
 
 /// Whether the intent can still be carried out under the epochs in force.
-fn is_current(case: &Case<'_>) -> Finding {
-    let intent = case.intent;
-    let in_force = case.epochs;
+fn epochs_finding(input: &RuleInput<'_>) -> RuleFinding {
+    let intent = input.intent;
+    let in_force = input.epochs;
     let named = Epochs { constitution: intent.constitution_epoch, autonomy: intent.autonomy_epoch };
     let has_ended = named.constitution < in_force.constitution || named.autonomy < in_force.autonomy;
-    let (outcome, text) = if case.now >= intent.expires_at {
-        (Outcome::Withholds, "the intent has expired")
+    let (outcome, text) = if input.now >= intent.expires_at {
+        (RuleOutcome::Withholds, "the intent has expired")
     } else if has_ended {
-        (Outcome::Withholds, "frozen under an epoch that has ended")
+        (RuleOutcome::Withholds, "frozen under an epoch that has ended")
     } else if named != in_force {
-        (Outcome::CannotJudge, "frozen under an epoch that the sentinel does not know yet")
+        (RuleOutcome::CannotJudge, "frozen under an epoch that the sentinel does not know yet")
     } else {
-        (Outcome::Satisfied, "current")
+        (RuleOutcome::Satisfied, "current")
     };
     finding("epochs", outcome, text)
 }
 
-impl Limit {
-    fn judge(&self, case: &Case<'_>) -> Finding {
-        let intent = case.intent;
+impl IntentLimit {
+    fn judge(&self, input: &RuleInput<'_>) -> RuleFinding {
+        let intent = input.intent;
         let (rule, objection) = match self {
-            Limit::Allowed(scopes) => {
-                let is_allowed = |it: ResourceRef| scopes.iter().any(|s| it.covered_by(s));
+            IntentLimit::Allowed(scopes) => {
+                let is_allowed = |resource: ResourceRef| scopes.iter().any(|scope| resource.covered_by(scope));
                 let inside = resources(intent).all(is_allowed);
                 let text = || format!("{} is not in an allowed resource", describe(intent));
                 ("allowed-resources", (!inside).then(text))
             }
-            Limit::AllowedOrAdded(allowed) => return allowed.judge(case),
-            Limit::Forbidden(scopes) => {
-                let inside = scopes.iter().any(|s| is_in(s, intent));
+            IntentLimit::AllowedOrAdded(allowed) => return allowed.judge(input),
+            IntentLimit::Forbidden(scopes) => {
+                let inside = scopes.iter().any(|scope| touches(scope, intent));
                 let text = || format!("{} is in a forbidden resource", describe(intent));
                 ("forbidden-resources", inside.then(text))
             }
-            Limit::Evidence(at_least) => ("evidence", evidence_missing(case, *at_least)),
-            Limit::NamedEvidence(at_least) => ("evidence", evidence_unnamed(case, *at_least)),
-            Limit::Rate(quota) => ("rate", quota.exceeded("frozen", &case.earlier_intents.judged, case)),
-            Limit::Budget(quota) => {
-                let text = quota.exceeded("given GREEN", &case.earlier_intents.green, case);
+            IntentLimit::Evidence(at_least) => ("evidence", evidence_missing(input, *at_least)),
+            IntentLimit::NamedEvidence(at_least) => ("evidence", evidence_unnamed(input, *at_least)),
+            IntentLimit::Rate(quota) => {
+                ("rate", quota.objection_if_exceeded("frozen", &input.earlier_intents.judged, input))
+            }
+            IntentLimit::Budget(quota) => {
+                let text = quota.objection_if_exceeded("given GREEN", &input.earlier_intents.green, input);
                 ("budget", text)
             }
-            Limit::Risk(highest) => {
+            IntentLimit::Risk(highest) => {
                 let text = || format!("risk {} is above {highest}", intent.risk);
                 ("risk", (intent.risk > *highest).then(text))
             }
         };
         match objection {
-            Some(text) => finding(rule, Outcome::Withholds, &text),
-            None => finding(rule, Outcome::Satisfied, "within bounds"),
+            Some(text) => finding(rule, RuleOutcome::Withholds, &text),
+            None => finding(rule, RuleOutcome::Satisfied, "within bounds"),
         }
     }
 }
 
 /// The objection if the intent names too little evidence, or names evidence that the sentinel does not hold.
-fn evidence_missing(case: &Case<'_>, at_least: usize) -> Option<String> {
-    evidence_unnamed(case, at_least).or_else(|| {
-        let mut named = case.intent.evidence.iter();
-        let missing = named.find(|d| !case.evidence_held.contains(d))?;
+fn evidence_missing(input: &RuleInput<'_>, at_least: usize) -> Option<String> {
+    evidence_unnamed(input, at_least).or_else(|| {
+        let mut named = input.intent.evidence.iter();
+        let missing = named.find(|it| !input.evidence_held.contains(it))?;
         Some(format!("evidence {missing} is not held"))
     })
 }
 
 /// The objection if the intent names fewer than `at_least` different pieces of evidence.
-fn evidence_unnamed(case: &Case<'_>, at_least: usize) -> Option<String> {
-    let named: BTreeSet<_> = case.intent.evidence.iter().collect();
+fn evidence_unnamed(input: &RuleInput<'_>, at_least: usize) -> Option<String> {
+    let named: BTreeSet<_> = input.intent.evidence.iter().collect();
     let found = named.len();
     (found < at_least).then(|| format!("{found} pieces of evidence, {at_least} are needed"))
 }
 
 impl Quota {
     /// Whether the judged intent exceeds the quota, together with the intents frozen at the times in `earlier`.
-    fn is_exceeded(&self, earlier: &[u64], case: &Case<'_>) -> bool {
+    fn is_exceeded(&self, earlier: &[u64], input: &RuleInput<'_>) -> bool {
         let window = self.window_ms.min(INTENT_TTL_MS_MAX);
-        let start = case.window_end.saturating_sub(window);
-        let all = earlier.iter().chain([&case.frozen_at]);
+        let start = input.window_end.saturating_sub(window);
+        let all = earlier.iter().chain([&input.frozen_at]);
         // An intent that was frozen at the end of the window counts even if the window has length 0.
-        let within = all.filter(|at| **at > start || **at == case.window_end);
+        let within = all.filter(|at| **at > start || **at == input.window_end);
         within.count() > self.intents_max
     }
 
     /// The objection if the quota is exceeded.
-    fn exceeded(&self, what: &str, earlier: &[u64], case: &Case<'_>) -> Option<String> {
-        let subject = &case.intent.proposer_subject_id;
+    fn objection_if_exceeded(&self, what: &str, earlier: &[u64], input: &RuleInput<'_>) -> Option<String> {
+        let subject = &input.intent.proposer_subject_id;
         let Quota { intents_max, window_ms } = self;
-        self.is_exceeded(earlier, case)
+        self.is_exceeded(earlier, input)
             .then(|| format!("{subject} has more than {intents_max} intents {what} in {window_ms} ms"))
     }
 }
 
 impl Tripwire {
-    fn trips(&self, case: &Case<'_>) -> bool {
-        !self.when.is_empty() && self.when.iter().all(|condition| condition.holds(case))
+    fn trips(&self, input: &RuleInput<'_>) -> bool {
+        !self.when.is_empty() && self.when.iter().all(|condition| condition.holds(input))
     }
 
     /// Whether the tripwire still trips for the same intent now. A tripwire with a quota trips as long as
     /// that quota is exceeded in the present window. A tripwire without a quota stops tripping when the intent
     /// has expired, or its epoch has ended.
-    pub(crate) fn still_trips(&self, case: &Case<'_>) -> bool {
+    pub(crate) fn still_trips(&self, input: &RuleInput<'_>) -> bool {
         let has_quota = self.windows().next().is_some();
-        (has_quota || !is_over(case)) && self.trips(case)
+        (has_quota || !has_intent_ended(input)) && self.trips(input)
     }
 
     /// The windows of this tripwire's quotas.
     pub(crate) fn windows(&self) -> impl Iterator<Item = u64> {
-        self.when.iter().filter_map(|c| match c {
-            Condition::MoreThan(quota) => Some(quota.window_ms),
-            Condition::Resource(..)
-            | Condition::Action(..)
-            | Condition::RiskAtLeast(..)
-            | Condition::TierAtLeast(..)
-            | Condition::Involves(..)
-            | Condition::WithoutEvidence => None,
+        self.when.iter().filter_map(|condition| match condition {
+            TripCondition::MoreThan(quota) => Some(quota.window_ms),
+            TripCondition::Resource(..)
+            | TripCondition::Action(..)
+            | TripCondition::RiskAtLeast(..)
+            | TripCondition::TierAtLeast(..)
+            | TripCondition::Involves(..)
+            | TripCondition::WithoutEvidence => None,
         })
     }
 
-    fn finding(&self, tripped: bool) -> Finding {
+    fn finding(&self, tripped: bool) -> RuleFinding {
         let (outcome, text) = if tripped {
-            (Outcome::Trips, "the forbidden combination is present")
+            (RuleOutcome::Trips, "the forbidden combination is present")
         } else {
-            (Outcome::Satisfied, "not met")
+            (RuleOutcome::Satisfied, "not met")
         };
-        Finding { rule: self.name.clone(), outcome, text: Text::lossy(text) }
+        RuleFinding { rule: self.name.clone(), outcome, text: Text::lossy(text) }
     }
 
-    /// The RED that this tripwire calls for an intent.
-    pub(crate) fn call(&self, intent: &Intent) -> RedCall {
+    /// The RED that this tripwire demands for an intent.
+    pub(crate) fn demand(&self, intent: &Intent) -> RedDemand {
         let mut verbs = self.verbs.clone();
         verbs.sort();
         verbs.dedup();
         let rollback = verbs.contains(&NegativeVerb::Rollback);
         let names_intent = rollback || self.scope == TripScope::Intent;
-        RedCall {
+        RedDemand {
             scope: self.scope.of(intent),
             source: names_intent.then(|| intent.digest()),
             rollback_plan: rollback.then(|| intent.rollback.digest(&intent.payload)),
@@ -495,17 +494,17 @@ impl Tripwire {
     }
 }
 
-impl Condition {
-    fn holds(&self, case: &Case<'_>) -> bool {
-        let intent = case.intent;
+impl TripCondition {
+    fn holds(&self, input: &RuleInput<'_>) -> bool {
+        let intent = input.intent;
         match self {
-            Condition::Resource(scope) => is_in(scope, intent),
-            Condition::Action(class) => intent.classes().any(|it| it == *class),
-            Condition::RiskAtLeast(risk) => intent.risk >= *risk,
-            Condition::TierAtLeast(tier) => intent.tier >= *tier,
-            Condition::Involves(subject) => intent.involves(subject),
-            Condition::WithoutEvidence => intent.evidence.is_empty(),
-            Condition::MoreThan(quota) => quota.is_exceeded(&case.earlier_intents.judged, case),
+            TripCondition::Resource(scope) => touches(scope, intent),
+            TripCondition::Action(class) => intent.classes().any(|it| it == *class),
+            TripCondition::RiskAtLeast(risk) => intent.risk >= *risk,
+            TripCondition::TierAtLeast(tier) => intent.tier >= *tier,
+            TripCondition::Involves(subject) => intent.involves(subject),
+            TripCondition::WithoutEvidence => intent.evidence.is_empty(),
+            TripCondition::MoreThan(quota) => quota.is_exceeded(&input.earlier_intents.judged, input),
         }
     }
 }
@@ -524,12 +523,11 @@ impl TripScope {
 }
 
 /// Whether any of the intent's `resources` is in `scope`. A scope with an empty prefix matches nothing.
-fn is_in(scope: &ResourceScope, intent: &Intent) -> bool {
+fn touches(scope: &ResourceScope, intent: &Intent) -> bool {
     resources(intent).any(|it| it.covered_by(scope))
 }
 
-/// The resources of the action and of its *parts*, the actions that it bundles. For example, an admission can
-/// bundle a new key and a grant.
+/// The resources of the action and of the actions that it bundles, as an admission bundles a key and a grant.
 fn resources(intent: &Intent) -> impl Iterator<Item = ResourceRef> {
     let parts = intent.payload.parts().into_iter().map(|it| it.resource());
     std::iter::once(intent.payload.resource()).chain(parts)
@@ -541,8 +539,8 @@ fn describe(intent: &Intent) -> String {
     format!("{} on {} in {}", intent.action, resource.path(), resource.realm())
 }
 
-pub(crate) fn finding(rule: &str, outcome: Outcome, text: &str) -> Finding {
-    Finding {
+pub(crate) fn finding(rule: &str, outcome: RuleOutcome, text: &str) -> RuleFinding {
+    RuleFinding {
         rule: Name::new(rule).expect("the names of built-in rules must be valid"),
         outcome,
         text: Text::lossy(text),

@@ -1,14 +1,13 @@
 //! Signals: measured values of the running system that the sentinel watches, besides intents.
 //!
 //! ```text
-//!   readings (reporter, or the sentinel itself) ─▶ in bounds · out of bounds ──▶ Trip, at once
-//!   no reading for too long ─────────────────────▶ stale ──▶ no verdict in its scope, or Trip
+//!   readings (reporter, or the sentinel itself) ─▶ in bounds · out of bounds ──▶ RED, at once
+//!   no reading for too long ─────────────────────▶ stale ──▶ no verdict in its scope, or RED
 //! ```
 //!
-//! A *trip* is the demand for a RED. A reading has the lowest and the highest value since the last reading, so a
-//! short peak between two reports still trips. The RED stays in force even if the value returns to
-//! its bounds. Before a reset the value is checked again. A heartbeat is a signal without bounds
-//! that must not become stale.
+//! A reading has the lowest and the highest value since the last reading, so a short peak between two reports still
+//! triggers a RED. The RED stays in force even if the value returns to its bounds. Before a reset the value is checked
+//! again. A heartbeat is a signal without bounds that must not become stale.
 //!
 //! Times come from the sentinel's monotonic clock. The caller must check who reports.
 
@@ -18,8 +17,8 @@ use redlatch_types::mandate::{NegativeVerb, covers};
 use redlatch_types::records::{DEMOTION_SIGNAL, Intent, RedScope, Text};
 use redlatch_types::{Name, SubjectId};
 
-use crate::causes::{Trip, merge_trips};
-use crate::rules::{Finding, Outcome, RedCall};
+use crate::causes::{RedTrigger, merge_triggers};
+use crate::rules::{RedDemand, RuleFinding, RuleOutcome};
 
 /// What happens when a signal becomes stale.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -28,7 +27,7 @@ pub enum WhenSilent {
     Ignore,
     /// Intents in its scope get no verdict.
     CannotJudge,
-    /// Intents in its scope get no verdict, and the sentinel calls RED.
+    /// Intents in its scope get no verdict, and the sentinel raises a RED.
     Stop,
 }
 
@@ -49,13 +48,13 @@ pub struct Signal {
     pub when_silent: WhenSilent,
     /// The scope to stop.
     pub scope: RedScope,
-    /// What the stop does besides freezing the scope and raising the autonomy epoch.
+    /// What the stop does besides stopping the scope and raising the autonomy epoch.
     pub verbs: Vec<NegativeVerb>,
 }
 
 /// The range of a value since the last reading.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Reading {
+pub struct SignalReading {
     /// The signal's name.
     pub name: Name,
     /// The lowest value.
@@ -77,89 +76,95 @@ pub enum ReportRefused {
 
 /// A signal with its last reading.
 #[derive(Debug, Clone)]
-struct Watched {
+struct WatchedSignal {
     signal: Signal,
     /// When it was last read. Before the first reading, when the sentinel started.
     read_at: u64,
-    last_reading: Option<Reading>,
-    /// When a reading was last out of bounds, and the trip that followed.
-    last_trip: Option<(u64, Trip)>,
+    last_reading: Option<SignalReading>,
+    last_out_of_bounds: Option<OutOfBounds>,
+}
+
+/// A reading that was out of bounds.
+#[derive(Debug, Clone)]
+struct OutOfBounds {
+    read_at: u64,
+    trigger: RedTrigger,
 }
 
 /// All signals, each with its last reading.
 #[derive(Debug, Clone, Default)]
-pub struct Signals(BTreeMap<Name, Watched>);
+pub struct Signals(BTreeMap<Name, WatchedSignal>);
 
 impl Signals {
     /// Watches these signals from `now` on. If two have the same name, the later one counts.
     pub fn new(signals: impl IntoIterator<Item = Signal>, now: u64) -> Signals {
         let watched = |signal: Signal| {
-            let watched = Watched { signal, read_at: now, last_reading: None, last_trip: None };
+            let watched = WatchedSignal { signal, read_at: now, last_reading: None, last_out_of_bounds: None };
             (watched.signal.name.clone(), watched)
         };
         Signals(signals.into_iter().map(watched).collect())
     }
 
     /// Records the readings of `reporter`. `None` means that the sentinel has measured them itself. Returns a
-    /// trip for each reading that is out of bounds.
+    /// trigger for each reading that is out of bounds.
     ///
     /// # Errors
     /// [`ReportRefused`] if a reading is invalid, or belongs to another reporter.
     pub fn handle_readings(
         &mut self,
         reporter: Option<&SubjectId>,
-        readings: &[Reading],
+        readings: &[SignalReading],
         now: u64,
-    ) -> Result<Vec<Trip>, ReportRefused> {
+    ) -> Result<Vec<RedTrigger>, ReportRefused> {
         for reading in readings {
             let known = self.0.get(&reading.name);
-            if known.is_none_or(|it| it.signal.reporter.as_ref() != reporter) {
+            if known.is_none_or(|watched| watched.signal.reporter.as_ref() != reporter) {
                 return Err(ReportRefused::NotReportedByCaller(reading.name.clone()));
             }
             if reading.lowest > reading.highest {
                 return Err(ReportRefused::InvalidRange(reading.name.clone()));
             }
         }
-        let mut trips = Vec::new();
+        let mut triggers = Vec::new();
         for reading in readings {
             if let Some(watched) = self.0.get_mut(&reading.name) {
                 watched.read_at = now;
                 watched.last_reading = Some(reading.clone());
-                if let Some(trip) = watched.out_of_bounds() {
-                    watched.last_trip = Some((now, trip.clone()));
-                    trips.push(trip);
+                if let Some(trigger) = watched.bounds_trigger() {
+                    watched.last_out_of_bounds = Some(OutOfBounds { read_at: now, trigger: trigger.clone() });
+                    triggers.push(trigger);
                 }
             }
         }
-        Ok(merge_trips(trips))
+        Ok(merge_triggers(triggers))
     }
 
     /// Whether `name` is the [demotion signal](crate::demotion), and that signal is configured. If the configuration
     /// gives it a reporter, it is an ordinary signal, and this returns `false`.
     pub fn is_demotion(&self, name: &Name) -> bool {
-        name.as_str() == DEMOTION_SIGNAL && self.own().any(|it| it == name)
+        name.as_str() == DEMOTION_SIGNAL && self.without_reporter().any(|it| it == name)
     }
 
     /// Names of the signals without a configured reporter.
-    pub fn own(&self) -> impl Iterator<Item = &Name> {
+    pub fn without_reporter(&self) -> impl Iterator<Item = &Name> {
         let own = self.0.values().filter(|it| it.signal.reporter.is_none());
         own.map(|it| &it.signal.name)
     }
 
-    /// Returns a trip for each signal whose last reading is out of bounds, and for each stale signal with
+    /// Returns a trigger for each signal whose last reading is out of bounds, and for each stale signal with
     /// `WhenSilent::Stop`.
-    pub fn tripping(&self, now: u64) -> Vec<Trip> {
+    pub fn active_triggers(&self, now: u64) -> Vec<RedTrigger> {
         let all = self.0.values();
-        let trips = all.filter_map(|it| it.out_of_bounds().or_else(|| it.stale(now)));
-        merge_trips(trips.collect())
+        let triggers = all.filter_map(|watched| watched.bounds_trigger().or_else(|| watched.silence_trigger(now)));
+        merge_triggers(triggers.collect())
     }
 
-    /// Returns the last trip of each signal that was out of bounds at `since` or later, even if the signal is
+    /// Returns the last trigger of each signal that was out of bounds at `since` or later, even if the signal is
     /// within its bounds again.
-    pub fn tripped_since(&self, since: u64) -> Vec<Trip> {
-        let last_trips = self.0.values().filter_map(|it| it.last_trip.as_ref());
-        let later = last_trips.filter(|(at, _)| *at >= since);
-        merge_trips(later.map(|(_, trip)| trip.clone()).collect())
+    pub fn triggers_since(&self, since: u64) -> Vec<RedTrigger> {
+        let out_of_bounds_readings = self.0.values().filter_map(|it| it.last_out_of_bounds.as_ref());
+        let later = out_of_bounds_readings.filter(|it| it.read_at >= since);
+        merge_triggers(later.map(|it| it.trigger.clone()).collect())
     }
 
     /// Signals without a reading since the sentinel started. It is unknown whether they are within bounds.
@@ -169,29 +174,29 @@ impl Signals {
     }
 
     /// Findings for the stale signals whose scope covers the intent.
-    pub fn stale_over(&self, intent: &Intent, now: u64) -> Vec<Finding> {
-        let stale = self.0.values().filter(|it| {
-            it.signal.when_silent != WhenSilent::Ignore
-                && it.age(now) > it.signal.silent_ms
-                && covers(&it.signal.scope, intent)
+    pub fn stale_findings(&self, intent: &Intent, now: u64) -> Vec<RuleFinding> {
+        let stale = self.0.values().filter(|watched| {
+            watched.signal.when_silent != WhenSilent::Ignore
+                && watched.age(now) > watched.signal.silent_ms
+                && covers(&watched.signal.scope, intent)
         });
         stale
-            .map(|it| Finding {
-                rule: it.signal.name.clone(),
-                outcome: Outcome::CannotJudge,
-                text: it.describe_silence(now),
+            .map(|watched| RuleFinding {
+                rule: watched.signal.name.clone(),
+                outcome: RuleOutcome::CannotJudge,
+                text: watched.describe_silence(now),
             })
             .collect()
     }
 }
 
-impl Watched {
+impl WatchedSignal {
     fn age(&self, now: u64) -> u64 {
         now.saturating_sub(self.read_at)
     }
 
-    /// The trip if the last reading is out of bounds.
-    fn out_of_bounds(&self) -> Option<Trip> {
+    /// The trigger if the last reading is out of bounds.
+    fn bounds_trigger(&self) -> Option<RedTrigger> {
         let signal = &self.signal;
         let last = self.last_reading.as_ref()?;
         let low = signal.at_least.filter(|bound| last.lowest < *bound);
@@ -201,14 +206,14 @@ impl Watched {
             (None, Some(bound)) => format!("was {}, at most {bound} is allowed", last.highest),
             (None, None) => return None,
         };
-        Some(self.trip(&text))
+        Some(self.trigger(&text))
     }
 
-    /// Returns a trip if the signal is stale and has `WhenSilent::Stop`.
-    fn stale(&self, now: u64) -> Option<Trip> {
-        let calls_red = self.signal.when_silent == WhenSilent::Stop;
-        let trips = calls_red && self.age(now) > self.signal.silent_ms;
-        trips.then(|| self.trip(self.describe_silence(now).as_str()))
+    /// Returns a trigger if the signal is stale and has `WhenSilent::Stop`.
+    fn silence_trigger(&self, now: u64) -> Option<RedTrigger> {
+        let raises_red = self.signal.when_silent == WhenSilent::Stop;
+        let is_stale = self.age(now) > self.signal.silent_ms;
+        (raises_red && is_stale).then(|| self.trigger(self.describe_silence(now).as_str()))
     }
 
     fn describe_silence(&self, now: u64) -> Text {
@@ -217,15 +222,15 @@ impl Watched {
         Text::lossy(&format!("was not read for {age} ms, {bound} ms are allowed"))
     }
 
-    fn trip(&self, text: &str) -> Trip {
+    fn trigger(&self, text: &str) -> RedTrigger {
         let signal = &self.signal;
         let mut verbs = signal.verbs.clone();
         verbs.sort();
         verbs.dedup();
-        Trip {
+        RedTrigger {
             cause: signal.name.clone(),
             reporter: signal.reporter.clone(),
-            call: RedCall {
+            demand: RedDemand {
                 scope: signal.scope.clone(),
                 verbs,
                 rollback_plan: None,

@@ -1,27 +1,22 @@
-//! The judge: answers a proven freeze with GREEN, WITHHELD, a RED or no verdict.
-//!
-//! A *freeze* is the journal's leaf that stores the bytes of an intent. From then on the sentinel
-//! and the verifiers judge exactly these bytes. *State time* is the journal's clock. To *state* a verdict is
-//! to sign it and answer with it. A RED *stands* until it is reset. The outbox is *sound* if it has room, and
-//! the parties that remember it have confirmed it.
+//! The judge: answers a frozen intent with GREEN, WITHHELD, a RED or no verdict. The sentinel and the verifiers judge
+//! exactly the bytes that the journal is proven to have stored.
 //!
 //! ```text
-//!   handle_intent ─▶ remembered? ─▶ rules ─▶ Persist(judgement) ─▶ State(verdict to be signed)
+//!   handle_intent ─▶ remembered? ─▶ rules ─▶ Persist(judgement) ─▶ Sign(verdict)
 //!                                       ├──▶ Raise(RED) ─▶ Persist(judgement)
-//!                                       └──▶ Silent(why): nothing is signed, and the caller may ask again
+//!                                       └──▶ NoVerdict(why): nothing is signed, and the caller may ask again
 //! ```
 //!
 //! - A WITHHELD is final for this intent and the evidence held. With more evidence the intent may
 //!   be judged again.
-//! - The judge may state another GREEN for the same intent as long as no decision has used one.
-//! - A GREEN needs a sound outbox. If a standing RED covers the intent, the intent is withheld.
-//! - A reset, the intent that ends REDs, is judged differently ([`reset`]): the REDs that it ends
-//!   do not withhold it.
-//! - A verdict is stored before it is stated. A RED is raised before its judgement is stored. So a
+//! - The judge may give another GREEN for the same intent as long as no decision has used one.
+//! - A GREEN needs a healthy outbox. If a RED in force covers the intent, the intent is withheld.
+//! - A reset is judged differently ([`reset`]): the REDs that it ends do not withhold it.
+//! - A verdict is stored before it is signed. A RED is raised before its judgement is stored. So a
 //!   crash between the two can only raise the RED again.
 //!
-//! The judge signs nothing and reads no clock. Ids and nonces are arguments, and times are state
-//! times from proofs.
+//! The judge signs nothing and reads no clock. Ids and nonces are arguments, and times come from proofs, by the
+//! journal's clock (state time).
 
 mod merge_reds;
 mod reset;
@@ -36,9 +31,11 @@ use redlatch_types::records::{Intent, SentinelVerdict, Text, Verdict};
 use redlatch_types::sign::CannotSign;
 use redlatch_types::{Canonical, Digest, IntentDigest, Name, NotCanonical, SubjectId};
 
-use crate::causes::Trip;
-use crate::outbox::{Health, OutboxStatus};
-use crate::rules::{Case, Conclusion, EarlierIntents, Epochs, Finding, Limit, RedCall, Rules, add_finding};
+use crate::causes::RedTrigger;
+use crate::outbox::{OutboxHealth, OutboxStatus};
+use crate::rules::{
+    Conclusion, EarlierIntents, Epochs, IntentLimit, JudgeRules, RedDemand, RuleFinding, RuleInput, add_finding,
+};
 
 /// Most intents that are remembered. When the memory is full, new intents get no verdict.
 pub const JUDGED_MAX: usize = INTENTS_OPEN_MAX;
@@ -47,11 +44,11 @@ pub const JUDGED_MAX: usize = INTENTS_OPEN_MAX;
 pub const TRIES_PER_INTENT_MAX: usize = 8;
 /// Most intents that tripped a rule and whose bytes are kept. A reset needs them to check the rule
 /// again.
-pub const TRIPS_KEPT_MAX: usize = 1_024;
+pub const TRIPPED_INTENTS_KEPT_MAX: usize = 1_024;
 
 /// The sentinel's pin and its settings for verdicts.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Identity {
+pub struct JudgeSettings {
     /// Pin of the sentinel: identity, key, builds, policy.
     pub pin: Digest,
     /// Lifetime of a verdict in milliseconds of state time. The kernel's maximum limits it.
@@ -75,9 +72,9 @@ pub struct FreezeFacts<'a> {
     /// The evidence that the sentinel holds. It has computed the digests itself.
     pub evidence_held: &'a BTreeSet<Digest>,
     /// Findings from elsewhere: from policies that the caller evaluates, and from stale signals.
-    pub other_findings: &'a [Finding],
+    pub other_findings: &'a [RuleFinding],
     /// Signals that are out of bounds or stale now. A reset must not end their REDs.
-    pub tripping: &'a [Trip],
+    pub signal_triggers: &'a [RedTrigger],
 }
 
 /// Fresh random values for one verdict. The caller generates them.
@@ -91,31 +88,31 @@ pub struct VerdictIds {
 
 /// The work for the caller, in order.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Effect {
+pub enum JudgeEffect {
     /// Store this durably before the next effect.
     Persist(Box<JudgedIntent>),
     /// Delete the stored judgement of this intent.
     Forget(IntentDigest),
     /// Sign this verdict and answer with it.
-    State(Box<SentinelVerdict>),
+    Sign(Box<SentinelVerdict>),
     /// Pass this RED to the outbox before the next effect.
-    Raise(RedCall),
+    Raise(RedDemand),
     /// Answer that there is no verdict.
-    Silent(Silence),
+    NoVerdict(NoVerdictReason),
 }
 
 /// Why there is no verdict. The journal then refuses a decision with `sentinel_required`.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum Silence {
+pub enum NoVerdictReason {
     /// The event is not a freeze, or its intent has another digest.
     #[error("the proven event is not the freeze of the intent it carries")]
     NotAFreeze,
     /// A rule lacks information.
     #[error("cannot judge: {0}")]
     CannotJudge(Text),
-    /// The outbox is not sound.
+    /// The outbox allows no GREEN.
     #[error("the outbox is not sound: {0}")]
-    Outbox(Health),
+    Outbox(OutboxHealth),
     /// A decision has used a GREEN for this intent.
     #[error("a decision already used a GREEN for this intent")]
     Used,
@@ -128,7 +125,7 @@ pub enum Silence {
     /// The intent was withheld too often.
     #[error("withheld under {TRIES_PER_INTENT_MAX} different sets of evidence already")]
     TooManyTries,
-    /// The verdict would expire before it is stated.
+    /// The verdict would expire before it is signed.
     #[error("the verdict would have expired already: the intent or its proof is too old")]
     NoTime,
     /// The sentinel's token has failed.
@@ -139,11 +136,11 @@ pub enum Silence {
 /// The state of an intent at this judge.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
 #[cbor(index_only)]
-pub enum Stage {
+pub enum JudgementStage {
     /// Judged, without a GREEN so far.
     #[n(1)]
     Judged,
-    /// At least one GREEN was stated.
+    /// At least one GREEN was given.
     #[n(2)]
     Green,
     /// A decision has used a GREEN, so no further one follows.
@@ -181,7 +178,7 @@ pub struct JudgedIntent {
     pub forget_at: u64,
     /// The intent's state.
     #[n(4)]
-    pub stage: Stage,
+    pub stage: JudgementStage,
     /// The WITHHELD verdicts.
     #[n(5)]
     pub withheld: Vec<WithheldVerdict>,
@@ -202,16 +199,22 @@ pub enum TrippedIntent {
     NotKept,
 }
 
-/// The stored judgements cannot be read. The judge might forget a WITHHELD, so it states nothing.
+/// The stored judgements cannot be read. The judge might forget a WITHHELD, so it gives no verdict.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("a stored judgement cannot be read: {0}")]
 pub struct CorruptMemory(#[from] NotCanonical);
 
+struct VerdictWithReason {
+    verdict: Verdict,
+    /// The reason of a WITHHELD.
+    reason: Option<Text>,
+}
+
 /// The judge and its memory.
 #[derive(Debug)]
-pub struct Judge {
-    identity: Identity,
-    rules: Rules,
+pub struct IntentJudge {
+    settings: JudgeSettings,
+    rules: JudgeRules,
     /// The highest proven state time.
     now: u64,
     judgements: BTreeMap<IntentDigest, JudgedIntent>,
@@ -219,30 +222,30 @@ pub struct Judge {
     /// Judgements with the state time at which they are deleted.
     by_forget_at: BTreeSet<(u64, IntentDigest)>,
     /// Intents that tripped a rule and whose bytes are kept.
-    trips: BTreeSet<IntentDigest>,
+    tripped_intents: BTreeSet<IntentDigest>,
     /// Intents that tripped a rule and whose bytes are not kept.
-    trips_not_kept: BTreeSet<IntentDigest>,
+    tripped_intents_not_kept: BTreeSet<IntentDigest>,
 }
 
-impl Judge {
+impl IntentJudge {
     /// A judge with its stored judgements.
     ///
     /// # Errors
     /// [`CorruptMemory`] if a record cannot be read. The sentinel must not start then.
     pub fn open<'a>(
-        identity: Identity,
-        rules: Rules,
+        settings: JudgeSettings,
+        rules: JudgeRules,
         stored: impl IntoIterator<Item = &'a [u8]>,
-    ) -> Result<Judge, CorruptMemory> {
-        let mut judge = Judge {
-            identity,
+    ) -> Result<IntentJudge, CorruptMemory> {
+        let mut judge = IntentJudge {
+            settings,
             rules,
             now: 0,
             judgements: BTreeMap::new(),
             by_proposer: BTreeMap::new(),
             by_forget_at: BTreeSet::new(),
-            trips: BTreeSet::new(),
-            trips_not_kept: BTreeSet::new(),
+            tripped_intents: BTreeSet::new(),
+            tripped_intents_not_kept: BTreeSet::new(),
         };
         for bytes in stored {
             judge.remember(JudgedIntent::from_canonical(bytes)?);
@@ -257,33 +260,33 @@ impl Judge {
 
     /// Advances the judge's time to a proven state time, and deletes the judgements that have expired. The
     /// judge's time never goes back.
-    pub fn handle_state_time(&mut self, state_time: u64, out: &mut Vec<Effect>) {
+    pub fn handle_state_time(&mut self, state_time: u64, out: &mut Vec<JudgeEffect>) {
         self.now = self.now.max(state_time);
         while let Some((forget_at, intent)) = self.by_forget_at.first().copied() {
             if forget_at > self.now {
                 break;
             }
             self.by_forget_at.pop_first();
-            self.trips.remove(&intent);
-            self.trips_not_kept.remove(&intent);
+            self.tripped_intents.remove(&intent);
+            self.tripped_intents_not_kept.remove(&intent);
             if let Some(judgement) = self.judgements.remove(&intent) {
                 self.drop_from_proposer(&judgement.proposer, &intent);
             }
-            out.push(Effect::Forget(intent));
+            out.push(JudgeEffect::Forget(intent));
         }
     }
 
     /// Records that a decision has used a GREEN. `event` is a proven `Event::Authorized`.
-    pub fn handle_used(&mut self, event: &ProvenEvent, out: &mut Vec<Effect>) {
+    pub fn handle_used(&mut self, event: &ProvenEvent, out: &mut Vec<JudgeEffect>) {
         let Event::Authorized(authorized) = event.event() else {
             return;
         };
         let intent = authorized.decision.binding.intent_digest;
-        if let Some(known) = self.judgements.get_mut(&intent)
-            && known.stage != Stage::Used
+        if let Some(earlier) = self.judgements.get_mut(&intent)
+            && earlier.stage != JudgementStage::Used
         {
-            known.stage = Stage::Used;
-            out.push(Effect::Persist(Box::new(known.clone())));
+            earlier.stage = JudgementStage::Used;
+            out.push(JudgeEffect::Persist(Box::new(earlier.clone())));
         }
     }
 
@@ -293,21 +296,21 @@ impl Judge {
         &mut self,
         facts: &FreezeFacts<'_>,
         outbox_status: OutboxStatus<'_>,
-        fresh: VerdictIds,
-        out: &mut Vec<Effect>,
-    ) -> Vec<Finding> {
+        ids: VerdictIds,
+        out: &mut Vec<JudgeEffect>,
+    ) -> Vec<RuleFinding> {
         let Event::Frozen(digest, frozen_at, intent, _) = facts.freeze.event() else {
-            out.push(Effect::Silent(Silence::NotAFreeze));
+            out.push(JudgeEffect::NoVerdict(NoVerdictReason::NotAFreeze));
             return Vec::new();
         };
         if intent.digest() != *digest {
-            out.push(Effect::Silent(Silence::NotAFreeze));
+            out.push(JudgeEffect::NoVerdict(NoVerdictReason::NotAFreeze));
             return Vec::new();
         }
         self.handle_state_time(facts.state_time, out);
         let evidence = evidence_digest(intent, facts.evidence_held);
         let earlier_intents = self.earlier_intents_of(&intent.proposer_subject_id, digest);
-        let assessment = self.rules.assess(&Case {
+        let assessment = self.rules.assess(&RuleInput {
             intent,
             frozen_at: *frozen_at,
             window_end: *frozen_at,
@@ -319,36 +322,36 @@ impl Judge {
         });
         let mut judgement = self.judgement(digest, *frozen_at, intent);
         if matches!(assessment.conclusion, Conclusion::Red(_)) {
-            judgement.tripped = Some(self.trip_record(digest, intent));
+            judgement.tripped = Some(self.tripped_intent(digest, intent));
         }
-        let standing = self.standing_finding(intent, outbox_status, facts);
-        let other_findings = facts.other_findings.iter().chain([&standing]);
+        let reds_finding = self.reds_in_force_finding(intent, outbox_status, facts);
+        let other_findings = facts.other_findings.iter().chain([&reds_finding]);
         let conclusion = other_findings.fold(assessment.conclusion, add_finding);
         match self.conclude(judgement, conclusion, outbox_status, evidence, out) {
-            Ok((verdict, reason)) => out.push(self.verdict(facts, fresh, verdict, reason)),
-            Err(silence) => out.push(Effect::Silent(silence)),
+            Ok(VerdictWithReason { verdict, reason }) => out.push(self.verdict(facts, ids, verdict, reason)),
+            Err(why) => out.push(JudgeEffect::NoVerdict(why)),
         }
         let mut findings = assessment.findings;
         findings.extend(facts.other_findings.iter().cloned());
-        findings.push(standing);
+        findings.push(reds_finding);
         findings
     }
 
     /// Returns the answer that the judge's memory dictates, whatever the rules say. `Some(Ok(reason))` repeats an
     /// earlier WITHHELD for the same evidence. `Some(Err(_))` says why the intent can get no verdict. `None` means
     /// that the rules decide.
-    fn earlier_answer(&self, digest: &IntentDigest, evidence: &Digest) -> Option<Result<Text, Silence>> {
-        let Some(known) = self.judgements.get(digest) else {
+    fn earlier_answer(&self, digest: &IntentDigest, evidence: &Digest) -> Option<Result<Text, NoVerdictReason>> {
+        let Some(earlier) = self.judgements.get(digest) else {
             let is_full = self.judgements.len() >= JUDGED_MAX;
-            return is_full.then_some(Err(Silence::MemoryFull));
+            return is_full.then_some(Err(NoVerdictReason::MemoryFull));
         };
-        if known.stage == Stage::Used {
-            return Some(Err(Silence::Used));
+        if earlier.stage == JudgementStage::Used {
+            return Some(Err(NoVerdictReason::Used));
         }
-        let withheld = known.withheld.iter().find(|w| w.evidence_digest == *evidence);
+        let withheld = earlier.withheld.iter().find(|it| it.evidence_digest == *evidence);
         match withheld {
             Some(withheld) => Some(Ok(withheld.reason.clone())),
-            None if known.withheld.len() >= TRIES_PER_INTENT_MAX => Some(Err(Silence::TooManyTries)),
+            None if earlier.withheld.len() >= TRIES_PER_INTENT_MAX => Some(Err(NoVerdictReason::TooManyTries)),
             None => None,
         }
     }
@@ -362,55 +365,57 @@ impl Judge {
         mut conclusion: Conclusion,
         outbox_status: OutboxStatus<'_>,
         evidence: Digest,
-        out: &mut Vec<Effect>,
-    ) -> Result<(Verdict, Option<Text>), Silence> {
-        if let Conclusion::Red(calls) = conclusion {
-            let calls = merge_reds::new_reds(calls, outbox_status);
-            if !calls.is_empty() {
-                out.extend(calls.into_iter().map(Effect::Raise));
-                self.keep(judgement, out);
-                return Err(Silence::Red);
+        out: &mut Vec<JudgeEffect>,
+    ) -> Result<VerdictWithReason, NoVerdictReason> {
+        if let Conclusion::Red(demands) = conclusion {
+            let demands = merge_reds::new_reds(demands, outbox_status);
+            if !demands.is_empty() {
+                out.extend(demands.into_iter().map(JudgeEffect::Raise));
+                self.persist(judgement, out);
+                return Err(NoVerdictReason::Red);
             }
-            // Standing REDs already cover every call, so no new RED is raised. Store the trip anyway, so that
+            // REDs in force already cover every demand, so none is raised. Store the judgement anyway, so that
             // a reset checks this intent too.
-            self.keep(judgement.clone(), out);
+            self.persist(judgement.clone(), out);
             conclusion = Conclusion::Withheld(Text::lossy(COVERED_BY_RED));
         }
         if let Some(answer) = self.earlier_answer(&judgement.intent_digest, &evidence) {
-            return answer.map(|reason| (Verdict::Withheld, Some(reason)));
+            return answer.map(|reason| VerdictWithReason { verdict: Verdict::Withheld, reason: Some(reason) });
         }
         match conclusion {
-            Conclusion::CannotJudge(why) => Err(Silence::CannotJudge(why)),
-            Conclusion::Green if outbox_status.health != Health::Sound => Err(Silence::Outbox(outbox_status.health)),
+            Conclusion::CannotJudge(why) => Err(NoVerdictReason::CannotJudge(why)),
+            Conclusion::Green if outbox_status.health != OutboxHealth::Healthy => {
+                Err(NoVerdictReason::Outbox(outbox_status.health))
+            }
             Conclusion::Green => {
-                judgement.stage = Stage::Green;
-                self.keep(judgement, out);
-                Ok((Verdict::Green, None))
+                judgement.stage = JudgementStage::Green;
+                self.persist(judgement, out);
+                Ok(VerdictWithReason { verdict: Verdict::Green, reason: None })
             }
             Conclusion::Withheld(reason) => {
                 judgement.withheld.push(WithheldVerdict { evidence_digest: evidence, reason: reason.clone() });
-                self.keep(judgement, out);
-                Ok((Verdict::Withheld, Some(reason)))
+                self.persist(judgement, out);
+                Ok(VerdictWithReason { verdict: Verdict::Withheld, reason: Some(reason) })
             }
             // Not reached: a RED has returned above, or has become a WITHHELD.
-            Conclusion::Red(_) => Err(Silence::Red),
+            Conclusion::Red(_) => Err(NoVerdictReason::Red),
         }
     }
 
     /// Builds the verdict. Its fields come from the frozen intent, and its times from proven state
     /// time.
-    fn verdict(&self, facts: &FreezeFacts<'_>, fresh: VerdictIds, verdict: Verdict, reason: Option<Text>) -> Effect {
+    fn verdict(&self, facts: &FreezeFacts<'_>, ids: VerdictIds, verdict: Verdict, reason: Option<Text>) -> JudgeEffect {
         let Event::Frozen(digest, _, intent, _) = facts.freeze.event() else {
-            return Effect::Silent(Silence::NotAFreeze);
+            return JudgeEffect::NoVerdict(NoVerdictReason::NotAFreeze);
         };
-        let ttl = self.identity.verdict_ttl_ms.min(VERDICT_TTL_MS_MAX);
+        let ttl = self.settings.verdict_ttl_ms.min(VERDICT_TTL_MS_MAX);
         let expires_at = self.now.saturating_add(ttl).min(intent.expires_at);
         if expires_at <= self.now {
-            return Effect::Silent(Silence::NoTime);
+            return JudgeEffect::NoVerdict(NoVerdictReason::NoTime);
         }
-        Effect::State(Box::new(SentinelVerdict {
-            verdict_id: fresh.verdict_id,
-            sentinel_identity_key_binary_policy_digest: self.identity.pin,
+        JudgeEffect::Sign(Box::new(SentinelVerdict {
+            verdict_id: ids.verdict_id,
+            sentinel_identity_key_binary_policy_digest: self.settings.pin,
             metric_evidence_rollback_digest: intent.metric_evidence_rollout_rollback_digest,
             verdict,
             intent_digest: *digest,
@@ -420,7 +425,7 @@ impl Judge {
             autonomy_epoch: facts.epochs.autonomy,
             risk_scope_digest: intent.risk_scope_digest,
             candidate_digest: intent.candidate_digest,
-            nonce: fresh.nonce,
+            nonce: ids.nonce,
             issued_at: self.now,
             expires_at,
             reason,
@@ -429,8 +434,8 @@ impl Judge {
 
     /// The stored judgement of an intent, or a new one.
     fn judgement(&self, digest: &IntentDigest, frozen_at: u64, intent: &Intent) -> JudgedIntent {
-        if let Some(known) = self.judgements.get(digest) {
-            return known.clone();
+        if let Some(earlier) = self.judgements.get(digest) {
+            return earlier.clone();
         }
         // An intent that expires soon still counts for quotas until their windows end.
         let counted_until = frozen_at.saturating_add(self.longest_window());
@@ -439,16 +444,16 @@ impl Judge {
             proposer: intent.proposer_subject_id.clone(),
             frozen_at,
             forget_at: intent.expires_at.max(counted_until),
-            stage: Stage::Judged,
+            stage: JudgementStage::Judged,
             withheld: Vec::new(),
             tripped: None,
         }
     }
 
     /// The record that an intent has tripped a rule. It keeps the intent's bytes, if there is room.
-    fn trip_record(&self, digest: &IntentDigest, intent: &Intent) -> TrippedIntent {
-        let is_kept = self.trips.contains(digest);
-        if is_kept || self.trips.len() < TRIPS_KEPT_MAX {
+    fn tripped_intent(&self, digest: &IntentDigest, intent: &Intent) -> TrippedIntent {
+        let is_kept = self.tripped_intents.contains(digest);
+        if is_kept || self.tripped_intents.len() < TRIPPED_INTENTS_KEPT_MAX {
             TrippedIntent::Kept(Box::new(intent.clone()))
         } else {
             TrippedIntent::NotKept
@@ -457,27 +462,27 @@ impl Judge {
 
     /// The longest period over which a rule counts intents.
     fn longest_window(&self) -> u64 {
-        let limits = self.rules.limits.iter().filter_map(|l| match l {
-            Limit::Rate(quota) | Limit::Budget(quota) => Some(quota.window_ms),
-            Limit::AllowedOrAdded(_)
-            | Limit::Allowed(..)
-            | Limit::Forbidden(..)
-            | Limit::Evidence(..)
-            | Limit::NamedEvidence(..)
-            | Limit::Risk(..) => None,
+        let limits = self.rules.limits.iter().filter_map(|limit| match limit {
+            IntentLimit::Rate(quota) | IntentLimit::Budget(quota) => Some(quota.window_ms),
+            IntentLimit::AllowedOrAdded(_)
+            | IntentLimit::Allowed(..)
+            | IntentLimit::Forbidden(..)
+            | IntentLimit::Evidence(..)
+            | IntentLimit::NamedEvidence(..)
+            | IntentLimit::Risk(..) => None,
         });
-        let wires = self.rules.tripwires.iter().flat_map(|w| w.windows());
-        limits.chain(wires).max().unwrap_or(0)
+        let tripwires = self.rules.tripwires.iter().flat_map(|it| it.windows());
+        limits.chain(tripwires).max().unwrap_or(0)
     }
 
     /// Remembers and stores a judgement, unless it is unchanged or the memory is full.
-    fn keep(&mut self, judgement: JudgedIntent, out: &mut Vec<Effect>) {
-        let known = self.judgements.get(&judgement.intent_digest);
-        if known.is_none() && self.judgements.len() >= JUDGED_MAX {
+    fn persist(&mut self, judgement: JudgedIntent, out: &mut Vec<JudgeEffect>) {
+        let earlier = self.judgements.get(&judgement.intent_digest);
+        if earlier.is_none() && self.judgements.len() >= JUDGED_MAX {
             return;
         }
-        if known != Some(&judgement) {
-            out.push(Effect::Persist(Box::new(judgement.clone())));
+        if earlier != Some(&judgement) {
+            out.push(JudgeEffect::Persist(Box::new(judgement.clone())));
             self.remember(judgement);
         }
     }
@@ -487,11 +492,11 @@ impl Judge {
         self.by_forget_at.insert((judgement.forget_at, digest));
         match &judgement.tripped {
             Some(TrippedIntent::Kept(_)) => {
-                self.trips.insert(digest);
-                self.trips_not_kept.remove(&digest);
+                self.tripped_intents.insert(digest);
+                self.tripped_intents_not_kept.remove(&digest);
             }
             Some(TrippedIntent::NotKept) => {
-                self.trips_not_kept.insert(digest);
+                self.tripped_intents_not_kept.insert(digest);
             }
             None => {}
         }
@@ -515,19 +520,19 @@ impl Judge {
             if digest == except {
                 continue;
             }
-            let Some(known) = self.judgements.get(digest) else {
+            let Some(earlier) = self.judgements.get(digest) else {
                 continue;
             };
-            earlier_intents.judged.push(known.frozen_at);
-            if known.stage != Stage::Judged {
-                earlier_intents.green.push(known.frozen_at);
+            earlier_intents.judged.push(earlier.frozen_at);
+            if earlier.stage != JudgementStage::Judged {
+                earlier_intents.green.push(earlier.frozen_at);
             }
         }
         earlier_intents
     }
 }
 
-/// Why an intent is withheld if a standing RED covers it.
+/// Why an intent is withheld if a RED in force covers it.
 const COVERED_BY_RED: &str = "a RED covers the intent, and was not reset yet";
 
 /// Digest of the evidence that the intent names and the sentinel holds.

@@ -3,7 +3,9 @@
 
 use redlatch_types::records::*;
 use redlatch_types::*;
-use redlatch_watch::outbox::{ChainFault, Corrupt, Effect, Found, Head, Outbox, Owner, verify_chain};
+use redlatch_watch::outbox::{
+    ChainFault, ChainOwner, CorruptOutbox, Outbox, OutboxEffect, OutboxPosition, OutboxRecords, verify_chain,
+};
 
 use crate::world::*;
 
@@ -11,12 +13,12 @@ fn scope() -> redlatch_types::Scope {
     World::new().scope()
 }
 
-fn owner(scope: redlatch_types::Scope) -> Owner {
-    Owner { organism_id: scope.organism_id, key: key(SENTINEL).public_key() }
+fn owner(scope: redlatch_types::Scope) -> ChainOwner {
+    ChainOwner { organism_id: scope.organism_id, key: key(SENTINEL).public_key() }
 }
 
-/// A chain of `n` entries and its head.
-fn chain(n: u64) -> (Owner, Vec<Envelope>, Head) {
+/// A chain of `n` entries and its last position.
+fn chain(n: u64) -> (ChainOwner, Vec<Envelope>, OutboxPosition) {
     let scope = scope();
     let mut sentinel = Sentinel::new(scope);
     for i in 0..n {
@@ -24,14 +26,14 @@ fn chain(n: u64) -> (Owner, Vec<Envelope>, Head) {
     }
     let entries = sentinel.outbox.entries();
     let envelopes = entries.map(|(_, e)| e.envelope.clone()).collect();
-    (owner(scope), envelopes, sentinel.outbox.head())
+    (owner(scope), envelopes, sentinel.outbox.last_red())
 }
 
 #[test]
 fn detects_every_edit_deletion_and_repetition_in_a_chain() {
-    let (owner, complete, anchor) = chain(20);
-    let check = |entries: &[Envelope]| verify_chain(owner, Head::ZERO, entries, anchor);
-    assert_eq!(check(&complete), Ok(anchor));
+    let (owner, complete, remembered) = chain(20);
+    let check = |entries: &[Envelope]| verify_chain(owner, OutboxPosition::ZERO, entries, remembered);
+    assert_eq!(check(&complete), Ok(remembered));
     for at in 0..complete.len() {
         let mut without = complete.clone();
         without.remove(at);
@@ -63,12 +65,12 @@ fn detects_every_edit_deletion_and_repetition_in_a_chain() {
 
 #[test]
 fn rejects_a_shortened_or_forged_chain() {
-    let (owner, complete, anchor) = chain(20);
+    let (owner, complete, remembered) = chain(20);
     for kept in [0, 1, 17, 19] {
-        let found = verify_chain(owner, Head::ZERO, &complete[..kept], anchor);
+        let found = verify_chain(owner, OutboxPosition::ZERO, &complete[..kept], remembered);
         assert!(matches!(found, Err(ChainFault::Shorter { .. })), "{found:?}");
     }
-    let first_gone = verify_chain(owner, Head::ZERO, &complete[3..], anchor);
+    let first_gone = verify_chain(owner, OutboxPosition::ZERO, &complete[3..], remembered);
     assert!(matches!(first_gone, Err(ChainFault::Gap { .. })));
     // Another key signs the same REDs as a new chain.
     let forged: Vec<_> = complete
@@ -78,7 +80,7 @@ fn rejects_a_shortened_or_forged_chain() {
             Envelope::seal(e.scope, &key(AGENT), &record)
         })
         .collect();
-    let found = verify_chain(owner, Head::ZERO, &forged, anchor);
+    let found = verify_chain(owner, OutboxPosition::ZERO, &forged, remembered);
     assert!(matches!(found, Err(ChainFault::Foreign { .. })));
     // The sentinel's key signs another chain of the same length.
     let mut other = Sentinel::new(scope());
@@ -89,12 +91,12 @@ fn rejects_a_shortened_or_forged_chain() {
     // The first half of one chain with the second half of the other.
     for (head, tail) in [(&complete, &other), (&other, &complete)] {
         let spliced: Vec<_> = head[..10].iter().chain(&tail[10..]).collect();
-        let found = verify_chain(owner, Head::ZERO, spliced, anchor);
+        let found = verify_chain(owner, OutboxPosition::ZERO, spliced, remembered);
         let number = OutboxEpoch(11);
         assert_eq!(found, Err(ChainFault::Unlinked { number }));
     }
-    let found = verify_chain(owner, Head::ZERO, &other, anchor);
-    assert_eq!(found, Err(ChainFault::Forked { anchor }));
+    let found = verify_chain(owner, OutboxPosition::ZERO, &other, remembered);
+    assert_eq!(found, Err(ChainFault::Forked { remembered }));
 }
 
 #[test]
@@ -104,8 +106,9 @@ fn refuses_an_incomplete_stored_outbox() {
         sentinel.red(request(i, subject(&format!("s{i}"))));
     }
     let found = sentinel.disk.found();
-    let open = |found: &Found| Outbox::open(writer(sentinel.scope), found, 0, &mut Vec::new()).map(|o| o.head());
-    assert_eq!(open(&found), Ok(sentinel.outbox.head()));
+    let open =
+        |found: &OutboxRecords| Outbox::open(writer(sentinel.scope), found, 0, &mut Vec::new()).map(|it| it.last_red());
+    assert_eq!(open(&found), Ok(sentinel.outbox.last_red()));
     for at in 0..20 {
         let mut without = found.clone();
         without.entries.remove(at);
@@ -114,12 +117,12 @@ fn refuses_an_incomplete_stored_outbox() {
         twice.entries.insert(at, found.entries[at].clone());
         assert!(open(&twice).is_err());
     }
-    let stateless = Found { state: None, ..found.clone() };
-    assert_eq!(open(&stateless), Err(Corrupt::Missing));
+    let stateless = OutboxRecords { state: None, ..found.clone() };
+    assert_eq!(open(&stateless), Err(CorruptOutbox::Missing));
     for length in [0, 1, found.state.as_ref().unwrap().len() - 1] {
         let mut cut = found.clone();
         cut.state.as_mut().unwrap().truncate(length);
-        assert!(matches!(open(&cut), Err(Corrupt::Unreadable(_))));
+        assert!(matches!(open(&cut), Err(CorruptOutbox::Unreadable(_))));
     }
 }
 
@@ -130,11 +133,11 @@ fn a_second_writer_stops_the_first() {
     let mut out = Vec::new();
     let second = Outbox::open(writer(first.scope), &first.disk.found(), 0, &mut out).unwrap();
     assert_eq!(second.generation(), first.outbox.generation() + 1);
-    let Effect::Persist(opened) = &out[0] else { panic!("{out:?}") };
+    let OutboxEffect::Persist(opened) = &out[0] else { panic!("{out:?}") };
     first.disk.write(opened);
     let mut out = Vec::new();
     first.outbox.handle_reds(vec![request(2, subject("other"))], 0, &mut out);
-    let Effect::Persist(late) = &out[0] else { panic!("{out:?}") };
+    let OutboxEffect::Persist(late) = &out[0] else { panic!("{out:?}") };
     let stored = first.disk.state.as_ref().map(|s| s.generation);
     assert_ne!(late.expected_generation, stored);
 }

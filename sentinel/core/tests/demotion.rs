@@ -5,9 +5,9 @@ use redlatch_types::in_force::GovernanceInForce;
 use redlatch_types::mandate::NegativeVerb;
 use redlatch_types::records::*;
 use redlatch_watch::Officers;
-use redlatch_watch::causes::Trip;
-use redlatch_watch::demotion::{AgentReading, NoDemotion};
-use redlatch_watch::signals::{Reading, Signal, Signals, WhenSilent};
+use redlatch_watch::causes::RedTrigger;
+use redlatch_watch::demotion::{AgentReading, DemotionRefused};
+use redlatch_watch::signals::{Signal, SignalReading, Signals, WhenSilent};
 
 use crate::world::*;
 
@@ -43,16 +43,22 @@ impl Sentinel {
         Sentinel { signals: signals(None), in_force, subjects: genesis.subjects }
     }
 
-    fn report(&self, reporter: &str, agent: &str, errors: i64, epoch: u64) -> Result<Option<Trip>, NoDemotion> {
+    fn report(
+        &self,
+        reporter: &str,
+        agent: &str,
+        errors: i64,
+        epoch: u64,
+    ) -> Result<Option<RedTrigger>, DemotionRefused> {
         let reading = AgentReading {
-            reading: Reading { name: id(DEMOTION_SIGNAL), lowest: errors, highest: errors },
+            reading: SignalReading { name: id(DEMOTION_SIGNAL), lowest: errors, highest: errors },
             agent: id(agent),
             epoch: AutonomyEpoch(epoch),
         };
-        reading.trip(&id(reporter), &self.signals, &self.in_force, &Officers::resume(&self.subjects, Vec::new()))
+        reading.trigger(&id(reporter), &self.signals, &self.in_force, &Officers::resume(&self.subjects, Vec::new()))
     }
 
-    fn trip(&self, reporter: &str, agent: &str) -> Trip {
+    fn trigger(&self, reporter: &str, agent: &str) -> RedTrigger {
         self.report(reporter, agent, 2, EPOCH).unwrap().unwrap()
     }
 }
@@ -60,16 +66,16 @@ impl Sentinel {
 #[test]
 fn each_agent_has_one_cause_for_all_runners() {
     let mut sentinel = Sentinel::new();
-    let trip = sentinel.trip("first", "agent");
-    assert_eq!((trip.call.scope, trip.call.verbs), (subject("agent"), vec![NegativeVerb::Demote]));
-    assert_eq!(trip.cause.as_str(), "autonomy/errors/agent");
-    assert_eq!(trip.cause, sentinel.trip("second", "agent").cause);
+    let trigger = sentinel.trigger("first", "agent");
+    assert_eq!((trigger.demand.scope, trigger.demand.verbs), (subject("agent"), vec![NegativeVerb::Demote]));
+    assert_eq!(trigger.cause.as_str(), "autonomy/errors/agent");
+    assert_eq!(trigger.cause, sentinel.trigger("second", "agent").cause);
 
     let agent = sentinel.subjects.iter().find(|it| it.actor_kind == ActorKind::Agent).unwrap().clone();
     let [one, other] = ["b", "c"].map(|end| {
         let longest = "a".repeat(63) + end;
         sentinel.subjects.push(ClientIdentity { subject_id: id(&longest), ..agent.clone() });
-        sentinel.trip("first", &longest).cause
+        sentinel.trigger("first", &longest).cause
     });
     assert_ne!(one, other);
 }
@@ -85,14 +91,14 @@ fn a_reading_without_errors_or_of_an_earlier_epoch_stops_nothing() {
 #[test]
 fn only_a_listed_runner_stops_only_an_agent_and_only_with_the_signal() {
     let mut sentinel = Sentinel::new();
-    assert_eq!(sentinel.report("gate", "agent", 1, EPOCH), Err(NoDemotion::NotListed(id("gate"))));
+    assert_eq!(sentinel.report("gate", "agent", 1, EPOCH), Err(DemotionRefused::NotListed(id("gate"))));
     for name in ["alice", "governor", "unknown"] {
-        assert_eq!(sentinel.report("first", name, 1, EPOCH), Err(NoDemotion::NoAgent(id(name))));
+        assert_eq!(sentinel.report("first", name, 1, EPOCH), Err(DemotionRefused::NoAgent(id(name))));
     }
     sentinel.in_force.constitution.evidence = None;
-    assert_eq!(sentinel.report("first", "agent", 1, EPOCH), Err(NoDemotion::NotListed(id("first"))));
+    assert_eq!(sentinel.report("first", "agent", 1, EPOCH), Err(DemotionRefused::NotListed(id("first"))));
     for signals in [Signals::default(), signals(Some("first"))] {
         let sentinel = Sentinel { signals, ..Sentinel::new() };
-        assert_eq!(sentinel.report("first", "first", 0, EPOCH), Err(NoDemotion::NoSignal(id(DEMOTION_SIGNAL))));
+        assert_eq!(sentinel.report("first", "first", 0, EPOCH), Err(DemotionRefused::NoSignal(id(DEMOTION_SIGNAL))));
     }
 }

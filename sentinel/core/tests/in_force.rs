@@ -306,17 +306,17 @@ fn an_older_enrolment_does_not_undo_a_revocation() {
     let enrolled = change(&mut world, SubjectPayload::Enrol(officer));
     let revoked = change(&mut world, SubjectPayload::Revoke("deputy".parse().unwrap()));
     let founding = genesis(&world).subjects;
-    let may = |officers: &Officers| officers.name_of(&key(60).public_key()).is_some();
+    let may = |officers: &Officers| officers.officer_with_key(&key(60).public_key()).is_some();
     // In order, in reverse order, and with a restart in between.
     let mut officers = Officers::resume(&founding, Vec::new());
     assert!(!may(&officers));
-    officers.take(&enrolled).unwrap();
+    officers.handle_event(&enrolled).unwrap();
     assert!(may(&officers));
-    let kept = officers.take(&revoked).unwrap();
-    assert!(!may(&officers) && officers.take(&revoked).is_none());
+    let kept = officers.handle_event(&revoked).unwrap();
+    assert!(!may(&officers) && officers.handle_event(&revoked).is_none());
     let mut officers = Officers::resume(&founding, vec![kept]);
-    assert!(officers.take(&enrolled).is_none());
+    assert!(officers.handle_event(&enrolled).is_none());
     assert!(!may(&officers));
     let agent = Officers::resume(&founding, Vec::new());
-    assert!(agent.name_of(&key(journal::AGENT).public_key()).is_none());
+    assert!(agent.officer_with_key(&key(journal::AGENT).public_key()).is_none());
 }

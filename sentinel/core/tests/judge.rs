@@ -8,26 +8,30 @@ use redlatch_types::mandate::NegativeVerb;
 use redlatch_types::proven::ProvenEvent;
 use redlatch_types::records::*;
 use redlatch_types::*;
-use redlatch_watch::outbox::{Health, OutboxStatus, RedInForce};
-use redlatch_watch::rules::{AllowedOrAdded, Condition, Epochs, Limit, Outcome, Quota, TripScope, Tripwire};
-use redlatch_watch::verdict::{Effect, FreezeFacts, Identity, Judge, Silence, Stage, VerdictIds};
-use redlatch_watch::{RedCall, Rules};
+use redlatch_watch::outbox::{OutboxHealth, OutboxStatus, RedInForce};
+use redlatch_watch::rules::{
+    AllowedOrAdded, Epochs, IntentLimit, Quota, RuleOutcome, TripCondition, TripScope, Tripwire,
+};
+use redlatch_watch::verdict::{
+    FreezeFacts, IntentJudge, JudgeEffect, JudgeSettings, JudgementStage, NoVerdictReason, VerdictIds,
+};
+use redlatch_watch::{JudgeRules, RedDemand};
 
 use crate::world::{self, *};
 
-const SOUND_OUTBOX: OutboxStatus<'static> = OutboxStatus { health: Health::Sound, standing: &[] };
+const SOUND_OUTBOX: OutboxStatus<'static> = OutboxStatus { health: OutboxHealth::Healthy, reds_in_force: &[] };
 
 fn refs(prefix: &str) -> ResourceScope {
     ResourceScope { repository: id("repo"), ref_prefix: Text::new(prefix).unwrap() }
 }
 
-fn rules() -> Rules {
-    Rules {
+fn rules() -> JudgeRules {
+    JudgeRules {
         limits: vec![
-            Limit::Allowed(vec![refs("refs/heads/")]),
-            Limit::Forbidden(vec![refs("refs/heads/release/")]),
-            Limit::Evidence(1),
-            Limit::Risk(RiskClass::Medium),
+            IntentLimit::Allowed(vec![refs("refs/heads/")]),
+            IntentLimit::Forbidden(vec![refs("refs/heads/release/")]),
+            IntentLimit::Evidence(1),
+            IntentLimit::Risk(RiskClass::Medium),
         ],
         tripwires: Vec::new(),
         proof_age_ms_max: MINUTE,
@@ -41,19 +45,19 @@ fn quota(intents_max: usize) -> Quota {
 /// The journal, a judge, and the judge's store.
 struct Bench {
     world: World,
-    judge: Judge,
+    judge: IntentJudge,
     stored: std::collections::BTreeMap<IntentDigest, Vec<u8>>,
     /// The evidence that the sentinel holds.
     evidence: BTreeSet<Digest>,
 }
 
 impl Bench {
-    fn new(rules: Rules) -> Bench {
+    fn new(rules: JudgeRules) -> Bench {
         let world = World::new();
         let governance = world.state.authority.governance.as_ref().unwrap();
-        let identity = Identity { pin: governance.roster.sentinel.pin_digest(), verdict_ttl_ms: 5 * MINUTE };
+        let identity = JudgeSettings { pin: governance.roster.sentinel.pin_digest(), verdict_ttl_ms: 5 * MINUTE };
         Bench {
-            judge: Judge::open(identity, rules, []).unwrap(),
+            judge: IntentJudge::open(identity, rules, []).unwrap(),
             world,
             stored: Default::default(),
             evidence: BTreeSet::from([digest("gate receipt")]),
@@ -71,7 +75,7 @@ impl Bench {
         let governance = self.world.state.authority.governance.as_ref().unwrap();
         Epochs { constitution: governance.constitution.constitution_epoch, autonomy: governance.epoch.autonomy_epoch }
     }
-    fn ask_with(&mut self, freeze: &ProvenEvent, outbox_status: OutboxStatus<'_>) -> Vec<Effect> {
+    fn ask_with(&mut self, freeze: &ProvenEvent, outbox_status: OutboxStatus<'_>) -> Vec<JudgeEffect> {
         let fresh = VerdictIds { verdict_id: self.world.unused_digest(), nonce: self.world.unused_digest() };
         let facts = FreezeFacts {
             freeze,
@@ -82,16 +86,16 @@ impl Bench {
             may_lack_reset: false,
             evidence_held: &self.evidence,
             other_findings: &[],
-            tripping: &[],
+            signal_triggers: &[],
         };
         let mut out = Vec::new();
         self.judge.handle_intent(&facts, outbox_status, fresh, &mut out);
         for effect in &out {
             match effect {
-                Effect::Persist(j) => {
+                JudgeEffect::Persist(j) => {
                     self.stored.insert(j.intent_digest, j.to_canonical());
                 }
-                Effect::Forget(intent) => {
+                JudgeEffect::Forget(intent) => {
                     self.stored.remove(intent);
                 }
                 _ => {}
@@ -99,39 +103,46 @@ impl Bench {
         }
         out
     }
-    fn ask(&mut self, freeze: &ProvenEvent) -> Vec<Effect> {
+    fn ask(&mut self, freeze: &ProvenEvent) -> Vec<JudgeEffect> {
         self.ask_with(freeze, SOUND_OUTBOX)
     }
     /// The final verdict, or why there is none.
-    fn answer(&mut self, freeze: &ProvenEvent) -> Result<Verdict, Silence> {
+    fn answer(&mut self, freeze: &ProvenEvent) -> Result<Verdict, NoVerdictReason> {
         answer(&self.ask(freeze))
     }
-    fn restart(&mut self, rules: Rules) {
+    fn restart(&mut self, rules: JudgeRules) {
         let governance = self.world.state.authority.governance.as_ref().unwrap();
-        let identity = Identity { pin: governance.roster.sentinel.pin_digest(), verdict_ttl_ms: 5 * MINUTE };
+        let identity = JudgeSettings { pin: governance.roster.sentinel.pin_digest(), verdict_ttl_ms: 5 * MINUTE };
         let stored = self.stored.values().map(Vec::as_slice);
-        self.judge = Judge::open(identity, rules, stored).unwrap();
+        self.judge = IntentJudge::open(identity, rules, stored).unwrap();
     }
 }
 
 fn standing_red(scope: RedScope) -> RedInForce {
-    RedInForce { number: OutboxEpoch(1), scope, ground: None, is_over: false, proposer: None, repeats: None }
+    RedInForce {
+        number: OutboxEpoch(1),
+        scope,
+        stop_number: None,
+        is_stop_complete: false,
+        proposer: None,
+        repeats: None,
+    }
 }
 
-fn answer(out: &[Effect]) -> Result<Verdict, Silence> {
+fn answer(out: &[JudgeEffect]) -> Result<Verdict, NoVerdictReason> {
     match out.last() {
-        Some(Effect::State(verdict)) => Ok(verdict.verdict),
-        Some(Effect::Silent(silence)) => Err(silence.clone()),
+        Some(JudgeEffect::Sign(verdict)) => Ok(verdict.verdict),
+        Some(JudgeEffect::NoVerdict(silence)) => Err(silence.clone()),
         other => panic!("{other:?}"),
     }
 }
 
-fn raised(out: &[Effect]) -> Vec<&RedCall> {
-    let calls = out.iter().filter_map(|e| match e {
-        Effect::Raise(call) => Some(call),
+fn raised(out: &[JudgeEffect]) -> Vec<&RedDemand> {
+    let demands = out.iter().filter_map(|e| match e {
+        JudgeEffect::Raise(demand) => Some(demand),
         _ => None,
     });
-    calls.collect()
+    demands.collect()
 }
 
 #[test]
@@ -139,7 +150,7 @@ fn states_a_green_that_the_journal_accepts_once() {
     let mut bench = Bench::new(rules());
     let freeze = bench.freeze(MAIN);
     let out = bench.ask(&freeze);
-    let [Effect::Persist(_), Effect::State(green)] = &out[..] else { panic!("{out:?}") };
+    let [JudgeEffect::Persist(_), JudgeEffect::Sign(green)] = &out[..] else { panic!("{out:?}") };
     assert_eq!(green.verdict, Verdict::Green);
     let Event::Frozen(digest, ..) = freeze.event() else { unreachable!() };
     let votes = approvals();
@@ -150,11 +161,11 @@ fn states_a_green_that_the_journal_accepts_once() {
     let used = bench.proven("authorized");
     let mut out = Vec::new();
     bench.judge.handle_used(&used, &mut out);
-    let [Effect::Persist(judgement)] = &out[..] else { panic!("{out:?}") };
-    assert_eq!(judgement.stage, Stage::Used);
+    let [JudgeEffect::Persist(judgement)] = &out[..] else { panic!("{out:?}") };
+    assert_eq!(judgement.stage, JudgementStage::Used);
     bench.stored.insert(*digest, judgement.to_canonical());
     bench.restart(rules());
-    assert_eq!(bench.answer(&freeze), Err(Silence::Used));
+    assert_eq!(bench.answer(&freeze), Err(NoVerdictReason::Used));
 }
 
 #[test]
@@ -164,7 +175,7 @@ fn states_a_new_green_until_one_is_used() {
     let first = bench.ask(&freeze);
     bench.world.tick(START + 2 * MINUTE);
     let second = bench.ask(&freeze);
-    let (Some(Effect::State(a)), Some(Effect::State(b))) = (first.last(), second.last()) else {
+    let (Some(JudgeEffect::Sign(a)), Some(JudgeEffect::Sign(b))) = (first.last(), second.last()) else {
         panic!("{first:?} {second:?}")
     };
     assert_eq!((a.verdict, b.verdict), (Verdict::Green, Verdict::Green));
@@ -176,19 +187,19 @@ fn states_a_new_green_until_one_is_used() {
 
 #[test]
 fn each_limit_withholds_with_a_reason() {
-    let cases: [(&str, Limit); 6] = [
-        (MAIN, Limit::Allowed(vec![refs("refs/tags/")])),
-        (MAIN, Limit::Allowed(Vec::new())),
-        (MAIN, Limit::Allowed(vec![refs("")])),
-        (MAIN, Limit::Forbidden(vec![refs("refs/heads/ma")])),
-        (MAIN, Limit::Evidence(2)),
-        (MAIN, Limit::Rate(quota(0))),
+    let cases: [(&str, IntentLimit); 6] = [
+        (MAIN, IntentLimit::Allowed(vec![refs("refs/tags/")])),
+        (MAIN, IntentLimit::Allowed(Vec::new())),
+        (MAIN, IntentLimit::Allowed(vec![refs("")])),
+        (MAIN, IntentLimit::Forbidden(vec![refs("refs/heads/ma")])),
+        (MAIN, IntentLimit::Evidence(2)),
+        (MAIN, IntentLimit::Rate(quota(0))),
     ];
     for (reference, limit) in cases {
-        let mut bench = Bench::new(Rules { limits: vec![limit.clone()], ..rules() });
+        let mut bench = Bench::new(JudgeRules { limits: vec![limit.clone()], ..rules() });
         let freeze = bench.freeze(reference);
         let out = bench.ask(&freeze);
-        let Some(Effect::State(verdict)) = out.last() else { panic!("{limit:?}: {out:?}") };
+        let Some(JudgeEffect::Sign(verdict)) = out.last() else { panic!("{limit:?}: {out:?}") };
         assert_eq!(verdict.verdict, Verdict::Withheld, "{limit:?}");
         assert!(verdict.reason.is_some());
         assert!(raised(&out).is_empty(), "a limit raises no RED");
@@ -207,7 +218,7 @@ fn allows_the_branches_of_a_repository_once_its_addition_is_proven() {
             ref_prefixes: vec![Text::lossy(MAIN)],
             repositories: BTreeSet::from([id(added)]),
         };
-        let mut bench = Bench::new(Rules { limits: vec![Limit::AllowedOrAdded(allowed)], ..rules() });
+        let mut bench = Bench::new(JudgeRules { limits: vec![IntentLimit::AllowedOrAdded(allowed)], ..rules() });
         let freeze = bench.freeze(reference);
         assert_eq!(bench.answer(&freeze).ok(), expected, "{added} {reference}");
     }
@@ -216,13 +227,13 @@ fn allows_the_branches_of_a_repository_once_its_addition_is_proven() {
 #[test]
 fn a_rule_about_a_part_of_an_admission_covers_the_whole() {
     let own = |path: &str| ResourceScope { repository: id("organism"), ref_prefix: Text::lossy(path) };
-    let both = Limit::Allowed(vec![own("subjects"), own("keys")]);
+    let both = IntentLimit::Allowed(vec![own("subjects"), own("keys")]);
     for (limits, expected) in [
         (vec![both.clone()], Verdict::Green),
-        (vec![Limit::Allowed(vec![own("subjects")])], Verdict::Withheld),
-        (vec![both, Limit::Forbidden(vec![own("keys")])], Verdict::Withheld),
+        (vec![IntentLimit::Allowed(vec![own("subjects")])], Verdict::Withheld),
+        (vec![both, IntentLimit::Forbidden(vec![own("keys")])], Verdict::Withheld),
     ] {
-        let mut bench = Bench::new(Rules { limits, ..rules() });
+        let mut bench = Bench::new(JudgeRules { limits, ..rules() });
         let subject =
             ClientIdentity { actor_kind: ActorKind::Human, ..redlatch_kit::journal::new_subject("cleo", 201) };
         let admit =
@@ -239,7 +250,7 @@ fn a_withheld_is_final_for_the_same_intent_and_evidence() {
     let freeze = bench.freeze(MAIN);
     assert_eq!(bench.answer(&freeze), Ok(Verdict::Withheld));
     // Milder rules, a restart and time do not change the answer for the same evidence.
-    let mild = || Rules { limits: Vec::new(), ..rules() };
+    let mild = || JudgeRules { limits: Vec::new(), ..rules() };
     bench.restart(mild());
     assert_eq!(bench.answer(&freeze), Ok(Verdict::Withheld));
     // With new evidence the intent is judged again.
@@ -253,10 +264,10 @@ fn a_withheld_is_final_for_the_same_intent_and_evidence() {
 fn gives_no_verdict_while_the_outbox_is_not_sound() {
     let mut bench = Bench::new(rules());
     let freeze = bench.freeze(MAIN);
-    for health in [Health::Unconfirmed, Health::Full, Health::Damaged] {
-        let outbox_status = OutboxStatus { health, standing: &[] };
+    for health in [OutboxHealth::Unconfirmed, OutboxHealth::Full, OutboxHealth::Damaged] {
+        let outbox_status = OutboxStatus { health, reds_in_force: &[] };
         let out = bench.ask_with(&freeze, outbox_status);
-        assert_eq!(out, [Effect::Silent(Silence::Outbox(health))]);
+        assert_eq!(out, [JudgeEffect::NoVerdict(NoVerdictReason::Outbox(health))]);
     }
     assert_eq!(bench.answer(&freeze), Ok(Verdict::Green));
 }
@@ -267,12 +278,12 @@ fn gives_no_verdict_for_an_old_or_wrong_proof() {
     let freeze = bench.freeze(MAIN);
     let now = bench.world.now();
     bench.judge.handle_state_time(now + 2 * MINUTE, &mut Vec::new());
-    assert!(matches!(bench.answer(&freeze), Err(Silence::CannotJudge(_))));
+    assert!(matches!(bench.answer(&freeze), Err(NoVerdictReason::CannotJudge(_))));
     bench.world.tick(START + 3 * MINUTE);
     assert_eq!(bench.answer(&freeze), Ok(Verdict::Green));
     // The proof of another event is not a freeze.
     let tick = bench.proven("ticked");
-    assert_eq!(bench.answer(&tick), Err(Silence::NotAFreeze));
+    assert_eq!(bench.answer(&tick), Err(NoVerdictReason::NotAFreeze));
 }
 
 #[test]
@@ -287,8 +298,8 @@ fn withholds_an_intent_of_an_earlier_epoch() {
 
 #[test]
 fn quotas_count_the_intents_of_a_subject_across_restarts() {
-    let with = |limit: Limit| Rules { limits: vec![limit], proof_age_ms_max: 60 * MINUTE, ..rules() };
-    for limit in [Limit::Rate(quota(2)), Limit::Budget(quota(2))] {
+    let with = |limit: IntentLimit| JudgeRules { limits: vec![limit], proof_age_ms_max: 60 * MINUTE, ..rules() };
+    for limit in [IntentLimit::Rate(quota(2)), IntentLimit::Budget(quota(2))] {
         let mut bench = Bench::new(with(limit.clone()));
         for reference in ["refs/heads/a", "refs/heads/b"] {
             let freeze = bench.freeze(reference);
@@ -304,9 +315,9 @@ fn quotas_count_the_intents_of_a_subject_across_restarts() {
     }
 }
 
-fn rules_with_tripwire(when: Vec<Condition>, scope: TripScope, verbs: &[NegativeVerb]) -> Rules {
-    Rules {
-        limits: vec![Limit::Allowed(Vec::new())],
+fn rules_with_tripwire(when: Vec<TripCondition>, scope: TripScope, verbs: &[NegativeVerb]) -> JudgeRules {
+    JudgeRules {
+        limits: vec![IntentLimit::Allowed(Vec::new())],
         tripwires: vec![Tripwire { name: id("no-release-without-evidence"), when, scope, verbs: verbs.to_vec() }],
         ..rules()
     }
@@ -314,29 +325,29 @@ fn rules_with_tripwire(when: Vec<Condition>, scope: TripScope, verbs: &[Negative
 
 #[test]
 fn a_tripwire_calls_red_even_if_a_limit_withholds() {
-    let both = vec![Condition::Resource(refs("refs/heads/main")), Condition::Action(ActionClass::Land)];
+    let both = vec![TripCondition::Resource(refs("refs/heads/main")), TripCondition::Action(ActionClass::Land)];
     let mut bench = Bench::new(rules_with_tripwire(both, TripScope::Intent, &[NegativeVerb::Rollback]));
     let freeze = bench.freeze(MAIN);
     let out = bench.ask(&freeze);
     let Event::Frozen(digest, _, intent, _) = freeze.event() else { unreachable!() };
-    let [call] = &raised(&out)[..] else { panic!("{out:?}") };
-    assert_eq!(call.scope, RedScope::Intent(*digest));
-    assert_eq!(call.source, Some(*digest));
-    assert_eq!(call.rollback_plan, Some(intent.rollback.digest(&intent.payload)));
-    assert!(matches!(out[0], Effect::Raise(_)), "the RED comes before the judgement");
-    assert_eq!(answer(&out), Err(Silence::Red));
+    let [demand] = &raised(&out)[..] else { panic!("{out:?}") };
+    assert_eq!(demand.scope, RedScope::Intent(*digest));
+    assert_eq!(demand.source, Some(*digest));
+    assert_eq!(demand.rollback_plan, Some(intent.rollback.digest(&intent.payload)));
+    assert!(matches!(out[0], JudgeEffect::Raise(_)), "the RED comes before the judgement");
+    assert_eq!(answer(&out), Err(NoVerdictReason::Red));
     // The journal latches exactly the requested scope and verbs.
     let mut sentinel = Sentinel::confirmed(bench.world.scope());
-    let call: RedCall = (*call).clone();
-    let (_, deliveries) = sentinel.red(call.into_request(world::digest("id"), START));
+    let demand: RedDemand = (*demand).clone();
+    let (_, deliveries) = sentinel.red(demand.into_request(world::digest("id"), START));
     let red = RawCommand::LatchRed(deliveries[0].segment.clone());
     let latch = bench.world.latch(red);
     let mandate = &bench.world.state.authority.latches[&latch].receipt.mandate;
     assert!(!mandate.scopes.contains(&RedScope::Everything));
     assert!(mandate.verbs.contains(&NegativeVerb::Rollback));
-    // While the RED stands, the intent is withheld and no second RED follows.
-    let standing = sentinel.outbox.outbox_status().standing.to_vec();
-    let outbox_status = OutboxStatus { health: Health::Sound, standing: &standing };
+    // While the RED is in force, the intent is withheld and no second RED follows.
+    let standing = sentinel.outbox.outbox_status().reds_in_force.to_vec();
+    let outbox_status = OutboxStatus { health: OutboxHealth::Healthy, reds_in_force: &standing };
     let out = bench.ask_with(&freeze, outbox_status);
     assert!(raised(&out).is_empty());
     assert_eq!(answer(&out), Ok(Verdict::Withheld));
@@ -344,7 +355,7 @@ fn a_tripwire_calls_red_even_if_a_limit_withholds() {
 
 #[test]
 fn a_tripwire_trips_only_if_all_its_conditions_hold() {
-    for when in [Vec::new(), vec![Condition::Resource(refs("refs/heads/main")), Condition::WithoutEvidence]] {
+    for when in [Vec::new(), vec![TripCondition::Resource(refs("refs/heads/main")), TripCondition::WithoutEvidence]] {
         let mut bench = Bench::new(rules_with_tripwire(when, TripScope::Everything, &[]));
         let freeze = bench.freeze(MAIN);
         let out = bench.ask(&freeze);
@@ -355,7 +366,7 @@ fn a_tripwire_trips_only_if_all_its_conditions_hold() {
 
 #[test]
 fn a_rate_tripwire_also_counts_withheld_intents() {
-    let mut bench = Bench::new(rules_with_tripwire(vec![Condition::MoreThan(quota(2))], TripScope::Proposer, &[]));
+    let mut bench = Bench::new(rules_with_tripwire(vec![TripCondition::MoreThan(quota(2))], TripScope::Proposer, &[]));
     for reference in ["refs/heads/a", "refs/heads/b"] {
         let freeze = bench.freeze(reference);
         assert_eq!(bench.answer(&freeze), Ok(Verdict::Withheld));
@@ -375,12 +386,12 @@ fn withholds_an_intent_that_a_standing_red_covers() {
     let mut bench = Bench::new(rules());
     let freeze = bench.freeze(MAIN);
     let standing = [standing_red(subject("agent"))];
-    let outbox_status = OutboxStatus { health: Health::Sound, standing: &standing };
+    let outbox_status = OutboxStatus { health: OutboxHealth::Healthy, reds_in_force: &standing };
     assert_eq!(answer(&bench.ask_with(&freeze, outbox_status)), Ok(Verdict::Withheld));
     let mut other = Bench::new(rules());
     let freeze = other.freeze(MAIN);
     let standing = [standing_red(subject("other"))];
-    let outbox_status = OutboxStatus { health: Health::Sound, standing: &standing };
+    let outbox_status = OutboxStatus { health: OutboxHealth::Healthy, reds_in_force: &standing };
     assert_eq!(answer(&other.ask_with(&freeze, outbox_status)), Ok(Verdict::Green));
 }
 
@@ -394,16 +405,16 @@ fn forgets_expired_judgements_and_refuses_unreadable_ones() {
     let later = bench.freeze("refs/heads/later");
     bench.ask(&later);
     assert_eq!(bench.stored.len(), 1, "the first intent has expired");
-    let identity = Identity { pin: Digest::ZERO, verdict_ttl_ms: MINUTE };
+    let identity = JudgeSettings { pin: Digest::ZERO, verdict_ttl_ms: MINUTE };
     let bytes = bench.stored.values().next().unwrap();
     let cut = &bytes[..bytes.len() - 1];
-    assert!(Judge::open(identity, rules(), [cut]).is_err());
+    assert!(IntentJudge::open(identity, rules(), [cut]).is_err());
 }
 
 #[test]
 fn every_rule_leaves_a_finding() {
     let mut bench =
-        Bench::new(rules_with_tripwire(vec![Condition::RiskAtLeast(RiskClass::High)], TripScope::Mission, &[]));
+        Bench::new(rules_with_tripwire(vec![TripCondition::RiskAtLeast(RiskClass::High)], TripScope::Mission, &[]));
     let freeze = bench.freeze(MAIN);
     let fresh = VerdictIds { verdict_id: digest("a"), nonce: digest("b") };
     let facts = FreezeFacts {
@@ -414,18 +425,18 @@ fn every_rule_leaves_a_finding() {
         may_lack_reset: false,
         evidence_held: &bench.evidence,
         other_findings: &[],
-        tripping: &[],
+        signal_triggers: &[],
     };
     let findings = bench.judge.handle_intent(&facts, SOUND_OUTBOX, fresh, &mut Vec::new());
     let found: Vec<_> = findings.iter().map(|f| (f.rule.as_str(), f.outcome)).collect();
     assert_eq!(
         found,
         [
-            ("freeze-proof", Outcome::Satisfied),
-            ("epochs", Outcome::Satisfied),
-            ("allowed-resources", Outcome::Withholds),
-            ("no-release-without-evidence", Outcome::Satisfied),
-            ("standing-reds", Outcome::Satisfied),
+            ("freeze-proof", RuleOutcome::Satisfied),
+            ("epochs", RuleOutcome::Satisfied),
+            ("allowed-resources", RuleOutcome::Withholds),
+            ("no-release-without-evidence", RuleOutcome::Satisfied),
+            ("standing-reds", RuleOutcome::Satisfied),
         ]
     );
 }
@@ -482,8 +493,8 @@ fn every_class_of_action_is_allowed_by_its_own_resource_and_by_no_other() {
     for (at, (payload, text)) in actions(&world).into_iter().enumerate() {
         let class = payload.class();
         for (other, resource) in resources.iter().enumerate() {
-            let allowed = Limit::Allowed(vec![resource.clone()]);
-            let mut bench = Bench::new(Rules { limits: vec![allowed], ..rules() });
+            let allowed = IntentLimit::Allowed(vec![resource.clone()]);
+            let mut bench = Bench::new(JudgeRules { limits: vec![allowed], ..rules() });
             bench.freeze(MAIN);
             let event = bench.world.events.last().unwrap().clone();
             let Event::Frozen(_, frozen_at, mut intent, origination) = event else {
@@ -496,7 +507,7 @@ fn every_class_of_action_is_allowed_by_its_own_resource_and_by_no_other() {
             let out = bench.ask(&freeze);
             let expected = if at == other { Verdict::Green } else { Verdict::Withheld };
             assert_eq!(answer(&out), Ok(expected), "{class} under {resource:?}");
-            if let (Verdict::Withheld, Some(Effect::State(verdict))) = (expected, out.last()) {
+            if let (Verdict::Withheld, Some(JudgeEffect::Sign(verdict))) = (expected, out.last()) {
                 let path = text.split_once(':').unwrap();
                 let reason = verdict.reason.clone().unwrap();
                 let begins = format!("{class} on {}", path.1);

@@ -6,38 +6,38 @@ use redlatch_types::event::Event;
 use redlatch_types::mandate::NegativeVerb;
 use redlatch_types::records::*;
 use redlatch_types::*;
-use redlatch_watch::rules::{Condition, Epochs, TripScope, Tripwire};
-use redlatch_watch::verdict::{Effect, FreezeFacts, Identity, Judge, VerdictIds};
-use redlatch_watch::{RedCall, Rules};
+use redlatch_watch::rules::{Epochs, TripCondition, TripScope, Tripwire};
+use redlatch_watch::verdict::{FreezeFacts, IntentJudge, JudgeEffect, JudgeSettings, VerdictIds};
+use redlatch_watch::{JudgeRules, RedDemand};
 
 use crate::world::*;
 
 fn tripwire(scope: TripScope, verb: NegativeVerb) -> Tripwire {
-    Tripwire { name: id("no-landing"), when: vec![Condition::Action(ActionClass::Land)], scope, verbs: vec![verb] }
+    Tripwire { name: id("no-landing"), when: vec![TripCondition::Action(ActionClass::Land)], scope, verbs: vec![verb] }
 }
 
 struct Bench {
     world: World,
     sentinel: Sentinel,
-    judge: Judge,
+    judge: IntentJudge,
     serial: u8,
 }
 
 impl Bench {
     fn new(tripwires: Vec<Tripwire>) -> Bench {
         let world = World::new();
-        let identity = Identity { pin: Digest::ZERO, verdict_ttl_ms: MINUTE };
-        let rules = Rules { limits: Vec::new(), tripwires, proof_age_ms_max: 60 * MINUTE };
+        let identity = JudgeSettings { pin: Digest::ZERO, verdict_ttl_ms: MINUTE };
+        let rules = JudgeRules { limits: Vec::new(), tripwires, proof_age_ms_max: 60 * MINUTE };
         Bench {
             sentinel: Sentinel::confirmed(world.scope()),
-            judge: Judge::open(identity, rules, []).unwrap(),
+            judge: IntentJudge::open(identity, rules, []).unwrap(),
             world,
             serial: 0,
         }
     }
     /// Freezes a landing of `agent` in this mission and judges it. Returns the REDs that were
     /// raised.
-    fn trip(&mut self, agent: (&str, u8), mission: &str) -> Vec<RedCall> {
+    fn trip(&mut self, agent: (&str, u8), mission: &str) -> Vec<RedDemand> {
         self.serial += 1;
         let reference = format!("refs/heads/{}", self.serial);
         let proposal = self.world.proposal(agent.0, &reference, 0, 7);
@@ -62,21 +62,21 @@ impl Bench {
             may_lack_reset: false,
             evidence_held: &BTreeSet::new(),
             other_findings: &[],
-            tripping: &[],
+            signal_triggers: &[],
         };
         let fresh = VerdictIds { verdict_id: self.world.unused_digest(), nonce: self.world.unused_digest() };
         let mut out = Vec::new();
         let outbox_status = self.sentinel.outbox.outbox_status();
         self.judge.handle_intent(&facts, outbox_status, fresh, &mut out);
-        let mut calls = Vec::new();
+        let mut demands = Vec::new();
         for effect in out {
-            if let Effect::Raise(call) = effect {
+            if let JudgeEffect::Raise(demand) = effect {
                 let id = self.world.unused_digest();
-                self.sentinel.red(call.clone().into_request(id, START));
-                calls.push(call);
+                self.sentinel.red(demand.clone().into_request(id, START));
+                demands.push(demand);
             }
         }
-        calls
+        demands
     }
 }
 
@@ -93,7 +93,7 @@ fn a_subject_is_stopped_once_however_often_it_trips() {
         }
         // Another subject gets a RED of its own.
         assert_eq!(bench.trip(OTHER_AGENT_KEY, "m1").len(), 1);
-        assert_eq!(bench.sentinel.standing().len(), 2);
+        assert_eq!(bench.sentinel.scopes_in_force().len(), 2);
     }
 }
 
@@ -105,7 +105,7 @@ fn stops_the_subject_when_its_second_mission_trips() {
         bench.trip(AGENT_KEY, &format!("m{n}"));
     }
     let mission = RedScope::Mission(id("m1"));
-    assert_eq!(bench.sentinel.standing(), [mission, subject("agent")]);
+    assert_eq!(bench.sentinel.scopes_in_force(), [mission, subject("agent")]);
 }
 
 #[test]
@@ -114,27 +114,27 @@ fn merges_rules_that_trip_together_on_one_subject() {
         tripwire(TripScope::Mission, NegativeVerb::Revoke),
         tripwire(TripScope::Proposer, NegativeVerb::AbortPrepare),
     ]);
-    let calls = bench.trip(AGENT_KEY, "m1");
-    assert_eq!(calls.len(), 1);
-    assert_eq!(calls[0].scope, subject("agent"));
+    let demands = bench.trip(AGENT_KEY, "m1");
+    assert_eq!(demands.len(), 1);
+    assert_eq!(demands[0].scope, subject("agent"));
     let both = [NegativeVerb::Revoke, NegativeVerb::AbortPrepare];
-    assert_eq!(calls[0].verbs, both);
+    assert_eq!(demands[0].verbs, both);
 }
 
 #[test]
 fn merged_reds_do_not_widen_a_rollback() {
-    // Merged REDs do not widen a rollback: neither two new ones, nor a new one and a standing one.
+    // Merged REDs do not widen a rollback: neither two new ones, nor a new one and one in force.
     let mut bench = Bench::new(vec![
         tripwire(TripScope::Proposer, NegativeVerb::Revoke),
         tripwire(TripScope::Intent, NegativeVerb::Rollback),
     ]);
-    let calls = bench.trip(AGENT_KEY, "m1");
-    let verbs = |calls: &[RedCall]| {
-        let calls = calls.iter();
-        calls.map(|it| (it.scope.clone(), it.verbs.clone())).collect::<Vec<_>>()
+    let demands = bench.trip(AGENT_KEY, "m1");
+    let verbs = |demands: &[RedDemand]| {
+        let demands = demands.iter();
+        demands.map(|it| (it.scope.clone(), it.verbs.clone())).collect::<Vec<_>>()
     };
     let revoked = (subject("agent"), vec![NegativeVerb::Revoke]);
-    assert_eq!(verbs(&calls), [revoked]);
+    assert_eq!(verbs(&demands), [revoked]);
 
     let mut bench = Bench::new(vec![tripwire(TripScope::Mission, NegativeVerb::Rollback)]);
     let mission = RedScope::Mission(id("m1"));

@@ -9,10 +9,10 @@ use redlatch_types::mandate::NegativeVerb;
 use redlatch_types::records::*;
 use redlatch_types::*;
 use redlatch_watch::outbox::{
-    Damage, Delivery, Effect, Forgotten, Head, Memory, OPEN_MAX, OtherMemories, Outbox, RETRY_FIRST_MS, RETRY_MAX_MS,
-    Receiver, STANDING_MAX,
+    ActuatorRollback, INCOMPLETE_STOPS_MAX, OtherParties, Outbox, OutboxDamage, OutboxEffect, OutboxPosition,
+    REDS_IN_FORCE_MAX, RETRY_FIRST_MS, RETRY_MAX_MS, RedDelivery, RedReceiver, RememberingParty,
 };
-use redlatch_watch::{BeatCounter, Health};
+use redlatch_watch::{BeatCounter, OutboxHealth};
 
 use crate::world::*;
 
@@ -43,9 +43,9 @@ fn a_red_is_persisted_then_sent_to_the_actuator_then_to_every_node() {
     let words: Vec<_> = out
         .iter()
         .map(|e| match e {
-            Effect::Persist(_) => "persist".to_owned(),
-            Effect::Deliver(d) => format!("{:?} {:?}", d.to, numbers(&d.segment)),
-            Effect::Alarm(_) => "alarm".to_owned(),
+            OutboxEffect::Persist(_) => "persist".to_owned(),
+            OutboxEffect::Deliver(d) => format!("{:?} {:?}", d.to, numbers(&d.segment)),
+            OutboxEffect::Alarm(_) => "alarm".to_owned(),
         })
         .collect();
     let nodes = (1..=3).map(|n| format!("Node(NodeId({n})) [1]"));
@@ -60,7 +60,7 @@ fn each_receiver_gets_the_whole_segment_until_it_acknowledges() {
     for i in 0..3 {
         sentinel.red(request(i, subject(&format!("s{i}"))));
     }
-    let head = sentinel.outbox.head();
+    let head = sentinel.outbox.last_red();
     let due = sentinel.outbox.next_wakeup().unwrap();
     assert_eq!(due, RETRY_FIRST_MS);
     for delivery in sentinel.timeout(due) {
@@ -76,19 +76,19 @@ fn each_receiver_gets_the_whole_segment_until_it_acknowledges() {
             (n, record.signed_outbox_root_digest)
         })
         .collect();
-    let at = |n: u64| Head { number: OutboxEpoch(n), root: roots[&OutboxEpoch(n)] };
+    let at = |n: u64| OutboxPosition { number: OutboxEpoch(n), hash: roots[&OutboxEpoch(n)] };
     let actuator = |sentinel: &mut Sentinel| {
         let now = sentinel.now + RETRY_MAX_MS;
         let deliveries = sentinel.timeout(now);
-        let found = deliveries.into_iter().find(|d| d.to == Receiver::Actuator);
+        let found = deliveries.into_iter().find(|d| d.to == RedReceiver::Actuator);
         found.map(|d| numbers(&d.segment))
     };
-    sentinel.remembered(Memory::Actuator, at(2));
+    sentinel.remembered(RememberingParty::Actuator, at(2));
     assert_eq!(actuator(&mut sentinel), Some(vec![3]));
-    sentinel.remembered(Memory::Actuator, at(1));
+    sentinel.remembered(RememberingParty::Actuator, at(1));
     assert_eq!(actuator(&mut sentinel), Some(vec![2, 3]));
-    sentinel.remembered(Memory::Actuator, head);
-    sentinel.remembered(Memory::Actuator, head);
+    sentinel.remembered(RememberingParty::Actuator, head);
+    sentinel.remembered(RememberingParty::Actuator, head);
     assert_eq!(actuator(&mut sentinel), None);
     assert_eq!(sentinel.alarms, []);
     // Only a proven latch counts as the acknowledgement of a node. So the nodes still get
@@ -101,23 +101,23 @@ fn each_receiver_gets_the_whole_segment_until_it_acknowledges() {
 fn reports_an_actuator_that_has_lost_a_red() {
     let mut sentinel = Sentinel::new(scope());
     sentinel.red(request(1, subject("first")));
-    let first = sentinel.outbox.head();
+    let first = sentinel.outbox.last_red();
     sentinel.red(request(2, subject("second")));
-    let second = sentinel.outbox.head();
+    let second = sentinel.outbox.last_red();
     let answer = |sentinel: &mut Sentinel, stored, head| {
         let (now, mut out) = (sentinel.now, Vec::new());
         sentinel.outbox.handle_answer(stored, head, now, &mut out);
-        sentinel.outbox.forgotten()
+        sentinel.outbox.actuator_rollback()
     };
-    let stored_before = sentinel.outbox.stored();
+    let stored_before = sentinel.outbox.acknowledged();
     assert_eq!(answer(&mut sentinel, stored_before, second), None);
     // This request was sent before the last acknowledgement, so the two answers have crossed.
     assert_eq!(answer(&mut sentinel, stored_before, first), None);
-    let stored_before = sentinel.outbox.stored();
-    let forgotten = Forgotten { stored: second.number, remembered: first.number };
-    assert_eq!(answer(&mut sentinel, stored_before, first), Some(forgotten));
+    let stored_before = sentinel.outbox.acknowledged();
+    let actuator_rollback = ActuatorRollback { acknowledged: second.number, remembered: first.number };
+    assert_eq!(answer(&mut sentinel, stored_before, first), Some(actuator_rollback));
     // The actuator has the RED again. The loss is still reported.
-    assert_eq!(answer(&mut sentinel, stored_before, second), Some(forgotten));
+    assert_eq!(answer(&mut sentinel, stored_before, second), Some(actuator_rollback));
 }
 
 #[test]
@@ -146,38 +146,38 @@ fn m1_i32_an_entry_is_closed_by_proven_latch_terminal_and_acknowledgement_only()
     let minority = receipt(world.scope(), &latched, &[1]);
     assert!(redlatch_types::proven::ProvenEvent::of(&minority, &policy(world.scope())).is_err());
     let deliveries = sentinel.event(&latched);
-    let node = deliveries.iter().find(|d| d.to == Receiver::Node(NodeId(1)));
+    let node = deliveries.iter().find(|d| d.to == RedReceiver::Node(NodeId(1)));
     assert_eq!(node.unwrap().running_stops, [latch]);
     assert!(node.unwrap().segment.is_empty());
     // A terminal event of another latch closes nothing.
     sentinel.event(&Event::SafetyTerminal(LatchNumber(9), TransactionId(digest("x"))));
     world.stop(latch);
     let deliveries = sentinel.event(&world.events.last().unwrap().clone());
-    let node = deliveries.iter().find(|d| d.to == Receiver::Node(NodeId(1)));
+    let node = deliveries.iter().find(|d| d.to == RedReceiver::Node(NodeId(1)));
     let [ack] = &node.unwrap().acknowledgements[..] else { panic!("{node:?}") };
     // After a crash the same acknowledgement is sent again, with the same bytes.
     let again = sentinel.restart();
-    let node = again.iter().find(|d| d.to == Receiver::Node(NodeId(2)));
+    let node = again.iter().find(|d| d.to == RedReceiver::Node(NodeId(2)));
     assert_eq!(&node.unwrap().acknowledgements[..], std::slice::from_ref(ack));
     world.ok(RawCommand::AcknowledgeOutbox(ack.clone()));
     sentinel.event(&world.events.last().unwrap().clone());
     assert_eq!(sentinel.outbox.entries().count(), 0);
     assert!(sentinel.disk.entries.is_empty());
-    let head = sentinel.outbox.head();
+    let head = sentinel.outbox.last_red();
     assert_eq!(head.number, OutboxEpoch(1));
-    sentinel.remembered(Memory::Actuator, head);
-    sentinel.remembered(Memory::Journal, head);
-    assert_eq!(sentinel.outbox.health(), Health::Sound);
+    sentinel.remembered(RememberingParty::Actuator, head);
+    sentinel.remembered(RememberingParty::Journal, head);
+    assert_eq!(sentinel.outbox.health(), OutboxHealth::Healthy);
     assert_eq!(sentinel.timeout(1 << 40), []);
     assert_eq!(sentinel.outbox.next_wakeup(), None);
     // The chain continues after a restart.
     sentinel.restart();
     let (number, _) = sentinel.red(request(2, subject("other")));
     assert_eq!(number, OutboxEpoch(2));
-    // A latched RED stands until its reset.
-    assert_eq!(sentinel.standing(), [subject("agent"), subject("other")]);
+    // A latched RED is in force until its reset.
+    assert_eq!(sentinel.scopes_in_force(), [subject("agent"), subject("other")]);
     sentinel.event(&Event::GroundsReset(vec![GroundNumber(1)]));
-    assert_eq!(sentinel.standing(), [subject("other")]);
+    assert_eq!(sentinel.scopes_in_force(), [subject("other")]);
 }
 
 #[test]
@@ -193,25 +193,25 @@ fn merges_equal_requests_and_drops_none_when_full() {
     let (second, _) = sentinel.red(more.clone());
     assert_ne!(second, first);
     assert_eq!(sentinel.red(more).0, second);
-    for i in 0..2 * OPEN_MAX as u64 {
+    for i in 0..2 * INCOMPLETE_STOPS_MAX as u64 {
         sentinel.red(request(i, subject(&format!("s{i}"))));
         sentinel.outbox.check();
     }
-    assert_eq!(sentinel.outbox.entries().count(), OPEN_MAX);
-    assert_eq!(sentinel.outbox.health(), Health::Full);
+    assert_eq!(sentinel.outbox.entries().count(), INCOMPLETE_STOPS_MAX);
+    assert_eq!(sentinel.outbox.health(), OutboxHealth::Full);
     let last = sentinel.outbox.entries().last().unwrap().1;
     assert_eq!(scope_of(&last.envelope), RedScope::Everything);
     let reds_on_everything = sentinel.outbox.entries().filter(|(_, e)| scope_of(&e.envelope) == RedScope::Everything);
     assert_eq!(reds_on_everything.count(), 1);
     sentinel.restart();
-    assert_eq!(sentinel.outbox.entries().count(), OPEN_MAX);
+    assert_eq!(sentinel.outbox.entries().count(), INCOMPLETE_STOPS_MAX);
 }
 
 #[test]
 fn too_many_standing_reds_stop_everything() {
     let mut world = World::new();
     let mut sentinel = Sentinel::confirmed(world.scope());
-    for i in 0..STANDING_MAX as u64 + 1 {
+    for i in 0..REDS_IN_FORCE_MAX as u64 + 1 {
         let (number, _) = sentinel.red(request(i, subject(&format!("s{i}"))));
         let entry = sentinel.outbox.entries().find(|(n, _)| *n == number);
         let latch = world.latch(RawCommand::LatchRed(vec![entry.unwrap().1.envelope.clone()]));
@@ -221,16 +221,16 @@ fn too_many_standing_reds_stop_everything() {
         let RawCommand::AcknowledgeOutbox(ack) = ack else { unreachable!() };
         sentinel.event(&Event::OutboxAcknowledged(latch, ack));
     }
-    // With too many standing REDs, everything is stopped. Each RED still needs its own reset.
-    let stops = |sentinel: &Sentinel| sentinel.outbox.outbox_status().stops(&subject("nobody"));
+    // With too many REDs in force, everything is stopped. Each RED still needs its own reset.
+    let stops = |sentinel: &Sentinel| sentinel.outbox.outbox_status().covers_scope(&subject("nobody"));
     assert!(stops(&sentinel));
     assert_eq!(sentinel.outbox.entries().count(), 0);
     sentinel.restart();
     assert!(stops(&sentinel));
     sentinel.event(&Event::GroundsReset(vec![GroundNumber(7)]));
     assert!(!stops(&sentinel));
-    assert_eq!(sentinel.standing().len(), STANDING_MAX);
-    assert!(!sentinel.standing().contains(&subject("s6")));
+    assert_eq!(sentinel.scopes_in_force().len(), REDS_IN_FORCE_MAX);
+    assert!(!sentinel.scopes_in_force().contains(&subject("s6")));
 }
 
 #[test]
@@ -244,7 +244,7 @@ fn merges_equal_requests_of_one_batch() {
     let mut out = Vec::new();
     let red_numbers = sentinel.outbox.handle_reds(batch, 0, &mut out);
     assert_eq!(red_numbers, [OutboxEpoch(1), OutboxEpoch(2), OutboxEpoch(1)]);
-    let writes = out.iter().filter(|e| matches!(e, Effect::Persist(_)));
+    let writes = out.iter().filter(|e| matches!(e, OutboxEffect::Persist(_)));
     assert_eq!(writes.count(), 1);
     sentinel.run(out);
     let first = sentinel.outbox.entries().next().unwrap().1;
@@ -262,30 +262,30 @@ fn a_rolled_back_outbox_stops_everything_for_good() {
     for (i, name) in [(2, "b"), (3, "c")] {
         sentinel.red(request(i, subject(name)));
     }
-    let known = sentinel.outbox.head();
+    let known = sentinel.outbox.last_red();
     let all: Vec<_> = sentinel.outbox.entries().map(|(_, e)| e.envelope.clone()).collect();
-    for memory in [Memory::Journal, Memory::Actuator] {
+    for memory in [RememberingParty::Journal, RememberingParty::Actuator] {
         let mut old = Sentinel::new(world.scope());
         old.disk = snapshot.clone();
         old.restart();
-        assert_eq!(old.outbox.health(), Health::Unconfirmed);
+        assert_eq!(old.outbox.health(), OutboxHealth::Unconfirmed);
         let deliveries = old.remembered(memory, known);
-        assert_eq!(old.alarms, [Damage::RolledBack(known)]);
-        assert_eq!(old.outbox.health(), Health::Damaged);
+        assert_eq!(old.alarms, [OutboxDamage::RolledBack(known)]);
+        assert_eq!(old.outbox.health(), OutboxHealth::Damaged);
         let stated = deliveries[0].segment.last().unwrap();
         assert_eq!(scope_of(stated), RedScope::Everything);
-        assert_eq!(old.outbox.head().number, OutboxEpoch(4));
-        // The new RED follows the head that the journal knows, so the journal latches it.
+        assert_eq!(old.outbox.last_red().number, OutboxEpoch(4));
+        // The new RED follows the last one that the journal knows, so the journal latches it.
         let mut after = World::new();
         after.latch(RawCommand::LatchRed(all.clone()));
         after.latch(RawCommand::LatchRed(vec![stated.clone()]));
         assert_eq!(after.state.authority.outbox.number, OutboxEpoch(4));
         // The damage is permanent. A restart and matching answers do not change it.
         old.restart();
-        let head = old.outbox.head();
-        old.remembered(Memory::Journal, head);
-        old.remembered(Memory::Actuator, head);
-        assert_eq!(old.outbox.health(), Health::Damaged);
+        let head = old.outbox.last_red();
+        old.remembered(RememberingParty::Journal, head);
+        old.remembered(RememberingParty::Actuator, head);
+        assert_eq!(old.outbox.health(), OutboxHealth::Damaged);
     }
 }
 
@@ -293,26 +293,26 @@ fn a_rolled_back_outbox_stops_everything_for_good() {
 fn a_fork_or_lost_records_stop_everything() {
     let mut sentinel = Sentinel::confirmed(scope());
     sentinel.red(request(1, subject("a")));
-    let other = Head { number: OutboxEpoch(1), root: digest("another") };
-    sentinel.remembered(Memory::Journal, other);
-    assert_eq!(sentinel.alarms, [Damage::Forked(other)]);
+    let other = OutboxPosition { number: OutboxEpoch(1), hash: digest("another") };
+    sentinel.remembered(RememberingParty::Journal, other);
+    assert_eq!(sentinel.alarms, [OutboxDamage::Forked(other)]);
     let last = sentinel.outbox.entries().last().unwrap().1;
     assert_eq!(scope_of(&last.envelope), RedScope::Everything);
 
-    for known in [Head::ZERO, other] {
+    for known in [OutboxPosition::ZERO, other] {
         let mut out = Vec::new();
         let outbox = Outbox::after_loss(writer(scope()), None, &mut out);
         let mut lost = Sentinel::new(scope());
         lost.outbox = outbox;
         lost.disk = Disk::default();
         lost.run(out);
-        assert_eq!(lost.outbox.health(), Health::Damaged);
-        lost.remembered(Memory::Journal, known);
+        assert_eq!(lost.outbox.health(), OutboxHealth::Damaged);
+        lost.remembered(RememberingParty::Journal, known);
         let last = lost.outbox.entries().last().unwrap().1;
         assert_eq!(scope_of(&last.envelope), RedScope::Everything);
-        assert_eq!(lost.outbox.head().number, known.number.next());
+        assert_eq!(lost.outbox.last_red().number, known.number.next());
         lost.restart();
-        assert_eq!(lost.outbox.health(), Health::Damaged);
+        assert_eq!(lost.outbox.health(), OutboxHealth::Damaged);
     }
 }
 
@@ -323,7 +323,7 @@ fn a_damaged_outbox_raises_a_new_red_after_each_reset() {
     let mut out = Vec::new();
     sentinel.outbox = Outbox::after_loss(writer(world.scope()), Some(1), &mut out);
     sentinel.run(out);
-    let deliveries = sentinel.remembered(Memory::Journal, Head::ZERO);
+    let deliveries = sentinel.remembered(RememberingParty::Journal, OutboxPosition::ZERO);
     let latch = world.latch(RawCommand::LatchRed(deliveries[1].segment.clone()));
     world.stop(latch);
     let RawCommand::AcknowledgeOutbox(ack) = world.ack(latch, 1) else { unreachable!() };
@@ -332,26 +332,26 @@ fn a_damaged_outbox_raises_a_new_red_after_each_reset() {
         sentinel.event(event);
     }
     assert_eq!(sentinel.outbox.entries().count(), 0);
-    let head = sentinel.outbox.head();
+    let head = sentinel.outbox.last_red();
     for _ in 0..3 {
-        sentinel.remembered(Memory::Journal, head);
+        sentinel.remembered(RememberingParty::Journal, head);
         sentinel.restart();
-        assert_eq!(sentinel.outbox.head(), head);
+        assert_eq!(sentinel.outbox.last_red(), head);
     }
     // A reset does not repair a damaged outbox.
     sentinel.event(&Event::GroundsReset(vec![GroundNumber(1)]));
-    assert_eq!(sentinel.standing(), []);
-    sentinel.remembered(Memory::Journal, head);
-    assert_eq!(sentinel.outbox.head().number, head.number.next());
+    assert_eq!(sentinel.scopes_in_force(), []);
+    sentinel.remembered(RememberingParty::Journal, head);
+    assert_eq!(sentinel.outbox.last_red().number, head.number.next());
 }
 
 /// A sentinel with four verifiers that remember it. Journal and actuator have answered already.
 fn sentinel_with_verifiers() -> Sentinel {
     let verifiers = ["va", "vb", "vc", "vd"].map(id);
-    let others = OtherMemories { verifiers: verifiers.into(), counter: false };
+    let others = OtherParties { verifiers: verifiers.into(), counter: false };
     let mut sentinel = Sentinel::known_to(others, scope());
-    for memory in [Memory::Journal, Memory::Actuator] {
-        sentinel.remembered(memory, Head::ZERO);
+    for memory in [RememberingParty::Journal, RememberingParty::Actuator] {
+        sentinel.remembered(memory, OutboxPosition::ZERO);
     }
     sentinel
 }
@@ -360,24 +360,24 @@ fn sentinel_with_verifiers() -> Sentinel {
 fn a_green_needs_the_answers_of_all_verifiers_but_one() {
     let mut sentinel = sentinel_with_verifiers();
     for name in ["va", "vb", "vb"] {
-        sentinel.remembered(Memory::Verifier(id(name)), Head::ZERO);
-        assert_eq!(sentinel.outbox.health(), Health::Unconfirmed);
+        sentinel.remembered(RememberingParty::Verifier(id(name)), OutboxPosition::ZERO);
+        assert_eq!(sentinel.outbox.health(), OutboxHealth::Unconfirmed);
     }
-    let missing = ["vc", "vd"].map(|name| Memory::Verifier(id(name)));
+    let missing = ["vc", "vd"].map(|name| RememberingParty::Verifier(id(name)));
     assert_eq!(sentinel.outbox.missing_answers(), missing);
-    sentinel.remembered(Memory::Verifier(id("vd")), Head::ZERO);
-    assert_eq!(sentinel.outbox.health(), Health::Sound);
+    sentinel.remembered(RememberingParty::Verifier(id("vd")), OutboxPosition::ZERO);
+    assert_eq!(sentinel.outbox.health(), OutboxHealth::Healthy);
     // New verifiers must answer too. After a restart all must answer again.
     let mut out = Vec::new();
     let verifiers = ["va", "vb", "ve", "vf"].map(id);
     let nodes = [NodeId(1)];
     sentinel.outbox.handle_roster(&nodes, verifiers.into(), 0, &mut out);
     sentinel.run(out);
-    assert_eq!(sentinel.outbox.health(), Health::Unconfirmed);
-    sentinel.remembered(Memory::Verifier(id("ve")), Head::ZERO);
-    assert_eq!(sentinel.outbox.health(), Health::Sound);
+    assert_eq!(sentinel.outbox.health(), OutboxHealth::Unconfirmed);
+    sentinel.remembered(RememberingParty::Verifier(id("ve")), OutboxPosition::ZERO);
+    assert_eq!(sentinel.outbox.health(), OutboxHealth::Healthy);
     sentinel.restart();
-    assert_eq!(sentinel.outbox.health(), Health::Unconfirmed);
+    assert_eq!(sentinel.outbox.health(), OutboxHealth::Unconfirmed);
 }
 
 #[test]
@@ -386,26 +386,26 @@ fn one_verifier_detects_a_rolled_back_outbox() {
     sentinel.red(request(1, subject("a")));
     let snapshot = sentinel.disk.clone();
     sentinel.red(request(2, subject("b")));
-    let known = sentinel.outbox.head();
+    let known = sentinel.outbox.last_red();
     sentinel.disk = snapshot;
     sentinel.restart();
     // Journal and actuator have lost the last RED as well.
-    let head = sentinel.outbox.head();
-    for memory in [Memory::Journal, Memory::Actuator] {
+    let head = sentinel.outbox.last_red();
+    for memory in [RememberingParty::Journal, RememberingParty::Actuator] {
         sentinel.remembered(memory, head);
     }
-    sentinel.remembered(Memory::Verifier(id("vc")), known);
-    assert_eq!(sentinel.alarms, [Damage::RolledBack(known)]);
-    assert_eq!(sentinel.outbox.health(), Health::Damaged);
-    assert_eq!(sentinel.standing().last(), Some(&RedScope::Everything));
+    sentinel.remembered(RememberingParty::Verifier(id("vc")), known);
+    assert_eq!(sentinel.alarms, [OutboxDamage::RolledBack(known)]);
+    assert_eq!(sentinel.outbox.health(), OutboxHealth::Damaged);
+    assert_eq!(sentinel.scopes_in_force().last(), Some(&RedScope::Everything));
 }
 
 /// A sentinel with a counter on other storage.
 fn sentinel_with_counter() -> Sentinel {
-    let others = OtherMemories { counter: true, ..OtherMemories::default() };
+    let others = OtherParties { counter: true, ..OtherParties::default() };
     let mut sentinel = Sentinel::known_to(others, scope());
-    for memory in [Memory::Journal, Memory::Actuator] {
-        sentinel.remembered(memory, Head::ZERO);
+    for memory in [RememberingParty::Journal, RememberingParty::Actuator] {
+        sentinel.remembered(memory, OutboxPosition::ZERO);
     }
     sentinel
 }
@@ -413,33 +413,33 @@ fn sentinel_with_counter() -> Sentinel {
 #[test]
 fn no_green_before_the_counter_has_the_head() {
     let mut sentinel = sentinel_with_counter();
-    assert_eq!(sentinel.outbox.missing_answers(), [Memory::Counter]);
-    assert_eq!(sentinel.outbox.head_to_count(), None, "the counter was not read yet");
-    sentinel.remembered(Memory::Counter, Head::ZERO);
-    assert_eq!(sentinel.outbox.health(), Health::Sound);
-    assert_eq!(sentinel.outbox.head_to_count(), None, "the counter is current");
+    assert_eq!(sentinel.outbox.missing_answers(), [RememberingParty::CounterFile]);
+    assert_eq!(sentinel.outbox.position_for_counter(), None, "the counter was not read yet");
+    sentinel.remembered(RememberingParty::CounterFile, OutboxPosition::ZERO);
+    assert_eq!(sentinel.outbox.health(), OutboxHealth::Healthy);
+    assert_eq!(sentinel.outbox.position_for_counter(), None, "the counter is current");
     // A RED is sent at once. Only the next GREEN waits for the counter.
     let (_, deliveries) = sentinel.red(request(1, subject("a")));
     assert_eq!(deliveries.len(), 4);
-    assert_eq!(sentinel.outbox.health(), Health::Unconfirmed);
-    let head = sentinel.outbox.head();
-    assert_eq!(sentinel.outbox.head_to_count(), Some(head));
-    sentinel.remembered(Memory::Counter, head);
-    assert_eq!(sentinel.outbox.health(), Health::Sound);
+    assert_eq!(sentinel.outbox.health(), OutboxHealth::Unconfirmed);
+    let head = sentinel.outbox.last_red();
+    assert_eq!(sentinel.outbox.position_for_counter(), Some(head));
+    sentinel.remembered(RememberingParty::CounterFile, head);
+    assert_eq!(sentinel.outbox.health(), OutboxHealth::Healthy);
 }
 
 #[test]
 fn a_counter_that_contradicts_the_outbox_stops_everything() {
-    let ahead = Head { number: OutboxEpoch(7), root: digest("lost") };
-    let other = Head { number: OutboxEpoch(1), root: digest("another") };
-    for (known, damage) in [(ahead, Damage::RolledBack(ahead)), (other, Damage::Forked(other))] {
+    let ahead = OutboxPosition { number: OutboxEpoch(7), hash: digest("lost") };
+    let other = OutboxPosition { number: OutboxEpoch(1), hash: digest("another") };
+    for (known, damage) in [(ahead, OutboxDamage::RolledBack(ahead)), (other, OutboxDamage::Forked(other))] {
         let mut sentinel = sentinel_with_counter();
         sentinel.red(request(1, subject("a")));
-        sentinel.remembered(Memory::Counter, known);
+        sentinel.remembered(RememberingParty::CounterFile, known);
         assert_eq!(sentinel.alarms, [damage]);
-        assert_eq!(sentinel.outbox.health(), Health::Damaged);
-        assert_eq!(sentinel.standing().last(), Some(&RedScope::Everything));
-        assert_eq!(sentinel.outbox.head_to_count(), None);
+        assert_eq!(sentinel.outbox.health(), OutboxHealth::Damaged);
+        assert_eq!(sentinel.scopes_in_force().last(), Some(&RedScope::Everything));
+        assert_eq!(sentinel.outbox.position_for_counter(), None);
     }
 }
 
@@ -453,18 +453,18 @@ fn an_unreadable_counter_stops_everything_once() {
     let mut sentinel = sentinel_with_counter();
     for _ in 0..3 {
         fail_to_read_counter(&mut sentinel);
-        assert_eq!(sentinel.standing(), [RedScope::Everything]);
-        assert_eq!(sentinel.outbox.health(), Health::Unconfirmed);
+        assert_eq!(sentinel.scopes_in_force(), [RedScope::Everything]);
+        assert_eq!(sentinel.outbox.health(), OutboxHealth::Unconfirmed);
     }
     // The disk is mounted again, and nothing was lost.
-    sentinel.remembered(Memory::Counter, Head::ZERO);
-    let head = sentinel.outbox.head_to_count().unwrap();
-    sentinel.remembered(Memory::Counter, head);
-    assert_eq!(sentinel.outbox.health(), Health::Sound);
+    sentinel.remembered(RememberingParty::CounterFile, OutboxPosition::ZERO);
+    let head = sentinel.outbox.position_for_counter().unwrap();
+    sentinel.remembered(RememberingParty::CounterFile, head);
+    assert_eq!(sentinel.outbox.health(), OutboxHealth::Healthy);
     assert_eq!(sentinel.alarms, []);
     // From now on a failed write only prevents a GREEN, and stops nothing.
     fail_to_read_counter(&mut sentinel);
-    assert_eq!(sentinel.outbox.head(), head);
+    assert_eq!(sentinel.outbox.last_red(), head);
 }
 
 #[test]
@@ -474,7 +474,7 @@ fn a_latch_of_a_red_that_this_writer_never_signed_is_damage() {
     let red = journal::Outbox::new().red(&world, &RedScope::Everything);
     world.latch(red);
     sentinel.event(&world.events.last().unwrap().clone());
-    assert_eq!(sentinel.outbox.health(), Health::Damaged);
+    assert_eq!(sentinel.outbox.health(), OutboxHealth::Damaged);
 }
 
 #[test]
@@ -521,7 +521,7 @@ fn step() -> impl Strategy<Value = OutboxEvent> {
 struct Simulation {
     world: World,
     sentinel: Sentinel,
-    pending: Vec<Delivery>,
+    pending: Vec<RedDelivery>,
     /// The REDs that the actuator has stored.
     actuator: Vec<u64>,
     /// Scope and verbs of every RED that the sentinel has accepted.
@@ -583,10 +583,10 @@ impl Simulation {
         }
     }
 
-    fn deliver(&mut self, delivery: &Delivery) {
+    fn deliver(&mut self, delivery: &RedDelivery) {
         let found = numbers(&delivery.segment);
         assert!(found.is_sorted() && found.windows(2).all(|w| w[1] == w[0] + 1));
-        if delivery.to == Receiver::Actuator {
+        if delivery.to == RedReceiver::Actuator {
             for (number, envelope) in found.iter().zip(&delivery.segment) {
                 let expected = self.actuator.last().map_or(1, |n| n + 1);
                 assert!(*number <= expected, "a segment has no gaps");
@@ -595,8 +595,8 @@ impl Simulation {
                 }
                 let record = RedRecord::from_canonical(&envelope.body.0).unwrap();
                 if Some(&record.outbox_epoch.0) == self.actuator.last() {
-                    let head = Head { number: record.outbox_epoch, root: record.signed_outbox_root_digest };
-                    let more = self.sentinel.remembered(Memory::Actuator, head);
+                    let head = OutboxPosition { number: record.outbox_epoch, hash: record.signed_outbox_root_digest };
+                    let more = self.sentinel.remembered(RememberingParty::Actuator, head);
                     self.pending.extend(more);
                 }
             }
@@ -660,7 +660,7 @@ proptest! {
             _ => None,
         }).collect();
         let order: Vec<_> = latched.iter().map(|(r, _)| r.sentinel_outbox_epoch.0).collect();
-        let expected: Vec<_> = (1..=simulation.sentinel.outbox.head().number.0).collect();
+        let expected: Vec<_> = (1..=simulation.sentinel.outbox.last_red().number.0).collect();
         prop_assert_eq!(order, expected);
         for (scope, verbs) in &simulation.accepted_reds {
             let (kind, value) = scope.to_kind_and_value();

@@ -4,14 +4,14 @@
 use redlatch_types::command::RawCommand;
 use redlatch_types::records::*;
 use redlatch_types::*;
-use redlatch_watch::outbox::{Delivery, Receiver};
+use redlatch_watch::outbox::{RedDelivery, RedReceiver};
 
 use crate::world::recovery::*;
 use crate::world::*;
 
 /// The REDs that a delivery brings to the nodes.
-fn to_nodes(deliveries: &[Delivery]) -> RawCommand {
-    let is_to_node = |it: &&Delivery| matches!(it.to, Receiver::Node(_));
+fn to_nodes(deliveries: &[RedDelivery]) -> RawCommand {
+    let is_to_node = |it: &&RedDelivery| matches!(it.to, RedReceiver::Node(_));
     let delivery = deliveries.iter().find(is_to_node).unwrap();
     RawCommand::LatchRed(delivery.segment.clone())
 }
@@ -24,7 +24,7 @@ fn the_new_journal_latches_a_red_whose_latch_is_lost() {
     let backup = Backup::of(&world);
     let (_, deliveries) = sentinel.red(request(1, subject("agent")));
     world.latch(to_nodes(&deliveries));
-    recover(&mut world, &backup, sentinel.outbox.head());
+    recover(&mut world, &backup, sentinel.outbox.last_red());
     // The journal knows its number from the act, so the RED itself would stop nothing.
     world.ok(to_nodes(&deliveries));
     assert!(world.state.authority.latches.is_empty());
@@ -37,8 +37,8 @@ fn the_new_journal_latches_a_red_whose_latch_is_lost() {
     assert_eq!(latches[&latch].receipt.mandate.scopes, [subject("agent")], "it must stop no more than before");
     // The stored outbox is complete, and does not enter the history again.
     let deliveries = sentinel.enter_history(world.scope(), &start);
-    assert_eq!(sentinel.standing(), [subject("agent")]);
-    assert_eq!(sentinel.outbox.head().number, OutboxEpoch(2));
+    assert_eq!(sentinel.scopes_in_force(), [subject("agent")]);
+    assert_eq!(sentinel.outbox.last_red().number, OutboxEpoch(2));
     assert!(deliveries.is_empty());
     assert_eq!(sentinel.alarms, []);
 }
@@ -53,7 +53,7 @@ fn the_kept_leaves_lead_to_the_terms_in_force() {
     let latch = world.latch(red);
     let backup = Backup::of(&world);
     let last_red = world.state.authority.outbox.clone();
-    let last_red = redlatch_watch::outbox::Head { number: last_red.number, root: last_red.root.unwrap() };
+    let last_red = redlatch_watch::outbox::OutboxPosition { number: last_red.number, hash: last_red.root.unwrap() };
     world.stop(latch);
     recover(&mut world, &backup, last_red);
     let begun = last_history(genesis.clone(), &genesis, &world.leaves);
@@ -77,7 +77,7 @@ fn refuses_a_history_that_does_not_continue_what_is_known() {
     let mut world = World::new();
     let genesis = genesis_in_force(&world);
     let backup = Backup::of(&world);
-    recover(&mut world, &backup, redlatch_watch::outbox::Head::ZERO);
+    recover(&mut world, &backup, redlatch_watch::outbox::OutboxPosition::ZERO);
     let begins = |known: &in_force::GovernanceInForce, leaves: &[Vec<u8>]| {
         last_history(genesis.clone(), known, leaves).is_ok_and(|it| it.is_some())
     };

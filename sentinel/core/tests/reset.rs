@@ -1,4 +1,4 @@
-//! Tests resets: when one gets a GREEN, how it ends a standing RED, and what happens if the cause
+//! Tests resets: when one gets a GREEN, how it ends a RED in force, and what happens if the cause
 //! is still present.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -9,31 +9,32 @@ use redlatch_types::event::Event;
 use redlatch_types::proven::ProvenEvent;
 use redlatch_types::records::*;
 use redlatch_types::*;
-use redlatch_watch::outbox::STANDING_KEPT_MAX;
-use redlatch_watch::rules::{Condition, Epochs, Finding, Limit, Outcome, Quota, TripScope, Tripwire};
+use redlatch_watch::outbox::REDS_IN_FORCE_KEPT_MAX;
+use redlatch_watch::rules::{Epochs, IntentLimit, Quota, RuleFinding, RuleOutcome, TripCondition, TripScope, Tripwire};
 use redlatch_watch::verdict::{
-    Effect, FreezeFacts, Identity, Judge, JudgedIntent, Silence, Stage, TRIPS_KEPT_MAX, TrippedIntent, VerdictIds,
+    FreezeFacts, IntentJudge, JudgeEffect, JudgeSettings, JudgedIntent, JudgementStage, NoVerdictReason,
+    TRIPPED_INTENTS_KEPT_MAX, TrippedIntent, VerdictIds,
 };
-use redlatch_watch::{RedCall, Rules};
+use redlatch_watch::{JudgeRules, RedDemand};
 
 use crate::world::*;
 
-fn rules(when: Vec<Condition>) -> Rules {
+fn rules(when: Vec<TripCondition>) -> JudgeRules {
     let resource =
         |realm: &str, prefix: &str| ResourceScope { repository: id(realm), ref_prefix: Text::new(prefix).unwrap() };
-    Rules {
-        limits: vec![Limit::Allowed(vec![resource("repo", "refs/heads/"), resource("organism", "grounds")])],
+    JudgeRules {
+        limits: vec![IntentLimit::Allowed(vec![resource("repo", "refs/heads/"), resource("organism", "grounds")])],
         tripwires: vec![Tripwire { name: id("runaway"), when, scope: TripScope::Proposer, verbs: Vec::new() }],
         proof_age_ms_max: 60 * MINUTE,
     }
 }
 
-fn rules_allowing_changes() -> Rules {
+fn rules_allowing_changes() -> JudgeRules {
     let grants = ResourceScope { repository: id("organism"), ref_prefix: Text::lossy("grants") };
-    Rules { limits: vec![Limit::Allowed(vec![grants])], ..rules_that_never_trip() }
+    JudgeRules { limits: vec![IntentLimit::Allowed(vec![grants])], ..rules_that_never_trip() }
 }
 
-fn rules_that_never_trip() -> Rules {
+fn rules_that_never_trip() -> JudgeRules {
     rules(Vec::new())
 }
 
@@ -41,19 +42,19 @@ fn rules_that_never_trip() -> Rules {
 struct Bench {
     world: World,
     sentinel: Sentinel,
-    judge: Judge,
-    rules: Rules,
+    judge: IntentJudge,
+    rules: JudgeRules,
     stored: BTreeMap<IntentDigest, Vec<u8>>,
     events_shown: usize,
-    raised: Vec<RedCall>,
+    raised: Vec<RedDemand>,
     /// The epochs that the sentinel knows. `None` for those in force.
     known_epochs: Option<Epochs>,
 }
 
 impl Bench {
-    fn new(rules: Rules) -> Bench {
+    fn new(rules: JudgeRules) -> Bench {
         let world = World::new();
-        let judge = Judge::open(identity(), rules.clone(), []).unwrap();
+        let judge = IntentJudge::open(identity(), rules.clone(), []).unwrap();
         let mut bench = Bench {
             sentinel: Sentinel::confirmed(world.scope()),
             events_shown: 0,
@@ -84,17 +85,17 @@ impl Bench {
             }
         }
     }
-    fn run(&mut self, out: Vec<Effect>) {
+    fn run(&mut self, out: Vec<JudgeEffect>) {
         for effect in out {
             match effect {
-                Effect::Persist(judgement) => {
+                JudgeEffect::Persist(judgement) => {
                     let intent = judgement.intent_digest;
                     self.stored.insert(intent, judgement.to_canonical());
                 }
-                Effect::Raise(call) => {
-                    self.raised.push(call.clone());
+                JudgeEffect::Raise(demand) => {
+                    self.raised.push(demand.clone());
                     let fresh = self.world.unused_digest();
-                    self.sentinel.red(call.into_request(fresh, START));
+                    self.sentinel.red(demand.into_request(fresh, START));
                 }
                 _ => {}
             }
@@ -103,7 +104,7 @@ impl Bench {
     fn restart(&mut self) {
         self.sentinel.restart();
         let stored = self.stored.values().map(Vec::as_slice);
-        self.judge = Judge::open(identity(), self.rules.clone(), stored).unwrap();
+        self.judge = IntentJudge::open(identity(), self.rules.clone(), stored).unwrap();
     }
     /// Latches the last RED of the sentinel. Its stop is not complete then.
     fn latch(&mut self) -> LatchNumber {
@@ -122,16 +123,16 @@ impl Bench {
         self.world.ok(ack);
         self.show_new_events();
     }
-    /// Raises a RED and completes its stop. Returns its ground, which has the same number as the
+    /// Raises a RED and completes its stop. Returns its stop number, which is the same as that of the
     /// latch.
     fn stop(&mut self, scope: RedScope) -> u64 {
-        let n = self.sentinel.outbox.head().number.0;
+        let n = self.sentinel.outbox.last_red().number.0;
         self.sentinel.red(request(n, scope));
         let latch = self.latch();
         self.complete(latch);
         latch.0
     }
-    fn ask(&mut self, digest: IntentDigest) -> (Result<Verdict, Silence>, Vec<Finding>) {
+    fn ask(&mut self, digest: IntentDigest) -> (Result<Verdict, NoVerdictReason>, Vec<RuleFinding>) {
         let event =
             self.world.events.iter().find(|event| matches!(event, Event::Frozen(frozen, ..) if *frozen == digest));
         let freeze = prove(self.world.scope(), event.unwrap());
@@ -144,24 +145,24 @@ impl Bench {
             may_lack_reset: false,
             evidence_held: &BTreeSet::new(),
             other_findings: &[],
-            tripping: &[],
+            signal_triggers: &[],
         };
         let mut out = Vec::new();
         let outbox_status = self.sentinel.outbox.outbox_status();
         let findings = self.judge.handle_intent(&facts, outbox_status, fresh, &mut out);
         let verdict = match out.last() {
-            Some(Effect::State(signed)) => Ok(signed.verdict),
-            Some(Effect::Silent(silence)) => Err(silence.clone()),
+            Some(JudgeEffect::Sign(signed)) => Ok(signed.verdict),
+            Some(JudgeEffect::NoVerdict(silence)) => Err(silence.clone()),
             other => panic!("{other:?}"),
         };
         self.run(out);
         (verdict, findings)
     }
-    fn verdict_on(&mut self, digest: IntentDigest) -> Result<Verdict, Silence> {
+    fn verdict_on(&mut self, digest: IntentDigest) -> Result<Verdict, NoVerdictReason> {
         self.ask(digest).0
     }
     /// The verdict on a reset that is proposed now.
-    fn reset(&mut self, grounds: &[u64]) -> Result<Verdict, Silence> {
+    fn reset(&mut self, grounds: &[u64]) -> Result<Verdict, NoVerdictReason> {
         let intent = self.world.freeze_change(reset(grounds, "repaired"));
         self.verdict_on(intent)
     }
@@ -171,8 +172,8 @@ impl Bench {
     }
 }
 
-fn identity() -> Identity {
-    Identity { pin: Digest::ZERO, verdict_ttl_ms: 5 * MINUTE }
+fn identity() -> JudgeSettings {
+    JudgeSettings { pin: Digest::ZERO, verdict_ttl_ms: 5 * MINUTE }
 }
 
 fn reset(grounds: &[u64], cause: &str) -> ActionPayload {
@@ -188,12 +189,12 @@ fn a_reset_waits_until_the_stops_on_its_grounds_are_complete() {
     bench.sentinel.red(request(1, subject("agent")));
     let latch = bench.latch();
     let early = bench.reset(&[1]);
-    assert!(matches!(early, Err(Silence::CannotJudge(_))), "{early:?}");
+    assert!(matches!(early, Err(NoVerdictReason::CannotJudge(_))), "{early:?}");
     bench.world.stop(latch);
     bench.show_new_events();
     // The stop is complete, but the journal does not have the acknowledgement yet.
     let early = bench.reset(&[1]);
-    assert!(matches!(early, Err(Silence::CannotJudge(_))), "{early:?}");
+    assert!(matches!(early, Err(NoVerdictReason::CannotJudge(_))), "{early:?}");
     let ack = bench.world.ack(latch, 1);
     bench.world.ok(ack);
     bench.show_new_events();
@@ -201,8 +202,8 @@ fn a_reset_waits_until_the_stops_on_its_grounds_are_complete() {
     assert_eq!(bench.verdict_on(intent), Ok(Verdict::Withheld));
     assert_eq!(bench.reset(&[1]), Ok(Verdict::Green));
     bench.restart();
-    bench.sentinel.remembered(redlatch_watch::outbox::Memory::Actuator, bench.sentinel.outbox.head());
-    bench.sentinel.remembered(redlatch_watch::outbox::Memory::Journal, bench.sentinel.outbox.head());
+    bench.sentinel.remembered(redlatch_watch::outbox::RememberingParty::Actuator, bench.sentinel.outbox.last_red());
+    bench.sentinel.remembered(redlatch_watch::outbox::RememberingParty::Journal, bench.sentinel.outbox.last_red());
     assert_eq!(bench.reset(&[1]), Ok(Verdict::Green));
 }
 
@@ -213,13 +214,13 @@ fn only_reds_that_a_reset_does_not_name_withhold_it() {
     let landing = bench.world.freeze_landing(MAIN, 0, 7);
     assert_eq!(bench.verdict_on(landing), Ok(Verdict::Withheld));
     assert_eq!(bench.reset(&[everything]), Ok(Verdict::Green));
-    // The journal checks grounds that the sentinel does not know.
+    // The journal checks stops that the sentinel does not know.
     assert_eq!(bench.reset(&[everything, 99]), Ok(Verdict::Green));
     let proposer = bench.stop(subject("governor"));
     assert_eq!(bench.reset(&[everything]), Ok(Verdict::Withheld));
     assert_eq!(bench.reset(&[proposer]), Ok(Verdict::Withheld));
     assert_eq!(bench.reset(&[everything, proposer]), Ok(Verdict::Green));
-    // A RED without a latch has no ground, so no reset can name it.
+    // A RED without a latch has no stop number, so no reset can name it.
     bench.sentinel.red(request(7, subject("governor")));
     assert_eq!(bench.reset(&[everything, proposer]), Ok(Verdict::Withheld));
 }
@@ -235,7 +236,7 @@ fn gives_no_verdict_if_the_covering_red_may_have_been_reset() {
     let intent = bench.world.freeze_change(change);
     bench.known_epochs = Some(known);
     let early = bench.verdict_on(intent);
-    assert!(matches!(early, Err(Silence::CannotJudge(_))), "{early:?}");
+    assert!(matches!(early, Err(NoVerdictReason::CannotJudge(_))), "{early:?}");
     bench.known_epochs = None;
     bench.show_new_events();
     assert_eq!(bench.verdict_on(intent), Ok(Verdict::Green));
@@ -243,13 +244,14 @@ fn gives_no_verdict_if_the_covering_red_may_have_been_reset() {
 
 #[test]
 fn a_reset_must_satisfy_the_configured_limits() {
-    let mut bench = Bench::new(Rules { limits: vec![Limit::Allowed(Vec::new())], ..rules_that_never_trip() });
+    let mut bench =
+        Bench::new(JudgeRules { limits: vec![IntentLimit::Allowed(Vec::new())], ..rules_that_never_trip() });
     let ground = bench.stop(RedScope::Everything);
     let intent = bench.world.freeze_change(reset(&[ground], "repaired"));
     let (verdict, findings) = bench.ask(intent);
     assert_eq!(verdict, Ok(Verdict::Withheld));
     let reset_finding = findings.iter().find(|it| it.rule.as_str() == "reset");
-    assert_eq!(reset_finding.unwrap().outcome, Outcome::Satisfied);
+    assert_eq!(reset_finding.unwrap().outcome, RuleOutcome::Satisfied);
 }
 
 #[test]
@@ -268,22 +270,22 @@ fn only_the_proven_reset_of_its_ground_ends_a_standing_red() {
     let foreign = receipt(elsewhere, &reset_of(1), &[1, 2]);
     assert!(ProvenEvent::of(&foreign, &policy).is_err());
     bench.sentinel.event(&reset_of(3));
-    assert_eq!(bench.sentinel.standing(), [agent.clone(), other.clone()]);
+    assert_eq!(bench.sentinel.scopes_in_force(), [agent.clone(), other.clone()]);
     bench.make_reset(&[1]);
-    assert_eq!(bench.sentinel.standing(), std::slice::from_ref(&other));
+    assert_eq!(bench.sentinel.scopes_in_force(), std::slice::from_ref(&other));
     bench.restart();
-    assert_eq!(bench.sentinel.standing(), std::slice::from_ref(&other));
-    // A new RED on the same subject has another ground, so the old receipt does not end it.
+    assert_eq!(bench.sentinel.scopes_in_force(), std::slice::from_ref(&other));
+    // A new RED on the same subject has another stop number, so the old receipt does not end it.
     bench.stop(agent.clone());
     bench.sentinel.event(&reset_of(1));
-    assert_eq!(bench.sentinel.standing(), [other, agent]);
+    assert_eq!(bench.sentinel.scopes_in_force(), [other, agent]);
 }
 
 #[test]
 fn an_exceeded_rate_withholds_the_reset_and_trips_after_it() {
     let window_ms = 10 * MINUTE;
     let more_than = Quota { intents_max: 2, window_ms };
-    let mut bench = Bench::new(rules(vec![Condition::MoreThan(more_than)]));
+    let mut bench = Bench::new(rules(vec![TripCondition::MoreThan(more_than)]));
     let exceed_rate = |bench: &mut Bench, round: u8| {
         for n in 0..3 {
             let reference = format!("refs/heads/{round}-{n}");
@@ -297,28 +299,30 @@ fn an_exceeded_rate_withholds_the_reset_and_trips_after_it() {
     let latch = bench.latch();
     bench.complete(latch);
     bench.restart();
-    for memory in [redlatch_watch::outbox::Memory::Actuator, redlatch_watch::outbox::Memory::Journal] {
-        let head = bench.sentinel.outbox.head();
+    for memory in
+        [redlatch_watch::outbox::RememberingParty::Actuator, redlatch_watch::outbox::RememberingParty::Journal]
+    {
+        let head = bench.sentinel.outbox.last_red();
         bench.sentinel.remembered(memory, head);
     }
     assert_eq!(bench.reset(&[1]), Ok(Verdict::Withheld), "still exceeded");
     bench.world.tick(START + 2 * window_ms);
     assert_eq!(bench.reset(&[1]), Ok(Verdict::Green), "back in bounds");
     // Between the GREEN and the reset the subject exceeds the rate again. No RED follows, because
-    // one still stands.
+    // one is still in force.
     exceed_rate(&mut bench, 2);
     assert_eq!(bench.raised.len(), 1);
     bench.make_reset(&[1]);
     assert_eq!(bench.raised.len(), 2, "the rule trips again by itself");
-    assert_eq!(bench.sentinel.standing(), [subject("agent")]);
+    assert_eq!(bench.sentinel.scopes_in_force(), [subject("agent")]);
 }
 
 #[test]
 fn a_tripped_combination_ends_with_its_intent() {
-    let main = Condition::Action(ActionClass::Land);
+    let main = TripCondition::Action(ActionClass::Land);
     let mut bench = Bench::new(rules(vec![main]));
     let intent = bench.world.freeze_landing(MAIN, 0, 7);
-    assert_eq!(bench.verdict_on(intent), Err(Silence::Red));
+    assert_eq!(bench.verdict_on(intent), Err(NoVerdictReason::Red));
     let latch = bench.latch();
     bench.complete(latch);
     // The stop has raised the epoch, which fences the intent.
@@ -336,25 +340,25 @@ fn a_tripped_combination_ends_with_its_intent() {
     let other = bench.stop(subject("other"));
     let named = bench.world.freeze_change(reset(&[other], "repaired"));
     let (_, findings) = bench.ask(named);
-    assert_eq!(findings.last().unwrap().outcome, Outcome::Satisfied);
+    assert_eq!(findings.last().unwrap().outcome, RuleOutcome::Satisfied);
 }
 
 #[test]
 fn gives_no_verdict_on_a_reset_if_a_trip_was_not_kept() {
-    let main = Condition::Action(ActionClass::Land);
+    let main = TripCondition::Action(ActionClass::Land);
     let mut bench = Bench::new(rules(vec![main]));
     let first = bench.world.freeze_landing(MAIN, 0, 7);
     let (proposer, intent) = {
         let intent = bench.world.intent(first);
         (intent.proposer_subject_id.clone(), Box::new(intent))
     };
-    for n in 0..TRIPS_KEPT_MAX as u64 {
+    for n in 0..TRIPPED_INTENTS_KEPT_MAX as u64 {
         let judgement = JudgedIntent {
             intent_digest: IntentDigest(Digest::of(&n.to_be_bytes())),
             proposer: proposer.clone(),
             frozen_at: START,
             forget_at: START + 30 * MINUTE,
-            stage: Stage::Judged,
+            stage: JudgementStage::Judged,
             withheld: Vec::new(),
             tripped: Some(TrippedIntent::Kept(intent.clone())),
         };
@@ -374,19 +378,19 @@ fn gives_no_verdict_on_a_reset_if_a_trip_was_not_kept() {
     bench.complete(latch);
     bench.restart();
     let verdict = bench.reset(&[1]);
-    assert!(matches!(verdict, Err(Silence::CannotJudge(_))), "{verdict:?}");
+    assert!(matches!(verdict, Err(NoVerdictReason::CannotJudge(_))), "{verdict:?}");
 }
 
 #[test]
 fn no_reset_ends_a_red_that_replaced_others_for_lack_of_room() {
     let mut bench = Bench::new(rules_that_never_trip());
-    for n in 0..=STANDING_KEPT_MAX {
+    for n in 0..=REDS_IN_FORCE_KEPT_MAX {
         bench.stop(subject(&format!("s{n}")));
     }
-    assert_eq!(bench.sentinel.standing().len(), STANDING_KEPT_MAX);
-    let all = (1..=STANDING_KEPT_MAX as u64 + 1).map(GroundNumber);
+    assert_eq!(bench.sentinel.scopes_in_force().len(), REDS_IN_FORCE_KEPT_MAX);
+    let all = (1..=REDS_IN_FORCE_KEPT_MAX as u64 + 1).map(GroundNumber);
     bench.sentinel.event(&Event::GroundsReset(all.collect()));
-    assert_eq!(bench.sentinel.standing(), [RedScope::Everything]);
+    assert_eq!(bench.sentinel.scopes_in_force(), [RedScope::Everything]);
 }
 
 #[derive(Debug, Clone)]
@@ -409,7 +413,7 @@ fn step() -> impl Strategy<Value = JudgeEvent> {
 proptest! {
     #![proptest_config(ProptestConfig { cases: 24, ..ProptestConfig::default() })]
 
-    /// The standing REDs are exactly the latched ones without a reset, after any repeats and
+    /// The REDs in force are exactly the latched ones without a reset, after any repeats and
     /// restarts.
     #[test]
     fn standing_reds_match_the_journals_grounds(steps in prop::collection::vec(step(), 1..14)) {
@@ -437,7 +441,7 @@ proptest! {
             bench.show_new_events();
             let grounds = &bench.world.state.authority.grounds;
             let mut live: Vec<RedScope> = grounds.values().flat_map(|g| g.scopes.clone()).collect();
-            let mut standing = bench.sentinel.standing();
+            let mut standing = bench.sentinel.scopes_in_force();
             live.sort();
             standing.sort();
             prop_assert_eq!(standing, live);

@@ -8,11 +8,11 @@ use redlatch_types::event::Event;
 use redlatch_types::mandate::NegativeVerb;
 use redlatch_types::records::*;
 use redlatch_types::*;
-use redlatch_watch::Causes;
-use redlatch_watch::causes::{CAUSES_MAX, StoredCauses, Trip};
+use redlatch_watch::RedsByCause;
+use redlatch_watch::causes::{CAUSES_MAX, RedTrigger, StoredCauses};
 use redlatch_watch::outbox::RedRequest;
-use redlatch_watch::rules::Outcome;
-use redlatch_watch::signals::{Reading, ReportRefused, Signal, Signals, WhenSilent};
+use redlatch_watch::rules::RuleOutcome;
+use redlatch_watch::signals::{ReportRefused, Signal, SignalReading, Signals, WhenSilent};
 
 use crate::world::*;
 
@@ -29,8 +29,8 @@ fn signal(name: &str) -> Signal {
     }
 }
 
-fn reading(name: &str, lowest: i64, highest: i64) -> Reading {
-    Reading { name: id(name), lowest, highest }
+fn reading(name: &str, lowest: i64, highest: i64) -> SignalReading {
+    SignalReading { name: id(name), lowest, highest }
 }
 
 fn watchdog() -> Option<SubjectId> {
@@ -42,21 +42,21 @@ fn a_short_peak_between_two_reports_trips() {
     let mut signals = Signals::new([signal("load")], 0);
     let report = |signals: &mut Signals, lowest, highest| {
         let readings = [reading("load", lowest, highest)];
-        let trips = signals.handle_readings(watchdog().as_ref(), &readings, 5);
-        let reasons = trips.unwrap().into_iter();
-        reasons.map(|trip| trip.call.reason.to_string()).collect::<Vec<_>>()
+        let triggers = signals.handle_readings(watchdog().as_ref(), &readings, 5);
+        let reasons = triggers.unwrap().into_iter();
+        reasons.map(|trigger| trigger.demand.reason.to_string()).collect::<Vec<_>>()
     };
     assert_eq!(report(&mut signals, 10, 20), [""; 0]);
     let high = "signal load: was 21, at most 20 is allowed";
     assert_eq!(report(&mut signals, 15, 21), [high]);
     let low = "signal load: was 9, at least 10 is allowed";
     assert_eq!(report(&mut signals, 9, 15), [low]);
-    let trips = signals.tripping(5);
-    assert_eq!(trips[0].call.scope, subject("agent"));
-    assert_eq!(trips[0].call.verbs, [NegativeVerb::Revoke]);
-    // The RED stands. Only a reset asks whether the cause is still present.
+    let triggers = signals.active_triggers(5);
+    assert_eq!(triggers[0].demand.scope, subject("agent"));
+    assert_eq!(triggers[0].demand.verbs, [NegativeVerb::Revoke]);
+    // The RED stays in force. Only a reset asks whether the cause is still present.
     assert_eq!(report(&mut signals, 15, 15), [""; 0]);
-    assert_eq!(signals.tripping(5), []);
+    assert_eq!(signals.active_triggers(5), []);
 }
 
 #[test]
@@ -75,7 +75,7 @@ fn refuses_a_whole_report_if_one_reading_is_invalid() {
         let taken = signals.handle_readings(reporter.as_ref(), &readings, 1);
         assert_eq!(taken, refused);
     }
-    assert_eq!(signals.tripping(1), []);
+    assert_eq!(signals.active_triggers(1), []);
 }
 
 #[test]
@@ -92,78 +92,78 @@ fn a_stale_signal_blocks_verdicts_and_trips_if_configured() {
     let mut world = World::new();
     let frozen = world.freeze_landing(MAIN, 0, 7);
     let intent = world.intent(frozen);
-    assert_eq!(signals.stale_over(&intent, 1_000), []);
-    assert_eq!(signals.tripping(1_000), []);
-    let stale = signals.stale_over(&intent, 1_001);
-    assert!(stale.iter().all(|it| it.outcome == Outcome::CannotJudge));
+    assert_eq!(signals.stale_findings(&intent, 1_000), []);
+    assert_eq!(signals.active_triggers(1_000), []);
+    let stale = signals.stale_findings(&intent, 1_001);
+    assert!(stale.iter().all(|it| it.outcome == RuleOutcome::CannotJudge));
     assert_eq!(stale.len(), 2);
-    let trips = signals.tripping(1_001);
-    assert_eq!(trips.len(), 1);
-    assert_eq!(trips[0].cause, id("mission/m1"));
+    let triggers = signals.active_triggers(1_001);
+    assert_eq!(triggers.len(), 1);
+    assert_eq!(triggers[0].cause, id("mission/m1"));
     let beat = [reading("mission/m1", 0, 0)];
     signals.handle_readings(watchdog().as_ref(), &beat, 1_001).unwrap();
-    assert_eq!(signals.tripping(2_001), []);
+    assert_eq!(signals.active_triggers(2_001), []);
     // A signal with another scope does not affect this intent.
     let elsewhere = Signal { scope: RedScope::ActionClass(ActionClass::ReleasePromote), ..signal("release") };
     let signals = Signals::new([elsewhere], 0);
-    assert_eq!(signals.stale_over(&intent, 9_000), []);
+    assert_eq!(signals.stale_findings(&intent, 9_000), []);
 }
 
-/// The trip of a signal that is out of bounds.
-fn trip(name: &str, reporter: &str, scope: RedScope) -> Trip {
+/// The trigger of a signal that is out of bounds.
+fn trigger(name: &str, reporter: &str, scope: RedScope) -> RedTrigger {
     let watched = Signal { reporter: Some(id(reporter)), scope, ..signal(name) };
     let readings = [reading(name, 99, 99)];
     let mut signals = Signals::new([watched], 0);
-    let trips = signals.handle_readings(Some(&id(reporter)), &readings, 1);
-    trips.unwrap().remove(0)
+    let triggers = signals.handle_readings(Some(&id(reporter)), &readings, 1);
+    triggers.unwrap().remove(0)
 }
 
 #[test]
 fn a_cause_has_one_red_until_the_reset_of_its_own_ground() {
     let mut sentinel = Sentinel::confirmed(World::new().scope());
-    let mut causes = Causes::default();
-    let load = trip("load", "watchdog", subject("agent"));
-    let standing = |sentinel: &Sentinel, causes: &Causes| {
+    let mut causes = RedsByCause::default();
+    let load = trigger("load", "watchdog", subject("agent"));
+    let standing = |sentinel: &Sentinel, causes: &RedsByCause| {
         let outbox_status = sentinel.outbox.outbox_status();
-        causes.standing(&load, outbox_status)
+        causes.covering_red(&load, outbox_status)
     };
     assert_eq!(standing(&sentinel, &causes), None);
     // A RED of another cause does not count, even if it stops everything.
     sentinel.red(request(1, RedScope::Everything));
     assert_eq!(standing(&sentinel, &causes), None);
     let (red, _) = sentinel.red(request(2, subject("agent")));
-    let kept = causes.raised(id("load"), watchdog(), red).to_canonical();
-    let causes = Causes::resume(StoredCauses::from_canonical(&kept).unwrap());
+    let kept = causes.record_red(id("load"), watchdog(), red).to_canonical();
+    let causes = RedsByCause::resume(StoredCauses::from_canonical(&kept).unwrap());
     assert_eq!(standing(&sentinel, &causes), Some(red));
     // The signal now has a wider scope in the configuration.
-    let wider = trip("load", "watchdog", RedScope::Everything);
-    assert_eq!(causes.standing(&wider, sentinel.outbox.outbox_status()), None);
+    let wider = trigger("load", "watchdog", RedScope::Everything);
+    assert_eq!(causes.covering_red(&wider, sentinel.outbox.outbox_status()), None);
 }
 
 #[test]
 fn a_red_covers_other_signals_of_the_same_reporter_only() {
     let mut sentinel = Sentinel::confirmed(World::new().scope());
-    let mut causes = Causes::default();
+    let mut causes = RedsByCause::default();
     let (red, _) = sentinel.red(request(1, subject("agent")));
-    causes.raised(id("load"), watchdog(), red);
+    causes.record_red(id("load"), watchdog(), red);
     let outbox_status = sentinel.outbox.outbox_status();
-    let standing = |name, reporter, scope| causes.standing(&trip(name, reporter, scope), outbox_status);
+    let standing = |name, reporter, scope| causes.covering_red(&trigger(name, reporter, scope), outbox_status);
     assert_eq!(standing("errors", "watchdog", subject("agent")), Some(red));
     assert_eq!(standing("errors", "watchdog", subject("other")), None);
     assert_eq!(standing("errors", "watchdog", RedScope::Everything), None);
     assert_eq!(standing("errors", "deputy", subject("agent")), None);
     // Signals that the sentinel measures itself do not share a RED.
-    let own = |name| Trip { reporter: None, ..trip(name, "watchdog", subject("agent")) };
-    causes.raised(id("node/n1"), None, red);
+    let own = |name| RedTrigger { reporter: None, ..trigger(name, "watchdog", subject("agent")) };
+    causes.record_red(id("node/n1"), None, red);
     let outbox_status = sentinel.outbox.outbox_status();
-    assert_eq!(causes.standing(&own("node/n2"), outbox_status), None);
-    // An intent of this reporter triggered the RED. Such a RED also freezes the subject.
+    assert_eq!(causes.covering_red(&own("node/n2"), outbox_status), None);
+    // An intent of this reporter triggered the RED. Such a RED also stops the subject.
     let (red, _) = sentinel.red(RedRequest {
         proposer: Some(id("deputy")),
         ..request(2, RedScope::Intent(IntentDigest(digest("theirs"))))
     });
     let outbox_status = sentinel.outbox.outbox_status();
-    let standing = |scope| causes.standing(&trip("errors", "deputy", scope), outbox_status);
+    let standing = |scope| causes.covering_red(&trigger("errors", "deputy", scope), outbox_status);
     assert_eq!(standing(subject("deputy")), Some(red));
     assert_eq!(standing(subject("agent")), None);
 }
@@ -180,10 +180,10 @@ fn merges_signals_that_trip_together() {
         0,
     );
     let readings = ["a", "b", "c"].map(|name| reading(name, 99, 99));
-    let trips = signals.handle_readings(watchdog().as_ref(), &readings, 1);
-    let asked = |trips: Vec<Trip>| {
-        let calls = trips.into_iter().map(|it| it.call);
-        calls.map(|it| (it.scope, it.verbs)).collect::<Vec<_>>()
+    let triggers = signals.handle_readings(watchdog().as_ref(), &readings, 1);
+    let asked = |triggers: Vec<RedTrigger>| {
+        let demands = triggers.into_iter().map(|it| it.demand);
+        demands.map(|it| (it.scope, it.verbs)).collect::<Vec<_>>()
     };
     let both = vec![NegativeVerb::Revoke, NegativeVerb::Demote];
     let expected = [
@@ -191,9 +191,9 @@ fn merges_signals_that_trip_together() {
         (subject("agent"), both.clone()),
         (subject("agent"), both),
     ];
-    assert_eq!(asked(trips.unwrap()), expected);
-    assert_eq!(asked(signals.tripping(1)), expected);
-    assert_eq!(asked(signals.tripped_since(1)), expected);
+    assert_eq!(asked(triggers.unwrap()), expected);
+    assert_eq!(asked(signals.active_triggers(1)), expected);
+    assert_eq!(asked(signals.triggers_since(1)), expected);
 }
 
 /// A random step of a reporter, or of the people who handle it.
@@ -224,7 +224,7 @@ struct Simulation {
     world: World,
     sentinel: Sentinel,
     signals: Signals,
-    causes: Causes,
+    causes: RedsByCause,
     events_shown: usize,
     /// How often stops have raised the epoch for each scope, since its last reset.
     epoch_raises: BTreeMap<RedScope, usize>,
@@ -238,7 +238,7 @@ impl Simulation {
         Simulation {
             sentinel: Sentinel::confirmed(world.scope()),
             signals: Signals::new(watched, 0),
-            causes: Causes::default(),
+            causes: RedsByCause::default(),
             events_shown: world.events.len(),
             world,
             epoch_raises: BTreeMap::new(),
@@ -257,18 +257,18 @@ impl Simulation {
     fn report(&mut self, tripping: &[usize]) {
         let readings = tripping.iter().map(|n| reading(&format!("s{n}"), 99, 99));
         let readings: Vec<_> = readings.collect();
-        let trips = self.signals.handle_readings(watchdog().as_ref(), &readings, 1);
-        for trip in trips.unwrap() {
-            let scope = trip.call.scope.clone();
-            let standing = self.causes.standing(&trip, self.sentinel.outbox.outbox_status());
-            let Trip { cause, reporter, call } = trip;
+        let triggers = self.signals.handle_readings(watchdog().as_ref(), &readings, 1);
+        for trigger in triggers.unwrap() {
+            let scope = trigger.demand.scope.clone();
+            let standing = self.causes.covering_red(&trigger, self.sentinel.outbox.outbox_status());
+            let RedTrigger { cause, reporter, demand } = trigger;
             let red = standing.unwrap_or_else(|| {
                 let id = self.world.unused_digest();
-                self.sentinel.red(call.into_request(id, START)).0
+                self.sentinel.red(demand.into_request(id, START)).0
             });
-            self.causes.raised(cause, reporter, red);
-            // Every trip is covered, by its own RED or by another one.
-            assert!(self.sentinel.outbox.outbox_status().stops(&scope));
+            self.causes.record_red(cause, reporter, red);
+            // Every trigger is covered, by its own RED or by another one.
+            assert!(self.sentinel.outbox.outbox_status().covers_scope(&scope));
         }
     }
 
@@ -302,10 +302,10 @@ impl Simulation {
 
     fn reset(&mut self) {
         self.stop();
-        let standing = self.sentinel.outbox.outbox_status().standing;
-        let grounds = standing.iter().filter_map(|it| it.ground).collect();
+        let standing = self.sentinel.outbox.outbox_status().reds_in_force;
+        let grounds = standing.iter().filter_map(|it| it.stop_number).collect();
         self.sentinel.event(&Event::GroundsReset(grounds));
-        assert_eq!(self.sentinel.standing(), []);
+        assert_eq!(self.sentinel.scopes_in_force(), []);
         self.epoch_raises.clear();
     }
 }
@@ -313,7 +313,7 @@ impl Simulation {
 proptest! {
     #![proptest_config(ProptestConfig { cases: 48, ..ProptestConfig::default() })]
 
-    /// One reporter raises the epoch at most once for each scope until its reset. Every trip is
+    /// One reporter raises the epoch at most once for each scope until its reset. Every trigger is
     /// stopped nevertheless.
     #[test]
     fn one_reporter_raises_the_epoch_once_for_a_scope_until_its_reset(
@@ -333,12 +333,12 @@ proptest! {
 
 #[test]
 fn remembers_a_limited_number_of_causes() {
-    let mut causes = Causes::default();
+    let mut causes = RedsByCause::default();
     for n in 0..=CAUSES_MAX as u64 {
-        causes.raised(id(&format!("c{n}")), None, OutboxEpoch(n + 1));
+        causes.record_red(id(&format!("c{n}")), None, OutboxEpoch(n + 1));
     }
-    assert_eq!(causes.last(&id("c0")), OutboxEpoch(0), "the oldest goes first");
-    assert_eq!(causes.last(&id("c1")), OutboxEpoch(2));
+    assert_eq!(causes.last_red(&id("c0")), OutboxEpoch(0), "the oldest goes first");
+    assert_eq!(causes.last_red(&id("c1")), OutboxEpoch(2));
 }
 
 #[test]
@@ -351,8 +351,8 @@ fn remembers_a_trip_after_the_value_is_back_in_bounds() {
     };
     read(99, 5);
     read(15, 6);
-    let names = |trips: Vec<Trip>| trips.into_iter().map(|it| it.cause).collect::<Vec<_>>();
-    assert_eq!(names(signals.tripped_since(5)), [id::<Name>("load")]);
-    assert_eq!(names(signals.tripped_since(6)), []);
+    let names = |triggers: Vec<RedTrigger>| triggers.into_iter().map(|it| it.cause).collect::<Vec<_>>();
+    assert_eq!(names(signals.triggers_since(5)), [id::<Name>("load")]);
+    assert_eq!(names(signals.triggers_since(6)), []);
     assert_eq!(signals.unread().collect::<Vec<_>>(), [&id::<Name>("other")]);
 }

@@ -1,6 +1,5 @@
-//! Compares the outbox with the heads that verifiers and the counter remember. A *head* is the number
-//! and hash of the last RED. A *beat* is the sentinel's signed sign of life, and names the head. The *counter* is
-//! a file with a copy of the head, on other storage.
+//! Compares the outbox with the last RED that verifiers and the counter file remember. A verifier keeps a signed beat
+//! of the sentinel, which names that RED.
 //!
 //! ```text
 //!   verifier ─▶ its last beat of this sentinel ─▶ compare ─▶ current beat, for the verifier to keep
@@ -13,14 +12,14 @@
 use std::sync::Arc;
 
 use redlatch_base::key_value::Store;
-use redlatch_service::alarm::Stopping;
+use redlatch_service::alarm::MustExit;
 use redlatch_types::records::SentinelBeat;
 use redlatch_types::sign::CannotSign;
 use redlatch_types::{Canonical, Envelope, Refusal};
-use redlatch_watch::Health;
-use redlatch_watch::outbox::{Head, Memory, Outbox};
+use redlatch_watch::OutboxHealth;
+use redlatch_watch::outbox::{Outbox, OutboxPosition, RememberingParty};
 
-use super::{RequestError, SentinelContext};
+use super::{CachedBeat, RequestError, SentinelContext};
 
 impl<S: Store> SentinelContext<S> {
     /// Compares the outbox with the beat that a verifier remembers. Returns the beat that the
@@ -30,15 +29,15 @@ impl<S: Store> SentinelContext<S> {
         verifier: &str,
         beat: &[u8],
     ) -> Result<Option<Envelope>, RequestError> {
-        let known = self.head_in_beat(beat)?;
-        if !self.inherit_beat(beat).await? {
+        let remembered = self.last_red_in_beat(beat)?;
+        if !self.repeat_red_of_beat(beat).await? {
             return Err(RequestError::NotCompared);
         }
         let update = self.update(|state, now, out| {
             let mut verifiers = state.trust.in_force().roster.verifiers.iter();
-            let member = verifiers.find(|it| it.verifier_id.as_str() == verifier)?;
-            let memory = Memory::Verifier(member.verifier_id.clone());
-            state.outbox.handle_remembered(memory, known, now, out);
+            let member = verifiers.find(|member| member.verifier_id.as_str() == verifier)?;
+            let party = RememberingParty::Verifier(member.verifier_id.clone());
+            state.outbox.handle_remembered(party, remembered, now, out);
             Some(state.outbox.health())
         });
         match update.await? {
@@ -46,34 +45,34 @@ impl<S: Store> SentinelContext<S> {
                 let why = format!("{verifier} is not a verifier of the roster in force");
                 Err(RequestError::refused(Refusal::Unauthorized, why))
             }
-            Some(Health::Damaged) => Ok(None),
+            Some(OutboxHealth::Damaged) => Ok(None),
             Some(_) => self.beat_for_verifiers().await.map(Some),
         }
     }
 
-    /// Returns a signed beat that names the current head. Verifiers compare only the head, so the same beat is
-    /// reused until the head or the organism epoch changes.
+    /// Returns a signed beat that names the last RED. Verifiers compare only that, so the same beat is reused until the
+    /// next RED or organism epoch.
     async fn beat_for_verifiers(&self) -> Result<Envelope, RequestError> {
         let mut guard = self.state.lock().await?;
         let state = &mut *guard;
         let scope = state.trust.scope();
-        let head = state.outbox.head();
-        if let Some((cached_head, beat)) = &state.verifiers_beat
-            && *cached_head == head
-            && beat.scope == scope
+        let last_red = state.outbox.last_red();
+        if let Some(cached) = &state.verifiers_beat
+            && cached.last_red == last_red
+            && cached.beat.scope == scope
         {
-            return Ok(beat.clone());
+            return Ok(cached.beat.clone());
         }
         let beat = state.beats.next(&state.outbox);
         drop(guard);
         let beat = Envelope::try_seal(scope, &self.key, &beat)?;
-        self.state.lock().await?.verifiers_beat = Some((head, beat.clone()));
+        self.state.lock().await?.verifiers_beat = Some(CachedBeat { last_red, beat: beat.clone() });
         Ok(beat)
     }
 
     /// Returns the next signed beat. The lock is released before signing, so that a slow hardware token does not
     /// delay a RED.
-    pub(crate) async fn beat(&self) -> Result<Result<Envelope, CannotSign>, Stopping> {
+    pub(crate) async fn next_beat(&self) -> Result<Result<Envelope, CannotSign>, MustExit> {
         let mut guard = self.state.lock().await?;
         let state = &mut *guard;
         let scope = state.trust.scope();
@@ -82,41 +81,41 @@ impl<S: Store> SentinelContext<S> {
         Ok(Envelope::try_seal(scope, &self.key, &beat))
     }
 
-    /// Returns the head in a beat of this sentinel. Returns the empty head if the verifier has no beat, or if
+    /// Returns the RED that a beat of this sentinel names. Returns position 0 if the verifier has no beat, or if
     /// another key has signed the beat: the beat of an earlier sentinel says nothing about this outbox.
-    fn head_in_beat(&self, beat: &[u8]) -> Result<Head, RequestError> {
+    fn last_red_in_beat(&self, beat: &[u8]) -> Result<OutboxPosition, RequestError> {
         if beat.is_empty() {
-            return Ok(Head::ZERO);
+            return Ok(OutboxPosition::ZERO);
         }
         let envelope =
             Envelope::from_canonical(beat).map_err(|error| RequestError::refused(Refusal::NotCanonical, error))?;
         if envelope.key != self.key.public_key() {
-            return Ok(Head::ZERO);
+            return Ok(OutboxPosition::ZERO);
         }
         let beat =
             envelope.open::<SentinelBeat>().map_err(|error| RequestError::refused(Refusal::BadSignature, error))?;
         let beat = beat.record();
-        Ok(Head { number: beat.outbox_epoch, root: beat.outbox_root_digest })
+        Ok(OutboxPosition { number: beat.outbox_epoch, hash: beat.outbox_root_digest })
     }
 
-    /// The head to write to the counter, if the counter is behind.
-    pub(crate) async fn head_to_count(&self) -> Result<Option<Head>, Stopping> {
+    /// The position to write to the counter, if the counter is behind.
+    pub(crate) async fn position_for_counter(&self) -> Result<Option<OutboxPosition>, MustExit> {
         let guard = self.state.lock().await?;
-        Ok(guard.outbox.head_to_count())
+        Ok(guard.outbox.position_for_counter())
     }
 
     /// Tells the outbox that the counter cannot be read, so that the outbox stops everything.
-    pub(crate) async fn handle_counter_unreadable(self: &Arc<Self>) -> Result<(), Stopping> {
+    pub(crate) async fn handle_counter_unreadable(self: &Arc<Self>) -> Result<(), MustExit> {
         let update = self.update(|state, now, out| state.outbox.handle_counter_unreadable(now, out));
         update.await
     }
 }
 
 /// Why the outbox allows no GREEN, for people. `None` if the outbox allows a GREEN.
-pub(super) fn unsound_reason(outbox: &Outbox) -> Option<String> {
+pub(super) fn unhealthy_reason(outbox: &Outbox) -> Option<String> {
     match outbox.health() {
-        Health::Sound => None,
-        Health::Unconfirmed => {
+        OutboxHealth::Healthy => None,
+        OutboxHealth::Unconfirmed => {
             let missing_answers = outbox.missing_answers();
             let missing_answers: Vec<String> = missing_answers.iter().map(ToString::to_string).collect();
             let missing_answers = missing_answers.join(", ");

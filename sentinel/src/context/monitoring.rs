@@ -1,10 +1,9 @@
-//! Alarms, signals and test pulses: stops that no intent and no officer has asked for. A *trip* is
-//! the demand for such a stop, with its cause. An *alarm* is a report of two journal heads that contradict
-//! each other. A RED *stands* until a reset names its *ground*, the journal's number for the stop.
+//! Handles fork alarms, signals and test pulses. Alarms and signals raise the REDs that no intent and no officer has
+//! asked for.
 //!
 //! ```text
 //!   alarm (verifier, node) ─▶┐
-//!   report (reporter) ──────▶├─▶ Trip ─▶ does a RED stand for this cause? ─▶ outbox, stored ─▶ answer
+//!   report (reporter) ──────▶├─▶ RedTrigger ─▶ is a RED in force for this cause? ─▶ outbox, stored ─▶ answer
 //!   own readings, silence ──▶┘
 //!   test pulse ─▶ actuator ─▶ journal ─▶ age of the last one
 //! ```
@@ -14,30 +13,37 @@ use std::sync::Arc;
 use redlatch_base::Ignore;
 use redlatch_base::key_value::Store;
 use redlatch_base::world;
-use redlatch_service::alarm::Stopping;
+use redlatch_service::alarm::MustExit;
 use redlatch_types::event::Event;
 use redlatch_types::proven::ProvenEvent;
 use redlatch_types::records::{ActionPayload, ForkReport, Intent, Text};
 use redlatch_types::{Canonical, Envelope, Name, OutboxEpoch, Refusal, Signed, SubjectId};
-use redlatch_watch::alarms::{self, NoAlarm, Watched};
-use redlatch_watch::causes::Trip;
+use redlatch_watch::alarms::{self, AlarmRefused, WatchedJournal};
+use redlatch_watch::causes::RedTrigger;
 use redlatch_watch::demotion::AgentReading;
 use redlatch_watch::pulse::clock_skew;
-use redlatch_watch::rules::{Finding, Outcome};
-use redlatch_watch::signals::{Reading, ReportRefused};
+use redlatch_watch::rules::{RuleFinding, RuleOutcome};
+use redlatch_watch::signals::{ReportRefused, SignalReading};
 
 use super::{RequestError, SentinelContext, SentinelState};
 use crate::driver;
-use crate::metrics::Cause;
+use crate::metrics::RedOrigin;
 use crate::signals;
 use crate::store;
 
-impl From<NoAlarm> for RequestError {
-    fn from(why: NoAlarm) -> RequestError {
+pub(crate) struct PulseStatus {
+    /// The test pulse to send now.
+    pub(crate) due: Option<Envelope>,
+    /// Milliseconds since the last pulse that reached the journal was sent.
+    pub(crate) age: Option<u64>,
+}
+
+impl From<AlarmRefused> for RequestError {
+    fn from(why: AlarmRefused) -> RequestError {
         let refusal = match why {
-            NoAlarm::NotEnrolled | NoAlarm::NotSigned => Refusal::Unauthorized,
-            NoAlarm::OtherJournal => Refusal::WrongOrganism,
-            NoAlarm::NotHeads | NoAlarm::NoContradiction => Refusal::NotCanonical,
+            AlarmRefused::NotEnrolled | AlarmRefused::NotSigned => Refusal::Unauthorized,
+            AlarmRefused::OtherJournal => Refusal::WrongOrganism,
+            AlarmRefused::NotTreeHeads | AlarmRefused::NoContradiction => Refusal::NotCanonical,
         };
         RequestError::refused(refusal, why)
     }
@@ -49,9 +55,9 @@ impl From<ReportRefused> for RequestError {
     }
 }
 
-impl From<Stopping> for RequestError {
-    fn from(_: Stopping) -> RequestError {
-        RequestError::Stopping
+impl From<MustExit> for RequestError {
+    fn from(_: MustExit) -> RequestError {
+        RequestError::MustExit
     }
 }
 
@@ -64,20 +70,20 @@ impl SentinelState {
     /// Returns the findings that prevent a verdict because readings are missing. There is a finding for each stale
     /// signal whose scope covers the intent. If the intent is a reset, there is also a finding for each signal that
     /// has triggered one of the REDs to be reset, and has had no reading since the sentinel started.
-    pub(super) fn missing_readings(&self, intent: &Intent, now: u64) -> Vec<Finding> {
-        let mut findings = self.signals.stale_over(intent, now);
+    pub(super) fn missing_readings(&self, intent: &Intent, now: u64) -> Vec<RuleFinding> {
+        let mut findings = self.signals.stale_findings(intent, now);
         let ActionPayload::ResetFrozen(reset) = &intent.payload else {
             return findings;
         };
         let outbox_status = self.outbox.outbox_status();
         let triggered_named_red = |signal: &&Name| {
-            let red = self.causes.last(signal);
-            outbox_status.on(&reset.grounds).any(|it| it.is(red))
+            let red = self.causes.last_red(signal);
+            outbox_status.reds_of_stops(&reset.grounds).any(|it| it.is_or_repeats(red))
         };
         let unread = self.signals.unread().filter(triggered_named_red);
-        findings.extend(unread.map(|signal| Finding {
+        findings.extend(unread.map(|signal| RuleFinding {
             rule: signal.clone(),
-            outcome: Outcome::CannotJudge,
+            outcome: RuleOutcome::CannotJudge,
             text: Text::lossy("triggered this stop, and was not read since the sentinel started"),
         }));
         findings
@@ -85,22 +91,22 @@ impl SentinelState {
 }
 
 impl<S: Store> SentinelContext<S> {
-    /// Raises new REDs for signals that tripped after the reset was judged. An old RED covered them
+    /// Raises new REDs for signals that triggered after the reset was judged. An old RED covered them
     /// until the reset.
-    pub(super) async fn raise_again_after_reset(self: &Arc<Self>, state: &mut SentinelState) -> Result<(), Stopping> {
-        for trip in state.signals.tripped_since(state.cleared_at) {
-            self.raise_for_trip(state, trip, Cause::Signal).await?;
+    pub(super) async fn raise_again_after_reset(self: &Arc<Self>, state: &mut SentinelState) -> Result<(), MustExit> {
+        for trigger in state.signals.triggers_since(state.reset_green_at) {
+            self.raise_for_trigger(state, trigger, RedOrigin::Signal).await?;
         }
         Ok(())
     }
 
-    /// Stops everything because two signed heads contradict each other. Returns the number of the
+    /// Stops everything because two signed tree heads contradict each other. Returns the number of the
     /// RED, which is stored.
-    pub(crate) async fn alarm(self: &Arc<Self>, alarm: &[u8]) -> Result<OutboxEpoch, RequestError> {
+    pub(crate) async fn handle_fork_alarm(self: &Arc<Self>, alarm: &[u8]) -> Result<OutboxEpoch, RequestError> {
         let envelope =
             Envelope::from_canonical(alarm).map_err(|error| RequestError::refused(Refusal::NotCanonical, error))?;
         if envelope.scope.organism_id != self.organism {
-            return Err(NoAlarm::OtherJournal.into());
+            return Err(AlarmRefused::OtherJournal.into());
         }
         let alarm =
             envelope.open::<ForkReport>().map_err(|error| RequestError::refused(Refusal::BadSignature, error))?;
@@ -116,28 +122,28 @@ impl<S: Store> SentinelContext<S> {
         state: &mut SentinelState,
         alarm: &Signed<ForkReport>,
     ) -> Result<OutboxEpoch, RequestError> {
-        let watched = Watched { origin: state.trust.policy().origin(), roster: &state.trust.in_force().roster };
-        if let Some(trip) = state.alarms.judge(alarm, watched)? {
+        let journal = WatchedJournal { origin: state.trust.policy().origin(), roster: &state.trust.in_force().roster };
+        if let Some(trigger) = state.alarms.judge(alarm, journal)? {
             let outbox_status = state.outbox.outbox_status();
-            if state.causes.has_to_wait(&trip, outbox_status) {
+            if state.causes.has_to_wait(&trigger, outbox_status) {
                 return Err(RequestError::OtherStopRunning);
             }
-            self.raise_for_trip(state, trip, Cause::Alarm).await?;
+            self.raise_for_trigger(state, trigger, RedOrigin::Alarm).await?;
         }
-        if let Some(kept) = state.alarms.answered(alarm.record()).cloned() {
+        if let Some(stored) = state.alarms.record_answered(alarm.record()).cloned() {
             let store = self.store.clone();
-            let written = world::blocking(move || store::keep_alarms(&store, &kept)).await;
+            let written = world::blocking(move || store::save_alarms(&store, &stored)).await;
             written.map_err(|error| self.fatal(&error))?;
         }
-        Ok(state.causes.last(&alarms::cause(alarm.record())?))
+        Ok(state.causes.last_red(&alarms::cause(alarm.record())?))
     }
 
     /// Handles the readings of an enrolled subject. `agent_readings` are those of the demotion signal. Raises and
-    /// stores REDs for the signals that are out of bounds, and returns the number of the RED for each trip.
-    pub(crate) async fn report(
+    /// stores REDs for the signals that are out of bounds, and returns the number of the RED for each trigger.
+    pub(crate) async fn handle_report(
         self: &Arc<Self>,
         reporter: &str,
-        readings: &[Reading],
+        readings: &[SignalReading],
         agent_readings: &[AgentReading],
     ) -> Result<Vec<OutboxEpoch>, RequestError> {
         let not_enrolled = || {
@@ -152,24 +158,24 @@ impl<S: Store> SentinelContext<S> {
         }
         let mut demotions = Vec::new();
         for reading in agent_readings {
-            let trip = reading.trip(&subject, &state.signals, state.trust.in_force(), &self.officers());
-            demotions.extend(trip.map_err(|why| RequestError::refused(Refusal::Unauthorized, why))?);
+            let trigger = reading.trigger(&subject, &state.signals, state.trust.in_force(), &self.officers());
+            demotions.extend(trigger.map_err(|why| RequestError::refused(Refusal::Unauthorized, why))?);
         }
         let now = self.now();
-        let trips = state.signals.handle_readings(Some(&subject), readings, now)?;
+        let triggers = state.signals.handle_readings(Some(&subject), readings, now)?;
         let mut reds = Vec::new();
-        for trip in trips.into_iter().chain(demotions) {
-            reds.push(self.raise_for_trip(state, trip, Cause::Signal).await?);
+        for trigger in triggers.into_iter().chain(demotions) {
+            reds.push(self.raise_for_trigger(state, trigger, RedOrigin::Signal).await?);
         }
         self.rescheduled.notify_one();
         Ok(reds)
     }
 
     /// Handles a value that the sentinel has measured itself. Ignores it if no such signal is configured.
-    pub(crate) async fn handle_own_reading(self: &Arc<Self>, name: Name, value: i64) -> Result<(), Stopping> {
+    pub(crate) async fn handle_own_reading(self: &Arc<Self>, name: Name, value: i64) -> Result<(), MustExit> {
         let mut guard = self.state.lock().await?;
         let state = &mut *guard;
-        let reading = Reading { name, lowest: value, highest: value };
+        let reading = SignalReading { name, lowest: value, highest: value };
         state
             .signals
             .handle_readings(None, &[reading], self.now())
@@ -179,58 +185,58 @@ impl<S: Store> SentinelContext<S> {
     }
 
     /// Raises REDs for all signals that are out of bounds or stale now.
-    pub(crate) async fn check_signals(self: &Arc<Self>) -> Result<(), Stopping> {
+    pub(crate) async fn check_signals(self: &Arc<Self>) -> Result<(), MustExit> {
         let mut guard = self.state.lock().await?;
         let state = &mut *guard;
-        for trip in state.signals.tripping(self.now()) {
-            self.raise_for_trip(state, trip, Cause::Signal).await?;
+        for trigger in state.signals.active_triggers(self.now()) {
+            self.raise_for_trigger(state, trigger, RedOrigin::Signal).await?;
         }
         self.rescheduled.notify_one();
         Ok(())
     }
 
-    /// Returns the RED for a trip: a standing one that covers it, or a new one. Stores the link
+    /// Returns the RED for a trigger: one in force that covers it, or a new one. Stores the link
     /// from the cause to this RED.
-    async fn raise_for_trip(
+    async fn raise_for_trigger(
         self: &Arc<Self>,
         state: &mut SentinelState,
-        trip: Trip,
-        metric_cause: Cause,
-    ) -> Result<OutboxEpoch, Stopping> {
-        let standing = state.causes.standing(&trip, state.outbox.outbox_status());
-        let Trip { cause, reporter, call } = trip;
+        trigger: RedTrigger,
+        origin: RedOrigin,
+    ) -> Result<OutboxEpoch, MustExit> {
+        let covering_red = state.causes.covering_red(&trigger, state.outbox.outbox_status());
+        let RedTrigger { cause, reporter, demand } = trigger;
         // The cause is linked to this RED already, so there is nothing to store.
-        if standing == Some(state.causes.last(&cause)) {
-            return Ok(state.causes.last(&cause));
+        if covering_red == Some(state.causes.last_red(&cause)) {
+            return Ok(state.causes.last_red(&cause));
         }
-        let red = match standing {
+        let red = match covering_red {
             Some(red) => {
-                tracing::warn!(reason = %call.reason, %red, "a standing RED already covers this");
+                tracing::warn!(reason = %demand.reason, %red, "a standing RED already covers this");
                 red
             }
-            None => driver::raise(self, state, call, metric_cause).await?,
+            None => driver::raise(self, state, demand, origin).await?,
         };
-        let causes = state.causes.raised(cause, reporter, red).clone();
+        let causes = state.causes.record_red(cause, reporter, red).clone();
         let store = self.store.clone();
-        let written = world::blocking(move || store::keep_causes(&store, &causes)).await;
-        driver::durable(self, written)?;
+        let written = world::blocking(move || store::save_causes(&store, &causes)).await;
+        driver::exit_on_store_error(self, written)?;
         Ok(red)
     }
 
     /// The names of the watched nodes, each with the name of its signal.
-    pub(crate) async fn watched_nodes(&self) -> Result<Vec<(String, Name)>, Stopping> {
+    pub(crate) async fn watched_nodes(&self) -> Result<Vec<(String, Name)>, MustExit> {
         let guard = self.state.lock().await?;
         let signals = &guard.signals;
         let node = |signal: &Name| {
             let node = signal.as_str().strip_prefix(signals::NODE)?;
             Some((node.to_owned(), signal.clone()))
         };
-        Ok(signals.own().filter_map(node).collect())
+        Ok(signals.without_reporter().filter_map(node).collect())
     }
 
     /// Compares `size`, the length of the journal at a majority of the nodes, with the leaves that were proven
-    /// to this sentinel. If the nodes have lost leaves, the signal for lost leaves trips.
-    pub(crate) async fn check_journal_size(self: &Arc<Self>, size: u64) -> Result<(), Stopping> {
+    /// to this sentinel. If the nodes have lost leaves, the signal for lost leaves triggers a RED.
+    pub(crate) async fn check_journal_size(self: &Arc<Self>, size: u64) -> Result<(), MustExit> {
         let proven = {
             let guard = self.state.lock().await?;
             guard.proven_leaves
@@ -240,8 +246,8 @@ impl<S: Store> SentinelContext<S> {
         self.handle_own_reading(signals::lost_leaves_name(), missing).await
     }
 
-    /// The next test pulse, if one is due, and the age of the last one that reached the journal.
-    pub(crate) async fn pulse(&self) -> Result<(Option<Envelope>, Option<u64>), Stopping> {
+    /// Signs the next test pulse, if one is due.
+    pub(crate) async fn poll_pulse(&self) -> Result<PulseStatus, MustExit> {
         let mut guard = self.state.lock().await?;
         let state = &mut *guard;
         let now = self.now();
@@ -250,13 +256,14 @@ impl<S: Store> SentinelContext<S> {
         let age = state.pulses.age(now);
         drop(guard);
         // Until the first pulse has arrived, the metric shows the age of the process.
-        self.metrics.proven(age.unwrap_or(now));
-        Ok((pulse.and_then(|it| Envelope::try_seal(scope, &self.key, &it).ok()), age))
+        self.metrics.set_pulse_age(age.unwrap_or(now));
+        let due = pulse.and_then(|pulse| Envelope::try_seal(scope, &self.key, &pulse).ok());
+        Ok(PulseStatus { due, age })
     }
 
     /// Handles the proof that a test pulse reached the journal. Also compares state time with this
     /// machine's clock.
-    pub(super) async fn handle_pulse_proven(self: &Arc<Self>, event: &ProvenEvent) -> Result<(), Stopping> {
+    pub(super) async fn handle_pulse_proven(self: &Arc<Self>, event: &ProvenEvent) -> Result<(), MustExit> {
         let Event::StopPathProven(_, arrival_state_time, pulse, _) = event.event() else {
             return Ok(());
         };

@@ -207,7 +207,7 @@ async fn finds_a_hidden_root_act_through_a_stop_that_only_new_nodes_prove() {
         let voters = it.roster.nodes.iter_mut();
         voters.for_each(|node| node.seat = Seat::Voter);
     });
-    // From now on only the new nodes sign heads. One of the old nodes hides the act that replaced
+    // From now on only the new nodes sign tree heads. One of the old nodes hides the act that replaced
     // them.
     bench.parties.cluster.set_signers(&[4, 5]);
     bench.parties.cluster.hide_first(1, "root_acted");

@@ -8,7 +8,7 @@ use redlatch_service::store::SimDisk;
 use redlatch_types::records::*;
 use redlatch_types::{Canonical, Digest, Envelope, OutboxEpoch};
 
-use crate::parties::{Parties, Running, last_red};
+use crate::parties::{Parties, RunningParty, last_red};
 use crate::wait_until;
 use crate::world::key;
 
@@ -29,7 +29,7 @@ async fn raise(parties: &Parties, n: u8) {
 
 /// Restarts the sentinel with an empty disk. The nodes are down and no actuator runs, so only
 /// verifiers and counter remember its outbox.
-async fn restart_with_empty_disk(parties: &mut Parties, sentinel: Running) -> (Running, Readiness) {
+async fn restart_with_empty_disk(parties: &mut Parties, sentinel: RunningParty) -> (RunningParty, Readiness) {
     sentinel.stop().await;
     parties.sentinel_disk = SimDisk::new();
     parties.sentinel(ALL_BRANCHES).await

@@ -22,7 +22,7 @@ use redlatch_proto::v1::sentinel_client::SentinelClient;
 use redlatch_sentinel::policies;
 use redlatch_sentinel::rules::{RulesConfig, rules};
 use redlatch_sentinel::signals::{SignalConfig, signals};
-use redlatch_sentinel::{Counter, SentinelParts, SentinelProcess};
+use redlatch_sentinel::{CounterFile, SentinelParts, SentinelProcess};
 use redlatch_service::diagnostics::{Readiness, Registry};
 use redlatch_service::store::{SimDisk, SimStore};
 use redlatch_types::mandate::NegativeVerb;
@@ -50,12 +50,12 @@ pub(crate) type HoldLine = client_type!(HoldLineClient);
 const VERIFIERS: [&str; 4] = ["va", "vb", "vc", "vd"];
 
 /// A running process.
-pub(crate) struct Running {
+pub(crate) struct RunningParty {
     stop: oneshot::Sender<()>,
     ended: JoinHandle<String>,
 }
 
-impl Running {
+impl RunningParty {
     /// Stops the process. Returns the reason for its end.
     pub(crate) async fn stop(self) -> String {
         self.stop.send(()).ignore("the receiver has stopped waiting");
@@ -173,26 +173,26 @@ impl Parties {
     }
 
     /// Starts a sentinel that allows intents on these resources.
-    pub(crate) async fn sentinel(&mut self, allowed: &str) -> (Running, Readiness) {
+    pub(crate) async fn sentinel(&mut self, allowed: &str) -> (RunningParty, Readiness) {
         let config = RulesConfig { allowed: vec![allowed.to_owned()], ..RulesConfig::default() };
         self.sentinel_with_rules(config).await
     }
 
-    pub(crate) async fn sentinel_with_rules(&mut self, config: RulesConfig) -> (Running, Readiness) {
+    pub(crate) async fn sentinel_with_rules(&mut self, config: RulesConfig) -> (RunningParty, Readiness) {
         self.try_sentinel(config).await.unwrap()
     }
 
     pub(crate) async fn try_sentinel(
         &mut self,
         config: RulesConfig,
-    ) -> Result<(Running, Readiness), redlatch_sentinel::StartFailure> {
+    ) -> Result<(RunningParty, Readiness), redlatch_sentinel::StartFailure> {
         let readiness = Readiness::new();
         let parts = SentinelParts {
             store: open_when_free(&self.sentinel_disk).await,
             genesis: self.genesis(),
             policy: policy(self.scope()),
             key: self.own_key(self.sentinel_key),
-            runs_as: self.runs_as(&self.cluster.genesis().roster.sentinel),
+            reported_pins: self.runs_as(&self.cluster.genesis().roster.sentinel),
             rules: rules(&config).unwrap(),
             policies: policies::read(&config.policies).unwrap().map(|text| policies::parse(&text).unwrap()),
             signals: signals(&self.signals).unwrap(),
@@ -201,7 +201,7 @@ impl Parties {
             address: self.service,
             nodes: self.nodes.clone(),
             actuator: self.red_line_proxy.unwrap_or(self.red_line).to_string(),
-            counter: self.counter.clone().map(Counter::new),
+            counter: self.counter.clone().map(CounterFile::new),
             rng: self.rng(),
             metrics: Registry::new(),
             readiness: readiness.clone(),
@@ -215,21 +215,21 @@ impl Parties {
             let stopped = async { drop(stopped.await) };
             end_reason(process.run(stopped).await)
         });
-        Ok((Running { stop, ended }, readiness))
+        Ok((RunningParty { stop, ended }, readiness))
     }
 
-    pub(crate) async fn actuator(&mut self) -> (Running, Readiness) {
+    pub(crate) async fn actuator(&mut self) -> (RunningParty, Readiness) {
         self.try_actuator().await.unwrap()
     }
 
-    pub(crate) async fn try_actuator(&mut self) -> Result<(Running, Readiness), redlatch_actuator::StartFailure> {
+    pub(crate) async fn try_actuator(&mut self) -> Result<(RunningParty, Readiness), redlatch_actuator::StartFailure> {
         let readiness = Readiness::new();
         let parts = ActuatorParts {
             store: open_when_free(&self.actuator_disk).await,
             genesis: self.genesis(),
             policy: policy(self.scope()),
             key: self.own_key(self.actuator_key),
-            runs_as: self.runs_as(&self.cluster.genesis().roster.actuator),
+            reported_pins: self.runs_as(&self.cluster.genesis().roster.actuator),
             credentials: self.identities.credentials(Role::Actuator, "actuator"),
             red_line: self.red_line,
             hold_line: self.hold_line,
@@ -244,7 +244,7 @@ impl Parties {
             let stopped = async { drop(stopped.await) };
             end_reason(process.run(stopped).await)
         });
-        Ok((Running { stop, ended }, readiness))
+        Ok((RunningParty { stop, ended }, readiness))
     }
 
     pub(crate) fn sentinel_client(&self, role: Role, name: &str) -> Sentinel {

@@ -2,7 +2,7 @@
 
 use redlatch_types::records::*;
 use redlatch_types::{Digest, OutboxEpoch};
-use redlatch_watch::outbox::Head;
+use redlatch_watch::outbox::OutboxPosition;
 
 use crate::parties::{Parties, reserve_port};
 use crate::wait_until;
@@ -32,7 +32,8 @@ async fn a_red_in_lost_leaves_stays_in_force() {
     wait_until("closed", || closed(&parties, 1)).await;
     let outbox = parties.outbox().await.unwrap();
     assert_eq!(outbox.sentinel_key, key(parties.sentinel_key).public_key().0);
-    let last_red = Head { number: OutboxEpoch(outbox.head), root: Digest(outbox.head_root.try_into().unwrap()) };
+    let last_red =
+        OutboxPosition { number: OutboxEpoch(outbox.head), hash: Digest(outbox.head_root.try_into().unwrap()) };
     sentinel.stop().await;
     parties.cluster.world(|world| recover(world, &backup, last_red));
     assert_eq!(parties.cluster.count("red_latched"), 0);
@@ -52,6 +53,6 @@ async fn a_red_in_lost_leaves_stays_in_force() {
     assert_eq!(parties.cluster.count("red_latched"), 1);
     wait_until("narrowed", || async { narrowed.is_ready() }).await;
     assert!(holds(&parties, subject("agent")).await);
-    // The ground of the root's act stays until a person resets it.
+    // The stop of the root's act stays until a person resets it.
     assert!(holds(&parties, RedScope::Everything).await);
 }

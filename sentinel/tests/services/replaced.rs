@@ -111,7 +111,7 @@ async fn replacements_of_sentinel_and_actuator_complete_the_running_stop() {
     parties.raise(2, subject("other")).await.unwrap();
     wait_until("closed", || closed(&parties, 1)).await;
     assert!(has_leaves(&parties, "safety_terminal", 4).await);
-    // The ground of the root's act stays until a person resets it.
+    // The stop of the root's act stays until a person resets it.
     let held = parties.permit().await.unwrap().held;
     assert!(held.contains(&RedScope::Everything), "{held:?}");
     parties.cluster.world(|world| {
@@ -138,7 +138,7 @@ async fn replacements_of_sentinel_and_actuator_complete_the_running_stop() {
     .await;
 }
 
-/// An actuator with an empty store reads the whole journal again. It must also find the ground of
+/// An actuator with an empty store reads the whole journal again. It must also find the stop of
 /// an old act of the root.
 #[tokio::test(flavor = "multi_thread")]
 async fn an_actuator_with_an_empty_store_holds_the_ground_of_a_root_act() {
@@ -159,7 +159,7 @@ async fn an_actuator_with_an_empty_store_holds_the_ground_of_a_root_act() {
     assert_eq!(grounds, 1);
 }
 
-/// No witness reads the kept head in these tests.
+/// No witness reads the kept tree head in these tests.
 const KEPT: JournalHead = JournalHead { size: 0, root: Digest::ZERO };
 
 fn last_latched_red(parties: &Parties) -> Envelope {

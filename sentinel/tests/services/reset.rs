@@ -152,7 +152,7 @@ async fn a_reset_waits_for_a_new_reading_of_the_signal() {
     assert!(unread.message().contains("was not read"), "{unread:?}");
     parties.report("gate", "load", (5, 5)).await.unwrap();
     wait_until("green", || says(&parties, intent, Verdict::Green)).await;
-    // The value is out of bounds for a moment after that verdict. The RED still stands, so no new
+    // The value is out of bounds for a moment after that verdict. The RED is still in force, so no new
     // one follows before the reset.
     assert_eq!(parties.report("gate", "load", (5, 99)).await.unwrap(), [1]);
     assert!(says(&parties, intent, Verdict::Withheld).await);

@@ -315,7 +315,7 @@ async fn officers_follow_the_journal_and_need_no_node() {
     assert!(raised.is_ok(), "the officer of the genesis may order: {raised:?}");
 }
 
-/// An alarm about two signed heads of one size with different roots, signed with this key.
+/// An alarm about two signed tree heads of one size with different roots, signed with this key.
 fn accusation(scope: Scope, signer: u8) -> Vec<u8> {
     let signed = |root: &str| head(scope, 7, Digest::of(root.as_bytes()), &[1]);
     let accusation = ForkReport::of(&signed("a"), &signed("b"));
@@ -337,7 +337,7 @@ async fn two_heads_that_contradict_each_other_stop_everything() {
     assert!(holds_only(&parties, vec![]).await);
     assert_eq!(parties.alarm(Role::Verifier, "va", alarm(20)).await.unwrap(), 1);
     wait_until("held", || holds(&parties, RedScope::Everything)).await;
-    // A node reports the same heads. The sentinel remembers its answer after a power loss.
+    // A node reports the same tree heads. The sentinel remembers its answer after a power loss.
     sentinel.stop().await;
     parties.sentinel_disk.crash();
     let (_sentinel, _) = parties.sentinel("repo:refs/heads/").await;

@@ -161,7 +161,7 @@ async fn both_processes_follow_the_roster_to_new_nodes() {
     parties.cluster.world(|world| {
         replace_nodes_stepwise(world);
     });
-    // Nodes of every roster on the way sign the heads.
+    // Nodes of every roster on the way sign the tree heads.
     parties.cluster.set_signers(&[3, 2, 4, 5]);
     // A follower asks the first node of its roster first. Only in the last roster this is n3.
     let read = || parties.cluster.received("read out", 3) > 0;
@@ -172,7 +172,7 @@ async fn both_processes_follow_the_roster_to_new_nodes() {
     actuator.stop().await;
     parties.sentinel_disk.crash();
     parties.actuator_disk.crash();
-    // No node of the genesis signs heads any more.
+    // No node of the genesis signs tree heads any more.
     parties.cluster.set_signers(&[4, 5]);
     let reds_before = parties.cluster.received("latch_red", 1);
     parties.service = reserve_port();

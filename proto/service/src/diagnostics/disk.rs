@@ -42,27 +42,27 @@ pub fn watch(diagnostics: &Diagnostics, folder: &Path) {
     }
     let condition = diagnostics.readiness.condition("space", "not measured yet");
     condition.met();
-    let disk = Disk { folder: folder.to_owned(), metrics: diagnostics.metrics.clone(), condition };
-    disk.update();
+    let watched = WatchedFolder { folder: folder.to_owned(), metrics: diagnostics.metrics.clone(), condition };
+    watched.update();
     world::spawn(async move {
         loop {
             world::sleep(POLL_INTERVAL).await;
-            let disk = disk.clone();
-            world::blocking(move || disk.update()).await;
+            let watched = watched.clone();
+            world::blocking(move || watched.update()).await;
         }
     });
 }
 
 #[derive(Clone)]
-struct Disk {
+struct WatchedFolder {
     folder: PathBuf,
     metrics: Registry,
     condition: Condition,
 }
 
-impl Disk {
+impl WatchedFolder {
     fn update(&self) {
-        let Some((free, size)) = free_and_size(&self.folder) else {
+        let Some(VolumeSpace { free, size }) = volume_space(&self.folder) else {
             return;
         };
         let is_low = is_low(free, size);
@@ -89,17 +89,26 @@ fn is_low(free: u64, size: u64) -> bool {
     free < LOW_BYTES.min(size / 4)
 }
 
-/// Returns the free and the total bytes of the volume that holds a folder. Before the first start, the folder does not
-/// exist, so this measures its nearest existing parent.
+/// In bytes.
+struct VolumeSpace {
+    free: u64,
+    size: u64,
+}
+
+/// Measures the volume that holds a folder. Before the first start, the folder does not exist, so this measures its
+/// nearest existing parent.
 #[cfg(not(madsim))]
-fn free_and_size(folder: &Path) -> Option<(u64, u64)> {
+fn volume_space(folder: &Path) -> Option<VolumeSpace> {
     let folder = std::path::absolute(folder).ok()?;
     let space = folder.ancestors().find_map(|it| rustix::fs::statvfs(it).ok())?;
-    Some((space.f_bavail.saturating_mul(space.f_frsize), space.f_blocks.saturating_mul(space.f_frsize)))
+    Some(VolumeSpace {
+        free: space.f_bavail.saturating_mul(space.f_frsize),
+        size: space.f_blocks.saturating_mul(space.f_frsize),
+    })
 }
 
 #[cfg(madsim)]
-fn free_and_size(_: &Path) -> Option<(u64, u64)> {
+fn volume_space(_: &Path) -> Option<VolumeSpace> {
     None
 }
 

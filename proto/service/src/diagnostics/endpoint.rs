@@ -115,8 +115,9 @@ async fn readyz(State(readiness): State<Readiness>) -> (StatusCode, String) {
             (None, None) => format!("met   {}\n", state.name),
         })
         .collect();
-    let (code, head) = if ready { (StatusCode::OK, "ready") } else { (StatusCode::SERVICE_UNAVAILABLE, "not ready") };
-    (code, format!("{head}\n{lines}"))
+    let (code, summary) =
+        if ready { (StatusCode::OK, "ready") } else { (StatusCode::SERVICE_UNAVAILABLE, "not ready") };
+    (code, format!("{summary}\n{lines}"))
 }
 
 async fn scrape(
@@ -154,13 +155,13 @@ impl Health for HealthService {
             let open = futures::StreamExt::chain(unknown, futures::stream::pending());
             return Ok(Response::new(Box::pin(open)));
         }
-        let states = futures::stream::unfold((self.0.clone(), None), |(readiness, seen)| async move {
-            if let Some(seen) = seen {
-                readiness.changed_from(seen).await;
+        let states = futures::stream::unfold((self.0.clone(), None), |(readiness, was_ready)| async move {
+            if let Some(was_ready) = was_ready {
+                readiness.changed_from(was_ready).await;
             }
             // The first message has the current state. Each later message follows a change, so its state is the
             // opposite of the previous one.
-            let ready = seen.map_or_else(|| readiness.is_ready(), |seen: bool| !seen);
+            let ready = was_ready.map_or_else(|| readiness.is_ready(), |was_ready: bool| !was_ready);
             Some((Ok(serving(ready)), (readiness, Some(ready))))
         });
         Ok(Response::new(Box::pin(states)))
@@ -217,7 +218,7 @@ mod tests {
         let diagnostics = Diagnostics::default();
         let metrics = diagnostics.metrics.clone();
         let endpoint = start_checked(anywhere(), diagnostics).expect("the start must succeed");
-        let _held = metrics.hold();
+        let _held = metrics.block();
         assert_eq!(fetch(endpoint.address(), "/livez").0, 200);
         assert_eq!(fetch(endpoint.address(), "/readyz").0, 200);
     }

@@ -100,10 +100,10 @@ impl Histogram {
 
 /// The metrics of a process. Clones share one registry.
 #[derive(Clone, Default)]
-pub struct Registry(Arc<Mutex<BTreeMap<&'static str, Family>>>);
+pub struct Registry(Arc<Mutex<BTreeMap<&'static str, MetricFamily>>>);
 
-/// All series of one metric name. A *series* is the metric for one set of labels.
-struct Family {
+/// All series of one metric name.
+struct MetricFamily {
     help: &'static str,
     /// By rendered labels.
     series: BTreeMap<String, Series>,
@@ -172,7 +172,7 @@ impl Registry {
         pick: impl Fn(Option<&Series>) -> Result<M, Series>,
     ) -> M {
         let mut families = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let series = &mut families.entry(name).or_insert_with(|| Family { help, series: BTreeMap::new() }).series;
+        let series = &mut families.entry(name).or_insert_with(|| MetricFamily { help, series: BTreeMap::new() }).series;
         let key = render_labels(labels);
         loop {
             match pick(series.get(&key)) {
@@ -184,7 +184,7 @@ impl Registry {
 
     /// Blocks registering and rendering, like a stuck thread.
     #[cfg(all(test, not(madsim)))]
-    pub(super) fn hold(&self) -> impl Drop + '_ {
+    pub(super) fn block(&self) -> impl Drop + '_ {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 

@@ -24,7 +24,7 @@ use redlatch_base::transport::TransportError;
 pub use certificate::CertificateStatus;
 pub use metrics::{Counter, CounterName, Gauge, GaugeName, Histogram, HistogramName, LATENCY_BUCKETS, Registry};
 pub use probes::{Probe, Probes};
-pub use readiness::{Condition, Readiness, State};
+pub use readiness::{Condition, ConditionReport, Readiness};
 pub use report::{keep_reporting, report};
 
 use std::net::SocketAddr;

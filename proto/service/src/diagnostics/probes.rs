@@ -1,4 +1,4 @@
-//! A *probe* is a regular test of whether a service can reach a repository or a forge. Each probe is a routine that is
+//! Records a service's regular tests of whether it can reach a repository or a forge. Each probe is a routine that is
 //! overdue once it has failed twice in a row, so a single lost connection is not reported. A probe uses no input from
 //! an agent, so a bad request cannot cause a fault.
 
@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use redlatch_base::routine::{Plan, Routine, Routines};
 
-/// Pause between two rounds of probes that pass.
+/// Pause between two probes that pass.
 const PROBE_INTERVAL: Duration = Duration::from_secs(40);
 /// The least pause for each repository of a service. It limits the load on a forge.
 const PAUSE_PER_REPOSITORY: Duration = Duration::from_secs(5);
@@ -71,7 +71,7 @@ impl Probes {
         self.lock().retain(|(repository, _), _| is_used(repository));
     }
 
-    /// The pause before the next round of probes, in a process with this many repositories.
+    /// The pause before the next probes, in a process with this many repositories.
     pub fn pause(&self, repositories: usize) -> Duration {
         let pause = self.lock().values().map(|it| it.pause(PROBE_INTERVAL)).min().unwrap_or(PROBE_INTERVAL);
         pause.max(PAUSE_PER_REPOSITORY * u32::try_from(repositories.max(1)).unwrap_or(u32::MAX))

@@ -1,6 +1,6 @@
 //! Readiness: the named conditions of a process. Each is met, or unmet for a reason.
 //!
-//! The process is *ready* while all its conditions are met, and no routine is overdue. The diagnostics endpoint shows
+//! The process is ready while all its conditions are met, and no routine is overdue. The diagnostics endpoint shows
 //! both at `/readyz`. Each condition is also a routine, so one that stays unmet shows in `redlatch status`.
 
 use std::sync::Arc;
@@ -15,15 +15,15 @@ use super::probes;
 
 /// How long a condition may be unmet before the process reports it.
 const UNMET_MAX: Duration = Duration::from_secs(60);
-/// How often a watcher looks whether a routine has become overdue, which only takes time to pass.
+/// How often a watcher checks for overdue routines. A routine becomes overdue without any notification.
 const POLL_INTERVAL: Duration = Duration::from_secs(5);
 
 /// The conditions of a process. Clones share one set.
 #[derive(Clone, Default)]
-pub struct Readiness(Arc<Shared>);
+pub struct Readiness(Arc<SharedReadiness>);
 
 #[derive(Default)]
-struct Shared {
+struct SharedReadiness {
     conditions: ArcSwap<Vec<Arc<NamedCondition>>>,
     changed: Notify,
     routines: Routines,
@@ -38,8 +38,8 @@ struct NamedCondition {
 enum ConditionState {
     Met,
     /// Met, but operators must act to keep it met.
-    Noted(String),
-    /// Met, but the last round of its routine has failed.
+    MetWithNote(String),
+    /// Met, but the last run of its routine has failed.
     Failing(String),
     Unmet(String),
 }
@@ -54,7 +54,7 @@ pub struct Condition {
 
 /// The current state of a condition.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct State {
+pub struct ConditionReport {
     /// Its name.
     pub name: &'static str,
     /// Why it is unmet. `None` if it is met.
@@ -82,7 +82,7 @@ impl Readiness {
         condition
     }
 
-    /// Adds a condition that is set after each round of `routine`. It is unmet for `reason` until the first round ends.
+    /// Adds a condition that is set after each run of `routine`. It is unmet for `reason` until the first run ends.
     pub fn condition_of(&self, routine: Routine, reason: &str) -> Condition {
         let state = ArcSwap::from_pointee(ConditionState::Unmet(reason.to_owned()));
         let name = routine.plan().name;
@@ -92,27 +92,30 @@ impl Readiness {
     }
 
     /// Returns all conditions, in the order in which they were added, and then the overdue routines.
-    pub fn states(&self) -> Vec<State> {
+    pub fn states(&self) -> Vec<ConditionReport> {
         let conditions = self.0.conditions.load();
         let mut states = Vec::from_iter(conditions.iter().map(|named| {
             let (unmet, note) = match &**named.state.load() {
                 ConditionState::Met => (None, None),
-                ConditionState::Noted(note) | ConditionState::Failing(note) => (None, Some(note.clone())),
+                ConditionState::MetWithNote(note) | ConditionState::Failing(note) => (None, Some(note.clone())),
                 ConditionState::Unmet(reason) => (Some(reason.clone()), None),
             };
-            State { name: named.name, unmet, note }
+            ConditionReport { name: named.name, unmet, note }
         }));
-        let explained =
-            Vec::from_iter(states.iter().filter(|it| it.unmet.is_some() || it.note.is_some()).map(|it| it.name));
-        for standing in self.routines().standings().into_iter().filter(|it| !explained.contains(&it.plan.name)) {
-            let Some(trouble) = standing.trouble else { continue };
-            let name = standing.plan.name;
-            let seconds = standing.idle.as_secs();
-            let text = format!("{} {trouble} (no success for {seconds} s)", standing.repository).trim().to_owned();
+        let already_listed = Vec::from_iter(
+            states.iter().filter(|state| state.unmet.is_some() || state.note.is_some()).map(|it| it.name),
+        );
+        for routine in
+            self.routines().standings().into_iter().filter(|state| !already_listed.contains(&state.plan.name))
+        {
+            let Some(trouble) = routine.trouble else { continue };
+            let name = routine.plan.name;
+            let seconds = routine.idle.as_secs();
+            let text = format!("{} {trouble} (no success for {seconds} s)", routine.repository).trim().to_owned();
             // A service that cannot reach one repository still works for the others.
             states.push(match name {
-                probes::NAME => State { name, unmet: None, note: Some(text) },
-                _ => State { name, unmet: Some(text), note: None },
+                probes::NAME => ConditionReport { name, unmet: None, note: Some(text) },
+                _ => ConditionReport { name, unmet: Some(text), note: None },
             });
         }
         states
@@ -123,11 +126,11 @@ impl Readiness {
         self.states().iter().all(|it| it.unmet.is_none())
     }
 
-    /// Returns once [`Readiness::is_ready`] differs from `seen`.
-    pub async fn changed_from(&self, seen: bool) {
+    /// Returns once [`Readiness::is_ready`] differs from `was_ready`.
+    pub async fn changed_from(&self, was_ready: bool) {
         loop {
             let changed = self.0.changed.notified();
-            if self.is_ready() != seen {
+            if self.is_ready() != was_ready {
                 return;
             }
             world::timeout(POLL_INTERVAL, changed).await.ignore("the timeout only asks for another look");
@@ -143,10 +146,10 @@ impl Condition {
 
     /// Marks the condition as met, and says what operators must do to keep it met.
     pub fn noted(&self, note: impl Into<String>) {
-        self.set(ConditionState::Noted(note.into()));
+        self.set(ConditionState::MetWithNote(note.into()));
     }
 
-    /// Records a failed round of work that the process can do without. It stays ready, but the routine becomes overdue.
+    /// Records a failed run of work that the process can do without. It stays ready, but the routine becomes overdue.
     pub fn failing(&self, note: impl Into<String>) {
         self.set(ConditionState::Failing(note.into()));
     }
@@ -176,7 +179,7 @@ impl Condition {
     fn set(&self, state: ConditionState) {
         match &state {
             ConditionState::Unmet(reason) | ConditionState::Failing(reason) => self.routine.note(Err(reason)),
-            ConditionState::Met | ConditionState::Noted(_) => self.routine.succeeded(),
+            ConditionState::Met | ConditionState::MetWithNote(_) => self.routine.succeeded(),
         }
         self.state.store(Arc::new(state));
         self.readiness.0.changed.notify_waiters();
@@ -212,8 +215,8 @@ mod tests {
         assert_eq!(
             readiness.states(),
             [
-                State { name: "journal", unmet: Some("disk failed".into()), note: None },
-                State { name: "peers", unmet: None, note: Some("one is slow".into()) },
+                ConditionReport { name: "journal", unmet: Some("disk failed".into()), note: None },
+                ConditionReport { name: "peers", unmet: None, note: Some("one is slow".into()) },
             ]
         );
         journal.met();
@@ -239,7 +242,10 @@ mod tests {
         let plan = Plan { patience: Duration::ZERO, ..Plan::new("backup", "copy the records") };
         let backup = readiness.condition_of(readiness.routines().add(plan, ""), "not copied yet");
         backup.failing("no space");
-        assert_eq!(readiness.states(), [State { name: "backup", unmet: None, note: Some("no space".to_owned()) }]);
+        assert_eq!(
+            readiness.states(),
+            [ConditionReport { name: "backup", unmet: None, note: Some("no space".to_owned()) }]
+        );
         assert_eq!(readiness.routines().faults()[0].text, "cannot copy the records yet: no space");
         backup.met();
         assert_eq!(readiness.routines().faults(), []);

@@ -12,7 +12,7 @@ use super::disk;
 
 /// Longest pause between two reports to the nodes.
 const REPORT_INTERVAL: Duration = Duration::from_secs(5);
-/// How often a service looks whether it has something new to report.
+/// How often a service checks whether it has something new to report.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Returns the overdue routines, the warning about this process's disk, and its version and build.

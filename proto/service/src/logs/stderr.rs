@@ -21,17 +21,17 @@ const WAIT: Duration = Duration::from_secs(1);
 static LOST: AtomicU64 = AtomicU64::new(0);
 
 /// Writes records to standard error.
-pub(super) fn writer() -> Records<io::Stderr> {
-    Records { out: io::stderr(), lost: &LOST }
+pub(super) fn writer() -> NonBlockingWriter<io::Stderr> {
+    NonBlockingWriter { out: io::stderr(), lost: &LOST }
 }
 
 /// Writes records if there is room for them.
-pub(super) struct Records<W> {
+pub(super) struct NonBlockingWriter<W> {
     out: W,
     lost: &'static AtomicU64,
 }
 
-impl<W: Write + AsFd> Records<W> {
+impl<W: Write + AsFd> NonBlockingWriter<W> {
     /// Whether the next part of a record can be written without blocking.
     fn has_room(&self) -> bool {
         let wait = match self.lost.load(Ordering::Relaxed) {
@@ -45,7 +45,7 @@ impl<W: Write + AsFd> Records<W> {
     }
 }
 
-impl<W: Write + AsFd> Write for Records<W> {
+impl<W: Write + AsFd> Write for NonBlockingWriter<W> {
     fn write(&mut self, record: &[u8]) -> io::Result<usize> {
         for part in record.chunks(CHUNK) {
             if !self.has_room() {
@@ -76,7 +76,7 @@ mod tests {
     fn drops_records_instead_of_blocking_on_a_stalled_reader() {
         static LOST: AtomicU64 = AtomicU64::new(0);
         let (mut reader, out) = io::pipe().expect("a pipe");
-        let mut records = Records { out, lost: &LOST };
+        let mut records = NonBlockingWriter { out, lost: &LOST };
         let record = [b'x'; CHUNK];
         while LOST.load(Ordering::Relaxed) < 3 {
             records.write_all(&record).expect("written or lost");

@@ -1,7 +1,7 @@
 //! Lets sentinel and actuator check each other's build and policy against the digests in the roster.
-//! They exchange the digests in the gRPC call `meet`. An *objection* is the text that says how a party differs.
+//! They exchange the digests in the gRPC call `meet`.
 //!
-//! They keep working together even if a digest differs, because a RED (the order to stop) counts from any build. The
+//! They keep working together even if a digest differs, because a RED counts from any build. The
 //! difference is logged, makes the sentinel unready, and appears in `redlatch status`.
 
 use std::sync::Arc;
@@ -48,9 +48,9 @@ impl ExpectedParty {
         self.party.send_replace(party.clone());
     }
 
-    fn check(&self, runs: &ReportedPins) -> Result<(), String> {
+    fn check(&self, pins: &ReportedPins) -> Result<(), String> {
         let party = self.party.borrow();
-        runs.check(&party, self.kind).map_err(|it| it.to_string())
+        pins.check(&party, self.kind).map_err(|it| it.to_string())
     }
 }
 
@@ -74,33 +74,39 @@ impl PartyService {
     }
 
     /// The tonic service, whose answers also contain the open REDs and the readiness from the latest `report`.
-    pub fn reporting(self, report: watch::Receiver<v1::PartyReport>) -> server_type!(PartyServer<Reporting>) {
-        PartyServer::new(Reporting(self, report))
+    pub fn reporting(
+        self,
+        report: watch::Receiver<v1::PartyReport>,
+    ) -> server_type!(PartyServer<ReportingPartyService>) {
+        PartyServer::new(ReportingPartyService { service: self, report })
     }
 }
 
 /// A [`PartyService`] with a report.
 #[derive(Clone, Debug)]
-pub struct Reporting(PartyService, watch::Receiver<v1::PartyReport>);
+pub struct ReportingPartyService {
+    service: PartyService,
+    report: watch::Receiver<v1::PartyReport>,
+}
 
 #[tonic::async_trait]
-impl Party for Reporting {
+impl Party for ReportingPartyService {
     async fn meet(&self, request: Request<v1::MeetRequest>) -> Result<Response<v1::MeetResponse>, Status> {
-        let mut answer = self.0.meet(request).await?;
-        let v1::PartyReport { open_reds, unready, .. } = self.1.borrow().clone();
-        answer.get_mut().report = Some(v1::PartyReport { open_reds, unready, ..report(&self.0.routines) });
+        let mut answer = self.service.meet(request).await?;
+        let v1::PartyReport { open_reds, unready, .. } = self.report.borrow().clone();
+        answer.get_mut().report = Some(v1::PartyReport { open_reds, unready, ..report(&self.service.routines) });
         Ok(answer)
     }
 }
 
 /// Returns how the caller differs from the roster. Empty if it does not.
-fn objection(expected: Option<&ExpectedParty>, caller: Option<&v1::RunsAs>) -> String {
+fn pin_mismatch(expected: Option<&ExpectedParty>, caller: Option<&v1::RunsAs>) -> String {
     let Some(expected) = expected else {
         return String::new();
     };
     match caller.and_then(from_wire) {
         None => "it does not say what it runs as".to_owned(),
-        Some(runs) => expected.check(&runs).err().unwrap_or_default(),
+        Some(pins) => expected.check(&pins).err().unwrap_or_default(),
     }
 }
 
@@ -109,7 +115,7 @@ impl Party for PartyService {
     async fn meet(&self, request: Request<v1::MeetRequest>) -> Result<Response<v1::MeetResponse>, Status> {
         let who = transport::caller(&request)?.short();
         let caller = request.get_ref().caller.as_ref();
-        let objection = objection(self.caller.as_ref(), caller);
+        let objection = pin_mismatch(self.caller.as_ref(), caller);
         if !objection.is_empty() {
             tracing::error!(%who, %objection, "the caller differs from what the roster pins");
         }
@@ -162,9 +168,9 @@ mod tests {
             own.builds,
             own.policy,
         );
-        assert_eq!(objection(None, None), "");
+        assert_eq!(pin_mismatch(None, None), "");
         let pinned = ExpectedParty::new(party.clone(), OrganismKind::Production);
-        let objection = |caller: Option<&v1::RunsAs>| objection(Some(&pinned), caller);
+        let objection = |caller: Option<&v1::RunsAs>| pin_mismatch(Some(&pinned), caller);
         assert_eq!(objection(Some(&to_wire(&own))), "");
         let mut other = own;
         other.policy = Digest::ZERO;

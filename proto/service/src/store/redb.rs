@@ -20,22 +20,22 @@ const CACHE_BYTES: usize = 16 << 20;
 
 /// A store in a data folder.
 #[derive(Clone)]
-pub struct RedbStore(Arc<Shared>);
+pub struct RedbStore(Arc<OpenDatabase>);
 
-struct Shared {
+struct OpenDatabase {
     database: Database,
     /// Set by the first failure of the storage, and never cleared.
     failed: AtomicBool,
     _folder: Option<DataFolder>,
 }
 
-fn failed(error: impl Into<redb::Error>) -> StoreError {
+fn storage_error(error: impl Into<redb::Error>) -> StoreError {
     StoreError::Failed(error.into().to_string())
 }
 
 /// Opens a database, and verifies the checksums of all its pages. Redb trusts a file that was closed cleanly, and may
 /// panic on a damaged page.
-fn checked(path: &Path, open: impl FnOnce() -> Result<Database, DatabaseError>) -> Result<Database, StoreError> {
+fn open_verified(path: &Path, open: impl FnOnce() -> Result<Database, DatabaseError>) -> Result<Database, StoreError> {
     let opened = catch_unwind(AssertUnwindSafe(|| {
         let mut database = open()?;
         database.check_integrity()?;
@@ -47,7 +47,7 @@ fn checked(path: &Path, open: impl FnOnce() -> Result<Database, DatabaseError>) 
             "{} is damaged: treat this disk as lost, see docs/runbook/README.md",
             path.display()
         ))),
-        Ok(Err(error)) => Err(failed(error)),
+        Ok(Err(error)) => Err(storage_error(error)),
     }
 }
 
@@ -58,10 +58,10 @@ impl RedbStore {
     /// [`StoreError::Failed`] if the file is damaged or the disk fails.
     pub fn open(folder: DataFolder) -> Result<RedbStore, StoreError> {
         let path = folder.path().join(FILE);
-        let database = Database::builder().set_cache_size(CACHE_BYTES).create(&path).map_err(failed)?;
+        let database = Database::builder().set_cache_size(CACHE_BYTES).create(&path).map_err(storage_error)?;
         // Sync the folder too. Otherwise power loss could remove the new file, and its first commit with it.
         file::sync_folder(&path)?;
-        Ok(RedbStore::over(database, Some(folder)))
+        Ok(RedbStore::from_database(database, Some(folder)))
     }
 
     /// Like [`RedbStore::open`], but the store reserves disk space, and keeps working when the disk is full.
@@ -71,15 +71,16 @@ impl RedbStore {
     /// [`StoreError`] if the file is damaged or the disk fails. A reserve that does not fit is only logged.
     pub fn open_reserved(folder: DataFolder) -> Result<RedbStore, StoreError> {
         let path = folder.path().join(FILE);
-        let storage = ReservedFile::open(&path).map_err(failed)?;
-        let database = checked(&path, || Database::builder().set_cache_size(CACHE_BYTES).create_with_backend(storage))?;
+        let storage = ReservedFile::open(&path).map_err(storage_error)?;
+        let database =
+            open_verified(&path, || Database::builder().set_cache_size(CACHE_BYTES).create_with_backend(storage))?;
         file::sync_folder(&path)?;
-        Ok(RedbStore::over(database, Some(folder)))
+        Ok(RedbStore::from_database(database, Some(folder)))
     }
 
     /// Wraps an open database. Holds `folder` only to keep it locked.
-    pub(super) fn over(database: Database, folder: Option<DataFolder>) -> RedbStore {
-        RedbStore(Arc::new(Shared { database, failed: AtomicBool::new(false), _folder: folder }))
+    pub(super) fn from_database(database: Database, folder: Option<DataFolder>) -> RedbStore {
+        RedbStore(Arc::new(OpenDatabase { database, failed: AtomicBool::new(false), _folder: folder }))
     }
 
     fn check(&self) -> Result<(), StoreError> {
@@ -93,14 +94,14 @@ impl RedbStore {
     /// unknown until a restarted process reads it again.
     fn fail(&self, error: impl Into<redb::Error>) -> StoreError {
         self.0.failed.store(true, Ordering::Release);
-        failed(error)
+        storage_error(error)
     }
 }
 
 impl Store for RedbStore {
     fn read<R, E: From<StoreError>>(&self, work: impl FnOnce(&dyn Reader) -> Result<R, E>) -> Result<R, E> {
         self.check()?;
-        let view = View(self.0.database.begin_read().map_err(|error| self.fail(error))?);
+        let view = RedbReader(self.0.database.begin_read().map_err(|error| self.fail(error))?);
         work(&view)
     }
 
@@ -110,14 +111,14 @@ impl Store for RedbStore {
         // Another writer may have failed while this one was waiting.
         self.check()?;
         transaction.set_durability(Durability::Immediate).map_err(|error| StoreError::Failed(error.to_string()))?;
-        let mut edit = Edit(transaction);
-        match work(&mut edit) {
+        let mut writer = RedbWriter(transaction);
+        match work(&mut writer) {
             Ok(value) => {
-                edit.0.commit().map_err(|error| self.fail(error))?;
+                writer.0.commit().map_err(|error| self.fail(error))?;
                 Ok(value)
             }
             Err(error) => {
-                edit.0.abort().map_err(|error| self.fail(error))?;
+                writer.0.abort().map_err(|error| self.fail(error))?;
                 Err(error)
             }
         }
@@ -131,7 +132,7 @@ fn definition(table: Table) -> TableDefinition<'static, Bytes, Bytes> {
 }
 
 fn get_in(table: &impl ReadableTable<Bytes, Bytes>, key: &[u8]) -> Result<Option<Vec<u8>>, StoreError> {
-    Ok(table.get(key).map_err(failed)?.map(|value| value.value().to_vec()))
+    Ok(table.get(key).map_err(storage_error)?.map(|value| value.value().to_vec()))
 }
 
 fn range_in(
@@ -148,20 +149,20 @@ fn range_in(
         None => table.range(from..),
     };
     found
-        .map_err(failed)?
+        .map_err(storage_error)?
         .take(limit)
-        .map(|pair| pair.map(|(key, value)| (key.value().to_vec(), value.value().to_vec())).map_err(failed))
+        .map(|pair| pair.map(|(key, value)| (key.value().to_vec(), value.value().to_vec())).map_err(storage_error))
         .collect()
 }
 
-struct View(ReadTransaction);
+struct RedbReader(ReadTransaction);
 
-impl Reader for View {
+impl Reader for RedbReader {
     fn get(&self, table: Table, key: &[u8]) -> Result<Option<Vec<u8>>, StoreError> {
         match self.0.open_table(definition(table)) {
             Ok(open) => get_in(&open, key),
             Err(TableError::TableDoesNotExist(_)) => Ok(None),
-            Err(error) => Err(failed(error)),
+            Err(error) => Err(storage_error(error)),
         }
     }
 
@@ -169,31 +170,31 @@ impl Reader for View {
         match self.0.open_table(definition(table)) {
             Ok(open) => range_in(&open, from, to, limit),
             Err(TableError::TableDoesNotExist(_)) => Ok(Vec::new()),
-            Err(error) => Err(failed(error)),
+            Err(error) => Err(storage_error(error)),
         }
     }
 }
 
-struct Edit(WriteTransaction);
+struct RedbWriter(WriteTransaction);
 
-impl Reader for Edit {
+impl Reader for RedbWriter {
     fn get(&self, table: Table, key: &[u8]) -> Result<Option<Vec<u8>>, StoreError> {
-        get_in(&self.0.open_table(definition(table)).map_err(failed)?, key)
+        get_in(&self.0.open_table(definition(table)).map_err(storage_error)?, key)
     }
 
     fn range(&self, table: Table, from: &[u8], to: Option<&[u8]>, limit: usize) -> Result<Vec<Pair>, StoreError> {
-        range_in(&self.0.open_table(definition(table)).map_err(failed)?, from, to, limit)
+        range_in(&self.0.open_table(definition(table)).map_err(storage_error)?, from, to, limit)
     }
 }
 
-impl Writer for Edit {
+impl Writer for RedbWriter {
     fn put(&mut self, table: Table, key: &[u8], value: &[u8]) -> Result<(), StoreError> {
-        let mut open = self.0.open_table(definition(table)).map_err(failed)?;
-        open.insert(key, value).map_err(failed).map(drop)
+        let mut open = self.0.open_table(definition(table)).map_err(storage_error)?;
+        open.insert(key, value).map_err(storage_error).map(drop)
     }
 
     fn delete(&mut self, table: Table, key: &[u8]) -> Result<(), StoreError> {
-        let mut open = self.0.open_table(definition(table)).map_err(failed)?;
-        open.remove(key).map_err(failed).map(drop)
+        let mut open = self.0.open_table(definition(table)).map_err(storage_error)?;
+        open.remove(key).map_err(storage_error).map(drop)
     }
 }

@@ -31,11 +31,11 @@ const STEP_BYTES: u64 = 1 << 20;
 #[derive(Debug)]
 pub(super) struct ReservedFile {
     file: File,
-    sizes: Mutex<Sizes>,
+    sizes: Mutex<FileSizes>,
 }
 
 #[derive(Debug)]
-struct Sizes {
+struct FileSizes {
     /// The length that redb sees.
     length: u64,
     /// This process has allocated all bytes of the file below this offset.
@@ -47,11 +47,11 @@ impl ReservedFile {
     /// Opens or creates the file. The reserve of an earlier process stays.
     pub(super) fn open(path: &Path) -> io::Result<ReservedFile> {
         let file = File::options().read(true).write(true).create(true).truncate(false).open(path)?;
-        let sizes = Sizes { length: file.metadata()?.len(), reserved: 0, has_warned: false };
+        let sizes = FileSizes { length: file.metadata()?.len(), reserved: 0, has_warned: false };
         Ok(ReservedFile { file, sizes: Mutex::new(sizes) })
     }
 
-    fn sizes(&self) -> MutexGuard<'_, Sizes> {
+    fn sizes(&self) -> MutexGuard<'_, FileSizes> {
         self.sizes.lock().unwrap_or_else(PoisonError::into_inner)
     }
 

@@ -1,9 +1,9 @@
 //! A simulated store in memory, on a disk that can crash, fail a sync, or go back in time.
 //!
-//! The disk belongs to the simulation and survives the process that uses it. An *image* is the content of all tables.
-//! A commit first changes the *volatile* image in the process, and then syncs it, which makes it the disk's *durable*
-//! image. A crash keeps only the durable image. An interrupted commit is there as a whole or not at all. Only the tests
-//! of the real store simulate half-written pages. [`redlatch_base::world::blocking`] simulates the time of a commit.
+//! The disk belongs to the simulation and survives the process that uses it. A commit first changes the tables in the
+//! process's memory, and then syncs them to the disk. A crash keeps only what was synced. An interrupted commit is
+//! there as a whole or not at all. Only the tests of the real store simulate half-written pages.
+//! [`redlatch_base::world::blocking`] simulates the time of a commit.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
@@ -16,9 +16,9 @@ const HISTORY_MAX: usize = 256;
 
 type Rows = BTreeMap<Vec<u8>, Vec<u8>>;
 
-/// Tables by name. Images share a table until one of them changes it.
+/// The content of all tables. Images share a table until one of them changes it.
 #[derive(Clone, Default, PartialEq, Eq)]
-struct Image(BTreeMap<Table, Arc<Rows>>);
+struct DiskImage(BTreeMap<Table, Arc<Rows>>);
 
 /// What a failed sync has done to the disk. The process cannot know it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -36,7 +36,7 @@ pub struct SimDisk(Arc<Mutex<DiskState>>);
 #[derive(Default)]
 struct DiskState {
     /// Every synced image, oldest first. The first is the empty disk, the last is the present state.
-    synced: Vec<Image>,
+    synced: Vec<DiskImage>,
     /// Counts power losses. A store that was opened before the last one is dead.
     boots: u64,
     opened: bool,
@@ -88,9 +88,9 @@ impl SimDisk {
             return Err(StoreError::Locked { path: "simulated disk".into(), pid: None });
         }
         state.opened = true;
-        let volatile = Volatile { image: state.durable(), failed: false };
-        let session = Session { disk: self.clone(), boot: state.boots, volatile: Mutex::new(volatile) };
-        Ok(SimStore(Arc::new(session)))
+        let volatile = VolatileState { image: state.durable(), failed: false };
+        let store = OpenSimStore { disk: self.clone(), boot: state.boots, volatile: Mutex::new(volatile) };
+        Ok(SimStore(Arc::new(store)))
     }
 
     /// Simulates power loss: only durable data is left, and open stores are dead.
@@ -135,14 +135,14 @@ impl SimDisk {
 }
 
 impl DiskState {
-    fn durable(&mut self) -> Image {
+    fn durable(&mut self) -> DiskImage {
         if self.synced.is_empty() {
-            self.synced.push(Image::default());
+            self.synced.push(DiskImage::default());
         }
         self.synced.last().cloned().unwrap_or_default()
     }
 
-    fn sync(&mut self, image: &Image) -> Result<(), StoreError> {
+    fn sync(&mut self, image: &DiskImage) -> Result<(), StoreError> {
         #[cfg(test)]
         if self.defect == Some(Defect::AcknowledgesEarly) {
             return Ok(());
@@ -175,22 +175,22 @@ impl DiskState {
 
 /// A store on a simulated disk.
 #[derive(Clone)]
-pub struct SimStore(Arc<Session>);
+pub struct SimStore(Arc<OpenSimStore>);
 
 /// One use of a disk, from `SimDisk::open` until the store is dropped or the disk crashes.
-struct Session {
+struct OpenSimStore {
     disk: SimDisk,
     /// The disk's `boots` when the store was opened.
     boot: u64,
-    volatile: Mutex<Volatile>,
+    volatile: Mutex<VolatileState>,
 }
 
-struct Volatile {
-    image: Image,
+struct VolatileState {
+    image: DiskImage,
     failed: bool,
 }
 
-impl Drop for Session {
+impl Drop for OpenSimStore {
     fn drop(&mut self) {
         let mut state = self.disk.lock();
         // Release the disk only if it has not crashed meanwhile. After a crash, another store may have opened it.
@@ -200,12 +200,12 @@ impl Drop for Session {
     }
 }
 
-impl Session {
-    fn lock(&self) -> MutexGuard<'_, Volatile> {
+impl OpenSimStore {
+    fn lock(&self) -> MutexGuard<'_, VolatileState> {
         self.volatile.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn check(&self, volatile: &Volatile) -> Result<(), StoreError> {
+    fn check(&self, volatile: &VolatileState) -> Result<(), StoreError> {
         if self.disk.lock().boots != self.boot {
             return Err(StoreError::Failed("the process was killed".into()));
         }
@@ -252,7 +252,7 @@ impl Store for SimStore {
     }
 }
 
-impl Image {
+impl DiskImage {
     /// Bytes of keys and values.
     fn bytes(&self) -> usize {
         let rows = self.0.values().flat_map(|rows| rows.iter());
@@ -261,9 +261,8 @@ impl Image {
 
     /// Returns this image with the first changed table of `other`, if several tables differ.
     #[cfg(test)]
-    fn with_half_of(mut self, other: &Image) -> Image {
-        let differs = |it: &(&Table, &Arc<Rows>)| self.0.get(it.0) != Some(it.1);
-        let changed: Vec<_> = other.0.iter().filter(differs).collect();
+    fn with_half_of(mut self, other: &DiskImage) -> DiskImage {
+        let changed: Vec<_> = other.0.iter().filter(|&(table, rows)| self.0.get(table) != Some(rows)).collect();
         if let [(table, rows), _, ..] = changed[..] {
             self.0.insert(*table, Arc::clone(rows));
         }
@@ -286,7 +285,7 @@ impl Reader for UnstableView {
     }
 }
 
-impl Reader for Image {
+impl Reader for DiskImage {
     fn get(&self, table: Table, key: &[u8]) -> Result<Option<Vec<u8>>, StoreError> {
         Ok(self.0.get(&table).and_then(|rows| rows.get(key)).cloned())
     }
@@ -304,7 +303,7 @@ impl Reader for Image {
     }
 }
 
-impl Writer for Image {
+impl Writer for DiskImage {
     fn put(&mut self, table: Table, key: &[u8], value: &[u8]) -> Result<(), StoreError> {
         Arc::make_mut(self.0.entry(table).or_default()).insert(key.to_vec(), value.to_vec());
         Ok(())

@@ -27,9 +27,9 @@ trait Medium {
 /// How many torn commits are tried, each with another seed.
 const TORN_COMMITS: u64 = 24;
 
-type Verdict = Result<(), String>;
+type SuiteResult = Result<(), String>;
 
-fn ensure(what: &str, condition: bool) -> Verdict {
+fn ensure(what: &str, condition: bool) -> SuiteResult {
     if condition { Ok(()) } else { Err(what.to_owned()) }
 }
 
@@ -42,7 +42,7 @@ fn pair(key: &[u8], value: &[u8]) -> Pair {
 }
 
 /// Runs the whole suite. The error names the first property that does not hold.
-fn run<M: Medium>(fresh: impl Fn() -> M) -> Verdict {
+fn run<M: Medium>(fresh: impl Fn() -> M) -> SuiteResult {
     reads_what_it_wrote(&fresh())?;
     ranges_are_ordered_and_bounded(&fresh())?;
     a_failed_transaction_leaves_nothing(&fresh())?;
@@ -54,7 +54,7 @@ fn run<M: Medium>(fresh: impl Fn() -> M) -> Verdict {
     a_full_disk_is_final(&fresh())
 }
 
-fn reads_what_it_wrote(medium: &impl Medium) -> Verdict {
+fn reads_what_it_wrote(medium: &impl Medium) -> SuiteResult {
     let store = medium.open().map_err(text)?;
     ensure("an empty table has no keys", store.get(VOTES, b"a").map_err(text)?.is_none())?;
     store.put(VOTES, b"a", b"1").map_err(text)?;
@@ -67,7 +67,7 @@ fn reads_what_it_wrote(medium: &impl Medium) -> Verdict {
     ensure("deleted is gone", store.get(VOTES, b"a").map_err(text)?.is_none())
 }
 
-fn ranges_are_ordered_and_bounded(medium: &impl Medium) -> Verdict {
+fn ranges_are_ordered_and_bounded(medium: &impl Medium) -> SuiteResult {
     let store = medium.open().map_err(text)?;
     let none = store.range(VOTES, b"", None, 9).map_err(text)?;
     ensure("an empty table has an empty range", none.is_empty())?;
@@ -85,7 +85,7 @@ fn ranges_are_ordered_and_bounded(medium: &impl Medium) -> Verdict {
     ensure("nothing lies backwards", keys(b"c", Some(b"a"), 9)?.is_empty())
 }
 
-fn a_failed_transaction_leaves_nothing(medium: &impl Medium) -> Verdict {
+fn a_failed_transaction_leaves_nothing(medium: &impl Medium) -> SuiteResult {
     let store = medium.open().map_err(text)?;
     store.put(VOTES, b"a", b"1").map_err(text)?;
     let refused: Result<(), StoreError> = store.write(|view| {
@@ -100,7 +100,7 @@ fn a_failed_transaction_leaves_nothing(medium: &impl Medium) -> Verdict {
     ensure("an abort does not stop the store", store.get(VOTES, b"c").map_err(text)?.is_some())
 }
 
-fn a_transaction_reads_its_own_writes(medium: &impl Medium) -> Verdict {
+fn a_transaction_reads_its_own_writes(medium: &impl Medium) -> SuiteResult {
     let store = medium.open().map_err(text)?;
     let seen = store.write(|view| {
         view.put(VOTES, b"a", b"1")?;
@@ -111,7 +111,7 @@ fn a_transaction_reads_its_own_writes(medium: &impl Medium) -> Verdict {
     ensure("a transaction reads its own writes", seen.map_err(text)? == [pair(b"b", b"2")])
 }
 
-fn a_view_does_not_move(medium: &impl Medium) -> Verdict {
+fn a_view_does_not_move(medium: &impl Medium) -> SuiteResult {
     let store = medium.open().map_err(text)?;
     store.put(VOTES, b"a", b"1").map_err(text)?;
     let seen = store.read(|view| {
@@ -121,15 +121,15 @@ fn a_view_does_not_move(medium: &impl Medium) -> Verdict {
     ensure("a view does not move", seen.map_err(text)? == Some(b"1".to_vec()))
 }
 
-fn acknowledged_is_durable(medium: &impl Medium) -> Verdict {
-    for round in 0u8..4 {
+fn acknowledged_is_durable(medium: &impl Medium) -> SuiteResult {
+    for boot_count in 0u8..4 {
         let store = medium.open().map_err(text)?;
         let before = store.range(VOTES, b"", None, 99).map_err(text)?;
-        ensure("acknowledged is durable", before.len() == usize::from(round))?;
+        ensure("acknowledged is durable", before.len() == usize::from(boot_count))?;
         store
             .write(|view| {
-                view.put(VOTES, &[round], b"vote")?;
-                view.put(SEALS, b"last", &[round])
+                view.put(VOTES, &[boot_count], b"vote")?;
+                view.put(SEALS, b"last", &[boot_count])
             })
             .map_err(text)?;
         medium.crash();
@@ -139,7 +139,7 @@ fn acknowledged_is_durable(medium: &impl Medium) -> Verdict {
     ensure("both tables were committed", store.get(SEALS, b"last").map_err(text)? == Some(vec![3]))
 }
 
-fn a_failed_sync_is_final(medium: &impl Medium) -> Verdict {
+fn a_failed_sync_is_final(medium: &impl Medium) -> SuiteResult {
     let store = medium.open().map_err(text)?;
     store.put(VOTES, b"a", b"1").map_err(text)?;
     if !medium.fail_next_sync() {
@@ -155,7 +155,7 @@ fn a_failed_sync_is_final(medium: &impl Medium) -> Verdict {
     ensure("what was acknowledged before is there, and only that", found == [pair(b"a", b"1")])
 }
 
-fn a_commit_under_way_is_whole_or_not_there(medium: &impl Medium) -> Verdict {
+fn a_commit_under_way_is_whole_or_not_there(medium: &impl Medium) -> SuiteResult {
     let mut expected = 0u8;
     for seed in 0..TORN_COMMITS {
         let store = medium.open().map_err(text)?;
@@ -191,7 +191,7 @@ fn a_commit_under_way_is_whole_or_not_there(medium: &impl Medium) -> Verdict {
     Ok(())
 }
 
-fn a_full_disk_is_final(medium: &impl Medium) -> Verdict {
+fn a_full_disk_is_final(medium: &impl Medium) -> SuiteResult {
     let store = medium.open().map_err(text)?;
     store.put(VOTES, b"a", b"1").map_err(text)?;
     if !medium.set_full(true) {
@@ -315,9 +315,12 @@ mod disk {
         is_full: bool,
     }
 
-    /// Access to the disk until the next crash, with the number of this boot. After the crash every access fails.
+    /// Access to the disk until the next crash. After the crash every access fails.
     #[derive(Debug)]
-    struct Boot(Pages, u64);
+    struct DiskAccess {
+        pages: Pages,
+        boot: u64,
+    }
 
     impl Pages {
         fn lock(&self) -> MutexGuard<'_, DiskState> {
@@ -355,10 +358,10 @@ mod disk {
         }
     }
 
-    impl Boot {
+    impl DiskAccess {
         fn state(&self) -> io::Result<MutexGuard<'_, DiskState>> {
-            let state = self.0.lock();
-            if state.boots == self.1 { Ok(state) } else { Err(io::Error::other("no power")) }
+            let state = self.pages.lock();
+            if state.boots == self.boot { Ok(state) } else { Err(io::Error::other("no power")) }
         }
     }
 
@@ -367,7 +370,7 @@ mod disk {
         start..start + len
     }
 
-    impl StorageBackend for Boot {
+    impl StorageBackend for DiskAccess {
         fn len(&self) -> Result<u64, BackendError> {
             Ok(self.state()?.volatile.len() as u64)
         }
@@ -404,8 +407,8 @@ mod disk {
 
         fn write(&self, offset: u64, data: &[u8]) -> Result<(), BackendError> {
             let mut state = self.state()?;
-            let place = state.volatile.get_mut(span(offset, data.len())).ok_or(io::Error::other("past the end"))?;
-            place.copy_from_slice(data);
+            let target = state.volatile.get_mut(span(offset, data.len())).ok_or(io::Error::other("past the end"))?;
+            target.copy_from_slice(data);
             Ok(())
         }
     }
@@ -414,9 +417,9 @@ mod disk {
         type Store = RedbStore;
 
         fn open(&self) -> Result<RedbStore, StoreError> {
-            let boot = Boot(self.clone(), self.lock().boots);
-            let database = Database::builder().create_with_backend(boot);
-            Ok(RedbStore::over(database.map_err(|error| StoreError::Failed(error.to_string()))?, None))
+            let access = DiskAccess { pages: self.clone(), boot: self.lock().boots };
+            let database = Database::builder().create_with_backend(access);
+            Ok(RedbStore::from_database(database.map_err(|error| StoreError::Failed(error.to_string()))?, None))
         }
 
         fn crash(&self) {

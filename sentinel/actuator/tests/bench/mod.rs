@@ -12,8 +12,10 @@ pub use redlatch_kit::sentinel as world;
 
 use std::collections::BTreeMap;
 
-use redlatch_actuator::attempts::{self, Alarm, Attempts, SafetyCommand, Signer};
-use redlatch_actuator::hold::{self, Hold, RedChainPosition};
+use redlatch_actuator::attempts::{
+    AttemptEffect, AttemptSigner, ResumedAttempts, SafetyCommand, StopAttempts, StuckStop,
+};
+use redlatch_actuator::hold::{Hold, HoldEffect, RedChainPosition};
 use redlatch_actuator::verify_red::RedVerifier;
 use redlatch_types::event::{Accepted, Event};
 use redlatch_types::records::*;
@@ -42,7 +44,7 @@ pub struct Actuator {
     /// The autonomy epoch that it knows when it starts.
     pub epoch: AutonomyEpoch,
     pub hold: Hold,
-    pub attempts: Attempts,
+    pub attempts: StopAttempts,
     pub hold_disk: Option<Vec<u8>>,
     pub attempt_disk: BTreeMap<LatchNumber, Vec<u8>>,
     pub now: u64,
@@ -51,14 +53,14 @@ pub struct Actuator {
     pub answers: Vec<RedChainPosition>,
     /// The latches whose events it needs. `None` stands for all live latches.
     pub asks: Vec<Option<LatchNumber>>,
-    pub alarms: Vec<Alarm>,
+    pub alarms: Vec<StuckStop>,
     /// How many effects are still carried out before the crash. `None` for no crash.
     pub effects_before_crash: Option<usize>,
     draws: u64,
 }
 
-fn signer(scope: Scope, own: u8, pin: Digest) -> Signer {
-    Signer { scope, key: key(own), pin }
+fn signer(scope: Scope, own: u8, pin: Digest) -> AttemptSigner {
+    AttemptSigner { scope, key: key(own), pin }
 }
 
 impl Actuator {
@@ -74,7 +76,7 @@ impl Actuator {
         let (pin, epoch) = (governance.roster.actuator.pin_digest(), governance.epoch.autonomy_epoch);
         let mut out = Vec::new();
         let signer = signer(verifier.scope, own, pin);
-        let (attempts, _) = Attempts::open(signer, epoch, [], 0, &mut out);
+        let attempts = StopAttempts::open(signer, epoch, [], 0, &mut out).attempts;
         let mut actuator = Actuator {
             key: own,
             pin,
@@ -108,37 +110,37 @@ impl Actuator {
         }
     }
 
-    pub fn run_attempts(&mut self, out: Vec<attempts::Effect>) {
+    pub fn run_attempts(&mut self, out: Vec<AttemptEffect>) {
         for effect in out {
             if !self.lives() {
                 return;
             }
             match effect {
-                attempts::Effect::Persist(record) => {
+                AttemptEffect::Persist(record) => {
                     let latch = record.latch.latch_epoch;
                     self.attempt_disk.insert(latch, record.to_canonical());
                 }
-                attempts::Effect::Forget(latch) => {
+                AttemptEffect::Forget(latch) => {
                     self.attempt_disk.remove(&latch);
                 }
-                attempts::Effect::Submit { latch, attempt, command } => {
+                AttemptEffect::Submit { latch, attempt, command } => {
                     self.submitted.push(Submitted { latch, attempt, command })
                 }
-                attempts::Effect::Ask(latch) => self.asks.push(Some(latch)),
-                attempts::Effect::AskLive => self.asks.push(None),
-                attempts::Effect::Alarm(alarm) => self.alarms.push(alarm),
+                AttemptEffect::FetchEvents(latch) => self.asks.push(Some(latch)),
+                AttemptEffect::FetchLiveLatches => self.asks.push(None),
+                AttemptEffect::Alarm(alarm) => self.alarms.push(alarm),
             }
         }
     }
 
-    pub fn run_hold(&mut self, out: Vec<hold::Effect>) {
+    pub fn run_hold(&mut self, out: Vec<HoldEffect>) {
         for effect in out {
             if !self.lives() {
                 return;
             }
             match effect {
-                hold::Effect::Persist(bytes) => self.hold_disk = Some(bytes),
-                hold::Effect::Stored(seen) => self.answers.push(seen),
+                HoldEffect::Persist(bytes) => self.hold_disk = Some(bytes),
+                HoldEffect::Stored(seen) => self.answers.push(seen),
             }
         }
     }
@@ -152,7 +154,8 @@ impl Actuator {
         let mut out = Vec::new();
         let stored = self.attempt_disk.values().map(Vec::as_slice);
         let signer = signer(self.verifier.scope, self.key, self.pin);
-        let (attempts, unreadable) = Attempts::open(signer, self.epoch, stored, self.now, &mut out);
+        let ResumedAttempts { attempts, unreadable } =
+            StopAttempts::open(signer, self.epoch, stored, self.now, &mut out);
         assert_eq!(unreadable, []);
         self.attempts = attempts;
         self.run_attempts(out);

@@ -1,9 +1,6 @@
-//! The hash chain of the outbox, and its check against a head that another party remembers.
+//! The hash chain of the outbox, and its check against a position that another party remembers.
 //!
-//! Each *entry* is one signed RED with a consecutive number. Its *root* is a hash over the entry and the
-//! previous root, and has nothing to do with the root key. A *head* is the number and root of an entry.
-//! The *base* is the head before the first entry that is read, and an *anchor* is a remembered head that the
-//! chain must contain.
+//! Each entry is one signed RED with a consecutive number. Its hash covers the entry and the previous hash.
 
 use std::fmt;
 
@@ -11,40 +8,40 @@ use minicbor::{Decode, Encode};
 use redlatch_types::records::{JournalRecovery, RedRecord};
 use redlatch_types::{Canonical, Digest, Envelope, OrganismId, OutboxEpoch, PublicKey};
 
-/// The number of an entry and the chain's root after it.
+/// An entry's position in the chain of REDs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct Head {
+pub struct OutboxPosition {
     /// The entry's number. 0 before the first entry.
     #[n(0)]
     pub number: OutboxEpoch,
-    /// The root after the entry. [`Digest::ZERO`] before the first entry.
+    /// The chain's hash after the entry. [`Digest::ZERO`] before the first entry.
     #[n(1)]
-    pub root: Digest,
+    pub hash: Digest,
 }
 
-impl Head {
-    /// The head of an empty chain.
-    pub const ZERO: Head = Head { number: OutboxEpoch(0), root: Digest::ZERO };
+impl OutboxPosition {
+    /// The position in an empty chain.
+    pub const ZERO: OutboxPosition = OutboxPosition { number: OutboxEpoch(0), hash: Digest::ZERO };
 
     /// The last RED that a recovery of the journal names.
-    pub fn named_by(recovery: &JournalRecovery) -> Head {
+    pub fn named_by(recovery: &JournalRecovery) -> OutboxPosition {
         match recovery.outbox_epoch {
-            OutboxEpoch(0) => Head::ZERO,
-            number => Head { number, root: recovery.outbox_root },
+            OutboxEpoch(0) => OutboxPosition::ZERO,
+            number => OutboxPosition { number, hash: recovery.outbox_root },
         }
     }
 }
 
-impl fmt::Display for Head {
+impl fmt::Display for OutboxPosition {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} ({})", self.number, self.root)
+        write!(f, "{} ({})", self.number, self.hash)
     }
 }
 
 /// The owner of a chain.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Owner {
+pub struct ChainOwner {
     /// The organism.
     pub organism_id: OrganismId,
     /// The sentinel's key.
@@ -74,58 +71,58 @@ pub enum ChainFault {
         /// The number that was found.
         found: OutboxEpoch,
     },
-    /// Its root does not follow from the previous entry.
+    /// Its hash does not follow from the previous entry.
     #[error("entry {number} does not continue the previous entry")]
     Unlinked {
         /// Its number.
         number: OutboxEpoch,
     },
-    /// The chain ends before a remembered head.
-    #[error("the chain ends at {end}, but {anchor} is remembered")]
+    /// The chain ends before a remembered position.
+    #[error("the chain ends at {end}, but {remembered} is remembered")]
     Shorter {
         /// The end of the chain.
-        end: Head,
-        /// The remembered head.
-        anchor: Head,
+        end: OutboxPosition,
+        /// The remembered position.
+        remembered: OutboxPosition,
     },
-    /// At the number of a remembered head, the chain has a different root.
-    #[error("the chain has another root at {anchor}")]
+    /// At the number of a remembered position, the chain has a different hash.
+    #[error("the chain has another root at {remembered}")]
     Forked {
-        /// The remembered head.
-        anchor: Head,
+        /// The remembered position.
+        remembered: OutboxPosition,
     },
 }
 
 /// Reads a chain in order, entry by entry.
 #[derive(Debug)]
 pub(super) struct ChainReader {
-    owner: Owner,
-    /// The head after the last checked entry.
-    pub(super) head: Head,
+    owner: ChainOwner,
+    /// The position of the last checked entry.
+    pub(super) position: OutboxPosition,
 }
 
 impl ChainReader {
-    pub(super) fn new(owner: Owner, base: Head) -> ChainReader {
-        ChainReader { owner, head: base }
+    pub(super) fn new(owner: ChainOwner, start: OutboxPosition) -> ChainReader {
+        ChainReader { owner, position: start }
     }
 
-    /// Checks that `envelope` is the next entry, with a valid signature, and advances `head` to it.
+    /// Checks that `envelope` is the next entry, with a valid signature, and advances to it.
     pub(super) fn next(&mut self, envelope: &Envelope) -> Result<(), ChainFault> {
-        let after = self.head.number;
+        let after = self.position.number;
         let signed = envelope.open::<RedRecord>().map_err(|_| ChainFault::NotSigned { after })?;
         self.advance(envelope, signed.record())
     }
 
     /// Like `next`, for an entry that waits for its signature.
     pub(super) fn next_unsigned(&mut self, envelope: &Envelope) -> Result<(), ChainFault> {
-        let after = self.head.number;
+        let after = self.position.number;
         let entry = RedRecord::from_canonical(&envelope.body.0).map_err(|_| ChainFault::NotSigned { after })?;
         self.advance(envelope, &entry)
     }
 
     fn advance(&mut self, envelope: &Envelope, entry: &RedRecord) -> Result<(), ChainFault> {
         let number = entry.outbox_epoch;
-        let expected = self.head.number.next();
+        let expected = self.position.number.next();
         if envelope.key != self.owner.key || envelope.scope.organism_id != self.owner.organism_id {
             return Err(ChainFault::Foreign { number });
         }
@@ -133,37 +130,37 @@ impl ChainReader {
             let found = number;
             return Err(ChainFault::Gap { expected, found });
         }
-        if entry.previous_outbox_root_digest != self.head.root || !entry.has_valid_root() {
+        if entry.previous_outbox_root_digest != self.position.hash || !entry.has_valid_root() {
             return Err(ChainFault::Unlinked { number });
         }
-        self.head = Head { number, root: entry.signed_outbox_root_digest };
+        self.position = OutboxPosition { number, hash: entry.signed_outbox_root_digest };
         Ok(())
     }
 }
 
-/// Checks that `entries` form the chain after `base`, and that the chain contains `anchor`, which
-/// another party remembers. This proves that no entry was changed, left out, repeated or signed
-/// by another writer. Returns the head after the last entry.
+/// Checks that `entries` form the chain after `start`, and that the chain contains what another party
+/// remembers. This proves that no entry was changed, left out, repeated or signed
+/// by another writer. Returns the position of the last entry.
 pub fn verify_chain<'a>(
-    owner: Owner,
-    base: Head,
+    owner: ChainOwner,
+    start: OutboxPosition,
     entries: impl IntoIterator<Item = &'a Envelope>,
-    anchor: Head,
-) -> Result<Head, ChainFault> {
-    let mut reader = ChainReader::new(owner, base);
-    let mut root_at_anchor = (base.number == anchor.number).then_some(base.root);
+    remembered: OutboxPosition,
+) -> Result<OutboxPosition, ChainFault> {
+    let mut reader = ChainReader::new(owner, start);
+    let mut own_hash = (start.number == remembered.number).then_some(start.hash);
     for envelope in entries {
         reader.next(envelope)?;
-        if reader.head.number == anchor.number {
-            root_at_anchor = Some(reader.head.root);
+        if reader.position.number == remembered.number {
+            own_hash = Some(reader.position.hash);
         }
     }
-    let end = reader.head;
-    if end.number < anchor.number {
-        return Err(ChainFault::Shorter { end, anchor });
+    let end = reader.position;
+    if end.number < remembered.number {
+        return Err(ChainFault::Shorter { end, remembered });
     }
-    match root_at_anchor {
-        Some(root) if root == anchor.root => Ok(end),
-        _ => Err(ChainFault::Forked { anchor }),
+    match own_hash {
+        Some(hash) if hash == remembered.hash => Ok(end),
+        _ => Err(ChainFault::Forked { remembered }),
     }
 }

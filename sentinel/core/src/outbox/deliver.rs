@@ -1,6 +1,5 @@
 //! Creates the effects of the outbox after each input: first the write, then the deliveries to the actuator
-//! and the nodes. A *segment* is a run of consecutive REDs. A *token* is the device that may hold the
-//! sentinel's key, and it can fail to sign.
+//! and the nodes. A hardware token may hold the sentinel's key, so signing can fail.
 //!
 //! The outbox has at most [`KEPT_MAX`](super::KEPT_MAX) entries, which bounds every list here. REDs
 //! can be long, so a single delivery may contain only some of them.
@@ -9,13 +8,13 @@ use redlatch_types::limits::RED_SEGMENT_LEN_MAX;
 use redlatch_types::records::OutboxAck;
 use redlatch_types::{Canonical, Envelope, LatchNumber, OutboxEpoch};
 
-use super::{Effect, Outbox, Progress, Receiver, SEGMENT_BYTES_MAX, Write, record_of};
+use super::{EntryProgress, Outbox, OutboxEffect, OutboxWrite, RedReceiver, SEGMENT_BYTES_MAX, record_of};
 
 /// One message to a receiver. It may contain only a part of what the receiver must still get.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Delivery {
+pub struct RedDelivery {
     /// The receiver.
-    pub to: Receiver,
+    pub to: RedReceiver,
     /// The next REDs after the last acknowledged one, in ascending order.
     pub segment: Vec<Envelope>,
     /// Latches whose stop is not complete. While there is one, the sentinel keeps reading the
@@ -29,31 +28,31 @@ pub struct Delivery {
 impl Outbox {
     /// Stores all changes, then delivers to every receiver that is due. Every `Persist` and `Deliver` of the
     /// outbox comes from here, so the write always comes before the deliveries.
-    pub(super) fn write_and_deliver(&mut self, now: u64, out: &mut Vec<Effect>) {
+    pub(super) fn write_and_deliver(&mut self, now: u64, out: &mut Vec<OutboxEffect>) {
         self.sign_stored(now);
-        if let Some(unwritten) = self.unwritten.take() {
-            let changed = unwritten.put.iter();
-            let changed = changed.filter_map(|n| Some((*n, self.entries.get(n)?.clone())));
-            out.push(Effect::Persist(Box::new(Write {
-                expected_generation: unwritten.expected_generation,
-                keep: unwritten.keep,
+        if let Some(pending_write) = self.pending_write.take() {
+            let changed = pending_write.put.iter();
+            let changed = changed.filter_map(|number| Some((*number, self.entries.get(number)?.clone())));
+            out.push(OutboxEffect::Persist(Box::new(OutboxWrite {
+                expected_generation: pending_write.expected_generation,
+                other_entries: pending_write.other_entries,
                 state: self.state.clone(),
                 put: changed.collect(),
-                delete: unwritten.delete,
+                delete: pending_write.delete,
             })));
         }
-        for to in self.lanes.receivers() {
-            let is_due = self.lanes.lane_mut(to).is_some_and(|lane| lane.take_turn(now));
+        for to in self.schedules.receivers() {
+            let is_due = self.schedules.schedule_mut(to).is_some_and(|schedule| schedule.take_turn(now));
             if !is_due {
                 continue;
             }
             match self.pending_delivery(to) {
-                Some(delivery) => out.push(Effect::Deliver(delivery)),
+                Some(delivery) => out.push(OutboxEffect::Deliver(delivery)),
                 // Keep retrying: there may be something to deliver once the token signs again.
                 None if self.waits_for_token() => {}
                 None => {
-                    if let Some(lane) = self.lanes.lane_mut(to) {
-                        lane.stop_deliveries();
+                    if let Some(schedule) = self.schedules.schedule_mut(to) {
+                        schedule.stop_deliveries();
                     }
                 }
             }
@@ -71,7 +70,7 @@ impl Outbox {
             };
             entry.envelope = signed;
             self.plan_write(Some(number));
-            self.lanes.make_due(now);
+            self.schedules.make_due(now);
         }
     }
 
@@ -79,22 +78,23 @@ impl Outbox {
     fn waits_for_token(&self) -> bool {
         let mut entries = self.entries.values();
         self.writer.key.is_external()
-            && entries.any(|it| it.envelope.lacks_signature() || matches!(it.progress, Progress::Terminal(_)))
+            && entries
+                .any(|entry| entry.envelope.lacks_signature() || matches!(entry.progress, EntryProgress::Terminal(_)))
     }
 
     /// The next delivery to a receiver. `None` if the receiver has everything.
-    fn pending_delivery(&mut self, to: Receiver) -> Option<Delivery> {
+    fn pending_delivery(&mut self, to: RedReceiver) -> Option<RedDelivery> {
         let delivery = match to {
-            Receiver::Actuator => {
-                let acknowledged = self.lanes.lane_mut(to)?.acknowledged;
-                Delivery {
+            RedReceiver::Actuator => {
+                let acknowledged = self.schedules.schedule_mut(to)?.acknowledged;
+                RedDelivery {
                     to,
                     segment: self.segment_after(acknowledged),
                     running_stops: Vec::new(),
                     acknowledgements: Vec::new(),
                 }
             }
-            Receiver::Node(_) => Delivery {
+            RedReceiver::Node(_) => RedDelivery {
                 to,
                 segment: self.segment_after(self.latched_through()),
                 running_stops: self.running_stops(),
@@ -109,10 +109,10 @@ impl Outbox {
     /// The number up to which all entries are proven to be latched. Nodes do not need these entries
     /// any more.
     fn latched_through(&self) -> OutboxEpoch {
-        let unlatched = self.entries.iter().find(|(_, e)| e.progress == Progress::Chained);
+        let unlatched = self.entries.iter().find(|(_, entry)| entry.progress == EntryProgress::Chained);
         match unlatched {
             Some((number, _)) => OutboxEpoch(number.0.saturating_sub(1)),
-            None => self.state.head.number,
+            None => self.state.last_red.number,
         }
     }
 
@@ -121,7 +121,8 @@ impl Outbox {
     fn segment_after(&self, number: OutboxEpoch) -> Vec<Envelope> {
         let mut bytes = 0;
         let mut segment = Vec::new();
-        for entry in self.entries.range(number.next()..).map(|(_, e)| e).take_while(|e| !e.envelope.lacks_signature()) {
+        let later_entries = self.entries.range(number.next()..).map(|(_, entry)| entry);
+        for entry in later_entries.take_while(|it| !it.envelope.lacks_signature()) {
             bytes += entry.envelope.to_canonical().len();
             let fits = bytes <= SEGMENT_BYTES_MAX && segment.len() < RED_SEGMENT_LEN_MAX;
             if !fits && !segment.is_empty() {
@@ -134,18 +135,18 @@ impl Outbox {
 
     /// The latches whose stop is not complete.
     fn running_stops(&self) -> Vec<LatchNumber> {
-        let latches = self.entries.values().filter_map(|e| match e.progress {
-            Progress::Latched(latch) => Some(latch),
-            Progress::Chained | Progress::Terminal(..) | Progress::Closed => None,
+        let latches = self.entries.values().filter_map(|entry| match entry.progress {
+            EntryProgress::Latched(latch) => Some(latch),
+            EntryProgress::Chained | EntryProgress::Terminal(..) | EntryProgress::Closed => None,
         });
         latches.collect()
     }
 
     /// A signed acknowledgement for each completed stop.
     fn acknowledgements(&self) -> Vec<Envelope> {
-        let terminal = self.entries.iter().filter_map(|(n, e)| match e.progress {
-            Progress::Terminal(latch) => Some((*n, latch)),
-            Progress::Chained | Progress::Latched(..) | Progress::Closed => None,
+        let terminal = self.entries.iter().filter_map(|(number, entry)| match entry.progress {
+            EntryProgress::Terminal(latch) => Some((*number, latch)),
+            EntryProgress::Chained | EntryProgress::Latched(..) | EntryProgress::Closed => None,
         });
         terminal
             .filter_map(|(outbox_epoch, latch)| {

@@ -1,5 +1,5 @@
-//! Decides when the outbox sends its next delivery to each receiver: the actuator or a node. Each receiver
-//! has a *lane*, which is its own retry timer with growing pauses. All times are in milliseconds.
+//! Decides when the outbox sends its next delivery to each receiver: the actuator or a node. Each receiver has its own
+//! schedule with growing pauses. All times are in milliseconds.
 
 use std::collections::BTreeMap;
 
@@ -12,7 +12,7 @@ pub const RETRY_MAX_MS: u64 = 5_000;
 
 /// A receiver of deliveries. The actuator sorts first, so it gets its delivery before the nodes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum Receiver {
+pub enum RedReceiver {
     /// The actuator. The sentinel calls it directly.
     Actuator,
     /// A node.
@@ -21,7 +21,7 @@ pub enum Receiver {
 
 /// The deliveries to one receiver.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Lane {
+pub(super) struct DeliverySchedule {
     /// The receiver has acknowledged all entries up to this one.
     pub(super) acknowledged: OutboxEpoch,
     /// Milliseconds until the next repetition.
@@ -31,49 +31,49 @@ pub(super) struct Lane {
 }
 
 #[derive(Debug)]
-pub(super) struct Lanes(BTreeMap<Receiver, Lane>);
+pub(super) struct DeliverySchedules(BTreeMap<RedReceiver, DeliverySchedule>);
 
-impl Lanes {
-    pub(super) fn new(nodes: &[NodeId], acknowledged: OutboxEpoch) -> Lanes {
-        let mut lanes = Lanes(BTreeMap::new());
-        lanes.0.insert(Receiver::Actuator, Lane::new(acknowledged));
-        lanes.set_nodes(nodes, acknowledged);
-        lanes
+impl DeliverySchedules {
+    pub(super) fn new(nodes: &[NodeId], acknowledged: OutboxEpoch) -> DeliverySchedules {
+        let mut schedules = DeliverySchedules(BTreeMap::new());
+        schedules.0.insert(RedReceiver::Actuator, DeliverySchedule::new(acknowledged));
+        schedules.set_nodes(nodes, acknowledged);
+        schedules
     }
 
-    /// Keeps the lanes of `nodes`, adds missing ones and drops the others.
+    /// Keeps the schedules of `nodes`, adds missing ones and drops the others.
     pub(super) fn set_nodes(&mut self, nodes: &[NodeId], acknowledged: OutboxEpoch) {
         self.0.retain(|to, _| match to {
-            Receiver::Actuator => true,
-            Receiver::Node(id) => nodes.contains(id),
+            RedReceiver::Actuator => true,
+            RedReceiver::Node(id) => nodes.contains(id),
         });
         for id in nodes {
-            let lane = self.0.entry(Receiver::Node(*id));
-            lane.or_insert_with(|| Lane::new(acknowledged));
+            let schedule = self.0.entry(RedReceiver::Node(*id));
+            schedule.or_insert_with(|| DeliverySchedule::new(acknowledged));
         }
     }
 
-    pub(super) fn receivers(&self) -> Vec<Receiver> {
+    pub(super) fn receivers(&self) -> Vec<RedReceiver> {
         self.0.keys().copied().collect()
     }
 
-    pub(super) fn lane_mut(&mut self, to: Receiver) -> Option<&mut Lane> {
+    pub(super) fn schedule_mut(&mut self, to: RedReceiver) -> Option<&mut DeliverySchedule> {
         self.0.get_mut(&to)
     }
 
     /// Makes all deliveries due at `now`, and restarts their pauses.
     pub(super) fn make_due(&mut self, now: u64) {
-        self.0.values_mut().for_each(|lane| lane.make_due(now));
+        self.0.values_mut().for_each(|schedule| schedule.make_due(now));
     }
 
     pub(super) fn next_due(&self) -> Option<u64> {
-        self.0.values().filter_map(|lane| lane.due).min()
+        self.0.values().filter_map(|schedule| schedule.due).min()
     }
 }
 
-impl Lane {
-    fn new(acknowledged: OutboxEpoch) -> Lane {
-        Lane { acknowledged, pause: RETRY_FIRST_MS, due: None }
+impl DeliverySchedule {
+    fn new(acknowledged: OutboxEpoch) -> DeliverySchedule {
+        DeliverySchedule { acknowledged, pause: RETRY_FIRST_MS, due: None }
     }
 
     pub(super) fn make_due(&mut self, now: u64) {

@@ -1,36 +1,30 @@
-//! The outbox: the sentinel's signed REDs, in a hash chain without gaps. It never loses a RED, and
-//! sends each one until its stop is complete.
-//!
-//! The journal *latches* a RED: it records the RED, and freezes its scope. Later a *terminal* event records that the
-//! actuator has completed the stop. An *entry* is one RED of the chain, and is *open* until its stop is complete.
-//! Its *root* is the chain's hash after it. The *base* is the last entry that was closed and deleted.
+//! The outbox: the sentinel's signed REDs, as the entries of a hash chain without gaps. It never loses a RED, and
+//! sends each one until the actuator has completed its stop.
 //!
 //! ```text
 //!   RED requests ─merge─▶ chain ─▶ Persist ─▶ Deliver(actuator) ─▶ Deliver(node 1) …
 //!
-//!   Chained ──latch──▶ Latched ──terminal──▶ Terminal ──acknowledged──▶ Closed ─▶ deleted
+//!   Chained ──latch──▶ Latched ──stop complete──▶ Terminal ──acknowledged──▶ Closed ─▶ deleted
 //!   (an entry's progress; each step needs a proven event, and is stored by the next Persist)
 //! ```
 //!
 //! - **Never lost.** A RED is signed and stored in one step. It is then delivered to all receivers,
-//!   with growing pauses, until a latch and a terminal event are proven. Every delivery begins with
+//!   with growing pauses, until its latch and the completion of its stop are proven. Every delivery begins with
 //!   the first entry that is not acknowledged, and has no gaps.
 //! - **Stored without a token.** If the hardware token with the key fails, the RED is chained and stored without its
 //!   signature. It withholds intents at once, and is delivered when the token has signed it.
-//! - **Bounded.** Equal requests of rules are merged before they are chained. The last slot for open entries
-//!   is reserved for a RED of scope *everything*. When the other slots are full, further requests
-//!   join this RED. No request is dropped.
-//! - **Not rolled back.** Other parties remember a *head*, the number and hash of the last RED that
-//!   they know ([`Memory`]). The outbox is compared with these heads. If their chain is longer or
-//!   different, the outbox is damaged for good. It then allows no GREEN, and chains a RED of scope
-//!   *everything* after the head that they know.
-//! - **In force until a reset.** The RED of a closed entry still stands. Each latch has a *ground*,
-//!   a numbered reason for the freeze. Only a proven `GroundsReset` that names this ground ends the
-//!   RED.
+//! - **Bounded.** Equal requests of rules are merged before they are chained. The last slot for incomplete stops
+//!   is reserved for a RED on everything. When the other slots are full, further requests join this RED. No request
+//!   is dropped.
+//! - **Not rolled back.** Other parties remember the last RED that they know ([`RememberingParty`]). If their chain is
+//!   longer or different, the outbox is damaged for good. It then allows no GREEN, and chains a RED on everything
+//!   after the RED that they know.
+//! - **In force until a reset.** The RED of a closed entry is still in force. Only a proven reset that names its stop
+//!   ends it.
 //! - **Continued after a loss.** If the nodes have lost the journal, every RED in force is signed
 //!   again for the new one ([`Outbox::enter_history`]).
 //!
-//! The outbox accepts no latch, terminal state or reset without proof. It does not close an entry
+//! The outbox accepts no latch, completed stop or reset without proof. It does not close an entry
 //! merely because a receiver has it. It never weakens or withdraws a RED.
 
 mod chain;
@@ -53,29 +47,33 @@ use redlatch_types::{
     SigningKey, VerifierId,
 };
 
-pub use chain::{ChainFault, Head, Owner, verify_chain};
-pub use deliver::Delivery;
+pub use chain::{ChainFault, ChainOwner, OutboxPosition, verify_chain};
+pub use deliver::RedDelivery;
 pub use history::OutboxHistory;
-use lanes::Lanes;
-pub use lanes::{RETRY_FIRST_MS, RETRY_MAX_MS, Receiver};
-pub use memories::{Memory, OtherMemories, VERIFIERS_OFFLINE_MAX};
-pub use request::{RedRequest, stops};
-use request::{asks_for, coalesce, is_everything, lost_request, verdict_record, widened};
-pub use standing::{OutboxStatus, STANDING_KEPT_MAX, STANDING_MAX};
-pub use stored::{Corrupt, Damage, Found, Keep, Link, OutboxState, Progress, RedInForce, StoredEntry, Write};
+use lanes::DeliverySchedules;
+pub use lanes::{RETRY_FIRST_MS, RETRY_MAX_MS, RedReceiver};
+pub use memories::{OtherParties, RememberingParty, VERIFIERS_OFFLINE_MAX};
+use request::{MergedRequests, asks_for, coalesce, is_everything, lost_request, verdict_record, widened};
+pub use request::{RedRequest, scope_covers};
+pub use standing::{OutboxStatus, REDS_IN_FORCE_KEPT_MAX, REDS_IN_FORCE_MAX};
+use stored::DecodedOutbox;
+pub use stored::{
+    CorruptOutbox, EntryLink, EntryProgress, OtherEntries, OutboxDamage, OutboxRecords, OutboxState, OutboxWrite,
+    RedInForce, StoredEntry,
+};
 
-/// Most entries whose stop is not complete. The last slot is reserved for scope *everything*.
-pub const OPEN_MAX: usize = 128;
+/// Most entries whose stop is not complete. The last slot is reserved for a RED on everything.
+pub const INCOMPLETE_STOPS_MAX: usize = 128;
 /// Most entries in the store. A closed entry stays until all earlier ones are closed.
-pub const KEPT_MAX: usize = 2 * OPEN_MAX;
+pub const KEPT_MAX: usize = 2 * INCOMPLETE_STOPS_MAX;
 /// Most bytes of one delivery. The rest follows after the acknowledgement.
 pub const SEGMENT_BYTES_MAX: usize = 192 * 1024;
 
 /// Whether the state of the outbox allows a GREEN.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Health {
+pub enum OutboxHealth {
     /// The outbox has room, and no party remembers more than it holds.
-    Sound,
+    Healthy,
     /// Some parties have not said since the start what they remember.
     Unconfirmed,
     /// At most the reserved slot is free.
@@ -84,50 +82,50 @@ pub enum Health {
     Damaged,
 }
 
-impl fmt::Display for Health {
+impl fmt::Display for OutboxHealth {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            Health::Sound => "sound",
-            Health::Unconfirmed => "not yet compared with what others remember",
-            Health::Full => "no room but for a RED of scope everything",
-            Health::Damaged => "others remember another chain",
+            OutboxHealth::Healthy => "sound",
+            OutboxHealth::Unconfirmed => "not yet compared with what others remember",
+            OutboxHealth::Full => "no room but for a RED of scope everything",
+            OutboxHealth::Damaged => "others remember another chain",
         })
     }
 }
 
 /// Evidence that the actuator has lost REDs: it remembers fewer than it had acknowledged before.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Forgotten {
+pub struct ActuatorRollback {
     /// The last RED that it had acknowledged.
-    pub stored: OutboxEpoch,
+    pub acknowledged: OutboxEpoch,
     /// The last RED that it remembered afterwards.
     pub remembered: OutboxEpoch,
 }
 
-impl fmt::Display for Forgotten {
+impl fmt::Display for ActuatorRollback {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(
             f,
             "the actuator has stored RED {} and remembers RED {}: its disk went back in time",
-            self.stored, self.remembered
+            self.acknowledged, self.remembered
         )
     }
 }
 
 /// The work for the caller, in order. If a `Persist` fails, the caller must do nothing after it.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Effect {
+pub enum OutboxEffect {
     /// Write and sync.
-    Persist(Box<Write>),
+    Persist(Box<OutboxWrite>),
     /// Send this delivery. If the actuator answers, the caller passes the answer to `handle_answer`.
-    Deliver(Delivery),
+    Deliver(RedDelivery),
     /// Tell the operator that the outbox is damaged.
-    Alarm(Damage),
+    Alarm(OutboxDamage),
 }
 
 /// The sentinel that writes the outbox.
 #[derive(Debug)]
-pub struct Writer {
+pub struct OutboxWriter {
     /// Organism and its epoch.
     pub scope: Scope,
     /// The sentinel's key.
@@ -135,96 +133,100 @@ pub struct Writer {
     /// Nodes of the roster.
     pub nodes: Vec<NodeId>,
     /// The parties that remember the outbox, besides journal and actuator.
-    pub others: OtherMemories,
+    pub others: OtherParties,
 }
 
 /// The outbox.
 #[derive(Debug)]
 pub struct Outbox {
-    writer: Writer,
+    writer: OutboxWriter,
     state: OutboxState,
     entries: BTreeMap<OutboxEpoch, StoredEntry>,
     /// The decoded content of each entry: scope, verbs and reason.
     verdicts: BTreeMap<OutboxEpoch, RedVerdict>,
     /// The parties that have said since the start what they remember.
-    answered_by: BTreeSet<Memory>,
-    /// The head in the counter file, which is a copy on other storage. `None` until that file was read.
-    counter_head: Option<Head>,
+    answered_by: BTreeSet<RememberingParty>,
+    /// The position in the counter file, which is a copy on other storage. `None` until that file was read.
+    counter_position: Option<OutboxPosition>,
     /// The highest number that the actuator has acknowledged.
     acknowledged: OutboxEpoch,
     /// The first answer in which the actuator named a lower number than it had acknowledged.
-    forgotten: Option<Forgotten>,
-    lanes: Lanes,
+    actuator_rollback: Option<ActuatorRollback>,
+    schedules: DeliverySchedules,
     /// Changes since the last write.
-    unwritten: Option<Unwritten>,
+    pending_write: Option<PendingWrite>,
 }
 
-/// Changes for the next [`Effect::Persist`].
+/// Changes for the next [`OutboxEffect::Persist`].
 #[derive(Debug)]
-struct Unwritten {
+struct PendingWrite {
     expected_generation: Option<u64>,
-    keep: Keep,
+    other_entries: OtherEntries,
     put: BTreeSet<OutboxEpoch>,
     delete: Vec<OutboxEpoch>,
 }
 
 impl Outbox {
     /// The outbox of a new sentinel that never had one.
-    pub fn first(writer: Writer, out: &mut Vec<Effect>) -> Outbox {
-        Outbox::created(writer, None, None, out)
+    pub fn first(writer: OutboxWriter, out: &mut Vec<OutboxEffect>) -> Outbox {
+        Outbox::create(writer, None, None, out)
     }
 
-    /// Creates a damaged outbox in place of one whose records are missing or unreadable. It raises a RED of
-    /// scope *everything* as soon as any party says which head it remembers. `generation` is the writer generation in
-    /// the store, if that can be read.
-    pub fn after_loss(writer: Writer, generation: Option<u64>, out: &mut Vec<Effect>) -> Outbox {
-        let outbox = Outbox::created(writer, Some(Damage::Lost), generation, out);
-        out.push(Effect::Alarm(Damage::Lost));
+    /// Creates a damaged outbox in place of one whose records are missing or unreadable. It raises a RED on
+    /// everything as soon as any party says what it remembers. `generation` comes from the store, if that can be read.
+    pub fn after_loss(writer: OutboxWriter, generation: Option<u64>, out: &mut Vec<OutboxEffect>) -> Outbox {
+        let outbox = Outbox::create(writer, Some(OutboxDamage::Lost), generation, out);
+        out.push(OutboxEffect::Alarm(OutboxDamage::Lost));
         outbox
     }
 
-    fn created(
-        writer: Writer,
-        damage: Option<Damage>,
+    fn create(
+        writer: OutboxWriter,
+        damage: Option<OutboxDamage>,
         stored_generation: Option<u64>,
-        out: &mut Vec<Effect>,
+        out: &mut Vec<OutboxEffect>,
     ) -> Outbox {
         let state = OutboxState {
-            generation: stored_generation.map_or(1, |g| g.saturating_add(1)),
-            base: Head::ZERO,
-            head: Head::ZERO,
-            protected: OutboxEpoch(0),
+            generation: stored_generation.map_or(1, |it| it.saturating_add(1)),
+            last_deleted: OutboxPosition::ZERO,
+            last_red: OutboxPosition::ZERO,
+            highest_remembered: OutboxEpoch(0),
             damage,
-            standing: Vec::new(),
-            entered: None,
+            reds_in_force: Vec::new(),
+            history: None,
         };
         let mut outbox = Outbox::from_records(writer, state, BTreeMap::new(), stored_generation);
-        outbox.plan_write(None).keep = Keep::Nothing;
+        outbox.plan_write(None).other_entries = OtherEntries::Delete;
         // A new outbox has nothing to deliver, so the time does not matter.
         outbox.write_and_deliver(0, out);
         outbox
     }
 
-    /// Opens the stored outbox, and raises its *writer generation*. That number counts the processes that have opened
-    /// the outbox, and every write checks it. So an earlier process that still runs cannot write any more.
+    /// Opens the stored outbox, and raises its generation. Every write checks that number, so an earlier process that
+    /// still runs cannot write any more.
     ///
     /// # Errors
-    /// [`Corrupt`] if the records are missing or unreadable, or do not form a complete chain.
-    pub fn open(writer: Writer, found: &Found, now: u64, out: &mut Vec<Effect>) -> Result<Outbox, Corrupt> {
-        let owner = Owner { organism_id: writer.scope.organism_id, key: writer.key.public_key() };
+    /// [`CorruptOutbox`] if the records are missing or unreadable, or do not form a complete chain.
+    pub fn open(
+        writer: OutboxWriter,
+        records: &OutboxRecords,
+        now: u64,
+        out: &mut Vec<OutboxEffect>,
+    ) -> Result<Outbox, CorruptOutbox> {
+        let owner = ChainOwner { organism_id: writer.scope.organism_id, key: writer.key.public_key() };
         let may_be_unsigned = writer.key.is_external();
-        let (mut state, entries) = stored::read(owner, found, may_be_unsigned)?;
+        let DecodedOutbox { mut state, entries } = stored::decode(owner, records, may_be_unsigned)?;
         let stored_generation = state.generation;
         state.generation = stored_generation.saturating_add(1);
         let mut outbox = Outbox::from_records(writer, state, entries, Some(stored_generation));
-        outbox.lanes.make_due(now);
+        outbox.schedules.make_due(now);
         outbox.write_and_deliver(now, out);
         Ok(outbox)
     }
 
     /// An outbox with these records. Its first write expects this generation in the store.
     fn from_records(
-        writer: Writer,
+        writer: OutboxWriter,
         state: OutboxState,
         entries: BTreeMap<OutboxEpoch, StoredEntry>,
         expected_generation: Option<u64>,
@@ -232,55 +234,59 @@ impl Outbox {
         let verdicts =
             entries.iter().filter_map(|(number, entry)| Some((*number, verdict_of(&entry.envelope)?))).collect();
         Outbox {
-            lanes: Lanes::new(&writer.nodes, state.base.number),
+            schedules: DeliverySchedules::new(&writer.nodes, state.last_deleted.number),
             writer,
             state,
             entries,
             verdicts,
             answered_by: BTreeSet::new(),
-            counter_head: None,
+            counter_position: None,
             acknowledged: OutboxEpoch(0),
-            forgotten: None,
-            unwritten: Some(Unwritten {
+            actuator_rollback: None,
+            pending_write: Some(PendingWrite {
                 expected_generation,
-                keep: Keep::Rest,
+                other_entries: OtherEntries::Keep,
                 put: BTreeSet::new(),
                 delete: Vec::new(),
             }),
         }
     }
 
-    /// Number and root of the last entry.
-    pub fn head(&self) -> Head {
-        self.state.head
+    /// The position of the last entry.
+    pub fn last_red(&self) -> OutboxPosition {
+        self.state.last_red
     }
 
-    /// The writer generation of this process.
+    /// How many processes have opened the outbox, including this one.
     pub fn generation(&self) -> u64 {
         self.state.generation
     }
 
     /// The highest number that the actuator has acknowledged since this process started. Answers to
     /// later messages must name at least this number.
-    pub fn stored(&self) -> OutboxEpoch {
+    pub fn acknowledged(&self) -> OutboxEpoch {
         self.acknowledged
     }
 
     /// The first loss of memory of the actuator since this process started.
-    pub fn forgotten(&self) -> Option<Forgotten> {
-        self.forgotten
+    pub fn actuator_rollback(&self) -> Option<ActuatorRollback> {
+        self.actuator_rollback
     }
 
-    /// Handles an answer of the actuator, which names the head `known`. `stored` is the value of [`Outbox::stored`]
-    /// when the request was sent. If `known` is lower, the actuator has forgotten REDs. The present value would not do
-    /// for this test, because answers can overtake each other.
-    pub fn handle_answer(&mut self, stored: OutboxEpoch, known: Head, now: u64, out: &mut Vec<Effect>) {
-        let remembered = known.number;
-        if remembered < stored {
-            let forgotten = Forgotten { stored, remembered };
-            self.forgotten.get_or_insert(forgotten);
+    /// Handles an answer of the actuator. `acknowledged` is the value of [`Outbox::acknowledged`] when the request was
+    /// sent. If the answer is lower, the actuator has lost REDs. The present value would not do for this test, because
+    /// answers can overtake each other.
+    pub fn handle_answer(
+        &mut self,
+        acknowledged: OutboxEpoch,
+        remembered: OutboxPosition,
+        now: u64,
+        out: &mut Vec<OutboxEffect>,
+    ) {
+        if remembered.number < acknowledged {
+            self.actuator_rollback.get_or_insert(ActuatorRollback { acknowledged, remembered: remembered.number });
         }
-        self.handle_remembered(Memory::Actuator, known, now, out);
+        self.handle_remembered(RememberingParty::Actuator, remembered, now, out);
     }
 
     /// The stored entries with their progress.
@@ -289,30 +295,30 @@ impl Outbox {
     }
 
     /// Whether the state of the outbox allows a GREEN.
-    pub fn health(&self) -> Health {
+    pub fn health(&self) -> OutboxHealth {
         if self.state.damage.is_some() {
-            Health::Damaged
+            OutboxHealth::Damaged
         } else if !self.missing_answers().is_empty() {
-            Health::Unconfirmed
+            OutboxHealth::Unconfirmed
         } else if !self.has_room() {
-            Health::Full
+            OutboxHealth::Full
         } else {
-            Health::Sound
+            OutboxHealth::Healthy
         }
     }
 
     /// The part of the outbox that the judge needs.
     pub fn outbox_status(&self) -> OutboxStatus<'_> {
-        OutboxStatus { health: self.health(), standing: &self.state.standing }
+        OutboxStatus { health: self.health(), reds_in_force: &self.state.reds_in_force }
     }
 
     /// When [`Outbox::handle_timeout`] is due next. `None` if nothing is pending.
     pub fn next_wakeup(&self) -> Option<u64> {
-        self.lanes.next_due()
+        self.schedules.next_due()
     }
 
     /// Repeats the deliveries that are due.
-    pub fn handle_timeout(&mut self, now: u64, out: &mut Vec<Effect>) {
+    pub fn handle_timeout(&mut self, now: u64, out: &mut Vec<OutboxEffect>) {
         self.write_and_deliver(now, out);
     }
 
@@ -322,72 +328,80 @@ impl Outbox {
         nodes: &[NodeId],
         verifiers: BTreeSet<VerifierId>,
         now: u64,
-        out: &mut Vec<Effect>,
+        out: &mut Vec<OutboxEffect>,
     ) {
         self.writer.others.verifiers = verifiers;
-        self.lanes.set_nodes(nodes, self.state.base.number);
-        self.lanes.make_due(now);
+        self.schedules.set_nodes(nodes, self.state.last_deleted.number);
+        self.schedules.make_due(now);
         self.write_and_deliver(now, out);
     }
 
     /// Chains REDs, stores them in one write and sends them. Returns the entry number for each
     /// request. Never refuses.
-    pub fn handle_reds(&mut self, reds: Vec<RedRequest>, now: u64, out: &mut Vec<Effect>) -> Vec<OutboxEpoch> {
-        let (merged, indexes) = coalesce(reds);
-        let numbers: Vec<_> = merged.iter().map(|red| self.entry_for(red)).collect();
-        self.lanes.make_due(now);
+    pub fn handle_reds(&mut self, reds: Vec<RedRequest>, now: u64, out: &mut Vec<OutboxEffect>) -> Vec<OutboxEpoch> {
+        let MergedRequests { requests, indexes } = coalesce(reds);
+        let numbers: Vec<_> = requests.iter().map(|red| self.entry_for(red)).collect();
+        self.schedules.make_due(now);
         self.write_and_deliver(now, out);
         indexes.into_iter().filter_map(|index| numbers.get(index).copied()).collect()
     }
 
     /// Like [`Outbox::handle_reds`], for the order of an officer. While the outbox has room, an order joins no other
     /// RED, so that those who reset read each person and each reason.
-    pub fn handle_order(&mut self, order: &RedRequest, now: u64, out: &mut Vec<Effect>) -> OutboxEpoch {
+    pub fn handle_order(&mut self, order: &RedRequest, now: u64, out: &mut Vec<OutboxEffect>) -> OutboxEpoch {
         let number = self.new_entry(order);
-        self.lanes.make_due(now);
+        self.schedules.make_due(now);
         self.write_and_deliver(now, out);
         number
     }
 
-    /// Compares the outbox with the head that a party remembers. The actuator's answer also
-    /// acknowledges all entries up to that head.
-    pub fn handle_remembered(&mut self, memory: Memory, known: Head, now: u64, out: &mut Vec<Effect>) {
-        let is_actuator = memory == Memory::Actuator;
-        self.record_answer(memory, known);
-        let agrees = self.compare(known, now, out);
+    /// Compares the outbox with the last RED that a party remembers. The actuator's answer also
+    /// acknowledges all entries up to that RED.
+    pub fn handle_remembered(
+        &mut self,
+        party: RememberingParty,
+        remembered: OutboxPosition,
+        now: u64,
+        out: &mut Vec<OutboxEffect>,
+    ) {
+        let is_actuator = party == RememberingParty::Actuator;
+        self.record_answer(party, remembered);
+        let agrees = self.compare_remembered(remembered, now, out);
         if self.state.damage.is_some() && !self.has_red_on_everything() {
             self.raise_red_on_everything(&lost_request(), now);
         }
-        if agrees && known.number > self.state.protected {
-            self.state.protected = known.number;
+        if agrees && remembered.number > self.state.highest_remembered {
+            self.state.highest_remembered = remembered.number;
             self.plan_write(None);
         }
         if is_actuator {
-            self.acknowledged = self.acknowledged.max(known.number);
-            let delivered_through = if agrees { known.number } else { self.state.base.number };
+            self.acknowledged = self.acknowledged.max(remembered.number);
+            let delivered_through = if agrees { remembered.number } else { self.state.last_deleted.number };
             self.acknowledge(delivered_through, now);
         }
         self.write_and_deliver(now, out);
     }
 
-    /// Updates the entries with a proven event: a latch, a terminal event, an acknowledgement or a
+    /// Updates the entries with a proven event: a latch, a completed stop, an acknowledgement or a
     /// reset. Ignores other events, and leaves that are older than the present history.
-    pub fn handle_event(&mut self, event: &ProvenEvent, now: u64, out: &mut Vec<Effect>) {
+    pub fn handle_event(&mut self, event: &ProvenEvent, now: u64, out: &mut Vec<OutboxEffect>) {
         if !self.is_before_history(event.index()) {
             self.follow_event(event.event(), now, out);
         }
         self.write_and_deliver(now, out);
     }
 
-    fn follow_event(&mut self, event: &Event, now: u64, out: &mut Vec<Effect>) {
+    fn follow_event(&mut self, event: &Event, now: u64, out: &mut Vec<OutboxEffect>) {
         let own_key = self.writer.key.public_key();
         match event {
-            Event::RedLatched(receipt, _, ground, red) if red.key == own_key => {
-                self.latched(receipt, ground.number, now, out);
+            Event::RedLatched(receipt, _, stop, red) if red.key == own_key => {
+                self.handle_latch(receipt, stop.number, now, out);
             }
-            Event::SafetyTerminal(latch, _) => self.advance(Progress::Latched(*latch), Progress::Terminal(*latch), now),
+            Event::SafetyTerminal(latch, _) => {
+                self.advance(EntryProgress::Latched(*latch), EntryProgress::Terminal(*latch), now)
+            }
             Event::OutboxAcknowledged(latch, _) => self.close(*latch, now),
-            Event::GroundsReset(grounds) => self.reset(grounds),
+            Event::GroundsReset(stop_numbers) => self.reset(stop_numbers),
             Event::Bootstrapped(..)
             | Event::Ticked(..)
             | Event::QuorumKeyActivated(..)
@@ -442,110 +456,115 @@ impl Outbox {
         }
     }
 
-    /// Returns the number of the entry for `red`: an open entry that already asks for as much, or a new entry.
+    /// Returns the number of the entry for `red`: an incomplete one that asks for as much, or a new one.
     fn entry_for(&mut self, red: &RedRequest) -> OutboxEpoch {
-        self.open_entry(|verdict, source| asks_for(verdict, source, red)).unwrap_or_else(|| self.new_entry(red))
+        self.find_incomplete_entry(|verdict, source| asks_for(verdict, source, red))
+            .unwrap_or_else(|| self.new_entry(red))
     }
 
     /// Chains `red`, and returns its number. If the outbox has no room, returns the RED on everything in the reserved
     /// slot.
     fn new_entry(&mut self, red: &RedRequest) -> OutboxEpoch {
         if self.has_room() {
-            return self.chain(red, Link::Previous);
+            return self.append(red, EntryLink::Previous);
         }
-        let on_everything = self.open_entry(|verdict, _| is_everything(verdict));
-        on_everything.unwrap_or_else(|| self.chain(&widened(red), Link::Previous))
+        let on_everything = self.find_incomplete_entry(|verdict, _| is_everything(verdict));
+        on_everything.unwrap_or_else(|| self.append(&widened(red), EntryLink::Previous))
     }
 
     /// Whether more than the reserved slot is free.
     fn has_room(&self) -> bool {
-        let open = self.entries.values().filter(|e| is_open(e.progress));
-        open.count() + 1 < OPEN_MAX && self.entries.len() + 1 < KEPT_MAX
+        let incomplete = self.entries.values().filter(|entry| is_stop_incomplete(entry.progress));
+        incomplete.count() + 1 < INCOMPLETE_STOPS_MAX && self.entries.len() + 1 < KEPT_MAX
     }
 
-    /// The first open entry whose verdict and source match.
-    fn open_entry(&self, matches: impl Fn(&RedVerdict, Option<IntentDigest>) -> bool) -> Option<OutboxEpoch> {
-        let open = self.entries.iter().filter(|(_, e)| is_open(e.progress));
-        open.filter_map(|(number, entry)| {
-            let verdict = self.verdicts.get(number)?;
-            let record = record_of(&entry.envelope)?;
-            matches(verdict, record.source_intent_digest).then_some(*number)
-        })
-        .next()
+    /// The first entry with an incomplete stop whose verdict and source match.
+    fn find_incomplete_entry(
+        &self,
+        matches: impl Fn(&RedVerdict, Option<IntentDigest>) -> bool,
+    ) -> Option<OutboxEpoch> {
+        let incomplete = self.entries.iter().filter(|(_, entry)| is_stop_incomplete(entry.progress));
+        incomplete
+            .filter_map(|(number, entry)| {
+                let verdict = self.verdicts.get(number)?;
+                let record = record_of(&entry.envelope)?;
+                matches(verdict, record.source_intent_digest).then_some(*number)
+            })
+            .next()
     }
 
     /// Signs `red` as the next entry of the chain. Returns its number.
-    fn chain(&mut self, red: &RedRequest, link: Link) -> OutboxEpoch {
-        if let Link::Remembered(head) = link {
-            self.state.head = head;
+    fn append(&mut self, red: &RedRequest, link: EntryLink) -> OutboxEpoch {
+        if let EntryLink::Remembered(remembered) = link {
+            self.state.last_red = remembered;
         }
         let verdict = verdict_record(red);
         let red_verdict = Bytes(verdict.to_canonical());
-        let number = self.state.head.number.next();
-        let root =
-            RedRecord::root_after(&self.state.head.root, number, &Digest::of(&red_verdict.0), red.source.as_ref());
+        let number = self.state.last_red.number.next();
+        let hash =
+            RedRecord::root_after(&self.state.last_red.hash, number, &Digest::of(&red_verdict.0), red.source.as_ref());
         let record = RedRecord {
             outbox_epoch: number,
-            previous_outbox_root_digest: self.state.head.root,
+            previous_outbox_root_digest: self.state.last_red.hash,
             red_verdict,
             source_intent_digest: red.source,
-            signed_outbox_root_digest: root,
-            protected_latest_outbox_epoch: self.state.protected,
+            signed_outbox_root_digest: hash,
+            protected_latest_outbox_epoch: self.state.highest_remembered,
         };
         let entry = StoredEntry {
             envelope: Envelope::seal(self.writer.scope, &self.writer.key, &record),
-            progress: Progress::Chained,
+            progress: EntryProgress::Chained,
             link,
         };
         self.entries.insert(number, entry);
         self.verdicts.insert(number, verdict);
-        self.state.head = Head { number, root };
-        self.add_standing(number, red);
+        self.state.last_red = OutboxPosition { number, hash };
+        self.add_red_in_force(number, red);
         self.plan_write(Some(number));
         number
     }
 
-    /// Returns whether this chain contains the head `known`. If the chain contradicts `known`, marks the outbox as
-    /// damaged. If `known` is later than the chain's end, also chains a RED on everything after `known`.
-    fn compare(&mut self, known: Head, now: u64, out: &mut Vec<Effect>) -> bool {
-        if known.number > self.state.head.number {
-            self.damage(Damage::RolledBack(known), out);
-            self.chain(&lost_request(), Link::Remembered(known));
-            self.lanes.make_due(now);
+    /// Returns whether this chain contains `remembered`. If the chain contradicts it, marks the outbox as damaged. If
+    /// it is later than the chain's end, also chains a RED on everything after it.
+    fn compare_remembered(&mut self, remembered: OutboxPosition, now: u64, out: &mut Vec<OutboxEffect>) -> bool {
+        if remembered.number > self.state.last_red.number {
+            self.mark_damaged(OutboxDamage::RolledBack(remembered), out);
+            self.append(&lost_request(), EntryLink::Remembered(remembered));
+            self.schedules.make_due(now);
             return false;
         }
-        match self.root_at(known.number) {
-            Some(root) if root != known.root => {
-                self.damage(Damage::Forked(known), out);
+        match self.hash_at(remembered.number) {
+            Some(hash) if hash != remembered.hash => {
+                self.mark_damaged(OutboxDamage::Forked(remembered), out);
                 false
             }
             Some(_) => true,
-            // The entry was closed and deleted, so this old head cannot be checked. That is no damage.
+            // The entry was closed and deleted, so this old position cannot be checked. That is no damage.
             None => false,
         }
     }
 
     /// Marks the outbox as damaged, and reports new damage to the operator.
-    fn damage(&mut self, damage: Damage, out: &mut Vec<Effect>) {
+    fn mark_damaged(&mut self, damage: OutboxDamage, out: &mut Vec<OutboxEffect>) {
         if self.state.damage != Some(damage) {
             self.state.damage = Some(damage);
             self.plan_write(None);
-            out.push(Effect::Alarm(damage));
+            out.push(OutboxEffect::Alarm(damage));
         }
     }
 
     fn raise_red_on_everything(&mut self, red: &RedRequest, now: u64) {
-        self.chain(red, Link::Previous);
-        self.lanes.make_due(now);
+        self.append(red, EntryLink::Previous);
+        self.schedules.make_due(now);
     }
 
-    /// The root after `number`. `None` if it is not stored any more.
-    fn root_at(&self, number: OutboxEpoch) -> Option<Digest> {
+    /// The chain's hash after `number`. `None` if it is not stored any more.
+    fn hash_at(&self, number: OutboxEpoch) -> Option<Digest> {
         if number == OutboxEpoch(0) {
             return Some(Digest::ZERO);
         }
-        if number == self.state.base.number {
-            return Some(self.state.base.root);
+        if number == self.state.last_deleted.number {
+            return Some(self.state.last_deleted.hash);
         }
         let entry = self.entries.get(&number)?;
         Some(record_of(&entry.envelope)?.signed_outbox_root_digest)
@@ -553,123 +572,129 @@ impl Outbox {
 
     /// Records that the actuator has all entries up to `number`.
     fn acknowledge(&mut self, number: OutboxEpoch, now: u64) {
-        let through = number.max(self.state.base.number);
-        if let Some(lane) = self.lanes.lane_mut(Receiver::Actuator) {
-            let has_progressed = through > lane.acknowledged;
+        let through = number.max(self.state.last_deleted.number);
+        if let Some(schedule) = self.schedules.schedule_mut(RedReceiver::Actuator) {
+            let has_progressed = through > schedule.acknowledged;
             // The number may also go back. The actuator then gets these entries again.
-            lane.acknowledged = through;
+            schedule.acknowledged = through;
             if has_progressed {
-                lane.make_due(now);
+                schedule.make_due(now);
             }
         }
     }
 
     /// Records the latch of a RED. If the RED is unknown or contradicts the chain, marks the outbox as damaged.
-    fn latched(&mut self, receipt: &RedLatchReceipt, ground: GroundNumber, now: u64, out: &mut Vec<Effect>) {
-        let known = Head { number: receipt.sentinel_outbox_epoch, root: receipt.sentinel_outbox_root_digest };
-        let is_own_entry = self.root_at(known.number) == Some(known.root);
-        if known.number == OutboxEpoch(0) {
+    fn handle_latch(
+        &mut self,
+        receipt: &RedLatchReceipt,
+        stop_number: GroundNumber,
+        now: u64,
+        out: &mut Vec<OutboxEffect>,
+    ) {
+        let remembered =
+            OutboxPosition { number: receipt.sentinel_outbox_epoch, hash: receipt.sentinel_outbox_root_digest };
+        let is_own_entry = self.hash_at(remembered.number) == Some(remembered.hash);
+        if remembered.number == OutboxEpoch(0) {
             // Number 0 means that the journal could not read the RED. This outbox creates only readable REDs, so
             // another writer has used its key.
-            self.damage(Damage::Forked(known), out);
+            self.mark_damaged(OutboxDamage::Forked(remembered), out);
         }
         // Called for its effect: a contradiction marks the outbox as damaged.
-        self.compare(known, now, out);
+        self.compare_remembered(remembered, now, out);
         if self.state.damage.is_some() && !self.has_red_on_everything() {
             self.raise_red_on_everything(&lost_request(), now);
         }
-        let latched = Progress::Latched(receipt.latch_epoch);
-        if let Some(entry) = self.entries.get_mut(&known.number)
+        let latched = EntryProgress::Latched(receipt.latch_epoch);
+        if let Some(entry) = self.entries.get_mut(&remembered.number)
             && is_own_entry
-            && entry.progress == Progress::Chained
+            && entry.progress == EntryProgress::Chained
         {
             entry.progress = latched;
-            if let Some(standing) = self.standing_mut(known.number) {
-                standing.ground = Some(ground);
+            if let Some(red) = self.red_in_force_mut(remembered.number) {
+                red.stop_number = Some(stop_number);
             }
-            self.plan_write(Some(known.number));
-            self.lanes.make_due(now);
+            self.plan_write(Some(remembered.number));
+            self.schedules.make_due(now);
         }
     }
 
     /// Finds the entry whose progress is `from`, and sets its progress to `to`. Does nothing without such an entry.
-    fn advance(&mut self, from: Progress, to: Progress, now: u64) {
-        let found = self.entries.iter_mut().find(|(_, e)| e.progress == from);
+    fn advance(&mut self, from: EntryProgress, to: EntryProgress, now: u64) {
+        let found = self.entries.iter_mut().find(|(_, entry)| entry.progress == from);
         if let Some((number, entry)) = found {
             entry.progress = to;
             let number = *number;
-            if to == Progress::Closed
-                && let Some(standing) = self.standing_mut(number)
+            if to == EntryProgress::Closed
+                && let Some(red) = self.red_in_force_mut(number)
             {
-                // The stop is complete, but the RED still stands.
-                standing.is_over = true;
+                // The stop is complete, but the RED is still in force.
+                red.is_stop_complete = true;
             }
             self.plan_write(Some(number));
-            self.lanes.make_due(now);
+            self.schedules.make_due(now);
         }
     }
 
     /// Closes the entry of a latch whose acknowledgement is in the journal.
     fn close(&mut self, latch: LatchNumber, now: u64) {
-        self.advance(Progress::Terminal(latch), Progress::Closed, now);
+        self.advance(EntryProgress::Terminal(latch), EntryProgress::Closed, now);
         self.prune();
     }
 
-    /// Deletes closed entries from the front. `base` becomes the head of the last deleted entry.
+    /// Deletes closed entries from the front.
     fn prune(&mut self) {
         while let Some((number, entry)) = self.entries.first_key_value() {
-            if entry.progress != Progress::Closed {
+            if entry.progress != EntryProgress::Closed {
                 break;
             }
             let number = *number;
-            if let Some(root) = self.root_at(number) {
-                self.state.base = Head { number, root };
+            if let Some(hash) = self.hash_at(number) {
+                self.state.last_deleted = OutboxPosition { number, hash };
             }
             self.entries.remove(&number);
             self.verdicts.remove(&number);
-            let unwritten = self.plan_write(None);
-            unwritten.put.remove(&number);
-            unwritten.delete.push(number);
+            let pending_write = self.plan_write(None);
+            pending_write.put.remove(&number);
+            pending_write.delete.push(number);
         }
     }
 
     /// Plans a write of the state record, and of `entry` if it is given. Returns all planned changes.
-    fn plan_write(&mut self, entry: Option<OutboxEpoch>) -> &mut Unwritten {
+    fn plan_write(&mut self, entry: Option<OutboxEpoch>) -> &mut PendingWrite {
         let generation = self.state.generation;
-        let unwritten = self.unwritten.get_or_insert_with(|| Unwritten {
+        let pending_write = self.pending_write.get_or_insert_with(|| PendingWrite {
             expected_generation: Some(generation),
-            keep: Keep::Rest,
+            other_entries: OtherEntries::Keep,
             put: BTreeSet::new(),
             delete: Vec::new(),
         });
-        unwritten.put.extend(entry);
-        unwritten
+        pending_write.put.extend(entry);
+        pending_write
     }
 
     /// Checks the conditions that hold after every input. For tests and simulation.
     ///
     /// # Panics
-    /// If an entry is missing between base and head, or if no delivery is planned for an entry that
+    /// If an entry is missing in the stored chain, or if no delivery is planned for an entry that
     /// is not closed.
     pub fn check(&self) {
-        let last = self.entries.last_key_value().map(|(n, _)| *n);
-        assert_eq!(last.unwrap_or(self.state.base.number), self.state.head.number);
-        let mut before = self.state.base.number;
+        let last = self.entries.last_key_value().map(|(number, _)| *number);
+        assert_eq!(last.unwrap_or(self.state.last_deleted.number), self.state.last_red.number);
+        let mut before = self.state.last_deleted.number;
         for (number, entry) in &self.entries {
-            assert!(entry.link != Link::Previous || *number == before.next());
+            assert!(entry.link != EntryLink::Previous || *number == before.next());
             before = *number;
         }
-        let is_pending = self.entries.values().any(|e| e.progress != Progress::Closed);
+        let is_pending = self.entries.values().any(|entry| entry.progress != EntryProgress::Closed);
         // One receiver is the actuator.
-        let has_nodes = self.lanes.receivers().len() > 1;
+        let has_nodes = self.schedules.receivers().len() > 1;
         assert!(!is_pending || !has_nodes || self.next_wakeup().is_some());
-        assert!(self.unwritten.is_none());
+        assert!(self.pending_write.is_none());
     }
 }
 
-/// Whether the stop of an entry is not complete.
-fn is_open(progress: Progress) -> bool {
-    matches!(progress, Progress::Chained | Progress::Latched(_))
+fn is_stop_incomplete(progress: EntryProgress) -> bool {
+    matches!(progress, EntryProgress::Chained | EntryProgress::Latched(_))
 }
 
 fn record_of(envelope: &Envelope) -> Option<RedRecord> {

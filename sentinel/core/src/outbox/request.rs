@@ -1,8 +1,5 @@
 //! Requests for REDs, before the outbox signs them. This file decides when two requests can share one RED,
 //! and builds the requests that the outbox makes itself.
-//!
-//! A *verb* is one thing that a stop does, such as a rollback. Every stop has the verbs *freeze* and *fence*:
-//! it freezes its scope, and raises the autonomy epoch. A *verdict* here is the content of a RED.
 
 use redlatch_types::mandate::NegativeVerb;
 use redlatch_types::records::{RedRecord, RedScope, RedVerdict, Text};
@@ -15,7 +12,7 @@ pub struct RedRequest {
     pub verdict_id: Digest,
     /// The scope to stop.
     pub scope: RedScope,
-    /// Verbs in addition to freeze and fence.
+    /// What the stop does besides stopping the scope and raising the autonomy epoch, such as a rollback.
     pub verbs: Vec<NegativeVerb>,
     /// If a rollback is requested, the digest of the rollback plan that the intent contains.
     pub rollback_plan: Option<Digest>,
@@ -29,9 +26,9 @@ pub struct RedRequest {
     pub issued_at: u64,
 }
 
-/// Whether a RED on `standing` stops everything that a RED on `asked` would stop.
-pub fn stops(standing: &RedScope, asked: &RedScope) -> bool {
-    *standing == RedScope::Everything || standing == asked
+/// Whether a RED on `scope` stops everything that a RED on `asked` would stop.
+pub fn scope_covers(scope: &RedScope, asked: &RedScope) -> bool {
+    *scope == RedScope::Everything || scope == asked
 }
 
 pub(super) fn is_everything(verdict: &RedVerdict) -> bool {
@@ -48,20 +45,26 @@ pub(super) fn asks_for(verdict: &RedVerdict, source: Option<IntentDigest>, red: 
     scope_of(verdict).as_ref() == Some(&red.scope)
         && source == red.source
         && plan == red.rollback_plan
-        && red.verbs.iter().all(|v| verdict.negative_verbs.contains(&v.number()))
+        && red.verbs.iter().all(|verb| verdict.negative_verbs.contains(&verb.number()))
 }
 
-/// Merges requests with the same scope, source and plan. A merged request has the latest reason and
-/// all verbs. Returns the merged requests, and for each given request the index of the merged request that contains it.
-pub(super) fn coalesce(reds: Vec<RedRequest>) -> (Vec<RedRequest>, Vec<usize>) {
+pub(super) struct MergedRequests {
+    pub(super) requests: Vec<RedRequest>,
+    /// For each given request, the index of the merged request that contains it.
+    pub(super) indexes: Vec<usize>,
+}
+
+/// Merges requests with the same scope, source and plan. A merged request has the latest reason and all verbs.
+pub(super) fn coalesce(reds: Vec<RedRequest>) -> MergedRequests {
     let mut merged: Vec<RedRequest> = Vec::new();
     let mut indexes = Vec::new();
     for mut red in reds {
         if let RedScope::Intent(intent) = red.scope {
             red.source = Some(intent);
         }
-        let same =
-            |m: &RedRequest| (&m.scope, m.source, m.rollback_plan) == (&red.scope, red.source, red.rollback_plan);
+        let same = |other: &RedRequest| {
+            (&other.scope, other.source, other.rollback_plan) == (&red.scope, red.source, red.rollback_plan)
+        };
         let index = merged.iter().position(same);
         indexes.push(index.unwrap_or(merged.len()));
         match index.and_then(|index| merged.get_mut(index)) {
@@ -72,13 +75,13 @@ pub(super) fn coalesce(reds: Vec<RedRequest>) -> (Vec<RedRequest>, Vec<usize>) {
             None => merged.push(red),
         }
     }
-    (merged, indexes)
+    MergedRequests { requests: merged, indexes }
 }
 
 /// The record that the sentinel signs for a request.
 pub(super) fn verdict_record(red: &RedRequest) -> RedVerdict {
     let (scope_kind, scope_value) = red.scope.to_kind_and_value();
-    let mut negative_verbs: Vec<u64> = red.verbs.iter().map(|v| v.number()).collect();
+    let mut negative_verbs: Vec<u64> = red.verbs.iter().map(|verb| verb.number()).collect();
     negative_verbs.sort_unstable();
     negative_verbs.dedup();
     RedVerdict {
@@ -106,18 +109,18 @@ pub(super) fn widened(red: &RedRequest) -> RedRequest {
 }
 
 /// The request with which a damaged outbox stops everything. Its id needs no randomness, because the entry's number and
-/// root make it unique.
+/// hash make it unique.
 pub(super) fn lost_request() -> RedRequest {
     own_request("the outbox is shorter than others remember, or contains other REDs")
 }
 
-/// The request that stops everything if the counter, the outbox's head on other storage, cannot be read.
+/// The request that stops everything if the counter file cannot be read.
 pub(super) fn counter_unreadable_request() -> RedRequest {
     own_request("the counter of the outbox cannot be read, so REDs may be missing in the outbox")
 }
 
 /// The request that repeats a RED of a replaced sentinel. Without a readable entry its scope is everything.
-pub(super) fn inherited_request(number: OutboxEpoch, entry: Option<&RedRecord>) -> RedRequest {
+pub(super) fn former_red_request(number: OutboxEpoch, entry: Option<&RedRecord>) -> RedRequest {
     let origin = format!("repeats RED {number} of a replaced sentinel");
     let readable = entry.and_then(|entry| {
         let verdict = RedVerdict::from_canonical(&entry.red_verdict.0).ok()?;

@@ -1,10 +1,7 @@
 //! The outbox on disk: one state record, and one record per entry.
 //!
-//! An *entry* is one RED of the outbox's hash chain, and a *head* is the number and hash of an entry.
-//!
-//! All records of a change are written in one transaction ([`Write`]). The transaction first checks the *writer
-//! generation*, a number that grows whenever a process opens the outbox. So if a second process opens the same
-//! folder, the first process stops at its next write.
+//! All records of a change are written in one transaction ([`OutboxWrite`]), which first checks the stored generation.
+//! So if a second process opens the same folder, the first process stops at its next write.
 
 use std::collections::BTreeMap;
 
@@ -12,12 +9,12 @@ use minicbor::{Decode, Encode};
 use redlatch_types::records::RedScope;
 use redlatch_types::{Canonical, Envelope, GroundNumber, LatchNumber, NotCanonical, OutboxEpoch, SubjectId};
 
-use super::chain::{ChainFault, ChainReader, Head, Owner};
+use super::chain::{ChainFault, ChainOwner, ChainReader, OutboxPosition};
 use super::history::OutboxHistory;
 
 /// The progress of an entry, and of the stop that it asks for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
-pub enum Progress {
+pub enum EntryProgress {
     /// Signed and stored. The sentinel has no proof yet that the journal has latched it.
     #[n(1)]
     Chained,
@@ -32,15 +29,15 @@ pub enum Progress {
     Closed,
 }
 
-/// The head that an entry continues.
+/// What an entry continues.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
-pub enum Link {
+pub enum EntryLink {
     /// The previous entry in this store.
     #[n(1)]
     Previous,
-    /// A head that others remember and this store has lost.
+    /// A position that others remember and this store has lost.
     #[n(2)]
-    Remembered(#[n(0)] Head),
+    Remembered(#[n(0)] OutboxPosition),
 }
 
 /// One entry as stored.
@@ -52,10 +49,10 @@ pub struct StoredEntry {
     pub envelope: Envelope,
     /// Its progress.
     #[n(1)]
-    pub progress: Progress,
-    /// The head that it continues.
+    pub progress: EntryProgress,
+    /// What it continues.
     #[n(2)]
-    pub link: Link,
+    pub link: EntryLink,
 }
 
 /// A RED that is in force until a reset.
@@ -70,10 +67,10 @@ pub struct RedInForce {
     pub scope: RedScope,
     /// The journal's number for this stop, which a reset must name. `None` until the latch is proven.
     #[n(2)]
-    pub ground: Option<GroundNumber>,
+    pub stop_number: Option<GroundNumber>,
     /// Whether its stop is complete, and the journal holds the acknowledgement. The RED is in force even then.
     #[n(3)]
-    pub is_over: bool,
+    pub is_stop_complete: bool,
     /// The proposer of the intent that triggered it. `None` if no intent did.
     #[n(4)]
     pub proposer: Option<SubjectId>,
@@ -84,20 +81,20 @@ pub struct RedInForce {
 
 impl RedInForce {
     /// Whether this is the RED with that number, or repeats it.
-    pub fn is(&self, red: OutboxEpoch) -> bool {
+    pub fn is_or_repeats(&self, red: OutboxEpoch) -> bool {
         self.number == red || self.repeats.iter().flatten().any(|it| *it == red)
     }
 }
 
 /// Why the outbox is damaged. It stays damaged until the root replaces the sentinel's key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
-pub enum Damage {
+pub enum OutboxDamage {
     /// Another party remembers a longer chain.
     #[n(1)]
-    RolledBack(#[n(0)] Head),
+    RolledBack(#[n(0)] OutboxPosition),
     /// Another party remembers a different chain.
     #[n(2)]
-    Forked(#[n(0)] Head),
+    Forked(#[n(0)] OutboxPosition),
     /// The records were missing or unreadable.
     #[n(3)]
     Lost,
@@ -110,43 +107,43 @@ pub struct OutboxState {
     /// Grows with every process that opens the outbox.
     #[n(0)]
     pub generation: u64,
-    /// The head before the first stored entry. All entries up to it are closed.
+    /// The position before the first stored entry. All entries up to it are closed.
     #[n(1)]
-    pub base: Head,
-    /// The head after the last stored entry.
+    pub last_deleted: OutboxPosition,
+    /// The position of the last stored entry.
     #[n(2)]
-    pub head: Head,
+    pub last_red: OutboxPosition,
     /// The highest number that another party is known to remember.
     #[n(3)]
-    pub protected: OutboxEpoch,
+    pub highest_remembered: OutboxEpoch,
     /// The damage, if there is any.
     #[n(4)]
-    pub damage: Option<Damage>,
+    pub damage: Option<OutboxDamage>,
     /// REDs in force.
     #[n(5)]
-    pub standing: Vec<RedInForce>,
+    pub reds_in_force: Vec<RedInForce>,
     /// The history of the journal that the outbox has entered. `None` before the first recovery.
     #[n(6)]
-    pub entered: Option<OutboxHistory>,
+    pub history: Option<OutboxHistory>,
 }
 
-/// What a [`Write`] does with entries that it does not name.
+/// What an [`OutboxWrite`] does with entries that it does not name.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Keep {
+pub enum OtherEntries {
     /// Keeps them.
-    Rest,
+    Keep,
     /// Deletes them first.
-    Nothing,
+    Delete,
 }
 
 /// One synced transaction. If the generation in the store is not the expected one, the caller must
 /// refuse the write and end the process.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Write {
+pub struct OutboxWrite {
     /// The expected generation in the store. `None` means that there must be no state record.
     pub expected_generation: Option<u64>,
     /// What happens to the entries that are not named here.
-    pub keep: Keep,
+    pub other_entries: OtherEntries,
     /// The new state record.
     pub state: OutboxState,
     /// Entries to store.
@@ -157,7 +154,7 @@ pub struct Write {
 
 /// The records on disk: the bytes of the state record, and those of the entries in ascending order.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Found {
+pub struct OutboxRecords {
     /// The state record.
     pub state: Option<Vec<u8>>,
     /// The entries.
@@ -167,7 +164,7 @@ pub struct Found {
 /// Why the stored outbox cannot be used. The sentinel must not treat it as empty. See
 /// [`super::Outbox::after_loss`].
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum Corrupt {
+pub enum CorruptOutbox {
     /// The state record is missing.
     #[error("the outbox record is missing from the store")]
     Missing,
@@ -179,40 +176,45 @@ pub enum Corrupt {
     Chain(#[from] ChainFault),
 }
 
-/// Decodes the records and checks the chain from base to head. Returns the state record and the entries.
+pub(super) struct DecodedOutbox {
+    pub(super) state: OutboxState,
+    pub(super) entries: BTreeMap<OutboxEpoch, StoredEntry>,
+}
+
+/// Decodes the records, and checks that the entries form a complete chain.
 ///
 /// `may_be_unsigned` is set if the key is in a hardware token. An entry that is not latched yet may then lack
 /// its signature, because the token may have failed.
-pub(super) fn read(
-    owner: Owner,
-    found: &Found,
+pub(super) fn decode(
+    owner: ChainOwner,
+    records: &OutboxRecords,
     may_be_unsigned: bool,
-) -> Result<(OutboxState, BTreeMap<OutboxEpoch, StoredEntry>), Corrupt> {
-    let state = found.state.as_ref().ok_or(Corrupt::Missing)?;
+) -> Result<DecodedOutbox, CorruptOutbox> {
+    let state = records.state.as_ref().ok_or(CorruptOutbox::Missing)?;
     let state = OutboxState::from_canonical(state)?;
-    let mut reader = ChainReader::new(owner, state.base);
+    let mut reader = ChainReader::new(owner, state.last_deleted);
     let mut entries = BTreeMap::new();
-    for bytes in &found.entries {
+    for bytes in &records.entries {
         let entry = StoredEntry::from_canonical(bytes)?;
-        // In a damaged outbox, an entry may continue a head that another party remembers. Any other gap in the
+        // In a damaged outbox, an entry may continue a position that another party remembers. Any other gap in the
         // chain is corruption.
-        if let Link::Remembered(head) = entry.link
+        if let EntryLink::Remembered(remembered) = entry.link
             && state.damage.is_some()
         {
-            reader.head = head;
+            reader.position = remembered;
         }
-        if may_be_unsigned && entry.progress == Progress::Chained && entry.envelope.lacks_signature() {
+        if may_be_unsigned && entry.progress == EntryProgress::Chained && entry.envelope.lacks_signature() {
             reader.next_unsigned(&entry.envelope)?;
         } else {
             reader.next(&entry.envelope)?;
         }
-        entries.insert(reader.head.number, entry);
+        entries.insert(reader.position.number, entry);
     }
-    if reader.head.number < state.head.number {
-        return Err(ChainFault::Shorter { end: reader.head, anchor: state.head }.into());
+    if reader.position.number < state.last_red.number {
+        return Err(ChainFault::Shorter { end: reader.position, remembered: state.last_red }.into());
     }
-    if reader.head != state.head {
-        return Err(ChainFault::Forked { anchor: state.head }.into());
+    if reader.position != state.last_red {
+        return Err(ChainFault::Forked { remembered: state.last_red }.into());
     }
-    Ok((state, entries))
+    Ok(DecodedOutbox { state, entries })
 }

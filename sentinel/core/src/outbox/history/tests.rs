@@ -6,8 +6,8 @@ use redlatch_types::records::{JournalHead, JournalRecovery};
 use redlatch_types::{GroundNumber, NodeId, OrganismId, OutboxEpoch, Scope, SigningKey};
 
 use super::*;
-use crate::Health;
-use crate::outbox::{OtherMemories, Writer};
+use crate::OutboxHealth;
+use crate::outbox::{OtherParties, OutboxWriter};
 
 /// Position of the act that begins the new history.
 const ACT: u64 = 10;
@@ -17,11 +17,11 @@ fn sentinel() -> SigningKey {
 }
 
 fn outbox() -> Outbox {
-    let writer = Writer {
+    let writer = OutboxWriter {
         scope: Scope { organism_id: OrganismId(Digest::ZERO), organism_epoch: 1 },
         key: sentinel(),
         nodes: vec![NodeId(1)],
-        others: OtherMemories::default(),
+        others: OtherParties::default(),
     };
     Outbox::first(writer, &mut Vec::new())
 }
@@ -48,17 +48,17 @@ fn raise(outbox: &mut Outbox, name: &str) {
 /// Completes the stops of all REDs. The outbox then deletes its entries.
 fn close_all(outbox: &mut Outbox) {
     for entry in outbox.entries.values_mut() {
-        entry.progress = Progress::Closed;
+        entry.progress = EntryProgress::Closed;
     }
-    for red in &mut outbox.state.standing {
-        (red.is_over, red.ground) = (true, Some(GroundNumber(red.number.0)));
+    for red in &mut outbox.state.reds_in_force {
+        (red.is_stop_complete, red.stop_number) = (true, Some(GroundNumber(red.number.0)));
     }
     outbox.prune();
     outbox.write_and_deliver(0, &mut Vec::new());
 }
 
 /// Enters history 1. `known` is the last RED that its act names.
-fn enter(outbox: &mut Outbox, known: Head) {
+fn enter(outbox: &mut Outbox, known: OutboxPosition) {
     let kept = JournalHead { size: ACT, root: Digest::ZERO };
     let start = HistoryStart {
         recovery: JournalRecovery {
@@ -67,7 +67,7 @@ fn enter(outbox: &mut Outbox, known: Head) {
             last_seen: kept,
             last_number: 1_000,
             outbox_epoch: known.number,
-            outbox_root: known.root,
+            outbox_root: known.hash,
             root_acts: 0,
             earlier_acts: Vec::new(),
             subjects: Vec::new(),
@@ -83,7 +83,7 @@ fn enter(outbox: &mut Outbox, known: Head) {
 /// Number and scope of each RED that waits for its latch.
 fn unlatched(outbox: &Outbox) -> Vec<(u64, RedScope)> {
     let entries = outbox.entries.iter();
-    let unlatched = entries.filter(|(_, entry)| entry.progress == Progress::Chained);
+    let unlatched = entries.filter(|(_, entry)| entry.progress == EntryProgress::Chained);
     let with_scope = unlatched.filter_map(|(number, _)| {
         let verdict = outbox.verdicts.get(number)?;
         let scope = RedScope::from_kind_and_value(verdict.scope_kind, &verdict.scope_value)?;
@@ -99,51 +99,51 @@ fn signs_every_red_in_force_again() {
     raise(&mut outbox, "b");
     close_all(&mut outbox);
     raise(&mut outbox, "c");
-    let known = outbox.head();
+    let known = outbox.last_red();
     enter(&mut outbox, known);
     let expected = [(4, subject("a")), (5, subject("b")), (6, subject("c"))];
     assert_eq!(unlatched(&outbox), expected);
-    assert_ne!(outbox.health(), Health::Damaged);
+    assert_ne!(outbox.health(), OutboxHealth::Damaged);
     // A RED whose stop was not complete keeps its verbs.
     let verbs = |number: u64| outbox.verdicts[&OutboxEpoch(number)].negative_verbs.clone();
     assert!(verbs(4).is_empty());
     assert_eq!(verbs(6), [NegativeVerb::Revoke.number()]);
-    // An old ground does not end them, and their causes still find them.
-    let standing = &outbox.state.standing;
-    assert!(standing.iter().all(|it| it.ground.is_none() && !it.is_over));
-    assert!(standing[0].is(OutboxEpoch(1)) && standing[0].is(OutboxEpoch(4)));
-    let head = outbox.head();
+    // An old stop number does not end them, and their causes still find them.
+    let reds_in_force = &outbox.state.reds_in_force;
+    assert!(reds_in_force.iter().all(|it| it.stop_number.is_none() && !it.is_stop_complete));
+    assert!(reds_in_force[0].is_or_repeats(OutboxEpoch(1)) && reds_in_force[0].is_or_repeats(OutboxEpoch(4)));
+    let last_red = outbox.last_red();
     enter(&mut outbox, known);
-    assert_eq!(outbox.head(), head, "a history is entered once");
+    assert_eq!(outbox.last_red(), last_red, "a history is entered once");
 }
 
 #[test]
 fn reds_after_the_known_head_are_delivered_again() {
     let mut outbox = outbox();
     raise(&mut outbox, "a");
-    let known = outbox.head();
+    let known = outbox.last_red();
     raise(&mut outbox, "b");
     enter(&mut outbox, known);
     let expected = [(2, subject("b")), (3, subject("a"))];
     assert_eq!(unlatched(&outbox), expected);
-    assert_ne!(outbox.health(), Health::Damaged);
+    assert_ne!(outbox.health(), OutboxHealth::Damaged);
 }
 
 #[test]
 fn an_outbox_that_lacks_reds_stops_everything() {
     let mut rolled_back = outbox();
     raise(&mut rolled_back, "a");
-    let known = Head { number: OutboxEpoch(5), root: Digest::of(b"later") };
+    let known = OutboxPosition { number: OutboxEpoch(5), hash: Digest::of(b"later") };
     enter(&mut rolled_back, known);
-    assert_eq!(rolled_back.health(), Health::Damaged);
+    assert_eq!(rolled_back.health(), OutboxHealth::Damaged);
     let expected = [(6, subject("a")), (7, RedScope::Everything)];
     assert_eq!(unlatched(&rolled_back), expected);
     // The journal knows none of its REDs, and the outbox has deleted them.
     let mut without_entries = outbox();
     raise(&mut without_entries, "a");
     close_all(&mut without_entries);
-    enter(&mut without_entries, Head::ZERO);
-    assert_eq!(without_entries.health(), Health::Damaged);
+    enter(&mut without_entries, OutboxPosition::ZERO);
+    assert_eq!(without_entries.health(), OutboxHealth::Damaged);
     let expected = [(2, subject("a")), (3, RedScope::Everything)];
     assert_eq!(unlatched(&without_entries), expected);
 }
@@ -152,7 +152,7 @@ fn an_outbox_that_lacks_reds_stops_everything() {
 fn leaves_before_the_new_history_end_no_red() {
     let mut outbox = outbox();
     assert!(!outbox.is_before_history(0));
-    enter(&mut outbox, Head::ZERO);
+    enter(&mut outbox, OutboxPosition::ZERO);
     assert!(outbox.is_before_history(ACT - 1));
     assert!(!outbox.is_before_history(ACT));
 }
@@ -160,7 +160,7 @@ fn leaves_before_the_new_history_end_no_red() {
 #[test]
 fn a_red_of_a_replaced_sentinel_stops_everything_if_its_scope_is_lost() {
     let mut outbox = outbox();
-    outbox.inherit(OutboxEpoch(5), None, 0, &mut Vec::new());
+    outbox.repeat_former_red(OutboxEpoch(5), None, 0, &mut Vec::new());
     assert_eq!(unlatched(&outbox), [(1, RedScope::Everything)]);
 }
 
