@@ -29,13 +29,13 @@ use redlatch_base::failpoint;
 use redlatch_base::key_value::Store;
 use redlatch_base::world::{self, Monotonic};
 use redlatch_cedar::Policies;
-use redlatch_link::follow::Trust;
+use redlatch_link::follow::FollowerTrust;
 use redlatch_service::alarm::MustExit;
 use redlatch_service::logs::INTENT_ID;
 use redlatch_service::stored_state::StoredState;
-use redlatch_types::event::{ChainPlace, Event};
+use redlatch_types::event::{RedArrival, Event};
 use redlatch_types::policy::Policy;
-use redlatch_types::proven::{NotProven, ProvenEvent};
+use redlatch_types::proven::{EventWithProof, NotProven, ProvenEvent};
 use redlatch_types::receipt::{Receipt, ReceiptError};
 use redlatch_types::records::{RaiseOrder, RedScope, RedVerdict, SentinelVerdict, Verdict};
 use redlatch_types::sign::CannotSign;
@@ -169,7 +169,7 @@ pub(crate) struct SentinelState {
     /// The highest proven state time.
     pub(crate) state_time: u64,
     /// The roster, constitution and epochs in force, and the policy that receipts must meet.
-    pub(crate) trust: Trust,
+    pub(crate) trust: FollowerTrust,
     /// The alarms about contradicting tree heads that the sentinel has answered with a RED.
     pub(crate) alarms: ForkAlarms,
     /// The test pulses, which show whether a RED would get through.
@@ -258,7 +258,7 @@ impl<S: Store> SentinelContext<S> {
     }
 
     /// The roster, constitution and epochs in force, and the policy that receipts must meet.
-    pub(crate) async fn trust(&self) -> Result<Trust, MustExit> {
+    pub(crate) async fn trust(&self) -> Result<FollowerTrust, MustExit> {
         let guard = self.state.lock().await?;
         Ok(guard.trust.clone())
     }
@@ -280,7 +280,7 @@ impl<S: Store> SentinelContext<S> {
         let ids = VerdictIds { verdict_id: state.random_digest(), nonce: state.random_digest() };
         let now = self.now();
         let mut other_findings = match freeze.event.event() {
-            Event::Frozen(_, _, intent, _) => state.missing_readings(intent, now),
+            Event::Frozen { intent, .. } => state.missing_readings(intent, now),
             _ => Vec::new(),
         };
         other_findings.extend(policy_finding);
@@ -303,7 +303,7 @@ impl<S: Store> SentinelContext<S> {
         if monitoring::is_reset(freeze.event.event()) && verdict(&answer) == Some(Verdict::Green) {
             state.reset_green_at = now;
         }
-        if let Event::Frozen(intent, ..) = freeze.event.event() {
+        if let Event::Frozen { digest: intent, .. } = freeze.event.event() {
             for finding in &findings {
                 let rule = &finding.rule;
                 let outcome = finding.outcome;
@@ -318,7 +318,7 @@ impl<S: Store> SentinelContext<S> {
     /// What the Cedar policies say about a frozen intent. `None` if no policies are configured.
     async fn policy_finding(&self, event: &Event) -> Option<RuleFinding> {
         let policies = Arc::clone(self.policies.as_ref()?);
-        let Event::Frozen(digest, frozen_at, intent, _) = event else {
+        let Event::Frozen { digest, frozen_at, intent, .. } = event else {
             return None;
         };
         let digest = *digest;
@@ -465,15 +465,15 @@ impl<S: Store> SentinelContext<S> {
             state.proven_leaves = state.proven_leaves.max(leaves);
         }
         match event.event() {
-            Event::Authorized(_) => return self.handle_decisions(&[event]).await,
-            Event::SubjectChanged(_) => return self.handle_subject_changed(event).await,
-            Event::StopPathProven(..) => return self.handle_pulse_proven(event).await,
+            Event::Authorized { .. } => return self.handle_decisions(&[event]).await,
+            Event::SubjectChanged { .. } => return self.handle_subject_changed(event).await,
+            Event::StopPathProven { .. } => return self.handle_pulse_proven(event).await,
             // The journal has this RED of a former sentinel, so this sentinel need not raise it again.
-            Event::RedLatched(receipt, _, _, red) if red.key != self.key.public_key() => {
+            Event::RedLatched { receipt, envelope: red, .. } if red.key != self.key.public_key() => {
                 self.skip_former_red(receipt.sentinel_outbox_root_digest, event.index()).await?;
             }
-            Event::RedLatched(..) => failpoint::reach("sentinel.latched"),
-            Event::SafetyTerminal(..) => failpoint::reach("sentinel.terminal"),
+            Event::RedLatched { .. } => failpoint::reach("sentinel.latched"),
+            Event::SafetyTerminal { .. } => failpoint::reach("sentinel.terminal"),
             _ => {}
         }
         let update = self.update(|state, now, out| {
@@ -484,7 +484,7 @@ impl<S: Store> SentinelContext<S> {
         });
         update.await?;
         match event.event() {
-            Event::GroundsReset(_) => self.handle_reset().await,
+            Event::StopsReset { .. } => self.handle_reset().await,
             _ => Ok(()),
         }
     }
@@ -537,7 +537,7 @@ impl<S: Store> SentinelContext<S> {
     /// Switches to a new trust, and sends REDs to the nodes of its roster from now on. Returns `true` if an act of the
     /// root has raised the organism's epoch. The process must then restart before it signs anything. An act that only
     /// adds builds or repositories does not raise the epoch.
-    pub(crate) async fn set_trust(self: &Arc<Self>, trust: &Trust) -> Result<bool, MustExit> {
+    pub(crate) async fn set_trust(self: &Arc<Self>, trust: &FollowerTrust) -> Result<bool, MustExit> {
         let roster = &trust.in_force().roster;
         self.delivery_clients.set_roster(roster);
         let nodes: Vec<NodeId> = roster.nodes.iter().map(|it| it.node_id).collect();
@@ -579,7 +579,7 @@ impl<S: Store> SentinelContext<S> {
             let mut guard = self.state.lock().await?;
             let state = &mut *guard;
             state.read_state.next = next;
-            (state.read_state, must_save.then(|| state.trust.kept().clone()))
+            (state.read_state, must_save.then(|| state.trust.stored().clone()))
         };
         if let Some(trust) = trust {
             let store = self.store.clone();
@@ -635,8 +635,8 @@ fn update_read_state(read_state: &mut SentinelReadState, event: &ProvenEvent, ow
         }
     };
     match event.event() {
-        Event::RedLatched(receipt, chain_place, _, envelope) => {
-            if *chain_place == ChainPlace::Next && envelope.key == own_key {
+        Event::RedLatched { receipt, arrival: chain_place, envelope, .. } => {
+            if *chain_place == RedArrival::Next && envelope.key == own_key {
                 let hash = receipt.sentinel_outbox_root_digest;
                 advance(receipt.sentinel_outbox_epoch, hash);
             }
@@ -646,8 +646,8 @@ fn update_read_state(read_state: &mut SentinelReadState, event: &ProvenEvent, ow
                 return true;
             }
         }
-        Event::RedChained(number, hash) => advance(*number, *hash),
-        Event::RootActed(act, ..) if in_chain => {
+        Event::RedChained { outbox_epoch: number, outbox_root: hash } => advance(*number, *hash),
+        Event::RootActed { act, .. } if in_chain => {
             let recovery = act.recovery.as_ref();
             if recovery.is_some() || act.replaces_sentinel() {
                 read_state.last_latched_red = recovery.map_or(OutboxPosition::ZERO, OutboxPosition::named_by);
@@ -690,9 +690,9 @@ fn red_request(order: &RaiseOrder, officer: &SubjectId, issued_at: u64) -> RedRe
 /// Checks the receipt of a freeze.
 fn verify_freeze(text: &str, policy: &Policy) -> Result<ProvenFreeze, NotProven> {
     let receipt = Receipt::parse(text.as_bytes()).map_err(ReceiptError::from)?;
-    let (event, verified) = ProvenEvent::with_proof(&receipt, policy)?;
+    let EventWithProof { event, verified } = ProvenEvent::with_proof(&receipt, policy)?;
     let frozen_at = match event.event() {
-        Event::Frozen(_, frozen_at, ..) => *frozen_at,
+        Event::Frozen { frozen_at, .. } => *frozen_at,
         // The judge refuses an event that is not a freeze.
         _ => 0,
     };

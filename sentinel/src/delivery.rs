@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use redlatch_base::Ignore;
 use redlatch_base::key_value::Store;
-use redlatch_base::transport::{self, Dialer, Failed, Link, NotTrusted, Service, TransportError};
+use redlatch_base::transport::{self, Dialer, TransportFailure, Link, NotTrusted, ListenerKind, TransportError};
 use redlatch_base::{PeerIdentity, Role, client_type, failpoint, world};
 use redlatch_proto::v1;
 use redlatch_proto::v1::authority_client::AuthorityClient;
@@ -159,7 +159,7 @@ fn clients(
     addresses: &BTreeMap<String, String>,
 ) -> Result<BTreeMap<NodeId, NamedNodeClient>, TransportError> {
     dialer.directory().learn_roster(roster);
-    let addresses = dialer.directory().addresses(Service::Node, addresses);
+    let addresses = dialer.directory().addresses(ListenerKind::Node, addresses);
     let mut clients = BTreeMap::new();
     for node in &roster.nodes {
         if let Some(address) = addresses.get(node.name.as_str()) {
@@ -180,9 +180,9 @@ fn read_answer<T>(
         Ok(Ok(answer)) => Ok(answer.into_inner()),
         Ok(Err(status)) => {
             tracing::debug!(what, status = transport::status_text(&status), "not delivered");
-            match transport::failed(&status) {
-                Failed::NotTrusted(reason) => Err(DeliveryError::NotTrusted(reason)),
-                Failed::NeverConnected | Failed::CutOff => Err(DeliveryError::Failed),
+            match transport::classify_failure(&status) {
+                TransportFailure::NotTrusted(reason) => Err(DeliveryError::NotTrusted(reason)),
+                TransportFailure::NeverConnected | TransportFailure::CutOff => Err(DeliveryError::Failed),
             }
         }
         Err(late) => {

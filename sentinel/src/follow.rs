@@ -15,7 +15,7 @@ use redlatch_base::Ignore;
 use redlatch_base::key_value::Store;
 use redlatch_base::routine::Routine;
 use redlatch_base::world::{self, Monotonic};
-use redlatch_link::follow::{Batch, FollowedEvent, Follower, ProvenLatches, SyncState, Wanted};
+use redlatch_link::follow::{EventBatch, FollowedEvent, Follower, ProvenLatches, SyncState, EventInterest};
 use redlatch_link::nodes::Nodes;
 use redlatch_proto::v1::PartyReport;
 use redlatch_service::alarm::MustExit;
@@ -140,18 +140,18 @@ pub(crate) async fn repeat_deliveries<S: Store>(context: Arc<SentinelContext<S>>
 }
 
 /// The events that the sentinel needs, always with their proof.
-fn wanted(event: &Event) -> Wanted {
+fn wanted(event: &Event) -> EventInterest {
     match event {
-        Event::RedLatched(..)
-        | Event::RedChained(..)
-        | Event::SafetyTerminal(..)
-        | Event::OutboxAcknowledged(..)
-        | Event::GroundsReset(..)
-        | Event::SubjectChanged(..)
-        | Event::RootActed(..)
-        | Event::StopPathProven(..)
-        | Event::Authorized(..) => Wanted::Proof,
-        _ => Wanted::No,
+        Event::RedLatched { .. }
+        | Event::RedChained { .. }
+        | Event::SafetyTerminal { .. }
+        | Event::OutboxAcknowledged { .. }
+        | Event::StopsReset { .. }
+        | Event::SubjectChanged { .. }
+        | Event::RootActed { .. }
+        | Event::StopPathProven { .. }
+        | Event::Authorized { .. } => EventInterest::Proof,
+        _ => EventInterest::No,
     }
 }
 
@@ -196,7 +196,7 @@ pub(crate) async fn read_journal<S: Store>(
         }
         let mut is_busy = context.waits_for_journal().await;
         let read =
-            if is_busy || is_notified { follower.read_on(wanted).await } else { follower.read_on_change(wanted).await };
+            if is_busy || is_notified { follower.read_batch(wanted).await } else { follower.read_batch_if_changed(wanted).await };
         match read {
             Ok(batch) => {
                 following.succeeded();
@@ -231,8 +231,8 @@ pub(crate) async fn read_journal<S: Store>(
 }
 
 /// The proven events of a batch.
-fn proven_events(batch: &Batch) -> Vec<&ProvenEvent> {
-    let proven = batch.news.iter().filter_map(|(_, followed)| match followed {
+fn proven_events(batch: &EventBatch) -> Vec<&ProvenEvent> {
+    let proven = batch.events.iter().filter_map(|(_, followed)| match followed {
         FollowedEvent::Proven(event) => Some(&**event),
         FollowedEvent::Unproven(_) => None,
     });
@@ -242,7 +242,7 @@ fn proven_events(batch: &Batch) -> Vec<&ProvenEvent> {
 /// Splits the events into groups, and keeps their order. Consecutive decisions form one group, so that they can
 /// share a disk sync. Every other event is a group of its own.
 fn grouped_events<'a, 'b>(events: &'a [&'b ProvenEvent]) -> Vec<&'a [&'b ProvenEvent]> {
-    let is_decision = |proven: &ProvenEvent| matches!(proven.event(), Event::Authorized(_));
+    let is_decision = |proven: &ProvenEvent| matches!(proven.event(), Event::Authorized { .. });
     let groups = events.chunk_by(|earlier, later| is_decision(earlier) && is_decision(later));
     groups.collect()
 }
@@ -251,7 +251,7 @@ fn grouped_events<'a, 'b>(events: &'a [&'b ProvenEvent]) -> Vec<&'a [&'b ProvenE
 /// if the journal has begun a new history, or if an act of the root has raised the organism epoch.
 async fn apply_batch<S: Store>(
     context: &Arc<SentinelContext<S>>,
-    batch: &Batch,
+    batch: &EventBatch,
     saved_position: &mut u64,
 ) -> Result<(), MustExit> {
     if let Some(trust) = &batch.trust
@@ -273,7 +273,7 @@ async fn apply_batch<S: Store>(
         None => false,
     };
     let must_save =
-        batch.trust.is_some() || !batch.news.is_empty() || batch.is_outside(*saved_position, LEAVES_PER_SAVE);
+        batch.trust.is_some() || !batch.events.is_empty() || batch.is_outside(*saved_position, LEAVES_PER_SAVE);
     context.advance_read_position(batch.next, must_save).await?;
     if must_save {
         *saved_position = batch.next;

@@ -12,7 +12,7 @@
 
 use redlatch_base::key_value::Store;
 use redlatch_base::world;
-use redlatch_link::follow::Trust;
+use redlatch_link::follow::FollowerTrust;
 use redlatch_service::alarm::MustExit;
 use redlatch_types::LatchNumber;
 use redlatch_watch::outbox::OutboxPosition;
@@ -32,7 +32,7 @@ const LOST_CHANGE: u64 = 1;
 pub(crate) async fn read_state_at_start<S: Store>(
     store: &S,
     stored: &mut SentinelStoreContents,
-    trust: &Trust,
+    trust: &FollowerTrust,
 ) -> Result<SentinelReadState, StoredDataError> {
     let read_state = stored.read_state.unwrap_or(NOTHING_READ);
     let Some(start) = trust.history_start() else {
@@ -75,7 +75,7 @@ pub(crate) async fn read_state_at_start<S: Store>(
 impl<S: Store> SentinelContext<S> {
     /// Stores the trust if the journal has begun a later history. Returns whether it has. The
     /// process must then end before it signs anything.
-    pub(crate) async fn leave_history(&self, trust: &Trust) -> Result<bool, MustExit> {
+    pub(crate) async fn leave_history(&self, trust: &FollowerTrust) -> Result<bool, MustExit> {
         let read_state = {
             let state = self.state.lock().await?;
             if trust.history() <= state.trust.history() {
@@ -84,7 +84,7 @@ impl<S: Store> SentinelContext<S> {
             state.read_state
         };
         let store = self.store.clone();
-        let trust = trust.kept().clone();
+        let trust = trust.stored().clone();
         let write = move || store::save_read_state(&store, &read_state, Some(&trust));
         driver::exit_on_store_error(self, world::blocking(write).await)?;
         Ok(true)

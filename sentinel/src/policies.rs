@@ -5,7 +5,7 @@ use std::path::Path;
 
 use redlatch_base::setup::SetupFailure;
 use redlatch_base::{setup, text};
-use redlatch_cedar::{Policies, Question};
+use redlatch_cedar::{Policies, PolicyQuestion};
 use redlatch_types::records::{Intent, Text};
 use redlatch_types::{IntentDigest, Name};
 use redlatch_watch::rules::{RuleFinding, RuleOutcome};
@@ -45,7 +45,7 @@ pub(crate) fn judge(policies: &Policies, digest: IntentDigest, intent: &Intent, 
 }
 
 fn judge_action(policies: &Policies, digest: IntentDigest, intent: &Intent, frozen_at: u64) -> RuleFinding {
-    let answer = policies.ask(Question { digest, intent, frozen_at, known: Vec::new() });
+    let answer = policies.ask(PolicyQuestion { digest, intent, frozen_at, known: Vec::new() });
     let (outcome, text) = match answer {
         Err(why) => (RuleOutcome::CannotJudge, why),
         Ok(answer) => match answer.failures.first() {

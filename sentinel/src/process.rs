@@ -21,7 +21,7 @@ use redlatch_base::transport::{Credentials, Dialer, Listener, Routes};
 use redlatch_base::world::Monotonic;
 use redlatch_base::{Role, setup, world};
 use redlatch_cedar::Policies;
-use redlatch_link::follow::{FOLLOWING, Follower, Trust, catch_up_and_check};
+use redlatch_link::follow::{FOLLOWING, Follower, FollowerTrust, catch_up_and_check};
 use redlatch_service::diagnostics::{Condition, Readiness, Registry};
 use redlatch_service::pins::{ExpectedParty, PartyService, monitor_party};
 use redlatch_service::running::RunningService;
@@ -221,7 +221,7 @@ pub(crate) fn own_genesis(
 /// What a sentinel starts with.
 struct StartState {
     stored: SentinelStoreContents,
-    trust: Trust,
+    trust: FollowerTrust,
 }
 
 /// Reads the store and finds the roster that names this sentinel. Refuses a store that a different
@@ -240,7 +240,7 @@ async fn load_start_state<S: Store>(
     if !stored.is_new && owner != own_key {
         return Err(StartFailure::OtherSentinelsStore);
     }
-    let trust = Trust::resume(parts.policy.clone(), genesis, stored.trust.clone())
+    let trust = FollowerTrust::resume(parts.policy.clone(), genesis, stored.trust.clone())
         .map_err(|error| StartFailure::setting("policy", error.to_string()))?;
     let next = trust.in_force().next;
     let mut follower = Follower::new(dialer, &parts.nodes, trust, next)?;
@@ -264,7 +264,7 @@ async fn load_start_state<S: Store>(
     }
     let pinned = &trust.in_force().roster.sentinel;
     reported_pins.check(pinned, kind)?;
-    let new_trust = asks_nodes.then(|| trust.kept().clone());
+    let new_trust = asks_nodes.then(|| trust.stored().clone());
     let store = parts.store.clone();
     world::blocking(move || store::save_owner(&store, &own_key, new_trust.as_ref())).await?;
     // From here on, an admitted gate, runner or brain is accepted only with the key of its admission.
@@ -358,7 +358,7 @@ fn open_outbox(
     stored: &SentinelStoreContents,
     key: &SigningKey,
     others: OtherParties,
-    trust: &Trust,
+    trust: &FollowerTrust,
     effects: &mut Vec<OutboxEffect>,
 ) -> Outbox {
     let nodes = trust.in_force().roster.nodes.iter();

@@ -91,9 +91,8 @@ impl Service for Sentinel {
         // In a new production organism, the sentinel sends the nodes its agreement to the founding bundle. Each such
         // message also states whether the sentinel's store is still empty.
         let shared_store = store.clone();
-        let genesis = (config.genesis.as_path(), &files.genesis);
         let is_empty = move || knows_no_journal(&shared_store);
-        founding::agree(genesis, dialer, &config.nodes, files.key.clone(), is_empty)?;
+        founding::agree(&config.genesis, &files.genesis, dialer, &config.nodes, files.key.clone(), is_empty)?;
         let name = files.credentials.identity().short();
         let process = SentinelProcess::start(SentinelParts {
             store,

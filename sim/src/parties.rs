@@ -27,7 +27,7 @@ use redlatch_proto::v1::sentinel_client::SentinelClient;
 use redlatch_sentinel::rules::{RulesConfig, rules};
 use redlatch_sentinel::signals::{SignalConfig, signals};
 use redlatch_sentinel::{SentinelParts, SentinelProcess};
-use redlatch_service::diagnostics::{Readiness, Registry, State};
+use redlatch_service::diagnostics::{Readiness, Registry, ConditionReport};
 use redlatch_service::passphrase::Passphrase;
 use redlatch_service::store::{SimDisk, SimStore, SyncFailure};
 use redlatch_types::pins::ReportedPins;
@@ -365,7 +365,7 @@ impl Parties {
 
 /// The unmet readiness conditions of a running process, in words.
 fn describe_readiness(readiness: &Readiness) -> String {
-    let unmet = |it: State| Some(format!("{} ({})", it.name, it.unmet?));
+    let unmet = |it: ConditionReport| Some(format!("{} ({})", it.name, it.unmet?));
     let waits: Vec<String> = readiness.states().into_iter().filter_map(unmet).collect();
     if waits.is_empty() { "is ready".to_owned() } else { format!("waits for {}", waits.join(", ")) }
 }
@@ -486,7 +486,7 @@ impl PartyHost {
             genesis: organism.sealed.clone(),
             policy: organism.policy(),
             key: self.server().key(organism),
-            runs_as: runs_as(&organism.genesis.roster.sentinel),
+            reported_pins: runs_as(&organism.genesis.roster.sentinel),
             rules: rules(&config).map_err(describe_error)?,
             policies: None,
             signals: signals(&[demotion]).map_err(describe_error)?,
@@ -513,7 +513,7 @@ impl PartyHost {
             genesis: organism.sealed.clone(),
             policy: organism.policy(),
             key: self.server().key(organism),
-            runs_as: runs_as(&organism.genesis.roster.actuator),
+            reported_pins: runs_as(&organism.genesis.roster.actuator),
             credentials: credentials(organism, Role::Actuator, ACTUATOR),
             red_line: socket(RED_LINE),
             hold_line: socket(HOLD_LINE),

@@ -8,7 +8,7 @@ use futures::future::BoxFuture;
 use redlatch_base::exit::Failure;
 use redlatch_base::transport::Credentials;
 use redlatch_service::diagnostics::{Condition, Diagnostics};
-use redlatch_service::shell::{Service, Settings};
+use redlatch_service::shell::{Service, ShellSettings};
 use redlatch_types::Name;
 use redlatch_verifier::evaluate::{Case, Evaluator, NoReport, Panel, Report};
 use redlatch_verifier::shell::Verifier;
@@ -24,7 +24,7 @@ impl Service for Voter {
     type Files = <Verifier as Service>::Files;
     type Process = <Verifier as Service>::Process;
 
-    fn settings(config: &Self::Config) -> Settings<'_> {
+    fn settings(config: &Self::Config) -> ShellSettings<'_> {
         Verifier::settings(config)
     }
 

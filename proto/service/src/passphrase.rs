@@ -71,7 +71,7 @@ impl Passphrase {
     /// Reads a credential by name. Does not check the file's mode, because the service manager restricts access with an
     /// access control list, which the mode does not show.
     pub fn of_credential(name: &str) -> Result<Passphrase, PassphraseError> {
-        Passphrase::of_credential_in(file::credentials().as_deref(), name)
+        Passphrase::of_credential_in(file::credentials_folder().as_deref(), name)
     }
 
     fn of_credential_in(folder: Option<&Path>, name: &str) -> Result<Passphrase, PassphraseError> {

@@ -28,7 +28,7 @@ use redlatch_base::exit::{self, ExitCode, Failure};
 use redlatch_base::flaw::Flaw;
 use redlatch_base::log_config::Logs;
 use redlatch_base::transport::{Credentials, loopback_only};
-use redlatch_base::validity::Health;
+use redlatch_base::validity::CertificateHealth;
 use redlatch_base::{failpoint, private_memory};
 use redlatch_base::{version, world};
 use redlatch_types::pins::ReportedPins;
@@ -277,8 +277,8 @@ fn report_flaws(flaws: &[Flaw], diagnostics: &Diagnostics) {
 /// Returns a warning if the certificate has expired or soon will.
 fn certificate_remark(credentials: &Credentials) -> Option<String> {
     match credentials.validity().health(world::now_unix_ms()) {
-        Health::Good => None,
-        Health::Warning(text) | Health::Expired(text) => Some(format!("certificate: {text}")),
+        CertificateHealth::Good => None,
+        CertificateHealth::Warning(text) | CertificateHealth::Expired(text) => Some(format!("certificate: {text}")),
     }
 }
 
@@ -378,7 +378,7 @@ async fn log_unmet_conditions(readiness: Readiness) {
 
 /// Reloads certificate, key and authority at every SIGHUP. Keeps logs and metrics current about the expiry.
 async fn maintain_certificate(mut hangup: Signal, credentials: Credentials, certificate_status: CertificateStatus) {
-    let mut logged = Health::Good;
+    let mut logged = CertificateHealth::Good;
     loop {
         let validity = credentials.validity();
         let now_ms = world::now_unix_ms();
@@ -387,9 +387,9 @@ async fn maintain_certificate(mut hangup: Signal, credentials: Credentials, cert
         // A warning is repeated once a day, because its text contains the remaining days, and so changes daily.
         if health != logged {
             match &health {
-                Health::Good => {}
-                Health::Warning(text) => tracing::warn!("certificate: {text}"),
-                Health::Expired(text) => tracing::error!("certificate: {text}"),
+                CertificateHealth::Good => {}
+                CertificateHealth::Warning(text) => tracing::warn!("certificate: {text}"),
+                CertificateHealth::Expired(text) => tracing::error!("certificate: {text}"),
             }
             logged = health;
         }

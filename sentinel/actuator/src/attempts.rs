@@ -25,7 +25,7 @@ use std::collections::BTreeMap;
 
 use minicbor::{Decode, Encode};
 use redlatch_types::command::RawCommand;
-use redlatch_types::event::{Accepted, ChainPlace, Event};
+use redlatch_types::event::{Acceptance, RedArrival, Event};
 use redlatch_types::mandate::Mandate;
 use redlatch_types::proven::ProvenEvent;
 use redlatch_types::records::{Intent, Rebase, RedLatchReceipt, SafetyActionIntent, SafetyCapability};
@@ -263,7 +263,7 @@ impl StopAttempts {
         random: &mut dyn FnMut() -> Digest,
         out: &mut Vec<AttemptEffect>,
     ) -> Result<(), LatchRefused> {
-        let Event::RedLatched(receipt, chain_place, _, envelope) = event.event() else {
+        let Event::RedLatched { receipt, arrival: chain_place, envelope, .. } = event.event() else {
             return Err(LatchRefused::NotALatch);
         };
         if self.active_stops.contains_key(&receipt.latch_epoch) || self.is_complete(receipt.latch_epoch) {
@@ -287,17 +287,17 @@ impl StopAttempts {
         out: &mut Vec<AttemptEffect>,
     ) {
         match event.event() {
-            Event::SafetyIntentStored(stored) => self.handle_stored(stored, now, random, out),
-            Event::SafetyPrepared(id, capability, _) => {
+            Event::SafetyIntentStored { attempt: stored } => self.handle_stored(stored, now, random, out),
+            Event::SafetyPrepared { transaction_id: id, capability, .. } => {
                 let attempt = capability.safety_intent_digest;
                 self.handle_prepared(capability.latch_epoch, attempt, *id, now, out);
             }
-            Event::LatchCommitting(latch, id) => self.handle_claimed(*latch, *id, now, out),
-            Event::SafetyCommitted(marker) => {
+            Event::LatchCommitting { latch, transaction_id: id } => self.handle_claimed(*latch, *id, now, out),
+            Event::SafetyCommitted { marker } => {
                 self.handle_claimed(marker.latch_epoch, marker.transaction_id, now, out);
             }
-            Event::EpochPublished(epoch) => self.advance_epoch(epoch.autonomy_epoch, now, random, out),
-            Event::SafetyTerminal(latch, _) | Event::OutboxAcknowledged(latch, _) => {
+            Event::EpochPublished { record: epoch } => self.advance_epoch(epoch.autonomy_epoch, now, random, out),
+            Event::SafetyTerminal { latch, .. } | Event::OutboxAcknowledged { latch, .. } => {
                 self.complete(*latch, out);
             }
             _ => {}
@@ -323,7 +323,7 @@ impl StopAttempts {
         &mut self,
         latch: LatchNumber,
         attempt: Digest,
-        reply: &Result<Accepted, Refusal>,
+        reply: &Result<Acceptance, Refusal>,
         now: u64,
         random: &mut dyn FnMut() -> Digest,
         out: &mut Vec<AttemptEffect>,
@@ -333,8 +333,8 @@ impl StopAttempts {
             return;
         }
         match reply {
-            Ok(Accepted::SafetyPrepared(id)) => self.handle_prepared(latch, attempt, *id, now, out),
-            Ok(Accepted::SafetyCommitted(_)) => {
+            Ok(Acceptance::SafetyPrepared(id)) => self.handle_prepared(latch, attempt, *id, now, out),
+            Ok(Acceptance::SafetyCommitted(_)) => {
                 if let Some(AttemptStage::Prepared(id)) = self.stage(latch) {
                     self.handle_claimed(latch, id, now, out);
                 }
@@ -661,7 +661,7 @@ fn follows_from_latch(attempt: &SafetyActionIntent, record: &StopInProgress) -> 
 /// names.
 fn check_mandate(
     receipt: &RedLatchReceipt,
-    chain_place: ChainPlace,
+    chain_place: RedArrival,
     envelope: &Envelope,
     verifier: &RedVerifier,
     source: Option<&Intent>,
@@ -683,7 +683,7 @@ fn check_mandate(
     }
     let source = source.filter(|intent| red.source() == Some(intent.digest()));
     // A mandate of less than everything is valid only for a RED that was latched in the order of the outbox.
-    if chain_place == ChainPlace::Next && receipt.mandate == red.mandate(source) {
+    if chain_place == RedArrival::Next && receipt.mandate == red.mandate(source) {
         return Ok(());
     }
     match red.source() {

@@ -21,18 +21,18 @@ use rand_core::RngCore;
 use redlatch_base::failpoint;
 use redlatch_base::key_value::Store;
 use redlatch_base::world::{self, Monotonic};
-use redlatch_link::follow::{ProvenLatches, Trust};
+use redlatch_link::follow::{ProvenLatches, FollowerTrust};
 use redlatch_link::nodes::Nodes;
 use redlatch_service::alarm::MustExit;
 use redlatch_service::stored_state::StoredState;
 use redlatch_types::command::RawCommand;
-use redlatch_types::event::{Accepted, ChainPlace, Event, Ground};
+use redlatch_types::event::{Acceptance, RedArrival, Event, StopInForce};
 use redlatch_types::in_force::HistoryStart;
 use redlatch_types::proven::ProvenEvent;
 use redlatch_types::records::{Intent, PulseHeard};
 use redlatch_types::sign::CannotSign;
 use redlatch_types::{
-    AutonomyEpoch, Canonical, Digest, Envelope, GroundNumber, IntentDigest, LatchNumber, Refusal, Scope, SigningKey,
+    AutonomyEpoch, Canonical, Digest, Envelope, StopNumber, IntentDigest, LatchNumber, Refusal, Scope, SigningKey,
 };
 use tokio::sync::Notify;
 
@@ -114,9 +114,9 @@ pub(crate) struct ActuatorState {
     rng: ChaCha20Rng,
     intents: IntentCache,
     /// All stops that are not reset.
-    stops_in_force: BTreeMap<GroundNumber, Ground>,
+    stops_in_force: BTreeMap<StopNumber, StopInForce>,
     /// Changes of `stops_in_force` that are not stored yet. `None` means that the stop was reset.
-    unstored_stops: Vec<(GroundNumber, Option<Ground>)>,
+    unstored_stops: Vec<(StopNumber, Option<StopInForce>)>,
     /// All latches up to this one are proven.
     last_proven_latch: LatchNumber,
     /// Position of that latch's leaf. 0 if it is unknown.
@@ -137,7 +137,7 @@ impl ActuatorState {
         reds: SignedReds,
         attempts: StopAttempts,
         rng: ChaCha20Rng,
-        stops_in_force: BTreeMap<GroundNumber, Ground>,
+        stops_in_force: BTreeMap<StopNumber, StopInForce>,
         read_state: Option<ActuatorReadState>,
         history_start: Option<HistoryStart>,
     ) -> ActuatorState {
@@ -257,7 +257,7 @@ impl<S: Store> ActuatorContext<S> {
             // Signing has failed. The sentinel will repeat the pulse.
             return Ok(());
         };
-        let command = RawCommand::ProveStopPath(envelope, confirmation);
+        let command = RawCommand::ProveStopPath { pulse: envelope, confirmation };
         driver::submit_pulse(Arc::clone(self), command);
         Ok(())
     }
@@ -281,7 +281,7 @@ impl<S: Store> ActuatorContext<S> {
     /// Applies a proven event to HOLD and to the attempts. Returns `Some(digest)` if the bytes of that frozen
     /// intent are missing. The caller must then fetch them, call `cache_intent`, and pass the same event again.
     pub(crate) async fn handle_event(self: &Arc<Self>, event: &ProvenEvent) -> Result<Option<IntentDigest>, MustExit> {
-        if matches!(event.event(), Event::RedLatched(..)) {
+        if matches!(event.event(), Event::RedLatched { .. }) {
             failpoint::reach("actuator.latched");
         }
         let mut guard = self.state.lock().await?;
@@ -289,7 +289,7 @@ impl<S: Store> ActuatorContext<S> {
         let mut hold_effects = Vec::new();
         state.hold.handle_latch(event, &mut hold_effects);
         // If the latch has changed HOLD, keep its RED too, because the RED may not have arrived directly.
-        if let Event::RedLatched(_, _, _, red) = event.event()
+        if let Event::RedLatched { envelope: red, .. } = event.event()
             && red.key == self.verifier.sentinel
             && !hold_effects.is_empty()
         {
@@ -318,7 +318,7 @@ impl<S: Store> ActuatorContext<S> {
         self: &Arc<Self>,
         latch: LatchNumber,
         attempt: Digest,
-        reply: &Result<Accepted, Refusal>,
+        reply: &Result<Acceptance, Refusal>,
     ) -> Result<(), MustExit> {
         let mut guard = self.state.lock().await?;
         let state = &mut *guard;
@@ -344,7 +344,7 @@ impl<S: Store> ActuatorContext<S> {
     /// Stores the read position `next`, with what the actuator has learned from the leaves before it. If a
     /// stop is not complete, the stored position does not pass its latch. So a restart reads the leaves of
     /// every incomplete stop again.
-    pub(crate) async fn advance_read_position(&self, next: u64, trust: Option<&Trust>) -> Result<(), MustExit> {
+    pub(crate) async fn advance_read_position(&self, next: u64, trust: Option<&FollowerTrust>) -> Result<(), MustExit> {
         let mut guard = self.state.lock().await?;
         let state = &mut *guard;
         let unstored_stops = std::mem::take(&mut state.unstored_stops);
@@ -357,7 +357,7 @@ impl<S: Store> ActuatorContext<S> {
             history: state.history_start.as_ref().map(|it| it.recovery.history),
         };
         let store = self.store.clone();
-        let trust = trust.map(|it| it.kept().clone());
+        let trust = trust.map(|it| it.stored().clone());
         let save = move || store::save_read_state(&store, &read_state, &unstored_stops, trust.as_ref());
         driver::exit_on_store_error(self, world::blocking(save).await)
     }
@@ -460,15 +460,15 @@ impl ActuatorState {
         out: &mut Vec<AttemptEffect>,
     ) -> Option<IntentDigest> {
         match event.event() {
-            Event::RedLatched(..) => return self.apply_latch(event, verifier, now, out),
-            Event::RedChained(number, hash) => {
+            Event::RedLatched { .. } => return self.apply_latch(event, verifier, now, out),
+            Event::RedChained { outbox_epoch: number, outbox_root: hash } => {
                 self.advance_last_latched_red(event.index(), RedChainPosition { number: *number, hash: *hash });
             }
-            Event::SafetyTerminal(latch, _) => {
+            Event::SafetyTerminal { latch, .. } => {
                 self.incomplete_latches.remove(latch);
             }
-            Event::GroundsReset(numbers) => self.remove_stops(numbers),
-            Event::RootActed(act, stop, _) => {
+            Event::StopsReset { stops: numbers } => self.remove_stops(numbers),
+            Event::RootActed { act, stop, .. } => {
                 if let Some(stop) = stop {
                     self.add_stop(stop);
                 }
@@ -495,14 +495,14 @@ impl ActuatorState {
         }
     }
 
-    fn add_stop(&mut self, stop: &Ground) {
+    fn add_stop(&mut self, stop: &StopInForce) {
         if self.stops_in_force.insert(stop.number, stop.clone()).is_none() {
             self.unstored_stops.push((stop.number, Some(stop.clone())));
         }
     }
 
     /// Removes the stops that a reset has ended. This does not change `last_proven_latch`.
-    fn remove_stops(&mut self, numbers: &[GroundNumber]) {
+    fn remove_stops(&mut self, numbers: &[StopNumber]) {
         for number in numbers {
             if self.stops_in_force.remove(number).is_some() {
                 self.unstored_stops.push((*number, None));
@@ -519,7 +519,7 @@ impl ActuatorState {
         now: u64,
         out: &mut Vec<AttemptEffect>,
     ) -> Option<IntentDigest> {
-        let Event::RedLatched(receipt, chain_place, stop, envelope) = event.event() else {
+        let Event::RedLatched { receipt, arrival: chain_place, stop, envelope } = event.event() else {
             return None;
         };
         let latch = receipt.latch_epoch;
@@ -533,7 +533,7 @@ impl ActuatorState {
         // Mark the latch as incomplete even if this leaf was read before. If the stop is complete, the reader will
         // reach its terminal event again, and that event removes the entry.
         self.incomplete_latches.insert(latch, event.index());
-        if *chain_place == ChainPlace::Next {
+        if *chain_place == RedArrival::Next {
             let latched_red =
                 RedChainPosition { number: receipt.sentinel_outbox_epoch, hash: receipt.sentinel_outbox_root_digest };
             self.advance_last_latched_red(event.index(), latched_red);

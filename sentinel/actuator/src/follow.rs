@@ -16,7 +16,7 @@ use redlatch_base::Ignore;
 use redlatch_base::key_value::Store;
 use redlatch_base::routine::Routine;
 use redlatch_base::world::{self, Monotonic};
-use redlatch_link::follow::{Batch, FollowedEvent, Follower, SyncState, Wanted, freeze_leaf_key};
+use redlatch_link::follow::{EventBatch, FollowedEvent, Follower, SyncState, EventInterest, freeze_leaf_key};
 use redlatch_service::alarm::MustExit;
 use redlatch_service::diagnostics::Condition;
 use redlatch_service::pins::ExpectedParty;
@@ -58,21 +58,21 @@ pub(crate) async fn repeat_commands<S: Store>(context: Arc<ActuatorContext<S>>) 
 }
 
 /// The events that the actuator needs, and whether it needs their proof.
-fn wanted(event: &Event) -> Wanted {
+fn wanted(event: &Event) -> EventInterest {
     match event {
-        Event::Frozen(..) => Wanted::Unproven,
-        Event::RedLatched(..)
-        | Event::RedChained(..)
-        | Event::SafetyIntentStored(..)
-        | Event::SafetyPrepared(..)
-        | Event::LatchCommitting(..)
-        | Event::SafetyCommitted(..)
-        | Event::EpochPublished(..)
-        | Event::SafetyTerminal(..)
-        | Event::OutboxAcknowledged(..)
-        | Event::GroundsReset(..)
-        | Event::RootActed(..) => Wanted::Proof,
-        _ => Wanted::No,
+        Event::Frozen { .. } => EventInterest::Unproven,
+        Event::RedLatched { .. }
+        | Event::RedChained { .. }
+        | Event::SafetyIntentStored { .. }
+        | Event::SafetyPrepared { .. }
+        | Event::LatchCommitting { .. }
+        | Event::SafetyCommitted { .. }
+        | Event::EpochPublished { .. }
+        | Event::SafetyTerminal { .. }
+        | Event::OutboxAcknowledged { .. }
+        | Event::StopsReset { .. }
+        | Event::RootActed { .. } => EventInterest::Proof,
+        _ => EventInterest::No,
     }
 }
 
@@ -149,7 +149,7 @@ impl<S: Store> JournalReader<S> {
         self.has_more = false;
         let is_idle = !(is_notified || has_active_stop || self.lacks_intent);
         let read =
-            if is_idle { self.follower.read_on_change(wanted).await } else { self.follower.read_on(wanted).await };
+            if is_idle { self.follower.read_batch_if_changed(wanted).await } else { self.follower.read_batch(wanted).await };
         match read {
             Ok(batch) => {
                 self.following.succeeded();
@@ -186,7 +186,7 @@ impl<S: Store> JournalReader<S> {
         }
     }
 
-    async fn apply_batch(&mut self, batch: &Batch) -> Result<(), MustExit> {
+    async fn apply_batch(&mut self, batch: &EventBatch) -> Result<(), MustExit> {
         if let Some(trust) = batch.trust.as_deref()
             && trust.history() > self.history
         {
@@ -195,10 +195,10 @@ impl<S: Store> JournalReader<S> {
             self.context.advance_read_position(batch.next, Some(trust)).await?;
             return Err(self.context.alarm.stop(FatalCause::RootActed));
         }
-        for (_, followed) in &batch.news {
+        for (_, followed) in &batch.events {
             match followed {
                 FollowedEvent::Unproven(event) => {
-                    if let Event::Frozen(_, _, intent, _) = &**event {
+                    if let Event::Frozen { intent, .. } = &**event {
                         self.context.cache_intent((**intent).clone()).await?;
                     }
                 }
@@ -213,7 +213,7 @@ impl<S: Store> JournalReader<S> {
         let is_proven = |(_, followed): &(u64, FollowedEvent)| matches!(followed, FollowedEvent::Proven(_));
         let trust = batch.trust.as_deref();
         let is_save_due = batch.is_outside(self.saved_position, LEAVES_PER_SAVE);
-        if trust.is_some() || is_save_due || batch.news.iter().any(is_proven) {
+        if trust.is_some() || is_save_due || batch.events.iter().any(is_proven) {
             self.context.advance_read_position(batch.next, trust).await?;
             self.saved_position = batch.next;
         }
@@ -251,7 +251,7 @@ impl<S: Store> JournalReader<S> {
             let time_left = NODE_TIMEOUT.saturating_sub(started_at.elapsed());
             let answer = nodes.leaf(freeze_leaf_key(digest), time_left).await;
             if let Ok((_, leaf)) = answer
-                && let Ok(Event::Frozen(_, _, intent, _)) = Event::from_canonical(&leaf)
+                && let Ok(Event::Frozen { intent, .. }) = Event::from_canonical(&leaf)
                 && intent.digest() == *digest
             {
                 return Some(*intent);
@@ -272,7 +272,7 @@ impl<S: Store> JournalReader<S> {
         };
         let is_early = self.last_comparison.is_some_and(|at| at.elapsed() < interval);
         // Do not wait for the interval if the reader has just caught up with the majority's previous answer.
-        if is_early && !self.follower.has_reached() {
+        if is_early && !self.follower.has_reached_read_point() {
             return Ok(());
         }
         self.last_comparison = Some(Monotonic::now());

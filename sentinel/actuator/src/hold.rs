@@ -27,11 +27,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use minicbor::{Decode, Encode};
-use redlatch_types::event::{Event, Ground, GroundCause};
+use redlatch_types::event::{Event, StopInForce, StopCause};
 use redlatch_types::mandate::covers;
 use redlatch_types::proven::ProvenEvent;
-use redlatch_types::records::{Intent, JournalRecovery, PermitBeat, RedScope, SentinelBeat, SentinelLine};
-use redlatch_types::{Bytes, Canonical, Digest, GroundNumber, OutboxEpoch, PublicKey};
+use redlatch_types::records::{Intent, JournalRecovery, PermitBeat, RedScope, SentinelBeat, SentinelHealth};
+use redlatch_types::{Bytes, Canonical, Digest, StopNumber, OutboxEpoch, PublicKey};
 
 use crate::verify_red::{AuthenticBeat, AuthenticRed};
 
@@ -52,7 +52,7 @@ pub enum HoldCause {
     Red(#[n(0)] OutboxEpoch),
     /// This stop of the journal.
     #[n(2)]
-    Stop(#[n(0)] GroundNumber),
+    Stop(#[n(0)] StopNumber),
     /// The REDs before this one are missing.
     #[n(3)]
     Gap(#[n(0)] OutboxEpoch),
@@ -153,7 +153,7 @@ pub struct JournalStops {
     /// The last RED that was latched in order.
     pub last_latched_red: RedChainPosition,
     /// All stops that are not reset.
-    pub stops_in_force: Vec<Ground>,
+    pub stops_in_force: Vec<StopInForce>,
 }
 
 /// Why HOLD stays as it is.
@@ -300,7 +300,7 @@ impl Hold {
 
     /// Holds the stop of a proven latch, even if its RED has not arrived.
     pub fn handle_latch(&mut self, event: &ProvenEvent, out: &mut Vec<HoldEffect>) {
-        let Event::RedLatched(_, _, stop, _) = event.event() else {
+        let Event::RedLatched { stop, .. } = event.event() else {
             return;
         };
         // HOLD was already narrowed after this latch. So its stop is either held, or was reset.
@@ -314,7 +314,7 @@ impl Hold {
     /// Holds the stop of an act of the root. If the act replaces the sentinel, the next start
     /// begins with HOLD on everything.
     pub fn handle_root_act(&mut self, event: &ProvenEvent, out: &mut Vec<HoldEffect>) {
-        let Event::RootActed(_, Some(stop), _) = event.event() else {
+        let Event::RootActed { stop: Some(stop), .. } = event.event() else {
             return;
         };
         self.hold_stop(stop);
@@ -324,7 +324,7 @@ impl Hold {
     /// Releases the stops that a proven reset names. Scopes with the cause `HoldCause::Red` stay held
     /// until [`Hold::narrow`], which compares all latches.
     pub fn handle_reset(&mut self, event: &ProvenEvent, out: &mut Vec<HoldEffect>) {
-        let Event::GroundsReset(numbers) = event.event() else {
+        let Event::StopsReset { stops: numbers } = event.event() else {
             return;
         };
         let ended = |held: &HeldScope| matches!(held.cause, HoldCause::Stop(n) if numbers.contains(&n));
@@ -369,7 +369,7 @@ impl Hold {
             }
         }
         // After a fork the journal stops everything. `HoldCause::Fork` stays held until that stop is in force.
-        let is_fork = |stop: &Ground| matches!(stop.cause, GroundCause::ChainBreak(_));
+        let is_fork = |stop: &StopInForce| matches!(stop.cause, StopCause::ChainBreak(_));
         let is_fork_stopped = journal.stops_in_force.iter().any(is_fork);
         self.held.retain(|held| match held.cause {
             HoldCause::Red(number) | HoldCause::Gap(number) => number > latched_number,
@@ -394,27 +394,27 @@ impl Hold {
             return HoldAnswer::Deny(HoldDenial::Held(held.cause));
         }
         match self.line(now) {
-            SentinelLine::Beating => HoldAnswer::Permit,
-            SentinelLine::Silent => HoldAnswer::Deny(HoldDenial::SentinelSilent),
-            SentinelLine::RedOutstanding => HoldAnswer::Deny(HoldDenial::RedOutstanding),
-            SentinelLine::Behind => HoldAnswer::Deny(HoldDenial::OutboxBehind),
+            SentinelHealth::Beating => HoldAnswer::Permit,
+            SentinelHealth::Silent => HoldAnswer::Deny(HoldDenial::SentinelSilent),
+            SentinelHealth::RedOutstanding => HoldAnswer::Deny(HoldDenial::RedOutstanding),
+            SentinelHealth::Behind => HoldAnswer::Deny(HoldDenial::OutboxBehind),
         }
     }
 
     /// The state of the line to the sentinel. In every state except `Beating`, gates must deny everything.
-    pub fn line(&self, now: u64) -> SentinelLine {
+    pub fn line(&self, now: u64) -> SentinelHealth {
         let Some(last_beat) = self.last_beat.as_ref().filter(|it| it.is_fresh(now)) else {
-            return SentinelLine::Silent;
+            return SentinelHealth::Silent;
         };
         let beat = &last_beat.beat;
         let last_red = self.state.last_red;
         if beat.outbox_epoch > last_red.number {
-            return SentinelLine::RedOutstanding;
+            return SentinelHealth::RedOutstanding;
         }
         if beat.outbox_epoch < last_red.number || beat.outbox_root_digest != last_red.hash {
-            return SentinelLine::Behind;
+            return SentinelHealth::Behind;
         }
-        SentinelLine::Beating
+        SentinelHealth::Beating
     }
 
     /// The permit beat that answers a gate's nonce.
@@ -490,7 +490,7 @@ impl Hold {
         }
     }
 
-    fn hold_stop(&mut self, stop: &Ground) {
+    fn hold_stop(&mut self, stop: &StopInForce) {
         let cause = HoldCause::Stop(stop.number);
         for scope in &stop.scopes {
             let scope = scope.clone();

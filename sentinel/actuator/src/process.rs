@@ -20,7 +20,7 @@ use redlatch_base::key_value::Store;
 use redlatch_base::transport::{Credentials, Dialer, Listener, Routes};
 use redlatch_base::world::Monotonic;
 use redlatch_base::{PeerIdentity, Role, setup, world};
-use redlatch_link::follow::{FOLLOWING, Follower, Trust, catch_up_and_check};
+use redlatch_link::follow::{FOLLOWING, Follower, FollowerTrust, catch_up_and_check};
 use redlatch_service::diagnostics::{Condition, Readiness, Registry};
 use redlatch_service::pins::{ExpectedParty, PartyService};
 use redlatch_service::running::RunningService;
@@ -170,7 +170,7 @@ pub(crate) fn own_genesis(
 /// What an actuator starts with.
 struct StartState {
     stored: ActuatorStoreContents,
-    trust: Trust,
+    trust: FollowerTrust,
 }
 
 /// Reads the store and finds the roster that names this actuator. A replacement reads the whole
@@ -182,7 +182,7 @@ async fn load_start_state<S: Store>(
 ) -> Result<StartState, StartFailure> {
     let store = parts.store.clone();
     let stored = world::blocking(move || store::load(&store)).await?;
-    let trust = Trust::resume(parts.policy.clone(), genesis, stored.trust.clone())
+    let trust = FollowerTrust::resume(parts.policy.clone(), genesis, stored.trust.clone())
         .map_err(|error| StartFailure::setting("policy", error.to_string()))?;
     let dialer = Dialer::new(parts.credentials.clone());
     let next = trust.in_force().next;
@@ -204,7 +204,7 @@ async fn load_start_state<S: Store>(
     // The stored roster names another key, so this actuator is a replacement, and cannot rely on the stored HOLD.
     if !names_own_key(&stored_roster) {
         let store = parts.store.clone();
-        let stored_trust = follower.trust().kept().clone();
+        let stored_trust = follower.trust().stored().clone();
         stored = world::blocking(move || {
             store::reset_for_new_actuator(&store, &stored_trust)?;
             store::load(&store)
@@ -221,7 +221,7 @@ async fn load_start_state<S: Store>(
     // There has been a recovery, so the store may still describe an earlier history.
     if trust.history() > 0 {
         let store = parts.store.clone();
-        let stored_trust = trust.kept().clone();
+        let stored_trust = trust.stored().clone();
         let history = trust.history();
         let enter_history = move || store::enter_history(&store, stored, history, &stored_trust);
         stored = world::blocking(enter_history).await?;

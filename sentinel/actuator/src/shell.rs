@@ -72,9 +72,8 @@ impl Service for Actuator {
         let store = world::blocking(move || RedbStore::open_reserved(DataFolder::open(&data)?)).await?;
         let dialer = Dialer::new(files.credentials.clone());
         let shared_store = store.clone();
-        let genesis = (config.genesis.as_path(), &files.genesis);
         let is_empty = move || knows_no_journal(&shared_store);
-        founding::agree(genesis, dialer, &config.nodes, files.key.clone(), is_empty)?;
+        founding::agree(&config.genesis, &files.genesis, dialer, &config.nodes, files.key.clone(), is_empty)?;
         let name = files.credentials.identity().short();
         let process = ActuatorProcess::start(ActuatorParts {
             store,

@@ -7,8 +7,8 @@ use std::collections::BTreeMap;
 use minicbor::{Decode, Encode};
 use redlatch_base::key_value::{Pair, Store, StoreError, Table, clear};
 use redlatch_link::follow::StoredTrust;
-use redlatch_types::event::Ground;
-use redlatch_types::{Canonical, GroundNumber, LatchNumber};
+use redlatch_types::event::StopInForce;
+use redlatch_types::{Canonical, StopNumber, LatchNumber};
 
 use crate::attempts::StopInProgress;
 use crate::hold::{Hold, NO_RED, RedChainPosition};
@@ -65,7 +65,7 @@ pub(crate) struct ActuatorStoreContents {
     pub(crate) hold: Option<Vec<u8>>,
     pub(crate) reds: Option<Vec<u8>>,
     pub(crate) attempts: Vec<Vec<u8>>,
-    pub(crate) stops_in_force: BTreeMap<GroundNumber, Ground>,
+    pub(crate) stops_in_force: BTreeMap<StopNumber, StopInForce>,
     pub(crate) read_state: Option<ActuatorReadState>,
     pub(crate) trust: Option<StoredTrust>,
 }
@@ -78,9 +78,9 @@ pub(crate) fn load<S: Store>(store: &S) -> Result<ActuatorStoreContents, StoredD
     let mut stops_in_force = BTreeMap::new();
     let mut all_readable = true;
     for (key, value) in read_table(store, STOPS)? {
-        let number = key.try_into().map(u64::from_be_bytes).map(GroundNumber);
+        let number = key.try_into().map(u64::from_be_bytes).map(StopNumber);
         let number = number.ok();
-        match (number, Ground::from_canonical(&value).ok()) {
+        match (number, StopInForce::from_canonical(&value).ok()) {
             (Some(number), Some(stop)) => {
                 stops_in_force.insert(number, stop);
             }
@@ -197,7 +197,7 @@ pub(crate) fn delete_attempt<S: Store>(store: &S, latch: LatchNumber) -> Result<
 pub(crate) fn save_read_state<S: Store>(
     store: &S,
     read_state: &ActuatorReadState,
-    changed_stops: &[(GroundNumber, Option<Ground>)],
+    changed_stops: &[(StopNumber, Option<StopInForce>)],
     trust: Option<&StoredTrust>,
 ) -> Result<(), StoredDataError> {
     store.write(|view| {
@@ -219,7 +219,7 @@ pub(crate) fn save_read_state<S: Store>(
 mod tests {
     use redlatch_kit::development_genesis;
     use redlatch_service::store::SimDisk;
-    use redlatch_types::event::GroundCause;
+    use redlatch_types::event::StopCause;
     use redlatch_types::in_force::GovernanceInForce;
 
     use super::*;
@@ -244,7 +244,7 @@ mod tests {
 
         let trust = StoredTrust {
             in_force: GovernanceInForce::of_genesis(&development_genesis()),
-            is_ahead: false,
+            is_policy_ahead: false,
             history_start: None,
         };
         reset_for_new_actuator(&store, &trust).unwrap();
@@ -265,13 +265,13 @@ mod tests {
             chain_start_leaf: 0,
             history: None,
         };
-        let stop = Ground { number: GroundNumber(4), scopes: Vec::new(), cause: GroundCause::Latch(LatchNumber(3)) };
+        let stop = StopInForce { number: StopNumber(4), scopes: Vec::new(), cause: StopCause::Latch(LatchNumber(3)) };
         save_read_state(&store, &read_state, &[(stop.number, Some(stop))], None).expect("written");
         save_hold(&store, b"narrow", None).expect("written");
         store.put(ATTEMPTS, &key(LatchNumber(3)), b"attempt").expect("written");
         let trust = StoredTrust {
             in_force: GovernanceInForce::of_genesis(&development_genesis()),
-            is_ahead: false,
+            is_policy_ahead: false,
             history_start: None,
         };
         let enter = |history| {

@@ -5,7 +5,7 @@ use redlatch_actuator::SafetyCommand;
 use redlatch_actuator::attempts::{AttemptEffect, AttemptStage, LatchRefused, StopInProgress, StuckStop};
 use redlatch_base::Ignore;
 use redlatch_types::command::RawCommand;
-use redlatch_types::event::{Accepted, ChainPlace, Event};
+use redlatch_types::event::{Acceptance, RedArrival, Event};
 use redlatch_types::mandate::{Mandate, NegativeVerb};
 use redlatch_types::records::*;
 use redlatch_types::*;
@@ -37,7 +37,7 @@ fn take_submitted(actuator: &mut Actuator) -> Submitted {
 }
 
 /// Applies the submitted command. Shows the answer and the new events to the actuator.
-fn apply_command(world: &mut World, actuator: &mut Actuator) -> Result<Accepted, Refusal> {
+fn apply_command(world: &mut World, actuator: &mut Actuator) -> Result<Acceptance, Refusal> {
     let sent = take_submitted(actuator);
     let outcome = world.apply(sent.command.clone().into());
     actuator.reply(&sent, &outcome.reply);
@@ -90,13 +90,13 @@ fn signs_no_attempt_before_its_storage_is_proven() {
     actuator.event(&last_event(&world), None);
     let sent = take_submitted(&mut actuator);
     for _ in 0..3 {
-        let said = Ok(Accepted::SafetyStored(sent.attempt));
+        let said = Ok(Acceptance::SafetyStored { attempt_digest: sent.attempt });
         actuator.reply(&sent, &said);
         assert!(actuator.submitted.is_empty());
         assert_eq!(actuator.asks.pop(), Some(Some(latch)));
     }
     // A node's claim that the stop is complete does not end it either.
-    actuator.reply(&sent, &Ok(Accepted::SafetyTerminal(latch)));
+    actuator.reply(&sent, &Ok(Acceptance::SafetyTerminal(latch)));
     actuator.reply(&sent, &Err(Refusal::StaleLatchClaim));
     assert_eq!(active_stop(&actuator).stage, AttemptStage::Derived);
     assert!(actuator.attempt_disk.contains_key(&latch));
@@ -153,7 +153,7 @@ fn m1_i31_a_stored_attempt_that_does_not_follow_is_not_signed() {
     for edit in edits {
         let mut wrong = good.clone();
         edit(&mut wrong);
-        actuator.event(&Event::SafetyIntentStored(Box::new(wrong)), None);
+        actuator.event(&Event::SafetyIntentStored { attempt: Box::new(wrong) }, None);
         assert_eq!(actuator.alarms.pop(), Some(StuckStop::NotDerived(latch)));
         assert!(actuator.submitted.is_empty());
     }
@@ -202,7 +202,7 @@ fn m1_i35_no_expiry_spent_nonce_or_stale_epoch_ends_a_latch() {
     let stored = world.store_attempt(LatchNumber(1));
     refuse(&mut world);
     assert_eq!(apply_command(&mut world, &mut actuator), Err(Refusal::WrongState));
-    actuator.event(&Event::SafetyIntentStored(Box::new(stored.clone())), None);
+    actuator.event(&Event::SafetyIntentStored { attempt: Box::new(stored.clone()) }, None);
     assert_eq!(active_stop(&actuator).attempt, stored);
     actuator.submitted.clear();
     finish_stop(&mut world, &mut actuator);
@@ -237,7 +237,7 @@ fn repeated_and_reordered_events_change_nothing() {
     let prepare = take_submitted(&mut actuator);
     for _ in 0..2 {
         actuator.event(&stored, None);
-        actuator.reply(&store, &Ok(Accepted::SafetyStored(store.attempt)));
+        actuator.reply(&store, &Ok(Acceptance::SafetyStored { attempt_digest: store.attempt }));
         assert!(actuator.submitted.is_empty());
     }
     let before = world.events.len();
@@ -303,9 +303,9 @@ fn starts_a_stop_only_if_the_latch_matches_its_red() {
     let mut fresh = World::new();
     fresh.freeze_landing(MAIN, 0, 7);
     fresh.latch(red);
-    let Event::RedLatched(receipt, place, ground, envelope) = last_event(&fresh) else { unreachable!() };
+    let Event::RedLatched { receipt, arrival: place, stop: ground, envelope } = last_event(&fresh) else { unreachable!() };
     let start_stop = |receipt: &RedLatchReceipt, place, envelope: &Envelope, source: bool| {
-        let event = Event::RedLatched(Box::new(receipt.clone()), place, ground.clone(), envelope.clone());
+        let event = Event::RedLatched { receipt: Box::new(receipt.clone()), arrival: place, stop: ground.clone(), envelope: envelope.clone() };
         let mut actuator = Actuator::new(&fresh);
         let source = source.then(|| fresh.intent(intent));
         let mut out: Vec<AttemptEffect> = Vec::new();
@@ -332,7 +332,7 @@ fn starts_a_stop_only_if_the_latch_matches_its_red() {
     // The journal may always widen the mandate, even if the intent is unknown.
     let mut wide = (*receipt).clone();
     wide.mandate = Mandate::everything();
-    assert_eq!(start_stop(&wide, ChainPlace::Early, &envelope, false), Ok(()));
+    assert_eq!(start_stop(&wide, RedArrival::Early, &envelope, false), Ok(()));
     // The latch names another RED, or another key signed the RED.
     let mut other = (*receipt).clone();
     other.red_verdict_digest = digest("x");
@@ -359,7 +359,7 @@ fn a_new_actuator_completes_the_running_stop() {
     });
     world.ok(journal::sealed_root_act(&world, &act, journal::ROOT));
     let red = world.events.iter().find_map(|event| match event {
-        Event::RedLatched(_, _, _, envelope) => Some(envelope.clone()),
+        Event::RedLatched { envelope, .. } => Some(envelope.clone()),
         _ => None,
     });
     let mut next = Actuator::with_key(&world, 71, vec![old]);

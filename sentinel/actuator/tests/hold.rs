@@ -6,7 +6,7 @@ use redlatch_actuator::hold::{
 };
 use redlatch_actuator::verify_red::NotAuthentic;
 use redlatch_types::command::RawCommand;
-use redlatch_types::event::{Event, Ground, GroundCause};
+use redlatch_types::event::{Event, StopInForce, StopCause};
 use redlatch_types::mandate::NegativeVerb;
 use redlatch_types::proven::ProvenEvent;
 use redlatch_types::records::*;
@@ -58,7 +58,7 @@ impl Bench {
                 number: authority.outbox.number,
                 hash: authority.outbox.root.unwrap_or(Digest::ZERO),
             },
-            stops_in_force: authority.grounds.values().cloned().collect(),
+            stops_in_force: authority.stops.values().cloned().collect(),
         }
     }
     fn narrow(&mut self) -> Result<(), NotNarrowed> {
@@ -83,10 +83,10 @@ impl Bench {
     }
     /// Resets this stop, and shows the receipt to the actuator.
     fn reset(&mut self, ground: u64) {
-        let payload = ResetPayload { grounds: vec![GroundNumber(ground)], cause: Text::lossy("repaired") };
+        let payload = ResetPayload { grounds: vec![StopNumber(ground)], cause: Text::lossy("repaired") };
         self.world.make_change(ActionPayload::ResetFrozen(payload));
         let events = self.world.events.iter().rev();
-        let mut resets = events.filter(|it| matches!(it, Event::GroundsReset(_)));
+        let mut resets = events.filter(|it| matches!(it, Event::StopsReset { .. }));
         let reset = resets.next().unwrap().clone();
         self.actuator.event(&reset, None);
     }
@@ -164,9 +164,9 @@ fn a_red_of_one_moment_is_held_until_the_journal_has_no_ground_for_it() {
     let latch = bench.latch(&red);
     bench.world.stop(latch);
     bench.narrow().unwrap();
-    assert_eq!(bench.answer(&intent), denied(HoldCause::Stop(GroundNumber(1))));
+    assert_eq!(bench.answer(&intent), denied(HoldCause::Stop(StopNumber(1))));
     // The stop was reset. A repeated delivery of the same RED holds nothing.
-    bench.world.state.authority.grounds.clear();
+    bench.world.state.authority.stops.clear();
     bench.world.tick(START + 9_000);
     bench.narrow().unwrap();
     bench.actuator.red(&red, None);
@@ -187,9 +187,9 @@ fn the_latch_alone_raises_hold_too() {
     // ignore the event. A new actuator takes it.
     let mut fresh = Hold::load(None, sentinel_key());
     fresh.handle_latch(&proven, &mut Vec::new());
-    assert!(fresh.held().any(|h| h.cause == HoldCause::Stop(GroundNumber(1))));
+    assert!(fresh.held().any(|h| h.cause == HoldCause::Stop(StopNumber(1))));
     bench.narrow().unwrap();
-    assert_eq!(bench.answer(&intent), denied(HoldCause::Stop(GroundNumber(1))));
+    assert_eq!(bench.answer(&intent), denied(HoldCause::Stop(StopNumber(1))));
 }
 
 #[test]
@@ -429,7 +429,7 @@ fn only_the_proven_reset_of_its_ground_ends_a_hold() {
     let holds = |bench: &Bench| (bench.actuator.holds(&agent), bench.actuator.holds(&other));
     assert_eq!(holds(&bench), (true, true));
     // A reset needs the proof of a majority of this organism's nodes.
-    let reset_of = |ground: u64| Event::GroundsReset(vec![GroundNumber(ground)]);
+    let reset_of = |ground: u64| Event::StopsReset { stops: vec![StopNumber(ground)] };
     let policy = bench::world::policy(bench.world.scope());
     let minority = bench::world::receipt(bench.world.scope(), &reset_of(1), &[1]);
     assert!(ProvenEvent::of(&minority, &policy).is_err());
@@ -458,7 +458,7 @@ fn only_the_proven_reset_of_its_ground_ends_a_hold() {
     // A RED without a latch has no stop number, so no reset ends it.
     let red = bench.red(subject("third"));
     bench.actuator.red(&red, None);
-    bench.actuator.event(&Event::GroundsReset((0..99).map(GroundNumber).collect()), None);
+    bench.actuator.event(&Event::StopsReset { stops: (0..99).map(StopNumber).collect() }, None);
     assert!(bench.actuator.holds(&subject("third")));
 }
 
@@ -481,9 +481,9 @@ fn a_root_act_holds_everything_until_its_reset() {
             recovery: None,
         };
         let ground =
-            Ground { number: GroundNumber(5), scopes: vec![RedScope::Everything], cause: GroundCause::RootAct(1) };
+            StopInForce { number: StopNumber(5), scopes: vec![RedScope::Everything], cause: StopCause::RootAct { number: 1 } };
         let envelope = Envelope::seal(bench.world.scope(), &key(journal::ROOT), &act);
-        Event::RootActed(Box::new(act), Some(ground), envelope)
+        Event::RootActed { act: Box::new(act), stop: Some(ground), envelope }
     };
     for (sentinel, replaced) in [(SENTINEL, false), (77, true)] {
         let mut bench = Bench::new();
@@ -499,7 +499,7 @@ fn a_root_act_holds_everything_until_its_reset() {
         assert_eq!(bench.actuator.hold.last_red().number.0, u64::from(!replaced));
         // The memory of another sentinel's chain does not count. HOLD stays *everything* until the
         // stops are proven.
-        bench.actuator.event(&Event::GroundsReset(vec![GroundNumber(5)]), None);
+        bench.actuator.event(&Event::StopsReset { stops: vec![StopNumber(5)] }, None);
         assert_eq!(holds_everything(&bench.actuator.hold), replaced);
         if !replaced {
             assert_eq!(bench.actuator.hold.held().count(), 1);

@@ -32,7 +32,7 @@ enum Packet {
     /// An event of the journal for the actuator, by position.
     NewsToActuator(usize),
     Command(Submitted),
-    Reply(Submitted, Box<Result<redlatch_types::event::Accepted, Refusal>>),
+    Reply(Submitted, Box<Result<redlatch_types::event::Acceptance, Refusal>>),
 }
 
 struct Net {
@@ -141,7 +141,7 @@ impl Net {
         // The node shows the events of the awaited latches again.
         for (at, event) in self.world.events.iter().enumerate() {
             let asked = latch_of(event).is_some_and(|l| delivery.running_stops.contains(&l));
-            if asked || matches!(event, Event::RedLatched(..) | Event::OutboxAcknowledged(..)) {
+            if asked || matches!(event, Event::RedLatched { .. } | Event::OutboxAcknowledged { .. }) {
                 self.packets.push(Packet::NewsToSentinel(at));
             }
         }
@@ -155,7 +155,7 @@ impl Net {
 
     fn source_of(&self, event: &Event) -> Option<Intent> {
         match event {
-            Event::RedLatched(_, _, _, envelope) => self.source_in(envelope),
+            Event::RedLatched { envelope, .. } => self.source_in(envelope),
             _ => None,
         }
     }
@@ -287,7 +287,7 @@ proptest! {
         prop_assert_eq!(net.world.state.authority.latches.len(), 0);
         for scope in &net.raised {
             prop_assert!(net.actuator.holds(scope), "{:?}", scope);
-            let frozen = net.world.state.authority.grounds.values();
+            let frozen = net.world.state.authority.stops.values();
             prop_assert!(frozen.into_iter().any(|g| g.scopes.contains(scope)));
         }
         prop_assert_eq!(&net.sentinel.alarms, &[]);
@@ -338,7 +338,7 @@ fn a_red_and_its_latch_lead_to_the_same_stop_in_either_order() {
             net.arrive(packet);
         }
         net.settle();
-        let frozen = net.world.state.authority.grounds.values().next().unwrap();
+        let frozen = net.world.state.authority.stops.values().next().unwrap();
         assert_eq!(frozen.scopes, [RedScope::Intent(intent), subject("agent")]);
         for scope in &frozen.scopes {
             assert!(net.actuator.holds(scope));

@@ -58,7 +58,7 @@ impl Officers {
     /// Applies a proven event. Returns the subject's record if it has changed. The caller must store it before
     /// the next leaf is read.
     pub fn handle_event(&mut self, proven: &ProvenEvent) -> Option<EnrolledOfficer> {
-        let Event::SubjectChanged(subject) = proven.event() else {
+        let Event::SubjectChanged { subject } = proven.event() else {
             return None;
         };
         let officer = EnrolledOfficer { position: proven.index(), subject: (**subject).clone() };

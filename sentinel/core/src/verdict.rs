@@ -278,7 +278,7 @@ impl IntentJudge {
 
     /// Records that a decision has used a GREEN. `event` is a proven `Event::Authorized`.
     pub fn handle_used(&mut self, event: &ProvenEvent, out: &mut Vec<JudgeEffect>) {
-        let Event::Authorized(authorized) = event.event() else {
+        let Event::Authorized { authorization: authorized } = event.event() else {
             return;
         };
         let intent = authorized.decision.binding.intent_digest;
@@ -299,7 +299,7 @@ impl IntentJudge {
         ids: VerdictIds,
         out: &mut Vec<JudgeEffect>,
     ) -> Vec<RuleFinding> {
-        let Event::Frozen(digest, frozen_at, intent, _) = facts.freeze.event() else {
+        let Event::Frozen { digest, frozen_at, intent, .. } = facts.freeze.event() else {
             out.push(JudgeEffect::NoVerdict(NoVerdictReason::NotAFreeze));
             return Vec::new();
         };
@@ -405,7 +405,7 @@ impl IntentJudge {
     /// Builds the verdict. Its fields come from the frozen intent, and its times from proven state
     /// time.
     fn verdict(&self, facts: &FreezeFacts<'_>, ids: VerdictIds, verdict: Verdict, reason: Option<Text>) -> JudgeEffect {
-        let Event::Frozen(digest, _, intent, _) = facts.freeze.event() else {
+        let Event::Frozen { digest, intent, .. } = facts.freeze.event() else {
             return JudgeEffect::NoVerdict(NoVerdictReason::NotAFreeze);
         };
         let ttl = self.settings.verdict_ttl_ms.min(VERDICT_TTL_MS_MAX);

@@ -139,7 +139,7 @@ fn an_accuser_stops_everything_once_until_the_reset() {
     }
     bench.stop();
     let ground = bench.sentinel.outbox.outbox_status().reds_in_force[0].stop_number.unwrap();
-    let reset = Event::GroundsReset(vec![ground]);
+    let reset = Event::StopsReset { stops: vec![ground] };
     bench.sentinel.event(&reset);
     assert_eq!(bench.sentinel.scopes_in_force(), []);
     // Answered alarms raise no new RED. New ones do.

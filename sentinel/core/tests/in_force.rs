@@ -1,7 +1,7 @@
 //! Tests that a follower of the journal computes the same terms in force as the journal itself.
 
-use redlatch_types::event::{Event, Ground, GroundCause};
-use redlatch_types::in_force::{Applied, GovernanceInForce, NotApplied};
+use redlatch_types::event::{Event, StopInForce, StopCause};
+use redlatch_types::in_force::{GovernanceUpdate, GovernanceInForce, NotApplied};
 use redlatch_types::proven::ProvenEvent;
 use redlatch_types::records::*;
 use redlatch_types::*;
@@ -11,7 +11,7 @@ use crate::world::journal::{self, ROOT};
 use crate::world::*;
 
 fn genesis(world: &World) -> Genesis {
-    let Event::Bootstrapped(genesis, _) = &world.events[0] else {
+    let Event::Bootstrapped { genesis, .. } = &world.events[0] else {
         panic!("the first event is the genesis");
     };
     (**genesis).clone()
@@ -41,7 +41,7 @@ fn prove_at(world: &World, event: &Event, position: u64) -> ProvenEvent {
     let mut receipt = receipt(genesis_scope(world), event, &[]);
     receipt.proof.index = position;
     receipt.proof.hashes = hashes;
-    receipt.proof.head = head(genesis_scope(world), 1 << 16, root, &[1, 2]);
+    receipt.proof.tree_head = head(genesis_scope(world), 1 << 16, root, &[1, 2]);
     ProvenEvent::of(&receipt, &policy(genesis_scope(world))).unwrap()
 }
 
@@ -110,15 +110,15 @@ fn root_act_event(world: &World, signer: u8, change: impl FnOnce(&mut RootAct)) 
     let mut act = journal::next_root_act(world);
     change(&mut act);
     let ground =
-        Ground { number: GroundNumber(1), scopes: vec![RedScope::Everything], cause: GroundCause::RootAct(act.number) };
+        StopInForce { number: StopNumber(1), scopes: vec![RedScope::Everything], cause: StopCause::RootAct { number: act.number } };
     let envelope = Envelope::seal(world.scope(), &key(signer), &act);
-    Event::RootActed(Box::new(act), Some(ground), envelope)
+    Event::RootActed { act: Box::new(act), stop: Some(ground), envelope }
 }
 
 #[test]
 fn an_act_of_the_root_is_followed_like_the_journal_does() {
     let mut world = World::new();
-    let Event::RootActed(_, _, envelope) = root_act_event(&world, ROOT, |it| {
+    let Event::RootActed { envelope, .. } = root_act_event(&world, ROOT, |it| {
         it.kernel.pinned_external_root_key = key(200).public_key();
     }) else {
         unreachable!()
@@ -142,7 +142,7 @@ fn an_act_that_only_adds_builds_keeps_both_epochs() {
         it.roster.sentinel.added_builds = vec![digest("later builds")];
     });
     let taken = known.take(&prove_at(&world, &event, 900));
-    assert_eq!(taken, Ok(Applied::Roster));
+    assert_eq!(taken, Ok(GovernanceUpdate::Roster));
     assert_eq!(known.scope, before.scope);
     assert_eq!(known.autonomy_epoch, before.autonomy_epoch);
     assert_eq!(known.quorum_key, before.quorum_key);
@@ -157,9 +157,9 @@ fn a_recovery_raises_every_epoch_above_the_lost_ones() {
     let mut known = follow_all(&world);
     let act = journal::recovery_act(&world, |_| {});
     let (record, envelope) = (act.record().clone(), act.envelope().clone());
-    let event = Event::RootActed(Box::new(record), None, envelope);
+    let event = Event::RootActed { act: Box::new(record), stop: None, envelope };
     let taken = known.take(&prove_at(&world, &event, 900));
-    assert_eq!(taken, Ok(Applied::Root));
+    assert_eq!(taken, Ok(GovernanceUpdate::Root));
     assert_eq!(known.scope.organism_epoch, LAST + 1);
     assert_eq!(known.autonomy_epoch, AutonomyEpoch(LAST + 1));
     assert_eq!(known.root_acts, LAST + 1);
@@ -190,7 +190,7 @@ fn world_with_root_act() -> (World, usize, usize, usize) {
     let mut world = World::new();
     world.make_change(roster(RosterPayload::Join(journal::learner(4))));
     let before = last_position(&world, "epoch_published");
-    let Event::RootActed(_, _, envelope) = root_act_event(&world, ROOT, |_| {}) else { unreachable!() };
+    let Event::RootActed { envelope, .. } = root_act_event(&world, ROOT, |_| {}) else { unreachable!() };
     world.ok(command::RawCommand::RootAct(envelope));
     let act = last_position(&world, "root_acted");
     let red = journal::Outbox::new().red(&world, &RedScope::Everything);
@@ -210,9 +210,9 @@ fn an_epoch_that_was_left_out_counts_whenever_it_is_shown() {
     assert!(known.epoch_next <= before as u64, "the follower reads again from there");
     let hidden = prove_at(&world, &world.events[before], before as u64);
     assert!(!known.has_applied(hidden.event(), hidden.index()));
-    assert_eq!(known.take(&hidden), Ok(Applied::Terms));
+    assert_eq!(known.take(&hidden), Ok(GovernanceUpdate::Rules));
     assert_eq!(known, whole);
-    assert_eq!(known.take(&hidden), Ok(Applied::Nothing));
+    assert_eq!(known.take(&hidden), Ok(GovernanceUpdate::Nothing));
     assert_eq!(known, whole);
     // The epoch that the stop has published includes the act. It counts even before the act is
     // read.
@@ -247,8 +247,8 @@ fn ignores_changes_that_are_out_of_order() {
         taken
     };
     let next = Roster { roster_epoch: known.roster.roster_epoch.next(), ..known.roster.clone() };
-    let changed = |roster: &Roster| Event::RosterChanged(Box::new(roster.clone()));
-    assert_eq!(taken(&changed(&next)), Ok(Applied::Roster));
+    let changed = |roster: &Roster| Event::RosterChanged { roster: Box::new(roster.clone()) };
+    assert_eq!(taken(&changed(&next)), Ok(GovernanceUpdate::Roster));
     let mut skipped = next.clone();
     skipped.roster_epoch = next.roster_epoch.next();
     assert_eq!(taken(&changed(&skipped)), Err(NotApplied::OutOfOrder));
@@ -261,35 +261,35 @@ fn ignores_changes_that_are_out_of_order() {
         other(&mut pinned);
         assert_eq!(taken(&changed(&pinned)), Err(NotApplied::OtherPins));
     }
-    let stranger = Event::ConstitutionAmended(Box::new(Constitution {
+    let stranger = Event::ConstitutionAmended { constitution: Box::new(Constitution {
         previous_constitution_digest: digest("another"),
         ..known.constitution.clone()
-    }));
+    }) };
     assert_eq!(taken(&stranger), Err(NotApplied::OutOfOrder));
-    assert_eq!(taken(&root_act_event(&world, ROOT, |_| {})), Ok(Applied::Root));
+    assert_eq!(taken(&root_act_event(&world, ROOT, |_| {})), Ok(GovernanceUpdate::Root));
     assert_eq!(taken(&root_act_event(&world, AGENT, |_| {})), Err(NotApplied::NotByTheRoot));
     let again = root_act_event(&world, ROOT, |it| it.number += 1);
     assert_eq!(taken(&again), Err(NotApplied::OutOfOrder));
     let other = root_act_event(&world, ROOT, |it| it.previous_kernel_digest = digest("another"));
     assert_eq!(taken(&other), Err(NotApplied::OutOfOrder));
     // The event shows another act than the one that was signed.
-    let (mut shown, Event::RootActed(_, _, signed)) =
+    let (mut shown, Event::RootActed { envelope: signed, .. }) =
         (root_act_event(&world, ROOT, |_| {}), root_act_event(&world, ROOT, |it| it.reason = Text::lossy("another")))
     else {
         unreachable!()
     };
-    if let Event::RootActed(_, _, envelope) = &mut shown {
+    if let Event::RootActed { envelope, .. } = &mut shown {
         *envelope = signed;
     }
     assert_eq!(taken(&shown), Err(NotApplied::NotByTheRoot));
     // A repeated leaf and an older one change nothing.
     world.make_change(roster(RosterPayload::Join(journal::learner(4))));
     let mut after = follow_all(&world);
-    let last = world.events.iter().rposition(|it| matches!(it, Event::RosterChanged(_)));
+    let last = world.events.iter().rposition(|it| matches!(it, Event::RosterChanged { .. }));
     let (position, event) = (last.unwrap(), world.events[last.unwrap()].clone());
     let before = after.clone();
     let again = prove_at(&world, &event, position as u64);
-    assert_eq!(after.take(&again), Ok(Applied::Nothing));
+    assert_eq!(after.take(&again), Ok(GovernanceUpdate::Nothing));
     assert_eq!(after, before);
 }
 
@@ -299,7 +299,7 @@ fn an_older_enrolment_does_not_undo_a_revocation() {
     let officer = ClientIdentity { actor_kind: ActorKind::Operator, ..journal::new_subject("deputy", 60) };
     let change = |world: &mut World, change: SubjectPayload| {
         world.make_change(ActionPayload::SubjectChange(Box::new(change)));
-        let changed = |it: &Event| matches!(it, Event::SubjectChanged(_));
+        let changed = |it: &Event| matches!(it, Event::SubjectChanged { .. });
         let place = world.events.iter().rposition(changed).unwrap();
         prove_at(world, &world.events[place], place as u64)
     };

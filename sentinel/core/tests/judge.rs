@@ -152,7 +152,7 @@ fn states_a_green_that_the_journal_accepts_once() {
     let out = bench.ask(&freeze);
     let [JudgeEffect::Persist(_), JudgeEffect::Sign(green)] = &out[..] else { panic!("{out:?}") };
     assert_eq!(green.verdict, Verdict::Green);
-    let Event::Frozen(digest, ..) = freeze.event() else { unreachable!() };
+    let Event::Frozen { digest, .. } = freeze.event() else { unreachable!() };
     let votes = approvals();
     let votes: Vec<_> = votes.iter().map(|(v, verdict)| bench.world.vote(*digest, *v, *verdict)).collect();
     let authorization = bench.world.authorization_with_votes(*digest, (**green).clone(), votes);
@@ -329,7 +329,7 @@ fn a_tripwire_calls_red_even_if_a_limit_withholds() {
     let mut bench = Bench::new(rules_with_tripwire(both, TripScope::Intent, &[NegativeVerb::Rollback]));
     let freeze = bench.freeze(MAIN);
     let out = bench.ask(&freeze);
-    let Event::Frozen(digest, _, intent, _) = freeze.event() else { unreachable!() };
+    let Event::Frozen { digest, intent, .. } = freeze.event() else { unreachable!() };
     let [demand] = &raised(&out)[..] else { panic!("{out:?}") };
     assert_eq!(demand.scope, RedScope::Intent(*digest));
     assert_eq!(demand.source, Some(*digest));
@@ -460,7 +460,7 @@ fn actions(world: &World) -> Vec<(ActionPayload, &'static str)> {
         outcome: OutcomeKind::Done,
         observed_head: Bytes(Vec::new()),
     };
-    let reset = ResetPayload { grounds: vec![GroundNumber(1)], cause: Text::lossy("repaired") };
+    let reset = ResetPayload { grounds: vec![StopNumber(1)], cause: Text::lossy("repaired") };
     let grant = GrantPayload::Revoke(GrantId(digest("grant")));
     let key = KeyPayload::Revoke(HumanKeyId(digest("key")));
     let node = RosterPayload::Remove(NodeId(3));
@@ -497,12 +497,12 @@ fn every_class_of_action_is_allowed_by_its_own_resource_and_by_no_other() {
             let mut bench = Bench::new(JudgeRules { limits: vec![allowed], ..rules() });
             bench.freeze(MAIN);
             let event = bench.world.events.last().unwrap().clone();
-            let Event::Frozen(_, frozen_at, mut intent, origination) = event else {
+            let Event::Frozen { frozen_at, mut intent, origination, .. } = event else {
                 panic!("just frozen");
             };
             intent.action = class;
             intent.payload = payload.clone();
-            let frozen = Event::Frozen(intent.digest(), frozen_at, intent, origination);
+            let frozen = Event::Frozen { digest: intent.digest(), frozen_at, intent, origination };
             let freeze = prove(bench.world.scope(), &frozen);
             let out = bench.ask(&freeze);
             let expected = if at == other { Verdict::Green } else { Verdict::Withheld };

@@ -43,9 +43,9 @@ impl Bench {
         let proposal = self.world.proposal(agent.0, &reference, 0, 7);
         let command = self.world.freeze_command(agent.1, agent.0, &proposal);
         self.world.ok(command);
-        let mut frozen = self.world.events.iter().rfind(|it| matches!(it, Event::Frozen(..))).unwrap().clone();
+        let mut frozen = self.world.events.iter().rfind(|it| matches!(it, Event::Frozen { .. })).unwrap().clone();
         // The judge reads only the leaf, so the journal needs no such mission.
-        if let Event::Frozen(digest, _, intent, _) = &mut frozen {
+        if let Event::Frozen { digest, intent, .. } = &mut frozen {
             intent.mission_id = Some(id(mission));
             *digest = intent.digest();
         }

@@ -150,7 +150,7 @@ fn m1_i32_an_entry_is_closed_by_proven_latch_terminal_and_acknowledgement_only()
     assert_eq!(node.unwrap().running_stops, [latch]);
     assert!(node.unwrap().segment.is_empty());
     // A terminal event of another latch closes nothing.
-    sentinel.event(&Event::SafetyTerminal(LatchNumber(9), TransactionId(digest("x"))));
+    sentinel.event(&Event::SafetyTerminal { latch: LatchNumber(9), transaction_id: TransactionId(digest("x")) });
     world.stop(latch);
     let deliveries = sentinel.event(&world.events.last().unwrap().clone());
     let node = deliveries.iter().find(|d| d.to == RedReceiver::Node(NodeId(1)));
@@ -176,7 +176,7 @@ fn m1_i32_an_entry_is_closed_by_proven_latch_terminal_and_acknowledgement_only()
     assert_eq!(number, OutboxEpoch(2));
     // A latched RED is in force until its reset.
     assert_eq!(sentinel.scopes_in_force(), [subject("agent"), subject("other")]);
-    sentinel.event(&Event::GroundsReset(vec![GroundNumber(1)]));
+    sentinel.event(&Event::StopsReset { stops: vec![StopNumber(1)] });
     assert_eq!(sentinel.scopes_in_force(), [subject("other")]);
 }
 
@@ -216,10 +216,10 @@ fn too_many_standing_reds_stop_everything() {
         let entry = sentinel.outbox.entries().find(|(n, _)| *n == number);
         let latch = world.latch(RawCommand::LatchRed(vec![entry.unwrap().1.envelope.clone()]));
         sentinel.event(&world.events.last().unwrap().clone());
-        sentinel.event(&Event::SafetyTerminal(latch, TransactionId(digest("t"))));
+        sentinel.event(&Event::SafetyTerminal { latch, transaction_id: TransactionId(digest("t")) });
         let ack = world.ack(latch, number.0);
         let RawCommand::AcknowledgeOutbox(ack) = ack else { unreachable!() };
-        sentinel.event(&Event::OutboxAcknowledged(latch, ack));
+        sentinel.event(&Event::OutboxAcknowledged { latch, envelope: ack });
     }
     // With too many REDs in force, everything is stopped. Each RED still needs its own reset.
     let stops = |sentinel: &Sentinel| sentinel.outbox.outbox_status().covers_scope(&subject("nobody"));
@@ -227,7 +227,7 @@ fn too_many_standing_reds_stop_everything() {
     assert_eq!(sentinel.outbox.entries().count(), 0);
     sentinel.restart();
     assert!(stops(&sentinel));
-    sentinel.event(&Event::GroundsReset(vec![GroundNumber(7)]));
+    sentinel.event(&Event::StopsReset { stops: vec![StopNumber(7)] });
     assert!(!stops(&sentinel));
     assert_eq!(sentinel.scopes_in_force().len(), REDS_IN_FORCE_MAX);
     assert!(!sentinel.scopes_in_force().contains(&subject("s6")));
@@ -339,7 +339,7 @@ fn a_damaged_outbox_raises_a_new_red_after_each_reset() {
         assert_eq!(sentinel.outbox.last_red(), head);
     }
     // A reset does not repair a damaged outbox.
-    sentinel.event(&Event::GroundsReset(vec![GroundNumber(1)]));
+    sentinel.event(&Event::StopsReset { stops: vec![StopNumber(1)] });
     assert_eq!(sentinel.scopes_in_force(), []);
     sentinel.remembered(RememberingParty::Journal, head);
     assert_eq!(sentinel.outbox.last_red().number, head.number.next());
@@ -656,7 +656,7 @@ proptest! {
         }
         simulation.deliver_everything();
         let latched: Vec<_> = simulation.world.events.iter().filter_map(|e| match e {
-            Event::RedLatched(receipt, _, _, envelope) => Some((receipt, verdict(envelope))),
+            Event::RedLatched { receipt, envelope, .. } => Some((receipt, verdict(envelope))),
             _ => None,
         }).collect();
         let order: Vec<_> = latched.iter().map(|(r, _)| r.sentinel_outbox_epoch.0).collect();

@@ -77,7 +77,7 @@ impl Bench {
         self.events_shown = self.world.events.len();
         for event in &news {
             self.sentinel.event(event);
-            if matches!(event, Event::GroundsReset(_)) {
+            if matches!(event, Event::StopsReset { .. }) {
                 let mut out = Vec::new();
                 let (epochs, outbox_status) = (self.epochs(), self.sentinel.outbox.outbox_status());
                 self.judge.handle_reset(epochs, outbox_status, &mut out);
@@ -134,7 +134,7 @@ impl Bench {
     }
     fn ask(&mut self, digest: IntentDigest) -> (Result<Verdict, NoVerdictReason>, Vec<RuleFinding>) {
         let event =
-            self.world.events.iter().find(|event| matches!(event, Event::Frozen(frozen, ..) if *frozen == digest));
+            self.world.events.iter().find(|event| matches!(event, Event::Frozen { digest: frozen, .. } if *frozen == digest));
         let freeze = prove(self.world.scope(), event.unwrap());
         let fresh = VerdictIds { verdict_id: self.world.unused_digest(), nonce: self.world.unused_digest() };
         let facts = FreezeFacts {
@@ -178,7 +178,7 @@ fn identity() -> JudgeSettings {
 
 fn reset(grounds: &[u64], cause: &str) -> ActionPayload {
     ActionPayload::ResetFrozen(ResetPayload {
-        grounds: grounds.iter().map(|n| GroundNumber(*n)).collect(),
+        grounds: grounds.iter().map(|n| StopNumber(*n)).collect(),
         cause: Text::new(cause).unwrap(),
     })
 }
@@ -260,7 +260,7 @@ fn only_the_proven_reset_of_its_ground_ends_a_standing_red() {
     let (agent, other) = (subject("agent"), subject("other"));
     bench.stop(agent.clone());
     bench.stop(other.clone());
-    let reset_of = |ground: u64| Event::GroundsReset(vec![GroundNumber(ground)]);
+    let reset_of = |ground: u64| Event::StopsReset { stops: vec![StopNumber(ground)] };
     // A minority of the nodes proves nothing. Neither do the nodes of another organism.
     let minority = receipt(bench.world.scope(), &reset_of(1), &[1]);
     let policy = policy(bench.world.scope());
@@ -388,8 +388,8 @@ fn no_reset_ends_a_red_that_replaced_others_for_lack_of_room() {
         bench.stop(subject(&format!("s{n}")));
     }
     assert_eq!(bench.sentinel.scopes_in_force().len(), REDS_IN_FORCE_KEPT_MAX);
-    let all = (1..=REDS_IN_FORCE_KEPT_MAX as u64 + 1).map(GroundNumber);
-    bench.sentinel.event(&Event::GroundsReset(all.collect()));
+    let all = (1..=REDS_IN_FORCE_KEPT_MAX as u64 + 1).map(StopNumber);
+    bench.sentinel.event(&Event::StopsReset { stops: all.collect() });
     assert_eq!(bench.sentinel.scopes_in_force(), [RedScope::Everything]);
 }
 
@@ -425,7 +425,7 @@ proptest! {
                 }
                 JudgeEvent::Reset(who) => {
                     let scope = subject(&format!("s{who}"));
-                    let grounds = bench.world.state.authority.grounds.clone();
+                    let grounds = bench.world.state.authority.stops.clone();
                     let named: Vec<u64> = grounds
                         .iter()
                         .filter(|(_, ground)| ground.scopes.contains(&scope))
@@ -439,7 +439,7 @@ proptest! {
                 JudgeEvent::Replay => bench.events_shown = 0,
             }
             bench.show_new_events();
-            let grounds = &bench.world.state.authority.grounds;
+            let grounds = &bench.world.state.authority.stops;
             let mut live: Vec<RedScope> = grounds.values().flat_map(|g| g.scopes.clone()).collect();
             let mut standing = bench.sentinel.scopes_in_force();
             live.sort();

@@ -304,7 +304,7 @@ impl Simulation {
         self.stop();
         let standing = self.sentinel.outbox.outbox_status().reds_in_force;
         let grounds = standing.iter().filter_map(|it| it.stop_number).collect();
-        self.sentinel.event(&Event::GroundsReset(grounds));
+        self.sentinel.event(&Event::StopsReset { stops: grounds });
         assert_eq!(self.sentinel.scopes_in_force(), []);
         self.epoch_raises.clear();
     }

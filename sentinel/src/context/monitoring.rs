@@ -63,7 +63,7 @@ impl From<MustExit> for RequestError {
 
 /// Whether the event stores (freezes) an intent that asks for a reset.
 pub(super) fn is_reset(event: &Event) -> bool {
-    matches!(event, Event::Frozen(_, _, intent, _) if matches!(intent.payload, ActionPayload::ResetFrozen(_)))
+    matches!(event, Event::Frozen { intent, .. } if matches!(intent.payload, ActionPayload::ResetFrozen(_)))
 }
 
 impl SentinelState {
@@ -264,7 +264,7 @@ impl<S: Store> SentinelContext<S> {
     /// Handles the proof that a test pulse reached the journal. Also compares state time with this
     /// machine's clock.
     pub(super) async fn handle_pulse_proven(self: &Arc<Self>, event: &ProvenEvent) -> Result<(), MustExit> {
-        let Event::StopPathProven(_, arrival_state_time, pulse, _) = event.event() else {
+        let Event::StopPathProven { recorded_at: arrival_state_time, pulse, .. } = event.event() else {
             return Ok(());
         };
         let (sent_at, now) = {

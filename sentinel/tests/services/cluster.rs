@@ -2,7 +2,7 @@
 
 use redlatch_base::Role;
 use redlatch_fakes::cluster::{Cluster, Shared};
-use redlatch_journal::development::{Subject, genesis};
+use redlatch_journal::development::{DevSubject, genesis};
 use redlatch_kit::{id, key, parties};
 use redlatch_types::Canonical;
 use redlatch_types::command::RawCommand;
@@ -28,12 +28,12 @@ pub(crate) fn with_runners(runners: &[&str]) -> Cluster {
 
 fn found(runners: &[&str], world_sends_pulses: bool) -> Cluster {
     let mut parties = parties();
-    parties.subjects.push(Subject {
+    parties.subjects.push(DevSubject {
         subject_id: id("operator"),
         actor_kind: ActorKind::Operator,
         public_key: key(OPERATOR).public_key(),
     });
-    parties.subjects.extend(runners.iter().zip(230..).map(|(name, seed)| Subject {
+    parties.subjects.extend(runners.iter().zip(230..).map(|(name, seed)| DevSubject {
         subject_id: id(name),
         actor_kind: ActorKind::Runner,
         public_key: key(seed).public_key(),
@@ -58,13 +58,13 @@ fn before_command(shared: &mut Shared, node: u64, role: Role, command: &[u8]) {
     };
     assert_eq!(role, sender, "the sender of {kind}");
     shared.count_request(kind, node);
-    if matches!(command, RawCommand::ProveStopPath(..)) {
+    if matches!(command, RawCommand::ProveStopPath { .. }) {
         // A leader adds a tick before the command. A test may have replaced the first voters.
         let world = &mut shared.world;
         let roster = world.governance().roster;
         let voters = roster.voters().map(|it| u8::try_from(it.node_id.0).unwrap());
         let readings = world.readings(&Vec::from_iter(voters.map(|it| (it, world.now() + 1))));
         let number = world.state.authority.clock.tick.next();
-        world.ok(RawCommand::Tick(number, readings));
+        world.ok(RawCommand::Tick { tick: number, readings });
     }
 }

@@ -8,7 +8,7 @@ use std::time::Duration;
 use redlatch_base::Role;
 use redlatch_base::transport::Dialer;
 use redlatch_journal::authority::Governance;
-use redlatch_link::follow::{FollowedEvent, Follower, ReadPoint, SyncState, Trust, Wanted};
+use redlatch_link::follow::{FollowedEvent, Follower, ReadPoint, SyncState, FollowerTrust, EventInterest};
 use redlatch_types::event::Event;
 use redlatch_types::in_force::{ActiveKey, GovernanceInForce};
 use redlatch_types::policy::Policy;
@@ -35,10 +35,10 @@ struct Bench {
     follower: Follower,
 }
 
-fn wanted(event: &Event) -> Wanted {
+fn wanted(event: &Event) -> EventInterest {
     match event {
-        Event::RedLatched(..) | Event::GroundsReset(..) => Wanted::Proof,
-        _ => Wanted::No,
+        Event::RedLatched { .. } | Event::StopsReset { .. } => EventInterest::Proof,
+        _ => EventInterest::No,
     }
 }
 
@@ -49,7 +49,7 @@ fn roster(change: RosterPayload) -> ActionPayload {
 /// A follower with an empty disk.
 fn new_follower(parties: &Parties, policy: Policy) -> Follower {
     let own = parties.identities.credentials(Role::Sentinel, "sentinel");
-    let trust = Trust::resume(policy, &parties.cluster.genesis(), None).unwrap();
+    let trust = FollowerTrust::resume(policy, &parties.cluster.genesis(), None).unwrap();
     Follower::new(&Dialer::new(own), &parties.nodes, trust, 0).unwrap()
 }
 
@@ -119,11 +119,11 @@ impl Bench {
 
     /// Reads once. Returns the positions of the proven leaves, or `None` after an error.
     async fn round(&mut self) -> Option<Vec<u64>> {
-        let batch = self.follower.read_on(wanted).await.ok()?;
-        for (_, news) in &batch.news {
+        let batch = self.follower.read_batch(wanted).await.ok()?;
+        for (_, news) in &batch.events {
             assert!(matches!(news, FollowedEvent::Proven(_)), "unproven: {news:?}");
         }
-        Some(batch.news.into_iter().map(|(position, _)| position).collect())
+        Some(batch.events.into_iter().map(|(position, _)| position).collect())
     }
 
     /// Reads until the follower returns the leaf at this position.
@@ -220,7 +220,7 @@ async fn finds_a_hidden_root_act_through_a_stop_that_only_new_nodes_prove() {
 async fn a_proven_stop_replaces_a_false_leaf_at_its_position() {
     let mut bench = Bench::new().await;
     let red = bench.red("one");
-    let other = Event::GroundsReset(vec![GroundNumber(7)]);
+    let other = Event::StopsReset { stops: vec![StopNumber(7)] };
     bench.parties.cluster.replace_leaf(1, red, &other);
     bench.parties.cluster.lock().withheld.insert((1, red));
     let read = bench.round().await.expect("no error");
@@ -394,7 +394,7 @@ async fn an_idle_reader_calls_no_node_until_any_node_has_a_new_leaf() {
         loop {
             let before = reads();
             let position = bench.follower.position();
-            assert!(bench.follower.read_on_change(wanted).await.unwrap().at_end);
+            assert!(bench.follower.read_batch_if_changed(wanted).await.unwrap().at_end);
             if bench.follower.position() == position && reads() == before {
                 break;
             }
@@ -409,7 +409,7 @@ async fn an_idle_reader_calls_no_node_until_any_node_has_a_new_leaf() {
     bench.follower.reread(end);
     let woken = async {
         while bench.follower.position() <= latch {
-            bench.follower.read_on_change(wanted).await.ignore("the test reads the result from the state");
+            bench.follower.read_batch_if_changed(wanted).await.ignore("the test reads the result from the state");
             tokio::task::yield_now().await;
         }
     };
@@ -422,12 +422,12 @@ async fn leaves_a_node_that_invents_leaves_and_reads_the_real_ones() {
     bench.parties.cluster.set_behaviour(1, NodeBehaviour::EndlessLeaves);
     let latch = bench.red("one");
     bench.round().await;
-    let invented = bench.follower.read_on(wanted).await.unwrap();
+    let invented = bench.follower.read_batch(wanted).await.unwrap();
     assert!(invented.at_end, "another node must answer");
     assert_eq!(bench.compare().await, SyncState::Incomplete);
     assert!(bench.reads(latch).await);
     assert_eq!(bench.compare().await, SyncState::CaughtUp);
-    let real = bench.follower.read_on(wanted).await.unwrap();
+    let real = bench.follower.read_batch(wanted).await.unwrap();
     assert!(real.is_outside(invented.next, u64::MAX), "a service must store the lower position");
 }
 

@@ -52,7 +52,7 @@ async fn proxy_to(target: SocketAddr) -> (SocketAddr, Arc<AtomicBool>) {
 }
 
 /// The state of the line to the sentinel, as the actuator tells gates.
-async fn line_state(parties: &Parties) -> SentinelLine {
+async fn line_state(parties: &Parties) -> SentinelHealth {
     parties.permit().await.unwrap().sentinel
 }
 
@@ -63,11 +63,11 @@ async fn a_dead_connection_denies_gates_and_delays_no_latch() {
     parties.red_line_proxy = Some(proxy);
     let (_actuator, _) = parties.actuator().await;
     let (_sentinel, _) = parties.sentinel("repo:refs/heads/").await;
-    let is_beating = || async { line_state(&parties).await == SentinelLine::Beating };
+    let is_beating = || async { line_state(&parties).await == SentinelHealth::Beating };
     wait_until("beating", is_beating).await;
     // Neither end sees a reset of its connection.
     dead.store(true, Ordering::Relaxed);
-    wait_until("silent", || async { line_state(&parties).await == SentinelLine::Silent }).await;
+    wait_until("silent", || async { line_state(&parties).await == SentinelHealth::Silent }).await;
     parties.raise(1, agent()).await.unwrap();
     wait_until("latched through the nodes", || async { parties.cluster.count("red_latched") == 1 }).await;
     dead.store(false, Ordering::Relaxed);

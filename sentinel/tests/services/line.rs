@@ -130,7 +130,7 @@ async fn rejects_the_sentinels_connection_with_a_wrong_signature() {
     for line in ["wrong_key\"} 3", "wrong_organism\"} 3"] {
         assert!(counted.contains(line), "{line} in {counted}");
     }
-    assert_eq!(parties.permit().await.unwrap().sentinel, SentinelLine::Silent);
+    assert_eq!(parties.permit().await.unwrap().sentinel, SentinelHealth::Silent);
 }
 
 #[tokio::test(flavor = "multi_thread")]

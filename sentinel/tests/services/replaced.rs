@@ -13,7 +13,7 @@ use redlatch_service::store::SimDisk;
 use redlatch_types::event::Event;
 use redlatch_types::records::*;
 use redlatch_types::roster_chain::RosterChain;
-use redlatch_types::{Canonical, Digest, Envelope, GroundNumber, OutboxEpoch};
+use redlatch_types::{Canonical, Digest, Envelope, StopNumber, OutboxEpoch};
 
 use crate::parties::{Parties, red_of, reserve_port};
 use crate::wait_until;
@@ -115,8 +115,8 @@ async fn replacements_of_sentinel_and_actuator_complete_the_running_stop() {
     let held = parties.permit().await.unwrap().held;
     assert!(held.contains(&RedScope::Everything), "{held:?}");
     parties.cluster.world(|world| {
-        let grounds = world.state.authority.grounds.keys().copied();
-        let grounds: Vec<GroundNumber> = grounds.collect();
+        let grounds = world.state.authority.stops.keys().copied();
+        let grounds: Vec<StopNumber> = grounds.collect();
         let cause = Text::lossy("both are replaced");
         let reset = ResetPayload { grounds, cause };
         world.make_change(ActionPayload::ResetFrozen(reset));
@@ -133,7 +133,7 @@ async fn replacements_of_sentinel_and_actuator_complete_the_running_stop() {
     let (_actuator, _) = parties.actuator().await;
     wait_until("beating", || async {
         let line = parties.permit().await.map(|beat| beat.sentinel);
-        line.is_ok_and(|line| line == SentinelLine::Beating)
+        line.is_ok_and(|line| line == SentinelHealth::Beating)
     })
     .await;
 }
@@ -155,7 +155,7 @@ async fn an_actuator_with_an_empty_store_holds_the_ground_of_a_root_act() {
     let held = parties.permit().await.unwrap().held;
     assert!(held.contains(&RedScope::Everything), "{held:?}");
     // HOLD was narrowed, so the actuator does not hold everything only for lack of memory.
-    let grounds = parties.cluster.world(|world| world.state.authority.grounds.len());
+    let grounds = parties.cluster.world(|world| world.state.authority.stops.len());
     assert_eq!(grounds, 1);
 }
 
@@ -164,7 +164,7 @@ const KEPT: JournalHead = JournalHead { size: 0, root: Digest::ZERO };
 
 fn last_latched_red(parties: &Parties) -> Envelope {
     let red = |event: &Event| match event {
-        Event::RedLatched(_, _, _, red) => Some(red.clone()),
+        Event::RedLatched { envelope: red, .. } => Some(red.clone()),
         _ => None,
     };
     parties.cluster.world(|world| world.events.iter().rev().find_map(red)).unwrap()

@@ -6,7 +6,7 @@ use redlatch_proto::v1;
 use redlatch_sentinel::rules::RulesConfig;
 use redlatch_sentinel::signals::SignalConfig;
 use redlatch_types::records::*;
-use redlatch_types::{GroundNumber, IntentDigest};
+use redlatch_types::{StopNumber, IntentDigest};
 
 use crate::parties::Parties;
 use crate::{cluster, wait_until};
@@ -17,7 +17,7 @@ fn subject(name: &str) -> RedScope {
 
 fn reset(grounds: &[u64]) -> ActionPayload {
     ActionPayload::ResetFrozen(ResetPayload {
-        grounds: grounds.iter().map(|n| GroundNumber(*n)).collect(),
+        grounds: grounds.iter().map(|n| StopNumber(*n)).collect(),
         cause: Text::lossy("the deployment that went wrong is rolled back"),
     })
 }

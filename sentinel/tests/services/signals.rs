@@ -148,7 +148,7 @@ async fn clock_skew_out_of_bounds_stops_everything() {
         parties.cluster.world(|world| {
             let mut events = world.events.iter();
             events.find_map(|event| match event {
-                Event::RedLatched(_, _, _, entry) => Some(red_of(entry)),
+                Event::RedLatched { envelope: entry, .. } => Some(red_of(entry)),
                 _ => None,
             })
         })

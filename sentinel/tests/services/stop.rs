@@ -144,7 +144,7 @@ async fn sends_no_red_that_it_could_not_store() {
     assert_eq!(parties.permit().await.unwrap().seen_outbox_epoch.0, 0);
     assert_eq!(parties.cluster.count("red_latched"), 0);
     // The sentinel has ended. Its silence denies everything.
-    wait_until("silent", || async { parties.permit().await.is_ok_and(|beat| beat.sentinel == SentinelLine::Silent) })
+    wait_until("silent", || async { parties.permit().await.is_ok_and(|beat| beat.sentinel == SentinelHealth::Silent) })
         .await;
 }
 
@@ -156,7 +156,7 @@ async fn a_fresh_actuator_holds_everything_until_a_majority_shows_every_ground()
     assert!(holds_only(&parties, vec![RedScope::Everything]).await);
     parties.cluster.set_down(false);
     // The sentinel is not running, so the actuator cannot know which REDs exist.
-    wait_until("silent", || async { parties.permit().await.is_ok_and(|beat| beat.sentinel == SentinelLine::Silent) })
+    wait_until("silent", || async { parties.permit().await.is_ok_and(|beat| beat.sentinel == SentinelHealth::Silent) })
         .await;
     assert!(holds_only(&parties, vec![RedScope::Everything]).await);
     let (_sentinel, _) = parties.sentinel("repo:refs/heads/").await;
@@ -244,7 +244,7 @@ async fn hidden_latches_keep_hold_as_wide_as_it_is() {
     parties.cluster.lock().hidden_from = Some(end);
     let (_actuator, narrowed) = parties.actuator().await;
     let (_sentinel, compared) = parties.sentinel("repo:refs/heads/").await;
-    wait_until("beating", || async { parties.permit().await.is_ok_and(|beat| beat.sentinel == SentinelLine::Beating) })
+    wait_until("beating", || async { parties.permit().await.is_ok_and(|beat| beat.sentinel == SentinelHealth::Beating) })
         .await;
     // A majority reports a latch that no node shows. The actuator keeps asking.
     let asked = |node| parties.cluster.received("status", node);
@@ -371,7 +371,7 @@ async fn a_sentinel_without_its_token_is_silent_and_delivers_its_stored_order_la
     token.set_removed(true);
     assert!(parties.evaluate(intent).await.unwrap_err().message().contains("the token is removed"));
     wait_until("not ready", || async { !readiness.is_ready() }).await;
-    wait_until("silent", || async { parties.permit().await.is_ok_and(|it| it.sentinel == SentinelLine::Silent) }).await;
+    wait_until("silent", || async { parties.permit().await.is_ok_and(|it| it.sentinel == SentinelHealth::Silent) }).await;
     assert!(parties.raise(1, agent()).await.unwrap_err().message().contains("RED 1 is stored"));
     sentinel.stop().await;
     parties.sentinel_disk.crash();

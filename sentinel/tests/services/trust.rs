@@ -1,8 +1,8 @@
 //! Tests how a follower trusts new rosters: the previous roster must prove each one.
 
-use redlatch_link::follow::Trust;
+use redlatch_link::follow::FollowerTrust;
 use redlatch_types::event::Event;
-use redlatch_types::in_force::Applied;
+use redlatch_types::in_force::GovernanceUpdate;
 use redlatch_types::policy::Policy;
 use redlatch_types::receipt::Receipt;
 use redlatch_types::records::*;
@@ -16,7 +16,7 @@ use crate::world::{key, policy, receipt};
 fn change(world: &mut World, change: RosterPayload) -> Event {
     world.make_change(ActionPayload::RosterChange(Box::new(change)));
     let events = world.events.iter().rev();
-    let mut changes = events.filter(|it| matches!(it, Event::RosterChanged(_)));
+    let mut changes = events.filter(|it| matches!(it, Event::RosterChanged { .. }));
     changes.next().unwrap().clone()
 }
 
@@ -37,7 +37,7 @@ fn replace_nodes_stepwise(world: &mut World) -> Vec<Event> {
 }
 
 fn genesis(world: &World) -> Genesis {
-    let Event::Bootstrapped(genesis, _) = &world.events[0] else {
+    let Event::Bootstrapped { genesis, .. } = &world.events[0] else {
         panic!("the first event is the genesis");
     };
     (**genesis).clone()
@@ -59,27 +59,27 @@ impl Bench {
         policy(self.genesis.scope())
     }
     /// The trust of a process at its first start.
-    fn first_trust(&self) -> Trust {
-        Trust::resume(self.configured_policy(), &self.genesis, None).unwrap()
+    fn first_trust(&self) -> FollowerTrust {
+        FollowerTrust::resume(self.configured_policy(), &self.genesis, None).unwrap()
     }
     fn receipt(&self, event: &Event, nodes: &[u8]) -> Receipt {
         receipt(self.genesis.scope(), event, nodes)
     }
     /// Whether the trust takes the event, if these nodes sign it. Each receipt is for position 0 of
     /// its own tree, so the trust must start there again each time.
-    fn follow(&self, trust: &mut Trust, event: &Event, nodes: &[u8]) -> bool {
+    fn follow(&self, trust: &mut FollowerTrust, event: &Event, nodes: &[u8]) -> bool {
         match trust.prove(&self.receipt(event, nodes)) {
             Ok(proven) => {
-                let mut kept = trust.kept().clone();
+                let mut kept = trust.stored().clone();
                 kept.in_force.next = 0;
-                *trust = Trust::resume(trust.policy().clone(), &self.genesis, Some(kept)).unwrap();
-                trust.take(&proven).is_ok()
+                *trust = FollowerTrust::resume(trust.policy().clone(), &self.genesis, Some(kept)).unwrap();
+                trust.apply(&proven).is_ok()
             }
             Err(_) => false,
         }
     }
     /// Whether the trust accepts a receipt that these nodes sign.
-    fn accepts(&self, trust: &Trust, nodes: &[u8]) -> bool {
+    fn accepts(&self, trust: &FollowerTrust, nodes: &[u8]) -> bool {
         trust.prove(&self.receipt(&self.world.events[1], nodes)).is_ok()
     }
 }
@@ -100,7 +100,7 @@ fn each_roster_is_proven_by_the_previous_one() {
         assert!(bench.follow(&mut trust, step, nodes), "{nodes:?}");
     }
     // The first nodes are not trusted any more, even by a process that starts with their policy.
-    let again = Trust::resume(bench.configured_policy(), &bench.genesis, Some(trust.kept().clone()));
+    let again = FollowerTrust::resume(bench.configured_policy(), &bench.genesis, Some(trust.stored().clone()));
     for trust in [trust, again.unwrap()] {
         assert!(bench.accepts(&trust, &[4, 5]));
         assert!(!bench.accepts(&trust, &[1, 2]));
@@ -113,16 +113,16 @@ fn trusts_a_policy_of_a_later_roster_until_that_roster_is_reached() {
     let mut bench = Bench::new();
     let steps = replace_nodes_stepwise(&mut bench.world);
     let later = bench.configured_policy().with_roster(&bench.world.governance().roster).unwrap();
-    let mut trust = Trust::resume(later.clone(), &bench.genesis, None).unwrap();
+    let mut trust = FollowerTrust::resume(later.clone(), &bench.genesis, None).unwrap();
     for step in &steps {
-        assert!(trust.kept().is_ahead);
+        assert!(trust.stored().is_policy_ahead);
         let proven = trust.prove(&bench.receipt(step, &[4, 5])).unwrap();
-        let mut kept = trust.kept().clone();
+        let mut kept = trust.stored().clone();
         kept.in_force.next = 0;
-        trust = Trust::resume(later.clone(), &bench.genesis, Some(kept)).unwrap();
-        assert_eq!(trust.take(&proven), Ok(Applied::Roster));
+        trust = FollowerTrust::resume(later.clone(), &bench.genesis, Some(kept)).unwrap();
+        assert_eq!(trust.apply(&proven), Ok(GovernanceUpdate::Roster));
     }
-    assert!(!trust.kept().is_ahead);
+    assert!(!trust.stored().is_policy_ahead);
     assert_eq!(trust.policy(), &later);
     // From now on the policy file is only a starting point, like any old policy.
     let next = change(&mut bench.world, RosterPayload::Join(learner(6)));
@@ -137,13 +137,13 @@ fn only_a_root_act_may_replace_all_nodes() {
     let nodes = act.roster.nodes.iter_mut();
     nodes.for_each(|it| it.seat = Seat::Voter);
     let acted = |signer: u8| {
-        let ground = redlatch_types::event::Ground {
-            number: GroundNumber(1),
+        let ground = redlatch_types::event::StopInForce {
+            number: StopNumber(1),
             scopes: vec![RedScope::Everything],
-            cause: redlatch_types::event::GroundCause::RootAct(1),
+            cause: redlatch_types::event::StopCause::RootAct { number: 1 },
         };
         let envelope = Envelope::seal(bench.genesis.scope(), &key(signer), &act);
-        Event::RootActed(Box::new(act.clone()), Some(ground), envelope)
+        Event::RootActed { act: Box::new(act.clone()), stop: Some(ground), envelope }
     };
     let mut trust = bench.first_trust();
     assert!(!bench.follow(&mut trust, &acted(AGENT), &[4, 5]));
@@ -201,19 +201,19 @@ async fn both_processes_follow_the_roster_to_new_nodes() {
 
 #[test]
 fn a_follower_keeps_the_origin_of_the_growth_after_a_restart() {
-    use redlatch_types::checkpoint::Stage;
+    use redlatch_types::checkpoint::DeploymentStage;
     use redlatch_types::in_force::{HistoryStart, NewHistory};
     let genesis = redlatch_journal::founding::on_one_server(redlatch_kit::production_genesis(), &[]);
     let configured = Policy::of(&genesis.origin(), &genesis.roster).unwrap();
-    let first = Trust::resume(configured.clone(), &genesis, None).unwrap();
+    let first = FollowerTrust::resume(configured.clone(), &genesis, None).unwrap();
     let mut act = redlatch_kit::recovery_act(&redlatch_kit::World::new(), |_| {}).record().clone();
     act.grow();
     let mut in_force = first.in_force().clone();
     in_force.kernel = act.kernel;
     let recovery = act.recovery.unwrap();
-    let stage = Stage::Grown(recovery.kept.size);
+    let stage = DeploymentStage::Grown(recovery.kept.size);
     let start = HistoryStart { recovery, sentinel: genesis.roster.sentinel.key, latch_gaps: Default::default() };
     let grown = first.in_history(NewHistory { start, in_force }).unwrap();
     assert_eq!(grown.policy().origin().stage, stage);
-    assert_eq!(Trust::resume(configured, &genesis, Some(grown.kept().clone())).unwrap(), grown);
+    assert_eq!(FollowerTrust::resume(configured, &genesis, Some(grown.stored().clone())).unwrap(), grown);
 }

@@ -16,7 +16,7 @@ use redlatch_client::Client;
 use redlatch_client::config::is_unset;
 use redlatch_service::build_alarm::BuildAlarm;
 use redlatch_service::diagnostics::{Condition, Diagnostics, Gauge, GaugeName, Readiness, keep_reporting};
-use redlatch_service::shell::{self, HostResources, Service, Settings};
+use redlatch_service::shell::{self, HostResources, Service, ShellSettings};
 use redlatch_service::store::DataFolder;
 use redlatch_types::records::Genesis;
 
@@ -95,8 +95,8 @@ impl Service for BrainService {
     type Files = (Genesis, Credentials);
     type Process = Process;
 
-    fn settings(config: &BrainConfig) -> Settings<'_> {
-        Settings { logs: &config.logs, diagnostics: config.listen.diagnostics }
+    fn settings(config: &BrainConfig) -> ShellSettings<'_> {
+        ShellSettings { logs: &config.logs, diagnostics: config.listen.diagnostics }
     }
 
     fn host_resources(config: &BrainConfig) -> HostResources<'_> {

@@ -25,7 +25,7 @@ use redlatch_client::Client;
 use redlatch_client::client::random;
 use redlatch_service::build_alarm::BuildAlarm;
 use redlatch_service::diagnostics::{Condition, Diagnostics};
-use redlatch_service::shell::{HostResources, Service, Settings};
+use redlatch_service::shell::{HostResources, Service, ShellSettings};
 use redlatch_service::store::DataFolder;
 use redlatch_types::records::Genesis;
 
@@ -103,8 +103,8 @@ impl Service for Runner {
     type Files = Files;
     type Process = Process;
 
-    fn settings(config: &RunnerConfig) -> Settings<'_> {
-        Settings { logs: &config.logs, diagnostics: config.listen.diagnostics }
+    fn settings(config: &RunnerConfig) -> ShellSettings<'_> {
+        ShellSettings { logs: &config.logs, diagnostics: config.listen.diagnostics }
     }
 
     fn host_resources(config: &RunnerConfig) -> HostResources<'_> {

@@ -1,6 +1,6 @@
 //! Shows operators the state of a process's TLS certificate: its expiry, failed reloads, and what to do about both.
 
-use redlatch_base::validity::{Health, Validity};
+use redlatch_base::validity::{CertificateHealth, Validity};
 
 use super::{Condition, Counter, CounterName, Diagnostics, Gauge, GaugeName};
 
@@ -40,9 +40,9 @@ impl CertificateStatus {
     pub fn show(&self, validity: &Validity, now_ms: u64) {
         self.expiry.set(validity.expires_at_ms);
         match validity.health(now_ms) {
-            Health::Good => self.condition.met(),
-            Health::Warning(text) => self.condition.noted(text),
-            Health::Expired(text) => self.condition.unmet(text),
+            CertificateHealth::Good => self.condition.met(),
+            CertificateHealth::Warning(text) => self.condition.noted(text),
+            CertificateHealth::Expired(text) => self.condition.unmet(text),
         }
     }
 

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use redlatch_base::routine::{Plan, Routine, Routines};
+use redlatch_base::routine::{RoutinePlan, Routine, Routines};
 
 /// Pause between two probes that pass.
 const PROBE_INTERVAL: Duration = Duration::from_secs(40);
@@ -16,11 +16,11 @@ const PAUSE_PER_REPOSITORY: Duration = Duration::from_secs(5);
 pub(super) const NAME: &str = "probe";
 /// A verifier's first probe fetches the whole history, and a service probes its repositories in turn.
 const SILENCE_MAX: Duration = Duration::from_secs(2 * 3_600);
-const PLAN: Plan = Plan {
+const PLAN: RoutinePlan = RoutinePlan {
     patience: Duration::from_nanos(1),
     silence_max: Some(SILENCE_MAX),
     is_blocking: true,
-    ..Plan::new(NAME, "")
+    ..RoutinePlan::new(NAME, "")
 };
 
 /// What a probe tests.
@@ -79,7 +79,7 @@ impl Probes {
 
     /// The routine of the loop that runs the probes. It is overdue if that loop hangs.
     pub fn routine(&self, repository: &str) -> Routine {
-        let plan = Plan { silence_max: Some(SILENCE_MAX), ..Plan::new("probing", "list the repositories to probe") };
+        let plan = RoutinePlan { silence_max: Some(SILENCE_MAX), ..RoutinePlan::new("probing", "list the repositories to probe") };
         self.routines.add(plan, repository)
     }
 }

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
-use redlatch_base::routine::{Plan, Routine, Routines};
+use redlatch_base::routine::{RoutinePlan, Routine, Routines};
 use redlatch_base::{Ignore, world};
 use tokio::sync::Notify;
 
@@ -76,7 +76,7 @@ impl Readiness {
 
     /// Adds a condition, which is unmet for `reason` at first.
     pub fn condition(&self, name: &'static str, reason: &str) -> Condition {
-        let plan = Plan { patience: UNMET_MAX, silence_max: None, ..Plan::new(name, "") };
+        let plan = RoutinePlan { patience: UNMET_MAX, silence_max: None, ..RoutinePlan::new(name, "") };
         let condition = self.condition_of(self.routines().add(plan, ""), reason);
         condition.unmet(reason);
         condition
@@ -106,9 +106,9 @@ impl Readiness {
             states.iter().filter(|state| state.unmet.is_some() || state.note.is_some()).map(|it| it.name),
         );
         for routine in
-            self.routines().standings().into_iter().filter(|state| !already_listed.contains(&state.plan.name))
+            self.routines().statuses().into_iter().filter(|state| !already_listed.contains(&state.plan.name))
         {
-            let Some(trouble) = routine.trouble else { continue };
+            let Some(trouble) = routine.overdue_reason else { continue };
             let name = routine.plan.name;
             let seconds = routine.idle.as_secs();
             let text = format!("{} {trouble} (no success for {seconds} s)", routine.repository).trim().to_owned();
@@ -226,7 +226,7 @@ mod tests {
     #[test]
     fn an_overdue_routine_makes_the_process_unready_without_being_listed_by_hand() {
         let readiness = Readiness::new();
-        let plan = Plan { patience: Duration::ZERO, ..Plan::new("survey", "compare the refs") };
+        let plan = RoutinePlan { patience: Duration::ZERO, ..RoutinePlan::new("survey", "compare the refs") };
         let survey = readiness.routines().add(plan, "demo");
         assert!(readiness.is_ready());
         survey.note(Err("locked"));
@@ -239,7 +239,7 @@ mod tests {
     #[test]
     fn failing_side_work_is_reported_and_leaves_the_process_ready() {
         let readiness = Readiness::new();
-        let plan = Plan { patience: Duration::ZERO, ..Plan::new("backup", "copy the records") };
+        let plan = RoutinePlan { patience: Duration::ZERO, ..RoutinePlan::new("backup", "copy the records") };
         let backup = readiness.condition_of(readiness.routines().add(plan, ""), "not copied yet");
         backup.failing("no space");
         assert_eq!(

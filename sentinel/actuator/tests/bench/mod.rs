@@ -17,7 +17,7 @@ use redlatch_actuator::attempts::{
 };
 use redlatch_actuator::hold::{Hold, HoldEffect, RedChainPosition};
 use redlatch_actuator::verify_red::RedVerifier;
-use redlatch_types::event::{Accepted, Event};
+use redlatch_types::event::{Acceptance, Event};
 use redlatch_types::records::*;
 use redlatch_types::*;
 use world::{ACTUATOR, SENTINEL, key, prove};
@@ -179,7 +179,7 @@ impl Actuator {
         self.run_hold(out);
         let mut out = Vec::new();
         let mut draw = draws(&mut self.draws);
-        if matches!(event, Event::RedLatched(..)) {
+        if matches!(event, Event::RedLatched { .. }) {
             let result = self.attempts.handle_latch(&proven, &self.verifier, source, self.now, &mut draw, &mut out);
             result.unwrap();
         } else {
@@ -189,7 +189,7 @@ impl Actuator {
         self.run_attempts(out);
     }
 
-    pub fn reply(&mut self, to: &Submitted, reply: &Result<Accepted, Refusal>) {
+    pub fn reply(&mut self, to: &Submitted, reply: &Result<Acceptance, Refusal>) {
         let mut out = Vec::new();
         let mut draw = draws(&mut self.draws);
         let (latch, attempt) = (to.latch, to.attempt);
@@ -222,12 +222,12 @@ fn draws(serial: &mut u64) -> impl FnMut() -> Digest {
 /// The latch that an event belongs to.
 pub fn latch_of(event: &Event) -> Option<LatchNumber> {
     match event {
-        Event::RedLatched(receipt, ..) => Some(receipt.latch_epoch),
-        Event::SafetyIntentStored(attempt) => Some(attempt.latch_epoch),
-        Event::SafetyPrepared(_, capability, _) => Some(capability.latch_epoch),
-        Event::LatchCommitting(latch, _) | Event::SafetyTerminal(latch, _) => Some(*latch),
-        Event::SafetyCommitted(marker) => Some(marker.latch_epoch),
-        Event::OutboxAcknowledged(latch, _) => Some(*latch),
+        Event::RedLatched { receipt, .. } => Some(receipt.latch_epoch),
+        Event::SafetyIntentStored { attempt } => Some(attempt.latch_epoch),
+        Event::SafetyPrepared { capability, .. } => Some(capability.latch_epoch),
+        Event::LatchCommitting { latch, .. } | Event::SafetyTerminal { latch, .. } => Some(*latch),
+        Event::SafetyCommitted { marker } => Some(marker.latch_epoch),
+        Event::OutboxAcknowledged { latch, .. } => Some(*latch),
         _ => None,
     }
 }

@@ -43,7 +43,7 @@ use redlatch_types::event::Event;
 use redlatch_types::proven::ProvenEvent;
 use redlatch_types::records::{RedLatchReceipt, RedRecord, RedVerdict};
 use redlatch_types::{
-    Bytes, Canonical, Digest, Envelope, GroundNumber, IntentDigest, LatchNumber, NodeId, OutboxEpoch, Scope,
+    Bytes, Canonical, Digest, Envelope, StopNumber, IntentDigest, LatchNumber, NodeId, OutboxEpoch, Scope,
     SigningKey, VerifierId,
 };
 
@@ -394,65 +394,65 @@ impl Outbox {
     fn follow_event(&mut self, event: &Event, now: u64, out: &mut Vec<OutboxEffect>) {
         let own_key = self.writer.key.public_key();
         match event {
-            Event::RedLatched(receipt, _, stop, red) if red.key == own_key => {
+            Event::RedLatched { receipt, stop, envelope: red, .. } if red.key == own_key => {
                 self.handle_latch(receipt, stop.number, now, out);
             }
-            Event::SafetyTerminal(latch, _) => {
+            Event::SafetyTerminal { latch, .. } => {
                 self.advance(EntryProgress::Latched(*latch), EntryProgress::Terminal(*latch), now)
             }
-            Event::OutboxAcknowledged(latch, _) => self.close(*latch, now),
-            Event::GroundsReset(stop_numbers) => self.reset(stop_numbers),
-            Event::Bootstrapped(..)
-            | Event::Ticked(..)
-            | Event::QuorumKeyActivated(..)
-            | Event::Frozen(..)
-            | Event::Authorized(..)
-            | Event::Prepared(..)
-            | Event::Committed(..)
-            | Event::Aborted(..)
-            | Event::Withdrawn(..)
-            | Event::EffectClaimed(..)
-            | Event::EffectReported(..)
-            | Event::EffectWithheld(..)
-            | Event::RedLatched(..)
-            | Event::RedChained(..)
-            | Event::GrantRevoked(..)
-            | Event::GrantDemoted(..)
-            | Event::SafetyIntentStored(..)
-            | Event::SafetyPrepared(..)
-            | Event::LatchCommitting(..)
-            | Event::SafetyCommitted(..)
-            | Event::EpochPublished(..)
-            | Event::Refused(..)
-            | Event::StateRoot(..)
-            | Event::ChallengeIssued(..)
-            | Event::Activated(..)
-            | Event::ConstitutionAmended(..)
-            | Event::GrantGiven(..)
-            | Event::SubjectChanged(..)
-            | Event::HumanKeyChanged(..)
-            | Event::RosterChanged(..)
-            | Event::QuorumKeyVoided(..)
-            | Event::RootActed(..)
-            | Event::FeatureLevelRaised(..)
-            | Event::EffectResolved(..)
-            | Event::NodeRejoined(..)
-            | Event::StopPathProven(..)
-            | Event::RollbackOrdered(..)
-            | Event::BootCounted(..)
-            | Event::ApprovalRecorded(..)
-            | Event::DeclineRecorded(..)
-            | Event::Declined(..)
-            | Event::Mission(..)
-            | Event::MissionsRecorded(..)
-            | Event::Voided(..)
-            | Event::CheckRequested(..)
-            | Event::CheckReported(..)
-            | Event::GateReported(..)
-            | Event::Queue(..)
-            | Event::Evidence(..)
-            | Event::HeadAdopted(..)
-            | Event::RepositoryAdded(..) => {}
+            Event::OutboxAcknowledged { latch, .. } => self.close(*latch, now),
+            Event::StopsReset { stops: stop_numbers } => self.reset(stop_numbers),
+            Event::Bootstrapped { .. }
+            | Event::Ticked { .. }
+            | Event::QuorumKeyActivated { .. }
+            | Event::Frozen { .. }
+            | Event::Authorized { .. }
+            | Event::Prepared { .. }
+            | Event::Committed { .. }
+            | Event::Aborted { .. }
+            | Event::Withdrawn { .. }
+            | Event::EffectClaimed { .. }
+            | Event::EffectReported { .. }
+            | Event::EffectWithheld { .. }
+            | Event::RedLatched { .. }
+            | Event::RedChained { .. }
+            | Event::GrantRevoked { .. }
+            | Event::GrantDemoted { .. }
+            | Event::SafetyIntentStored { .. }
+            | Event::SafetyPrepared { .. }
+            | Event::LatchCommitting { .. }
+            | Event::SafetyCommitted { .. }
+            | Event::EpochPublished { .. }
+            | Event::Refused { .. }
+            | Event::StateRoot { .. }
+            | Event::ChallengeIssued { .. }
+            | Event::Activated { .. }
+            | Event::ConstitutionAmended { .. }
+            | Event::GrantGiven { .. }
+            | Event::SubjectChanged { .. }
+            | Event::HumanKeyChanged { .. }
+            | Event::RosterChanged { .. }
+            | Event::QuorumKeyVoided { .. }
+            | Event::RootActed { .. }
+            | Event::FeatureLevelRaised { .. }
+            | Event::EffectResolved { .. }
+            | Event::NodeRejoined { .. }
+            | Event::StopPathProven { .. }
+            | Event::RollbackOrdered { .. }
+            | Event::BootCounted { .. }
+            | Event::ApprovalRecorded { .. }
+            | Event::DeclineRecorded { .. }
+            | Event::Declined { .. }
+            | Event::Mission { .. }
+            | Event::MissionsRecorded { .. }
+            | Event::Voided { .. }
+            | Event::CheckRequested { .. }
+            | Event::CheckReported { .. }
+            | Event::GateReported { .. }
+            | Event::Queue { .. }
+            | Event::Evidence { .. }
+            | Event::HeadAdopted { .. }
+            | Event::RepositoryAdded { .. } => {}
         }
     }
 
@@ -587,7 +587,7 @@ impl Outbox {
     fn handle_latch(
         &mut self,
         receipt: &RedLatchReceipt,
-        stop_number: GroundNumber,
+        stop_number: StopNumber,
         now: u64,
         out: &mut Vec<OutboxEffect>,
     ) {

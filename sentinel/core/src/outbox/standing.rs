@@ -10,7 +10,7 @@
 
 use redlatch_types::mandate::covers;
 use redlatch_types::records::{Intent, RedScope};
-use redlatch_types::{GroundNumber, OutboxEpoch, SubjectId};
+use redlatch_types::{StopNumber, OutboxEpoch, SubjectId};
 
 use super::request::RedRequest;
 use super::request::scope_covers;
@@ -34,7 +34,7 @@ pub struct OutboxStatus<'a> {
 impl<'a> OutboxStatus<'a> {
     /// Whether a RED in force covers `intent`. If the intent is a reset, the REDs of the stops that it names are
     /// ignored. Also returns `true` if too many other REDs are in force.
-    pub fn covers(&self, intent: &Intent, named_stops: &[GroundNumber]) -> bool {
+    pub fn covers(&self, intent: &Intent, named_stops: &[StopNumber]) -> bool {
         let not_named = || self.reds_in_force.iter().filter(|it| !belongs_to(it, named_stops));
         not_named().any(|it| covers(&it.scope, intent)) || not_named().count() > REDS_IN_FORCE_MAX
     }
@@ -59,12 +59,12 @@ impl<'a> OutboxStatus<'a> {
     }
 
     /// The REDs in force that belong to these stops.
-    pub fn reds_of_stops(&self, named_stops: &'a [GroundNumber]) -> impl Iterator<Item = &'a RedInForce> {
+    pub fn reds_of_stops(&self, named_stops: &'a [StopNumber]) -> impl Iterator<Item = &'a RedInForce> {
         self.reds_in_force.iter().filter(|it| belongs_to(it, named_stops))
     }
 }
 
-fn belongs_to(red: &RedInForce, named_stops: &[GroundNumber]) -> bool {
+fn belongs_to(red: &RedInForce, named_stops: &[StopNumber]) -> bool {
     red.stop_number.is_some_and(|it| named_stops.contains(&it))
 }
 
@@ -92,7 +92,7 @@ impl Outbox {
     }
 
     /// Ends the REDs of these stops, after a proven reset.
-    pub(super) fn reset(&mut self, stop_numbers: &[GroundNumber]) {
+    pub(super) fn reset(&mut self, stop_numbers: &[StopNumber]) {
         let before = self.state.reds_in_force.len();
         self.state.reds_in_force.retain(|it| !belongs_to(it, stop_numbers));
         if self.state.reds_in_force.len() != before {

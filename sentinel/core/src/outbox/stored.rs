@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use minicbor::{Decode, Encode};
 use redlatch_types::records::RedScope;
-use redlatch_types::{Canonical, Envelope, GroundNumber, LatchNumber, NotCanonical, OutboxEpoch, SubjectId};
+use redlatch_types::{Canonical, Envelope, StopNumber, LatchNumber, NotCanonical, OutboxEpoch, SubjectId};
 
 use super::chain::{ChainFault, ChainOwner, ChainReader, OutboxPosition};
 use super::history::OutboxHistory;
@@ -67,7 +67,7 @@ pub struct RedInForce {
     pub scope: RedScope,
     /// The journal's number for this stop, which a reset must name. `None` until the latch is proven.
     #[n(2)]
-    pub stop_number: Option<GroundNumber>,
+    pub stop_number: Option<StopNumber>,
     /// Whether its stop is complete, and the journal holds the acknowledgement. The RED is in force even then.
     #[n(3)]
     pub is_stop_complete: bool,

@@ -209,7 +209,7 @@ impl Context {
 mod tests {
     use super::*;
 
-    /// See `STANDING_MAX`, `HELD_MAX` and `OPEN_MAX` of the sentinel and the actuator.
+    /// See `REDS_IN_FORCE_MAX`, `HELD_MAX` and `INCOMPLETE_STOPS_MAX` of the sentinel and the actuator.
     #[test]
     fn a_run_never_raises_so_many_reds_that_everything_stops() {
         for in_force in 0..300 {

@@ -29,8 +29,8 @@ use redlatch_types::receipt::{Receipt, TlogProof};
 use redlatch_types::records::*;
 use redlatch_types::*;
 use redlatch_watch::outbox::{
-    Damage, Delivery, Effect, Found, Head, Keep, Memory, OtherMemories, Outbox, OutboxState, RedRequest, StoredEntry,
-    Write, Writer,
+    OutboxDamage, RedDelivery, OutboxEffect, OutboxRecords, OutboxPosition, OtherEntries, RememberingParty, OtherParties, Outbox, OutboxState, RedRequest, StoredEntry,
+    OutboxWrite, OutboxWriter,
 };
 
 pub use journal::{ACTUATOR, AGENT, GATE, MAIN, MINUTE, SENTINEL, START, World, approvals, digest, id, key};
@@ -83,8 +83,8 @@ pub fn prove(scope: Scope, event: &Event) -> ProvenEvent {
     PROVEN.with_borrow_mut(|proven| proven.entry(key).or_insert_with(prove).clone())
 }
 
-pub fn writer(scope: Scope) -> Writer {
-    Writer { scope, key: key(SENTINEL), nodes: (1..=3).map(NodeId).collect(), others: OtherMemories::default() }
+pub fn writer(scope: Scope) -> OutboxWriter {
+    OutboxWriter { scope, key: key(SENTINEL), nodes: (1..=3).map(NodeId).collect(), others: OtherParties::default() }
 }
 
 pub fn request(n: u64, scope: RedScope) -> RedRequest {
@@ -118,10 +118,10 @@ pub struct Disk {
 }
 
 impl Disk {
-    pub fn write(&mut self, write: &Write) {
+    pub fn write(&mut self, write: &OutboxWrite) {
         let stored = self.state.as_ref().map(|s| s.generation);
         assert_eq!(stored, write.expected_generation, "another writer");
-        if write.keep == Keep::Nothing {
+        if write.other_entries == OtherEntries::Delete {
             self.entries.clear();
         }
         self.state = Some(write.state.clone());
@@ -130,8 +130,8 @@ impl Disk {
             self.entries.remove(number);
         }
     }
-    pub fn found(&self) -> Found {
-        Found {
+    pub fn found(&self) -> OutboxRecords {
+        OutboxRecords {
             state: self.state.as_ref().map(Canonical::to_canonical),
             entries: self.entries.values().map(Canonical::to_canonical).collect(),
         }
@@ -141,22 +141,22 @@ impl Disk {
 /// A sentinel's outbox with its disk.
 pub struct Sentinel {
     pub scope: Scope,
-    pub others: OtherMemories,
+    pub others: OtherParties,
     pub outbox: Outbox,
     pub disk: Disk,
     pub now: u64,
-    pub alarms: Vec<Damage>,
+    pub alarms: Vec<OutboxDamage>,
 }
 
 impl Sentinel {
     pub fn new(scope: Scope) -> Sentinel {
-        Sentinel::known_to(OtherMemories::default(), scope)
+        Sentinel::known_to(OtherParties::default(), scope)
     }
 
     /// A sentinel whose outbox other parties remember too, besides journal and actuator.
-    pub fn known_to(others: OtherMemories, scope: Scope) -> Sentinel {
+    pub fn known_to(others: OtherParties, scope: Scope) -> Sentinel {
         let mut out = Vec::new();
-        let writer = Writer { others: others.clone(), ..writer(scope) };
+        let writer = OutboxWriter { others: others.clone(), ..writer(scope) };
         let outbox = Outbox::first(writer, &mut out);
         let mut sentinel = Sentinel { scope, others, outbox, disk: Disk::default(), now: 0, alarms: Vec::new() };
         sentinel.run(out);
@@ -167,23 +167,23 @@ impl Sentinel {
     /// nothing.
     pub fn confirmed(scope: Scope) -> Sentinel {
         let mut sentinel = Sentinel::new(scope);
-        for memory in [Memory::Journal, Memory::Actuator] {
-            sentinel.remembered(memory, Head::ZERO);
+        for memory in [RememberingParty::Journal, RememberingParty::Actuator] {
+            sentinel.remembered(memory, OutboxPosition::ZERO);
         }
         sentinel
     }
 
     /// Carries out effects. Returns the deliveries, which the test may lose or repeat.
-    pub fn run(&mut self, out: Vec<Effect>) -> Vec<Delivery> {
+    pub fn run(&mut self, out: Vec<OutboxEffect>) -> Vec<RedDelivery> {
         let mut deliveries = Vec::new();
         for effect in out {
             match effect {
-                Effect::Persist(write) => {
+                OutboxEffect::Persist(write) => {
                     assert!(deliveries.is_empty(), "a write must come before all deliveries");
                     self.disk.write(&write);
                 }
-                Effect::Deliver(delivery) => deliveries.push(delivery),
-                Effect::Alarm(damage) => self.alarms.push(damage),
+                OutboxEffect::Deliver(delivery) => deliveries.push(delivery),
+                OutboxEffect::Alarm(damage) => self.alarms.push(damage),
             }
         }
         self.outbox.check();
@@ -191,43 +191,43 @@ impl Sentinel {
     }
 
     /// Raises a RED. Returns its number and its deliveries.
-    pub fn red(&mut self, red: RedRequest) -> (OutboxEpoch, Vec<Delivery>) {
+    pub fn red(&mut self, red: RedRequest) -> (OutboxEpoch, Vec<RedDelivery>) {
         let mut out = Vec::new();
         let numbers = self.outbox.handle_reds(vec![red], self.now, &mut out);
         (numbers[0], self.run(out))
     }
-    /// Tells the outbox which head a party remembers.
-    pub fn remembered(&mut self, memory: Memory, head: Head) -> Vec<Delivery> {
+    /// Tells the outbox which RED a party remembers.
+    pub fn remembered(&mut self, memory: RememberingParty, head: OutboxPosition) -> Vec<RedDelivery> {
         let mut out = Vec::new();
         self.outbox.handle_remembered(memory, head, self.now, &mut out);
         self.run(out)
     }
     /// Shows a proven event of the journal.
-    pub fn event(&mut self, event: &Event) -> Vec<Delivery> {
+    pub fn event(&mut self, event: &Event) -> Vec<RedDelivery> {
         let mut out = Vec::new();
         let proven = prove(self.scope, event);
         self.outbox.handle_event(&proven, self.now, &mut out);
         self.run(out)
     }
-    pub fn timeout(&mut self, now: u64) -> Vec<Delivery> {
+    pub fn timeout(&mut self, now: u64) -> Vec<RedDelivery> {
         self.now = now;
         let mut out = Vec::new();
         self.outbox.handle_timeout(now, &mut out);
         self.run(out)
     }
-    /// The scopes of all standing REDs.
-    pub fn standing(&self) -> Vec<RedScope> {
-        let standing = self.outbox.outbox_status().standing.iter();
-        standing.map(|it| it.scope.clone()).collect()
+    /// The scopes of all REDs in force.
+    pub fn scopes_in_force(&self) -> Vec<RedScope> {
+        let reds = self.outbox.outbox_status().reds_in_force.iter();
+        reds.map(|it| it.scope.clone()).collect()
     }
-    pub fn restart(&mut self) -> Vec<Delivery> {
+    pub fn restart(&mut self) -> Vec<RedDelivery> {
         let mut out = Vec::new();
-        let writer = Writer { others: self.others.clone(), ..writer(self.scope) };
+        let writer = OutboxWriter { others: self.others.clone(), ..writer(self.scope) };
         self.outbox = Outbox::open(writer, &self.disk.found(), self.now, &mut out).unwrap();
         self.run(out)
     }
     /// Restarts the sentinel after the journal has begun a new history.
-    pub fn enter_history(&mut self, scope: Scope, start: &HistoryStart) -> Vec<Delivery> {
+    pub fn enter_history(&mut self, scope: Scope, start: &HistoryStart) -> Vec<RedDelivery> {
         self.scope = scope;
         self.restart();
         let mut out = Vec::new();
@@ -242,7 +242,7 @@ impl Sentinel {
         out.truncate(kept);
         let persisted = kept > 0;
         for effect in out {
-            if let Effect::Persist(write) = effect {
+            if let OutboxEffect::Persist(write) = effect {
                 self.disk.write(&write);
             }
         }

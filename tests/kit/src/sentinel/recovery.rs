@@ -2,16 +2,16 @@
 
 use redlatch_types::event::Event;
 use redlatch_types::in_force::{GovernanceInForce, KeptLeaves, NewHistory, NotApplied};
-use redlatch_watch::outbox::Head;
+use redlatch_watch::outbox::OutboxPosition;
 
 use super::journal::World;
 pub use super::journal::{Backup, LAST_NUMBER};
 
 /// Begins history 1 after the leaves of the backup. All later leaves are lost. `last_red` is the
 /// last RED that anyone knows.
-pub fn recover(world: &mut World, backup: &Backup, last_red: Head) {
+pub fn recover(world: &mut World, backup: &Backup, last_red: OutboxPosition) {
     backup.recover(world, |it| {
-        (it.outbox_epoch, it.outbox_root) = (last_red.number, last_red.root);
+        (it.outbox_epoch, it.outbox_root) = (last_red.number, last_red.hash);
     });
 }
 

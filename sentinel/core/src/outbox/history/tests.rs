@@ -3,7 +3,7 @@
 use std::panic::catch_unwind;
 
 use redlatch_types::records::{JournalHead, JournalRecovery};
-use redlatch_types::{GroundNumber, NodeId, OrganismId, OutboxEpoch, Scope, SigningKey};
+use redlatch_types::{StopNumber, NodeId, OrganismId, OutboxEpoch, Scope, SigningKey};
 
 use super::*;
 use crate::OutboxHealth;
@@ -51,7 +51,7 @@ fn close_all(outbox: &mut Outbox) {
         entry.progress = EntryProgress::Closed;
     }
     for red in &mut outbox.state.reds_in_force {
-        (red.is_stop_complete, red.stop_number) = (true, Some(GroundNumber(red.number.0)));
+        (red.is_stop_complete, red.stop_number) = (true, Some(StopNumber(red.number.0)));
     }
     outbox.prune();
     outbox.write_and_deliver(0, &mut Vec::new());
