@@ -4,7 +4,7 @@
 //! every replica. For people, the table below adds an explanation and a hint to each code.
 //! `make docs` generates `docs/reference/refusals.md` from this table.
 //!
-//! *Not leader*, *unavailable* and *indeterminate* are not refusals. They are answers of one
+//! `not_leader`, `unavailable` and `indeterminate` are not refusals. They are answers of one
 //! process, and they do not mean that the command will never take effect.
 
 use std::fmt;

@@ -1,14 +1,12 @@
-//! The chain of rosters from the genesis to the last proven one. A roster lists the nodes,
-//! verifiers, sentinel and actuator with their keys.
+//! The chain of rosters from the genesis to the last proven one, linked by the receipts of the roster changes.
 //!
 //! ```text
 //!   genesis ─▶ roster 1 ─link─▶ roster 2 ─link─▶ … ─link─▶ last proven roster
 //! ```
 //!
-//! A *link* is the receipt of a roster change. Clients and gates store the chain, and so follow the journal from a
-//! trusted genesis. The stored chain only grows. So it does not change if a node offers a shorter chain, an old chain
-//! or a chain of another journal. If two different changes of one roster are proven, the journal has two histories, and
-//! nothing after the fork is trusted.
+//! Clients and gates store the chain, and so follow the journal from a trusted genesis. The stored chain only grows. So
+//! it does not change if a node offers a shorter chain, an old chain or a chain of another journal. If two different
+//! changes of one roster are proven, the journal has two histories, and nothing after the fork is trusted.
 //!
 //! A recovery after the loss of the journal begins a new history, whose first roster has a much higher version. Roster
 //! changes may have been lost with the journal. A chain that contains their links and a chain that lacks them both
@@ -28,7 +26,7 @@ use crate::ids::RosterEpoch;
 use crate::policy::{Policy, PolicyError, RequiredSigners};
 use crate::receipt::Receipt;
 use crate::records::{Genesis, Roster, RosterNode};
-use crate::sign::Scope;
+use crate::sign::SignatureScope;
 
 /// Why a link is refused. The chain has not changed.
 #[derive(Debug, Error)]
@@ -68,11 +66,16 @@ pub enum PolicyMismatch {
 
 /// What an accepted link has changed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Step {
+pub enum LinkOutcome {
     /// Nothing: the chain has this change already.
     Known,
     /// The chain has grown.
-    Next,
+    Added,
+}
+
+struct ProvenLink {
+    link: Receipt,
+    next: TrustedRoster,
 }
 
 /// The rosters from the genesis on. Each is proven by its predecessor.
@@ -117,8 +120,8 @@ impl RosterChain {
     }
 
     /// Returns the boot policy in the kernel of the root's latest act, or the first boot policy if the chain has no
-    /// act.
-    /// The links are enough to find it, because only an act of the root changes the kernel, and each act is a link.
+    /// act. The links are enough to find it, because only an act of the root changes the kernel, and each act is a
+    /// link.
     fn boot_policy(&self) -> BootPolicy {
         let boot_policy_of_act = |link: &Receipt| {
             let event = Event::from_canonical(&link.leaf).ok()?;
@@ -131,7 +134,7 @@ impl RosterChain {
     }
 
     /// The organism, and its epoch after the last act of the root.
-    pub fn scope(&self) -> Scope {
+    pub fn scope(&self) -> SignatureScope {
         self.last.scope()
     }
 
@@ -151,7 +154,7 @@ impl RosterChain {
     /// version of the first roster of the current history.
     pub fn first_number(&self) -> u64 {
         let history = self.origin().history;
-        let is_earlier = |it: &TrustedRoster| it.policy().origin().history != history;
+        let is_earlier = |trusted: &TrustedRoster| trusted.policy().origin().history != history;
         let Some(last_earlier) = self.rosters.iter().rposition(is_earlier) else {
             return 0;
         };
@@ -180,7 +183,7 @@ impl RosterChain {
     ///
     /// # Errors
     /// [`RefusedLink`]. The chain has not changed then.
-    pub fn add_link(&mut self, link: &Receipt) -> Result<Step, RefusedLink> {
+    pub fn add_link(&mut self, link: &Receipt) -> Result<LinkOutcome, RefusedLink> {
         self.add_link_among(link, &[])
     }
 
@@ -192,34 +195,33 @@ impl RosterChain {
     ///
     /// # Errors
     /// [`RefusedLink`]. The chain has not changed then.
-    pub fn add_link_among(&mut self, link: &Receipt, all: &[Receipt]) -> Result<Step, RefusedLink> {
+    pub fn add_link_among(&mut self, link: &Receipt, all: &[Receipt]) -> Result<LinkOutcome, RefusedLink> {
         if let Some(position) = self.position_of(link) {
             return self.check_known_link(position, link);
         }
         let after = self.epoch();
-        let steps = match self.last.follow(link, RequiredSigners::Quorum) {
-            Ok(next) => vec![(link.clone(), next)],
-            Err(why) => self.steps_to_replacement(link, all).ok_or(RefusedLink::Broken { after, why })?,
+        let proven = match self.last.follow(link, RequiredSigners::Quorum) {
+            Ok(next) => vec![ProvenLink { link: link.clone(), next }],
+            Err(why) => self.links_to_replacement(link, all).ok_or(RefusedLink::Broken { after, why })?,
         };
-        for (link, next) in steps {
+        for ProvenLink { link, next } in proven {
             self.rosters.push(std::mem::replace(&mut self.last, next));
             self.links.push(link);
         }
-        Ok(Step::Next)
+        Ok(LinkOutcome::Added)
     }
 
     /// Follows the links from `first` up to an act that replaces parties, and requires only the signatures of the
-    /// nodes.
-    /// Returns each link with the roster to which it leads. `None` if a link is invalid or `all` has no such act.
-    fn steps_to_replacement(&self, first: &Receipt, all: &[Receipt]) -> Option<Vec<(Receipt, TrustedRoster)>> {
+    /// nodes. `None` if a link is invalid or `all` has no such act.
+    fn links_to_replacement(&self, first: &Receipt, all: &[Receipt]) -> Option<Vec<ProvenLink>> {
         let later = all.iter().skip_while(|it| *it != first).skip(1);
         let mut trusted = self.last.clone();
-        let mut steps = Vec::new();
+        let mut proven = Vec::new();
         for link in std::iter::once(first).chain(later) {
             trusted = trusted.follow(link, RequiredSigners::Nodes).ok()?;
-            steps.push((link.clone(), trusted.clone()));
+            proven.push(ProvenLink { link: link.clone(), next: trusted.clone() });
             if replaces_parties(link) {
-                return Some(steps);
+                return Some(proven);
             }
         }
         None
@@ -227,21 +229,21 @@ impl RosterChain {
 
     /// Checks a link to a roster version that the chain already has. The link is either the same change,
     /// perhaps with another proof, or a second change.
-    fn check_known_link(&self, position: usize, link: &Receipt) -> Result<Step, RefusedLink> {
+    fn check_known_link(&self, position: usize, link: &Receipt) -> Result<LinkOutcome, RefusedLink> {
         let stored = &self.links[position];
         if stored.leaf == link.leaf {
-            return Ok(Step::Known);
+            return Ok(LinkOutcome::Known);
         }
         let before = &self.rosters[position];
         // If the stored link was accepted without witnesses, a thief of node keys could have invented it. A later act
         // of the root has superseded its roster anyway. So a link that differs from it does not prove a fork.
         if !replaces_parties(stored) && before.follow(stored, RequiredSigners::Quorum).is_err() {
-            return Ok(Step::Known);
+            return Ok(LinkOutcome::Known);
         }
         let after = self.rosters.get(position + 1).unwrap_or(&self.last);
         let epoch = before.roster().roster_epoch;
         match before.follow(link, RequiredSigners::Quorum) {
-            Ok(other) if other == *after => Ok(Step::Known),
+            Ok(other) if other == *after => Ok(LinkOutcome::Known),
             Ok(_) => Err(RefusedLink::Forked(epoch)),
             Err(why) => Err(RefusedLink::Broken { after: epoch, why }),
         }
@@ -278,7 +280,7 @@ impl RosterChain {
             return Ok(configured.clone());
         }
         let mut earlier = self.rosters.iter();
-        if has_last_keys || earlier.any(|it| configured.has_keys_of(it.roster())) {
+        if has_last_keys || earlier.any(|trusted| configured.has_keys_of(trusted.roster())) {
             return Ok(configured.for_roster(origin, self.roster())?);
         }
         Err(PolicyMismatch::OtherKeys(self.epoch()))

@@ -2,7 +2,7 @@
 //! them. The roster pins the SHA-256 of the text.
 //!
 //! The list `allowed` in the section `[rules]` names the repositories and refs on which the sentinel allows actions. An
-//! act of the root can add entries to this list without a freeze. This module compares two policies, and finds the
+//! act of the root can add entries to this list without a stop. This module compares two policies, and finds the
 //! added entries. It does not parse TOML. It knows only the two forms below, in which the sentinel prints the list. It
 //! refuses every text that could contain a multi-line string, because a line of that string could imitate the list.
 //!
@@ -34,8 +34,8 @@ impl AddedPin {
     /// The entries that the later policy allows in addition, in ascending order. `None` if no
     /// entry was added, if the policies differ in anything else, or if a text is ambiguous.
     pub fn added_repositories(&self) -> Option<Vec<&str>> {
-        let earlier = read(&self.earlier.0)?;
-        let later = read(&self.later.0)?;
+        let earlier = split_policy(&self.earlier.0)?;
+        let later = split_policy(&self.later.0)?;
         let only_adds = earlier.other_lines == later.other_lines && earlier.allowed.is_subset(&later.allowed);
         let added: Vec<&str> = later.allowed.difference(&earlier.allowed).copied().collect();
         (only_adds && !added.is_empty()).then_some(added)
@@ -48,7 +48,7 @@ impl AddedPin {
 }
 
 /// Splits a policy. `None` if it is too long, or not in the printed form.
-fn read(policy: &[u8]) -> Option<PolicyText<'_>> {
+fn split_policy(policy: &[u8]) -> Option<PolicyText<'_>> {
     if policy.len() > POLICY_BYTES_MAX {
         return None;
     }
@@ -74,12 +74,12 @@ fn read(policy: &[u8]) -> Option<PolicyText<'_>> {
             Some("") => loop {
                 match lines.next()? {
                     "]" => break,
-                    line => allowed.insert(entry(line.strip_prefix("    ")?.strip_suffix(',')?)?),
+                    line => allowed.insert(unquote(line.strip_prefix("    ")?.strip_suffix(',')?)?),
                 };
             },
             // The list has a single entry, on the same line.
             Some(rest) => {
-                allowed.insert(entry(rest.strip_suffix(']')?)?);
+                allowed.insert(unquote(rest.strip_suffix(']')?)?);
             }
         }
     }
@@ -87,7 +87,7 @@ fn read(policy: &[u8]) -> Option<PolicyText<'_>> {
 }
 
 /// The text between the quotes. `None` if the value is not exactly one string without escapes.
-fn entry(value: &str) -> Option<&str> {
+fn unquote(value: &str) -> Option<&str> {
     let text = value.strip_prefix('"')?.strip_suffix('"')?;
     let is_plain = !text.contains(['"', '\\']) && !text.contains(char::is_control);
     is_plain.then_some(text)

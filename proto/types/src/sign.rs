@@ -8,8 +8,7 @@
 //! the signature, as in RFC 8032.) There is no batch verification, because it does not accept exactly the same
 //! signatures as a single check.
 //!
-//! A signed record travels in an `Envelope`. To *seal* a record means here to sign it, and to *open* an envelope means
-//! to verify and decode it. Nothing is encrypted.
+//! A signed record travels in an `Envelope`. Nothing is encrypted.
 //!
 //! This module does not know which key may sign what. That depends on the state.
 
@@ -45,16 +44,16 @@ pub struct BadKey;
 /// [`BadSignature`] unless S is below the group order, A and R are canonical points that are not of small order, and
 /// the cofactorless equation holds.
 pub fn verify(key: &PublicKey, message: &[u8], signature: &Signature) -> Result<(), BadSignature> {
-    valid::VALID.check_once(key, message, signature, || verify_strictly(key, message, signature))
+    valid::CACHE.check_once(key, message, signature, || verify_strictly(key, message, signature))
 }
 
 /// Makes this process check every signature again. For benchmarks that check one signature repeatedly.
 pub fn forget_valid_signatures() {
-    valid::VALID.clear();
+    valid::CACHE.clear();
 }
 
 fn verify_strictly(key: &PublicKey, message: &[u8], signature: &Signature) -> Result<(), BadSignature> {
-    let key = acceptable(key).ok_or(BadSignature)?;
+    let key = acceptable_point(key).ok_or(BadSignature)?;
     // `verify_strict` refuses an R of small order. It also compares the bytes of R with the
     // canonical bytes of the expected point, so another encoding of R cannot pass.
     key.verify_strict(message, &ed25519_dalek::Signature::from_bytes(&signature.0)).map_err(|_| BadSignature)
@@ -65,20 +64,20 @@ fn verify_strictly(key: &PublicKey, message: &[u8], signature: &Signature) -> Re
 /// # Errors
 /// [`BadKey`] if the key is not a point, not canonical, or of small order.
 pub fn check_key(key: &PublicKey) -> Result<(), BadKey> {
-    acceptable(key).map(|_| ()).ok_or(BadKey)
+    acceptable_point(key).map(|_| ()).ok_or(BadKey)
 }
 
 thread_local! {
     /// A cache of the keys that this thread has found acceptable, indexed by their first byte. The check of a key takes
     /// a fifth of the time of a verification, and a few keys sign most records. The result depends on the key's bytes
     /// alone, so a cached result never becomes wrong.
-    static ACCEPTED: RefCell<[Option<ed25519_dalek::VerifyingKey>; 256]> =
+    static ACCEPTED_KEYS: RefCell<[Option<ed25519_dalek::VerifyingKey>; 256]> =
         const { RefCell::new([None; 256]) };
 }
 
 /// The key as a point, if it is acceptable.
-fn acceptable(key: &PublicKey) -> Option<ed25519_dalek::VerifyingKey> {
-    ACCEPTED.with_borrow_mut(|accepted| {
+fn acceptable_point(key: &PublicKey) -> Option<ed25519_dalek::VerifyingKey> {
+    ACCEPTED_KEYS.with_borrow_mut(|accepted| {
         let slot = &mut accepted[usize::from(key.0[0])];
         if slot.is_none_or(|cached| *cached.as_bytes() != key.0) {
             *slot = Some(checked_point(key)?);
@@ -117,12 +116,12 @@ pub(crate) const NO_SIGNATURE: Signature = Signature([0; 64]);
 
 /// A private key. Its memory is erased on drop, and `Debug` prints only the public key.
 #[derive(Clone)]
-pub struct SigningKey(Secret);
+pub struct SigningKey(KeySource);
 
 #[derive(Clone)]
-enum Secret {
+enum KeySource {
     Memory(Box<ed25519_dalek::SigningKey>),
-    External(PublicKey, Arc<dyn ExternalKey>),
+    External { public_key: PublicKey, key: Arc<dyn ExternalKey> },
 }
 
 // A key has no state that a panic could leave half changed.
@@ -133,25 +132,25 @@ impl SigningKey {
     /// The key for an RFC 8032 seed. The caller takes the seed from a cryptographic random
     /// generator.
     pub fn from_seed(seed: [u8; 32]) -> SigningKey {
-        SigningKey(Secret::Memory(Box::new(ed25519_dalek::SigningKey::from_bytes(&seed))))
+        SigningKey(KeySource::Memory(Box::new(ed25519_dalek::SigningKey::from_bytes(&seed))))
     }
 
     /// Wraps a key outside this process. Signing with it can fail, so its users call [`SigningKey::try_sign`] and
-    /// [`Envelope::try_seal`].
+    /// [`Envelope::try_sign`].
     pub fn external(public_key: PublicKey, key: Arc<dyn ExternalKey>) -> SigningKey {
-        SigningKey(Secret::External(public_key, key))
+        SigningKey(KeySource::External { public_key, key })
     }
 
     /// Whether signing can wait and fail.
     pub fn is_external(&self) -> bool {
-        matches!(self.0, Secret::External(..))
+        matches!(self.0, KeySource::External { .. })
     }
 
     /// The fault that is known to prevent signing, if there is one. Always `None` for a key in memory.
     pub fn fault(&self) -> Option<CannotSign> {
         match &self.0 {
-            Secret::Memory(_) => None,
-            Secret::External(_, key) => key.fault(),
+            KeySource::Memory(_) => None,
+            KeySource::External { key, .. } => key.fault(),
         }
     }
 
@@ -161,27 +160,27 @@ impl SigningKey {
     /// If the key [is external](SigningKey::is_external).
     pub fn seed(&self) -> zeroize::Zeroizing<[u8; 32]> {
         match &self.0 {
-            Secret::Memory(key) => zeroize::Zeroizing::new(key.to_bytes()),
-            Secret::External(..) => panic!("an external key cannot be exported"),
+            KeySource::Memory(key) => zeroize::Zeroizing::new(key.to_bytes()),
+            KeySource::External { .. } => panic!("an external key cannot be exported"),
         }
     }
 
     /// The public key.
     pub fn public_key(&self) -> PublicKey {
         match &self.0 {
-            Secret::Memory(key) => PublicKey(key.verifying_key().to_bytes()),
-            Secret::External(public_key, _) => *public_key,
+            KeySource::Memory(key) => PublicKey(key.verifying_key().to_bytes()),
+            KeySource::External { public_key, .. } => *public_key,
         }
     }
 
-    /// Signs `message` without any prefix (RFC 8032 §5.1.6). Use [`Envelope::try_seal`] for records.
+    /// Signs `message` without any prefix (RFC 8032 §5.1.6). Use [`Envelope::try_sign`] for records.
     ///
     /// # Errors
     /// [`CannotSign`], only for an external key.
     pub fn try_sign(&self, message: &[u8]) -> Result<Signature, CannotSign> {
         match &self.0 {
-            Secret::Memory(key) => Ok(Signature(key.sign(message).to_bytes())),
-            Secret::External(_, key) => key.sign(message),
+            KeySource::Memory(key) => Ok(Signature(key.sign(message).to_bytes())),
+            KeySource::External { key, .. } => key.sign(message),
         }
     }
 
@@ -206,7 +205,7 @@ pub trait Record: Canonical {
 /// The organism and epoch that a signature is for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct Scope {
+pub struct SignatureScope {
     /// The organism's id: SHA-256 of its genesis.
     #[n(0)]
     pub organism_id: OrganismId,
@@ -217,7 +216,7 @@ pub struct Scope {
 }
 
 /// The exact bytes that are signed for a record of `record_type`.
-pub fn preimage(record_type: &str, scope: &Scope, body_digest: &Digest) -> Vec<u8> {
+pub fn preimage(record_type: &str, scope: &SignatureScope, body_digest: &Digest) -> Vec<u8> {
     let mut bytes = Vec::with_capacity(96 + record_type.len());
     bytes.extend_from_slice(b"redlatch/v1/");
     bytes.extend_from_slice(record_type.as_bytes());
@@ -255,7 +254,7 @@ pub fn verify_authored(key: &PublicKey, body: &[u8], signature: &Signature) -> R
 pub struct Envelope {
     /// The organism and epoch that the signature is for.
     #[n(0)]
-    pub scope: Scope,
+    pub scope: SignatureScope,
     /// The key that signed.
     #[n(1)]
     pub key: PublicKey,
@@ -281,23 +280,23 @@ pub enum OpenError {
 impl Envelope {
     /// Signs `record` with `key` for `scope`. If an external key fails, the envelope [lacks its
     /// signature](Envelope::lacks_signature).
-    pub fn seal<T: Record>(scope: Scope, key: &SigningKey, record: &T) -> Envelope {
+    pub fn sign<T: Record>(scope: SignatureScope, key: &SigningKey, record: &T) -> Envelope {
         let body = record.to_canonical();
         let signature = key.sign(&preimage(T::TYPE, &scope, &Digest::of(&body)));
         Envelope { scope, key: key.public_key(), body: Bytes(body), signature }
     }
 
-    /// Like [`Envelope::seal`], for a key that may be external.
+    /// Like [`Envelope::sign`], for a key that may be external.
     ///
     /// # Errors
     /// [`CannotSign`] if the key fails.
-    pub fn try_seal<T: Record>(scope: Scope, key: &SigningKey, record: &T) -> Result<Envelope, CannotSign> {
+    pub fn try_sign<T: Record>(scope: SignatureScope, key: &SigningKey, record: &T) -> Result<Envelope, CannotSign> {
         let body = record.to_canonical();
         let signature = key.try_sign(&preimage(T::TYPE, &scope, &Digest::of(&body)))?;
         Ok(Envelope { scope, key: key.public_key(), body: Bytes(body), signature })
     }
 
-    /// Whether the key failed in [`Envelope::seal`]. Such an envelope never opens.
+    /// Whether the key failed in [`Envelope::sign`]. Such an envelope never opens.
     pub fn lacks_signature(&self) -> bool {
         self.signature == NO_SIGNATURE
     }
@@ -325,7 +324,7 @@ impl Envelope {
     }
 
     /// Checks only the signature. Use this for records that must take effect even if they cannot be decoded: a
-    /// RED (signed stop) that this build cannot read still stops everything.
+    /// RED that this build cannot read still stops everything.
     ///
     /// # Errors
     /// [`BadSignature`] if the signature is not valid for `T`'s kind and the named key.
@@ -367,7 +366,7 @@ impl<T> Signed<T> {
     }
 
     /// The organism and epoch that the signature is for.
-    pub fn scope(&self) -> &Scope {
+    pub fn scope(&self) -> &SignatureScope {
         &self.envelope.scope
     }
 

@@ -4,7 +4,7 @@
 pub fn rfc3339(ms: u64) -> String {
     let days = ms / 86_400_000;
     let ms_of_day = ms % 86_400_000;
-    let (year, month, day) = calendar_date(days);
+    let CalendarDate { year, month, day } = calendar_date(days);
     let hour = ms_of_day / 3_600_000;
     let minute = ms_of_day / 60_000 % 60;
     let second = ms_of_day / 1_000 % 60;
@@ -12,8 +12,14 @@ pub fn rfc3339(ms: u64) -> String {
     format!("{year:04}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}.{milli:03}Z")
 }
 
-/// Year, month and day of a day counted from 1970-01-01, in the proleptic Gregorian calendar.
-fn calendar_date(days: u64) -> (u64, u64, u64) {
+struct CalendarDate {
+    year: u64,
+    month: u64,
+    day: u64,
+}
+
+/// The date of a day counted from 1970-01-01, in the proleptic Gregorian calendar.
+fn calendar_date(days: u64) -> CalendarDate {
     // Count from 0000-03-01, so that a leap day is the last day of its year.
     let days = days + 719_468;
     // An era is 400 years, or 146,097 days.
@@ -27,7 +33,7 @@ fn calendar_date(days: u64) -> (u64, u64, u64) {
     let day = day_of_year - (153 * months_since_march + 2) / 5 + 1;
     let month = if months_since_march < 10 { months_since_march + 3 } else { months_since_march - 9 };
     // January and February belong to the next calendar year.
-    (era * 400 + year_of_era + u64::from(month <= 2), month, day)
+    CalendarDate { year: era * 400 + year_of_era + u64::from(month <= 2), month, day }
 }
 
 #[cfg(test)]

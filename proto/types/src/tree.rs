@@ -7,10 +7,9 @@
 //!                            └──▶ (NodeIndex, Digest) to be stored ──fetch──▶ proofs
 //! ```
 //!
-//! A *node* here is a node of the tree, not a server. A subtree is *complete* if it has all its 2^level leaves. Only
-//! the hashes of complete subtrees are stored. Each is written once and never changes. Proofs compute all other hashes
-//! from them. This module does not store and does not verify. [`crate::merkle`]
-//! verifies proofs, also for programs without a journal.
+//! Only the hashes of complete subtrees, which have all their 2^level leaves, are stored. Each is written once and
+//! never changes. Proofs compute all other hashes from them. This module does not store and does not verify.
+//! [`crate::merkle`] verifies proofs, also for programs without a journal.
 
 use minicbor::{Decode, Decoder, Encode, Encoder, decode, encode};
 
@@ -51,7 +50,7 @@ impl Frontier {
     /// The frontier of the first `size` leaves, from stored nodes. `fetch` is called at most 63
     /// times, however many leaves there are. `None` if a node is missing.
     pub fn restore(size: u64, fetch: &mut dyn FnMut(NodeIndex) -> Option<Digest>) -> Option<Frontier> {
-        let all = Span { start: 0, len: size };
+        let all = LeafRange { start: 0, len: size };
         let peaks = all.peaks(fetch)?;
         Some(Frontier { size, peaks })
     }
@@ -129,14 +128,14 @@ pub fn inclusion_proof(
         return None;
     }
     let mut proof = Vec::new();
-    let mut span = Span { start: 0, len: size };
-    while span.len > 1 {
-        let (left, right) = span.split();
+    let mut range = LeafRange { start: 0, len: size };
+    while range.len > 1 {
+        let (left, right) = range.split();
         let sibling = if index < right.start {
-            span = left;
+            range = left;
             right
         } else {
-            span = right;
+            range = right;
             left
         };
         proof.push(sibling.hash(fetch)?);
@@ -162,22 +161,22 @@ pub fn consistency_proof(
         return Some(proof);
     }
     // Go down to the subtree that ends where the older tree ends. Collect the siblings on the way.
-    let mut span = Span { start: 0, len: new };
-    while span.start + span.len != old {
-        let (left, right) = span.split();
+    let mut range = LeafRange { start: 0, len: new };
+    while range.start + range.len != old {
+        let (left, right) = range.split();
         let sibling = if old <= right.start {
-            span = left;
+            range = left;
             right
         } else {
-            span = right;
+            range = right;
             left
         };
         proof.push(sibling.hash(fetch)?);
     }
-    // If `span` is the whole older tree, its hash is the older root. The receiver of the proof already knows that root,
-    // so it is left out.
-    if span.start != 0 {
-        proof.push(span.hash(fetch)?);
+    // If `range` is the whole older tree, its hash is the older root. The receiver of the proof already knows that
+    // root, so it is left out.
+    if range.start != 0 {
+        proof.push(range.hash(fetch)?);
     }
     proof.reverse();
     Some(proof)
@@ -186,23 +185,23 @@ pub fn consistency_proof(
 /// Consecutive leaves as RFC 6962 divides them. `start` is a multiple of the largest power of two
 /// that is not above `len`.
 #[derive(Clone, Copy)]
-struct Span {
+struct LeafRange {
     start: u64,
     len: u64,
 }
 
-impl Span {
-    /// Splits the span at the largest power of two below `len`. `len` is at least 2.
-    fn split(self) -> (Span, Span) {
+impl LeafRange {
+    /// Splits the range at the largest power of two below `len`. `len` is at least 2.
+    fn split(self) -> (LeafRange, LeafRange) {
         let left = 1 << (self.len - 1).ilog2();
-        let right = Span { start: self.start + left, len: self.len - left };
-        (Span { start: self.start, len: left }, right)
+        let right = LeafRange { start: self.start + left, len: self.len - left };
+        (LeafRange { start: self.start, len: left }, right)
     }
 
-    /// Roots of the complete subtrees that make up the span, largest first.
+    /// Roots of the complete subtrees that make up the range, largest first.
     fn peaks(self, fetch: &mut dyn FnMut(NodeIndex) -> Option<Digest>) -> Option<Vec<Digest>> {
         let mut complete = Vec::new();
-        let Span { mut start, mut len } = self;
+        let LeafRange { mut start, mut len } = self;
         while len > 0 {
             let level = len.ilog2();
             let level_byte = u8::try_from(level).ok()?;
@@ -213,7 +212,7 @@ impl Span {
         Some(complete)
     }
 
-    /// Root of the span, computed from its complete subtrees.
+    /// Root of the range, computed from its complete subtrees.
     fn hash(self, fetch: &mut dyn FnMut(NodeIndex) -> Option<Digest>) -> Option<Digest> {
         let mut right_to_left = self.peaks(fetch)?.into_iter().rev();
         let smallest = right_to_left.next()?;

@@ -40,12 +40,6 @@ impl CheckOptions {
     pub const fn new(protection: TestProtection, tries: Option<u8>) -> CheckOptions {
         CheckOptions { protection, tries, allows_overlay: false }
     }
-
-    /// The same options, with or without the permission for an overlay.
-    #[must_use]
-    pub const fn with_overlay(self, allows_overlay: bool) -> CheckOptions {
-        CheckOptions { allows_overlay, ..self }
-    }
 }
 
 impl TestProtection {
@@ -64,7 +58,7 @@ impl TestProtection {
 
 impl CheckRule {
     /// Whether the check needs feature level 11.
-    pub fn is_of_team_level(&self) -> bool {
+    pub fn needs_team_level(&self) -> bool {
         self.options != CheckOptions::NONE || self.terms.has_long_hosts()
     }
 

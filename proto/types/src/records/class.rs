@@ -1,7 +1,4 @@
-//! Whether an organism runs on one server, and what its root allows.
-//!
-//! The *class* says whether the parties share one server or run on separate servers. An *allowance* is a permission
-//! that only the root can give. Both belong to the safety kernel.
+//! Whether an organism runs on one server, and what its root allows. The safety kernel records both.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -30,7 +27,7 @@ words! {
 
 words! {
     /// What only the root can allow.
-    Allowance {
+    RootAllowance {
         /// Agents on one server can earn the right to act without persons. On separate servers they always can.
         1 AgentsAlone "agents-alone",
         /// Passkeys of a served console can change and reset the organism, and promote releases.
@@ -62,38 +59,41 @@ impl SafetyKernel {
     }
 
     /// Whether the root allows this.
-    pub fn allows(&self, allowance: Allowance) -> bool {
+    pub fn allows(&self, allowance: RootAllowance) -> bool {
         self.implies(allowance) || self.kernel_id.allows(allowance)
     }
 
-    /// Gives or removes an allowance. On separate servers, [`Allowance::AgentsAlone`] always holds and cannot be
+    /// Gives or removes an allowance. On separate servers, [`RootAllowance::AgentsAlone`] always holds and cannot be
     /// removed.
-    pub fn set_allowance(&mut self, allowance: Allowance, is_allowed: bool) {
+    pub fn set_allowance(&mut self, allowance: RootAllowance, is_allowed: bool) {
         let mut allowances = self.allowances();
         allowances.retain(|it| *it != allowance);
         allowances.extend(is_allowed.then_some(allowance));
-        self.rename(self.grown_at(), &allowances);
+        self.update_name(self.grown_at(), &allowances);
     }
 
     /// Makes this the kernel of a founding on one server, with exactly these allowances.
-    pub fn set_one_server(&mut self, allowances: &[Allowance]) {
+    pub fn set_one_server(&mut self, allowances: &[RootAllowance]) {
         self.minimum_failure_domains = 1;
-        self.rename(None, allowances);
+        self.update_name(None, allowances);
     }
 
     /// Whether the allowance holds by itself. On separate servers, agents can always earn the right to act alone.
-    fn implies(&self, allowance: Allowance) -> bool {
-        allowance == Allowance::AgentsAlone && self.minimum_failure_domains >= FAILURE_DOMAINS_MIN
+    fn implies(&self, allowance: RootAllowance) -> bool {
+        allowance == RootAllowance::AgentsAlone && self.minimum_failure_domains >= FAILURE_DOMAINS_MIN
     }
 
-    fn allowances(&self) -> Vec<Allowance> {
-        Allowance::ALL.iter().copied().filter(|it| self.allows(*it)).collect()
+    fn allowances(&self) -> Vec<RootAllowance> {
+        RootAllowance::ALL.iter().copied().filter(|it| self.allows(*it)).collect()
     }
 
-    /// Gives the kernel the name for these facts. The class follows from `minimum_failure_domains`, so the caller must
+    /// Stores these facts in the kernel's name. The class follows from `minimum_failure_domains`, so the caller must
     /// set that field first.
-    fn rename(&mut self, grown_at: Option<u64>, allowances: &[Allowance]) {
-        let given = Allowance::ALL.iter().copied().filter(|it| allowances.contains(it) && !self.implies(*it));
+    fn update_name(&mut self, grown_at: Option<u64>, allowances: &[RootAllowance]) {
+        let given = RootAllowance::ALL
+            .iter()
+            .copied()
+            .filter(|allowance| allowances.contains(allowance) && !self.implies(*allowance));
         let given = Vec::from_iter(given);
         self.kernel_id = if self.minimum_failure_domains < FAILURE_DOMAINS_MIN {
             KernelName::of_one_server(&given)
@@ -112,6 +112,6 @@ impl RootAct {
         };
         let allowances = self.kernel.allowances();
         self.kernel.minimum_failure_domains = self.kernel.minimum_failure_domains.max(FAILURE_DOMAINS_MIN);
-        self.kernel.rename(Some(recovery.kept.size), &allowances);
+        self.kernel.update_name(Some(recovery.kept.size), &allowances);
     }
 }

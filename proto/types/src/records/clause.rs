@@ -63,8 +63,7 @@ pub struct PolicyClause {
     /// Resources that the clause covers.
     #[n(3)]
     pub resource_environment_scope: Vec<ResourceScope>,
-    /// Checks (gates) that exactly this candidate must have passed. Each needs a receipt from one
-    /// of the runners below.
+    /// Checks that exactly this candidate must have passed. Each needs a receipt from one of the runners below.
     #[n(4)]
     pub required_gates: Vec<Name>,
     /// Keys of the runners whose receipts count.

@@ -1,5 +1,5 @@
-//! What a client sends: a payload, such as a proposal, and a signed *causal envelope*. The envelope is a header that
-//! says who acts, and which event caused the command.
+//! What a client sends: a payload, such as a proposal, and a signed header that says who acts and which event caused
+//! the command.
 
 use minicbor::{Decode, Encode};
 
@@ -27,7 +27,7 @@ pub struct CommandHeader {
     /// The kind of subject. It must be the enrolled kind.
     #[n(2)]
     pub actor_kind: ActorKind,
-    /// The subject that issued the envelope. It must be the actor.
+    /// The subject that issued the header. It must be the actor.
     #[n(3)]
     pub issuer: SubjectId,
     /// The mission that the event belongs to.
@@ -45,7 +45,7 @@ pub struct CommandHeader {
     /// The first event of the flow that the command belongs to.
     #[n(8)]
     pub correlation_id: EventId,
-    /// Digest of the payload that is sent with this envelope.
+    /// Digest of the payload that is sent with this header.
     #[n(9)]
     pub payload_digest: Digest,
     /// State time at signing, from a signed Status.
@@ -58,7 +58,7 @@ pub struct CommandHeader {
     /// Capability used. A client must not set it. PREPARE names the capability.
     #[n(12)]
     pub capability_id: Option<CapabilityId>,
-    /// Mission head that the event was based on. Must not be set, because the journal has nothing to compare it with.
+    /// The mission's event that this one was based on. Must not be set, because the journal cannot compare it.
     #[n(13)]
     pub mission_head_id: Option<Digest>,
     /// The delegation, as in the payload.
@@ -78,7 +78,7 @@ pub struct CommandHeader {
 }
 
 impl CommandHeader {
-    /// The envelope of a payload that the actor itself issues. The event starts a new flow, and all
+    /// The header for a payload that the actor itself issues. The event starts a new flow, and all
     /// optional references are unset.
     pub fn new(
         event_id: EventId,

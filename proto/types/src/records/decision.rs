@@ -1,5 +1,4 @@
-//! Decisions on intents, and the capability that follows from a decision: the permission to carry
-//! out the intent once.
+//! Decisions on intents, and the capability that follows from a decision: the permission to execute the intent once.
 
 use minicbor::{Decode, Encode};
 

@@ -1,6 +1,5 @@
-//! The *contents* of a landing: the commits, trees and changed lines that it adds to a branch. The journal compares
-//! them with *refused work*, which a person has declined or removed from the queue, or which a stop has rolled back. If
-//! they match, persons decide the landing.
+//! The commits, trees and changed lines that a landing adds to a branch. The journal compares them with work that a
+//! person has declined or removed from the queue, or that a stop has rolled back. If they match, persons decide.
 
 use std::fmt;
 
@@ -22,7 +21,7 @@ pub struct LandingContents {
     pub tree: Bytes,
     /// What else the landing brings. `None` if the proposer cannot list all new ancestors.
     #[n(1)]
-    pub listing: Option<Listing>,
+    pub listing: Option<ContentsListing>,
     /// The commit that the proposer has rebased to make the candidate. If the landing is declined, that commit counts
     /// as declined too.
     #[n(2)]
@@ -31,7 +30,7 @@ pub struct LandingContents {
 
 /// The history and the changes that a landing brings.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash)]
-pub struct Listing {
+pub struct ContentsListing {
     /// The candidate's ancestors that are new to the branch: each commit and then its tree, the newest commit first.
     pub ancestors: Vec<Bytes>,
     /// The owner rules that the landing touches. [`PathRules::listed_in`] reads them.
@@ -46,7 +45,7 @@ impl LandingContents {
 
     /// Contents that list only these ancestors, or nothing if the ancestors are unknown.
     pub fn new(tree: Bytes, ancestors: Option<Vec<Bytes>>) -> LandingContents {
-        let listing = ancestors.map(|ancestors| Listing { ancestors, ..Listing::default() });
+        let listing = ancestors.map(|ancestors| ContentsListing { ancestors, ..ContentsListing::default() });
         LandingContents { tree, listing, rebased_from: None }
     }
 
@@ -74,7 +73,7 @@ impl LandingContents {
 
     /// Lists the owner rules that the `changed` paths touch. Does nothing if the ancestors are unknown.
     #[must_use]
-    pub fn with_owned(mut self, rules: &PathRules, changed: &[String]) -> LandingContents {
+    pub fn with_touched_rules(mut self, rules: &PathRules, changed: &[String]) -> LandingContents {
         if let Some(listing) = &mut self.listing {
             listing.touched_rules = Some(Bytes(rules.list(changed)));
         }
@@ -118,7 +117,7 @@ pub struct FileLines {
 impl ChangedLines {
     /// The number of added and removed lines.
     pub fn count(&self) -> usize {
-        self.files.iter().map(|it| it.added.len() + it.removed.len()).sum()
+        self.files.iter().map(|file| file.added.len() + file.removed.len()).sum()
     }
 
     /// Whether a landing may list this many files and lines.
@@ -212,11 +211,11 @@ impl fmt::Display for EarlierDecline {
             (DeclineRelation::Removed, Some(LandingDecline { person, intent_digest: id })) => {
                 return write!(f, "{person} has taken work of this landing out of the queue (request {id})");
             }
-            (DeclineRelation::Undone, Some(it)) => {
-                return write!(f, "a stop has undone work of this landing (intent {})", it.intent_digest);
+            (DeclineRelation::Undone, Some(decline)) => {
+                return write!(f, "a stop has undone work of this landing (intent {})", decline.intent_digest);
             }
-            (DeclineRelation::NotUndone, Some(it)) => {
-                return write!(f, "a stop has ordered the rollback of intent {}, {NOT_UNDONE}", it.intent_digest);
+            (DeclineRelation::NotUndone, Some(decline)) => {
+                return write!(f, "a stop has ordered the rollback of intent {}, {NOT_UNDONE}", decline.intent_digest);
             }
             (DeclineRelation::Removed | DeclineRelation::Undone | DeclineRelation::NotUndone, None) => {
                 "work of this landing"
@@ -226,7 +225,7 @@ impl fmt::Display for EarlierDecline {
             (DeclineRelation::Unread, _) => return f.write_str(UNREAD),
         };
         match &self.decliner {
-            Some(it) => write!(f, "{} has declined {what} (intent {})", it.person, it.intent_digest)?,
+            Some(decline) => write!(f, "{} has declined {what} (intent {})", decline.person, decline.intent_digest)?,
             None => write!(f, "a person has probably declined {what} long ago")?,
         }
         if self.relation == DeclineRelation::Unknown {

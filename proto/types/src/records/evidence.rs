@@ -1,8 +1,6 @@
 //! The evidence rule: the track record that a higher tier or a higher mode needs, and the tests that a release needs.
 //!
-//! A *case* is an action that persons have decided. A *cohort* selects cases by subject, action, risk and resource. A
-//! *measurement* is a runner's count of a cohort's cases and errors. A *spec* gives the numbers that a measurement must
-//! reach.
+//! A track record counts *cases*: actions that persons have decided.
 //!
 //! ```text
 //!   persons ──EvidenceRequirements──▶ constitution
@@ -18,7 +16,7 @@ use super::gate::GateReceipt;
 use super::governance::{AutonomyGrant, ResourceScope};
 use super::intent::Intent;
 use super::release::{BadRelease, BuildOrder, CandidateManifest, ReleaseTerms};
-use super::root::JournalHead;
+use super::root::JournalTreeHead;
 use super::run::ReviewAnswer;
 use super::step_terms::{ensure, is_set};
 use crate::bytes::Digest;
@@ -95,7 +93,7 @@ pub struct EvidenceRequirements {
     /// The shortest time from the proposal of a higher mode to its activation.
     #[n(7)]
     pub mode_delay_seconds: u64,
-    /// The release whose latest candidate must have passed its gates and its review before a mode rises.
+    /// The release whose latest candidate must have passed its tests and its review before a mode rises.
     #[n(8)]
     pub mode_release: Option<Name>,
     /// The releases that can be promoted, ascending by name.
@@ -158,19 +156,19 @@ pub struct CohortMeasurement {
     /// What was measured.
     #[n(0)]
     pub cohort: Cohort,
-    /// Digest of the spec.
+    /// Digest of the [`RequiredMetrics`].
     #[n(1)]
     pub spec_digest: Digest,
     /// Event id of the request.
     #[n(2)]
     pub request_id: EventId,
-    /// Where the counting starts: the position of the leaf that has ratified the spec, or of the agent's last demotion
-    /// if that is later.
+    /// Where the counting starts: the position of the leaf that has ratified the required metrics, or of the agent's
+    /// last demotion if that is later.
     #[n(3)]
     pub first_leaf: u64,
     /// Size and root of the journal before the request.
     #[n(4)]
-    pub end: JournalHead,
+    pub end: JournalTreeHead,
     /// The counts for each of [`Cohort::parts`].
     #[n(5)]
     pub counts: Vec<CaseCounts>,
@@ -189,7 +187,7 @@ pub struct FrozenEvidence {
     /// The measurements on which two runners agree.
     #[n(1)]
     pub measurements: Vec<CohortMeasurement>,
-    /// The candidate that has passed its required gates and its review.
+    /// The candidate that has passed its required tests and its review.
     #[n(2)]
     pub manifest: Option<CandidateManifest>,
 }
@@ -205,41 +203,93 @@ pub enum EvidenceAct {
     /// A runner answers the last request.
     #[n(2)]
     Measure(#[n(0)] Box<CohortMeasurement>),
-    /// A person says that this action of this agent was wrong, and why.
+    /// A person says that an action was wrong.
     #[n(3)]
-    MarkWrong(#[n(0)] IntentDigest, #[n(1)] SubjectId, #[n(2)] Text),
-    /// A reviewer records the seal of its verdict on a landing, before any person has answered. The seal is a salted
-    /// digest that covers the verdict.
+    MarkWrong {
+        /// The action.
+        #[n(0)]
+        intent: IntentDigest,
+        /// The agent in whose track record it counts.
+        #[n(1)]
+        agent: SubjectId,
+        /// Why it was wrong.
+        #[n(2)]
+        reason: Text,
+    },
+    /// A reviewer records the seal of its verdict on a landing, before any person has answered.
     #[n(4)]
-    Seal(#[n(0)] IntentDigest, #[n(1)] Digest),
-    /// After the decision, the reviewer reveals the sealed verdict and the seal's salt.
+    Seal {
+        /// The landing.
+        #[n(0)]
+        intent: IntentDigest,
+        /// A salted digest that covers the verdict.
+        #[n(1)]
+        seal: Digest,
+    },
+    /// After the decision, the reviewer reveals the sealed verdict.
     #[n(5)]
-    Reveal(#[n(0)] IntentDigest, #[n(1)] ReviewAnswer, #[n(2)] Digest),
-    /// A runner reports the result of a gate of this mission's release.
+    Reveal {
+        /// The landing.
+        #[n(0)]
+        intent: IntentDigest,
+        /// The verdict.
+        #[n(1)]
+        review: ReviewAnswer,
+        /// The seal's salt.
+        #[n(2)]
+        salt: Digest,
+    },
+    /// A runner reports the result of a release test.
     #[n(6)]
-    Gate(#[n(0)] MissionNumber, #[n(1)] Box<GateReceipt>),
-    /// A reviewer has judged this mission's release, whose manifest has this digest.
+    Gate {
+        /// The mission of the release.
+        #[n(0)]
+        mission: MissionNumber,
+        /// The result.
+        #[n(1)]
+        receipt: Box<GateReceipt>,
+    },
+    /// A reviewer has judged a release.
     #[n(7)]
-    Review(#[n(0)] MissionNumber, #[n(1)] Digest, #[n(2)] ReviewAnswer),
+    Review {
+        /// The mission of the release.
+        #[n(0)]
+        mission: MissionNumber,
+        /// Digest of the judged manifest.
+        #[n(1)]
+        manifest_digest: Digest,
+        /// The verdict.
+        #[n(2)]
+        review: ReviewAnswer,
+    },
     /// Ask the runners to build a candidate. This replaces the caller's earlier order for that release.
     #[n(8)]
     OrderBuild(#[n(0)] Box<BuildOrder>),
     /// A runner has built the artifacts of this manifest, which also names the provenance.
     #[n(9)]
     Build(#[n(0)] Box<CandidateManifest>),
-    /// A runner has failed to build this order, or its build has produced different bytes. Contains the reason and the
-    /// digest of the log.
+    /// A runner has failed to build a candidate, or its build has produced different bytes.
     #[n(10)]
-    FailBuild(#[n(0)] Digest, #[n(1)] Text, #[n(2)] Digest),
+    FailBuild {
+        /// Digest of the build order.
+        #[n(0)]
+        order_digest: Digest,
+        /// What went wrong.
+        #[n(1)]
+        reason: Text,
+        /// Digest of the log.
+        #[n(2)]
+        log_digest: Digest,
+    },
 }
 
 /// Why an evidence rule is invalid. The comment of each variant names the field that is at fault.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-pub enum BadRule {
+pub enum BadEvidenceRule {
     /// `runners` or `reviewers`.
     #[error("it can list {RUN_PARTIES_MAX} runners and as many reviewers, each once")]
     Parties,
-    /// A count of a spec.
+    /// A count of the required metrics.
     #[error(
         "it needs 1 to {CASES_MAX} cases, with at least 1 approval, and no more approvals or high-risk cases than cases"
     )]
@@ -303,7 +353,7 @@ impl EvidenceRequirements {
         }
     }
 
-    /// The spec for a role.
+    /// What a subject in this role must reach.
     pub fn spec(&self, role: CaseRole) -> &RequiredMetrics {
         match role {
             CaseRole::Agent => &self.agent_spec,
@@ -313,30 +363,33 @@ impl EvidenceRequirements {
 
     /// Whether the rule or one of its releases lists this subject as a runner or reviewer, and so relies on its key.
     pub fn lists(&self, subject: &SubjectId) -> bool {
-        let of_releases = self.releases.iter().flat_map(|it| [&it.runners, &it.reviewers]);
-        of_releases.chain([&self.runners, &self.reviewers]).any(|it| it.contains(subject))
+        let release_lists = self.releases.iter().flat_map(|release| [&release.runners, &release.reviewers]);
+        release_lists.chain([&self.runners, &self.reviewers]).any(|it| it.contains(subject))
     }
 
     /// Checks the fields.
-    pub fn validate(&self) -> Result<(), BadRule> {
+    pub fn validate(&self) -> Result<(), BadEvidenceRule> {
         for parties in [&self.runners, &self.reviewers] {
-            ensure(parties.is_empty() || is_set(parties, RUN_PARTIES_MAX), BadRule::Parties)?;
+            ensure(parties.is_empty() || is_set(parties, RUN_PARTIES_MAX), BadEvidenceRule::Parties)?;
         }
         for spec in [&self.agent_spec, &self.reviewer_spec] {
             let are_counts_valid = spec.cases_min <= CASES_MAX
                 && (1..=spec.cases_min).contains(&spec.approvals_min)
                 && spec.high_risk_min <= spec.cases_min;
-            ensure(are_counts_valid, BadRule::Counts)?;
-            ensure((1..MILLION).contains(&spec.error_ppm_max), BadRule::Bound)?;
+            ensure(are_counts_valid, BadEvidenceRule::Counts)?;
+            ensure((1..MILLION).contains(&spec.error_ppm_max), BadEvidenceRule::Bound)?;
             let longest = spec.valid_seconds.max(spec.reversal_seconds).max(self.canary_seconds);
-            ensure(longest <= EVIDENCE_SECONDS_MAX && self.mode_delay_seconds < spec.valid_seconds, BadRule::Times)?;
+            ensure(
+                longest <= EVIDENCE_SECONDS_MAX && self.mode_delay_seconds < spec.valid_seconds,
+                BadEvidenceRule::Times,
+            )?;
         }
-        ensure(self.canary_actions > 0, BadRule::Canary)?;
+        ensure(self.canary_actions > 0, BadEvidenceRule::Canary)?;
         let is_listed = |name: &Name| self.releases.iter().any(|it| it.name == *name);
         let are_releases_valid = self.releases.len() <= RELEASES_MAX
             && self.releases.is_sorted_by(|a, b| a.name < b.name)
             && self.mode_release.iter().all(is_listed);
-        ensure(are_releases_valid, BadRule::Releases)?;
+        ensure(are_releases_valid, BadEvidenceRule::Releases)?;
         Ok(self.releases.iter().try_for_each(ReleaseTerms::validate)?)
     }
 }
@@ -365,8 +418,7 @@ impl Cohort {
         }
     }
 
-    /// Returns the cohort's *parts*: each action class paired with each set of resources. Every part needs cases of its
-    /// own.
+    /// Each action class paired with each set of resources. Every pair needs cases of its own.
     pub fn parts(&self) -> impl Iterator<Item = (ActionClass, &ResourceScope)> {
         self.action_classes.iter().flat_map(|action| self.resources.iter().map(move |it| (*action, it)))
     }
@@ -396,7 +448,7 @@ impl EvidenceAct {
 
 impl Intent {
     /// The manifest of the release candidate that the action promotes, or `None` if it promotes none. At the freeze,
-    /// the journal has checked that the candidate passed its gates and its review.
+    /// the journal has checked that the candidate passed its tests and its review.
     pub fn promoted_manifest(&self) -> Option<&CandidateManifest> {
         let manifest = self.measured.as_ref()?.manifest.as_ref();
         manifest.filter(|_| self.action == ActionClass::ReleasePromote)

@@ -1,8 +1,7 @@
-//! Findings: the reasons for a verifier's vote. A verifier runs several evaluators (checks) on an
-//! intent.
+//! The reasons for a verifier's vote: what each of its evaluators has found.
 //!
-//! The vote contains only a digest of the findings. People fetch the findings afterwards. No
-//! decision depends on their text.
+//! The vote contains only a digest of the findings. People fetch the findings afterwards. No decision depends on their
+//! text.
 
 use minicbor::{Decode, Encode};
 
@@ -65,8 +64,8 @@ impl EvaluatorFindings {
     }
 }
 
-/// A verifier tells the other verifiers the number of its current start (*boot*). They remember the
-/// number, so they notice if the verifier's disk was rolled back. Signed with the vote key.
+/// A verifier tells the other verifiers the number of its current boot. They remember the number, so they notice if
+/// the verifier's disk was rolled back. Signed with the vote key.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
 pub struct BootClaim {

@@ -1,6 +1,5 @@
-//! Landings that are requested on a *forge*, such as GitHub, by a comment or a label on a pull request. The
-//! constitution's forge rules map each account there to the subject in whose name it asks. The *asker* is the account
-//! that has asked.
+//! Landings that are requested on a forge, such as GitHub, by a comment or a label on a pull request. The constitution
+//! maps each account there to the subject in whose name it asks.
 
 use std::fmt;
 
@@ -32,6 +31,15 @@ pub struct PullRequestRules {
     pub approvals: u32,
 }
 
+/// The subject in whose name a forge account asks.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct AccountSubject<'a> {
+    /// The subject.
+    pub subject: &'a SubjectId,
+    /// Whether the rules list the account.
+    pub is_mapped: bool,
+}
+
 impl PullRequestRules {
     /// Whether the rules are within their limits, and name each account once.
     pub fn is_valid(&self) -> bool {
@@ -40,12 +48,11 @@ impl PullRequestRules {
             && self.approvals <= FORGE_APPROVALS_MAX
     }
 
-    /// Returns the subject in whose name an account asks, and whether the rules list that account. Returns `None` if
-    /// the account is not listed and the rules have no subject for other accounts.
-    pub fn subject_of(&self, account_id: u64) -> Option<(&SubjectId, bool)> {
+    /// The subject of an account. `None` if the account is not listed and the rules have no subject for others.
+    pub fn subject_of(&self, account_id: u64) -> Option<AccountSubject<'_>> {
         match self.accounts.iter().find(|(id, _)| *id == account_id) {
-            Some((_, subject)) => Some((subject, true)),
-            None => self.others.as_ref().map(|subject| (subject, false)),
+            Some((_, subject)) => Some(AccountSubject { subject, is_mapped: true }),
+            None => self.others.as_ref().map(|subject| AccountSubject { subject, is_mapped: false }),
         }
     }
 }

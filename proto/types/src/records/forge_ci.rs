@@ -16,15 +16,36 @@ const ACTIONS_APP: u64 = 15_368;
 /// who wrote them.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 pub enum ForgeCi {
-    /// On Gitea: the commit status with this name, from the account with this id.
+    /// A commit status on Gitea.
     #[n(0)]
-    GiteaStatus(#[n(0)] Text, #[n(1)] u64),
-    /// On GitHub: the commit status with this name, from the account with this id.
+    GiteaStatus {
+        /// Its name.
+        #[n(0)]
+        name: Text,
+        /// The account that must write it.
+        #[n(1)]
+        account_id: u64,
+    },
+    /// A commit status on GitHub.
     #[n(1)]
-    GithubStatus(#[n(0)] Text, #[n(1)] u64),
-    /// The check run with this name, from the App with this id.
+    GithubStatus {
+        /// Its name.
+        #[n(0)]
+        name: Text,
+        /// The account that must write it.
+        #[n(1)]
+        account_id: u64,
+    },
+    /// A check run on GitHub.
     #[n(2)]
-    GithubCheckRun(#[n(0)] Text, #[n(1)] u64),
+    GithubCheckRun {
+        /// Its name.
+        #[n(0)]
+        name: Text,
+        /// The App that must write it.
+        #[n(1)]
+        app_id: u64,
+    },
     /// The workflow with this file name in `.github/workflows`.
     #[n(3)]
     GithubWorkflow(#[n(0)] Text),
@@ -33,9 +54,9 @@ pub enum ForgeCi {
 impl fmt::Display for ForgeCi {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            ForgeCi::GiteaStatus(name, id) => write!(f, "status {name} from account {id} on Gitea"),
-            ForgeCi::GithubStatus(name, id) => write!(f, "status {name} from account {id} on GitHub"),
-            ForgeCi::GithubCheckRun(name, id) => write!(f, "check run {name} from App {id} on GitHub"),
+            ForgeCi::GiteaStatus { name, account_id: id } => write!(f, "status {name} from account {id} on Gitea"),
+            ForgeCi::GithubStatus { name, account_id: id } => write!(f, "status {name} from account {id} on GitHub"),
+            ForgeCi::GithubCheckRun { name, app_id: id } => write!(f, "check run {name} from App {id} on GitHub"),
             ForgeCi::GithubWorkflow(file) => write!(f, "workflow {file} on GitHub"),
         }
     }
@@ -49,8 +70,8 @@ impl ForgeCi {
     /// The folders with the workflows that a push starts. They must be defining paths.
     pub fn workflow_folders(&self) -> &'static [&'static str] {
         match self {
-            ForgeCi::GiteaStatus(..) => &[".forgejo/workflows", ".gitea/workflows", ".github/workflows"],
-            ForgeCi::GithubStatus(..) | ForgeCi::GithubCheckRun(..) | ForgeCi::GithubWorkflow(_) => {
+            ForgeCi::GiteaStatus { .. } => &[".forgejo/workflows", ".gitea/workflows", ".github/workflows"],
+            ForgeCi::GithubStatus { .. } | ForgeCi::GithubCheckRun { .. } | ForgeCi::GithubWorkflow(_) => {
                 &[".github/workflows"]
             }
         }
@@ -59,12 +80,13 @@ impl ForgeCi {
     /// Checks that this value identifies a CI result, and that `check`, which contains it, is fit to run on the forge.
     pub(super) fn validate(&self, check: &CheckRule) -> Result<(), BadCheck> {
         let has_valid_name = match self {
-            ForgeCi::GithubStatus(_, ACTIONS_ACCOUNT) | ForgeCi::GithubCheckRun(_, ACTIONS_APP) => {
+            ForgeCi::GithubStatus { account_id: ACTIONS_ACCOUNT, .. }
+            | ForgeCi::GithubCheckRun { app_id: ACTIONS_APP, .. } => {
                 return Err(BadCheck::SharedCi);
             }
-            ForgeCi::GiteaStatus(name, id) | ForgeCi::GithubStatus(name, id) | ForgeCi::GithubCheckRun(name, id) => {
-                (1..=200).contains(&name.as_str().len()) && *id != 0
-            }
+            ForgeCi::GiteaStatus { name, account_id: id }
+            | ForgeCi::GithubStatus { name, account_id: id }
+            | ForgeCi::GithubCheckRun { name, app_id: id } => (1..=200).contains(&name.as_str().len()) && *id != 0,
             ForgeCi::GithubWorkflow(file) => {
                 let file = file.as_str();
                 file.len() <= 200 && !file.contains('/') && matches!(file.rsplit_once('.'), Some((_, "yml" | "yaml")))

@@ -1,7 +1,4 @@
-//! Founding an organism: what every host gets from the root, and what every party states before the
-//! journal begins.
-//!
-//! A *word* is a party's signed consent to the founding. A *seat* is a node, a verifier, the sentinel or the actuator.
+//! Founding an organism: what every host gets from the root, and what every party states before the journal begins.
 //!
 //! ```text
 //!   root ─▶ FoundingBundle ─▶ every host ─▶ FoundingConsent of every party ─▶ the journal begins
@@ -44,9 +41,8 @@ pub struct PartyCertificate {
     pub certificate: Bytes,
 }
 
-/// A party's *word*: its statement that it agrees to the beginning of the journal. The journal of a production organism
-/// begins only after every node, verifier, sentinel, actuator and person has given its word. Signed with the party's
-/// record, vote or signing key.
+/// A party agrees that the journal begins. The journal of a production organism begins only after every node, verifier,
+/// sentinel, actuator and person has consented. Signed with the party's record, vote or signing key.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
 pub struct FoundingConsent {
@@ -56,7 +52,7 @@ pub struct FoundingConsent {
     /// Role and name, for example `node/n1`. Persons are named `person/anna`.
     #[n(1)]
     pub party: Text,
-    /// Whether the party's disk is empty, and the party remembers no head of this organism. Ignored for persons.
+    /// Whether the party's disk is empty, and the party remembers no tree head of this organism. Ignored for persons.
     #[n(2)]
     pub is_empty: bool,
     /// When it was signed, by the party's clock, in milliseconds since 1970.

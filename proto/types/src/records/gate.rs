@@ -1,5 +1,4 @@
-//! Gate receipts: what a runner attests about a candidate. In a receipt, a *gate* is a named test, such as a check. A
-//! client signs another record to push a candidate to a *git gate*, which guards a repository.
+//! A runner's signed result of a check or a release test, and a client's signed push of a candidate to a git gate.
 
 use std::fmt;
 
@@ -11,7 +10,7 @@ use crate::bytes::{Bytes, Digest};
 use crate::ids::Name;
 
 words! {
-    /// The result of a gate's command.
+    /// The result of the command of a check or release test.
     GateVerdict {
         /// The command finished and succeeded, and its output shows that it checked something.
         1 Passed "passed",
@@ -51,7 +50,7 @@ pub struct GateFindings {
     /// Sentences for people.
     #[n(6)]
     pub findings: Vec<Text>,
-    /// The value that the gate of a release has printed for its metric.
+    /// The value that a release test has printed for its metric.
     #[n(7)]
     pub metric: Option<Text>,
 }
@@ -61,10 +60,10 @@ pub struct GateFindings {
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
 pub struct GateReceipt {
-    /// Name of the gate.
+    /// Name of the check or release test.
     #[n(0)]
     pub gate_id: Name,
-    /// Version of the gate's definition.
+    /// Version of its definition.
     #[n(1)]
     pub spec_version: Text,
     /// Digest of the test harness and its fixtures. redlatch's runner states the digest of its own build.
@@ -165,7 +164,7 @@ pub struct CandidatePush {
 mod tests {
     use super::*;
     use crate::records::{GitRef, LandPayload};
-    use crate::{Canonical, Envelope, OrganismId, Scope, SigningKey};
+    use crate::{Canonical, Envelope, OrganismId, SignatureScope, SigningKey};
 
     fn candidate(commit: u8) -> Digest {
         let land = LandPayload {
@@ -227,9 +226,9 @@ mod tests {
 
     #[test]
     fn a_signed_gate_record_opens_only_as_its_own_type() {
-        let scope = Scope { organism_id: OrganismId(Digest::ZERO), organism_epoch: 1 };
+        let scope = SignatureScope { organism_id: OrganismId(Digest::ZERO), organism_epoch: 1 };
         let key = SigningKey::from_seed([7; 32]);
-        let sealed = Envelope::seal(scope, &key, &receipt());
+        let sealed = Envelope::sign(scope, &key, &receipt());
         let received = Envelope::from_canonical(&sealed.to_canonical()).unwrap();
         assert_eq!(*received.open::<GateReceipt>().unwrap().record(), receipt());
         assert!(received.open::<CandidatePush>().is_err());

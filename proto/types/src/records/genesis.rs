@@ -1,5 +1,4 @@
-//! The genesis: the first record of an organism. An *organism* is one installation: its journal,
-//! parties and rules. The owner signs the genesis with an offline root key.
+//! The genesis: the first record of an organism, which the offline root key signs. Also the identity of a client.
 
 use std::fmt;
 
@@ -13,7 +12,7 @@ use super::roster::Roster;
 use crate::bytes::PublicKey;
 use crate::codec::Canonical;
 use crate::ids::{Name, OrganismId, SubjectId};
-use crate::{Digest, Scope};
+use crate::{Digest, SignatureScope};
 
 words! {
     /// Whether an organism may authorise real actions. The receipts of the two kinds have different
@@ -135,7 +134,7 @@ impl Genesis {
     }
 
     /// The scope of signatures in organism epoch 1, including the one over the genesis.
-    pub fn scope(&self) -> Scope {
-        Scope { organism_id: self.organism_id(), organism_epoch: 1 }
+    pub fn scope(&self) -> SignatureScope {
+        SignatureScope { organism_id: self.organism_id(), organism_epoch: 1 }
     }
 }

@@ -1,9 +1,6 @@
-//! The rules of an organism: safety kernel, constitution, independence rule, autonomy epoch and
-//! grants.
+//! The rules of an organism: safety kernel, constitution, independence rule, autonomy epoch and grants.
 //!
-//! Only the offline root changes the *kernel*, which sets the minimum requirements. An approved proposal can change the
-//! *constitution*. Its *independence rule* says which verifiers vote, and how many must approve. The record of the
-//! *autonomy epoch* says which mode and which grants are in force.
+//! Only the offline root changes the kernel. An approved proposal can change the constitution.
 
 use std::fmt;
 
@@ -14,7 +11,7 @@ use super::action::GitRef;
 use super::base::{ActionClass, Mode, RiskClass, Text, Tier, words};
 use super::block::RepositoryBlock;
 use super::check::CheckRule;
-use super::class::Allowance;
+use super::class::RootAllowance;
 use super::clause::PolicyEntry;
 use super::evidence::EvidenceRequirements;
 use super::forge::PullRequestRules;
@@ -212,10 +209,19 @@ pub struct PasskeySite {
     pub origins: Vec<Text>,
 }
 
+/// The relying party of one key, as the constitution lists it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct KeySite<'a> {
+    /// Its domain (WebAuthn `rpId`).
+    pub rp_id: &'a Text,
+    /// The exact web origins in which a person may be asked. Never empty.
+    pub origins: &'a [Text],
+}
+
 impl Constitution {
     /// Whether an action changes the checks, the protected refs, the reserved resources, the served paths, the
     /// approvals of changes or the rules for pull requests. Persons decide such an amendment in every mode.
-    pub fn gets_other_checks_by(&self, payload: &ActionPayload) -> bool {
+    pub fn safeguards_are_changed_by(&self, payload: &ActionPayload) -> bool {
         let ActionPayload::ConstitutionAmend(amendment) = payload else { return false };
         let next = &amendment.constitution;
         next.checks != self.checks
@@ -243,31 +249,31 @@ impl Constitution {
 
     /// The relying party for which a person's key was made, and its origins. `None` if the
     /// constitution lists no origin for it, so that the key cannot be used.
-    pub fn relying_party_of(&self, key: &EnrolledKey) -> Option<(&Text, &[Text])> {
+    pub fn relying_party_of(&self, key: &EnrolledKey) -> Option<KeySite<'_>> {
         let (rp_id, origins) = match &key.relying_party {
             None => (&self.webauthn_rp_id, &self.webauthn_origins),
             Some(name) => {
-                let mut listed = self.relying_parties.iter();
-                let found = listed.find(|party| party.rp_id == *name)?;
+                let found = self.relying_parties.iter().find(|party| party.rp_id == *name)?;
                 (&found.rp_id, &found.origins)
             }
         };
-        (!origins.is_empty()).then_some((rp_id, origins.as_slice()))
+        (!origins.is_empty()).then_some(KeySite { rp_id, origins })
     }
 
-    /// Whether the key is *served*: it signs on pages that a server shows. That holds unless its relying party is
-    /// `localhost`, because a browser uses such a key only for pages from the person's own computer.
-    pub fn is_served(&self, key: &EnrolledKey) -> bool {
+    /// Whether the key signs on pages that a server shows. That holds unless its relying party is `localhost`, because
+    /// a browser uses such a key only for pages from the person's own computer.
+    pub fn signs_on_served_pages(&self, key: &EnrolledKey) -> bool {
         key.relying_party.as_ref().unwrap_or(&self.webauthn_rp_id).as_str() != "localhost"
     }
 
     /// Whether the key's scopes and its relying party let it decide this class of actions. `level` is the
     /// journal's feature level.
     ///
-    /// A server could show one text and have another signed. So from feature level 11 on, a served key decides only
-    /// landings and calls, unless the root has allowed served passkeys to decide more.
+    /// A server could show one text and have another signed. So from feature level 11 on, a key for served pages
+    /// decides only landings and calls, unless the root has allowed more.
     pub fn lets_decide(&self, key: &EnrolledKey, class: ActionClass, kernel: &SafetyKernel, level: u64) -> bool {
-        let is_limited = level >= TEAM_LEVEL && self.is_served(key) && !kernel.allows(Allowance::ServedPasskeys);
+        let is_limited =
+            level >= TEAM_LEVEL && self.signs_on_served_pages(key) && !kernel.allows(RootAllowance::ServedPasskeys);
         key.scopes.contains(&class) && (matches!(class, ActionClass::Land | ActionClass::ExternalEffect) || !is_limited)
     }
 
@@ -388,7 +394,7 @@ words! {
     SafetyState {
         /// By a positive decision or the genesis.
         1 Normal "NORMAL",
-        /// By a stop. What the stop has frozen stays frozen until a reset.
+        /// By a stop. Its scope stays stopped until a reset.
         2 Stopped "STOPPED",
     }
 }
@@ -465,9 +471,9 @@ impl AutonomyGrant {
     /// The threshold for the remaining budget is a tenth of the whole, but at most 1,500 actions. The threshold for the
     /// remaining time is a quarter of the grant's lifetime, but at most a week.
     pub fn is_running_out(&self, committed: u64, now: u64) -> bool {
-        let life = self.expires_at.saturating_sub(self.issued_at);
+        let lifetime = self.expires_at.saturating_sub(self.issued_at);
         self.budget.saturating_sub(committed) <= (self.budget / 10).min(1_500)
-            || self.expires_at.saturating_sub(now) <= (life / 4).min(7 * DAY_MS)
+            || self.expires_at.saturating_sub(now) <= (lifetime / 4).min(7 * DAY_MS)
     }
 
     /// How many more actions the grant allows today, after `committed` actions in total and `committed_today` on this

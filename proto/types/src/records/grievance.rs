@@ -1,6 +1,5 @@
-//! A node's signed complaint about its Raft leader. A leader could censor REDs (signed stops) or
-//! let the journal's clock stand still. Nodes that complain stop answering the leader, which
-//! deposes it.
+//! A node's signed complaint about its Raft leader. A leader could censor REDs, or let the journal's clock stand still.
+//! Nodes that complain stop answering the leader, which deposes it.
 
 use std::fmt;
 
@@ -14,18 +13,18 @@ use crate::ids::{NodeId, TickNumber};
 pub enum GrievanceCause {
     /// The leader does not latch this RED. The digest is that of the signed RED.
     #[n(1)]
-    RedKept(#[n(0)] Digest),
+    RedNotLatched(#[n(0)] Digest),
     /// The leader writes no tick after this one, although the state has something that expires as time passes.
     #[n(2)]
-    TimeKept(#[n(0)] TickNumber),
+    ClockStalled(#[n(0)] TickNumber),
 }
 
 impl GrievanceCause {
     /// The word for the kind of complaint.
     pub fn word(self) -> &'static str {
         match self {
-            GrievanceCause::RedKept(_) => "red_kept",
-            GrievanceCause::TimeKept(_) => "time_kept",
+            GrievanceCause::RedNotLatched(_) => "red_kept",
+            GrievanceCause::ClockStalled(_) => "time_kept",
         }
     }
 }
@@ -33,8 +32,8 @@ impl GrievanceCause {
 impl fmt::Display for GrievanceCause {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            GrievanceCause::RedKept(red) => write!(f, "it does not latch the RED {red}"),
-            GrievanceCause::TimeKept(tick) => {
+            GrievanceCause::RedNotLatched(red) => write!(f, "it does not latch the RED {red}"),
+            GrievanceCause::ClockStalled(tick) => {
                 write!(f, "it lets time stand still after tick {tick}")
             }
         }

@@ -1,7 +1,5 @@
-//! The intent: a request for one action, frozen before anyone decides on it.
-//!
-//! The journal builds the intent from a client's proposal or landing request. *Frozen* means that the intent is stored
-//! and cannot change. The *registry* is the journal's table that gives each action its risk, tier and effects.
+//! The intent: a request for one action. The journal builds it from a client's proposal or landing request, and freezes
+//! it before anyone decides on it.
 
 use minicbor::{Decode, Encode};
 
@@ -17,7 +15,7 @@ use super::refs::PullRequestLink;
 use crate::bytes::{Digest, PublicKey};
 use crate::codec::Canonical;
 use crate::ids::{AutonomyEpoch, ConstitutionEpoch, EventId, GrantId, IntentDigest, MissionId, Name, SubjectId};
-use crate::stored::MarkedNotes;
+use crate::stored::LegacyNotes;
 
 /// An action with its proposer, the authority that must decide, and the state that it expects. If
 /// that state has changed, the journal refuses the action. A changed request needs a new intent.
@@ -25,9 +23,8 @@ use crate::stored::MarkedNotes;
 /// An intent does not contain its own digest, or any verdict, vote, decision, capability or
 /// transaction. So no digest depends on itself.
 ///
-/// A *block* is a named part of a repository. Its *boundary* is its paths, and its *contract* is its checks. A landing
-/// expects one version of each for its whole repository. Both are 1 for other actions, and if the repository never had
-/// a block.
+/// A landing expects one version of the boundaries (paths) and one of the contracts (checks) of its repository's
+/// blocks. Both are 1 for other actions, and if the repository never had a block.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
 pub struct Intent {
@@ -70,7 +67,7 @@ pub struct Intent {
     /// Who must decide: persons, a policy or the verifiers.
     #[n(12)]
     pub required_authority_variant: AuthorityVariant,
-    /// Digest of the registry that classified the action.
+    /// Digest of the registry of actions, which gave this action its risk, tier and effects.
     #[n(13)]
     pub action_policy_registry_digest: Digest,
     /// Digest of the registry's result: risk, tier, effects and required authority.
@@ -151,7 +148,7 @@ pub struct Intent {
     /// How to undo the effect if a stop asks for it.
     #[n(38)]
     pub rollback: RollbackPlan,
-    /// The mission (a longer task of several agents) that the intent belongs to.
+    /// The mission that the intent belongs to.
     #[n(39)]
     pub mission_id: Option<MissionId>,
     /// Idempotency key of the proposal.
@@ -202,8 +199,8 @@ pub struct Intent {
     pub declined: Option<Box<EarlierDecline>>,
     /// The notes, below feature level 12.
     #[n(54)]
-    #[cbor(skip_if = "MarkedNotes::is_empty")]
-    pub marked_notes: MarkedNotes,
+    #[cbor(skip_if = "LegacyNotes::is_empty")]
+    pub legacy_notes: LegacyNotes,
     /// The signed request with which the proposer has delegated this landing to its gate.
     #[n(55)]
     pub request: Option<Box<RequestedLanding>>,
@@ -248,17 +245,17 @@ impl Intent {
         IntentDigest(Digest::of(&self.to_canonical()))
     }
 
-    /// Whether this intent is a *review*, which only collects the persons' approvals of a change. A review is never
-    /// decided itself. Its approvals decide a later intent that lands the same change.
+    /// Whether this intent only collects the persons' approvals of a change. It is never decided itself. Its approvals
+    /// decide a later intent that lands the same change.
     pub fn is_review(&self) -> bool {
-        matches!(self.change.as_deref(), Some(ChangeApproval::Review(..)))
+        matches!(self.change.as_deref(), Some(ChangeApproval::Review { .. }))
     }
 
     /// The review whose approvals decide this intent.
     pub fn approved_review(&self) -> Option<&ReviewedCommits> {
         match self.change.as_deref()? {
-            ChangeApproval::Approved(_, review) => Some(review),
-            ChangeApproval::Review(..) => None,
+            ChangeApproval::Approved { review, .. } => Some(review),
+            ChangeApproval::Review { .. } => None,
         }
     }
 

@@ -1,5 +1,4 @@
-//! What agents, runners and persons sign about a mission: a whole piece of work that advances only
-//! on proof.
+//! What agents, runners and persons sign about a mission: a whole piece of work that advances only on proof.
 //!
 //! ```text
 //!   agent ──MissionCommand──▶ brief · readiness · claim · branch · spending · completion
@@ -7,14 +6,10 @@
 //!   person ──MissionAnswer──▶ confirm · approve · decline · unblock · close
 //! ```
 //!
-//! Each of these records names the mission's *head*, the number of its last event. So a repeated record changes
-//! nothing.
-//! Texts are stored only in the leaf of their command, and the journal's state keeps their digests.
+//! Each of these records has the number of the mission's last event, so a repeated record changes nothing. Texts are
+//! stored only in the leaf of their command, and the journal's state keeps their digests.
 //!
-//! A *brief* lists the mission's steps. Each step has a *contract*: what must be true, and how that is proven. A
-//! *branch* is an extra step for something unforeseen, and not a git branch. A *place* is a repository or host that the
-//! mission may use. In this file, a *verifier* is a runner that checks a contract, and not one of the four voting
-//! verifiers.
+//! A mission's *branch* is an extra step for something unforeseen, and not a git branch.
 
 use std::fmt;
 
@@ -23,7 +18,7 @@ use minicbor::{Decode, Encode};
 use super::action::{GitRef, ResourceRef};
 use super::base::{LongText, Text, words};
 use super::human::HumanApproval;
-use super::mission_event::FrozenContract;
+use super::mission_event::ContractSummary;
 use super::release::BadRelease;
 use super::run::RunAct;
 use super::step_terms::{BadTerms, StepTerms, ensure};
@@ -31,7 +26,7 @@ use crate::bytes::{Bytes, Digest};
 use crate::codec::Canonical;
 use crate::ids::{ChallengeId, HumanKeyId, MissionNumber, Name, ResourceId, SubjectId};
 use crate::limits::{MISSION_LISTED_MAX, MISSION_STEPS_MAX};
-use crate::sign::{Envelope, Scope};
+use crate::sign::{Envelope, SignatureScope};
 
 words! {
     /// The part of a mission that a step belongs to. Steps are in this order.
@@ -77,7 +72,8 @@ words! {
         5 Judgement "judgement",
         /// A RED has undone a landing of this mission. Only the journal opens such a branch.
         6 Undone "undone",
-        /// The work cannot go on by itself. Only the journal opens such a branch, with a [`super::Stall`] as its cause.
+        /// The work cannot go on by itself. Only the journal opens such a branch, with a [`super::StallCause`] as its
+        /// cause.
         7 Stalled "stalled",
         /// Another worker lands a part of the work.
         8 Delegation "delegation",
@@ -106,9 +102,9 @@ impl BranchKind {
         matches!(self, BranchKind::Undone | BranchKind::Stalled)
     }
 
-    /// Whether this kind of branch needs `RUN_LEVEL`, the feature level that brings workers and their runs. Such a
-    /// branch ends as soon as it no longer blocks the work.
-    pub fn is_of_runs(self) -> bool {
+    /// Whether this kind of branch is about workers, and so needs `RUN_LEVEL`. Such a branch ends as soon as it no
+    /// longer blocks the work.
+    pub fn is_about_runs(self) -> bool {
         matches!(self, BranchKind::Stalled | BranchKind::Delegation | BranchKind::CarryForward)
     }
 }
@@ -181,8 +177,8 @@ impl Contract {
     }
 
     /// What the journal's state keeps of the contract.
-    pub fn frozen(&self) -> FrozenContract {
-        FrozenContract {
+    pub fn summary(&self) -> ContractSummary {
+        ContractSummary {
             digest: self.digest(),
             phase: self.phase,
             method: self.method,
@@ -195,7 +191,7 @@ impl Contract {
     pub fn check(&self, places: &[Name]) -> Result<(), MissingField> {
         let is_empty = |text: &Text| text.as_str().trim().is_empty();
         let fixed_result = self.method.fixed_result();
-        let has_verifiers = !self.verifiers.is_empty();
+        let has_runners = !self.verifiers.is_empty();
         if is_empty(&self.claim) {
             Err(MissingField::Claim)
         } else if is_empty(&self.target) {
@@ -204,7 +200,7 @@ impl Contract {
             Err(MissingField::Place)
         } else if is_empty(&self.expected) || fixed_result.is_some_and(|it| it != self.expected.as_str()) {
             Err(MissingField::Expected)
-        } else if has_verifiers != self.method.needs_runner() || !is_valid_list(&self.verifiers) {
+        } else if has_runners != self.method.needs_runner() || !is_valid_list(&self.verifiers) {
             Err(MissingField::Verifiers)
         } else if self.phase == StepPhase::Reset && self.method != ProofMethod::Readback {
             Err(MissingField::Reset)
@@ -245,7 +241,7 @@ pub enum MissingField {
         "steps must be 1 to {MISSION_STEPS_MAX}, at least one of them work, in the order readiness, work, acceptance, reset"
     )]
     Steps,
-    /// The step of the phase *acceptance*.
+    /// The step of the phase `acceptance`.
     #[error("a step with the phase acceptance is missing")]
     Acceptance,
     /// `contacts`.
@@ -330,15 +326,15 @@ impl MissionBrief {
 
     /// Checks that nothing is missing.
     pub fn check(&self) -> Result<(), MissingField> {
-        let has = |phase| self.steps.iter().any(|step| step.phase == phase);
-        let in_order = self.steps.windows(2).all(|it| it[0].phase <= it[1].phase);
+        let has_phase = |phase| self.steps.iter().any(|step| step.phase == phase);
+        let in_order = self.steps.windows(2).all(|pair| pair[0].phase <= pair[1].phase);
         if self.goal.as_str().trim().is_empty() {
             return Err(MissingField::Goal);
         }
-        if self.steps.len() > MISSION_STEPS_MAX || !in_order || !has(StepPhase::Work) {
+        if self.steps.len() > MISSION_STEPS_MAX || !in_order || !has_phase(StepPhase::Work) {
             return Err(MissingField::Steps);
         }
-        if !has(StepPhase::Acceptance) {
+        if !has_phase(StepPhase::Acceptance) {
             return Err(MissingField::Acceptance);
         }
         if !is_valid_list(&self.contacts) {
@@ -430,7 +426,7 @@ pub struct MissionBranch {
     /// What ends the branch.
     #[n(3)]
     pub contract: Contract,
-    /// What the branch adds to the budget when it ends. 0 unless the kind is *spending*.
+    /// What the branch adds to the budget when it ends. 0 unless the kind is `spending`.
     #[n(4)]
     pub amount: u64,
 }
@@ -445,7 +441,7 @@ pub struct MissionCommand {
     /// Number of the mission's last event. 0 for a new mission and for the act `Run`. For the act `Record`,
     /// it is the number of records that are confirmed already.
     #[n(1)]
-    pub head: u64,
+    pub event_number: u64,
     /// The act.
     #[n(2)]
     pub act: MissionAct,
@@ -468,32 +464,61 @@ pub enum MissionAct {
     Branch(#[n(0)] Box<MissionBranch>),
     /// Work on an open branch now.
     #[n(5)]
-    Enter(#[n(0)] u64),
+    Enter {
+        /// Number of the branch.
+        #[n(0)]
+        branch: u64,
+    },
     /// Defer a branch to a later mission. The branch must not block the work.
     #[n(6)]
-    Park(#[n(0)] u64),
-    /// Reserve an amount before a paid action, and say for what.
+    Park {
+        /// Number of the branch.
+        #[n(0)]
+        branch: u64,
+    },
+    /// Reserve a part of the budget before a paid action.
     #[n(7)]
-    Spend(#[n(0)] u64, #[n(1)] Text),
+    Spend {
+        /// How much.
+        #[n(0)]
+        amount: u64,
+        /// For what.
+        #[n(1)]
+        purpose: Text,
+    },
     /// Give the work to another agent.
     #[n(8)]
     Assign(#[n(0)] SubjectId),
-    /// Complete the mission. Contains the carry-forward: notes that later missions should know.
+    /// Complete the mission.
     #[n(9)]
-    Complete(#[n(0)] Vec<LongText>),
+    Complete {
+        /// Notes that later missions should know.
+        #[n(0)]
+        carry_forward: Vec<LongText>,
+    },
     /// Cancel a mission that persons have not confirmed yet. Its proposer may do so too.
     #[n(10)]
     Cancel,
-    /// Confirm, as an operator, that people can read the records of this many ended missions. They
-    /// count in the order of their ends.
+    /// Confirm, as an operator, that people can read the records of ended missions.
     #[n(11)]
-    Record(#[n(0)] u64),
+    Record {
+        /// How many missions, counted in the order of their ends.
+        #[n(0)]
+        count: u64,
+    },
     /// End the mission as failed, and say why.
     #[n(12)]
     GiveUp(#[n(0)] Text),
-    /// Report about the run or panel with this id.
+    /// Report about a run or a panel.
     #[n(13)]
-    Run(#[n(0)] Digest, #[n(1)] Box<RunAct>),
+    Run {
+        /// Id of the run or panel.
+        #[n(0)]
+        id: Digest,
+        /// The report.
+        #[n(1)]
+        act: Box<RunAct>,
+    },
     /// Keep a work note.
     #[n(14)]
     Note(#[n(0)] LongText),
@@ -508,7 +533,7 @@ pub struct Readback {
     pub mission: MissionNumber,
     /// Number of the mission's last event.
     #[n(1)]
-    pub head: u64,
+    pub event_number: u64,
     /// Digest of the brief: the version of the scope.
     #[n(2)]
     pub scope_digest: Digest,
@@ -555,7 +580,7 @@ pub struct ContractEvidence {
     pub mission: MissionNumber,
     /// Number of the mission's last event.
     #[n(1)]
-    pub head: u64,
+    pub event_number: u64,
     /// The current contract. The state has only its digest.
     #[n(2)]
     pub contract: Contract,
@@ -573,9 +598,13 @@ pub enum MissionDecision {
     /// The claim of the current contract is true.
     #[n(2)]
     Approve,
-    /// This branch no longer blocks the work.
+    /// A branch no longer blocks the work.
     #[n(3)]
-    Unblock(#[n(0)] u64),
+    Unblock {
+        /// Number of the branch.
+        #[n(0)]
+        branch: u64,
+    },
     /// Close the mission without success.
     #[n(4)]
     Close(#[n(0)] MissionDisposition),
@@ -602,7 +631,7 @@ pub struct MissionAnswer {
     /// Number of the mission's last event. From feature level 10 on, the answer stays valid after later events that
     /// only record something, such as a note.
     #[n(1)]
-    pub head: u64,
+    pub event_number: u64,
     /// Digest of what the person was asked.
     #[n(2)]
     pub question: Digest,
@@ -622,14 +651,14 @@ impl MissionAnswer {
     /// the caller then adds the assertion.
     pub fn unsigned(
         mission: MissionNumber,
-        head: u64,
+        event_number: u64,
         question: Digest,
         decision: MissionDecision,
         reason: Text,
     ) -> MissionAnswer {
         MissionAnswer {
             mission,
-            head,
+            event_number,
             question,
             decision,
             reason,
@@ -646,15 +675,15 @@ impl MissionAnswer {
         }
     }
 
-    /// What the authenticator signs: organism, mission, head, question, answer and reason.
-    pub fn to_sign(&self, scope: &Scope) -> Digest {
+    /// What the authenticator signs: organism, mission, event number, question, answer and reason.
+    pub fn to_sign(&self, scope: &SignatureScope) -> Digest {
         let answer = (self.decision.clone(), self.reason.clone()).to_canonical();
         Digest::of_parts(&[
             b"redlatch/v1/mission-answer\0",
             scope.organism_id.0.as_bytes(),
             &scope.organism_epoch.to_be_bytes(),
             &self.mission.0.to_be_bytes(),
-            &self.head.to_be_bytes(),
+            &self.event_number.to_be_bytes(),
             self.question.as_bytes(),
             &answer,
         ])

@@ -1,7 +1,7 @@
 //! What the journal records about a mission. A mission's events are numbered without gaps.
 //!
-//! The module `mission` has the records that parties sign, and explains the words brief, contract, branch and place.
-//! The journal's state keeps a shorter form of those records, with digests in place of their texts.
+//! The module `mission` has the records that parties sign. The journal's state keeps a shorter form of them, with
+//! digests in place of their texts.
 
 use minicbor::{Decode, Encode};
 
@@ -17,7 +17,7 @@ use crate::ids::{IntentDigest, MissionNumber, Name, ResourceId, SubjectId};
 /// What the state keeps of a contract.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct FrozenContract {
+pub struct ContractSummary {
     /// Digest of the contract.
     #[n(0)]
     pub digest: Digest,
@@ -45,7 +45,7 @@ pub struct MissionScope {
     pub scope_digest: Digest,
     /// The steps.
     #[n(1)]
-    pub steps: Vec<FrozenContract>,
+    pub steps: Vec<ContractSummary>,
     /// The agent that the brief names. The work can later be assigned to another agent.
     #[n(2)]
     pub first_agent: SubjectId,
@@ -81,7 +81,7 @@ pub struct OpenBranch {
     pub cause: Name,
     /// What ends the branch.
     #[n(4)]
-    pub contract: FrozenContract,
+    pub contract: ContractSummary,
     /// What the branch adds to the budget when it ends.
     #[n(5)]
     pub amount: u64,
@@ -134,7 +134,7 @@ pub struct MissionEnd {
     pub usage: ModelUsage,
     /// The unfinished cleanup that a founder has waived. The event has that founder's answer.
     #[n(12)]
-    pub waived: Option<Cleanup>,
+    pub waived: Option<PendingCleanup>,
 }
 
 impl MissionScope {
@@ -162,7 +162,7 @@ impl MissionEnd {
 /// The cleanup that a mission must still prove before it ends.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct Cleanup {
+pub struct PendingCleanup {
     /// Indexes of the reset steps without proof, ascending.
     #[n(0)]
     pub steps: Vec<u64>,
@@ -180,7 +180,7 @@ pub struct MissionEventRecord {
     pub mission: MissionNumber,
     /// Number of the event in its mission. The first one is 1.
     #[n(1)]
-    pub head: u64,
+    pub event_number: u64,
     /// What changed.
     #[n(2)]
     pub change: MissionChange,
@@ -200,14 +200,13 @@ pub enum MissionBasis {
     Command(#[n(0)] Box<Origination>),
     /// A runner's evidence.
     #[n(3)]
-    Reading(#[n(0)] Box<ContractEvidence>),
+    Evidence(#[n(0)] Box<ContractEvidence>),
     /// A person's answer.
     #[n(4)]
     Answer(#[n(0)] Box<MissionAnswer>),
 }
 
-/// What changed in a mission. Where a variant contains *heads*, that is one digest over the heads of the refs on which
-/// the mission lands.
+/// What changed in a mission.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode, strum::IntoStaticStr)]
 #[cfg_attr(test, derive(strum::VariantNames))]
 #[strum(serialize_all = "snake_case")]
@@ -215,50 +214,107 @@ pub enum MissionChange {
     /// The mission is proposed.
     #[n(1)]
     Drafted(#[n(0)] Box<MissionScope>),
-    /// The readiness record with this digest is valid until this state time.
+    /// The agent has stored a readiness record.
     #[n(2)]
-    Readied(#[n(0)] Digest, #[n(1)] u64),
-    /// This person confirmed the scope. The flag is set if no other person must confirm. The mission then joins the
-    /// queue for the slot.
+    Readied {
+        /// Digest of the record.
+        #[n(0)]
+        digest: Digest,
+        /// State time until which it is valid.
+        #[n(1)]
+        expires_at: u64,
+    },
+    /// A person confirmed the scope.
     #[n(3)]
-    Confirmed(#[n(0)] SubjectId, #[n(1)] bool),
+    Confirmed {
+        /// The person.
+        #[n(0)]
+        person: SubjectId,
+        /// Whether no other person must confirm. The mission then joins the queue for the slot.
+        #[n(1)]
+        is_last: bool,
+    },
     /// The mission has received the slot: the right to work, which one mission holds at a time.
     #[n(4)]
     Opened,
-    /// The agent claimed this value, and used these repositories and hosts.
+    /// The agent claimed that the current contract is fulfilled.
     #[n(5)]
-    Claimed(#[n(0)] Digest, #[n(1)] Vec<Name>),
-    /// The evidence with this digest proves the current contract.
+    Claimed {
+        /// What the runner will find.
+        #[n(0)]
+        value: Digest,
+        /// The repositories and hosts that the agent used.
+        #[n(1)]
+        used: Vec<Name>,
+    },
+    /// The current contract is proven.
     #[n(6)]
-    Proven(#[n(0)] Digest),
+    Proven {
+        /// Digest of the evidence.
+        #[n(0)]
+        evidence: Digest,
+    },
     /// This landing took effect, which proves the contract that it was for.
     #[n(7)]
     Landed(#[n(0)] IntentDigest),
-    /// The work goes on after the current step or branch. The flag is set if a head moved during the branch, so that
-    /// the interrupted work starts a new attempt.
+    /// The work goes on after the current step or branch.
     #[n(8)]
-    Advanced(#[n(0)] bool),
-    /// A branch is open. Contains the heads at which the work stopped.
+    Advanced {
+        /// Whether the interrupted work starts a new attempt, because a ref moved during the branch.
+        #[n(0)]
+        restarts: bool,
+    },
+    /// A branch is open.
     #[n(9)]
-    BranchOpened(#[n(0)] Box<OpenBranch>, #[n(1)] Digest),
-    /// The cause of the open branch with this number was reported again.
+    BranchOpened {
+        /// The branch.
+        #[n(0)]
+        branch: Box<OpenBranch>,
+        /// One digest over the tips of the refs on which the mission lands, when the work stopped.
+        #[n(1)]
+        tips: Digest,
+    },
+    /// The cause of an open branch was reported again.
     #[n(10)]
-    BranchJoined(#[n(0)] u64),
-    /// An open branch now blocks the work. Contains the heads at which the work stopped.
+    BranchJoined {
+        /// Number of the branch.
+        #[n(0)]
+        branch: u64,
+    },
+    /// An open branch now blocks the work.
     #[n(11)]
-    BranchEntered(#[n(0)] u64, #[n(1)] Digest),
-    /// The branch is left to a later mission.
+    BranchEntered {
+        /// Number of the branch.
+        #[n(0)]
+        branch: u64,
+        /// One digest over the tips of the refs on which the mission lands, when the work stopped.
+        #[n(1)]
+        tips: Digest,
+    },
+    /// A branch is left to a later mission.
     #[n(12)]
-    BranchParked(#[n(0)] u64),
-    /// A person decided that the branch no longer blocks the work.
+    BranchParked {
+        /// Number of the branch.
+        #[n(0)]
+        branch: u64,
+    },
+    /// A person decided that a branch no longer blocks the work.
     #[n(13)]
-    BranchUnblocked(#[n(0)] u64),
+    BranchUnblocked {
+        /// Number of the branch.
+        #[n(0)]
+        branch: u64,
+    },
     /// A stop undoes this landing, so it proves nothing any more.
     #[n(14)]
     ProofVoided(#[n(0)] IntentDigest),
-    /// This amount is reserved.
+    /// A part of the budget is reserved.
     #[n(15)]
-    Spent(#[n(0)] u64),
+    Spent {
+        /// How much.
+        #[n(0)]
+        amount: u64,
+    },
     /// This agent does the work.
     #[n(16)]
     Assigned(#[n(0)] SubjectId),
@@ -269,16 +325,33 @@ pub enum MissionChange {
     /// new attempt starts.
     #[n(18)]
     Declined(#[n(0)] SubjectId),
-    /// The evidence with this digest shows that the claim does not hold.
+    /// The claim does not hold.
     #[n(19)]
-    Failed(#[n(0)] Digest),
-    /// The command of the step with this index must pass again, on the candidate with this digest:
-    /// the commit that the mission has landed last.
+    Failed {
+        /// Digest of the evidence.
+        #[n(0)]
+        evidence: Digest,
+    },
+    /// The command of a step must pass again, on the commit that the mission has landed last.
     #[n(20)]
-    Repeated(#[n(0)] u64, #[n(1)] Digest),
-    /// The run or panel with this id has changed.
+    Repeated {
+        /// Index of the step.
+        #[n(0)]
+        step: u64,
+        /// The candidate digest of that commit.
+        #[n(1)]
+        candidate: Digest,
+    },
+    /// A run or a panel has changed.
     #[n(21)]
-    Run(#[n(0)] Digest, #[n(1)] RunChange),
+    Run {
+        /// Id of the run or panel.
+        #[n(0)]
+        id: Digest,
+        /// The change.
+        #[n(1)]
+        change: RunChange,
+    },
     /// The command has a work note. Nothing else changes.
     #[n(22)]
     Noted,
@@ -286,48 +359,58 @@ pub enum MissionChange {
     /// them already.
     #[n(23)]
     Distrusted(#[n(0)] SubjectId),
-    /// The work and these intents end now. The mission itself ends after its cleanup, with this disposition.
+    /// The work ends now. The mission itself ends after its cleanup.
     #[n(24)]
-    Closing(#[n(0)] MissionDisposition, #[n(1)] Vec<IntentDigest>),
+    Closing {
+        /// How the mission will end.
+        #[n(0)]
+        disposition: MissionDisposition,
+        /// The intents that end now.
+        #[n(1)]
+        ended_intents: Vec<IntentDigest>,
+    },
 }
 
 impl MissionChange {
     /// A short, stable name for lists and logs.
     pub fn word(&self) -> &'static str {
-        if let MissionChange::Run(_, change) = self { change.word() } else { self.into() }
+        if let MissionChange::Run { change, .. } = self { change.word() } else { self.into() }
     }
 
     /// Whether the change only records something, and leaves the question to persons as it is. An answer that a person
     /// has signed before such a change is still valid after it.
     pub fn keeps_question(&self) -> bool {
         use RunChange::{Cleaned, NoVerdict, Reserved, Settled, Unready};
-        matches!(self, Self::Noted | Self::Run(_, Reserved(..) | Settled(..) | NoVerdict(_) | Unready(_) | Cleaned))
+        if let Self::Run { change, .. } = self {
+            return matches!(change, Reserved { .. } | Settled { .. } | NoVerdict(_) | Unready(_) | Cleaned);
+        }
+        *self == Self::Noted
     }
 
     /// Whether the change is progress that a RED would forbid: the mission opened, began work, advanced or succeeded.
     pub fn is_positive(&self) -> bool {
         match self {
-            MissionChange::Opened | MissionChange::Advanced(_) => true,
-            MissionChange::Run(_, change) => change.is_positive(),
-            MissionChange::Closed(packet) => packet.disposition == MissionDisposition::Complete,
+            MissionChange::Opened | MissionChange::Advanced { .. } => true,
+            MissionChange::Run { change, .. } => change.is_positive(),
+            MissionChange::Closed(end) => end.disposition == MissionDisposition::Complete,
             MissionChange::Drafted(..)
-            | MissionChange::Readied(..)
-            | MissionChange::Confirmed(..)
-            | MissionChange::Claimed(..)
-            | MissionChange::Proven(..)
+            | MissionChange::Readied { .. }
+            | MissionChange::Confirmed { .. }
+            | MissionChange::Claimed { .. }
+            | MissionChange::Proven { .. }
             | MissionChange::Landed(..)
-            | MissionChange::BranchOpened(..)
-            | MissionChange::BranchJoined(..)
-            | MissionChange::BranchEntered(..)
-            | MissionChange::BranchParked(..)
-            | MissionChange::BranchUnblocked(..)
+            | MissionChange::BranchOpened { .. }
+            | MissionChange::BranchJoined { .. }
+            | MissionChange::BranchEntered { .. }
+            | MissionChange::BranchParked { .. }
+            | MissionChange::BranchUnblocked { .. }
             | MissionChange::ProofVoided(..)
-            | MissionChange::Spent(..)
+            | MissionChange::Spent { .. }
             | MissionChange::Assigned(..)
-            | MissionChange::Failed(..)
-            | MissionChange::Repeated(..)
+            | MissionChange::Failed { .. }
+            | MissionChange::Repeated { .. }
             | MissionChange::Noted
-            | MissionChange::Closing(..)
+            | MissionChange::Closing { .. }
             | MissionChange::Distrusted(..)
             | MissionChange::Declined(..) => false,
         }

@@ -1,5 +1,4 @@
-//! Notes: what runners and the journal say about a landing. Most notes are *warnings*, which say why persons must
-//! decide it.
+//! Notes: what runners and the journal say about a landing. Most notes warn that persons must decide it.
 //!
 //! ```text
 //!   runner ──CheckNotes of its receipt──▶ journal ──IntentNote of the intent──▶ the text that persons sign
@@ -18,7 +17,7 @@ use super::untested::UntestedFiles;
 use crate::bytes::Digest;
 use crate::ids::Name;
 use crate::limits::NOTE_LEVEL;
-use crate::stored::MarkedNotes;
+use crate::stored::LegacyNotes;
 
 words! {
     /// What a note is about.
@@ -54,7 +53,7 @@ pub struct LandingNote {
     /// The kind.
     #[n(0)]
     pub kind: NoteKind,
-    /// The sentence. It does not name a log, so it stays the same when the check runs again on another head.
+    /// The sentence. It does not name a log, so it stays the same when the check runs again on another tip.
     #[n(1)]
     pub text: TestFinding,
     /// The log that shows more.
@@ -65,15 +64,29 @@ pub struct LandingNote {
 /// One note of an intent.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 pub enum IntentNote {
-    /// A statement about the named check, limit or action.
+    /// A statement about a check, limit or action.
     #[n(1)]
-    Remark(#[n(0)] Name, #[n(1)] LandingNote),
+    Remark {
+        /// Name of the check, limit or action.
+        #[n(0)]
+        name: Name,
+        /// The statement.
+        #[n(1)]
+        note: LandingNote,
+    },
     /// The owners in this rule must approve.
     #[n(2)]
     Owners(#[n(0)] OwnerRule),
-    /// What a runner has signed about the tests of the named check, in a result from below feature level 11.
+    /// A runner's statement about the tests of a check, in a result from below feature level 11.
     #[n(3)]
-    OldTests(#[n(0)] Name, #[n(1)] OldTests),
+    OldTests {
+        /// Name of the check.
+        #[n(0)]
+        check: Name,
+        /// What the runner has signed.
+        #[n(1)]
+        statement: OldTests,
+    },
 }
 
 /// The notes of an intent, in the order in which persons read them.
@@ -97,8 +110,8 @@ pub struct CheckNotes {
     /// How the landing changes packages, CI definitions or the settings of agents. No test can show what those do.
     #[n(3)]
     pub guarded: Option<TestFinding>,
-    /// Whether the check has failed, has named a failed test, and each of these has lately both failed and passed on one
-    /// landed tree. Not encoded if false.
+    /// Whether the check has failed with named tests, each of which has lately both failed and passed on one landed
+    /// tree. Not encoded if false.
     #[n(4)]
     #[cbor(skip_if = "is_false")]
     pub is_flaky: bool,
@@ -114,17 +127,17 @@ impl IntentNote {
     /// Whether persons decide an intent with this note.
     pub fn is_warning(&self) -> bool {
         match self {
-            IntentNote::Remark(_, note) => note.kind.is_warning(),
+            IntentNote::Remark { note, .. } => note.kind.is_warning(),
             IntentNote::Owners(_) => true,
-            IntentNote::OldTests(_, statement) => statement.are_weakened(),
+            IntentNote::OldTests { statement, .. } => statement.are_weakened(),
         }
     }
 
     fn into_statements(self) -> Vec<(Name, LandingNote)> {
         match self {
-            IntentNote::Remark(name, note) => vec![(name, note)],
+            IntentNote::Remark { name, note } => vec![(name, note)],
             IntentNote::Owners(rule) => vec![(rule.realm.clone(), rule.note())],
-            IntentNote::OldTests(check, statement) => {
+            IntentNote::OldTests { check, statement } => {
                 let notes = statement.change_note().into_iter().chain(statement.failure_note());
                 notes.map(|it| (check.clone(), it)).collect()
             }
@@ -149,8 +162,8 @@ impl NoteKind {
         }
     }
 
-    /// Whether such a note stands in a runner's receipt. The journal makes the others.
-    pub fn is_of_one_receipt(self) -> bool {
+    /// Whether such a note is in a runner's receipt. The journal makes the others.
+    pub fn is_from_receipt(self) -> bool {
         matches!(self, NoteKind::Weakened | NoteKind::Redefined | NoteKind::Guarded)
     }
 
@@ -175,7 +188,7 @@ impl LandingNote {
 impl fmt::Display for LandingNote {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}", self.text)?;
-        self.log.map_or(Ok(()), |it| write!(f, " (redlatch check log {it})"))
+        self.log.map_or(Ok(()), |log| write!(f, " (redlatch check log {log})"))
     }
 }
 
@@ -196,7 +209,7 @@ impl GateReceipt {
     /// Gives the receipt of a named check its notes, in the form that a journal of this feature level accepts.
     pub fn set_notes(&mut self, notes: CheckNotes, feature_level: u64) {
         match &mut self.check {
-            Some(checked) if feature_level >= NOTE_LEVEL => checked.notes = Some(notes),
+            Some(report) if feature_level >= NOTE_LEVEL => report.notes = Some(notes),
             Some(_) | None => self.verdict_and_findings.findings.extend(notes.as_findings()),
         }
     }
@@ -208,7 +221,7 @@ impl GateReceipt {
 
     fn notes(&self) -> CheckNotes {
         let typed = self.check.as_ref().and_then(|it| it.notes.clone());
-        typed.unwrap_or_else(|| CheckNotes::among(&self.verdict_and_findings.findings))
+        typed.unwrap_or_else(|| CheckNotes::from_findings(&self.verdict_and_findings.findings))
     }
 
     /// All that the runner says about weakened tests, in its order. A failed run with the base's tests comes last.
@@ -247,7 +260,7 @@ impl GateReceipt {
     /// What the runner has found, without the notes.
     pub fn plain_findings(&self) -> impl Iterator<Item = &str> {
         let findings = self.verdict_and_findings.findings.iter().map(Text::as_str);
-        findings.filter(|it| self.has_typed_notes() || !CheckNotes::is_in(it))
+        findings.filter(|finding| self.has_typed_notes() || !CheckNotes::is_note(finding))
     }
 }
 
@@ -257,12 +270,12 @@ impl Intent {
         if feature_level >= NOTE_LEVEL {
             self.typed_notes = IntentNotes(notes);
         } else {
-            self.marked_notes = MarkedNotes::lower(&notes, &self.evidence);
+            self.legacy_notes = LegacyNotes::from_notes(&notes, &self.evidence);
         }
     }
 
     fn all_notes(&self) -> impl Iterator<Item = IntentNote> {
-        self.marked_notes.lift(&self.evidence).into_iter().chain(self.typed_notes.0.iter().cloned())
+        self.legacy_notes.to_notes(&self.evidence).into_iter().chain(self.typed_notes.0.iter().cloned())
     }
 
     /// Returns the intent's notes for people, each with a name. Depending on the kind of note, that is the name of the
@@ -273,14 +286,14 @@ impl Intent {
 
     /// Whether the landing has a note of this kind about a check.
     pub fn has_note(&self, check: &str, kind: NoteKind) -> bool {
-        self.notes().iter().any(|(name, it)| name.as_str() == check && it.kind == kind)
+        self.notes().iter().any(|(name, note)| name.as_str() == check && note.kind == kind)
     }
 
     /// The runners' statements about weakened tests, if the intent has no other notes, as below feature level 11.
     pub fn only_old_tests(&self) -> Option<Vec<(Name, OldTests)>> {
         let statement = |note| match note {
-            IntentNote::OldTests(check, statement) => Some((check, statement)),
-            IntentNote::Remark(..) | IntentNote::Owners(_) => None,
+            IntentNote::OldTests { check, statement } => Some((check, statement)),
+            IntentNote::Remark { .. } | IntentNote::Owners(_) => None,
         };
         self.all_notes().map(statement).collect()
     }
@@ -289,9 +302,9 @@ impl Intent {
     pub fn needed_owners(&self) -> Vec<Owners> {
         let group = |note: &IntentNote| match note {
             IntentNote::Owners(rule) => Some(rule.owners.clone()),
-            IntentNote::Remark(..) | IntentNote::OldTests(..) => None,
+            IntentNote::Remark { .. } | IntentNote::OldTests { .. } => None,
         };
-        let mut groups = self.marked_notes.owners(&self.evidence);
+        let mut groups = self.legacy_notes.owners(&self.evidence);
         groups.extend(self.typed_notes.0.iter().filter_map(group));
         groups
     }

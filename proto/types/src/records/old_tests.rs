@@ -10,7 +10,7 @@ use crate::codec::Canonical;
 /// A sentence about an old test. It is short, because the journal bounds the whole receipt.
 pub type TestFinding = BoundedText<320>;
 
-/// What has become of the base's tests.
+/// What a landing does to the base's tests.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
 pub struct OldTests {

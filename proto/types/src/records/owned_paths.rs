@@ -1,23 +1,23 @@
 //! Finds the owner rules that apply to a landing or a call.
 //!
 //! An owner rule for paths has a pattern, as in a CODEOWNERS file. Each file belongs to the last rule that matches it.
-//! A landing *touches* a rule if it changes a file that belongs to the rule.
 //!
-//! The journal cannot read git. So the gate or the proposer lists the touched rules, and verifiers compute them again.
+//! The journal cannot read git. So the gate or the proposer lists the rules whose files a landing touches, and
+//! verifiers compute them again.
 
 use std::collections::BTreeSet;
 
 use super::action::ActionPayload;
 use super::declined::LandingContents;
 use super::governance::Constitution;
-use super::owners::{Owned, OwnerRule};
+use super::owners::{OwnedTarget, OwnerRule};
 use crate::bytes::Digest;
 use crate::ids::Name;
 use crate::pattern::Pattern;
 
 /// A pattern of a CODEOWNERS file, as GitHub reads it.
 #[derive(Debug, Clone)]
-pub(super) struct OwnedPattern {
+pub(super) struct CodeownersPattern {
     /// A path matches if it matches one of these: the glob for the file itself, or the glob for files in a matching
     /// folder.
     globs: Vec<Pattern>,
@@ -27,9 +27,9 @@ pub(super) struct OwnedPattern {
     literal: String,
 }
 
-impl OwnedPattern {
+impl CodeownersPattern {
     /// Parses a pattern. Returns `None` if GitHub would skip the pattern, or if it could match no path.
-    pub(super) fn new(text: &str) -> Option<OwnedPattern> {
+    pub(super) fn new(text: &str) -> Option<CodeownersPattern> {
         if text.starts_with('!') || text.contains(['[', ']', '\\']) {
             return None;
         }
@@ -49,7 +49,7 @@ impl OwnedPattern {
         }
         let start = glob.split(['*', '?']).next()?.to_owned();
         let literal = glob.split(['*', '?', '/']).max_by_key(|it| it.len())?.to_owned();
-        Some(OwnedPattern { globs, start, literal })
+        Some(CodeownersPattern { globs, start, literal })
     }
 
     fn matches(&self, path: &str) -> bool {
@@ -67,22 +67,28 @@ fn with_single_stars(name: &str) -> String {
 
 /// The rules for the paths of one repository, in their order.
 #[derive(Debug, Clone, Default)]
-pub struct PathRules(Vec<(OwnedPattern, OwnerRule)>);
+pub struct PathRules(Vec<PathRule>);
+
+#[derive(Debug, Clone)]
+struct PathRule {
+    pattern: CodeownersPattern,
+    rule: OwnerRule,
+}
 
 impl PathRules {
     /// Keeps the rules that are about paths, and skips all others. Also skips a rule with an invalid pattern, but a
     /// constitution in force has no such rule.
     pub fn new(rules: impl IntoIterator<Item = OwnerRule>) -> PathRules {
         let with_pattern = |rule: OwnerRule| {
-            let Owned::Paths(text) = &rule.owned else { return None };
-            Some((OwnedPattern::new(text.as_str())?, rule))
+            let OwnedTarget::Paths(text) = &rule.owned else { return None };
+            Some(PathRule { pattern: CodeownersPattern::new(text.as_str())?, rule })
         };
         PathRules(rules.into_iter().filter_map(with_pattern).collect())
     }
 
     /// The rules that name persons.
     pub fn with_owners(&self) -> impl Iterator<Item = &OwnerRule> {
-        self.0.iter().map(|(_, rule)| rule).filter(|it| !it.owners.persons.is_empty())
+        self.0.iter().map(|it| &it.rule).filter(|it| !it.owners.persons.is_empty())
     }
 
     /// Whether any path has owners.
@@ -92,17 +98,17 @@ impl PathRules {
 
     /// The last rule that matches a file. It may name no persons.
     pub fn rule_of(&self, path: &str) -> Option<&OwnerRule> {
-        self.index_of(path).map(|index| &self.0[index].1)
+        self.index_of(path).map(|index| &self.0[index].rule)
     }
 
     fn index_of(&self, path: &str) -> Option<usize> {
-        self.0.iter().rposition(|(pattern, _)| pattern.matches(path))
+        self.0.iter().rposition(|it| it.pattern.matches(path))
     }
 
     /// Digest of the patterns, in their order. A list of touched rules begins with it, so that the list is valid only
     /// for these patterns.
     fn digest(&self) -> Digest {
-        Digest::of(String::from_iter(self.0.iter().map(|(_, rule)| format!("{}\n", rule.owned))).as_bytes())
+        Digest::of(String::from_iter(self.0.iter().map(|it| format!("{}\n", it.rule.owned))).as_bytes())
     }
 
     /// Encodes the list of touched rules: the digest of the patterns, and then one byte for each rule. The byte is 1 if
@@ -117,7 +123,7 @@ impl PathRules {
     pub fn listed_in(&self, contents: &LandingContents) -> Option<Vec<&OwnerRule>> {
         let flags =
             contents.touched_rules()?.0.strip_prefix(&self.digest().0[..]).filter(|it| it.len() == self.0.len())?;
-        Some(self.0.iter().zip(flags).filter(|(_, flag)| **flag != 0).map(|((_, rule), _)| rule).collect())
+        Some(self.0.iter().zip(flags).filter(|(_, flag)| **flag != 0).map(|(entry, _)| &entry.rule).collect())
     }
 
     /// Returns the rules that may lose a file if `next` replaces these rules.
@@ -126,18 +132,19 @@ impl PathRules {
     /// later rule in `next` whose pattern may overlap its own. That later rule counts only if its pattern did not
     /// already come after the rule.
     pub fn narrowed_by(&self, next: &PathRules) -> Vec<&OwnerRule> {
-        let last_index = |rules: &PathRules, owned: &Owned| rules.0.iter().rposition(|(_, it)| it.owned == *owned);
+        let index_here = |entry: &PathRule| self.0.iter().rposition(|it| it.rule.owned == entry.rule.owned);
         // For each rule of `next`, the index that its pattern has among the present rules. `None` for a new pattern.
-        let present_indexes = Vec::from_iter(next.0.iter().map(|(_, it)| last_index(self, &it.owned)));
-        let is_narrowed = |index: usize, pattern: &OwnedPattern, rule: &OwnerRule| {
-            let Some(index_in_next) = next.0.iter().rposition(|(_, it)| it == rule) else { return true };
-            next.0.iter().zip(&present_indexes).skip(index_in_next + 1).any(|((later, _), present_index)| {
-                let may_overlap = later.start.starts_with(&pattern.start) || pattern.start.starts_with(&later.start);
+        let present_indexes = Vec::from_iter(next.0.iter().map(index_here));
+        let is_narrowed = |index: usize, PathRule { pattern, rule }: &PathRule| {
+            let Some(index_in_next) = next.0.iter().rposition(|it| it.rule == *rule) else { return true };
+            next.0.iter().zip(&present_indexes).skip(index_in_next + 1).any(|(later, present_index)| {
+                let later_start = &later.pattern.start;
+                let may_overlap = later_start.starts_with(&pattern.start) || pattern.start.starts_with(later_start);
                 may_overlap && present_index.is_none_or(|it| it <= index)
             })
         };
-        let narrowed = self.0.iter().enumerate().filter(|(index, (pattern, rule))| is_narrowed(*index, pattern, rule));
-        narrowed.map(|(_, (_, rule))| rule).collect()
+        let narrowed = self.0.iter().enumerate().filter(|(index, entry)| is_narrowed(*index, entry));
+        narrowed.map(|(_, entry)| &entry.rule).collect()
     }
 }
 
@@ -149,7 +156,7 @@ impl Constitution {
 
     /// Whether the action is a landing in a repository that has owned paths. Verifiers then check who must approve it.
     pub fn has_owned_paths(&self, payload: &ActionPayload) -> bool {
-        payload.land().is_some_and(|it| self.path_rules(&it.resource.repository).has_owners())
+        payload.land().is_some_and(|land| self.path_rules(&land.resource.repository).has_owners())
     }
 
     /// The rules whose owners must approve an action outside the journal. If a landing has no valid list of touched
@@ -175,7 +182,7 @@ mod tests {
     fn rules(patterns: &str) -> PathRules {
         PathRules::new(patterns.split(' ').map(|it| OwnerRule {
             realm: "repo".parse().unwrap(),
-            owned: Owned::Paths(Text::lossy(it)),
+            owned: OwnedTarget::Paths(Text::lossy(it)),
             owners: Owners::new(1, ["anna".parse().unwrap()]),
         }))
     }
@@ -198,7 +205,7 @@ mod tests {
             assert!(others.split_whitespace().all(|it| rules.rule_of(it).is_none()), "{pattern}");
         }
         for invalid in ["", "/", "!a", "[ab]", "a//b", "../a"] {
-            assert!(OwnedPattern::new(invalid).is_none(), "{invalid}");
+            assert!(CodeownersPattern::new(invalid).is_none(), "{invalid}");
         }
     }
 

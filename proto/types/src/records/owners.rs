@@ -16,14 +16,14 @@ use super::genesis::ClientIdentity;
 use super::governance::Constitution;
 use super::human::EnrolledKey;
 use super::notes::{LandingNote, NoteKind};
-use super::owned_paths::OwnedPattern;
+use super::owned_paths::CodeownersPattern;
 use crate::codec::Canonical;
 use crate::ids::{Name, SubjectId};
 use crate::limits::{OWNER_GROUPS_MAX, OWNER_RULES_BYTES_MAX, OWNERS_TEXT_BYTES_MAX};
 
 /// What persons own in a realm.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
-pub enum Owned {
+pub enum OwnedTarget {
     /// Every action in the repository or the effector's realm.
     #[n(1)]
     Realm,
@@ -57,7 +57,7 @@ pub struct OwnerRule {
     pub realm: Name,
     /// What the rule covers there.
     #[n(1)]
-    pub owned: Owned,
+    pub owned: OwnedTarget,
     /// Who must approve.
     #[n(2)]
     pub owners: Owners,
@@ -107,7 +107,7 @@ impl OwnerRule {
     /// [`BadOwners`] with the first fault.
     pub fn validate(&self) -> Result<(), BadOwners> {
         let Owners { approvals, persons } = &self.owners;
-        let frees_paths = matches!(self.owned, Owned::Paths(_)) && persons.is_empty() && *approvals == 0;
+        let frees_paths = matches!(self.owned, OwnedTarget::Paths(_)) && persons.is_empty() && *approvals == 0;
         if self.realm.as_str() == ORGANISM_REALM {
             return Err(BadOwners::Organism);
         }
@@ -118,9 +118,11 @@ impl OwnerRule {
             return Err(BadOwners::Persons);
         }
         match &self.owned {
-            Owned::Resources(prefix) if prefix.as_str().is_empty() => Err(BadOwners::Prefix),
-            Owned::Paths(it) if OwnedPattern::new(it.as_str()).is_none() => Err(BadOwners::Pattern(it.to_string())),
-            Owned::Realm | Owned::Resources(_) | Owned::Paths(_) => Ok(()),
+            OwnedTarget::Resources(prefix) if prefix.as_str().is_empty() => Err(BadOwners::Prefix),
+            OwnedTarget::Paths(pattern) if CodeownersPattern::new(pattern.as_str()).is_none() => {
+                Err(BadOwners::Pattern(pattern.to_string()))
+            }
+            OwnedTarget::Realm | OwnedTarget::Resources(_) | OwnedTarget::Paths(_) => Ok(()),
         }
     }
 
@@ -129,9 +131,9 @@ impl OwnerRule {
     pub fn covers(&self, resource: &ResourceRef) -> bool {
         match &self.owned {
             _ if self.realm.as_str() != resource.realm() => false,
-            Owned::Realm => true,
-            Owned::Resources(prefix) => resource.path().starts_with(prefix.as_str()),
-            Owned::Paths(_) => false,
+            OwnedTarget::Realm => true,
+            OwnedTarget::Resources(prefix) => resource.path().starts_with(prefix.as_str()),
+            OwnedTarget::Paths(_) => false,
         }
     }
 
@@ -163,8 +165,8 @@ impl Constitution {
     /// [`BadOwners`] with the first fault.
     pub fn check_owner_rules(&self) -> Result<(), BadOwners> {
         let rules = self.owner_rules();
-        let bytes: usize = rules.iter().map(|it| PolicyEntry::Owners(it.clone()).to_canonical().len()).sum();
-        let groups = BTreeSet::from_iter(rules.iter().map(|it| (&it.realm, &it.owners)));
+        let bytes: usize = rules.iter().map(|rule| PolicyEntry::Owners(rule.clone()).to_canonical().len()).sum();
+        let groups = BTreeSet::from_iter(rules.iter().map(|rule| (&rule.realm, &rule.owners)));
         if bytes > OWNER_RULES_BYTES_MAX || groups.len() > OWNER_GROUPS_MAX {
             return Err(BadOwners::Size);
         }
@@ -180,8 +182,10 @@ impl Constitution {
         let lacks_approvers = |realm: &Name, class: &ActionClass| {
             let holders = usable_keys.iter().filter(|key| key.scopes.contains(class));
             let holders = BTreeSet::from_iter(holders.map(|key| &key.subject_id));
-            let persons_with_key =
-                || enrolled().filter(|it| *it.person() == it.subject_id && holders.contains(&it.subject_id));
+            let persons_with_key = || {
+                enrolled()
+                    .filter(|subject| *subject.person() == subject.subject_id && holders.contains(&subject.subject_id))
+            };
             let in_scope = persons_with_key().filter(|it| it.scopes.contains(realm)).count() as u64;
             // External actions happen in the realms of gates, and all other actions in the organism's realm.
             let happens_there = class.is_external() != (realm.as_str() == ORGANISM_REALM);
@@ -211,13 +215,13 @@ impl fmt::Display for Owners {
 }
 
 /// Persons sign this text, so it must never change.
-impl fmt::Display for Owned {
+impl fmt::Display for OwnedTarget {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Owned::Realm => f.write_str("all actions"),
-            Owned::Resources(prefix) => write!(f, "the resources {prefix}"),
-            Owned::Paths(pattern) if pattern.as_str().contains(' ') => write!(f, "\"{pattern}\""),
-            Owned::Paths(pattern) => write!(f, "{pattern}"),
+            OwnedTarget::Realm => f.write_str("all actions"),
+            OwnedTarget::Resources(prefix) => write!(f, "the resources {prefix}"),
+            OwnedTarget::Paths(pattern) if pattern.as_str().contains(' ') => write!(f, "\"{pattern}\""),
+            OwnedTarget::Paths(pattern) => write!(f, "{pattern}"),
         }
     }
 }
@@ -232,19 +236,22 @@ impl fmt::Display for OwnerRule {
 mod tests {
     use super::*;
 
-    fn rule(owned: Owned, approvals: u64, persons: &[&str]) -> OwnerRule {
+    fn rule(owned: OwnedTarget, approvals: u64, persons: &[&str]) -> OwnerRule {
         let owners = Owners::new(approvals, persons.iter().map(|it| it.parse().unwrap()));
         OwnerRule { realm: "repo".parse().unwrap(), owned, owners }
     }
 
     #[test]
     fn refuses_a_rule_that_binds_no_person_or_cannot_be_met() {
-        assert_eq!(rule(Owned::Paths(Text::lossy("/a")), 0, &[]).validate(), Ok(()));
+        assert_eq!(rule(OwnedTarget::Paths(Text::lossy("/a")), 0, &[]).validate(), Ok(()));
         for (approvals, persons) in [(0, &["anna"][..]), (2, &["anna"][..]), (0, &[][..])] {
-            assert_eq!(rule(Owned::Realm, approvals, persons).validate(), Err(BadOwners::Approvals));
+            assert_eq!(rule(OwnedTarget::Realm, approvals, persons).validate(), Err(BadOwners::Approvals));
         }
         let names = ["a", "b", "c", "d", "e", "f"].map(|it| it.repeat(50));
-        assert_eq!(rule(Owned::Realm, 1, &names.each_ref().map(String::as_str)).validate(), Err(BadOwners::Persons));
-        assert_eq!(rule(Owned::Resources(Text::default()), 1, &["anna"]).validate(), Err(BadOwners::Prefix));
+        assert_eq!(
+            rule(OwnedTarget::Realm, 1, &names.each_ref().map(String::as_str)).validate(),
+            Err(BadOwners::Persons)
+        );
+        assert_eq!(rule(OwnedTarget::Resources(Text::default()), 1, &["anna"]).validate(), Err(BadOwners::Prefix));
     }
 }

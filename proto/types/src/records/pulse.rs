@@ -1,8 +1,8 @@
-//! The test of the stop path. A pulse takes the same way as a RED (a signed stop), but stops
-//! nothing. If pulses stop arriving, the journal permits no action.
+//! The test of the stop path. A pulse takes the same way as a RED, but stops nothing. If pulses stop arriving,
+//! the journal permits no action.
 //!
 //! ```text
-//!   sentinel ── TestPulse ─▶ actuator: stored ── with its PulseHeard ─▶ journal
+//!   sentinel ── TestPulse ─▶ actuator: stored ── with its PulseConfirmation ─▶ journal
 //! ```
 
 use minicbor::{Decode, Encode};
@@ -23,7 +23,7 @@ pub struct TestPulse {
 /// The actuator states that it has stored a pulse in the same way as a RED.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct PulseHeard {
+pub struct PulseConfirmation {
     /// Digest of the pulse.
     #[n(0)]
     pub pulse_digest: Digest,

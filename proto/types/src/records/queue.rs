@@ -1,8 +1,6 @@
 //! The landing queue: an agent's request, the commits that its gate builds for it, and its end.
 //!
-//! The *change* is the agent's own commits. To *build* a request means to apply its change on top of another commit,
-//! which gives the candidate. A request's *parent* is another request whose commits it contains. A *review* is an
-//! intent that only collects the persons' approvals of a change.
+//! The gate builds a candidate by applying the request's change, which is the agent's own commits, to another commit.
 //!
 //! ```text
 //!   agent ──LandingRequest──▶ journal ◀──CandidateBuild── gate
@@ -107,7 +105,7 @@ impl LandingRequest {
 
     /// Whether the request comes from a forge account that the forge rules do not list. No grant applies to such a
     /// request.
-    pub fn is_of_unmapped_account(&self) -> bool {
+    pub fn is_from_unmapped_account(&self) -> bool {
         self.asker.as_ref().is_some_and(|it| !it.is_mapped)
     }
 
@@ -131,7 +129,7 @@ pub struct RequestedLanding {
     /// The commit from which the change starts: a commit of the branch, or of the parent request.
     #[n(2)]
     pub base: Bytes,
-    /// The head of the change.
+    /// The last commit of the change.
     #[n(3)]
     pub head: Bytes,
     /// State time of the request. Built commits have this date.
@@ -152,8 +150,7 @@ pub struct ParentRequest {
     /// Its id.
     #[n(0)]
     pub request_id: Digest,
-    /// The parent's newest commit that the other request, its *child*, contains. The child's own commits follow that
-    /// commit.
+    /// The parent's newest commit that the other request contains. That request's own commits follow it.
     #[n(1)]
     pub commit: Bytes,
     /// The commit that has landed for the parent. `None` while the parent is open.
@@ -161,7 +158,7 @@ pub struct ParentRequest {
     pub landed_as: Option<Bytes>,
 }
 
-/// What the relay has seen on the forge, before a request takes its place in the queue.
+/// What the relay has seen on the forge, before a request enters the queue.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
 pub struct ForgeObservation {
@@ -188,10 +185,19 @@ pub struct CandidateBuild {
 /// The result of a build.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 pub enum BuildResult {
-    /// The change applies. Contains the candidate, its contents, and the digest of the change. That digest is zero for
-    /// the method `exact`.
+    /// The change applies.
     #[n(1)]
-    Commit(#[n(0)] Bytes, #[n(1)] LandingContents, #[n(2)] Digest),
+    Commit {
+        /// The candidate.
+        #[n(0)]
+        commit: Bytes,
+        /// What the candidate adds to the branch.
+        #[n(1)]
+        contents: LandingContents,
+        /// Digest of the change. Zero for the method `exact`.
+        #[n(2)]
+        change_digest: Digest,
+    },
     /// The change does not apply, for this reason.
     #[n(2)]
     Conflict(#[n(0)] Text),
@@ -200,7 +206,7 @@ pub enum BuildResult {
     Empty,
 }
 
-/// A review, and the commits that it has shown to persons.
+/// An intent in which persons have reviewed a change, and the commits that it has shown to them.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
 pub struct ReviewedCommits {
@@ -212,17 +218,29 @@ pub struct ReviewedCommits {
     pub land: LandPayload,
 }
 
-/// The role of an intent where persons approve a change rather than one commit. Both variants contain the digest of the
-/// change.
+/// The role of an intent where persons approve a change rather than one commit.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 pub enum ChangeApproval {
-    /// The intent is a review: persons answer it, but it is never decided itself. Contains the request's previous
-    /// review, if any.
+    /// The intent only collects the answers of persons, and is never decided itself.
     #[n(1)]
-    Review(#[n(0)] Digest, #[n(1)] Option<ReviewedCommits>),
-    /// The approvals of this review decide the intent.
+    Review {
+        /// Digest of the change.
+        #[n(0)]
+        change_digest: Digest,
+        /// The request's previous review, if any.
+        #[n(1)]
+        previous: Option<ReviewedCommits>,
+    },
+    /// The approvals of a review decide the intent.
     #[n(2)]
-    Approved(#[n(0)] Digest, #[n(1)] ReviewedCommits),
+    Approved {
+        /// Digest of the change.
+        #[n(0)]
+        change_digest: Digest,
+        /// The approved review.
+        #[n(1)]
+        review: ReviewedCommits,
+    },
 }
 
 /// A verifier has computed that an intent lands the change that persons have approved. Signed with the vote key.
@@ -285,7 +303,7 @@ pub struct EndedRequest {
     pub intent: Option<IntentDigest>,
 }
 
-/// What a client asks of the queue. All variants but the first name a request by its id.
+/// What a client asks of the queue.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 pub enum QueueAct {
     /// An agent asks for a landing.
@@ -293,29 +311,90 @@ pub enum QueueAct {
     Request(#[n(0)] Box<LandingRequest>),
     /// The gate reports a build.
     #[n(2)]
-    Build(#[n(0)] Digest, #[n(1)] CandidateBuild),
+    Build {
+        /// The request.
+        #[n(0)]
+        request_id: Digest,
+        /// The build.
+        #[n(1)]
+        build: CandidateBuild,
+    },
     /// The gate asks for the step that is due: a check, a freeze, or an end.
     #[n(3)]
-    Advance(#[n(0)] Digest),
+    Advance {
+        /// The request.
+        #[n(0)]
+        request_id: Digest,
+    },
     /// The gate gives up an intent because an outage has ended its ballot. The request gets a new intent.
     #[n(4)]
-    Retry(#[n(0)] Digest, #[n(1)] IntentDigest),
-    /// The agent, a person or the gate ends the request, with these reasons and comments.
+    Retry {
+        /// The request.
+        #[n(0)]
+        request_id: Digest,
+        /// The intent that the gate gives up.
+        #[n(1)]
+        intent: IntentDigest,
+    },
+    /// The agent, a person or the gate ends a request.
     #[n(5)]
-    End(#[n(0)] Digest, #[n(1)] RequestEnd, #[n(2)] Option<Refusal>, #[n(3)] Vec<Text>),
+    End {
+        /// The request.
+        #[n(0)]
+        request_id: Digest,
+        /// Why it ends.
+        #[n(1)]
+        cause: RequestEnd,
+        /// The refusal behind the cause.
+        #[n(2)]
+        refusal: Option<Refusal>,
+        /// Reasons and comments.
+        #[n(3)]
+        remarks: Vec<Text>,
+    },
     /// The relay reports what it has seen on the forge.
     #[n(6)]
-    Forge(#[n(0)] Digest, #[n(1)] ForgeObservation),
-    /// The gate lists the commits and changed lines of a request. If the request has a parent, the act names the
-    /// parent's commit after which the list starts.
+    Forge {
+        /// The request.
+        #[n(0)]
+        request_id: Digest,
+        /// What the relay has seen.
+        #[n(1)]
+        observation: ForgeObservation,
+    },
+    /// The gate lists the commits and changed lines of a request.
     #[n(7)]
-    List(#[n(0)] Digest, #[n(1)] Option<Bytes>, #[n(2)] LandingContents),
+    List {
+        /// The request.
+        #[n(0)]
+        request_id: Digest,
+        /// If the request has a parent: the parent's commit after which the list starts.
+        #[n(1)]
+        parent_commit: Option<Bytes>,
+        /// The commits and lines.
+        #[n(2)]
+        contents: LandingContents,
+    },
     /// A person moves a request to the front.
     #[n(8)]
-    Front(#[n(0)] Digest),
-    /// The gate gives up an intent that verifiers reject only for its size, and says why. Persons then decide.
+    Front {
+        /// The request.
+        #[n(0)]
+        request_id: Digest,
+    },
+    /// The gate gives up an intent that verifiers reject only for its size. Persons then decide.
     #[n(9)]
-    TooLarge(#[n(0)] Digest, #[n(1)] IntentDigest, #[n(2)] Text),
+    TooLarge {
+        /// The request.
+        #[n(0)]
+        request_id: Digest,
+        /// The rejected intent.
+        #[n(1)]
+        intent: IntentDigest,
+        /// The size limit that the change exceeds.
+        #[n(2)]
+        limit: Text,
+    },
 }
 
 /// A change of one request.
@@ -341,18 +420,29 @@ pub enum QueueChange {
     /// It has joined the queue.
     #[n(1)]
     Requested(#[n(0)] Box<LandingRequest>),
-    /// The gate has built it. The flag is set if the commit on which it was built had not landed yet.
+    /// The gate has built it.
     #[n(2)]
-    Built(#[n(0)] CandidateBuild, #[n(1)] bool),
+    Built {
+        /// The build.
+        #[n(0)]
+        build: CandidateBuild,
+        /// Whether the commit on which it was built had not landed yet.
+        #[n(1)]
+        is_ahead: bool,
+    },
     /// The request stays open, and goes on without this intent.
     #[n(3)]
     Dropped(#[n(0)] IntentDigest),
     /// It has ended.
     #[n(4)]
     Ended(#[n(0)] Box<EndedRequest>),
-    /// Its agent has asked again, and it now expires at this state time.
+    /// Its agent has asked again.
     #[n(5)]
-    Repeated(#[n(0)] u64),
+    Repeated {
+        /// State time at which the request now expires.
+        #[n(0)]
+        expires_at: u64,
+    },
     /// The relay has seen this on the forge.
     #[n(6)]
     OnForge(#[n(0)] ForgeObservation),
@@ -368,10 +458,26 @@ pub enum QueueChange {
     /// A person has moved it to the front.
     #[n(10)]
     MovedToFront,
-    /// This intent has ended, because the change exceeds this size limit of the verifiers. The request stays open, and
-    /// persons decide it.
+    /// Its intent has ended, because the change is too large for the verifiers. The request stays open, and persons
+    /// decide it.
     #[n(11)]
-    TooLarge(#[n(0)] IntentDigest, #[n(1)] Text),
+    TooLarge {
+        /// The ended intent.
+        #[n(0)]
+        intent: IntentDigest,
+        /// The size limit that the change exceeds.
+        #[n(1)]
+        limit: Text,
+    },
+}
+
+/// A request that a person has sent back.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct SentBackRequest<'a> {
+    /// Its last intent.
+    pub intent: IntentDigest,
+    /// The person, who is the author of the last remark.
+    pub person: &'a SubjectId,
 }
 
 impl QueueEvent {
@@ -380,11 +486,11 @@ impl QueueEvent {
         if let QueueChange::Ended(end) = &self.change { Some(end) } else { None }
     }
 
-    /// If the request has ended as `SentBack`, returns its last intent and the person who sent it back, who is the
-    /// author of the last remark.
-    pub fn sent_back(&self) -> Option<(IntentDigest, &SubjectId)> {
+    /// Returns `None` unless the request has ended as `SentBack`.
+    pub fn sent_back(&self) -> Option<SentBackRequest<'_>> {
         let end = self.end().filter(|it| it.cause == RequestEnd::SentBack)?;
-        Some((end.intent?, &end.remarks.last()?.0))
+        let (person, _) = end.remarks.last()?;
+        Some(SentBackRequest { intent: end.intent?, person })
     }
 }
 

@@ -1,9 +1,7 @@
-//! RED: a stop that the sentinel signs. The sentinel keeps its REDs in an *outbox*: a numbered hash
-//! chain.
+//! RED: a stop that the sentinel signs, as an entry of the numbered hash chain in its outbox.
 //!
-//! The journal always *latches* (records and enforces) a correctly signed RED of its organism.
-//! Readers therefore accept an inner verdict that they do not fully understand. The unknown part
-//! makes the stop wider, never narrower.
+//! The journal always latches a correctly signed RED of its organism. Readers therefore accept an inner verdict that
+//! they do not fully understand. The unknown part makes the stop wider, never narrower.
 
 use std::fmt;
 use std::str::FromStr;
@@ -90,7 +88,7 @@ pub struct RedVerdict {
     /// Number of the [`RedScope`] variant.
     #[n(1)]
     pub scope_kind: u64,
-    /// Canonical bytes of the scope's identifier. Empty for *everything*.
+    /// Canonical bytes of the scope's identifier. Empty for `everything`.
     #[n(2)]
     pub scope_value: Bytes,
     /// What the stop should do in addition to the freeze, as the numbers of `NegativeVerb` values.
@@ -154,15 +152,27 @@ pub enum RedScope {
 }
 
 impl RedScope {
-    /// The scope as the number and bytes of a [`RedVerdict`].
-    pub fn to_kind_and_value(&self) -> (u64, Bytes) {
+    /// The scope's number in a [`RedVerdict`].
+    pub fn verdict_kind(&self) -> u64 {
         match self {
-            RedScope::Intent(id) => (1, Bytes(id.to_canonical())),
-            RedScope::Mission(id) => (2, Bytes(id.to_canonical())),
-            RedScope::Subject(id) => (3, Bytes(id.to_canonical())),
-            RedScope::ActionClass(class) => (4, Bytes(class.to_canonical())),
-            RedScope::Everything => (5, Bytes::default()),
-            RedScope::Repository(name) => (6, Bytes(name.to_canonical())),
+            RedScope::Intent(_) => 1,
+            RedScope::Mission(_) => 2,
+            RedScope::Subject(_) => 3,
+            RedScope::ActionClass(_) => 4,
+            RedScope::Everything => 5,
+            RedScope::Repository(_) => 6,
+        }
+    }
+
+    /// The scope's bytes in a [`RedVerdict`].
+    pub fn verdict_value(&self) -> Bytes {
+        match self {
+            RedScope::Intent(id) => Bytes(id.to_canonical()),
+            RedScope::Mission(id) => Bytes(id.to_canonical()),
+            RedScope::Subject(id) => Bytes(id.to_canonical()),
+            RedScope::ActionClass(class) => Bytes(class.to_canonical()),
+            RedScope::Everything => Bytes::default(),
+            RedScope::Repository(name) => Bytes(name.to_canonical()),
         }
     }
 

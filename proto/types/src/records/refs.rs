@@ -9,8 +9,8 @@ use crate::bytes::{Bytes, Digest};
 use crate::codec::Canonical;
 use crate::ids::Name;
 
-/// The prefix of the *fences*: helper branches with which a relay makes delayed pushes fail. They are always protected,
-/// and no landing moves a fence.
+/// The prefix of the helper branches with which a relay makes delayed pushes fail. They are always protected, and no
+/// landing moves them.
 pub const FENCES: &str = "refs/heads/redlatch-fence/";
 /// The prefix of tags. A landing can create a tag, but never moves one.
 pub const TAGS: &str = "refs/tags/";
@@ -33,12 +33,12 @@ pub struct RefProtection {
 impl RefProtection {
     /// Whether any tag is protected.
     pub fn has_tags(&self) -> bool {
-        self.ref_prefixes.is_empty() || self.ref_prefixes.iter().any(|it| it.as_str().starts_with(super::TAGS))
+        self.ref_prefixes.is_empty() || self.ref_prefixes.iter().any(|prefix| prefix.as_str().starts_with(super::TAGS))
     }
 
     /// Whether the list is within its limit, and every prefix begins with `refs/heads/` or `refs/tags/`.
     pub fn is_valid(&self) -> bool {
-        let is_prefix = |it: &Text| ["refs/heads/", TAGS].iter().any(|kind| it.as_str().starts_with(kind));
+        let is_prefix = |prefix: &Text| ["refs/heads/", TAGS].iter().any(|kind| prefix.as_str().starts_with(kind));
         self.ref_prefixes.len() <= crate::limits::CHECK_LISTED_MAX && self.ref_prefixes.iter().all(is_prefix)
     }
 
@@ -54,7 +54,7 @@ impl RefProtection {
         // a name would hide the protected branch.
         let hides = |prefix: &str| {
             let short = prefix.trim_start_matches("refs/heads/");
-            let is_hidden_by = |it: &&str| begins(&format!("{TAGS}{it}{short}"));
+            let is_hidden_by = |namespace: &&str| begins(&format!("{TAGS}{namespace}{short}"));
             !short.is_empty() && ["", "heads/", "origin/", "remotes/origin/"].iter().any(is_hidden_by)
         };
         // While a branch `release` exists, git cannot create `release/1`. So that branch would block the prefix
@@ -65,7 +65,10 @@ impl RefProtection {
         self.ref_prefixes.is_empty()
             || !is_known_kind
             || is_reserved
-            || self.ref_prefixes.iter().any(|it| begins(it.as_str()) || hides(it.as_str()) || blocks(it.as_str()))
+            || self
+                .ref_prefixes
+                .iter()
+                .any(|prefix| begins(prefix.as_str()) || hides(prefix.as_str()) || blocks(prefix.as_str()))
     }
 }
 
@@ -100,7 +103,7 @@ pub struct PullRequestLink {
     /// Its number.
     #[n(0)]
     pub number: u64,
-    /// Full object id of its head. The candidate is this commit, or contains it.
+    /// Full object id of its last commit. The candidate is this commit, or contains it.
     #[n(1)]
     pub head: Bytes,
 }

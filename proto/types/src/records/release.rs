@@ -1,11 +1,10 @@
-//! The records of a release. A *candidate* is the set of files built from one commit, and its *manifest* lists each
-//! file with its digest. Test results, reviews and promotions refer to the candidate by the digest of the manifest.
+//! The records of a release: its terms, its tests, and the manifest that lists a candidate's files with their digests.
+//! Test results, reviews and promotions refer to the candidate by the digest of the manifest.
 //!
-//! The *terms* say what every candidate of a product must pass. A *gate* here is a named test of the candidate, not the
-//! git gate. A release runs as a mission, whose two steps *promote* (publish) the candidate to the two channels.
+//! A release runs as a mission, whose two steps promote the candidate to the two channels.
 //!
 //! ```text
-//!   manifest ─▶ mission ─▶ gates and rehearsal ─▶ review ─▶ canary ─▶ stable
+//!   manifest ─▶ mission ─▶ tests and rehearsal ─▶ review ─▶ canary ─▶ stable
 //! ```
 
 use std::collections::BTreeSet;
@@ -31,10 +30,10 @@ use crate::pattern::Pattern;
 /// The prefix of each channel's resource path, which is `releases/PRODUCT/CHANNEL`.
 pub const RELEASES: &str = "releases/";
 /// Most bytes of a version, or of a file's name.
-const WORD_LEN_MAX: usize = 128;
-/// A [`GateSpec`] is stored as one sentence with three values: the error percentage, the number of cases and the
+const SAFE_NAME_BYTES_MAX: usize = 128;
+/// An [`ErrorRateSpec`] is stored as one sentence with three values: the error percentage, the number of cases and the
 /// corpus. These are the words that follow each value. Signatures cover the sentence, so the words never change.
-const SPEC_WORDS: [&str; 3] = ["% errors in at least ", " cases of corpus ", ", with 95% confidence"];
+const SPEC_PHRASES: [&str; 3] = ["% errors in at least ", " cases of corpus ", ", with 95% confidence"];
 /// One part per million as a percentage, in the units of [`parse_decimal`]: 0.0001 times 10^20.
 const PPM_UNITS: i128 = 10_i128.pow(16);
 
@@ -48,17 +47,17 @@ words! {
     }
 }
 
-/// A named check of a release.
+/// A named test of a release's files. The manual and the fields call it a gate.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
 pub struct ReleaseTest {
     /// Its name.
     #[n(0)]
     pub name: Name,
-    /// What the gate tests, or why it cannot run.
+    /// What it tests, or why it cannot run.
     #[n(1)]
     pub about: Text,
-    /// The command, for `/bin/sh`. A gate without a command need not pass, and is always shown as not run.
+    /// The command, for `/bin/sh`. A test without a command need not pass, and is always shown as not run.
     #[n(2)]
     pub command: Option<Text>,
     /// The number that the command must print.
@@ -66,7 +65,7 @@ pub struct ReleaseTest {
     pub metric: Option<TestMetric>,
 }
 
-/// A number that a gate measures, with at least one threshold. Numbers are decimal texts.
+/// A number that a test measures, with at least one threshold. Numbers are decimal texts.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
 pub struct TestMetric {
@@ -86,10 +85,10 @@ pub struct TestMetric {
 /// The specification of a metric that counts the errors in a corpus of cases.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
-pub struct GateSpec {
+pub struct ErrorRateSpec {
     /// SHA-256 of the corpus.
     pub corpus: Digest,
-    /// The minimum number of cases that the gate must measure.
+    /// The minimum number of cases that the test must measure.
     pub cases_min: u64,
     /// The one-sided 95% upper bound of the error rate must be below this, in parts per million.
     pub error_ppm_max: u64,
@@ -165,17 +164,17 @@ pub struct ReleaseTerms {
     /// The realm of the effector that keeps and promotes the files.
     #[n(2)]
     pub realm: Name,
-    /// The gates, in the order in which they run.
+    /// The tests, in the order in which they run.
     #[n(3)]
     pub gates: Vec<ReleaseTest>,
-    /// The gate that rehearses the upgrade and the rollback.
+    /// The test that rehearses the upgrade and the rollback.
     #[n(4)]
     pub rehearsal: Name,
-    /// Name of the final claim that every gate has passed and the release is published. No entry of `gates` may have
+    /// Name of the final claim that every test has passed and the release is published. No entry of `gates` may have
     /// this name.
     #[n(5)]
     pub final_gate: Name,
-    /// How long each gate and the review may run.
+    /// How long each test and the review may run.
     #[n(6)]
     pub time_limit_seconds: u64,
     /// The runners whose receipts count.
@@ -269,9 +268,9 @@ pub enum BadRelease {
     Commit,
     /// `version`, or the name of a file.
     #[error(
-        "a version or file name has 1 to {WORD_LEN_MAX} letters, digits and ._+~@-, and begins with a letter or digit"
+        "a version or file name has 1 to {SAFE_NAME_BYTES_MAX} letters, digits and ._+~@-, and begins with a letter or digit"
     )]
-    Word,
+    UnsafeName,
     /// The files.
     #[error(
         "a release needs an artifact, and can have {RELEASE_LISTED_MAX} files with different names, none empty, of {RELEASE_BYTES_MAX} bytes in all"
@@ -286,7 +285,7 @@ pub enum BadRelease {
     /// `builders`.
     #[error("a release needs at least 1 builder, and as many runners as builders")]
     Builders,
-    /// The metric of a gate.
+    /// The metric of a test.
     #[error("a metric needs a name, a gate with a command, and a threshold that a number can meet")]
     Metric,
     /// `threats`.
@@ -312,20 +311,20 @@ impl TestMetric {
     /// Builds a metric with a specification. Returns `None` unless `cases_min` is 1 to [`CASES_MAX`], and
     /// `error_percent` is above 0 and below 100, with at most four decimals.
     pub fn with_spec(name: Name, corpus: &Digest, cases_min: u64, error_percent: &str) -> Option<TestMetric> {
-        let [after_percent, after_cases, end] = SPEC_WORDS;
+        let [after_percent, after_cases, end] = SPEC_PHRASES;
         let text = Text::new(&format!("{error_percent}{after_percent}{cases_min}{after_cases}{corpus}{end}")).ok()?;
         Some(TestMetric { name, min: None, max: Some(text) }).filter(|it| it.spec().is_some())
     }
 
     /// The specification, if the metric has a valid one instead of thresholds.
-    pub fn spec(&self) -> Option<GateSpec> {
-        let [after_percent, after_cases, end] = SPEC_WORDS;
+    pub fn spec(&self) -> Option<ErrorRateSpec> {
+        let [after_percent, after_cases, end] = SPEC_PHRASES;
         let text = self.max.as_ref().filter(|_| self.min.is_none())?;
         let (percent, rest) = text.as_str().split_once(after_percent)?;
         let (cases_min, corpus) = rest.strip_suffix(end)?.split_once(after_cases)?;
         // The percentage must be a whole number of parts per million.
         let units = parse_decimal(&Text::lossy(percent)).filter(|it| it % PPM_UNITS == 0)?;
-        Some(GateSpec {
+        Some(ErrorRateSpec {
             corpus: corpus.parse().ok()?,
             cases_min: cases_min.parse().ok().filter(|it| (1..=CASES_MAX).contains(it))?,
             error_ppm_max: u64::try_from(units / PPM_UNITS).ok().filter(|it| (1..MILLION).contains(it))?,
@@ -373,7 +372,7 @@ impl BuildOrder {
     pub fn validate(&self) -> Result<(), BadRelease> {
         self.terms.validate()?;
         ensure(matches!(self.commit.0.len(), 20 | 32), BadRelease::Commit)?;
-        ensure(is_word(&self.version), BadRelease::Word)
+        ensure(is_safe_name(&self.version), BadRelease::UnsafeName)
     }
 }
 
@@ -388,9 +387,9 @@ impl ReleaseTerms {
         ReleaseChannel::ALL.iter().copied().find(|it| self.resource(*it) == *resource)
     }
 
-    /// Name and command of each gate that must pass.
+    /// Name and command of each test that must pass.
     pub fn required(&self) -> impl Iterator<Item = (&Name, &Text)> {
-        self.gates.iter().filter_map(|it| Some((&it.name, it.command.as_ref()?)))
+        self.gates.iter().filter_map(|test| Some((&test.name, test.command.as_ref()?)))
     }
 
     /// How many runners must build a candidate. 0 if the agent builds the candidate itself.
@@ -398,24 +397,25 @@ impl ReleaseTerms {
         self.build.as_ref().map_or(0, |it| it.builders)
     }
 
-    /// The metric of a gate.
-    pub fn metric_of(&self, gate: &Name) -> Option<&TestMetric> {
-        self.gates.iter().find(|it| it.name == *gate)?.metric.as_ref()
+    /// The metric of a test.
+    pub fn metric_of(&self, test: &Name) -> Option<&TestMetric> {
+        self.gates.iter().find(|it| it.name == *test)?.metric.as_ref()
     }
 
     /// Whether a review says enough for these terms. An approving review must answer each threat, and name its provider
     /// and model. Terms that use no field of `RELEASE_BUILD_LEVEL` accept every review, as the levels below it do.
     pub fn is_answered_by(&self, review: &ReviewAnswer) -> bool {
-        let is_complete = |it: &ReleaseReview| {
-            it.answers.len() == self.threats.len() && it.answers.iter().chain([&it.provider, &it.model]).all(is_filled)
+        let is_complete = |details: &ReleaseReview| {
+            details.answers.len() == self.threats.len()
+                && details.answers.iter().chain([&details.provider, &details.model]).all(is_filled)
         };
-        !self.is_of_build_level()
+        !self.uses_build_level()
             || review.verdict != ReviewVerdict::Approve
             || review.release.as_deref().is_some_and(is_complete)
     }
 
     /// Whether the terms use a field that needs [`crate::limits::RELEASE_BUILD_LEVEL`]: a build, threats or a metric.
-    pub fn is_of_build_level(&self) -> bool {
+    pub fn uses_build_level(&self) -> bool {
         self.build.is_some() || !self.threats.is_empty() || self.gates.iter().any(|it| it.metric.is_some())
     }
 
@@ -443,8 +443,8 @@ impl ReleaseTerms {
             ensure(is_filled(&build.command) && has_valid_paths, BadRelease::Build)?;
             ensure((1..=self.runners.len() as u64).contains(&build.builders), BadRelease::Builders)?;
         }
-        for gate in &self.gates {
-            ensure(gate.metric.iter().all(|it| it.is_valid() && gate.command.is_some()), BadRelease::Metric)?;
+        for test in &self.gates {
+            ensure(test.metric.iter().all(|metric| metric.is_valid() && test.command.is_some()), BadRelease::Metric)?;
         }
         ensure(self.threats.len() <= THREATS_MAX && self.threats.iter().all(is_filled), BadRelease::Threats)?;
         ensure(self.to_canonical().len() <= RELEASE_TERMS_BYTES_MAX, BadRelease::Size)
@@ -452,17 +452,17 @@ impl ReleaseTerms {
 }
 
 /// Whether a text is safe as a file's name and as a program's argument.
-fn is_word(text: &Text) -> bool {
+fn is_safe_name(text: &Text) -> bool {
     let text = text.as_str();
-    text.len() <= WORD_LEN_MAX
+    text.len() <= SAFE_NAME_BYTES_MAX
         && text.starts_with(|it: char| it.is_ascii_alphanumeric())
-        && text.bytes().all(|it| it.is_ascii_alphanumeric() || b"._+~@-".contains(&it))
+        && text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"._+~@-".contains(&byte))
 }
 
 impl CandidateManifest {
     /// Whether a text can be a version, or the name of a file.
-    pub fn accepts_word(text: &Text) -> bool {
-        is_word(text)
+    pub fn accepts_name(text: &Text) -> bool {
+        is_safe_name(text)
     }
 
     /// The digest by which receipts, reviews and promotions refer to this candidate.
@@ -486,7 +486,7 @@ impl CandidateManifest {
         self.artifacts.iter().chain([&self.sbom, &self.provenance, &self.rollback_plan])
     }
 
-    /// The digests of all files, ascending and without repeats. The receipt of a passed gate lists exactly these.
+    /// The digests of all files, ascending and without repeats. The receipt of a passed test lists exactly these.
     pub fn file_digests(&self) -> Vec<Digest> {
         Vec::from_iter(BTreeSet::from_iter(self.files().map(|it| it.digest)))
     }
@@ -494,7 +494,7 @@ impl CandidateManifest {
     /// Checks the fields.
     pub fn validate(&self) -> Result<(), BadRelease> {
         self.order().validate()?;
-        ensure(self.files().all(|it| is_word(&it.name)), BadRelease::Word)?;
+        ensure(self.files().all(|it| is_safe_name(&it.name)), BadRelease::UnsafeName)?;
         // The names must differ in more than letter case, because some file systems ignore case.
         let names = Vec::from_iter(self.files().map(|it| it.name.as_str().to_lowercase()));
         let bytes = self.files().map(|it| it.bytes).fold(0, u64::saturating_add);

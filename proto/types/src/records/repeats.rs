@@ -1,7 +1,7 @@
 //! How a guarded call states whether it may be repeated.
 //!
-//! A *repeat* is a call that is the same as an earlier call. The definition of an action, which its effector holds, has
-//! a rule about repeats. Each call carries a copy of that rule, so that the journal can enforce it.
+//! The effector's definition of an action has a rule about repeats. Each call contains a copy of that rule, so that the
+//! journal can enforce it.
 
 use super::call::{CallPayload, GuardedCall};
 use crate::bytes::{Bytes, Digest};
@@ -45,8 +45,9 @@ impl RepeatRule {
     /// The names and values by which this rule compares calls. An input's value is its digest.
     fn identifying_values<'a>(&'a self, call: &'a GuardedCall) -> impl Iterator<Item = (&'a str, &'a [u8])> {
         let names = self.identifying_names();
-        let arguments = call.arguments.iter().map(|it| (it.name.as_str(), it.value.as_str().as_bytes()));
-        let inputs = call.inputs.iter().map(|it| (it.name.as_str(), &it.digest.0[..]));
+        let arguments =
+            call.arguments.iter().map(|argument| (argument.name.as_str(), argument.value.as_str().as_bytes()));
+        let inputs = call.inputs.iter().map(|input| (input.name.as_str(), &input.digest.0[..]));
         arguments.chain(inputs).filter(move |(name, _)| names.is_empty() || names.iter().any(|it| it == name))
     }
 
@@ -68,17 +69,17 @@ impl RepeatRule {
     /// Whether the rule's time is within the limit, and its identifying names ascend and are all in the call.
     pub(super) fn fits(&self, call: &GuardedCall) -> bool {
         let names = self.identifying_names();
-        let is_in_call = |name: &String| self.identifying_values(call).any(|(it, _)| it == name);
-        self.window_ms().is_none_or(|it| (1..=CALL_MEMORY_SECONDS_MAX).contains(&(it / 1_000)))
+        let is_in_call = |name: &String| self.identifying_values(call).any(|(stated, _)| stated == name);
+        self.window_ms().is_none_or(|window_ms| (1..=CALL_MEMORY_SECONDS_MAX).contains(&(window_ms / 1_000)))
             && names.is_sorted_by(|a, b| a < b)
             && names.iter().all(is_in_call)
     }
 }
 
 impl GuardedCall {
-    /// A copy of the call that states `rule`. If `is_again` is true, the copy asks for a second run.
+    /// A copy of the call that states `rule`, and does not ask for a second run.
     #[must_use]
-    pub fn with_repeats(&self, rule: &RepeatRule, is_again: bool) -> GuardedCall {
-        GuardedCall { repeat_rule: rule.clone(), is_again, ..self.clone() }
+    pub fn with_repeat_rule(&self, rule: &RepeatRule) -> GuardedCall {
+        GuardedCall { repeat_rule: rule.clone(), is_again: false, ..self.clone() }
     }
 }

@@ -1,5 +1,5 @@
-//! The *statement* that an act of the root contains when it replaces lost parties. It lists their old and new keys, and
-//! the *kept head*: the last head of the journal that the root knew.
+//! What an act of the root states when it replaces lost parties: their old and new keys, and the last tree head that
+//! the root knew.
 //!
 //! Every later roster keeps the statement, until the next replacement overwrites it.
 
@@ -10,7 +10,7 @@ use minicbor::{Decode, Encode};
 
 use super::admission::TlsAdmission;
 use super::base::words;
-use super::root::{JournalHead, RootAct};
+use super::root::{JournalTreeHead, RootAct};
 use super::roster::{PinnedParty, Roster};
 use crate::bytes::{Digest, PublicKey};
 use crate::ids::{Name, RosterEpoch};
@@ -37,9 +37,9 @@ pub struct Replacement {
     /// The roster that the act has put into force.
     #[n(0)]
     pub roster_epoch: RosterEpoch,
-    /// The last head that the root knew. New witnesses cosign only a journal that extends it.
+    /// The last tree head that the root knew. New witnesses cosign only a journal that extends it.
     #[n(1)]
-    pub kept: JournalHead,
+    pub kept: JournalTreeHead,
     /// Each party whose keys change, ascending by role and name.
     #[n(2)]
     pub parties: Vec<ReplacedParty>,
@@ -103,38 +103,38 @@ impl Roster {
         // For each party, its keys in `before` (side 0) and in this roster (side 1).
         let mut keys: BTreeMap<(PartyRole, &Name), [Vec<PublicKey>; 2]> = BTreeMap::new();
         for (side, roster) in [before, self].into_iter().enumerate() {
-            for it in &roster.nodes {
-                keys.entry((PartyRole::Node, &it.name)).or_default()[side] =
-                    vec![it.log_key, it.cosigner_key, it.record_key];
+            for node in &roster.nodes {
+                keys.entry((PartyRole::Node, &node.name)).or_default()[side] =
+                    vec![node.log_key, node.cosigner_key, node.record_key];
             }
-            for it in &roster.verifiers {
-                keys.entry((PartyRole::Verifier, &it.verifier_id.0)).or_default()[side] =
-                    vec![it.vote_key, it.witness_key];
+            for verifier in &roster.verifiers {
+                keys.entry((PartyRole::Verifier, &verifier.verifier_id.0)).or_default()[side] =
+                    vec![verifier.vote_key, verifier.witness_key];
             }
-            for (role, it) in [(PartyRole::Sentinel, &roster.sentinel), (PartyRole::Actuator, &roster.actuator)] {
-                keys.entry((role, &it.name)).or_default()[side] = vec![it.key];
+            for (role, party) in [(PartyRole::Sentinel, &roster.sentinel), (PartyRole::Actuator, &roster.actuator)] {
+                keys.entry((role, &party.name)).or_default()[side] = vec![party.key];
             }
         }
         keys.into_iter()
             .map(|((role, name), [old_keys, new_keys])| ReplacedParty { role, name: name.clone(), old_keys, new_keys })
-            .filter(|it| it.old_keys != it.new_keys)
+            .filter(|party| party.old_keys != party.new_keys)
             .collect()
     }
 }
 
 impl RootAct {
-    /// The statement of this act. `None` if its roster only carries an earlier one.
+    /// The statement of this act. `None` if its roster only keeps an earlier one.
     pub fn replacement(&self) -> Option<Replacement> {
-        self.roster.replacement().filter(|it| it.roster_epoch == self.roster.roster_epoch)
+        self.roster.replacement().filter(|replacement| replacement.roster_epoch == self.roster.roster_epoch)
     }
 
     /// Stores the statement in the act's roster, unless the act changes neither a party's keys nor the admission of the
-    /// sentinel or actuator. Call this once the act's roster is complete. `before` is the roster at the head `kept`.
+    /// sentinel or actuator. Call this once the act's roster is complete. `before` is the roster at `kept`.
     /// `sentinel` and `actuator` are the new admissions of these parties, and `None` keeps the previous admission.
-    pub fn name_replacement(
+    pub fn record_replacement(
         &mut self,
         before: &Roster,
-        kept: JournalHead,
+        kept: JournalTreeHead,
         sentinel: Option<TlsAdmission>,
         actuator: Option<TlsAdmission>,
     ) {

@@ -60,6 +60,15 @@ pub struct RollbackOrder {
     pub new: Bytes,
 }
 
+/// The landing that a revert commit claims to undo.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct UndoneLanding {
+    /// The branch's tip before the landing.
+    pub old: Bytes,
+    /// The commit that had landed.
+    pub new: Bytes,
+}
+
 impl RollbackOrder {
     /// Builds the order by which `stop` undoes the effect of `intent`, whose commit marker is `committed`. Returns
     /// `None` if the action took effect inside the journal, because such an action has no executor.
@@ -100,11 +109,11 @@ impl RollbackOrder {
         format!("Undo {new}\n\nThe stop with latch {} has ordered the files of {old}.", self.latch_epoch)
     }
 
-    /// The old and the new commit of the undone landing, if `message` is a [revert's](Self::revert_message).
-    pub fn reverted_by(message: &str) -> Option<(Bytes, Bytes)> {
+    /// The undone landing, if `message` is a [revert's](Self::revert_message).
+    pub fn reverted_by(message: &str) -> Option<UndoneLanding> {
         let (new, rest) = message.strip_prefix("Undo ")?.split_once("\n\nThe stop with latch ")?;
         let (_, old) = rest.trim_end().strip_suffix('.')?.split_once(" has ordered the files of ")?;
-        Some((Bytes(hex::decode(old).ok()?), Bytes(hex::decode(new).ok()?)))
+        Some(UndoneLanding { old: Bytes(hex::decode(old).ok()?), new: Bytes(hex::decode(new).ok()?) })
     }
 
     /// Digest of the order. The executor's answer contains this digest where other outcomes contain that of a claim.

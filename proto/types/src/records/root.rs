@@ -15,8 +15,8 @@ use crate::sign::Envelope;
 
 /// An act by which the root replaces what the safety kernel pins: a lost sentinel, actuator or root
 /// key, or the allowed builds. It can also replace the keys of persons. The act raises the organism
-/// epoch, leaves everything frozen and gives no grant. An act that only adds builds or repositories
-/// freezes nothing and keeps the epoch. Signed with the root key in force.
+/// epoch, leaves everything stopped and gives no grant. An act that only adds builds or repositories
+/// stops nothing and keeps the epoch. Signed with the root key in force.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
 pub struct RootAct {
@@ -64,7 +64,7 @@ pub struct RootAct {
 /// Size and Merkle root of a journal: what nodes and witnesses sign, without the journal's name.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct JournalHead {
+pub struct JournalTreeHead {
     /// Number of leaves.
     #[n(0)]
     pub size: u64,
@@ -87,11 +87,11 @@ pub struct JournalRecovery {
     pub history: u64,
     /// The leaves that the new history keeps.
     #[n(1)]
-    pub kept: JournalHead,
-    /// The last head of the earlier history that any party still knows. If it is larger than
+    pub kept: JournalTreeHead,
+    /// The last tree head of the earlier history that any party still knows. If it is larger than
     /// `kept`, leaves are lost.
     #[n(2)]
-    pub last_seen: JournalHead,
+    pub last_seen: JournalTreeHead,
     /// A number that no counter of the earlier history has reached. It includes a margin for lost leaves that no party
     /// has reported: half of it, or a billion if that is less. The act and its roster both get the number `last_number + 1`.
     #[n(3)]
@@ -126,14 +126,14 @@ impl JournalRecovery {
         reached.checked_add(reached.min(margin_max))
     }
 
-    /// How many unreported lost leaves an act that the journal has accepted allows for, at every feature level.
+    /// The margin for unreported lost leaves that every accepted act has, at every feature level.
     pub fn margin(&self) -> u64 {
         (self.last_number / 2).min(RECOVERY_MARGIN_MAX)
     }
 }
 
 /// A longer list of builds, or a policy that allows more repositories. The roster has only the
-/// digests of these texts, so the act carries the texts themselves.
+/// digests of these texts, so the act contains the texts themselves.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
 pub struct AddedPin {
@@ -168,7 +168,7 @@ impl RootAct {
         self.old_outbox_root.is_some()
     }
 
-    /// Whether the act only adds builds or repositories. It then freezes nothing and voids nothing.
+    /// Whether the act only adds builds or repositories. It then stops nothing and voids nothing.
     pub fn only_adds_pins(&self) -> bool {
         let adds_none = self.added_builds.is_empty() && self.added_policies.is_empty();
         self.recovery.is_none() && !adds_none

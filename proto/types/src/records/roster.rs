@@ -1,7 +1,6 @@
 //! The roster: nodes, verifiers, sentinel and actuator of an organism, with their keys.
 //!
-//! The roster also pins what these parties may run. A *build* is an executable, identified by its SHA-256. A *policy*
-//! holds the rules by which a party judges or acts.
+//! The roster also pins the executables (builds) and the policies that these parties may run, each by its SHA-256.
 
 use minicbor::{Decode, Encode};
 
@@ -15,7 +14,7 @@ use std::fmt;
 
 words! {
     /// Whether a node counts for majorities.
-    Seat {
+    NodeSeat {
         /// Counts for cosigning, clock readings, status answers and policies.
         1 Voter "voter",
         /// Receives the journal, but does not count for majorities.
@@ -35,12 +34,12 @@ pub struct RosterNode {
     pub name: Name,
     /// Whether the node counts for majorities.
     #[n(2)]
-    pub seat: Seat,
+    pub seat: NodeSeat,
     /// Signs checkpoints in the name of the journal. In text form (a vkey), the key has the journal's origin as its
     /// name.
     #[n(3)]
     pub log_key: PublicKey,
-    /// Cosigns heads (C2SP cosignature, type 0x04).
+    /// Cosigns tree heads (C2SP cosignature, type 0x04).
     #[n(4)]
     pub cosigner_key: PublicKey,
     /// Signs status, clock readings and the peer table.
@@ -70,7 +69,7 @@ pub struct RosterVerifier {
     /// Signs votes and key confirmations.
     #[n(3)]
     pub vote_key: PublicKey,
-    /// Cosigns heads as a witness.
+    /// Cosigns tree heads as a witness.
     #[n(4)]
     pub witness_key: PublicKey,
     /// Digest of the list of builds that the verifier may run.
@@ -184,7 +183,7 @@ pub struct AllowedBuilds {
 impl Roster {
     /// The nodes that count for majorities.
     pub fn voters(&self) -> impl Iterator<Item = &RosterNode> {
-        self.nodes.iter().filter(|n| n.seat == Seat::Voter)
+        self.nodes.iter().filter(|n| n.seat == NodeSeat::Voter)
     }
 
     /// How many voters are a majority.
@@ -212,7 +211,7 @@ impl Roster {
     /// Whether a node or verifier has an admission, or a node is joining. Builds below
     /// [`crate::limits::ADMISSION_LEVEL`] cannot read these fields.
     pub fn has_admissions(&self) -> bool {
-        let is_admitted = |it: &RosterNode| it.admission.is_some() || it.joining.is_some();
+        let is_admitted = |node: &RosterNode| node.admission.is_some() || node.joining.is_some();
         self.nodes.iter().any(is_admitted) || self.verifiers.iter().any(|it| it.admission.is_some())
     }
 

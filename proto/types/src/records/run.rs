@@ -1,9 +1,7 @@
-//! What workers, reviewers and panels sign, and what the journal records about them. A *run* is one attempt of a worker
-//! at a mission's step that ends in a landing.
+//! What workers, reviewers and panels sign, and what the journal records about their runs.
 //!
-//! Workers, reviewers and the agents of a panel are *services*. A service starts a *program*, such as a coding agent,
-//! that does the actual work. A *fallback* is a worker that takes over from another worker. A *branch* is an extra step
-//! of the mission, not a git branch. A service signs a `RunAct`, and the journal records a `RunChange`.
+//! Each of these services starts a program, such as a coding agent, that does the actual work. The service signs a
+//! `RunAct`, and the journal records a `RunChange`.
 //!
 //! ```text
 //!   judging ─▶ dispatching ─▶ executing ─▶ gate ─▶ review ─▶ merge wait ─▶ landed
@@ -93,7 +91,7 @@ words! {
 words! {
     /// Why a mission is stuck, so that the journal opens a branch that asks a founder. The variant's word becomes the
     /// cause of that branch.
-    Stall {
+    StallCause {
         /// The last attempt has failed.
         1 Attempts "attempts",
         /// A reviewer has answered REJECT, or the chair of a panel has not approved.
@@ -161,7 +159,7 @@ words! {
     }
 }
 
-impl Stall {
+impl StallCause {
     /// The digest that identifies the question to the founder. The founder signs it as part of the answer.
     pub fn digest(self) -> Digest {
         Digest::of_parts(&[b"redlatch/v1/mission-stall\0", self.word().as_bytes()])
@@ -236,21 +234,49 @@ pub struct Debrief {
 }
 
 /// An act of a service in a run or a panel. Its command contains the id of the run or panel in place of the mission's
-/// head, because other events may move that head in the meantime.
+/// event number, because other events may come in between.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 pub enum RunAct {
-    /// The worker has stored the run's id (the execution id) on its disk, and starts from this commit.
+    /// The worker has stored the run's id (the execution id) on its disk, and starts.
     #[n(1)]
-    Start(#[n(0)] Bytes),
-    /// The worker has made this commit.
+    Start {
+        /// The commit on which the work begins.
+        #[n(0)]
+        base: Bytes,
+    },
+    /// The worker has finished.
     #[n(2)]
-    Deliver(#[n(0)] Bytes, #[n(1)] Debrief),
+    Deliver {
+        /// The result.
+        #[n(0)]
+        commit: Bytes,
+        /// The worker's report.
+        #[n(1)]
+        debrief: Debrief,
+    },
     /// The worker ends the run.
     #[n(3)]
-    Fail(#[n(0)] RunEnd, #[n(1)] Debrief),
-    /// A reviewer has judged this commit, with the packet that has this digest.
+    Fail {
+        /// Why the run ends.
+        #[n(0)]
+        end: RunEnd,
+        /// The worker's report.
+        #[n(1)]
+        debrief: Debrief,
+    },
+    /// A reviewer has judged a commit.
     #[n(4)]
-    Review(#[n(0)] Bytes, #[n(1)] Digest, #[n(2)] ReviewAnswer),
+    Review {
+        /// The commit.
+        #[n(0)]
+        commit: Bytes,
+        /// Digest of the task packet that the reviewer has used.
+        #[n(1)]
+        packet_digest: Digest,
+        /// The verdict.
+        #[n(2)]
+        answer: ReviewAnswer,
+    },
     /// A fallback replaces this silent worker.
     #[n(5)]
     TakeOver(#[n(0)] SubjectId),
@@ -260,9 +286,16 @@ pub enum RunAct {
     /// A member of a panel records the seal of its answer: a salted digest that covers the answer.
     #[n(7)]
     Seal(#[n(0)] Digest),
-    /// A member of a panel reveals its answer, with the salt of its seal.
+    /// A member of a panel reveals its answer.
     #[n(8)]
-    Reveal(#[n(0)] ReviewAnswer, #[n(1)] Digest),
+    Reveal {
+        /// The answer.
+        #[n(0)]
+        answer: ReviewAnswer,
+        /// The salt of its seal.
+        #[n(1)]
+        salt: Digest,
+    },
     /// The chair of a panel decides.
     #[n(9)]
     Choose(#[n(0)] ReviewAnswer),
@@ -272,10 +305,14 @@ pub enum RunAct {
     /// A service reports the totals of a program that has ended.
     #[n(11)]
     Settle(#[n(0)] ProgramUsage),
-    /// A program was ended because the budget was too small. With its next call, it would have needed this amount. From
-    /// feature level 11 on, 0 means that the program has reached the service's own token limit instead.
+    /// A program was ended because the budget was too small.
     #[n(12)]
-    OverBudget(#[n(0)] u64),
+    OverBudget {
+        /// The amount that it would have needed with its next call. From feature level 11 on, 0 means that the program
+        /// has reached the service's own token limit instead.
+        #[n(0)]
+        needed: u64,
+    },
     /// A reviewer, or an agent in a panel, has failed to answer, for this reason.
     #[n(13)]
     NoVerdict(#[n(0)] Text),
@@ -339,49 +376,95 @@ pub enum RunChange {
     /// The worker may start its program, once.
     #[n(2)]
     Started(#[n(0)] TaskPacket),
-    /// The run has this commit as its one result.
+    /// The run has its one result.
     #[n(3)]
-    Delivered(#[n(0)] Bytes),
-    /// All named checks have passed. Contains the digests of their receipts.
+    Delivered {
+        /// The result.
+        #[n(0)]
+        commit: Bytes,
+    },
+    /// All named checks have passed.
     #[n(4)]
-    Checked(#[n(0)] Vec<Digest>),
+    Checked {
+        /// Digests of their receipts.
+        #[n(0)]
+        receipts: Vec<Digest>,
+    },
     /// This reviewer has approved the commit.
     #[n(5)]
     Approved(#[n(0)] SubjectId),
-    /// The run has ended without a landing. Contains the receipt of a failed check.
+    /// The run has ended without a landing.
     #[n(6)]
-    Ended(#[n(0)] RunEnd, #[n(1)] Option<Box<Envelope>>),
+    Ended {
+        /// Why it has ended.
+        #[n(0)]
+        end: RunEnd,
+        /// The receipt, if a check has failed.
+        #[n(1)]
+        failed_check: Option<Box<Envelope>>,
+    },
     /// Checkout and processes of the run are gone.
     #[n(7)]
     Cleaned,
     /// The members of the panel may answer.
     #[n(8)]
     PanelOpened(#[n(0)] TaskPacket),
-    /// This member has recorded this seal.
+    /// A member of the panel has sealed its answer.
     #[n(9)]
-    Sealed(#[n(0)] SubjectId, #[n(1)] Digest),
+    Sealed {
+        /// The member.
+        #[n(0)]
+        member: SubjectId,
+        /// A salted digest that covers the answer.
+        #[n(1)]
+        seal: Digest,
+    },
     /// No more seals are accepted, so the answers may be revealed.
     #[n(10)]
     SealsClosed,
     /// This member has revealed its answer.
     #[n(11)]
     Revealed(#[n(0)] SubjectId),
-    /// The chair may decide on the answers in the events with these numbers.
+    /// The chair may decide.
     #[n(12)]
-    AnswersClosed(#[n(0)] Vec<u64>),
+    AnswersClosed {
+        /// The mission's events that have the answers.
+        #[n(0)]
+        event_numbers: Vec<u64>,
+    },
     /// The chair has decided.
     #[n(13)]
     Chosen(#[n(0)] ReviewVerdict),
-    /// The program of this service may spend this much, and contact these hosts.
+    /// A program may spend a part of the budget, and contact hosts.
     #[n(14)]
-    Reserved(#[n(0)] SubjectId, #[n(1)] ProgramUsage),
-    /// The program of this service has ended. Its cost replaces its reservation.
+    Reserved {
+        /// The service that runs the program.
+        #[n(0)]
+        service: SubjectId,
+        /// The amount and the hosts.
+        #[n(1)]
+        usage: ProgramUsage,
+    },
+    /// A program has ended. Its cost replaces its reservation.
     #[n(15)]
-    Settled(#[n(0)] SubjectId, #[n(1)] ProgramUsage),
-    /// The program of this service was ended, because it needed this amount and the budget was too small. 0 means that
-    /// the program has reached the service's own token limit instead.
+    Settled {
+        /// The service that runs the program.
+        #[n(0)]
+        service: SubjectId,
+        /// Its totals.
+        #[n(1)]
+        usage: ProgramUsage,
+    },
+    /// A program was ended because the budget was too small.
     #[n(16)]
-    OverBudget(#[n(0)] SubjectId, #[n(1)] u64),
+    OverBudget {
+        /// The service that runs the program.
+        #[n(0)]
+        service: SubjectId,
+        /// The amount that it needed. 0 means that the program has reached the service's own token limit instead.
+        #[n(1)]
+        needed: u64,
+    },
     /// This service has used one try without a verdict.
     #[n(17)]
     NoVerdict(#[n(0)] SubjectId),
@@ -402,20 +485,20 @@ impl RunChange {
         match self {
             RunChange::Dispatched(_) => "run_dispatched",
             RunChange::Started(_) => "run_started",
-            RunChange::Delivered(_) => "run_delivered",
-            RunChange::Checked(_) => "run_checked",
+            RunChange::Delivered { .. } => "run_delivered",
+            RunChange::Checked { .. } => "run_checked",
             RunChange::Approved(_) => "run_approved",
-            RunChange::Ended(..) => "run_ended",
+            RunChange::Ended { .. } => "run_ended",
             RunChange::Cleaned => "run_cleaned",
             RunChange::PanelOpened(_) => "panel_opened",
-            RunChange::Sealed(..) => "panel_sealed",
+            RunChange::Sealed { .. } => "panel_sealed",
             RunChange::SealsClosed => "panel_seals_closed",
             RunChange::Revealed(_) => "panel_revealed",
-            RunChange::AnswersClosed(_) => "panel_answers_closed",
+            RunChange::AnswersClosed { .. } => "panel_answers_closed",
             RunChange::Chosen(_) => "panel_chosen",
-            RunChange::Reserved(..) => "usage_reserved",
-            RunChange::Settled(..) => "usage_settled",
-            RunChange::OverBudget(..) => "over_budget",
+            RunChange::Reserved { .. } => "usage_reserved",
+            RunChange::Settled { .. } => "usage_settled",
+            RunChange::OverBudget { .. } => "over_budget",
             RunChange::NoVerdict(_) => "no_verdict",
             RunChange::Ready(_) => "worker_ready",
             RunChange::Unready(_) => "worker_unready",

@@ -5,9 +5,7 @@
 //!       ─▶ capability, signed by the actuator ─▶ marker: the stop is committed
 //! ```
 //!
-//! The *mandate* says exactly what a latch stops. Its *verbs*, such as freeze, revoke and rollback, are all *negative*:
-//! they cannot permit anything. An *attempt* (`SafetyActionIntent`) is the actuator's request to carry out the
-//! mandate. If an attempt fails, the actuator makes a new attempt, which is called a *rebase*.
+//! None of them can permit anything. If an attempt fails, the actuator makes a new one.
 
 use minicbor::{Decode, Encode};
 
@@ -63,7 +61,7 @@ impl RedLatchReceipt {
     }
 }
 
-/// One numbered attempt to carry out a mandate.
+/// One numbered attempt of the actuator to carry out a mandate.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
 pub struct SafetyActionIntent {
@@ -75,7 +73,7 @@ pub struct SafetyActionIntent {
     pub attempt_sequence: u64,
     /// Digest of the previous attempt, which this one replaces.
     #[n(2)]
-    pub rebased_from_attempt_digest: Option<Digest>,
+    pub previous_attempt_digest: Option<Digest>,
     /// The intent that the RED is about.
     #[n(3)]
     pub source_intent_core_ref: Option<IntentDigest>,
@@ -122,11 +120,11 @@ pub struct SafetyActionIntent {
 
 /// The only values in which a repeated attempt may differ from the previous one.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
-pub struct Rebase {
+pub struct AttemptParameters {
     /// Number of the attempt.
     pub attempt_sequence: u64,
     /// Digest of the previous attempt.
-    pub rebased_from: Option<Digest>,
+    pub previous_attempt: Option<Digest>,
     /// Autonomy epoch in force.
     pub expected_autonomy_epoch: AutonomyEpoch,
     /// New idempotency key.
@@ -136,26 +134,26 @@ pub struct Rebase {
 }
 
 impl SafetyActionIntent {
-    /// Derives the attempt from the latch and `rebase`. The journal and the actuator both call this
-    /// function and require exactly equal attempts.
-    pub fn derive(latch: &RedLatchReceipt, actuator_pin: Digest, rebase: Rebase) -> Self {
+    /// Derives the attempt from the latch. The journal and the actuator both call this function, and require
+    /// exactly equal attempts.
+    pub fn derive(latch: &RedLatchReceipt, actuator_pin: Digest, parameters: AttemptParameters) -> Self {
         SafetyActionIntent {
             safety_intent_canonicalization_version: super::base::CANONICALIZATION_VERSION,
-            attempt_sequence: rebase.attempt_sequence,
-            rebased_from_attempt_digest: rebase.rebased_from,
+            attempt_sequence: parameters.attempt_sequence,
+            previous_attempt_digest: parameters.previous_attempt,
             source_intent_core_ref: latch.source_intent_digest,
             sentinel_red_verdict_digest: latch.red_verdict_digest,
             red_latch_receipt_digest: latch.digest(),
             latch_epoch: latch.latch_epoch,
             actuator_identity_key_binary_policy_digest: actuator_pin,
             expected_constitution_epoch: latch.constitution_epoch,
-            expected_autonomy_epoch: rebase.expected_autonomy_epoch,
+            expected_autonomy_epoch: parameters.expected_autonomy_epoch,
             affected_grants_scope_digest: latch.mandate.scope_digest(),
             allowed_negative_actions_digest: latch.mandate.verbs_digest(),
             rollback_candidate_plan_digest: latch.mandate.rollback_candidate_plan_digest,
             immutable_negative_mandate_digest: latch.mandate.digest(),
-            attempt_idempotency_key: rebase.attempt_idempotency_key,
-            nonce: rebase.nonce,
+            attempt_idempotency_key: parameters.attempt_idempotency_key,
+            nonce: parameters.nonce,
             valid_while_latch_pending: true,
         }
     }

@@ -44,7 +44,7 @@ impl ServedFiles {
     /// Matching is case-sensitive. An invalid pattern matches nothing.
     pub fn matcher(&self) -> impl Fn(&str) -> bool + Send + Sync + use<> {
         let texts = self.paths.iter();
-        let texts = texts.flat_map(|it| [format!("{it}/**"), it.to_string()]);
+        let texts = texts.flat_map(|pattern| [format!("{pattern}/**"), pattern.to_string()]);
         let patterns = Vec::from_iter(texts.filter_map(|it| Pattern::new(&it).ok()));
         move |path| patterns.iter().any(|it| it.matches(path))
     }

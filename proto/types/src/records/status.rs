@@ -1,6 +1,6 @@
 //! The signed status: one node's fresh answer whether a stop covers an intent, and whether the intent's effect may be
-//! made. Before the node answers, it waits for a *read point*: it must have applied everything that was committed when
-//! the call began. This makes the answer linearizable.
+//! made. Before the node answers, it applies everything that was committed when the call began. This makes the answer
+//! linearizable.
 
 use std::fmt;
 
@@ -16,7 +16,7 @@ use crate::ids::{
 words! {
     /// Whether a stop covers the requested scope. Actions are permitted only in a free scope.
     ScopeState {
-        /// At the read point, the scope is neither latched nor frozen, and no RED for it waits for its latch.
+        /// The scope is neither latched nor frozen, and no RED for it waits for its latch.
         1 Free "free",
         /// A RED is latched in the scope.
         2 Latched "latched",
@@ -85,7 +85,7 @@ pub struct NodeStatement {
     /// History of the journal.
     #[n(12)]
     pub history: u64,
-    /// Number of leaves in the tree at the read point.
+    /// Number of leaves in the tree when the node answered.
     #[n(13)]
     pub tree_size: u64,
     /// Last tick.

@@ -1,9 +1,7 @@
-//! The terms of a mission's step that services carry out: who works, who reviews, who advises, and until when. The
-//! terms cannot change once persons have confirmed the mission.
+//! The terms of a mission's step that workers, reviewers or a panel carry out: who works, who reviews, who advises, and
+//! until when. The terms cannot change once persons have confirmed the mission.
 //!
-//! A *service* is a worker, a reviewer or an agent of a panel. It starts a *program*, such as a coding agent, that does
-//! the actual work. A *seat* is a role of services in the step. The step's *contract* says what the step must prove,
-//! and the mission's *places* are the repositories and hosts that it may use.
+//! Each of these services starts a program, such as a coding agent, that does the actual work.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -224,7 +222,7 @@ impl StepTerms {
         *self == StepTerms::default()
     }
 
-    /// Checks the terms. `places` are the places of the mission, which must include every host in the terms.
+    /// Checks the terms. `places`, the mission's repositories and hosts, must include every host in the terms.
     pub(super) fn check(&self, places: &[Name]) -> Result<(), BadTerms> {
         let check_programs = |seconds: u64, hosts: &[Name]| {
             ensure((1..=CHECK_SECONDS_MAX).contains(&seconds), BadTerms::TimeLimit)?;
@@ -272,7 +270,7 @@ impl StepTerms {
     /// The seats of workers and reviewers. A delegation, which hands part of the work to other workers, must have the
     /// same seats.
     pub fn work_seats(&self) -> Vec<SeatTerms> {
-        self.seats.iter().filter(|it| matches!(it.role, SeatRole::Worker | SeatRole::Reviewer)).cloned().collect()
+        self.seats.iter().filter(|seat| matches!(seat.role, SeatRole::Worker | SeatRole::Reviewer)).cloned().collect()
     }
 }
 
@@ -280,7 +278,7 @@ impl WorkTerms {
     /// Returns the first of `paths` that the worker may not change, or `None` if all are permitted. A pattern that
     /// matches a folder permits everything in that folder.
     pub fn first_forbidden<'a>(&self, paths: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
-        let texts = self.paths.iter().flat_map(|it| [it.to_string(), format!("{it}/**")]);
+        let texts = self.paths.iter().flat_map(|pattern| [pattern.to_string(), format!("{pattern}/**")]);
         let patterns: Vec<_> = texts.filter_map(|it| Pattern::new(&it).ok()).collect();
         paths.into_iter().find(|path| !patterns.iter().any(|it| it.matches(path)))
     }
@@ -313,7 +311,7 @@ impl WorkTerms {
     /// names.
     /// Only the texts are compared, so patterns that overlap in another way are not recognised. `**` covers everything.
     fn covers_paths_of(&self, other: &WorkTerms) -> bool {
-        let folder = |it: &Text| format!("{}/", it.as_str().trim_end_matches("/**"));
+        let folder = |pattern: &Text| format!("{}/", pattern.as_str().trim_end_matches("/**"));
         let covers = |outer: &Text, inner: &Text| outer.as_str() == "**" || folder(inner).starts_with(&folder(outer));
         other.paths.iter().all(|inner| self.paths.iter().any(|outer| covers(outer, inner)))
     }

@@ -1,5 +1,4 @@
-//! Clock readings. A *tick* is a journal command that computes the journal's clock, state time,
-//! from the readings of a majority of nodes.
+//! Clock readings. Each tick computes the journal's clock, state time, from the readings of a majority of nodes.
 
 use minicbor::{Decode, Encode};
 

@@ -1,8 +1,7 @@
-//! Transactions: how a decided intent is carried out. PREPARE reserves the resource, and COMMIT
-//! issues a numbered *marker*, which permits the effect.
+//! Transactions: how a decided intent is carried out. PREPARE reserves the resource, and COMMIT issues a numbered
+//! marker, which permits the effect.
 //!
-//! A transaction that carries out a decision is called *positive*. The other kind carries out a stop, and its records
-//! are in `safety.rs`.
+//! The transaction of a stop has its records in `safety.rs`.
 
 use std::fmt;
 
@@ -28,7 +27,7 @@ words! {
     }
 }
 
-/// A positive transaction, as PREPARE stores it.
+/// The transaction that carries out a decision, as PREPARE stores it.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
 pub struct PositiveTransaction {

@@ -1,6 +1,6 @@
 //! What a runner signs about the changed files that its check has not tested.
 //!
-//! A repository can have several checks, each for its own part. So a file is *untested* only if every check says so.
+//! A repository can have several checks, each for its own part. So a file needs persons only if every check lists it.
 
 use std::fmt;
 
@@ -52,8 +52,8 @@ impl UntestedFiles {
     /// The files that neither of two checks has tested. A list that is not complete may have any path.
     #[must_use]
     pub fn also_in(&self, other: &UntestedFiles) -> UntestedFiles {
-        let shared = self.paths.iter().filter(|it| other.has_more || other.paths.contains(it));
-        let only_of_other = other.paths.iter().filter(|it| self.has_more && !self.paths.contains(it));
+        let shared = self.paths.iter().filter(|path| other.has_more || other.paths.contains(path));
+        let only_of_other = other.paths.iter().filter(|path| self.has_more && !self.paths.contains(path));
         UntestedFiles {
             cause: self.cause.min(other.cause),
             paths: shared.chain(only_of_other).cloned().collect(),

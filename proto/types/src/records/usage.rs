@@ -1,5 +1,5 @@
-//! The tokens, hosts and budget that the programs of a mission have used. A *program* is the coding agent or model
-//! client that a worker or reviewer starts. Its requests go through a proxy, which measures them.
+//! The tokens, hosts and budget that the coding agents and model clients of a mission have used. A proxy measures their
+//! requests.
 
 use std::collections::BTreeSet;
 

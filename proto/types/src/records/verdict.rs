@@ -10,7 +10,7 @@ use crate::ids::{AutonomyEpoch, ConstitutionEpoch, IntentDigest};
 
 words! {
     /// What the sentinel decided about an intent.
-    Verdict {
+    VerdictKind {
         /// No objection. Every positive decision needs a GREEN, but a GREEN alone permits nothing.
         1 Green "GREEN",
         /// No permission, but also no stop: the sentinel could not complete its checks.
@@ -33,7 +33,7 @@ pub struct SentinelVerdict {
     pub metric_evidence_rollback_digest: Digest,
     /// GREEN or WITHHELD.
     #[n(3)]
-    pub verdict: Verdict,
+    pub verdict: VerdictKind,
     /// The intent.
     #[n(4)]
     pub intent_digest: IntentDigest,

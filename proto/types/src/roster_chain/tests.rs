@@ -29,7 +29,7 @@ fn fixture() -> Fixture {
 /// Adds the first `valid_links` links. Then checks that `invalid` is refused and changes nothing.
 fn assert_refused(mut fixture: Fixture, invalid: &Receipt, valid_links: usize) {
     for link in &fixture.links[..valid_links] {
-        assert_eq!(fixture.roster_chain.add_link(link).ok(), Some(Step::Next));
+        assert_eq!(fixture.roster_chain.add_link(link).ok(), Some(LinkOutcome::Added));
     }
     let before = fixture.roster_chain.clone();
     assert!(fixture.roster_chain.add_link(invalid).is_err());
@@ -40,12 +40,12 @@ fn assert_refused(mut fixture: Fixture, invalid: &Receipt, valid_links: usize) {
 fn grows_link_by_link_and_ignores_known_links() {
     let Fixture { mut roster_chain, links, .. } = fixture();
     for (link, epoch) in links.iter().zip(2..) {
-        assert_eq!(roster_chain.add_link(link).ok(), Some(Step::Next));
+        assert_eq!(roster_chain.add_link(link).ok(), Some(LinkOutcome::Added));
         assert_eq!(roster_chain.epoch(), RosterEpoch(epoch));
     }
     let whole = roster_chain.clone();
     for link in &links[..2] {
-        assert_eq!(roster_chain.add_link(link).ok(), Some(Step::Known));
+        assert_eq!(roster_chain.add_link(link).ok(), Some(LinkOutcome::Known));
     }
     assert_eq!(roster_chain, whole);
     assert_eq!(roster_chain.links(), links);
@@ -107,7 +107,7 @@ fn reports_a_fork_for_two_proven_changes_of_one_roster() {
     let change = |voters: &[usize]| changed(roster(organism, 2, voters));
     // The same leaf, but other nodes have cosigned the head.
     let again = link(organism, &change(&[1, 2, 3, 4]), &[1, 2], &[]);
-    assert_eq!(roster_chain.add_link(&again).ok(), Some(Step::Known));
+    assert_eq!(roster_chain.add_link(&again).ok(), Some(LinkOutcome::Known));
     let other = change(&[1, 2]);
     let unproven = link(organism, &other, &[0], &[]);
     let refused = roster_chain.add_link(&unproven);
@@ -125,13 +125,13 @@ fn a_recovery_follows_with_and_without_the_lost_changes() {
     let Fixture { organism, roster_chain, links } = fixture();
     let recovery = recovery_link(&organism);
     let (mut behind, mut ahead) = (roster_chain.clone(), roster_chain.clone());
-    assert_eq!(behind.add_link(&recovery).ok(), Some(Step::Next));
+    assert_eq!(behind.add_link(&recovery).ok(), Some(LinkOutcome::Added));
     for link in links.iter().chain([&recovery]) {
-        assert_eq!(ahead.add_link(link).ok(), Some(Step::Next));
+        assert_eq!(ahead.add_link(link).ok(), Some(LinkOutcome::Added));
     }
     assert_eq!(behind.last, ahead.last);
     for known in [&mut behind, &mut ahead] {
-        assert_eq!(known.add_link(&recovery).ok(), Some(Step::Known));
+        assert_eq!(known.add_link(&recovery).ok(), Some(LinkOutcome::Known));
     }
     let refused = behind.add_link(&links[0]);
     assert!(
@@ -149,7 +149,7 @@ fn numbers_of_a_later_history_begin_at_its_recovery() {
     let Fixture { organism, mut roster_chain, links } = fixture();
     let mut add = |link: &Receipt| {
         let step = roster_chain.add_link(link);
-        assert_eq!(step.ok(), Some(Step::Next));
+        assert_eq!(step.ok(), Some(LinkOutcome::Added));
         (roster_chain.epoch(), roster_chain.first_number())
     };
     assert_eq!(add(&links[0]), (RosterEpoch(2), 0));
@@ -168,7 +168,7 @@ fn a_production_link_needs_the_witnesses_of_the_previous_roster() {
     let unwitnessed = link(&organism, &event, &[0, 1, 2], &[0, 1]);
     assert!(roster_chain.add_link(&unwitnessed).is_err());
     let witnessed = link(&organism, &event, &[0, 1], &[0, 1, 2]);
-    assert_eq!(roster_chain.add_link(&witnessed).ok(), Some(Step::Next));
+    assert_eq!(roster_chain.add_link(&witnessed).ok(), Some(LinkOutcome::Added));
 }
 
 #[test]

@@ -22,8 +22,8 @@ impl Record for Order {
     const TYPE: &'static str = "order";
 }
 
-fn scope(epoch: u64) -> Scope {
-    Scope { organism_id: OrganismId(Digest::of(b"genesis")), organism_epoch: epoch }
+fn scope(epoch: u64) -> SignatureScope {
+    SignatureScope { organism_id: OrganismId(Digest::of(b"genesis")), organism_epoch: epoch }
 }
 
 fn key() -> SigningKey {
@@ -122,7 +122,7 @@ fn a_torsion_component_is_refused() {
 
 #[test]
 fn opens_a_sealed_record() {
-    let envelope = Envelope::seal(scope(1), &key(), &note());
+    let envelope = Envelope::sign(scope(1), &key(), &note());
     let signed = envelope.open::<Note>().unwrap();
     assert_eq!(signed.record(), &note());
     assert_eq!(signed.key(), &key().public_key());
@@ -131,7 +131,7 @@ fn opens_a_sealed_record() {
 
 #[test]
 fn a_signature_serves_one_statement_only() {
-    let envelope = Envelope::seal(scope(1), &key(), &note());
+    let envelope = Envelope::sign(scope(1), &key(), &note());
     assert!(envelope.open::<Order>().is_err(), "another type");
     let mut other = envelope.clone();
     other.scope = scope(2);

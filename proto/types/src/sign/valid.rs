@@ -1,8 +1,8 @@
 //! A cache of the signatures that this process has recently found valid. `sign::verify` looks here first.
 //!
 //! One process meets the same signature several times: a leader checks a vote in the ballot, in the command and in the
-//! journal's entry. The receipts of concurrent decisions also contain the same signed heads. Validity depends on key,
-//! message and signature alone. All three are compared byte by byte, so a cached answer never becomes wrong.
+//! journal's entry. The receipts of concurrent decisions also contain the same signed tree heads. Validity depends on
+//! key, message and signature alone. All three are compared byte by byte, so a cached answer never becomes wrong.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -12,18 +12,18 @@ use crate::bytes::{PublicKey, Signature};
 /// The number of slots in the cache. Each slot holds one signature.
 const SIGNATURES_MAX: u16 = 4_096;
 
-/// A signature of a longer message is checked each time. The signed bytes of records and heads are much shorter.
+/// A signature of a longer message is checked each time. The signed bytes of records and tree heads are much shorter.
 const MESSAGE_BYTES_MAX: usize = 512;
 
 /// The cache of this process.
-pub(super) static VALID: ValidSignatures = ValidSignatures::new();
+pub(super) static CACHE: ValidSignatures = ValidSignatures::new();
 
 /// Signatures that have passed their check. The first two bytes of a signature select its slot. A signer who chooses
 /// these bytes can only evict another signature, which is then checked again.
-pub(super) struct ValidSignatures(Mutex<BTreeMap<u16, Checked>>);
+pub(super) struct ValidSignatures(Mutex<BTreeMap<u16, ValidSignature>>);
 
 #[derive(PartialEq)]
-struct Checked {
+struct ValidSignature {
     signature: Signature,
     key: PublicKey,
     message: Vec<u8>,
@@ -46,12 +46,12 @@ impl ValidSignatures {
             return check();
         }
         let slot = u16::from_le_bytes([signature.0[0], signature.0[1]]) % SIGNATURES_MAX;
-        let checked = Checked { signature: *signature, key: *key, message: message.to_vec() };
-        if self.slots().get(&slot) == Some(&checked) {
+        let entry = ValidSignature { signature: *signature, key: *key, message: message.to_vec() };
+        if self.slots().get(&slot) == Some(&entry) {
             return Ok(());
         }
         check()?;
-        self.slots().insert(slot, checked);
+        self.slots().insert(slot, entry);
         Ok(())
     }
 
@@ -61,7 +61,7 @@ impl ValidSignatures {
 
     /// Locks the cache, even if a panic has poisoned the lock. This is safe, because a slot never holds anything but a
     /// valid signature.
-    fn slots(&self) -> MutexGuard<'_, BTreeMap<u16, Checked>> {
+    fn slots(&self) -> MutexGuard<'_, BTreeMap<u16, ValidSignature>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -2,7 +2,7 @@
 
 use minicbor::{Decode, Encode};
 
-use super::Stored;
+use super::HasStoredForm;
 use crate::ids::SubjectId;
 use crate::records::{self, Text};
 
@@ -33,10 +33,10 @@ pub(super) struct ForgeRequester {
     order_id: u64,
 }
 
-impl Stored for records::ForgeRequester {
+impl HasStoredForm for records::ForgeRequester {
     type Form = ForgeRequester;
 
-    fn lift(form: ForgeRequester) -> Self {
+    fn from_stored(form: ForgeRequester) -> Self {
         let ForgeRequester { account_id, account, subject_id, is_mapped, asked_at, order_id } = form;
         let parts = account.as_str().rsplit_once(MESSAGE);
         let (account, message) = match parts.map(|(name, digest)| (name, digest.parse())) {
@@ -46,7 +46,7 @@ impl Stored for records::ForgeRequester {
         Self { account_id, account, message, subject_id, is_mapped, asked_at, order_id }
     }
 
-    fn lower(&self) -> ForgeRequester {
+    fn to_stored(&self) -> ForgeRequester {
         let Self { account_id, account, message, subject_id, is_mapped, asked_at, order_id } = self.clone();
         let account = match message {
             Some(digest) => Text::lossy(&format!("{account}{MESSAGE}{digest}")),
@@ -60,7 +60,7 @@ impl records::ForgeRequester {
     /// Describes the account for the text that persons sign. Unlike `Display`, it includes the digest of the commit
     /// message. Its wording must never change.
     pub fn signed_text(&self) -> String {
-        Self { account: self.lower().account, ..self.clone() }.to_string()
+        Self { account: self.to_stored().account, ..self.clone() }.to_string()
     }
 }
 
@@ -68,13 +68,13 @@ impl records::ForgeRequester {
 mod tests {
     use proptest::prelude::*;
 
-    use super::super::testing::{lifted, lists_of};
+    use super::super::testing::{decoded, lists_of};
     use super::*;
     use crate::Digest;
 
     fn asker(account: &str) -> records::ForgeRequester {
         let subject_id = "robin".parse().unwrap();
-        lifted(&ForgeRequester {
+        decoded(&ForgeRequester {
             account_id: 7,
             account: Text::lossy(account),
             subject_id,

@@ -2,7 +2,7 @@
 
 use minicbor::{Decode, Encode};
 
-use super::Stored;
+use super::HasStoredForm;
 use crate::bytes::Digest;
 use crate::ids::Name;
 use crate::records::{self, CallArgument, CallInput, RepeatRule, Text};
@@ -33,28 +33,28 @@ pub(super) struct GuardedCall {
     inputs: Vec<CallInput>,
 }
 
-impl Stored for records::GuardedCall {
+impl HasStoredForm for records::GuardedCall {
     type Form = GuardedCall;
 
-    fn lift(form: GuardedCall) -> Self {
+    fn from_stored(form: GuardedCall) -> Self {
         let GuardedCall { action, definition_digest, arguments, inputs } = form;
         let mut call = Self::new(action, definition_digest, arguments, inputs);
         let repeat_rule = stated_rule(&call);
         let is_again = call.argument(AGAIN).is_some();
-        let marks = marks(&repeat_rule, is_again);
-        if !call.arguments.starts_with(&marks) {
+        let embedded = repeat_arguments(&repeat_rule, is_again);
+        if !call.arguments.starts_with(&embedded) {
             return call;
         }
-        call.arguments.drain(..marks.len());
+        call.arguments.drain(..embedded.len());
         Self { repeat_rule, is_again, ..call }
     }
 
-    fn lower(&self) -> GuardedCall {
+    fn to_stored(&self) -> GuardedCall {
         let Self { action, definition_digest, arguments, inputs, repeat_rule, is_again } = self.clone();
         GuardedCall {
             action,
             definition_digest,
-            arguments: [marks(&repeat_rule, is_again), arguments].concat(),
+            arguments: [repeat_arguments(&repeat_rule, is_again), arguments].concat(),
             inputs,
         }
     }
@@ -69,30 +69,30 @@ fn stated_rule(call: &records::GuardedCall) -> RepeatRule {
     }
 }
 
-fn marks(rule: &RepeatRule, is_again: bool) -> Vec<CallArgument> {
-    let mark = |name, value: &str| CallArgument { name: Text::lossy(name), value: Text::lossy(value) };
-    let mut marks = Vec::from_iter(is_again.then(|| mark(AGAIN, "true")));
+fn repeat_arguments(rule: &RepeatRule, is_again: bool) -> Vec<CallArgument> {
+    let argument = |name, value: &str| CallArgument { name: Text::lossy(name), value: Text::lossy(value) };
+    let mut embedded = Vec::from_iter(is_again.then(|| argument(AGAIN, "true")));
     match rule {
         RepeatRule::Unstated => {}
-        RepeatRule::Repeatable => marks.push(mark(REPEATABLE, "true")),
+        RepeatRule::Repeatable => embedded.push(argument(REPEATABLE, "true")),
         RepeatRule::Once { within_seconds, identified_by } => {
-            marks.extend((!identified_by.is_empty()).then(|| mark(IDENTIFIED_BY, &identified_by.join(","))));
-            marks.push(mark(ONCE_WITHIN, &within_seconds.to_string()));
+            embedded.extend((!identified_by.is_empty()).then(|| argument(IDENTIFIED_BY, &identified_by.join(","))));
+            embedded.push(argument(ONCE_WITHIN, &within_seconds.to_string()));
         }
     }
-    marks
+    embedded
 }
 
 #[cfg(test)]
 mod tests {
     use proptest::prelude::*;
 
-    use super::super::testing::{lifted, lists_of};
+    use super::super::testing::{decoded, lists_of};
     use super::*;
 
     fn call(arguments: &[&str]) -> records::GuardedCall {
         let pairs = arguments.iter().map(|it| it.split_once('=').unwrap());
-        lifted(&GuardedCall {
+        decoded(&GuardedCall {
             action: "refund".parse().unwrap(),
             definition_digest: Digest::ZERO,
             arguments: pairs
@@ -134,7 +134,7 @@ mod tests {
             "a=1", "!again=true", "!again=1", "!identified-by=a,", "!once-within=6", "!once-within=06", "!repeatable=true",
         ])) {
             let call = call(&arguments);
-            prop_assert_eq!(call.arguments.len() + marks(&call.repeat_rule, call.is_again).len(), arguments.len());
+            prop_assert_eq!(call.arguments.len() + repeat_arguments(&call.repeat_rule, call.is_again).len(), arguments.len());
         }
     }
 }

@@ -2,7 +2,7 @@
 
 use minicbor::{Decode, Encode};
 
-use super::Stored;
+use super::HasStoredForm;
 use crate::ids::{Name, SubjectId};
 use crate::records::{self, CheckOptions, CheckTerms, TestProtection, Text};
 
@@ -42,10 +42,10 @@ pub(super) struct CheckRule {
     terms: CheckTerms,
 }
 
-impl Stored for records::CheckRule {
+impl HasStoredForm for records::CheckRule {
     type Form = CheckRule;
 
-    fn lift(form: CheckRule) -> Self {
+    fn from_stored(form: CheckRule) -> Self {
         let CheckRule {
             repository,
             name,
@@ -60,7 +60,7 @@ impl Stored for records::CheckRule {
         Self { repository, name, ref_prefixes, command, time_limit_seconds, runners, defining_paths, options, terms }
     }
 
-    fn lower(&self) -> CheckRule {
+    fn to_stored(&self) -> CheckRule {
         let Self {
             repository,
             name,
@@ -103,7 +103,7 @@ fn take_last<T: std::str::FromStr + ToString>(
     is_written: impl Fn(&T) -> bool,
 ) -> Option<T> {
     let text = paths.last()?.as_ref().strip_prefix(key)?;
-    let value = text.parse().ok().filter(|it: &T| it.to_string() == text && is_written(it))?;
+    let value = text.parse().ok().filter(|value: &T| value.to_string() == text && is_written(value))?;
     paths.pop();
     Some(value)
 }
@@ -112,11 +112,11 @@ fn take_last<T: std::str::FromStr + ToString>(
 mod tests {
     use proptest::prelude::*;
 
-    use super::super::testing::{lifted, lists_of};
+    use super::super::testing::{decoded, lists_of};
     use super::*;
 
     fn check(paths: &[&str]) -> records::CheckRule {
-        lifted(&CheckRule {
+        decoded(&CheckRule {
             repository: "demo".parse().unwrap(),
             name: "test".parse().unwrap(),
             ref_prefixes: vec![Text::lossy("refs/heads/main")],

@@ -3,7 +3,7 @@
 
 use minicbor::{Decode, Encode};
 
-use super::Stored;
+use super::HasStoredForm;
 use crate::bytes::Bytes;
 use crate::codec::Canonical;
 use crate::limits::{OWNER_RULES_BYTES_MAX, TEAM_LEVEL};
@@ -20,12 +20,12 @@ const TOUCHED_RULES_BYTES_MAX: usize = OWNER_RULES_BYTES_MAX / 16;
 /// `redlatch/v1/changed-lines-of-a-landing`, a zero byte, and an encoded `ChangedLines`.
 #[derive(Encode, Decode)]
 #[cbor(transparent)]
-pub(super) struct Listing(#[n(0)] Vec<Bytes>);
+pub(super) struct ContentsListing(#[n(0)] Vec<Bytes>);
 
-impl Stored for records::Listing {
-    type Form = Listing;
+impl HasStoredForm for records::ContentsListing {
+    type Form = ContentsListing;
 
-    fn lift(Listing(mut ancestors): Listing) -> Self {
+    fn from_stored(ContentsListing(mut ancestors): ContentsListing) -> Self {
         let lines = take_last(&mut ancestors, LINES).map(|encoded| {
             ChangedLines::from_canonical(&encoded.0).ok().filter(ChangedLines::is_within_limits).ok_or(encoded)
         });
@@ -33,13 +33,13 @@ impl Stored for records::Listing {
         Self { ancestors, touched_rules, lines }
     }
 
-    fn lower(&self) -> Listing {
-        let touched_rules = self.touched_rules.iter().map(|it| Bytes([TOUCHED_RULES, &it.0].concat()));
+    fn to_stored(&self) -> ContentsListing {
+        let touched_rules = self.touched_rules.iter().map(|rules| Bytes([TOUCHED_RULES, &rules.0].concat()));
         let lines = self.lines.iter().map(|lines| match lines {
             Ok(lines) => Bytes([LINES, &lines.to_canonical()].concat()),
             Err(encoded) => Bytes([LINES, &encoded.0].concat()),
         });
-        Listing(self.ancestors.iter().cloned().chain(touched_rules).chain(lines).collect())
+        ContentsListing(self.ancestors.iter().cloned().chain(touched_rules).chain(lines).collect())
     }
 }
 
@@ -49,13 +49,14 @@ fn take_last(elements: &mut Vec<Bytes>, tag: &[u8]) -> Option<Bytes> {
     Some(value)
 }
 
-impl records::Listing {
+impl records::ContentsListing {
     /// The stored elements that a journal of this feature level counts and measures as object ids. A tagged element that
     /// is malformed or too large, or that comes below level 11, is among them, and so is refused for its length.
     pub fn elements_checked_as_ids(&self, feature_level: u64) -> Vec<Bytes> {
-        let Listing(mut elements) = self.lower();
+        let ContentsListing(mut elements) = self.to_stored();
         if feature_level >= TEAM_LEVEL {
-            let has_touched_rules = self.touched_rules.as_ref().is_some_and(|it| it.0.len() <= TOUCHED_RULES_BYTES_MAX);
+            let has_touched_rules =
+                self.touched_rules.as_ref().is_some_and(|rules| rules.0.len() <= TOUCHED_RULES_BYTES_MAX);
             let has_lines = self.lines.iter().flatten().any(ChangedLines::is_within_limits);
             elements.truncate(elements.len() - usize::from(has_touched_rules) - usize::from(has_lines));
         }
@@ -67,7 +68,7 @@ impl records::Listing {
 mod tests {
     use proptest::prelude::*;
 
-    use super::super::testing::{lifted, lists_of};
+    use super::super::testing::{decoded, lists_of};
     use super::*;
 
     fn id() -> Bytes {
@@ -88,7 +89,7 @@ mod tests {
 
     #[test]
     fn lifts_rules_and_lines_out_of_the_ancestors_and_older_levels_take_them_for_ids() {
-        let listing: records::Listing = lifted(&Listing(vec![id(), touched_rules(2), no_lines()]));
+        let listing: records::ContentsListing = decoded(&ContentsListing(vec![id(), touched_rules(2), no_lines()]));
         assert_eq!(listing.ancestors, [id()]);
         assert_eq!(listing.touched_rules, Some(Bytes(vec![1, 1])));
         assert_eq!(listing.lines, Some(Ok(ChangedLines::default())));
@@ -104,14 +105,14 @@ mod tests {
             vec![touched_rules(2), lines(b"?")],
             vec![touched_rules(TOUCHED_RULES_BYTES_MAX + 1), no_lines()],
         ] {
-            let listing: records::Listing = lifted(&Listing(elements.clone()));
+            let listing: records::ContentsListing = decoded(&ContentsListing(elements.clone()));
             assert!(listing.elements_checked_as_ids(TEAM_LEVEL).iter().any(|it| *it != id()), "{elements:?}");
         }
     }
 
     #[test]
     fn malformed_lines_hide_neither_the_rules_nor_the_end_of_the_ancestors() {
-        let listing: records::Listing = lifted(&Listing(vec![id(), touched_rules(2), lines(b"?")]));
+        let listing: records::ContentsListing = decoded(&ContentsListing(vec![id(), touched_rules(2), lines(b"?")]));
         assert_eq!(listing.ancestors, [id()]);
         assert_eq!(listing.touched_rules, Some(Bytes(vec![1, 1])));
     }
@@ -119,7 +120,7 @@ mod tests {
     proptest! {
         #[test]
         fn any_elements_keep_their_bytes(elements in lists_of(vec![id(), touched_rules(2), no_lines(), lines(b"?")])) {
-            let listing: records::Listing = lifted(&Listing(elements.clone()));
+            let listing: records::ContentsListing = decoded(&ContentsListing(elements.clone()));
             prop_assert_eq!(listing.elements_checked_as_ids(TEAM_LEVEL - 1), elements);
         }
     }

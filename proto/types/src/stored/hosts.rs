@@ -1,6 +1,6 @@
 //! Records store endpoints in lists of [`Name`]s, and a name has at most 64 characters. So a longer endpoint is split
-//! into several *entries* of the form `TAG/NUMBER/PART`, which may appear in the list in any order. The *tag* is the
-//! start of the digest of the whole endpoint, and shows which entries belong together.
+//! into several entries of the form `TAG/NUMBER/PART`, in any order. They share `TAG`, the start of the whole
+//! endpoint's digest.
 
 use std::collections::BTreeSet;
 
@@ -28,11 +28,16 @@ pub(crate) fn entries_of(text: &str) -> Option<Vec<Name>> {
     parts.map(|it| Name::new(&entry(it)).ok()).collect()
 }
 
-/// Splits an entry `TAG/NUMBER/PART` of a long endpoint into its tag and its part. Returns `None` for any other entry.
-fn as_part(entry: &Name) -> Option<(&str, &str)> {
+struct EndpointPart<'a> {
+    tag: &'a str,
+    text: &'a str,
+}
+
+/// Parses an entry `TAG/NUMBER/PART` of a long endpoint. Returns `None` for any other entry.
+fn as_part(entry: &Name) -> Option<EndpointPart<'_>> {
     let (tag, rest) = entry.as_str().split_once('/')?;
-    let (_number, part) = rest.split_once('/')?;
-    Some((tag, part))
+    let (_number, text) = rest.split_once('/')?;
+    Some(EndpointPart { tag, text })
 }
 
 /// Whether a record's list has a part of a long endpoint.
@@ -44,15 +49,16 @@ pub(crate) fn has_long(entries: &[Name]) -> bool {
 /// endpoint, or if the entries with its tag in `list` are not exactly the entries of that endpoint.
 fn read_from(first: &Name, list: &BTreeSet<&Name>) -> Option<Endpoint> {
     let endpoint_entries = match as_part(first) {
-        Some((tag, _)) => {
-            list.iter().copied().filter(|it| as_part(it).is_some_and(|(other, _)| other == tag)).collect()
+        Some(EndpointPart { tag, .. }) => {
+            list.iter().copied().filter(|entry| as_part(entry).is_some_and(|part| part.tag == tag)).collect()
         }
         None => vec![first],
     };
-    let text = String::from_iter(endpoint_entries.iter().map(|it| as_part(it).map_or(it.as_str(), |(_, part)| part)));
-    text.parse()
-        .ok()
-        .filter(|it: &Endpoint| it.entries().first() == Some(first) && it.entries().iter().eq(endpoint_entries))
+    let text =
+        String::from_iter(endpoint_entries.iter().map(|entry| as_part(entry).map_or(entry.as_str(), |part| part.text)));
+    text.parse().ok().filter(|endpoint: &Endpoint| {
+        endpoint.entries().first() == Some(first) && endpoint.entries().iter().eq(endpoint_entries)
+    })
 }
 
 /// Reads the endpoints of a record's list, in the order of their first entries. An entry that belongs to no endpoint is
@@ -60,10 +66,10 @@ fn read_from(first: &Name, list: &BTreeSet<&Name>) -> Option<Endpoint> {
 pub(crate) fn read_all<'a>(entries: impl IntoIterator<Item = &'a Name>) -> Vec<Result<Endpoint, &'a Name>> {
     let entries = Vec::from_iter(entries);
     let list = BTreeSet::from_iter(entries.iter().copied());
-    let read = Vec::from_iter(entries.into_iter().map(|it| read_from(it, &list).ok_or(it)));
+    let read = Vec::from_iter(entries.into_iter().map(|entry| read_from(entry, &list).ok_or(entry)));
     // The later entries of a long endpoint are errors so far, because no endpoint begins with them. Drop those errors.
     let used = BTreeSet::from_iter(read.iter().flatten().flat_map(Endpoint::entries));
-    read.into_iter().filter(|it| !matches!(it, Err(entry) if used.contains(*entry))).collect()
+    read.into_iter().filter(|result| !matches!(result, Err(entry) if used.contains(*entry))).collect()
 }
 
 #[cfg(test)]

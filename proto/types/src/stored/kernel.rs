@@ -5,7 +5,7 @@ use std::fmt;
 use minicbor::{Decode, Encode};
 
 use crate::ids::Name;
-use crate::records::Allowance;
+use crate::records::RootAllowance;
 
 const PLAIN: &str = "redlatch-kernel-1";
 const ONE_SERVER: &str = "one-server";
@@ -19,15 +19,15 @@ const GROWN_AT: &str = "grown-at-";
 pub struct KernelName(#[n(0)] Name);
 
 impl KernelName {
-    pub(crate) fn of_one_server(allowances: &[Allowance]) -> KernelName {
+    pub(crate) fn of_one_server(allowances: &[RootAllowance]) -> KernelName {
         KernelName::with(Some(ONE_SERVER.to_owned()), allowances)
     }
 
-    pub(crate) fn of_separate_servers(grown_at: Option<u64>, allowances: &[Allowance]) -> KernelName {
+    pub(crate) fn of_separate_servers(grown_at: Option<u64>, allowances: &[RootAllowance]) -> KernelName {
         KernelName::with(grown_at.map(|it| format!("{GROWN_AT}{it}")), allowances)
     }
 
-    fn with(class: Option<String>, allowances: &[Allowance]) -> KernelName {
+    fn with(class: Option<String>, allowances: &[RootAllowance]) -> KernelName {
         let allowances = allowances.iter().map(ToString::to_string);
         let parts = Vec::from_iter([PLAIN.to_owned()].into_iter().chain(class).chain(allowances));
         KernelName(Name::new(&parts.join(".")).expect("the longest parts fit into a name"))
@@ -38,10 +38,10 @@ impl KernelName {
     }
 
     pub(crate) fn grown_at(&self) -> Option<u64> {
-        self.parts().find_map(|it| it.strip_prefix(GROWN_AT)?.parse().ok())
+        self.parts().find_map(|part| part.strip_prefix(GROWN_AT)?.parse().ok())
     }
 
-    pub(crate) fn allows(&self, allowance: Allowance) -> bool {
+    pub(crate) fn allows(&self, allowance: RootAllowance) -> bool {
         self.parts().any(|it| it == allowance.word())
     }
 

@@ -1,16 +1,17 @@
 //! The stored form of the records that feature level 11 has extended without new keys.
 //!
-//! That level keeps some data as *marks*: entries of an existing list, or parts of a text, that no ordinary entry looks
-//! like. Digests and signatures cover those bytes, so they stay for ever. This module is the only code that knows them.
+//! That level embeds some data in an existing list or text, in a form that no ordinary entry has. Digests and
+//! signatures cover those bytes, so they stay for ever. This module is the only code that knows them.
 //!
 //! ```text
-//!   bytes ──decode──▶ stored form ──lift──▶ record with named members ──lower──▶ stored form ──encode──▶ the same bytes
+//!   bytes ──decode──▶ stored form ──from_stored──▶ record ──to_stored──▶ stored form ──encode──▶ the same bytes
 //! ```
 //!
-//! `lift` never fails, and lifts a mark only if `lower` writes exactly that mark again. Any other entry stays in the
-//! plain list, where the journal refuses it. So a refused command in an old log still decodes, and is refused as before.
+//! `from_stored` never fails, and extracts an entry only if `to_stored` writes exactly that entry again. Any other
+//! entry stays in the plain list, where the journal refuses it. So a refused command in an old log still decodes, and
+//! is refused as before.
 //!
-//! New data gets an optional member with a new key, and never a mark.
+//! New data gets an optional member with a new key, and is never embedded.
 
 mod asker;
 mod call;
@@ -23,16 +24,16 @@ mod owners;
 mod party;
 
 pub use kernel::KernelName;
-pub use notes::{MarkedNotes, marks_only_too_large};
+pub use notes::{LegacyNotes, says_only_too_large};
 pub use party::ReplacementStatement;
 
 /// A record whose encoding is that of another type.
-trait Stored {
+trait HasStoredForm {
     type Form;
 
-    fn lift(form: Self::Form) -> Self;
+    fn from_stored(form: Self::Form) -> Self;
 
-    fn lower(&self) -> Self::Form;
+    fn to_stored(&self) -> Self::Form;
 }
 
 /// Encodes and decodes each record through its stored form.
@@ -44,13 +45,13 @@ macro_rules! through_stored_form {
                 encoder: &mut minicbor::Encoder<W>,
                 context: &mut C,
             ) -> Result<(), minicbor::encode::Error<W::Error>> {
-                self.lower().encode(encoder, context)
+                self.to_stored().encode(encoder, context)
             }
         }
 
         impl<'b, C> minicbor::Decode<'b, C> for $record {
             fn decode(decoder: &mut minicbor::Decoder<'b>, context: &mut C) -> Result<Self, minicbor::decode::Error> {
-                decoder.decode_with(context).map(Self::lift)
+                decoder.decode_with(context).map(Self::from_stored)
             }
         }
     )*};
@@ -60,7 +61,7 @@ through_stored_form!(
     crate::records::ForgeRequester,
     crate::records::GuardedCall,
     crate::records::CheckRule,
-    crate::records::Listing,
+    crate::records::ContentsListing,
     crate::records::PinnedParty,
     crate::records::PolicyEntry
 );
@@ -69,7 +70,7 @@ through_stored_form!(
 mod testing {
     use proptest::prelude::*;
 
-    use super::Stored;
+    use super::HasStoredForm;
     use crate::Canonical;
 
     /// Lists of up to five of these entries, in any order and with repeats.
@@ -78,7 +79,7 @@ mod testing {
     }
 
     /// Decodes the bytes of a stored form as its record. That fails unless the record encodes to the same bytes.
-    pub(super) fn lifted<R: Stored<Form: Canonical> + Canonical>(form: &R::Form) -> R {
+    pub(super) fn decoded<R: HasStoredForm<Form: Canonical> + Canonical>(form: &R::Form) -> R {
         R::from_canonical(&form.to_canonical()).expect("every stored form must keep its bytes")
     }
 }

@@ -12,7 +12,7 @@ const REDEFINED_END: &str = ", so persons decide after a pass";
 const TOO_LARGE_START: &str = "size: ";
 
 /// Whether the sentences of a finding from below feature level 12 object only to the size of a change.
-pub fn marks_only_too_large(sentences: &[String]) -> bool {
+pub fn says_only_too_large(sentences: &[String]) -> bool {
     sentences.last().is_some_and(|it| it.starts_with(TOO_LARGE_START))
 }
 
@@ -22,23 +22,23 @@ pub fn marks_only_too_large(sentences: &[String]) -> bool {
 /// a warning. The sentence about owners begins with the group, such as `2 of anna, ben`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(transparent)]
-pub struct MarkedNotes(#[n(0)] Vec<(Name, OldTests)>);
+pub struct LegacyNotes(#[n(0)] Vec<(Name, OldTests)>);
 
-impl MarkedNotes {
-    pub(crate) fn lower(notes: &[IntentNote], evidence: &[Digest]) -> MarkedNotes {
+impl LegacyNotes {
+    pub(crate) fn from_notes(notes: &[IntentNote], evidence: &[Digest]) -> LegacyNotes {
         let entry = |note: &IntentNote| match note {
-            IntentNote::Remark(name, note) => (name.clone(), entry_of(note, evidence)),
+            IntentNote::Remark { name, note } => (name.clone(), entry_of(note, evidence)),
             IntentNote::Owners(rule) => (rule.realm.clone(), entry_of(&rule.note(), evidence)),
-            IntentNote::OldTests(check, statement) => (check.clone(), statement.clone()),
+            IntentNote::OldTests { check, statement } => (check.clone(), statement.clone()),
         };
-        MarkedNotes(notes.iter().map(entry).collect())
+        LegacyNotes(notes.iter().map(entry).collect())
     }
 
     /// The notes. The owners are remarks here, because their sentence can lack the end of the rule.
-    pub(crate) fn lift(&self, evidence: &[Digest]) -> Vec<IntentNote> {
+    pub(crate) fn to_notes(&self, evidence: &[Digest]) -> Vec<IntentNote> {
         let note = |(name, entry): &(Name, OldTests)| match note_in(entry, evidence) {
-            Some(note) => IntentNote::Remark(name.clone(), note),
-            None => IntentNote::OldTests(name.clone(), entry.clone()),
+            Some(note) => IntentNote::Remark { name: name.clone(), note },
+            None => IntentNote::OldTests { check: name.clone(), statement: entry.clone() },
         };
         self.0.iter().map(note).collect()
     }
@@ -48,7 +48,7 @@ impl MarkedNotes {
     pub(crate) fn owners(&self, evidence: &[Digest]) -> Vec<Owners> {
         let notes = self.0.iter().filter_map(|(_, it)| note_in(it, evidence)).filter(|it| it.kind == NoteKind::Owners);
         let groups = notes.map(|it| owners_in(it.text.as_str()));
-        groups.map(|it| it.unwrap_or(Owners { approvals: 1, persons: Vec::new() })).collect()
+        groups.map(|group| group.unwrap_or(Owners { approvals: 1, persons: Vec::new() })).collect()
     }
 
     pub(crate) fn is_empty(&self) -> bool {
@@ -73,7 +73,7 @@ fn entry_of(note: &LandingNote, evidence: &[Digest]) -> OldTests {
 }
 
 fn note_in(entry: &OldTests, evidence: &[Digest]) -> Option<LandingNote> {
-    let kind = NoteKind::ALL.iter().copied().find(|it| tag(*it, evidence) == entry.paths_digest)?;
+    let kind = NoteKind::ALL.iter().copied().find(|kind| tag(*kind, evidence) == entry.paths_digest)?;
     match &entry.change {
         Some(text) => Some(LandingNote { kind, text: text.clone(), log: entry.log_digest }),
         None => entry.log_digest.map(LandingNote::failed_try),
@@ -85,7 +85,7 @@ fn note_in(entry: &OldTests, evidence: &[Digest]) -> Option<LandingNote> {
 fn owners_in(sentence: &str) -> Option<Owners> {
     let (approvals, rest) = sentence.split_once(" of ")?;
     let count = rest.split(' ').take_while(|it| it.ends_with(',')).count() + 1;
-    let persons = rest.split(' ').take(count).map(|it| it.trim_end_matches(',').parse().ok());
+    let persons = rest.split(' ').take(count).map(|name| name.trim_end_matches(',').parse().ok());
     Some(Owners { approvals: approvals.parse().ok()?, persons: persons.collect::<Option<_>>()? })
 }
 
@@ -96,7 +96,7 @@ impl CheckNotes {
         redefinition.chain(weakenings).map(|it| Text::lossy(&it)).collect()
     }
 
-    pub(crate) fn among(findings: &[Text]) -> CheckNotes {
+    pub(crate) fn from_findings(findings: &[Text]) -> CheckNotes {
         let findings = findings.iter().map(Text::as_str);
         let redefinition = findings.clone().rev().find_map(|it| it.strip_suffix(REDEFINED_END));
         CheckNotes {
@@ -106,7 +106,7 @@ impl CheckNotes {
         }
     }
 
-    pub(crate) fn is_in(finding: &str) -> bool {
+    pub(crate) fn is_note(finding: &str) -> bool {
         finding.starts_with(WEAKENED_START) || finding.ends_with(REDEFINED_END)
     }
 }
@@ -114,27 +114,27 @@ impl CheckNotes {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::records::{Owned, OwnerRule};
+    use crate::records::{OwnedTarget, OwnerRule};
 
     #[test]
     fn an_entry_keeps_its_note_for_the_same_evidence_only() {
         let warnings = NoteKind::ALL.iter().filter(|it| it.is_warning());
         let warnings = warnings.map(|it| LandingNote::new(*it, "a sentence", None));
         for note in warnings.chain([LandingNote::failed_try(Digest::of(b"log"))]) {
-            let notes = [IntentNote::Remark("unit".parse().unwrap(), note)];
-            let marked = MarkedNotes::lower(&notes, &[]);
-            assert_eq!(marked.lift(&[]), notes);
-            assert!(matches!(marked.lift(&[Digest::ZERO])[..], [IntentNote::OldTests(..)]));
+            let notes = [IntentNote::Remark { name: "unit".parse().unwrap(), note }];
+            let legacy = LegacyNotes::from_notes(&notes, &[]);
+            assert_eq!(legacy.to_notes(&[]), notes);
+            assert!(matches!(legacy.to_notes(&[Digest::ZERO])[..], [IntentNote::OldTests { .. }]));
         }
     }
 
     #[test]
     fn a_note_keeps_its_owners_whatever_the_names_are() {
         let long = Text::lossy(&"eve, ".repeat(200));
-        for owned in [Owned::Realm, Owned::Resources(long.clone()), Owned::Paths(long)] {
+        for owned in [OwnedTarget::Realm, OwnedTarget::Resources(long.clone()), OwnedTarget::Paths(long)] {
             let owners = Owners::new(2, ["of", "for", "anna"].map(|it| it.parse().unwrap()));
             let rule = OwnerRule { realm: "repo".parse().unwrap(), owned, owners: owners.clone() };
-            assert_eq!(MarkedNotes::lower(&[IntentNote::Owners(rule)], &[]).owners(&[]), [owners]);
+            assert_eq!(LegacyNotes::from_notes(&[IntentNote::Owners(rule)], &[]).owners(&[]), [owners]);
         }
     }
 
@@ -143,7 +143,7 @@ mod tests {
         let findings =
             ["3 tests passed", "Makefile has changed, so persons decide after a pass", "weakened: a.py is removed"];
         let findings = findings.map(Text::lossy);
-        let notes = CheckNotes::among(&findings);
+        let notes = CheckNotes::from_findings(&findings);
         assert_eq!(notes.redefinition, Some(TestFinding::lossy("Makefile has changed")));
         assert_eq!(notes.as_findings(), findings[1..]);
     }

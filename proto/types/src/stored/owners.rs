@@ -2,9 +2,9 @@
 
 use minicbor::{Decode, Encode};
 
-use super::Stored;
+use super::HasStoredForm;
 use crate::ids::{Name, SubjectId};
-use crate::records::{self, Owned, OwnerRule, Owners, PolicyClause, ResourceScope, Text};
+use crate::records::{self, OwnedTarget, OwnerRule, Owners, PolicyClause, ResourceScope, Text};
 
 /// A policy clause, or an owner rule in the form of a clause. The name of an owner rule is `owners/KIND/APPROVALS`, with
 /// the kind `realm`, `resources` or `paths`. Its one resource scope has the realm and the prefix or pattern,
@@ -13,17 +13,17 @@ use crate::records::{self, Owned, OwnerRule, Owners, PolicyClause, ResourceScope
 #[cbor(transparent)]
 pub(super) struct PolicyEntry(#[n(0)] PolicyClause);
 
-impl Stored for records::PolicyEntry {
+impl HasStoredForm for records::PolicyEntry {
     type Form = PolicyEntry;
 
-    fn lift(PolicyEntry(clause): PolicyEntry) -> Self {
+    fn from_stored(PolicyEntry(clause): PolicyEntry) -> Self {
         match rule_in(&clause).filter(|it| clause_of(it) == clause) {
             Some(rule) => Self::Owners(rule),
             None => Self::Clause(clause),
         }
     }
 
-    fn lower(&self) -> PolicyEntry {
+    fn to_stored(&self) -> PolicyEntry {
         PolicyEntry(match self {
             Self::Clause(clause) => clause.clone(),
             Self::Owners(rule) => clause_of(rule),
@@ -35,9 +35,9 @@ fn rule_in(clause: &PolicyClause) -> Option<OwnerRule> {
     let (kind, approvals) = clause.clause_id.as_str().strip_prefix("owners/")?.split_once('/')?;
     let ResourceScope { repository, ref_prefix } = clause.resource_environment_scope.first()?.clone();
     let owned = match kind {
-        "realm" => Owned::Realm,
-        "resources" => Owned::Resources(ref_prefix),
-        "paths" => Owned::Paths(ref_prefix),
+        "realm" => OwnedTarget::Realm,
+        "resources" => OwnedTarget::Resources(ref_prefix),
+        "paths" => OwnedTarget::Paths(ref_prefix),
         _ => return None,
     };
     let persons = clause.required_gates.iter().cloned().map(SubjectId).collect();
@@ -46,9 +46,9 @@ fn rule_in(clause: &PolicyClause) -> Option<OwnerRule> {
 
 fn clause_of(rule: &OwnerRule) -> PolicyClause {
     let (kind, text) = match &rule.owned {
-        Owned::Realm => ("realm", Text::default()),
-        Owned::Resources(prefix) => ("resources", prefix.clone()),
-        Owned::Paths(pattern) => ("paths", pattern.clone()),
+        OwnedTarget::Realm => ("realm", Text::default()),
+        OwnedTarget::Resources(prefix) => ("resources", prefix.clone()),
+        OwnedTarget::Paths(pattern) => ("paths", pattern.clone()),
     };
     PolicyClause {
         clause_id: Name::new(&format!("owners/{kind}/{}", rule.owners.approvals)).expect("a valid name"),
@@ -62,7 +62,7 @@ fn clause_of(rule: &OwnerRule) -> PolicyClause {
 
 #[cfg(test)]
 mod tests {
-    use super::super::testing::lifted;
+    use super::super::testing::decoded;
     use super::*;
     use crate::records::ActionClass;
 
@@ -81,13 +81,13 @@ mod tests {
     #[test]
     fn lifts_each_kind_of_owner_rule() {
         for (name, prefix, owned) in [
-            ("owners/realm/2", "", Owned::Realm),
-            ("owners/resources/2", "calls/", Owned::Resources(Text::lossy("calls/"))),
-            ("owners/paths/2", "/pay/", Owned::Paths(Text::lossy("/pay/"))),
+            ("owners/realm/2", "", OwnedTarget::Realm),
+            ("owners/resources/2", "calls/", OwnedTarget::Resources(Text::lossy("calls/"))),
+            ("owners/paths/2", "/pay/", OwnedTarget::Paths(Text::lossy("/pay/"))),
         ] {
             let owners = Owners::new(2, ["anna", "ben"].map(|it| it.parse().unwrap()));
             let rule = OwnerRule { realm: "repo".parse().unwrap(), owned, owners };
-            let entry: records::PolicyEntry = lifted(&PolicyEntry(clause(name, prefix)));
+            let entry: records::PolicyEntry = decoded(&PolicyEntry(clause(name, prefix)));
             assert_eq!(entry, records::PolicyEntry::Owners(rule));
         }
     }
@@ -97,7 +97,7 @@ mod tests {
         let decides = PolicyClause { action_classes: vec![ActionClass::Land], ..clause("owners/realm/1", "") };
         for clause in [decides, clause("owners/realm/01", ""), clause("owners/realm/1", "a"), clause("owners/x/1", "")]
         {
-            let entry: records::PolicyEntry = lifted(&PolicyEntry(clause.clone()));
+            let entry: records::PolicyEntry = decoded(&PolicyEntry(clause.clone()));
             assert_eq!(entry, records::PolicyEntry::Clause(clause));
         }
     }

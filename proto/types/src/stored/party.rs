@@ -2,7 +2,7 @@
 
 use minicbor::{Decode, Encode};
 
-use super::Stored;
+use super::HasStoredForm;
 use crate::bytes::{Digest, PublicKey};
 use crate::codec::Canonical;
 use crate::ids::Name;
@@ -72,17 +72,17 @@ impl ReplacementStatement {
     }
 }
 
-impl Stored for records::PinnedParty {
+impl HasStoredForm for records::PinnedParty {
     type Form = PinnedParty;
 
-    fn lift(form: PinnedParty) -> Self {
+    fn from_stored(form: PinnedParty) -> Self {
         let PinnedParty { name, key, builds_digest, policy_digest, added_builds, mut added_policies } = form;
         let start = added_policies.iter().position(|it| *it == START).unwrap_or(added_policies.len());
         let replacement = ReplacementStatement(added_policies.split_off(start));
         Self { name, key, builds_digest, policy_digest, added_builds, added_policies, replacement }
     }
 
-    fn lower(&self) -> PinnedParty {
+    fn to_stored(&self) -> PinnedParty {
         let Self { name, key, builds_digest, policy_digest, added_builds, mut added_policies, replacement } =
             self.clone();
         added_policies.extend(replacement.0);
@@ -94,22 +94,22 @@ impl Stored for records::PinnedParty {
 mod tests {
     use proptest::prelude::*;
 
-    use super::super::testing::{lifted, lists_of};
+    use super::super::testing::{decoded, lists_of};
     use super::*;
     use crate::RosterEpoch;
-    use crate::records::JournalHead;
+    use crate::records::JournalTreeHead;
 
     fn party(added_policies: Vec<Digest>) -> records::PinnedParty {
         let plain =
             records::PinnedParty::new("actuator".parse().unwrap(), PublicKey([1; 32]), Digest::ZERO, Digest::ZERO);
-        lifted(&PinnedParty { added_policies, ..plain.lower() })
+        decoded(&PinnedParty { added_policies, ..plain.to_stored() })
     }
 
     #[test]
     fn lifts_the_statement_out_of_the_policies_with_any_padding() {
         let replacement = Replacement {
             roster_epoch: RosterEpoch(2),
-            kept: JournalHead { size: 9, root: Digest([END; 32]) },
+            kept: JournalTreeHead { size: 9, root: Digest([END; 32]) },
             parties: Vec::new(),
             sentinel: None,
             actuator: None,

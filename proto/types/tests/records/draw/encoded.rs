@@ -139,7 +139,7 @@ structs! {
     PermitBeat { nonce, held, sentinel, seen_outbox_epoch }
     ForkReport { first, second }
     TestPulse { state_time }
-    PulseHeard { pulse_digest }
+    PulseConfirmation { pulse_digest }
     CommonBindingSet {
         intent_digest, intent_core_ref, intent_canonicalization_version, issuer_subject_id,
         decision_subject_id, caller_subject_id, proposer_subject_id, executor_subject_id,
@@ -293,7 +293,7 @@ structs! {
         mission_head_block_candidate_promotion_digest, mode_grant_tier_risk_scope_budget_digest,
         metric_evidence_rollout_rollback_digest, evidence, rollback, mission_id,
         idempotency_key, nonce, expires_at, effect_deadline_ms, ingress, effects,
-        base, waived_checks, redefined_checks, marked_notes, typed_notes, feature_level, void_receipts,
+        base, waived_checks, redefined_checks, legacy_notes, typed_notes, feature_level, void_receipts,
         pull_request, blocks, measured,
         request, change,
         contents, declined
@@ -312,7 +312,7 @@ structs! {
         number, previous_kernel_digest, kernel, roster, old_outbox_root, reason,
         persons, added_builds, added_policies, recovery
     }
-    JournalHead { size, root }
+    JournalTreeHead { size, root }
     JournalRecovery {
         history, kept, last_seen, last_number, outbox_epoch, outbox_root, root_acts, earlier_acts,
         subjects, revoked_keys
@@ -342,7 +342,7 @@ structs! {
     }
     SafetyActionIntent {
         safety_intent_canonicalization_version, attempt_sequence,
-        rebased_from_attempt_digest, source_intent_core_ref,
+        previous_attempt_digest, source_intent_core_ref,
         sentinel_red_verdict_digest, red_latch_receipt_digest, latch_epoch,
         actuator_identity_key_binary_policy_digest, expected_constitution_epoch,
         expected_autonomy_epoch, affected_grants_scope_digest, allowed_negative_actions_digest,
@@ -400,14 +400,14 @@ structs! {
     MissionReadiness { tools, access, cost, fallbacks, consents, expires_at }
     StepClaim { value, note, used }
     MissionBranch { kind, is_blocking, cause, contract, amount }
-    MissionCommand { mission, head, act }
+    MissionCommand { mission, event_number, act }
     Readback {
-        mission, head, scope_digest, contract_digest, resolved_place, resolved_target, result,
+        mission, event_number, scope_digest, contract_digest, resolved_place, resolved_target, result,
         content_digest, read_at_clock
     }
-    ContractEvidence { mission, head, contract, evidence }
-    MissionAnswer { mission, head, question, decision, reason, assertion }
-    FrozenContract { digest, phase, method, landing, terms }
+    ContractEvidence { mission, event_number, contract, evidence }
+    MissionAnswer { mission, event_number, question, decision, reason, assertion }
+    ContractSummary { digest, phase, method, landing, terms }
     MissionScope {
         scope_digest, steps, first_agent, contacts, budget, places, supersedes
     }
@@ -416,8 +416,8 @@ structs! {
         disposition, scope_digest, proofs, ended_branches, open_branches, ended_intents, spent,
         used, carry_forward, end_number, ended_at, usage, waived
     }
-    Cleanup { steps, workers }
-    MissionEventRecord { mission, head, change, basis }
+    PendingCleanup { steps, workers }
+    MissionEventRecord { mission, event_number, change, basis }
     StepTerms {
         work, panel, deadline_seconds, release, access, seats, required_workers,
         setup
@@ -470,13 +470,13 @@ structs! {
     HumanAuthorization { intent_digest, green, approvals, confirmations }
     PolicyAuthorization { intent_digest, green, receipts }
     Authorization { intent_digest, green, votes, sheet, decision }
-    Scope { organism_id, organism_epoch }
+    SignatureScope { organism_id, organism_epoch }
     Envelope { scope, key, body, signature }
 }
 
 enums! {
-    IntentNote { Remark(name, note), Owners(rule), OldTests(check, statement), }
-    Owned { Realm, Resources(prefix), Paths(pattern), }
+    IntentNote { Remark { name, note }, Owners(rule), OldTests { check, statement }, }
+    OwnedTarget { Realm, Resources(prefix), Paths(pattern), }
     ActionPayload {
         Land(_), ReleasePromote(_), ConstitutionAmend(_), ModeActivate(_), GrantChange(_),
         RosterChange(_), ResetFrozen(_), BlockRatify(_), BlockArchive(_), SubjectChange(_),
@@ -493,7 +493,7 @@ enums! {
     AbortReason { Withdrawn, Expired, RedLatched, Frozen, EpochFenced, StaleHead, GrantEnded, }
     NegativeVerb { Freeze, FenceEpoch, Revoke, AbortPrepare, Demote, Rollback, }
     GroundCause { Latch(_), ChainGap(_), ChainBreak(_), RootAct(_), }
-    GrievanceCause { RedKept(_), TimeKept(_), }
+    GrievanceCause { RedNotLatched(_), ClockStalled(_), }
     ChainPlace { Next, Early, Broken, Unreadable, }
     Event {
         Bootstrapped(_, _), Ticked(_, _, _), QuorumKeyActivated(_, _, _, _), Frozen(_, _, _, _),
@@ -511,45 +511,52 @@ enums! {
         Voided(_, _), RepositoryAdded(_), CheckRequested(_, _), CheckReported(_, _, _),
         GateReported(_, _), HeadAdopted(_), Evidence(_, _), Queue(_, _),
     }
-    ForgeCi { GiteaStatus(_, _), GithubStatus(_, _), GithubCheckRun(_, _), GithubWorkflow(_), }
-    BuildResult { Commit(_, _, _), Conflict(_), Empty, }
-    ChangeApproval { Review(_, _), Approved(_, _), }
+    ForgeCi {
+        GiteaStatus { name, account_id }, GithubStatus { name, account_id }, GithubCheckRun { name, app_id },
+        GithubWorkflow(_),
+    }
+    BuildResult { Commit { commit, contents, change_digest }, Conflict(_), Empty, }
+    ChangeApproval { Review { change_digest, previous }, Approved { change_digest, review }, }
     QueueAct {
-        Request(_), Build(_, _), Advance(_), Retry(_, _), End(_, _, _, _), Forge(_, _), List(_, _, _), Front(_),
-        TooLarge(_, _, _),
+        Request(_), Build { request_id, build }, Advance { request_id }, Retry { request_id, intent },
+        End { request_id, cause, refusal, remarks }, Forge { request_id, observation },
+        List { request_id, parent_commit, contents }, Front { request_id }, TooLarge { request_id, intent, limit },
     }
     QueueChange {
-        Requested(_), Built(_, _), Dropped(_), Ended(_), Repeated(_), OnForge(_), Listed(_), Stacked(_), ReviewKept(_),
-        MovedToFront, TooLarge(_, _),
+        Requested(_), Built { build, is_ahead }, Dropped(_), Ended(_), Repeated { expires_at }, OnForge(_), Listed(_),
+        Stacked(_), ReviewKept(_), MovedToFront, TooLarge { intent, limit },
     }
     Basis { Quorum(_), Human(_, _), Policy(_, _), }
     MissionAct {
-        New(_), Ready(_), Claim(_), Branch(_), Enter(_), Park(_), Spend(_, _), Assign(_),
-        Complete(_), Cancel, Record(_), GiveUp(_), Run(_, _), Note(_),
+        New(_), Ready(_), Claim(_), Branch(_), Enter { branch }, Park { branch }, Spend { amount, purpose }, Assign(_),
+        Complete { carry_forward }, Cancel, Record { count }, GiveUp(_), Run { id, act }, Note(_),
     }
     BlockPayload { Ratify(_), Archive(_, _), }
     EvidenceAct {
-        Request(_), Measure(_), MarkWrong(_, _, _), Seal(_, _), Reveal(_, _, _), Gate(_, _), Review(_, _, _),
-        OrderBuild(_), Build(_), FailBuild(_, _, _),
+        Request(_), Measure(_), MarkWrong { intent, agent, reason }, Seal { intent, seal },
+        Reveal { intent, review, salt }, Gate { mission, receipt }, Review { mission, manifest_digest, review },
+        OrderBuild(_), Build(_), FailBuild { order_digest, reason, log_digest },
     }
     RunAct {
-        Start(_), Deliver(_, _), Fail(_, _), Review(_, _, _), TakeOver(_), Clean, Seal(_),
-        Reveal(_, _), Choose(_), Reserve(_), Settle(_), OverBudget(_), NoVerdict(_), Ready, Unready(_),
+        Start { base }, Deliver { commit, debrief }, Fail { end, debrief }, Review { commit, packet_digest, answer },
+        TakeOver(_), Clean, Seal(_), Reveal { answer, salt }, Choose(_), Reserve(_), Settle(_), OverBudget { needed },
+        NoVerdict(_), Ready, Unready(_),
     }
     RunChange {
-        Dispatched(_), Started(_), Delivered(_), Checked(_), Approved(_), Ended(_, _), Cleaned,
-        PanelOpened(_), Sealed(_, _), SealsClosed, Revealed(_), AnswersClosed(_), Chosen(_),
-        Reserved(_, _), Settled(_, _), OverBudget(_, _), NoVerdict(_), Ready(_), Unready(_), ReadinessWaived(_),
+        Dispatched(_), Started(_), Delivered { commit }, Checked { receipts }, Approved(_), Ended { end, failed_check },
+        Cleaned, PanelOpened(_), Sealed { member, seal }, SealsClosed, Revealed(_), AnswersClosed { event_numbers },
+        Chosen(_), Reserved { service, usage }, Settled { service, usage }, OverBudget { service, needed },
+        NoVerdict(_), Ready(_), Unready(_), ReadinessWaived(_),
     }
     RunnerEvidence { Receipt(_), Readback(_), Failure(_), }
-    MissionDecision { Confirm, Approve, Unblock(_), Close(_), Decline, WaiveCleanup(_), WaiveReadiness, }
-    MissionBasis { Journal, Command(_), Reading(_), Answer(_), }
+    MissionDecision { Confirm, Approve, Unblock { branch }, Close(_), Decline, WaiveCleanup(_), WaiveReadiness, }
+    MissionBasis { Journal, Command(_), Evidence(_), Answer(_), }
     MissionChange {
-        Drafted(_), Readied(_, _), Confirmed(_, _), Opened, Claimed(_, _), Proven(_), Landed(_),
-        Advanced(_), BranchOpened(_, _), BranchJoined(_), BranchEntered(_, _), BranchParked(_),
-        BranchUnblocked(_), ProofVoided(_), Spent(_), Assigned(_), Closed(_), Declined(_),
-        Failed(_), Repeated(_, _), Run(_, _), Noted, Distrusted(_),
-        Closing(_, _),
+        Drafted(_), Readied { digest, expires_at }, Confirmed { person, is_last }, Opened, Claimed { value, used },
+        Proven { evidence }, Landed(_), Advanced { restarts }, BranchOpened { branch, tips }, BranchJoined { branch },
+        BranchEntered { branch, tips }, BranchParked { branch }, BranchUnblocked { branch }, ProofVoided(_),
+        Spent { amount }, Assigned(_), Closed(_), Declined(_), Failed { evidence }, Repeated { step, candidate },
+        Run { id, change }, Noted, Distrusted(_), Closing { disposition, ended_intents },
     }
     Accepted {
         Bootstrapped, Ticked(_, _), QuorumKeyActivated(_), Frozen(_), Authorized(_), Prepared(_),
@@ -576,8 +583,8 @@ enums! {
 words! {
     VoteVerdict ActorKind Mode AuthorityVariant Tier ActionClass RiskClass Effect Ingress
     RatificationLabel SentinelLine OutcomeKind GateVerdict OrganismKind SafetyState
-    AttestationClass Seat ScopeState EffectState TransactionVariant Verdict StepPhase ProofMethod
-    BranchKind MissionDisposition RunPhase RunEnd Stall ReviewVerdict DutyKind CaseRole ReleaseChannel
-    DeclineRelation LandingMethod RequestEnd SeatRole NoteKind TestProtection PartyRole OrganismClass Allowance
+    AttestationClass NodeSeat ScopeState EffectState TransactionVariant VerdictKind StepPhase ProofMethod
+    BranchKind MissionDisposition RunPhase RunEnd StallCause ReviewVerdict DutyKind CaseRole ReleaseChannel
+    DeclineRelation LandingMethod RequestEnd SeatRole NoteKind TestProtection PartyRole OrganismClass RootAllowance
     UntestedCause
 }

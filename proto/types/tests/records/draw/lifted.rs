@@ -21,10 +21,10 @@ impl Draw for RepeatRule {
     }
 }
 
-impl Draw for Listing {
-    fn draw(g: &mut Gen) -> Listing {
+impl Draw for ContentsListing {
+    fn draw(g: &mut Gen) -> ContentsListing {
         let lines: Option<ChangedLines> = g.draw();
-        Listing { ancestors: g.draw(), touched_rules: g.draw(), lines: lines.map(Ok) }
+        ContentsListing { ancestors: g.draw(), touched_rules: g.draw(), lines: lines.map(Ok) }
     }
 }
 
@@ -46,9 +46,9 @@ impl Draw for KernelName {
     }
 }
 
-impl Draw for MarkedNotes {
-    fn draw(g: &mut Gen) -> MarkedNotes {
-        MarkedNotes::from_canonical(&g.draw::<Vec<(Name, OldTests)>>().to_canonical()).unwrap()
+impl Draw for LegacyNotes {
+    fn draw(g: &mut Gen) -> LegacyNotes {
+        LegacyNotes::from_canonical(&g.draw::<Vec<(Name, OldTests)>>().to_canonical()).unwrap()
     }
 }
 
