@@ -37,7 +37,7 @@ use redlatch_types::event::{RedArrival, Event};
 use redlatch_types::policy::Policy;
 use redlatch_types::proven::{EventWithProof, NotProven, ProvenEvent};
 use redlatch_types::receipt::{Receipt, ReceiptError};
-use redlatch_types::records::{RaiseOrder, RedScope, RedVerdict, SentinelVerdict, Verdict};
+use redlatch_types::records::{RaiseOrder, RedScope, RedVerdict, SentinelVerdict, VerdictKind};
 use redlatch_types::sign::CannotSign;
 use redlatch_types::{
     Canonical, Digest, Envelope, LatchNumber, Name, NodeId, OrganismId, OutboxEpoch, PublicKey, Refusal, Signed,
@@ -300,7 +300,7 @@ impl<S: Store> SentinelContext<S> {
         let findings = state.judge.handle_intent(&facts, outbox_status, ids, &mut out);
         let answer = driver::run_judge(self, state, out).await;
         // The findings alone do not show a GREEN, because the judge also answers from its memory.
-        if monitoring::is_reset(freeze.event.event()) && verdict(&answer) == Some(Verdict::Green) {
+        if monitoring::is_reset(freeze.event.event()) && verdict(&answer) == Some(VerdictKind::Green) {
             state.reset_green_at = now;
         }
         if let Event::Frozen { digest: intent, .. } = freeze.event.event() {
@@ -702,7 +702,7 @@ fn verify_freeze(text: &str, policy: &Policy) -> Result<ProvenFreeze, NotProven>
 }
 
 /// The verdict in an answer. This sentinel has just signed it, so the signature needs no check.
-fn verdict(answer: &Result<Result<Envelope, NoVerdictReason>, MustExit>) -> Option<Verdict> {
+fn verdict(answer: &Result<Result<Envelope, NoVerdictReason>, MustExit>) -> Option<VerdictKind> {
     let Ok(Ok(envelope)) = answer else { return None };
     Some(SentinelVerdict::from_canonical(&envelope.body.0).ok()?.verdict)
 }

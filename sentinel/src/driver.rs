@@ -73,7 +73,7 @@ pub(crate) async fn run_judge<S: Store>(
                 raise(context, state, demand, RedOrigin::Rule).await?;
             }
             JudgeEffect::Sign(verdict) => {
-                answer = Envelope::try_seal(state.trust.scope(), &context.key, &*verdict)
+                answer = Envelope::try_sign(state.trust.scope(), &context.key, &*verdict)
                     .map_err(NoVerdictReason::CannotSign);
                 context.metrics.count_verdict(if answer.is_ok() { verdict.verdict.word() } else { SILENT });
             }

@@ -9,7 +9,7 @@ use redlatch_base::world::Monotonic;
 use redlatch_proto::v1::PartyReport;
 use redlatch_service::diagnostics::{Counter, CounterName, Gauge, GaugeName, Registry};
 use redlatch_types::OutboxEpoch;
-use redlatch_types::records::Verdict;
+use redlatch_types::records::VerdictKind;
 
 use crate::delivery::DeliveryError;
 
@@ -138,7 +138,7 @@ impl SentinelMetrics {
             times: Mutex::new(StartTimes { open: BTreeMap::new(), beat: Monotonic::now() }),
         };
         // Create all counters now, so that they are visible from the start.
-        for verdict in Verdict::ALL {
+        for verdict in VerdictKind::ALL {
             metrics.verdicts(verdict.word());
         }
         metrics.verdicts(SILENT);

@@ -305,7 +305,7 @@ pub(crate) fn save_owner<S: Store>(
 mod tests {
     use redlatch_service::store::SimDisk;
     use redlatch_types::records::{RedScope, Text};
-    use redlatch_types::{OrganismId, Scope, SigningKey};
+    use redlatch_types::{OrganismId, SignatureScope, SigningKey};
     use redlatch_watch::Outbox;
     use redlatch_watch::outbox::{OtherParties, OutboxEffect, OutboxWriter, RedRequest};
     use redlatch_watch::verdict::JudgementStage;
@@ -328,7 +328,7 @@ mod tests {
 
     fn owner() -> OutboxWriter {
         OutboxWriter {
-            scope: Scope { organism_id: OrganismId(Digest::ZERO), organism_epoch: 1 },
+            scope: SignatureScope { organism_id: OrganismId(Digest::ZERO), organism_epoch: 1 },
             key: SigningKey::from_seed([2; 32]),
             nodes: Vec::new(),
             others: OtherParties::default(),

@@ -85,11 +85,7 @@ pub(crate) fn listed_contents(payload: &ActionPayload) -> Option<Box<LandingCont
 pub(crate) fn built(request: &RequestedLanding, commit: Bytes, change: Digest) -> BuildResult {
     let rebased_from = Some(request.head.clone()).filter(|it| *it != commit);
     let ancestors = Some(Vec::from_iter(rebased_from.clone()));
-    BuildResult::Commit(
-        commit.clone(),
-        LandingContents { rebased_from, ..LandingContents::new(commit, ancestors) },
-        change,
-    )
+    BuildResult::Commit { commit: commit.clone(), contents: LandingContents { rebased_from, ..LandingContents::new(commit, ancestors) }, change_digest: change }
 }
 
 /// Applies a request on top of the commit `onto`. An exact request applies only on its own base, and keeps its commit.
@@ -127,10 +123,10 @@ impl Evaluator for Builder {
             let intent = case.intent();
             let request = intent.request.as_ref().ok_or("the intent has no request")?;
             let approval = intent.change.as_deref();
-            let signed_change = approval.map(|(ChangeApproval::Review(it, _) | ChangeApproval::Approved(it, _))| *it);
+            let signed_change = approval.map(|(ChangeApproval::Review { change_digest: it, .. } | ChangeApproval::Approved { change_digest: it, .. })| *it);
             for land in intent.payload.land().into_iter().chain(intent.approved_review().map(|it| &it.land)) {
                 match build(request, &land.old) {
-                    BuildResult::Commit(id, _, change)
+                    BuildResult::Commit { commit: id, change_digest: change, .. }
                         if id == land.new && signed_change.is_none_or(|it| it == change) => {}
                     _ => return Ok(Report::against("the commit is not the requested change")),
                 }

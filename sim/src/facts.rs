@@ -51,7 +51,7 @@ fn about(event: &Event) -> String {
             let grounds: Vec<String> = grounds.iter().map(ToString::to_string).collect();
             format!(" of grounds {}", grounds.join(" "))
         }
-        Event::Mission { record: it } => format!(" {} {} {}", it.mission.id(), it.head, it.change.word()),
+        Event::Mission { record: it } => format!(" {} {} {}", it.mission.id(), it.event_number, it.change.word()),
         Event::Queue { record: it, .. } => {
             let change = it.end().map_or((&it.change).into(), |end| end.cause.word());
             format!(" {} {change}", &it.request_id.to_string()[..12])

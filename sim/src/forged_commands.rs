@@ -43,7 +43,7 @@ pub fn signed_by(organism: &Organism, agent: u64, command: RawCommand) -> RawCom
             let opened = envelope.open::<CommandHeader>();
             let opened = opened.expect("it was signed a moment ago");
             let key = organism.party_key(&agent_name(agent));
-            let envelope = Envelope::seal(envelope.scope, &key, opened.record());
+            let envelope = Envelope::sign(envelope.scope, &key, opened.record());
             RawCommand::FreezeIntent { envelope, payload }
         }
         other => other,
@@ -60,7 +60,7 @@ pub fn authorization(
     let intent = honest.intent_digest;
     let Authorization { green, mut votes, mut sheet, decision, .. } = honest.clone();
     let sign_verdict =
-        |by: &str, verdict: &SentinelVerdict| Envelope::seal(green.scope, &organism.party_key(by), verdict);
+        |by: &str, verdict: &SentinelVerdict| Envelope::sign(green.scope, &organism.party_key(by), verdict);
     let mut verdict = green.open::<SentinelVerdict>().ok()?.record().clone();
     match forgery {
         Forgery::GreenOfAnAgent => {

@@ -14,7 +14,7 @@ use redlatch_types::event::{AuthorizationRecord, DecisionBasis, RedArrival, Even
 use redlatch_types::records::{
     ActionProposal, AuthorityVariant, CallPayload, CheckRule, ClientIdentity, ClockReading, CommandHeader,
     EffectOutcome, GateReceipt, Ingress, Intent, MissionEventRecord, OutcomeKind, QuorumDecision, RatificationLabel,
-    RedScope, Roster, SentinelVerdict, Verdict, VerifierVote, VoteVerdict,
+    RedScope, Roster, SentinelVerdict, VerdictKind, VerifierVote, VoteVerdict,
 };
 use redlatch_types::{
     AutonomyEpoch, Canonical, Digest, Envelope, FailureDomain, IntentDigest, LatchNumber, MarkerNumber, NodeId,
@@ -445,7 +445,7 @@ fn decision(authorized: &AuthorizationRecord, asked: Option<AuthorityVariant>) -
 fn green(envelope: &Envelope) -> Option<(PublicKey, IntentDigest, u64)> {
     let signed = envelope.open::<SentinelVerdict>().ok()?;
     let record = signed.record();
-    (record.verdict == Verdict::Green).then_some((*signed.key(), record.intent_digest, record.issued_at))
+    (record.verdict == VerdictKind::Green).then_some((*signed.key(), record.intent_digest, record.issued_at))
 }
 
 fn vote(envelope: &Envelope) -> Option<VoteCast> {
@@ -464,7 +464,7 @@ pub(crate) mod testing {
 
     use redlatch_types::MissionNumber;
     use redlatch_types::records::{
-        FrozenContract, MissionBasis, MissionChange, MissionDisposition, MissionEnd, MissionScope,
+        ContractSummary, MissionBasis, MissionChange, MissionDisposition, MissionEnd, MissionScope,
     };
 
     use super::*;
@@ -490,7 +490,7 @@ pub(crate) mod testing {
     }
 
     /// The proposal of a mission with these steps.
-    pub(crate) fn drafted(steps: &[FrozenContract]) -> MissionChange {
+    pub(crate) fn drafted(steps: &[ContractSummary]) -> MissionChange {
         MissionChange::Drafted(Box::new(MissionScope {
             scope_digest: Digest::ZERO,
             steps: steps.to_vec(),
@@ -530,7 +530,7 @@ pub(crate) mod testing {
             *head += 1;
             let event = MissionEventRecord {
                 mission: MissionNumber(mission),
-                head: *head,
+                event_number: *head,
                 change,
                 basis: MissionBasis::Journal,
             };

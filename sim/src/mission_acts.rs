@@ -63,8 +63,8 @@ impl Organism {
         {
             let command = MissionCommand {
                 mission: MissionNumber(0),
-                head: missions.recorded,
-                act: MissionAct::Record(missions.ended()),
+                event_number: missions.recorded,
+                act: MissionAct::Record { count: missions.ended() },
             };
             return Some(self.command(state, (OFFICER, ActorKind::Operator), &command, rng));
         }
@@ -73,7 +73,7 @@ impl Organism {
         let live: Vec<Work<'_>> = live.map(|(number, mission)| Work { state, number: *number, mission }).collect();
         if live.len() < LIVE && last.0 < missions_max {
             let command =
-                MissionCommand { mission: last.next(), head: 0, act: MissionAct::New(Box::new(brief(last.next()))) };
+                MissionCommand { mission: last.next(), event_number: 0, act: MissionAct::New(Box::new(brief(last.next()))) };
             let agent = first_agent(last.next());
             return Some(self.command(state, (agent.as_str(), ActorKind::Agent), &command, rng));
         }
@@ -132,7 +132,7 @@ impl Organism {
             (ProofMethod::Landing, _) => self.land_for_mission(work, position, rng),
             // A person may also let the work go on without an answer. The branch then stays open.
             (ProofMethod::Judgement, Some(branch)) if rng.percent(30) => {
-                self.answer_mission(work, MissionDecision::Unblock(branch))
+                self.answer_mission(work, MissionDecision::Unblock { branch })
             }
             (ProofMethod::Judgement, _) => self.answer_mission(work, MissionDecision::Approve),
             _ if position.claim.is_none() => Some(self.claim_proof(work, rng)),
@@ -149,8 +149,8 @@ impl Organism {
     fn finish(&self, work: Work<'_>, rng: &mut Rng) -> ObservedMissionAct {
         let open = work.mission.branches.keys().next().copied();
         let act = match open {
-            Some(branch) if rng.percent(50) => MissionAct::Park(branch),
-            _ => MissionAct::Complete(Vec::new()),
+            Some(branch) if rng.percent(50) => MissionAct::Park { branch },
+            _ => MissionAct::Complete { carry_forward: Vec::new() },
         };
         self.act(work, act, rng)
     }
@@ -187,7 +187,7 @@ impl Organism {
         let contract = steps.chain(branches).find(|it| it.digest() == contract)?;
         let readback = Readback {
             mission: work.number,
-            head: work.mission.event_number,
+            event_number: work.mission.event_number,
             scope_digest: work.mission.scope.scope_digest,
             contract_digest: contract.digest(),
             resolved_place: contract.place.clone(),
@@ -196,10 +196,10 @@ impl Organism {
             content_digest: content(),
             read_at_clock: 1,
         };
-        let signed = Envelope::seal(self.scope(), &self.party_key(RUNNER), &readback);
+        let signed = Envelope::sign(self.scope(), &self.party_key(RUNNER), &readback);
         let reading = ContractEvidence {
             mission: work.number,
-            head: work.mission.event_number,
+            event_number: work.mission.event_number,
             contract,
             evidence: RunnerEvidence::Readback(signed),
         };
@@ -223,7 +223,7 @@ impl Organism {
     fn act(&self, work: Work<'_>, act: MissionAct, rng: &mut Rng) -> ObservedMissionAct {
         let command = MissionCommand {
             mission: work.number,
-            head: work.mission.event_number - u64::from(rng.percent(OLD_HEADS_PERCENT)),
+            event_number: work.mission.event_number - u64::from(rng.percent(OLD_HEADS_PERCENT)),
             act,
         };
         let agent = (work.mission.agent.as_str(), ActorKind::Agent);

@@ -119,18 +119,18 @@ impl Organism {
 
     /// The same parties in the class "one server", where the root lets agents land alone.
     pub fn on_one_server(self) -> Organism {
-        Organism::founded_by(self.seed, founding::on_one_server(self.genesis, &[Allowance::AgentsAlone]))
+        Organism::founded_by(self.seed, founding::on_one_server(self.genesis, &[RootAllowance::AgentsAlone]))
     }
 
     fn founded_by(seed: Seed, genesis: Genesis) -> Organism {
-        let sealed = Envelope::seal(genesis.scope(), &seed.key("root"), &genesis);
+        let sealed = Envelope::sign(genesis.scope(), &seed.key("root"), &genesis);
         let epoch = Arc::new(AtomicU64::new(genesis.scope().organism_epoch));
         Organism { seed, genesis, sealed, epoch }
     }
 
     /// The scope of every signature: the organism, and the organism epoch in force. It is not the scope of a stop.
-    pub fn scope(&self) -> Scope {
-        Scope { organism_epoch: self.epoch.load(Ordering::Relaxed), ..self.genesis.scope() }
+    pub fn scope(&self) -> SignatureScope {
+        SignatureScope { organism_epoch: self.epoch.load(Ordering::Relaxed), ..self.genesis.scope() }
     }
 
     /// Makes all later signatures use this organism epoch.
@@ -169,7 +169,7 @@ impl Organism {
             rollback_candidate_plan_digest: undo,
             reason: Text::lossy("simulated"),
         };
-        Envelope::seal(self.scope(), &self.seed.key(OFFICER), &order)
+        Envelope::sign(self.scope(), &self.seed.key(OFFICER), &order)
     }
 
     fn origin(&self) -> Origin {
@@ -211,7 +211,7 @@ impl Organism {
                 group_key: self.seed.key("group").public_key(),
                 public_key_package_digest: digest_of("package"),
             };
-            Envelope::seal(self.scope(), &self.seed.key(name), &record)
+            Envelope::sign(self.scope(), &self.seed.key(name), &record)
         };
         RawCommand::ActivateQuorumKey(VERIFIERS.iter().map(confirm).collect())
     }
@@ -227,7 +227,7 @@ impl Organism {
                 clock_ms: clock.state_time,
             };
             let key = self.seed.key(&format!("{} record", node_name(node)));
-            Envelope::seal(self.scope(), &key, &record)
+            Envelope::sign(self.scope(), &key, &record)
         };
         RawCommand::Tick { tick: clock.tick.next(), readings: self.nodes().map(read).collect() }
     }
@@ -236,10 +236,10 @@ impl Organism {
     pub fn prove_stop_path(&self, authority: &Authority) -> RawCommand {
         let scope = self.scope();
         let state_time = authority.clock.state_time;
-        let pulse = Envelope::seal(scope, &self.seed.key(SENTINEL), &TestPulse { state_time });
+        let pulse = Envelope::sign(scope, &self.seed.key(SENTINEL), &TestPulse { state_time });
         let pulse_digest = pulse.digest();
-        let heard = PulseHeard { pulse_digest };
-        let heard = Envelope::seal(scope, &self.seed.key(ACTUATOR), &heard);
+        let heard = PulseConfirmation { pulse_digest };
+        let heard = Envelope::sign(scope, &self.seed.key(ACTUATOR), &heard);
         RawCommand::ProveStopPath { pulse, confirmation: heard }
     }
 
@@ -258,7 +258,7 @@ impl Organism {
         payload: &[u8],
     ) -> Envelope {
         let record = CommandHeader::new(key, parse_name(name), actor_kind, payload, now, now + 10 * MINUTE_MS);
-        Envelope::seal(self.scope(), &self.seed.key(name), &record)
+        Envelope::sign(self.scope(), &self.seed.key(name), &record)
     }
 
     /// A request to freeze the landing of a new branch. `now` is state time.
@@ -311,7 +311,7 @@ impl Organism {
 
     /// Like `claim`, but signed by `executor`.
     pub(crate) fn claim_as(&self, executor: &str, claim: &EffectClaim) -> RawCommand {
-        RawCommand::ClaimEffect(Envelope::seal(self.scope(), &self.seed.key(executor), claim))
+        RawCommand::ClaimEffect(Envelope::sign(self.scope(), &self.seed.key(executor), claim))
     }
 
     /// The gate's report that the claimed effect is done, with the head that it observed.
@@ -331,13 +331,13 @@ impl Organism {
         let outcome = EffectOutcome {
             transaction_id: claim.transaction_id,
             marker,
-            claim_digest: Envelope::seal(scope, &gate, claim).digest(),
+            claim_digest: Envelope::sign(scope, &gate, claim).digest(),
             outcome: OutcomeKind::Done,
             observed_head: head,
             detail: Text::lossy("simulated"),
             result: None,
         };
-        RawCommand::ReportOutcome(Envelope::seal(scope, &gate, &outcome))
+        RawCommand::ReportOutcome(Envelope::sign(scope, &gate, &outcome))
     }
 
     /// The next attempt at a stop, as the actuator derives it. `None` if the latch does not exist.
@@ -351,9 +351,9 @@ impl Organism {
         let governance = authority.governance.as_ref()?;
         let latch = authority.latches.get(&latch)?;
         let previous = latch.attempt.as_ref().map(|it| &it.intent);
-        let rebase = Rebase {
+        let rebase = AttemptParameters {
             attempt_sequence: previous.map_or(1, |it| it.attempt_sequence + 1),
-            rebased_from: previous.map(SafetyActionIntent::digest),
+            previous_attempt: previous.map(SafetyActionIntent::digest),
             expected_autonomy_epoch: governance.epoch.autonomy_epoch,
             attempt_idempotency_key: key,
             nonce,
@@ -366,7 +366,7 @@ impl Organism {
     pub fn prepare_stop(&self, attempt: &SafetyActionIntent, by: &str) -> RawCommand {
         let capability = SafetyCapability::of(attempt);
         let (scope, key) = (self.scope(), self.seed.key(by));
-        RawCommand::PrepareSafety(Envelope::seal(scope, &key, &capability))
+        RawCommand::PrepareSafety(Envelope::sign(scope, &key, &capability))
     }
 
     /// The sentinel's acknowledgement that a stop is complete. `None` if the latch does not exist.
@@ -377,7 +377,7 @@ impl Organism {
             outbox_epoch: authority.latches.get(&latch)?.receipt.sentinel_outbox_epoch,
             sentinel_key: key.public_key(),
         };
-        let ack = Envelope::seal(authority.scope()?, &key, &ack);
+        let ack = Envelope::sign(authority.scope()?, &key, &ack);
         Some(RawCommand::AcknowledgeOutbox(ack))
     }
 
@@ -412,7 +412,7 @@ impl Organism {
         let now = authority.clock.state_time;
         let green = green(governance, frozen, intent, now, rng);
         let key = self.seed.key(SENTINEL);
-        Some(Envelope::seal(governance.scope(), &key, &green))
+        Some(Envelope::sign(governance.scope(), &key, &green))
     }
 
     /// The quorum's decision on these votes, valid or not. The seal sheet, the list of votes that may count,
@@ -452,7 +452,7 @@ impl Organism {
 
     /// Signs a decision with the quorum's key.
     pub fn sign_as_quorum(&self, decision: &QuorumDecision) -> Envelope {
-        Envelope::seal(self.scope(), &self.seed.key("group"), decision)
+        Envelope::sign(self.scope(), &self.seed.key("group"), decision)
     }
 
     /// A verifier's vote. `None` if the quorum has no key.
@@ -473,7 +473,7 @@ impl Organism {
             roster_epoch: governance.roster.roster_epoch,
             quorum_key_epoch: governance.quorum_key.as_ref()?.epoch,
         };
-        Some(Envelope::seal(authority.scope()?, &self.seed.key(name), &vote))
+        Some(Envelope::sign(authority.scope()?, &self.seed.key(name), &vote))
     }
 }
 
@@ -502,7 +502,7 @@ pub(crate) fn roster_node(seed: Seed, node: u64) -> RosterNode {
     RosterNode {
         node_id: NodeId(node),
         name: parse_name(&name),
-        seat: Seat::Voter,
+        seat: NodeSeat::Voter,
         log_key: key("log"),
         cosigner_key: key("cosigner"),
         record_key: key("record"),
@@ -533,7 +533,7 @@ fn green(governance: &Governance, intent: &Intent, digest: IntentDigest, now: u6
         verdict_id: rng.digest(),
         sentinel_identity_key_binary_policy_digest: governance.roster.sentinel.pin_digest(),
         metric_evidence_rollback_digest: intent.metric_evidence_rollout_rollback_digest,
-        verdict: Verdict::Green,
+        verdict: VerdictKind::Green,
         intent_digest: digest,
         intent_core_ref: digest,
         intent_canonicalization_version: intent.intent_canonicalization_version,

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use redlatch_promises::facts::involved_subjects;
 use redlatch_types::event::{DecisionBasis, Event};
-use redlatch_types::records::{ActionClass, EnrolledKey, Owned, OwnerRule, Owners, ResourceRef};
+use redlatch_types::records::{ActionClass, EnrolledKey, OwnedTarget, OwnerRule, Owners, ResourceRef};
 use redlatch_types::{HumanKeyId, IntentDigest, Name, SubjectId};
 
 /// The end of an intent that persons had to decide.
@@ -129,7 +129,7 @@ impl Persons {
         };
         let rules = self.owner_rules.iter().filter(|rule| {
             rule.realm == resource.realm
-                && matches!(&rule.owned, Owned::Resources(prefix) if resource.path.as_str().starts_with(prefix.as_str()))
+                && matches!(&rule.owned, OwnedTarget::Resources(prefix) if resource.path.as_str().starts_with(prefix.as_str()))
         });
         rules.map(|it| it.owners.clone()).collect()
     }

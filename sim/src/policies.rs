@@ -41,7 +41,7 @@ impl Organism {
     pub fn changed_gate_receipt(&self, candidate: Digest, change: impl FnOnce(&mut GateReceipt)) -> Envelope {
         let mut receipt = passed_receipt(candidate);
         change(&mut receipt);
-        Envelope::seal(self.scope(), &self.party_key(RUNNER), &receipt)
+        Envelope::sign(self.scope(), &self.party_key(RUNNER), &receipt)
     }
 }
 

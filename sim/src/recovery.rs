@@ -7,8 +7,8 @@
 //! ```
 
 use redlatch_journal::{Authority, State};
-use redlatch_types::records::{JournalHead, JournalRecovery, RootAct, Roster, Text};
-use redlatch_types::{Digest, Envelope, NotCanonical, RosterEpoch, Scope};
+use redlatch_types::records::{JournalTreeHead, JournalRecovery, RootAct, Roster, Text};
+use redlatch_types::{Digest, Envelope, NotCanonical, RosterEpoch, SignatureScope};
 
 use crate::history::History;
 use crate::organism::Organism;
@@ -20,7 +20,7 @@ pub struct Findings {
     /// The last known state. The act takes the revoked subjects and the sentinel's last RED from it.
     pub state: Authority,
     /// The last signed head. `None` if no head was signed.
-    pub last_head: Option<JournalHead>,
+    pub last_head: Option<JournalTreeHead>,
     /// The servers that replace lost parties.
     pub new_servers: Vec<Server>,
 }
@@ -31,7 +31,7 @@ impl Findings {
         let last_head = history.heads.last_key_value().and_then(|(size, roots)| {
             let (root, _) = roots.first_key_value()?;
             let (size, root) = (*size, *root);
-            Some(JournalHead { size, root })
+            Some(JournalTreeHead { size, root })
         });
         Findings { state, last_head, new_servers: Vec::new() }
     }
@@ -41,7 +41,7 @@ impl Findings {
 #[derive(Clone, Copy, Debug)]
 pub struct Draft {
     /// The leaves that the next history keeps.
-    pub kept: JournalHead,
+    pub kept: JournalTreeHead,
     /// A number that the lost journal has never reached. In the next history, all numbering continues above it.
     pub last_number: u64,
 }
@@ -93,8 +93,8 @@ impl Organism {
             recovery: Some(recovery),
         };
         self.seat_servers(&mut act, kept, &findings.new_servers);
-        let scope = Scope { organism_epoch: last_number, ..self.genesis.scope() };
-        Some(Envelope::seal(scope, &self.party_key("root"), &act))
+        let scope = SignatureScope { organism_epoch: last_number, ..self.genesis.scope() };
+        Some(Envelope::sign(scope, &self.party_key("root"), &act))
     }
 }
 

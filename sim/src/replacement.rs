@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use redlatch_journal::State;
 use redlatch_types::event::Event;
-use redlatch_types::records::{JournalHead, RootAct, Roster, Text};
+use redlatch_types::records::{JournalTreeHead, RootAct, Roster, Text};
 use redlatch_types::{Digest, Envelope, OutboxEpoch, PublicKey, SigningKey};
 
 use crate::organism::{ACTUATOR, Organism, SENTINEL};
@@ -63,7 +63,7 @@ impl Organism {
 
     /// Puts the keys of these servers into an act's roster and kernel, and adds the statement. `kept` is the last
     /// journal head that the act keeps. The new servers get no admissions, because the simulated world has no TLS.
-    pub(crate) fn seat_servers(&self, act: &mut RootAct, kept: JournalHead, servers: &[Server]) {
+    pub(crate) fn seat_servers(&self, act: &mut RootAct, kept: JournalTreeHead, servers: &[Server]) {
         let before = act.roster.clone();
         for server in servers {
             let key = server.key(self).public_key();
@@ -84,7 +84,7 @@ impl Organism {
         }
         act.kernel.sentinel_identity_binary_policy_digest = act.roster.sentinel.pin_digest();
         act.kernel.safety_actuator_identity_binary_policy_digest = act.roster.actuator.pin_digest();
-        act.name_replacement(&before, kept, None, None);
+        act.record_replacement(&before, kept, None, None);
     }
 }
 

@@ -200,16 +200,16 @@ impl Requests {
                     intents: BTreeMap::new(),
                 });
             }
-            QueueChange::Built(build, _) => {
+            QueueChange::Built { build, .. } => {
                 let request = self.by_id.get_mut(&id)?;
                 (request.base, request.has_landed_base) = (Some(build.onto.clone()), false);
                 request.carriers.insert(origin?.subject_id.clone());
             }
-            QueueChange::Dropped(intent) | QueueChange::TooLarge(intent, _) => self.intent(intent)?.is_dropped = true,
+            QueueChange::Dropped(intent) | QueueChange::TooLarge { intent, .. } => self.intent(intent)?.is_dropped = true,
             QueueChange::Ended(end) => self.by_id.get_mut(&id)?.end = Some((position, (**end).clone())),
             QueueChange::Listed(own) => self.by_id.get_mut(&id)?.lines = own.lines().cloned(),
             QueueChange::Stacked(parent) => self.by_id.get_mut(&id)?.parent = Some(parent.request_id),
-            QueueChange::Repeated(_)
+            QueueChange::Repeated { .. }
             | QueueChange::OnForge(_)
             | QueueChange::ReviewKept(_)
             | QueueChange::MovedToFront => {}

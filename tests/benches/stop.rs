@@ -89,7 +89,7 @@ impl Officer {
         let scope = home::genesis(&self.organism.organism_folder()).scope();
         let mut sentinel = self.caller.sentinel();
         let begun = Instant::now();
-        let request = v1::RaiseRequest { order: Envelope::seal(scope, &self.key, &order).to_canonical() };
+        let request = v1::RaiseRequest { order: Envelope::sign(scope, &self.key, &order).to_canonical() };
         self.caller.run(sentinel.raise(request)).unwrap();
         (order.scope, begun)
     }

@@ -253,13 +253,13 @@ fn build_another_commit(organism: &Organism, clone: &Checkout, request: &str) {
     let ancestors = Some(vec![id("HEAD~"), id("HEAD~^{tree}")]);
     let contents = LandingContents::new(id("HEAD^{tree}"), ancestors);
     let build =
-        CandidateBuild { onto: id("origin/main"), result: BuildResult::Commit(id("HEAD"), contents, Digest::ZERO) };
+        CandidateBuild { onto: id("origin/main"), result: BuildResult::Commit { commit: id("HEAD"), contents, change_digest: Digest::ZERO } };
     let request = request.parse().expect("an id");
     let config = ClientConfig::read(&organism.organism_folder().join("clients/gate/client.toml")).expect("valid");
     let submitted = async {
         let client = Client::open(config).expect("valid");
         let (signer, _) = client.signer().await.expect("the gate");
-        for act in [QueueAct::Advance(request), QueueAct::Build(request, build)] {
+        for act in [QueueAct::Advance { request_id: request }, QueueAct::Build { request_id: request, build }] {
             let command = RequestIdentity::unrepeatable();
             let answer = client.submit_stamped(&signer, &command, 60_000, |it| signer.queue(it, &command, &act)).await;
             answer.expect("an answer").accepted().expect("the journal cannot read git");

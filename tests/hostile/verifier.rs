@@ -20,7 +20,7 @@ use redlatch_tests::home::{self, Home};
 use redlatch_tests::identity::issued;
 use redlatch_types::records::{SealList, SealedVote, VerifierVote, VoteVerdict};
 use redlatch_types::sign::{Record, preimage};
-use redlatch_types::{Bytes, Canonical, Digest, Envelope, IntentDigest, KeyEpoch, RosterEpoch, Scope, SigningKey};
+use redlatch_types::{Bytes, Canonical, Digest, Envelope, IntentDigest, KeyEpoch, RosterEpoch, SignatureScope, SigningKey};
 use tonic::{Request, Response, Status};
 
 use super::Folder;
@@ -55,7 +55,7 @@ struct LyingVerifier {
     /// The first verifier, called as a node.
     first: VerifierCalls,
     key: SigningKey,
-    scope: Scope,
+    scope: SignatureScope,
     answers: Mutex<HonestAnswers>,
 }
 
@@ -141,7 +141,7 @@ impl LyingVerifier {
             roster_epoch: RosterEpoch(1),
             quorum_key_epoch: KeyEpoch(1),
         };
-        Envelope::seal(self.scope, &self.key, &vote)
+        Envelope::sign(self.scope, &self.key, &vote)
     }
 
     fn sealed(&self, vote: &Envelope) -> Vec<u8> {
@@ -235,7 +235,7 @@ impl Verifier for LyingVerifier {
                 let mut scalar = share.share.0.clone();
                 scalar[0] ^= 1;
                 share.share = Bytes(scalar);
-                answer_with(Envelope::seal(self.scope, &self.key, &share).to_canonical())
+                answer_with(Envelope::sign(self.scope, &self.key, &share).to_canonical())
             }
             "spent" => v1::VoterAnswer { result: Some(Wire::Refusal("already_spent".to_owned())), opened_sheet: None },
             _ => honest,

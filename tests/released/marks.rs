@@ -7,8 +7,8 @@ use redlatch_journal::summary::TrialVerdict;
 use redlatch_types::builds::BootPolicy;
 use redlatch_types::event::Event;
 use redlatch_types::records::{
-    ActionPayload, Allowance, CheckOptions, ConstitutionV1, NoteKind, Owned, OwnerRule, Owners, QueueChange,
-    RedVerdictV1, RepeatRule, SentinelRedOutboxV1, SovereignActionIntentV1, TestProtection, Text,
+    ActionPayload, RootAllowance, CheckOptions, Constitution, NoteKind, OwnedTarget, OwnerRule, Owners, QueueChange,
+    RedVerdict, RepeatRule, RedRecord, Intent, TestProtection, Text,
 };
 use redlatch_types::{Canonical, Digest, endpoint};
 
@@ -49,12 +49,12 @@ impl Journal {
     }
 }
 
-fn constitution(event: &Event) -> Option<&ConstitutionV1> {
+fn constitution(event: &Event) -> Option<&Constitution> {
     let Event::ConstitutionAmended { constitution } = event else { return None };
     Some(constitution)
 }
 
-fn intent(event: &Event) -> Option<&SovereignActionIntentV1> {
+fn intent(event: &Event) -> Option<&Intent> {
     let Event::Frozen { intent, .. } = event else { return None };
     Some(intent)
 }
@@ -100,8 +100,8 @@ fn reads_the_owner_rules_and_the_owners_that_an_intent_needs() {
     let journal = Journal::of_development();
     let rule = |realm: &str, owned| OwnerRule { realm: realm.parse().expect("a name"), owned, owners: deputy() };
     let rules = [
-        ("owners/paths/1", rule("demo", Owned::Paths(Text::lossy("/pay/")))),
-        ("owners/resources/1", rule("ops", Owned::Resources(Text::lossy("calls/refunds")))),
+        ("owners/paths/1", rule("demo", OwnedTarget::Paths(Text::lossy("/pay/")))),
+        ("owners/resources/1", rule("ops", OwnedTarget::Resources(Text::lossy("calls/refunds")))),
     ];
     for (mark, rule) in rules {
         assert!(journal.last_with(mark, constitution).owner_rules().contains(&rule), "{mark}");
@@ -114,7 +114,7 @@ fn reads_the_owner_rules_and_the_owners_that_an_intent_needs() {
 #[test]
 fn reads_every_kind_of_note_of_intents_and_runners() {
     let journal = Journal::of_development();
-    let notes = journal.all_with("", intent).into_iter().flat_map(SovereignActionIntentV1::notes);
+    let notes = journal.all_with("", intent).into_iter().flat_map(Intent::notes);
     let kinds = BTreeSet::from_iter(notes.map(|(_, note)| note.kind.word()));
     let released = NoteKind::ALL.iter().filter(|it| **it < NoteKind::NotRun);
     assert_eq!(kinds, released.map(|it| it.word()).collect());
@@ -133,13 +133,13 @@ fn reads_every_kind_of_note_of_intents_and_runners() {
     assert_eq!(redefinition.text.as_str(), "check.sh defines this check and has changed");
 
     // A verifier's sentence about the size is in no leaf. The git gate has read it, and has recorded this event.
-    assert!(journal.all_with("file big.lock", queue_change).iter().any(|it| matches!(it, QueueChange::TooLarge(..))));
+    assert!(journal.all_with("file big.lock", queue_change).iter().any(|it| matches!(it, QueueChange::TooLarge { .. })));
 }
 
 #[test]
 fn reads_the_changed_lines_and_touched_rules_of_a_landing() {
     let journal = Journal::of_development();
-    let contents = |mark| journal.all_with(mark, |it| intent(it)?.contents_optional.as_deref());
+    let contents = |mark| journal.all_with(mark, |it| intent(it)?.contents.as_deref());
     for it in contents("redlatch/v1/changed-lines-of-a-landing") {
         assert!(it.lines().is_some());
         assert!(it.ancestors().expect("a listing").iter().all(|id| id.0.len() == 20));
@@ -171,14 +171,14 @@ fn reads_the_repeat_rules_of_calls() {
 fn reads_the_corpus_of_a_release_gate_and_the_officer_of_a_red() {
     let journal = Journal::of_development();
     let manifest = journal.last_with("errors in at least 100 cases", |it| intent(it)?.promoted_manifest());
-    let spec = manifest.terms.gates[0].metric_optional.as_ref().and_then(|it| it.spec()).expect("a specification");
+    let spec = manifest.terms.gates[0].metric.as_ref().and_then(|it| it.spec()).expect("a specification");
     assert_eq!((spec.corpus, spec.cases_min, spec.error_ppm_max), (Digest::of(b"one\n"), 100, 50_000));
 
     let entry = journal.last_with("A drill", |event| {
         let Event::RedLatched { envelope, .. } = event else { return None };
-        envelope.open::<SentinelRedOutboxV1>().ok()
+        envelope.open::<RedRecord>().ok()
     });
-    let verdict = RedVerdictV1::from_canonical(&entry.record().red_verdict.0).expect("a verdict");
+    let verdict = RedVerdict::from_canonical(&entry.record().red_verdict.0).expect("a verdict");
     assert_eq!(["operator", "deputy"].map(|it| verdict.is_ordered_by(&it.parse().expect("a name"))), [true, false]);
 }
 
@@ -188,10 +188,10 @@ fn reads_the_commit_message_of_a_request_from_a_forge() {
     let journal = Journal::of("c9f8cfd8/backups.tar.xz", "forge/backup");
     let asker = journal.last_with("user2; commit message ", |event| {
         let QueueChange::Requested(request) = queue_change(event)? else { return None };
-        request.asker_optional.as_ref()
+        request.asker.as_ref()
     });
     assert_eq!(asker.account.as_str(), "user2");
-    assert!(asker.message_optional.is_some());
+    assert!(asker.message.is_some());
 }
 
 #[test]
@@ -204,7 +204,7 @@ fn reads_the_class_allowances_boot_policy_and_replacements_of_an_organism_that_h
         })
     };
     let first = kernel_of(&journal, "redlatch-kernel-1.one-server");
-    assert!(first.is_one_server() && !Allowance::ALL.iter().any(|it| first.allows(*it)));
+    assert!(first.is_one_server() && !RootAllowance::ALL.iter().any(|it| first.allows(*it)));
     assert_eq!(BootPolicy::of(&first), BootPolicy::Refuse);
     assert_eq!(kernel_of(&Journal::of_development(), "").verified_boot_policy_digest, BootPolicy::Alarm.digest());
 
@@ -215,9 +215,9 @@ fn reads_the_class_allowances_boot_policy_and_replacements_of_an_organism_that_h
         })
     };
     let allowing = &act(".one-server.agents-alone.served-passkeys").kernel;
-    assert!(allowing.is_one_server() && Allowance::ALL.iter().all(|it| allowing.allows(*it)));
+    assert!(allowing.is_one_server() && RootAllowance::ALL.iter().all(|it| allowing.allows(*it)));
     let grown = &act(".grown-at-21.served-passkeys").kernel;
-    assert!(!grown.is_one_server() && grown.grown_at() == Some(21) && grown.allows(Allowance::ServedPasskeys));
+    assert!(!grown.is_one_server() && grown.grown_at() == Some(21) && grown.allows(RootAllowance::ServedPasskeys));
 
     let replacing = act("redlatch replacement statement 1");
     let replaced = replacing.replacement().expect("a statement").parties;

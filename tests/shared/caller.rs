@@ -319,7 +319,7 @@ impl Signer {
             state_time,
             state_time + HOUR_MS,
         );
-        Envelope::seal(self.genesis.scope(), &self.key, &record)
+        Envelope::sign(self.genesis.scope(), &self.key, &record)
     }
 }
 
@@ -345,7 +345,8 @@ impl Outbox {
 
     /// Adds a RED for this scope. Returns the encoded command with which a node records it.
     pub fn red(&mut self, scope: &RedScope) -> Vec<u8> {
-        let (scope_kind, scope_value) = scope.to_kind_and_value();
+        let scope_kind = scope.verdict_kind();
+        let scope_value = scope.verdict_value();
         let verdict = RedVerdict {
             verdict_id: random(),
             scope_kind,
@@ -368,7 +369,7 @@ impl Outbox {
             protected_latest_outbox_epoch: number,
         };
         (self.number, self.root) = (number.0, root);
-        let envelope = Envelope::seal(self.genesis.scope(), &self.key, &entry);
+        let envelope = Envelope::sign(self.genesis.scope(), &self.key, &entry);
         RawCommand::LatchRed(vec![envelope]).to_canonical()
     }
 }

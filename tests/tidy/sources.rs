@@ -162,11 +162,11 @@ fn services_expect_their_keys_to_fail() {
     let mut findings = Vec::new();
     for source in source::all().iter().filter(|it| it.shipped() && it.path != OUTBOX) {
         if TOKEN_USERS.iter().any(|it| source.path.starts_with(it)) {
-            let calls = source.production().filter(|(_, it)| it.contains("Envelope::seal(") || it.contains(".seed()"));
+            let calls = source.production().filter(|(_, it)| it.contains("Envelope::sign(") || it.contains(".seed()"));
             findings.extend(calls.map(|(line, _)| Finding::new(&source.path, line, "needs a key in memory")));
         }
     }
-    assert_no_findings(findings, "The key may be in a token: use Envelope::try_seal, and clone the key.");
+    assert_no_findings(findings, "The key may be in a token: use Envelope::try_sign, and clone the key.");
 }
 
 #[test]

@@ -27,7 +27,7 @@ use redlatch_model::config::NodeConfig;
 use redlatch_node::NodeFiles;
 use redlatch_proto::v1::{ClusterRequest, ClusterResponse};
 use redlatch_terminal::RESERVED;
-use redlatch_types::records::{ActionPayload, RosterNode, RosterPayload, Seat};
+use redlatch_types::records::{ActionPayload, RosterNode, RosterPayload, NodeSeat};
 
 use crate::Advised;
 pub use development::{New, create};
@@ -128,7 +128,7 @@ fn check_can_join(in_force: &InForce, node: &RosterNode) -> Result<(), Failure> 
 }
 
 fn check_can_promote(node: &RosterNode) -> Result<(), Failure> {
-    if node.seat == Seat::Learner {
+    if node.seat == NodeSeat::Learner {
         return Ok(());
     }
     Err(Failure::new(ExitCode::Usage, format!("{} is already a voter", node.name))
@@ -216,7 +216,7 @@ pub async fn await_rejoin(client: &Client, name: &str, wait: Duration) -> Result
         }
         // A node has rejoined when the roster lists it as a learner. But it may have been a learner before its
         // quarantine. So if this call has ended a quarantine, the node must also answer requests again.
-        if node.seat == Seat::Learner && (cluster_answer.is_ok() || !has_ended_quarantine) {
+        if node.seat == NodeSeat::Learner && (cluster_answer.is_ok() || !has_ended_quarantine) {
             let answer = RejoinedNode {
                 node: node.name.to_string(),
                 number: node.node_id.0.into(),

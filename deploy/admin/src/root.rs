@@ -37,7 +37,7 @@ use redlatch_types::builds::BootPolicy;
 use redlatch_types::command::RawCommand;
 use redlatch_types::event::{Acceptance, Event};
 use redlatch_types::limits::{APPROVAL_LEVEL, REPLACEMENT_LEVEL, VOTERS_MIN};
-use redlatch_types::records::{JournalHead, RootAct, Roster, fingerprint};
+use redlatch_types::records::{JournalTreeHead, RootAct, Roster, fingerprint};
 use redlatch_types::{Canonical, Digest, Envelope, Refusal, Signed, SigningKey};
 
 use crate::advised::{Advised, check_confirmed};
@@ -115,7 +115,7 @@ pub async fn draft(client: &Client, arguments: &DraftAct) -> Result<Advised<Draf
     // A new sentinel raises its predecessor's REDs again only if the act has a statement of the replacement. So add
     // that statement. The two `None`s keep the admissions of sentinel and actuator as they are.
     if in_force.feature_level >= REPLACEMENT_LEVEL && act.roster.sentinel.key != in_force.roster.sentinel.key {
-        act.name_replacement(&in_force.roster, last_head(&client).await?, None, None);
+        act.record_replacement(&in_force.roster, last_head(&client).await?, None, None);
     }
     let draft = Draft { scope: *status.scope(), act, setup: None };
     if changes.boot_policy == Some(BootPolicy::Refuse) {
@@ -163,7 +163,7 @@ fn replacing_act(
     arguments: &DraftAct,
     successors: &Successors,
     in_force: &InForce,
-    kept: JournalHead,
+    kept: JournalTreeHead,
     now: u64,
 ) -> Result<RootAct, Failure> {
     let mut act = arguments.changes.for_recovery(in_force, now)?;
@@ -219,8 +219,8 @@ fn has_proven_parties(reported: &Roster, proven: &Roster) -> bool {
 }
 
 /// The latest head that a majority of the nodes has signed.
-async fn last_head(client: &Client) -> Result<JournalHead, Failure> {
-    client.fresh_tree_head().await.map(|it| JournalHead { size: it.size, root: it.root })
+async fn last_head(client: &Client) -> Result<JournalTreeHead, Failure> {
+    client.fresh_tree_head().await.map(|it| JournalTreeHead { size: it.size, root: it.root })
 }
 
 pub(crate) fn drafted(draft: &Draft, file: &Path, successors: &Successors) -> DraftedAct {
@@ -299,7 +299,7 @@ pub(crate) fn sign_with(
     let mut terms = draft.setup.as_ref().map(HostSetup::terms).unwrap_or_default();
     terms += &screen::root_act(&summary, &draft.act, &key.public_key().to_string());
     check_confirmed(confirm(&terms)?, "signed")?;
-    let envelope = Envelope::try_seal(draft.scope, &key, &draft.act)?;
+    let envelope = Envelope::try_sign(draft.scope, &key, &draft.act)?;
     let has_new_hosts = draft.setup.is_some();
     let bytes = match draft.setup {
         Some(setup) => EncodedActFile { act: envelope, setup }.to_canonical(),
@@ -396,7 +396,7 @@ async fn is_in_journal(client: &Client, act: &RootAct, envelope: &Envelope) -> R
 mod tests {
     use clap::Parser;
     use redlatch_kit::{ROOT, World, one_server_genesis, sealed_root_act};
-    use redlatch_types::records::{Allowance, Seat};
+    use redlatch_types::records::{RootAllowance, NodeSeat};
 
     use super::*;
     use crate::found::{PartyRole, samples};
@@ -424,7 +424,7 @@ mod tests {
         world.ok(command);
         let after = world.governance();
         assert!(is_in_roster(&successor, &after.roster));
-        assert!(after.kernel.allows(Allowance::AgentsAlone));
+        assert!(after.kernel.allows(RootAllowance::AgentsAlone));
     }
 
     #[test]
@@ -433,7 +433,7 @@ mod tests {
         let mut after = before.clone();
         after.nodes[2].node_id.0 = 9;
         assert_eq!(check_voters(&before, &after), Ok(()));
-        after.nodes[1].seat = Seat::Learner;
+        after.nodes[1].seat = NodeSeat::Learner;
         assert!(check_voters(&before, &after).expect_err("two voters").text.contains("fewer than 3"));
         after.nodes[1].node_id.0 = 8;
         assert!(check_voters(&before, &after).expect_err("two new nodes").text.contains("majority"));
@@ -443,7 +443,7 @@ mod tests {
     fn an_unproven_roster_may_change_a_vote_but_no_key() {
         let proven = redlatch_kit::genesis_of_init().roster;
         let mut reported = proven.clone();
-        reported.nodes[0].seat = Seat::Learner;
+        reported.nodes[0].seat = NodeSeat::Learner;
         assert!(!has_proven_parties(&reported, &proven), "the same version");
         reported.roster_epoch = proven.roster_epoch.next();
         assert!(has_proven_parties(&reported, &proven));

@@ -333,7 +333,7 @@ mod tests {
     #[test]
     fn only_an_approved_carry_forward_counts() {
         for (answer, is_carried) in
-            [(MissionDecision::Approve, true), (MissionDecision::Decline, false), (MissionDecision::Unblock(1), false)]
+            [(MissionDecision::Approve, true), (MissionDecision::Decline, false), (MissionDecision::Unblock { branch: 1 }, false)]
         {
             let mut world = World::with_work(blocker("any").contract);
             let mission = MissionNumber(1);

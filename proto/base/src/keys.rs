@@ -16,7 +16,7 @@ use ed25519_dalek::pkcs8::spki::der::pem::LineEnding;
 use ed25519_dalek::pkcs8::{DecodePrivateKey, EncodePrivateKey};
 use rand_core::{CryptoRng, RngCore};
 use redlatch_types::sign::CannotSign;
-use redlatch_types::{Digest, Envelope, Record, Scope, SigningKey};
+use redlatch_types::{Digest, Envelope, Record, SignatureScope, SigningKey};
 use zeroize::Zeroizing;
 
 use crate::exit::{ExitCode, ProcessError};
@@ -170,20 +170,20 @@ pub fn create_key_in(
 /// # Errors
 /// [`CannotSign`] if the token fails.
 pub async fn sign_record<T: Record + Send + 'static>(
-    scope: Scope,
+    scope: SignatureScope,
     key: &SigningKey,
     record: T,
 ) -> Result<Envelope, CannotSign> {
     if !key.is_external() {
-        return Envelope::try_seal(scope, key, &record);
+        return Envelope::try_sign(scope, key, &record);
     }
     let key = key.clone();
-    world::blocking(move || Envelope::try_seal(scope, &key, &record)).await
+    world::blocking(move || Envelope::try_sign(scope, &key, &record)).await
 }
 
 /// Signs a record that must not be lost. If the key's token fails, retries without a time limit.
 pub async fn sign_until_success<T: Record + Clone + Send + 'static>(
-    scope: Scope,
+    scope: SignatureScope,
     key: &SigningKey,
     record: T,
 ) -> Envelope {

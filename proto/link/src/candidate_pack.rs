@@ -122,7 +122,7 @@ impl SignedPack {
 #[cfg(test)]
 mod tests {
     use redlatch_types::records::Text;
-    use redlatch_types::{Scope, SigningKey};
+    use redlatch_types::{SignatureScope, SigningKey};
 
     use super::*;
 
@@ -141,8 +141,8 @@ mod tests {
             evidence: evidence.iter().map(|it| Digest::of(it)).collect(),
             made_at: MADE_AT,
         };
-        let scope = Scope { organism_id: ORGANISM, organism_epoch: 0 };
-        v1::CandidatePack { statement: Envelope::seal(scope, &key(1), &statement).to_canonical(), objects, evidence }
+        let scope = SignatureScope { organism_id: ORGANISM, organism_epoch: 0 };
+        v1::CandidatePack { statement: Envelope::sign(scope, &key(1), &statement).to_canonical(), objects, evidence }
     }
 
     #[test]

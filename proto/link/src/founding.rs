@@ -17,7 +17,7 @@ use redlatch_base::{client_type, world};
 use redlatch_proto::v1;
 use redlatch_proto::v1::founding_client::FoundingClient;
 use redlatch_types::records::{FoundingBundle, FoundingConsent, Text};
-use redlatch_types::{Canonical, Digest, Envelope, Scope, SigningKey};
+use redlatch_types::{Canonical, Digest, Envelope, SignatureScope, SigningKey};
 use tonic::Status;
 
 /// Name of the bundle file, beside the genesis.
@@ -61,7 +61,7 @@ pub fn bundle_digest(genesis_file: &Path, genesis: &Envelope) -> Result<Option<D
 #[derive(Clone, Debug)]
 pub struct ConsentingParty {
     /// The scope of the genesis.
-    pub scope: Scope,
+    pub scope: SignatureScope,
     /// Role and name, for example `node/n1` or `person/anna`.
     pub party: String,
     /// The party's record, vote or signing key.
@@ -79,7 +79,7 @@ impl ConsentingParty {
             is_empty,
             signed_at: world::now_unix_ms(),
         };
-        Envelope::seal(self.scope, &self.key, &consent)
+        Envelope::sign(self.scope, &self.key, &consent)
     }
 }
 

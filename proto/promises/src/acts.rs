@@ -315,12 +315,12 @@ impl ActTracker {
             Event::Evidence { act, origination } => {
                 let signed = SignedLeaf { signer: origination.subject_id.clone(), position };
                 let number = match &**act {
-                    EvidenceAct::Gate(number, receipt) if has_passed(receipt) => {
+                    EvidenceAct::Gate { mission: number, receipt } if has_passed(receipt) => {
                         let release_tests = &mut self.missions.get_mut(number)?.release_tests;
                         release_tests.insert(receipt.gate_id.clone(), signed);
                         number
                     }
-                    EvidenceAct::Review(number, _, it) if it.verdict == ReviewVerdict::Approve => {
+                    EvidenceAct::Review { mission: number, review: it, .. } if it.verdict == ReviewVerdict::Approve => {
                         self.missions.get_mut(number)?.reviews.push(signed);
                         number
                     }
@@ -352,24 +352,24 @@ impl ActTracker {
         let description = format!("{} of mission {}", event.change.word(), event.mission);
         // An arm that does not return makes the event an act that the scopes of the mission and of the signer cover.
         match (&event.change, &event.basis) {
-            (MissionChange::Opened | MissionChange::Advanced(_), _) => {}
+            (MissionChange::Opened | MissionChange::Advanced { .. }, _) => {}
             (MissionChange::Closed(it), _) if it.disposition == MissionDisposition::Complete => {}
-            (MissionChange::Run(_, change), _) if is_progress(change) => {
+            (MissionChange::Run { change, .. }, _) if is_progress(change) => {
                 scopes.extend(has_full_scopes.then_some(RedScope::ActionClass(ActionClass::Land)));
-                if let RunChange::Checked(receipts) = change {
+                if let RunChange::Checked { receipts } = change {
                     let checks = receipts.iter().filter_map(|it| self.checks.get(it));
                     prerequisites.extend(checks.map(|it| vec![it.clone()]));
                 }
             }
             // The remaining changes can be acts only from `SCOPE_LEVEL` on.
             _ if !has_full_scopes => return None,
-            (MissionChange::Spent(_) | MissionChange::Run(_, RunChange::Reserved(..) | RunChange::Ready(_)), _)
-            | (MissionChange::Proven(_), MissionBasis::Reading(_)) => {}
+            (MissionChange::Spent { .. } | MissionChange::Run { change: RunChange::Reserved { .. } | RunChange::Ready(_), .. }, _)
+            | (MissionChange::Proven { .. }, MissionBasis::Evidence(_)) => {}
             (
-                MissionChange::Confirmed(..) | MissionChange::Proven(_) | MissionChange::BranchUnblocked(_),
+                MissionChange::Confirmed { .. } | MissionChange::Proven { .. } | MissionChange::BranchUnblocked { .. },
                 MissionBasis::Answer(_),
             ) => return Some(ObservedAct { description, cover: stop_of_person(&signer?), prerequisites }),
-            (MissionChange::Run(_, RunChange::ReadinessWaived(_)), _) => {
+            (MissionChange::Run { change: RunChange::ReadinessWaived(_), .. }, _) => {
                 return Some(ObservedAct { description, cover: stop_of_person(&signer?), prerequisites });
             }
             _ => return None,
@@ -383,7 +383,7 @@ impl ActTracker {
             MissionBasis::Journal => return None,
             MissionBasis::Command(origination) => &origination.subject_id,
             MissionBasis::Answer(it) => &self.passkeys.get(&it.assertion.key_id)?.subject_id,
-            MissionBasis::Reading(reading) => {
+            MissionBasis::Evidence(reading) => {
                 let (RunnerEvidence::Receipt(signed)
                 | RunnerEvidence::Readback(signed)
                 | RunnerEvidence::Failure(signed)) = &reading.evidence;
@@ -416,15 +416,15 @@ impl ObservedMission {
             MissionChange::Opened => {
                 return vec![self.confirmations.clone(), Vec::from_iter(self.proof.take())];
             }
-            MissionChange::Advanced(_) => return vec![Vec::from_iter(self.proof.take())],
-            MissionChange::Confirmed(..) => self.confirmations.extend(signed),
-            MissionChange::Proven(_) | MissionChange::Landed(_) | MissionChange::BranchUnblocked(_) => {
+            MissionChange::Advanced { .. } => return vec![Vec::from_iter(self.proof.take())],
+            MissionChange::Confirmed { .. } => self.confirmations.extend(signed),
+            MissionChange::Proven { .. } | MissionChange::Landed(_) | MissionChange::BranchUnblocked { .. } => {
                 self.proof = signed
             }
-            MissionChange::Run(_, RunChange::Delivered(_)) => self.run = Vec::from_iter(signed),
-            MissionChange::Run(_, RunChange::Approved(_)) => self.run.extend(signed),
-            MissionChange::Run(_, RunChange::Ended(..)) => self.run.clear(),
-            MissionChange::Closing(..) => self.proof = None,
+            MissionChange::Run { change: RunChange::Delivered { .. }, .. } => self.run = Vec::from_iter(signed),
+            MissionChange::Run { change: RunChange::Approved(_), .. } => self.run.extend(signed),
+            MissionChange::Run { change: RunChange::Ended { .. }, .. } => self.run.clear(),
+            MissionChange::Closing { .. } => self.proof = None,
             MissionChange::Assigned(agent) => {
                 let previous = std::mem::replace(&mut self.agent, agent.clone());
                 if !self.is_worker(agent) {
@@ -472,8 +472,8 @@ fn is_progress(change: &RunChange) -> bool {
         change,
         RunChange::Dispatched(_)
             | RunChange::Started(_)
-            | RunChange::Delivered(_)
-            | RunChange::Checked(_)
+            | RunChange::Delivered { .. }
+            | RunChange::Checked { .. }
             | RunChange::Approved(_)
             | RunChange::PanelOpened(_)
     )

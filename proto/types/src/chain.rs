@@ -27,7 +27,7 @@ use crate::in_force::{NotApplied, RootInForce};
 use crate::policy::{Policy, PolicyError, RequiredSigners};
 use crate::receipt::{Receipt, ReceiptError, verify_for};
 use crate::records::{Genesis, RootAct, Roster};
-use crate::sign::Scope;
+use crate::sign::SignatureScope;
 
 /// Why a link does not lead to the next roster.
 #[derive(Debug, Error)]
@@ -109,7 +109,7 @@ impl TrustedRoster {
     }
 
     /// The organism, and its epoch after the last act of the root.
-    pub fn scope(&self) -> Scope {
+    pub fn scope(&self) -> SignatureScope {
         self.root.scope
     }
 

@@ -14,7 +14,7 @@ use std::fmt;
 
 use crate::limits::{HOUR_MS, MINUTE_MS};
 use crate::records::{ActorKind, FoundingConsent, Genesis};
-use crate::{Digest, Envelope, PublicKey, Scope, Signed};
+use crate::{Digest, Envelope, PublicKey, SignatureScope, Signed};
 
 /// How long a consent stays valid after it was signed.
 pub const CONSENT_AGE_MS_MAX: u64 = 24 * HOUR_MS;
@@ -115,7 +115,7 @@ pub struct MissingConsent {
 /// The consents that one node has received. They are never stored on disk.
 #[derive(Clone, Debug)]
 pub struct FoundingConsents {
-    scope: Scope,
+    scope: SignatureScope,
     bundle_digest: Digest,
     parties: Vec<FoundingParty>,
     consents: BTreeMap<String, Signed<FoundingConsent>>,

@@ -32,7 +32,7 @@ use crate::records::{
     ActorKind, ClientIdentity, Constitution, Genesis, JournalRecovery, RootAct, Roster, SafetyKernel, Text,
     TlsAdmission,
 };
-use crate::sign::{Envelope, Scope};
+use crate::sign::{Envelope, SignatureScope};
 
 mod kept;
 mod vouched;
@@ -64,7 +64,7 @@ pub struct GovernanceInForce {
     pub next: u64,
     /// The organism and its epoch.
     #[n(1)]
-    pub scope: Scope,
+    pub scope: SignatureScope,
     /// The roster.
     #[n(2)]
     pub roster: Roster,
@@ -393,7 +393,7 @@ impl GovernanceInForce {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct RootInForce {
     /// The organism and its epoch.
-    pub scope: Scope,
+    pub scope: SignatureScope,
     /// The root's key.
     pub key: PublicKey,
     /// Digest of the kernel in force.
@@ -447,7 +447,7 @@ impl RootInForce {
             return Err(NotApplied::OutOfOrder);
         }
         Ok(RootInForce {
-            scope: Scope { organism_epoch: last, ..root.scope },
+            scope: SignatureScope { organism_epoch: last, ..root.scope },
             acts: last,
             roster_epoch: RosterEpoch(last),
             ..root
@@ -490,7 +490,7 @@ impl RootInForce {
         let recovery = act.recovery.as_ref();
         let epoch = recovery.map_or(self.scope.organism_epoch, |it| it.last_number);
         RootInForce {
-            scope: Scope { organism_epoch: epoch.saturating_add(raised_by), ..self.scope },
+            scope: SignatureScope { organism_epoch: epoch.saturating_add(raised_by), ..self.scope },
             key: act.kernel.pinned_external_root_key,
             kernel_digest: act.kernel.digest(),
             acts: act.number,

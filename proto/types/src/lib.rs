@@ -51,4 +51,4 @@ pub use bytes::{Bytes, Digest, PublicKey, Signature};
 pub use codec::{Canonical, NotCanonical};
 pub use ids::*;
 pub use refusal::Refusal;
-pub use sign::{Envelope, Record, Scope, Signed, SigningKey};
+pub use sign::{Envelope, Record, SignatureScope, Signed, SigningKey};

@@ -125,7 +125,7 @@ impl RosterChain {
     fn boot_policy(&self) -> BootPolicy {
         let boot_policy_of_act = |link: &Receipt| {
             let event = Event::from_canonical(&link.leaf).ok()?;
-            let GovernanceChange::RootAct(act, _) = event.governance_change()? else {
+            let GovernanceChange::RootAct { act, .. } = event.governance_change()? else {
                 return None;
             };
             Some(BootPolicy::of(&act.kernel))

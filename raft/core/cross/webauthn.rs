@@ -19,7 +19,7 @@ mod signatures;
 use std::collections::BTreeSet;
 
 use redlatch_journal::webauthn::challenge;
-use redlatch_types::sign::Scope;
+use redlatch_types::sign::SignatureScope;
 use redlatch_types::{Digest, IntentDigest, OrganismId};
 
 use altered::AlteredAnswer;
@@ -29,7 +29,7 @@ use parties::{Given, Judged, Parties};
 
 /// The n-th challenge, computed as in the journal.
 fn asked(n: u8) -> Digest {
-    let scope = Scope { organism_id: OrganismId(Digest::of(b"cross")), organism_epoch: 1 };
+    let scope = SignatureScope { organism_id: OrganismId(Digest::of(b"cross")), organism_epoch: 1 };
     let approver = "alice".parse().expect("a subject");
     let intent = IntentDigest(Digest::of(&[n]));
     challenge(&scope, &Digest::of(&[n, n]), &intent, &Digest::of(b"shown"), &approver)

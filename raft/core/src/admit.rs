@@ -13,12 +13,12 @@ use redlatch_types::records::{
     AbortReason, ActionProposal, BootClaim, ChallengeRequest, ChangeConfirmation, CheckRequest, ClockReading,
     CommandHeader, ContractEvidence, EffectClaim, EffectOutcome, EvidenceAct, FeatureSupport, GateReceipt, GateReport,
     Genesis, HumanApproval, HumanDecline, KeyConfirmation, MissionAnswer, MissionCommand, MissionDecision, OutboxAck,
-    PulseHeard, QueueAct, QuorumDecision, Readback, RedRecord, Rejoin, RootAct, Roster, RunnerEvidence,
+    PulseConfirmation, QueueAct, QuorumDecision, Readback, RedRecord, Rejoin, RootAct, Roster, RunnerEvidence,
     SafetyActionIntent, SafetyCapability, SealList, SentinelVerdict, TestPulse, Text, VerifierVote, Withdrawal,
 };
 use redlatch_types::sign::{OpenError, SignedBytes};
 use redlatch_types::{
-    Bytes, Canonical, CapabilityId, Digest, Envelope, IntentDigest, PublicKey, Record, Refusal, Scope, Signed,
+    Bytes, Canonical, CapabilityId, Digest, Envelope, IntentDigest, PublicKey, Record, Refusal, SignatureScope, Signed,
     TickNumber, TransactionId,
 };
 
@@ -97,7 +97,7 @@ pub enum Command {
         /// The sentinel's pulse.
         pulse: Signed<TestPulse>,
         /// The actuator's confirmation of that pulse.
-        heard: Signed<PulseHeard>,
+        heard: Signed<PulseConfirmation>,
     },
     /// Records a verifier's boot, so that a repeated boot number can be detected.
     CountBoot(Signed<BootClaim>),
@@ -256,7 +256,7 @@ pub enum RunnerStatement {
 
 impl RunnerStatement {
     /// The organism for which the runner signed.
-    pub fn scope(&self) -> &Scope {
+    pub fn scope(&self) -> &SignatureScope {
         match self {
             RunnerStatement::Receipt(signed) => signed.scope(),
             RunnerStatement::Readback(signed) => signed.scope(),

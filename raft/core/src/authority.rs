@@ -30,7 +30,7 @@ use redlatch_types::records::{
 };
 use redlatch_types::{
     Bytes, Canonical, ChallengeId, Digest, EventId, StopNumber, IntentDigest, LatchNumber, MarkerNumber, Name,
-    OutboxEpoch, PublicKey, ResourceId, Scope, SubjectId, TickNumber, TransactionId,
+    OutboxEpoch, PublicKey, ResourceId, SignatureScope, SubjectId, TickNumber, TransactionId,
 };
 
 pub use governance::{Governance, Grant, HumanKey, QuorumKey};
@@ -494,7 +494,7 @@ impl Authority {
     }
 
     /// The organism and epoch for which a record must be signed now. `None` before genesis.
-    pub fn scope(&self) -> Option<Scope> {
+    pub fn scope(&self) -> Option<SignatureScope> {
         self.governance.as_ref().map(Governance::scope)
     }
 

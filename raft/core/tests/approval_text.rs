@@ -195,7 +195,7 @@ fn a_person_sees_every_key_of_a_node_and_of_a_verifier() {
     let changes: [fn(&mut RosterNode); 6] = [
         |n| n.node_id = NodeId(9),
         |n| n.name = id("other"),
-        |n| n.seat = Seat::Voter,
+        |n| n.seat = NodeSeat::Voter,
         |n| n.log_key = key(99).public_key(),
         |n| n.cosigner_key = key(99).public_key(),
         |n| n.record_key = key(99).public_key(),

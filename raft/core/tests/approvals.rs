@@ -196,7 +196,7 @@ fn a_repeated_challenge_request_returns_the_first_challenge() {
     let payload = Withdrawal { intent_digest: digest, reason: Text::default() };
     let payload = payload.to_canonical();
     let record = world.envelope_record("governor", &payload);
-    let envelope = Envelope::seal(world.scope(), &key(GOVERNOR), &record);
+    let envelope = Envelope::sign(world.scope(), &key(GOVERNOR), &record);
     world.ok(RawCommand::Withdraw { envelope, payload: Bytes(payload) });
     assert!(world.state.authority.challenges.is_empty());
 }

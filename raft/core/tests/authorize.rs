@@ -29,7 +29,7 @@ fn refuses_a_vote_signed_by_another_key() {
     for signer in [other_verifier, stranger] {
         let mut authorization = world.authorization(digest, &approvals());
         let vote = VerifierVote::from_canonical(&authorization.votes[0].body.0).unwrap();
-        authorization.votes[0] = Envelope::seal(world.scope(), &key(signer), &vote);
+        authorization.votes[0] = Envelope::sign(world.scope(), &key(signer), &vote);
         assert_eq!(world.refused(authorize(authorization)), Refusal::Unauthorized);
     }
 }
@@ -109,7 +109,7 @@ fn with_unopened_vote(world: &World, mut authorization: Authorization, vote: usi
     let mut decision = QuorumDecision::from_canonical(&authorization.decision.body.0).unwrap();
     decision.signed_votes_dissents.remove(vote);
     decision.unopened_seals = vec![authorization.sheet.seals[vote].clone()];
-    authorization.decision = Envelope::seal(world.scope(), &key(GROUP), &decision);
+    authorization.decision = Envelope::sign(world.scope(), &key(GROUP), &decision);
     authorization
 }
 
@@ -127,7 +127,7 @@ fn three_opened_approvals_suffice_and_the_record_names_the_unopened_seal() {
     let mut unnamed = with_unopened_vote(&world, authorization, 3);
     let mut decision = QuorumDecision::from_canonical(&unnamed.decision.body.0).unwrap();
     decision.unopened_seals.clear();
-    unnamed.decision = Envelope::seal(world.scope(), &key(GROUP), &decision);
+    unnamed.decision = Envelope::sign(world.scope(), &key(GROUP), &decision);
     assert_eq!(world.refused(authorize(unnamed)), Refusal::CandidateMismatch);
     // Two opened approvals are not enough, whatever the third vote is.
     let authorization = world.authorization(digest, &approvals());
@@ -159,7 +159,7 @@ fn refuses_a_sheet_with_a_seal_that_no_verifier_can_open() {
         let mut decision = QuorumDecision::from_canonical(&authorization.decision.body.0).unwrap();
         decision.unopened_seals = authorization.sheet.seals[3..].to_vec();
         decision.seal_sheet_digest = authorization.sheet.digest();
-        authorization.decision = Envelope::seal(world.scope(), &key(GROUP), &decision);
+        authorization.decision = Envelope::sign(world.scope(), &key(GROUP), &decision);
         assert_eq!(world.refused(authorize(authorization)), Refusal::InsufficientQuorum);
     }
 }
@@ -222,13 +222,13 @@ pub(super) fn the_decision_must_be_the_one_that_follows_from_the_votes() {
         let mut authorization = world.authorization(digest, &approvals());
         let mut decision = QuorumDecision::from_canonical(&authorization.decision.body.0).unwrap();
         change(&mut decision);
-        authorization.decision = Envelope::seal(world.scope(), &key(GROUP), &decision);
+        authorization.decision = Envelope::sign(world.scope(), &key(GROUP), &decision);
         assert_eq!(world.refused(authorize(authorization)), Refusal::CandidateMismatch);
     }
     // The correct decision, signed with a single verifier's key and not with the group key.
     let mut authorization = world.authorization(digest, &approvals());
     let decision = QuorumDecision::from_canonical(&authorization.decision.body.0).unwrap();
-    authorization.decision = Envelope::seal(world.scope(), &key(VERIFIERS[0].1), &decision);
+    authorization.decision = Envelope::sign(world.scope(), &key(VERIFIERS[0].1), &decision);
     assert_eq!(world.refused(authorize(authorization)), Refusal::InsufficientQuorum);
 }
 
@@ -254,7 +254,7 @@ fn refuses_a_decision_unless_its_three_signers_approved() {
         let mut authorization = world.authorization(digest, &votes);
         let mut decision = QuorumDecision::from_canonical(&authorization.decision.body.0).unwrap();
         decision.signers = signers;
-        authorization.decision = Envelope::seal(world.scope(), &key(GROUP), &decision);
+        authorization.decision = Envelope::sign(world.scope(), &key(GROUP), &decision);
         assert_eq!(world.refused(authorize(authorization)), Refusal::InsufficientQuorum);
     }
     let authorization = world.authorization(digest, &votes);
@@ -267,7 +267,7 @@ pub(super) fn m1_i22_without_a_valid_current_green_nothing_is_decided() {
     let digest = world.freeze_landing(MAIN, NO_COMMIT, 7);
     type Case = (Refusal, fn(&mut SentinelVerdict));
     let cases: &[Case] = &[
-        (Refusal::SentinelRequired, |v| v.verdict = Verdict::Withheld),
+        (Refusal::SentinelRequired, |v| v.verdict = VerdictKind::Withheld),
         (Refusal::SentinelRequired, |v| v.intent_digest = IntentDigest(other_digest())),
         (Refusal::SentinelRequired, |v| v.intent_core_ref = IntentDigest(other_digest())),
         (Refusal::SentinelRequired, |v| v.intent_canonicalization_version = 2),
@@ -293,7 +293,7 @@ pub(super) fn m1_i22_without_a_valid_current_green_nothing_is_decided() {
     }
     let mut authorization = world.authorization(digest, &approvals());
     let verdict = SentinelVerdict::from_canonical(&authorization.green.body.0).unwrap();
-    authorization.green = Envelope::seal(world.scope(), &key(ACTUATOR), &verdict);
+    authorization.green = Envelope::sign(world.scope(), &key(ACTUATOR), &verdict);
     assert_eq!(world.refused(authorize(authorization)), Refusal::SentinelRequired);
 }
 
@@ -371,11 +371,11 @@ fn refuses_a_sheet_or_vote_for_another_intent_or_epoch() {
     scope.organism_epoch = 2;
     let mut authorization = world.authorization(digest, &approvals());
     let vote = VerifierVote::from_canonical(&authorization.votes[0].body.0).unwrap();
-    authorization.votes[0] = Envelope::seal(scope, &key(VERIFIERS[0].1), &vote);
+    authorization.votes[0] = Envelope::sign(scope, &key(VERIFIERS[0].1), &vote);
     assert_eq!(world.refused(authorize(authorization)), Refusal::WrongOrganism);
     let mut authorization = world.authorization(digest, &approvals());
     let decision = QuorumDecision::from_canonical(&authorization.decision.body.0).unwrap();
-    authorization.decision = Envelope::seal(scope, &key(GROUP), &decision);
+    authorization.decision = Envelope::sign(scope, &key(GROUP), &decision);
     assert_eq!(world.refused(authorize(authorization)), Refusal::WrongOrganism);
 }
 

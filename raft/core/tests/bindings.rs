@@ -21,7 +21,7 @@ fn freeze_with_envelope(change: fn(&mut CommandHeader)) -> Result<(), Refusal> {
     let payload = proposal.to_canonical();
     let mut record = world.envelope_record("agent", &payload);
     change(&mut record);
-    let sealed = Envelope::seal(world.scope(), &key(AGENT), &record);
+    let sealed = Envelope::sign(world.scope(), &key(AGENT), &record);
     let outcome = world.apply(RawCommand::FreezeIntent { envelope: sealed, payload: Bytes(payload) });
     outcome.reply.map(|_| ())
 }
@@ -160,7 +160,7 @@ fn m1_i31_a_safety_capability_repeats_its_attempt_field_by_field() {
         let mut capability = SafetyCapability::of(&attempt);
         assert_repeats(&capability, &attempt);
         change(&mut capability);
-        let sealed = Envelope::seal(world.scope(), &key(ACTUATOR), &capability);
+        let sealed = Envelope::sign(world.scope(), &key(ACTUATOR), &capability);
         assert_eq!(world.refused(RawCommand::PrepareSafety(sealed)), Refusal::MandateMismatch, "change {index}");
     }
 }

@@ -54,7 +54,7 @@ fn persons_decide_a_call_unless_a_grant_names_its_resource_and_it_is_not_reserve
         assert_eq!(judge(&mut world, call(path), grant), expected, "{path} {grant:?}");
     }
     let freed = world.amendment(|it| it.reserved_resources.clear());
-    assert!(world.governance().constitution.gets_other_checks_by(&freed));
+    assert!(world.governance().constitution.safeguards_are_changed_by(&freed));
 }
 
 #[test]

@@ -130,7 +130,7 @@ fn treats_an_archived_number_below_the_watermark_as_a_repeat() {
         signed_outbox_root_digest: root,
         protected_latest_outbox_epoch: number,
     };
-    let number_zero = Envelope::seal(world.scope(), &key(SENTINEL), &number_zero);
+    let number_zero = Envelope::sign(world.scope(), &key(SENTINEL), &number_zero);
     let stopped = world.apply(RawCommand::LatchRed(vec![number_zero]));
     let chain_places: Vec<_> = stopped.events.iter().filter_map(chain_place).collect();
     assert_eq!(chain_places.len(), 1, "number 0 must be latched");

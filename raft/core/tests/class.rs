@@ -16,7 +16,7 @@ fn trial() -> Genesis {
     development_genesis()
 }
 
-fn founded(genesis: Genesis, allowance: Allowance) -> World {
+fn founded(genesis: Genesis, allowance: RootAllowance) -> World {
     World::founded_by(&on_one_server(genesis, &[allowance]))
 }
 
@@ -31,7 +31,7 @@ fn autonomous_mode() -> ActionPayload {
 
 fn allow_agents(world: &mut World, is_allowed: bool) {
     let mut act = next_root_act(world);
-    act.kernel.set_allowance(Allowance::AgentsAlone, is_allowed);
+    act.kernel.set_allowance(RootAllowance::AgentsAlone, is_allowed);
     assert_eq!(root_act_text(&act).contains("never act alone"), !is_allowed);
     world.ok(sealed_root_act(world, &act, ROOT));
     world.make_change(reset(&[act.number]));
@@ -54,7 +54,7 @@ fn a_founding_on_one_server_keeps_the_rules_of_production() {
 
 #[test]
 fn persons_decide_on_one_server_unless_the_root_allows_more() {
-    let mut world = founded(production(trial()), Allowance::ServedPasskeys);
+    let mut world = founded(production(trial()), RootAllowance::ServedPasskeys);
     assert_eq!(world.refused_change(autonomous_mode()), Refusal::KernelFloor);
     allow_agents(&mut world, true);
     world.make_change(autonomous_mode());
@@ -66,7 +66,7 @@ fn persons_decide_on_one_server_unless_the_root_allows_more() {
 
 #[test]
 fn three_verifiers_decide_and_claim_only_one_domain() {
-    let mut world = founded(trial(), Allowance::AgentsAlone);
+    let mut world = founded(trial(), RootAllowance::AgentsAlone);
     let intent = world.freeze_landing(MAIN, NO_COMMIT, 1);
     let by_two = world.authorization(intent, &approvals()[..2]);
     assert_eq!(world.refused(RawCommand::Authorize(Box::new(by_two))), Refusal::InsufficientQuorum);
@@ -78,9 +78,9 @@ fn three_verifiers_decide_and_claim_only_one_domain() {
 
 #[test]
 fn a_growth_needs_new_keys_outside_the_first_server() {
-    let world = founded(production(trial()), Allowance::ServedPasskeys);
+    let world = founded(production(trial()), RootAllowance::ServedPasskeys);
     for (case, act) in [
-        ("two old nodes", growth_act(&world, |it| it.roster.nodes[1] = roster_node(2, Seat::Voter))),
+        ("two old nodes", growth_act(&world, |it| it.roster.nodes[1] = roster_node(2, NodeSeat::Voter))),
         ("old keys in two domains", growth_act(&world, |it| it.roster.verifiers[3].failure_domain = id("d"))),
         ("the old stop path", growth_act(&world, |it| it.roster.actuator.key = key(ACTUATOR).public_key())),
         ("two domains", growth_act(&world, |it| it.roster.verifiers[1].failure_domain = id("b"))),
@@ -98,7 +98,7 @@ fn a_growth_needs_new_keys_outside_the_first_server() {
 
 #[test]
 fn a_growth_keeps_grants_and_mode_and_raises_the_floors_for_good() {
-    let mut world = founded(trial(), Allowance::AgentsAlone);
+    let mut world = founded(trial(), RootAllowance::AgentsAlone);
     let before = world.governance();
     let size = world.state.kept().size;
     let act = growth_act(&world, |_| {});
@@ -122,7 +122,7 @@ fn a_growth_keeps_grants_and_mode_and_raises_the_floors_for_good() {
 
 #[test]
 fn a_backup_from_before_the_growth_does_not_lead_back() {
-    let mut world = founded(production(trial()), Allowance::ServedPasskeys);
+    let mut world = founded(production(trial()), RootAllowance::ServedPasskeys);
     let grown = growth_act(&world, |_| {});
     let recovery = recovery_act(&world, |it| {
         it.history = 2;
@@ -131,14 +131,14 @@ fn a_backup_from_before_the_growth_does_not_lead_back() {
         it.earlier_acts = vec![grown.envelope().clone()];
     });
     let act = RootAct { previous_kernel_digest: grown.record().kernel.digest(), ..recovery.record().clone() };
-    let act = Envelope::seal(*recovery.scope(), &key(ROOT), &act).open().expect("signed");
+    let act = Envelope::sign(*recovery.scope(), &key(ROOT), &act).open().expect("signed");
     assert_eq!(world.state.begin_history(&act).err(), Some(Refusal::KernelFloor));
     recover(&mut world, |_| {}).expect("a restore keeps the class");
 }
 
 #[test]
 fn a_growth_keeps_the_track_record() {
-    let mut world = founded(trial(), Allowance::AgentsAlone);
+    let mut world = founded(trial(), RootAllowance::AgentsAlone);
     for runner in MEASURERS {
         world.enrol_as(runner, ActorKind::Runner);
     }
@@ -157,7 +157,7 @@ fn a_growth_keeps_the_track_record() {
 fn separate_servers_keep_their_floors() {
     let mut world = World::new();
     let mut marked = next_root_act(&world);
-    marked.kernel.set_one_server(&[Allowance::AgentsAlone]);
+    marked.kernel.set_one_server(&[RootAllowance::AgentsAlone]);
     marked.roster.verifiers.iter_mut().for_each(|it| it.failure_domain = id(ONE_SERVER_DOMAIN));
     let mut lowered = next_root_act(&world);
     lowered.kernel.minimum_failure_domains = 1;

@@ -151,7 +151,7 @@ fn refuses_empty_bytes_and_default_values() {
         assert!(Event::from_canonical(bytes).is_err());
     }
     assert!(Mode::from_canonical(&[0]).is_err());
-    assert!(Verdict::from_canonical(&[0]).is_err());
+    assert!(VerdictKind::from_canonical(&[0]).is_err());
     assert!(VoteVerdict::from_canonical(&[0]).is_err());
     assert!(AuthorityVariant::from_canonical(&[0]).is_err());
     assert!(OutcomeKind::from_canonical(&[0]).is_err());

@@ -116,7 +116,7 @@ pub(super) fn persons_decide_all_later_attempts_at_a_declined_step() {
     let first = attempt(&mut world, true);
     decline(&mut world, first, &mut bob());
     for _ in 0..2 {
-        let gives_up = RunAct::Fail(RunEnd::Refused, Debrief::default());
+        let gives_up = RunAct::Fail { end: RunEnd::Refused, debrief: Debrief::default() };
         world.report_as("worker", gives_up).unwrap();
         let next = attempt(&mut world, false);
         let next = world.intent(next);

@@ -43,7 +43,7 @@ fn the_empty_instance_of_every_command_is_refused() {
 
 /// An empty record with a valid signature.
 fn sealed_empty<T: Record + Draw>(world: &World, signer: u8) -> Envelope {
-    Envelope::seal(world.scope(), &key(signer), &T::draw(&mut Gen::empty()))
+    Envelope::sign(world.scope(), &key(signer), &T::draw(&mut Gen::empty()))
 }
 
 /// The same command with all signed parts empty, each signed by its party. A new kind of command
@@ -52,7 +52,7 @@ fn with_signed_empty_records(world: &World, command: RawCommand) -> RawCommand {
     match command {
         RawCommand::Bootstrap(_) => {
             let genesis = Genesis::draw(&mut Gen::empty());
-            RawCommand::Bootstrap(Envelope::seal(genesis.scope(), &key(ROOT), &genesis))
+            RawCommand::Bootstrap(Envelope::sign(genesis.scope(), &key(ROOT), &genesis))
         }
         RawCommand::Tick { tick: number, .. } => {
             let readings = (1..=3).map(|n| sealed_empty::<ClockReading>(world, node_key(n)));
@@ -96,7 +96,7 @@ fn with_signed_empty_records(world: &World, command: RawCommand) -> RawCommand {
             RawCommand::RaiseFeatureLevel(supports.collect())
         }
         RawCommand::Rejoin(_) => RawCommand::Rejoin(sealed_empty::<Rejoin>(world, node_key(1))),
-        RawCommand::ProveStopPath { .. } => RawCommand::ProveStopPath { pulse: sealed_empty::<TestPulse>(world, SENTINEL), confirmation: sealed_empty::<PulseHeard>(world, ACTUATOR) },
+        RawCommand::ProveStopPath { .. } => RawCommand::ProveStopPath { pulse: sealed_empty::<TestPulse>(world, SENTINEL), confirmation: sealed_empty::<PulseConfirmation>(world, ACTUATOR) },
         RawCommand::CountBoot(_) => RawCommand::CountBoot(sealed_empty::<BootClaim>(world, VERIFIERS[0].1)),
         RawCommand::Mission { payload, .. } => RawCommand::Mission { envelope: sealed_empty::<CommandHeader>(world, AGENT), payload },
         RawCommand::RequestCheck { payload, .. } => {
@@ -150,7 +150,7 @@ pub(super) fn empty_of(name: &str) -> Vec<u8> {
         empty_record::<FeatureSupport>(),
         empty_record::<Rejoin>(),
         empty_record::<TestPulse>(),
-        empty_record::<PulseHeard>(),
+        empty_record::<PulseConfirmation>(),
         empty_record::<BootClaim>(),
         empty_record::<Readback>(),
         empty_record::<ChangeConfirmation>(),
@@ -186,7 +186,7 @@ fn an_empty_payload_under_a_good_envelope_is_refused() {
         [(&proposal, freeze_intent), (&withdrawal, withdraw), (&[], freeze_intent), (&[], withdraw)];
     for (payload, wrap) in cases {
         let record = world.envelope_record("agent", payload);
-        let envelope = Envelope::seal(world.scope(), &key(AGENT), &record);
+        let envelope = Envelope::sign(world.scope(), &key(AGENT), &record);
         let outcome = world.apply(wrap(envelope, Bytes(payload.to_vec())));
         assert!(outcome.reply.is_err(), "{outcome:?}");
     }

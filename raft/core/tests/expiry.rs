@@ -69,7 +69,7 @@ fn a_repeated_rejoin_has_no_effect() {
         incarnation: 7,
         record_key: key(node_key(3)).public_key(),
     };
-    let command = RawCommand::Rejoin(Envelope::seal(world.scope(), &key(node_key(3)), &record));
+    let command = RawCommand::Rejoin(Envelope::sign(world.scope(), &key(node_key(3)), &record));
     check_repeat(&mut world, command);
     // Two voters are left, so neither may leave. The learner may.
     let remove = RosterPayload::Remove(NodeId(3));
@@ -119,7 +119,7 @@ fn envelopes_proposals_and_activations_end_to_the_millisecond() {
     ] {
         let mut record = world.envelope_record("agent", &payload);
         record.expires_at = expires_at;
-        let envelope = Envelope::seal(world.scope(), &key(AGENT), &record);
+        let envelope = Envelope::sign(world.scope(), &key(AGENT), &record);
         let outcome = world.apply(RawCommand::FreezeIntent { envelope, payload: Bytes(payload.clone()) });
         assert_eq!(outcome.reply.map(|_| ()), expected, "{}", expires_at - now);
     }
@@ -331,7 +331,7 @@ fn m1_i8_refuses_a_policy_decision_without_a_complete_clause() {
 #[test]
 fn a_key_is_confirmed_by_each_verifier_once_and_five_voters_are_a_roster() {
     let mut record = development_genesis();
-    record.roster.nodes.extend([4, 5].map(|n| roster_node(n, Seat::Voter)));
+    record.roster.nodes.extend([4, 5].map(|n| roster_node(n, NodeSeat::Voter)));
     let mut world = World::before_genesis();
     world.ok(seal_genesis(&record));
     let mut five = world.key_confirmations(|_, _| {});
@@ -347,7 +347,7 @@ fn a_refusal_for_another_organism_epoch_writes_no_audit_line() {
     let record = world.envelope_record("agent", &payload);
     let mut scope = world.scope();
     scope.organism_epoch += 1;
-    let envelope = Envelope::seal(scope, &key(AGENT), &record);
+    let envelope = Envelope::sign(scope, &key(AGENT), &record);
     let outcome = world.apply(RawCommand::FreezeIntent { envelope, payload: Bytes(payload) });
     assert_eq!(outcome.reply, Err(Refusal::WrongOrganism));
     assert_eq!(outcome.events, []);

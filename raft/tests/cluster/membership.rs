@@ -13,7 +13,7 @@ use redlatch_types::NodeId;
 use redlatch_types::chain::TrustedRoster;
 use redlatch_types::policy::RequiredSigners;
 use redlatch_types::receipt::{Receipt, verify_for};
-use redlatch_types::records::{Roster, RosterPayload, Seat};
+use redlatch_types::records::{Roster, RosterPayload, NodeSeat};
 
 use super::world::{Cluster, Persons, roster_node, run};
 
@@ -27,7 +27,7 @@ async fn until_standing(cluster: &Cluster, id: u64, standing: Standing) {
 
 /// Adds node `id` as a learner, and starts it.
 async fn add_learner(cluster: &mut Cluster, persons: &mut Persons, id: u64) {
-    let record = roster_node(id, Seat::Learner);
+    let record = roster_node(id, NodeSeat::Learner);
     persons.change(cluster, RosterPayload::Join(record)).await;
     cluster.add(id);
     until_standing(cluster, id, Standing::Learner).await;
@@ -44,7 +44,7 @@ async fn add_voter(cluster: &mut Cluster, persons: &mut Persons, id: u64) {
 
 /// Makes node 4 a voter of the roster without starting it. The membership waits for the node.
 async fn promote_an_offline_node(cluster: &Cluster, persons: &mut Persons) {
-    let record = roster_node(4, Seat::Learner);
+    let record = roster_node(4, NodeSeat::Learner);
     persons.change(cluster, RosterPayload::Join(record)).await;
     let promote = RosterPayload::Promote(NodeId(4));
     persons.change(cluster, promote).await;
@@ -182,7 +182,7 @@ fn a_wiped_node_comes_back_only_by_rejoin_and_promote() {
             .await;
         let roster = cluster.roster().await;
         let seat = roster.node(NodeId(wiped)).map(|node| node.seat);
-        assert_eq!(seat, Some(Seat::Learner));
+        assert_eq!(seat, Some(NodeSeat::Learner));
         cluster.wait_for_membership().await;
         cluster.checkpoint().await;
         cluster.wait_until_equal().await;
@@ -279,7 +279,7 @@ fn refuses_a_rejoin_sent_by_another_node() {
         assert_eq!(cluster.rejoin_as(caller, leader, caller).await, None);
         let roster = cluster.roster().await;
         let seat = roster.node(NodeId(caller)).map(|node| node.seat);
-        assert_eq!(seat, Some(Seat::Learner));
+        assert_eq!(seat, Some(NodeSeat::Learner));
     });
 }
 
@@ -345,7 +345,7 @@ fn a_newcomer_follows_the_chain_of_rosters_to_nodes_that_its_genesis_does_not_na
         let leader = cluster.node(cluster.leader().await).await;
         cluster.until("the log is purged", || leader.metrics().purged_index > Some(60)).await;
         // A removed node gets a new number, because it cannot use its old one again.
-        let record = roster_node(7, Seat::Learner);
+        let record = roster_node(7, NodeSeat::Learner);
         persons.change(&cluster, RosterPayload::Join(record)).await;
         cluster.add(7);
         until_standing(&cluster, 7, Standing::Learner).await;
@@ -467,7 +467,7 @@ fn a_rejoined_node_can_be_promoted_before_openraft_drops_it() {
         cluster.wipe(lost);
         cluster.boot_returning(lost);
         let seat = |roster: &Roster| roster.node(NodeId(lost)).map(|node| node.seat);
-        while seat(&cluster.roster().await) != Some(Seat::Learner) {
+        while seat(&cluster.roster().await) != Some(NodeSeat::Learner) {
             cluster.checkpoint().await;
         }
         let promote = RosterPayload::Promote(NodeId(lost));

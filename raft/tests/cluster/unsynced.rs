@@ -8,7 +8,7 @@ use redlatch_base::world::timeout;
 use redlatch_raft::planted::Bug;
 use redlatch_raft::proposal_queues::Class;
 use redlatch_types::NodeId;
-use redlatch_types::records::{Roster, Seat};
+use redlatch_types::records::{Roster, NodeSeat};
 
 use super::promises::{Promises, last_synced, synced_log};
 use super::world::{Cluster, first_failure};
@@ -83,7 +83,7 @@ async fn one_of_two_voters_loses_unsynced_entries(kept: usize) {
     cluster.wipe(learner);
     cluster.boot_returning(learner);
     let seat = |roster: &Roster| roster.node(NodeId(learner)).map(|node| node.seat);
-    while seat(&cluster.roster().await) != Some(Seat::Learner) {
+    while seat(&cluster.roster().await) != Some(NodeSeat::Learner) {
         promises.commit(&cluster).await;
     }
     cluster.wait_for_membership().await;

@@ -30,7 +30,7 @@ use redlatch_types::command::RawCommand;
 use redlatch_types::event::Acceptance;
 use redlatch_types::policy::Policy;
 use redlatch_types::records::{
-    ActionPayload, Genesis, Grievance, GrievanceCause, Rejoin, Roster, RosterNode, RosterPayload, Seat,
+    ActionPayload, Genesis, Grievance, GrievanceCause, Rejoin, Roster, RosterNode, RosterPayload, NodeSeat,
 };
 use redlatch_types::{Canonical, Digest, Envelope, NodeId};
 
@@ -83,7 +83,7 @@ fn keys(id: u64) -> NodeSigningKeys {
 }
 
 /// The roster's entry for a node.
-pub(crate) fn roster_node(id: u64, seat: Seat) -> RosterNode {
+pub(crate) fn roster_node(id: u64, seat: NodeSeat) -> RosterNode {
     journal::roster_node(u8::try_from(id).expect("small"), seat)
 }
 
@@ -113,7 +113,7 @@ async fn node(id: u64, boot: Boot, started: Started) {
         node_id: NodeId(id),
         name: journal::id(&format!("n{id}")),
         engine: boot.disk.open().expect("the disk opens"),
-        genesis: Envelope::seal(genesis.scope(), &key(ROOT), &genesis),
+        genesis: Envelope::sign(genesis.scope(), &key(ROOT), &genesis),
         keys: keys(id),
         peers: others.map(|other| (format!("n{other}"), address(other).to_string())).collect(),
         may_rejoin: boot.may_rejoin,
@@ -551,7 +551,7 @@ impl Cluster {
             incarnation: 9,
             record_key: keys(about).record.public_key(),
         };
-        let envelope = Envelope::seal(development_genesis().scope(), &keys(about).record, &record);
+        let envelope = Envelope::sign(development_genesis().scope(), &keys(about).record, &record);
         let message = v1::RejoinRequest { sender: caller, command: RawCommand::Rejoin(envelope).to_canonical() };
         let mut client = client_of(caller, target);
         let sent = self.handles[&caller].spawn(async move { client.rejoin(message).await });
@@ -596,13 +596,13 @@ impl Cluster {
             node_id: NodeId(signer),
             leader: NodeId(1),
             term: 1,
-            cause: GrievanceCause::RedKept(Digest::of(b"a RED")),
+            cause: GrievanceCause::RedNotLatched(Digest::of(b"a RED")),
             log_term: 1,
             log_index: 1,
         };
         let message = v1::GrieveRequest {
             sender: caller,
-            grievance: Envelope::seal(development_genesis().scope(), &keys(signer).record, &word).to_canonical(),
+            grievance: Envelope::sign(development_genesis().scope(), &keys(signer).record, &word).to_canonical(),
             evidence: Vec::new(),
         };
         let mut client = client_of(caller, target);

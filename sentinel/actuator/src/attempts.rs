@@ -7,7 +7,7 @@
 //!                             └─ new attempt ◀─┴── expired, or the autonomy epoch has risen
 //! ```
 //!
-//! - An attempt is computed from its latch ([`SafetyActionIntent::derive`]). Only the fields of `Rebase` change
+//! - An attempt is computed from its latch ([`SafetyActionIntent::derive`]). Only the fields of `AttemptParameters` change
 //!   between attempts. The actuator does not sign a stored attempt that differs in anything else.
 //! - The actuator signs an attempt's capability only after a receipt proves that the journal has stored the attempt.
 //!   The signature is deterministic, so a repeat has the same bytes and the same transaction.
@@ -28,9 +28,9 @@ use redlatch_types::command::RawCommand;
 use redlatch_types::event::{Acceptance, RedArrival, Event};
 use redlatch_types::mandate::Mandate;
 use redlatch_types::proven::ProvenEvent;
-use redlatch_types::records::{Intent, Rebase, RedLatchReceipt, SafetyActionIntent, SafetyCapability};
+use redlatch_types::records::{Intent, AttemptParameters, RedLatchReceipt, SafetyActionIntent, SafetyCapability};
 use redlatch_types::{
-    AutonomyEpoch, Canonical, Digest, Envelope, IntentDigest, LatchNumber, NotCanonical, Refusal, Scope, SigningKey,
+    AutonomyEpoch, Canonical, Digest, Envelope, IntentDigest, LatchNumber, NotCanonical, Refusal, SignatureScope, SigningKey,
     TransactionId,
 };
 
@@ -170,7 +170,7 @@ pub struct UnreadableAttempt(#[from] NotCanonical);
 #[derive(Debug)]
 pub struct AttemptSigner {
     /// Organism and its epoch.
-    pub scope: Scope,
+    pub scope: SignatureScope,
     /// The actuator's key.
     pub key: SigningKey,
     /// The actuator's pin: identity, key, builds and policy.
@@ -504,7 +504,7 @@ impl StopAttempts {
         }
     }
 
-    /// Only the fields of `Rebase` differ in the new attempt. A claimed attempt is never replaced.
+    /// Only the fields of `AttemptParameters` differ in the new attempt. A claimed attempt is never replaced.
     fn replace_attempt(
         &mut self,
         latch: LatchNumber,
@@ -558,9 +558,9 @@ impl StopAttempts {
             let sequence = attempt_sequence.to_be_bytes();
             Digest::of_parts(&[purpose, &latch.digest().0, &sequence, &random().0])
         };
-        let rebase = Rebase {
+        let rebase = AttemptParameters {
             attempt_sequence,
-            rebased_from: stored.map(SafetyActionIntent::digest),
+            previous_attempt: stored.map(SafetyActionIntent::digest),
             expected_autonomy_epoch: self.epoch.max(latch.autonomy_epoch),
             attempt_idempotency_key: fresh(b"redlatch/v1/safety-idempotency-key\0"),
             nonce: fresh(b"redlatch/v1/safety-nonce\0"),
@@ -600,7 +600,7 @@ impl StopAttempts {
         let command = match record.stage {
             AttemptStage::Derived => SafetyCommand::Store(Box::new(record.attempt.clone())),
             AttemptStage::Stored => {
-                match Envelope::try_seal(self.signer.scope, &self.signer.key, &SafetyCapability::of(&record.attempt)) {
+                match Envelope::try_sign(self.signer.scope, &self.signer.key, &SafetyCapability::of(&record.attempt)) {
                     Ok(capability) => SafetyCommand::Prepare(capability),
                     // Signing has failed. The command is due again after the pause.
                     Err(_) => return,
@@ -643,12 +643,12 @@ fn is_older(attempt: &SafetyActionIntent, stored: Option<&SafetyActionIntent>) -
     stored.is_some_and(|stored| attempt.attempt_sequence < stored.attempt_sequence)
 }
 
-/// Whether a stored attempt follows from its latch. The pin and the fields of `Rebase` may have any value.
+/// Whether a stored attempt follows from its latch. The pin and the fields of `AttemptParameters` may have any value.
 fn follows_from_latch(attempt: &SafetyActionIntent, record: &StopInProgress) -> bool {
     let pin = attempt.actuator_identity_key_binary_policy_digest;
-    let rebase = Rebase {
+    let rebase = AttemptParameters {
         attempt_sequence: attempt.attempt_sequence,
-        rebased_from: attempt.rebased_from_attempt_digest,
+        previous_attempt: attempt.previous_attempt_digest,
         expected_autonomy_epoch: attempt.expected_autonomy_epoch,
         attempt_idempotency_key: attempt.attempt_idempotency_key,
         nonce: attempt.nonce,

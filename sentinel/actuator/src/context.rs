@@ -29,10 +29,10 @@ use redlatch_types::command::RawCommand;
 use redlatch_types::event::{Acceptance, RedArrival, Event, StopInForce};
 use redlatch_types::in_force::HistoryStart;
 use redlatch_types::proven::ProvenEvent;
-use redlatch_types::records::{Intent, PulseHeard};
+use redlatch_types::records::{Intent, PulseConfirmation};
 use redlatch_types::sign::CannotSign;
 use redlatch_types::{
-    AutonomyEpoch, Canonical, Digest, Envelope, StopNumber, IntentDigest, LatchNumber, Refusal, Scope, SigningKey,
+    AutonomyEpoch, Canonical, Digest, Envelope, StopNumber, IntentDigest, LatchNumber, Refusal, SignatureScope, SigningKey,
 };
 use tokio::sync::Notify;
 
@@ -171,7 +171,7 @@ impl ActuatorState {
 /// State and clients that handlers and drivers share.
 pub(crate) struct ActuatorContext<S> {
     pub(crate) store: S,
-    pub(crate) scope: Scope,
+    pub(crate) scope: SignatureScope,
     pub(crate) key: SigningKey,
     pub(crate) verifier: RedVerifier,
     /// The nodes of the roster in force.
@@ -253,7 +253,7 @@ impl<S: Store> ActuatorContext<S> {
         let guard = self.state.lock().await?;
         driver::save_pulse(self, &envelope).await?;
         drop(guard);
-        let Ok(confirmation) = Envelope::try_seal(self.scope, &self.key, &PulseHeard { pulse_digest }) else {
+        let Ok(confirmation) = Envelope::try_sign(self.scope, &self.key, &PulseConfirmation { pulse_digest }) else {
             // Signing has failed. The sentinel will repeat the pulse.
             return Ok(());
         };
@@ -268,7 +268,7 @@ impl<S: Store> ActuatorContext<S> {
         let beat = state.hold.permit_beat(nonce, self.now());
         drop(state);
         self.metrics.count_permit();
-        Ok(Envelope::try_seal(self.scope, &self.key, &beat))
+        Ok(Envelope::try_sign(self.scope, &self.key, &beat))
     }
 
     /// Keeps the bytes of a frozen intent in memory, under the intent's digest.

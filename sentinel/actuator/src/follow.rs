@@ -23,7 +23,7 @@ use redlatch_service::pins::ExpectedParty;
 use redlatch_types::event::Event;
 use redlatch_types::proven::ProvenEvent;
 use redlatch_types::records::Intent;
-use redlatch_types::{Canonical, Digest, IntentDigest, Scope};
+use redlatch_types::{Canonical, Digest, IntentDigest, SignatureScope};
 
 use crate::alarm::FatalCause;
 use crate::context::{ActuatorContext, PendingStopWork};
@@ -88,7 +88,7 @@ pub(crate) struct JournalReader<S> {
     saved_position: u64,
     /// The organism and its epoch when the process started. An act of the root raises the epoch, unless the act
     /// only adds builds or repositories. The process then exits.
-    scope: Scope,
+    scope: SignatureScope,
     /// The number of the journal's history when the process started. A recovery raises it.
     history: u64,
     /// What the roster pins for the sentinel.

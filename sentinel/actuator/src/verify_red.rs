@@ -12,7 +12,7 @@
 use redlatch_types::mandate::{Mandate, mandate};
 use redlatch_types::records::{Intent, RedRecord, RedScope, SentinelBeat, TestPulse};
 use redlatch_types::sign::SignedBytes;
-use redlatch_types::{Canonical, Digest, Envelope, IntentDigest, PublicKey, Scope, Signed};
+use redlatch_types::{Canonical, Digest, Envelope, IntentDigest, PublicKey, SignatureScope, Signed};
 
 /// Why an envelope is refused.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -47,7 +47,7 @@ impl NotAuthentic {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RedVerifier {
     /// The organism and its epoch in force.
-    pub scope: Scope,
+    pub scope: SignatureScope,
     /// The pinned key of the sentinel.
     pub sentinel: PublicKey,
     /// Keys of sentinels that the root has replaced. Their new messages are refused. The actuator

@@ -116,7 +116,7 @@ fn m1_i31_a_rebase_changes_only_the_fields_that_it_may() {
     let second = active_stop(&actuator).attempt;
     let allowed = SafetyActionIntent {
         attempt_sequence: 2,
-        rebased_from_attempt_digest: Some(first.digest()),
+        previous_attempt_digest: Some(first.digest()),
         expected_autonomy_epoch: second.expected_autonomy_epoch,
         attempt_idempotency_key: second.attempt_idempotency_key,
         nonce: second.nonce,
@@ -338,7 +338,7 @@ fn starts_a_stop_only_if_the_latch_matches_its_red() {
     other.red_verdict_digest = digest("x");
     assert_eq!(start_stop(&other, place, &envelope, true), Err(LatchRefused::OtherRed));
     let record = RedRecord::from_canonical(&envelope.body.0).unwrap();
-    let forged = Envelope::seal(envelope.scope, &key(AGENT), &record);
+    let forged = Envelope::sign(envelope.scope, &key(AGENT), &record);
     assert!(matches!(start_stop(&receipt, place, &forged, true), Err(LatchRefused::NotAuthentic(_))));
 }
 
@@ -373,7 +373,7 @@ fn a_new_actuator_completes_the_running_stop() {
     next.timeout();
     apply_command(&mut world, &mut next).unwrap();
     let ours = active_stop(&next).attempt;
-    assert_eq!(ours.rebased_from_attempt_digest, Some(stored.digest()));
+    assert_eq!(ours.previous_attempt_digest, Some(stored.digest()));
     assert_eq!(ours.actuator_identity_key_binary_policy_digest, next.pin);
     finish_stop(&mut world, &mut next);
     assert!(!world.state.authority.latches.contains_key(&latch), "the latch needs no acknowledgement");

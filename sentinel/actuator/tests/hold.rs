@@ -42,7 +42,7 @@ impl Bench {
     }
     fn beat(&mut self) -> Envelope {
         let beat = self.beats.next(&self.sentinel.outbox);
-        let beat = Envelope::seal(self.world.scope(), &key(SENTINEL), &beat);
+        let beat = Envelope::sign(self.world.scope(), &key(SENTINEL), &beat);
         self.receive_beat(&beat);
         beat
     }
@@ -335,11 +335,11 @@ fn only_the_pinned_sentinel_of_this_organism_raises_hold() {
     let check = |envelope: &Envelope| verifier(bench.world.scope()).red(envelope).err();
     assert_eq!(check(&red), None);
     let record = RedRecord::from_canonical(&red.body.0).unwrap();
-    let forged = Envelope::seal(red.scope, &key(AGENT), &record);
+    let forged = Envelope::sign(red.scope, &key(AGENT), &record);
     assert_eq!(check(&forged), Some(NotAuthentic::WrongKey));
     let mut elsewhere = red.scope;
     elsewhere.organism_id = OrganismId(digest("other"));
-    let foreign = Envelope::seal(elsewhere, &key(SENTINEL), &record);
+    let foreign = Envelope::sign(elsewhere, &key(SENTINEL), &record);
     assert_eq!(check(&foreign), Some(NotAuthentic::WrongOrganism));
     let mut broken = red.clone();
     broken.signature.0[9] ^= 1;
@@ -376,7 +376,7 @@ fn a_red_holds_everything_if_its_intent_is_unknown() {
     // An earlier organism epoch, and an unreadable body.
     let mut older = bench.world.scope();
     older.organism_epoch = 0;
-    let envelope = Envelope::seal(older, &key(SENTINEL), red.entry().unwrap());
+    let envelope = Envelope::sign(older, &key(SENTINEL), red.entry().unwrap());
     let old = verifier(bench.world.scope()).red(&envelope).unwrap();
     assert_eq!(old.scopes(Some(&intent)), [RedScope::Everything]);
     let body = vec![0xa1, 0x01, 0x02];
@@ -482,7 +482,7 @@ fn a_root_act_holds_everything_until_its_reset() {
         };
         let ground =
             StopInForce { number: StopNumber(5), scopes: vec![RedScope::Everything], cause: StopCause::RootAct { number: 1 } };
-        let envelope = Envelope::seal(bench.world.scope(), &key(journal::ROOT), &act);
+        let envelope = Envelope::sign(bench.world.scope(), &key(journal::ROOT), &act);
         Event::RootActed { act: Box::new(act), stop: Some(ground), envelope }
     };
     for (sentinel, replaced) in [(SENTINEL, false), (77, true)] {

@@ -356,7 +356,7 @@ fn a_beat_that_overtakes_its_red_denies() {
     let mut beats = BeatCounter::default();
     let intent = net.freeze(0);
     net.raise(1, subject("s1"));
-    let beat = Envelope::seal(net.world.scope(), &key(SENTINEL), &beats.next(&net.sentinel.outbox));
+    let beat = Envelope::sign(net.world.scope(), &key(SENTINEL), &beats.next(&net.sentinel.outbox));
     let beat = verifier(net.world.scope()).beat(&beat).unwrap();
     net.actuator.hold.handle_beat(&beat, 0);
     let answer = net.actuator.hold.permits(&net.intents[&intent], 0);

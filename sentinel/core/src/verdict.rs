@@ -27,7 +27,7 @@ use minicbor::{Decode, Encode};
 use redlatch_types::event::Event;
 use redlatch_types::limits::{INTENTS_OPEN_MAX, VERDICT_TTL_MS_MAX};
 use redlatch_types::proven::ProvenEvent;
-use redlatch_types::records::{Intent, SentinelVerdict, Text, Verdict};
+use redlatch_types::records::{Intent, SentinelVerdict, Text, VerdictKind};
 use redlatch_types::sign::CannotSign;
 use redlatch_types::{Canonical, Digest, IntentDigest, Name, NotCanonical, SubjectId};
 
@@ -205,7 +205,7 @@ pub enum TrippedIntent {
 pub struct CorruptMemory(#[from] NotCanonical);
 
 struct VerdictWithReason {
-    verdict: Verdict,
+    verdict: VerdictKind,
     /// The reason of a WITHHELD.
     reason: Option<Text>,
 }
@@ -380,7 +380,7 @@ impl IntentJudge {
             conclusion = Conclusion::Withheld(Text::lossy(COVERED_BY_RED));
         }
         if let Some(answer) = self.earlier_answer(&judgement.intent_digest, &evidence) {
-            return answer.map(|reason| VerdictWithReason { verdict: Verdict::Withheld, reason: Some(reason) });
+            return answer.map(|reason| VerdictWithReason { verdict: VerdictKind::Withheld, reason: Some(reason) });
         }
         match conclusion {
             Conclusion::CannotJudge(why) => Err(NoVerdictReason::CannotJudge(why)),
@@ -390,12 +390,12 @@ impl IntentJudge {
             Conclusion::Green => {
                 judgement.stage = JudgementStage::Green;
                 self.persist(judgement, out);
-                Ok(VerdictWithReason { verdict: Verdict::Green, reason: None })
+                Ok(VerdictWithReason { verdict: VerdictKind::Green, reason: None })
             }
             Conclusion::Withheld(reason) => {
                 judgement.withheld.push(WithheldVerdict { evidence_digest: evidence, reason: reason.clone() });
                 self.persist(judgement, out);
-                Ok(VerdictWithReason { verdict: Verdict::Withheld, reason: Some(reason) })
+                Ok(VerdictWithReason { verdict: VerdictKind::Withheld, reason: Some(reason) })
             }
             // Not reached: a RED has returned above, or has become a WITHHELD.
             Conclusion::Red(_) => Err(NoVerdictReason::Red),
@@ -404,7 +404,7 @@ impl IntentJudge {
 
     /// Builds the verdict. Its fields come from the frozen intent, and its times from proven state
     /// time.
-    fn verdict(&self, facts: &FreezeFacts<'_>, ids: VerdictIds, verdict: Verdict, reason: Option<Text>) -> JudgeEffect {
+    fn verdict(&self, facts: &FreezeFacts<'_>, ids: VerdictIds, verdict: VerdictKind, reason: Option<Text>) -> JudgeEffect {
         let Event::Frozen { digest, intent, .. } = facts.freeze.event() else {
             return JudgeEffect::NoVerdict(NoVerdictReason::NotAFreeze);
         };

@@ -16,7 +16,7 @@ const WITNESS: u8 = 30;
 const NODE_RECORD: u8 = 121;
 
 struct Bench {
-    scope: Scope,
+    scope: SignatureScope,
     roster: Roster,
     sentinel: Sentinel,
     alarms: ForkAlarms,
@@ -38,7 +38,7 @@ impl Bench {
         head(self.scope, size, digest(root), &[1])
     }
     fn judge(&self, signer: u8, record: &ForkReport) -> Result<Option<RedTrigger>, AlarmRefused> {
-        let alarm = Envelope::seal(self.scope, &key(signer), record);
+        let alarm = Envelope::sign(self.scope, &key(signer), record);
         let watched = WatchedJournal { origin: &origin(self.scope), roster: &self.roster };
         self.alarms.judge(&alarm.open().unwrap(), watched)
     }
@@ -112,7 +112,7 @@ fn refuses_heads_that_do_not_contradict_each_other() {
     // The roster does not name this node.
     let stranger = head(bench.scope, 7, digest("b"), &[9]);
     assert_eq!(of(&a, &stranger), Err(AlarmRefused::NotSigned));
-    let other_organism = Scope { organism_id: OrganismId(digest("another")), ..bench.scope };
+    let other_organism = SignatureScope { organism_id: OrganismId(digest("another")), ..bench.scope };
     let foreign = |root| head(other_organism, 7, digest(root), &[1]);
     assert_eq!(of(&foreign("a"), &foreign("b")), Err(AlarmRefused::OtherJournal));
     assert_eq!(of(&a, &foreign("b")), Err(AlarmRefused::OtherJournal));

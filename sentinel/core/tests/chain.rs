@@ -9,11 +9,11 @@ use redlatch_watch::outbox::{
 
 use crate::world::*;
 
-fn scope() -> redlatch_types::Scope {
+fn scope() -> redlatch_types::SignatureScope {
     World::new().scope()
 }
 
-fn owner(scope: redlatch_types::Scope) -> ChainOwner {
+fn owner(scope: redlatch_types::SignatureScope) -> ChainOwner {
     ChainOwner { organism_id: scope.organism_id, key: key(SENTINEL).public_key() }
 }
 
@@ -77,7 +77,7 @@ fn rejects_a_shortened_or_forged_chain() {
         .iter()
         .map(|e| {
             let record = RedRecord::from_canonical(&e.body.0).unwrap();
-            Envelope::seal(e.scope, &key(AGENT), &record)
+            Envelope::sign(e.scope, &key(AGENT), &record)
         })
         .collect();
     let found = verify_chain(owner, OutboxPosition::ZERO, &forged, remembered);

@@ -18,7 +18,7 @@ fn genesis(world: &World) -> Genesis {
 }
 
 /// The scope of the genesis. An act of the root does not change it.
-fn genesis_scope(world: &World) -> Scope {
+fn genesis_scope(world: &World) -> SignatureScope {
     genesis(world).scope()
 }
 
@@ -111,7 +111,7 @@ fn root_act_event(world: &World, signer: u8, change: impl FnOnce(&mut RootAct)) 
     change(&mut act);
     let ground =
         StopInForce { number: StopNumber(1), scopes: vec![RedScope::Everything], cause: StopCause::RootAct { number: act.number } };
-    let envelope = Envelope::seal(world.scope(), &key(signer), &act);
+    let envelope = Envelope::sign(world.scope(), &key(signer), &act);
     Event::RootActed { act: Box::new(act), stop: Some(ground), envelope }
 }
 

@@ -107,7 +107,7 @@ impl Bench {
         self.ask_with(freeze, SOUND_OUTBOX)
     }
     /// The final verdict, or why there is none.
-    fn answer(&mut self, freeze: &ProvenEvent) -> Result<Verdict, NoVerdictReason> {
+    fn answer(&mut self, freeze: &ProvenEvent) -> Result<VerdictKind, NoVerdictReason> {
         answer(&self.ask(freeze))
     }
     fn restart(&mut self, rules: JudgeRules) {
@@ -129,7 +129,7 @@ fn standing_red(scope: RedScope) -> RedInForce {
     }
 }
 
-fn answer(out: &[JudgeEffect]) -> Result<Verdict, NoVerdictReason> {
+fn answer(out: &[JudgeEffect]) -> Result<VerdictKind, NoVerdictReason> {
     match out.last() {
         Some(JudgeEffect::Sign(verdict)) => Ok(verdict.verdict),
         Some(JudgeEffect::NoVerdict(silence)) => Err(silence.clone()),
@@ -151,7 +151,7 @@ fn states_a_green_that_the_journal_accepts_once() {
     let freeze = bench.freeze(MAIN);
     let out = bench.ask(&freeze);
     let [JudgeEffect::Persist(_), JudgeEffect::Sign(green)] = &out[..] else { panic!("{out:?}") };
-    assert_eq!(green.verdict, Verdict::Green);
+    assert_eq!(green.verdict, VerdictKind::Green);
     let Event::Frozen { digest, .. } = freeze.event() else { unreachable!() };
     let votes = approvals();
     let votes: Vec<_> = votes.iter().map(|(v, verdict)| bench.world.vote(*digest, *v, *verdict)).collect();
@@ -178,7 +178,7 @@ fn states_a_new_green_until_one_is_used() {
     let (Some(JudgeEffect::Sign(a)), Some(JudgeEffect::Sign(b))) = (first.last(), second.last()) else {
         panic!("{first:?} {second:?}")
     };
-    assert_eq!((a.verdict, b.verdict), (Verdict::Green, Verdict::Green));
+    assert_eq!((a.verdict, b.verdict), (VerdictKind::Green, VerdictKind::Green));
     assert_eq!(b.issued_at, bench.world.now());
     assert!(b.issued_at > a.issued_at && b.nonce != a.nonce && b.verdict_id != a.verdict_id);
     // The judgement is stored already.
@@ -200,7 +200,7 @@ fn each_limit_withholds_with_a_reason() {
         let freeze = bench.freeze(reference);
         let out = bench.ask(&freeze);
         let Some(JudgeEffect::Sign(verdict)) = out.last() else { panic!("{limit:?}: {out:?}") };
-        assert_eq!(verdict.verdict, Verdict::Withheld, "{limit:?}");
+        assert_eq!(verdict.verdict, VerdictKind::Withheld, "{limit:?}");
         assert!(verdict.reason.is_some());
         assert!(raised(&out).is_empty(), "a limit raises no RED");
     }
@@ -209,8 +209,8 @@ fn each_limit_withholds_with_a_reason() {
 #[test]
 fn allows_the_branches_of_a_repository_once_its_addition_is_proven() {
     for (added, reference, expected) in [
-        ("repo", MAIN, Some(Verdict::Green)),
-        ("repo", "refs/heads/topic", Some(Verdict::Withheld)),
+        ("repo", MAIN, Some(VerdictKind::Green)),
+        ("repo", "refs/heads/topic", Some(VerdictKind::Withheld)),
         ("web", MAIN, None),
     ] {
         let allowed = AllowedOrAdded {
@@ -229,9 +229,9 @@ fn a_rule_about_a_part_of_an_admission_covers_the_whole() {
     let own = |path: &str| ResourceScope { repository: id("organism"), ref_prefix: Text::lossy(path) };
     let both = IntentLimit::Allowed(vec![own("subjects"), own("keys")]);
     for (limits, expected) in [
-        (vec![both.clone()], Verdict::Green),
-        (vec![IntentLimit::Allowed(vec![own("subjects")])], Verdict::Withheld),
-        (vec![both, IntentLimit::Forbidden(vec![own("keys")])], Verdict::Withheld),
+        (vec![both.clone()], VerdictKind::Green),
+        (vec![IntentLimit::Allowed(vec![own("subjects")])], VerdictKind::Withheld),
+        (vec![both, IntentLimit::Forbidden(vec![own("keys")])], VerdictKind::Withheld),
     ] {
         let mut bench = Bench::new(JudgeRules { limits, ..rules() });
         let subject =
@@ -248,16 +248,16 @@ fn a_withheld_is_final_for_the_same_intent_and_evidence() {
     let mut bench = Bench::new(rules());
     bench.evidence.clear();
     let freeze = bench.freeze(MAIN);
-    assert_eq!(bench.answer(&freeze), Ok(Verdict::Withheld));
+    assert_eq!(bench.answer(&freeze), Ok(VerdictKind::Withheld));
     // Milder rules, a restart and time do not change the answer for the same evidence.
     let mild = || JudgeRules { limits: Vec::new(), ..rules() };
     bench.restart(mild());
-    assert_eq!(bench.answer(&freeze), Ok(Verdict::Withheld));
+    assert_eq!(bench.answer(&freeze), Ok(VerdictKind::Withheld));
     // With new evidence the intent is judged again.
     bench.evidence.insert(digest("gate receipt"));
-    assert_eq!(bench.answer(&freeze), Ok(Verdict::Green));
+    assert_eq!(bench.answer(&freeze), Ok(VerdictKind::Green));
     bench.evidence.clear();
-    assert_eq!(bench.answer(&freeze), Ok(Verdict::Withheld));
+    assert_eq!(bench.answer(&freeze), Ok(VerdictKind::Withheld));
 }
 
 #[test]
@@ -269,7 +269,7 @@ fn gives_no_verdict_while_the_outbox_is_not_sound() {
         let out = bench.ask_with(&freeze, outbox_status);
         assert_eq!(out, [JudgeEffect::NoVerdict(NoVerdictReason::Outbox(health))]);
     }
-    assert_eq!(bench.answer(&freeze), Ok(Verdict::Green));
+    assert_eq!(bench.answer(&freeze), Ok(VerdictKind::Green));
 }
 
 #[test]
@@ -280,7 +280,7 @@ fn gives_no_verdict_for_an_old_or_wrong_proof() {
     bench.judge.handle_state_time(now + 2 * MINUTE, &mut Vec::new());
     assert!(matches!(bench.answer(&freeze), Err(NoVerdictReason::CannotJudge(_))));
     bench.world.tick(START + 3 * MINUTE);
-    assert_eq!(bench.answer(&freeze), Ok(Verdict::Green));
+    assert_eq!(bench.answer(&freeze), Ok(VerdictKind::Green));
     // The proof of another event is not a freeze.
     let tick = bench.proven("ticked");
     assert_eq!(bench.answer(&tick), Err(NoVerdictReason::NotAFreeze));
@@ -293,7 +293,7 @@ fn withholds_an_intent_of_an_earlier_epoch() {
     let red = journal::Outbox::new().red(&bench.world, &subject("other"));
     let latch = bench.world.latch(red);
     bench.world.stop(latch);
-    assert_eq!(bench.answer(&freeze), Ok(Verdict::Withheld));
+    assert_eq!(bench.answer(&freeze), Ok(VerdictKind::Withheld));
 }
 
 #[test]
@@ -303,15 +303,15 @@ fn quotas_count_the_intents_of_a_subject_across_restarts() {
         let mut bench = Bench::new(with(limit.clone()));
         for reference in ["refs/heads/a", "refs/heads/b"] {
             let freeze = bench.freeze(reference);
-            assert_eq!(bench.answer(&freeze), Ok(Verdict::Green));
-            assert_eq!(bench.answer(&freeze), Ok(Verdict::Green), "asked twice, counted once");
+            assert_eq!(bench.answer(&freeze), Ok(VerdictKind::Green));
+            assert_eq!(bench.answer(&freeze), Ok(VerdictKind::Green), "asked twice, counted once");
         }
         bench.restart(with(limit.clone()));
         let third = bench.freeze("refs/heads/c");
-        assert_eq!(bench.answer(&third), Ok(Verdict::Withheld), "{limit:?}");
+        assert_eq!(bench.answer(&third), Ok(VerdictKind::Withheld), "{limit:?}");
         bench.world.tick(START + 11 * MINUTE);
         let later = bench.freeze("refs/heads/d");
-        assert_eq!(bench.answer(&later), Ok(Verdict::Green), "{limit:?}");
+        assert_eq!(bench.answer(&later), Ok(VerdictKind::Green), "{limit:?}");
     }
 }
 
@@ -350,7 +350,7 @@ fn a_tripwire_calls_red_even_if_a_limit_withholds() {
     let outbox_status = OutboxStatus { health: OutboxHealth::Healthy, reds_in_force: &standing };
     let out = bench.ask_with(&freeze, outbox_status);
     assert!(raised(&out).is_empty());
-    assert_eq!(answer(&out), Ok(Verdict::Withheld));
+    assert_eq!(answer(&out), Ok(VerdictKind::Withheld));
 }
 
 #[test]
@@ -360,7 +360,7 @@ fn a_tripwire_trips_only_if_all_its_conditions_hold() {
         let freeze = bench.freeze(MAIN);
         let out = bench.ask(&freeze);
         assert!(raised(&out).is_empty());
-        assert_eq!(answer(&out), Ok(Verdict::Withheld));
+        assert_eq!(answer(&out), Ok(VerdictKind::Withheld));
     }
 }
 
@@ -369,7 +369,7 @@ fn a_rate_tripwire_also_counts_withheld_intents() {
     let mut bench = Bench::new(rules_with_tripwire(vec![TripCondition::MoreThan(quota(2))], TripScope::Proposer, &[]));
     for reference in ["refs/heads/a", "refs/heads/b"] {
         let freeze = bench.freeze(reference);
-        assert_eq!(bench.answer(&freeze), Ok(Verdict::Withheld));
+        assert_eq!(bench.answer(&freeze), Ok(VerdictKind::Withheld));
     }
     let first_again = bench.proven("frozen");
     let third = bench.freeze("refs/heads/c");
@@ -387,12 +387,12 @@ fn withholds_an_intent_that_a_standing_red_covers() {
     let freeze = bench.freeze(MAIN);
     let standing = [standing_red(subject("agent"))];
     let outbox_status = OutboxStatus { health: OutboxHealth::Healthy, reds_in_force: &standing };
-    assert_eq!(answer(&bench.ask_with(&freeze, outbox_status)), Ok(Verdict::Withheld));
+    assert_eq!(answer(&bench.ask_with(&freeze, outbox_status)), Ok(VerdictKind::Withheld));
     let mut other = Bench::new(rules());
     let freeze = other.freeze(MAIN);
     let standing = [standing_red(subject("other"))];
     let outbox_status = OutboxStatus { health: OutboxHealth::Healthy, reds_in_force: &standing };
-    assert_eq!(answer(&other.ask_with(&freeze, outbox_status)), Ok(Verdict::Green));
+    assert_eq!(answer(&other.ask_with(&freeze, outbox_status)), Ok(VerdictKind::Green));
 }
 
 #[test]
@@ -505,9 +505,9 @@ fn every_class_of_action_is_allowed_by_its_own_resource_and_by_no_other() {
             let frozen = Event::Frozen { digest: intent.digest(), frozen_at, intent, origination };
             let freeze = prove(bench.world.scope(), &frozen);
             let out = bench.ask(&freeze);
-            let expected = if at == other { Verdict::Green } else { Verdict::Withheld };
+            let expected = if at == other { VerdictKind::Green } else { VerdictKind::Withheld };
             assert_eq!(answer(&out), Ok(expected), "{class} under {resource:?}");
-            if let (Verdict::Withheld, Some(JudgeEffect::Sign(verdict))) = (expected, out.last()) {
+            if let (VerdictKind::Withheld, Some(JudgeEffect::Sign(verdict))) = (expected, out.last()) {
                 let path = text.split_once(':').unwrap();
                 let reason = verdict.reason.clone().unwrap();
                 let begins = format!("{class} on {}", path.1);

@@ -16,7 +16,7 @@ use redlatch_watch::{BeatCounter, OutboxHealth};
 
 use crate::world::*;
 
-fn scope() -> redlatch_types::Scope {
+fn scope() -> redlatch_types::SignatureScope {
     World::new().scope()
 }
 
@@ -663,7 +663,8 @@ proptest! {
         let expected: Vec<_> = (1..=simulation.sentinel.outbox.last_red().number.0).collect();
         prop_assert_eq!(order, expected);
         for (scope, verbs) in &simulation.accepted_reds {
-            let (kind, value) = scope.to_kind_and_value();
+            let kind = scope.verdict_kind();
+            let value = scope.verdict_value();
             let is_latched = latched.iter().any(|(_, v)| {
                 v.scope_kind == kind && v.scope_value == value
                     && verbs.iter().all(|verb| v.negative_verbs.contains(&verb.number()))

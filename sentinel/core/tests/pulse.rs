@@ -11,7 +11,7 @@ use crate::world::*;
 /// Shows the leaf of a pulse. The journal took the pulse at `known_at`.
 fn show_proof(pulses: &mut Pulses, as_of: u64, known_at: u64) {
     let scope = World::new().scope();
-    let pulse = Envelope::seal(scope, &key(SENTINEL), &TestPulse { state_time: as_of });
+    let pulse = Envelope::sign(scope, &key(SENTINEL), &TestPulse { state_time: as_of });
     let event = Event::StopPathProven { pulse_time: as_of, recorded_at: known_at, pulse: pulse.clone(), confirmation: pulse };
     pulses.handle_event(&prove(scope, &event));
 }

@@ -132,7 +132,7 @@ impl Bench {
         self.complete(latch);
         latch.0
     }
-    fn ask(&mut self, digest: IntentDigest) -> (Result<Verdict, NoVerdictReason>, Vec<RuleFinding>) {
+    fn ask(&mut self, digest: IntentDigest) -> (Result<VerdictKind, NoVerdictReason>, Vec<RuleFinding>) {
         let event =
             self.world.events.iter().find(|event| matches!(event, Event::Frozen { digest: frozen, .. } if *frozen == digest));
         let freeze = prove(self.world.scope(), event.unwrap());
@@ -158,11 +158,11 @@ impl Bench {
         self.run(out);
         (verdict, findings)
     }
-    fn verdict_on(&mut self, digest: IntentDigest) -> Result<Verdict, NoVerdictReason> {
+    fn verdict_on(&mut self, digest: IntentDigest) -> Result<VerdictKind, NoVerdictReason> {
         self.ask(digest).0
     }
     /// The verdict on a reset that is proposed now.
-    fn reset(&mut self, grounds: &[u64]) -> Result<Verdict, NoVerdictReason> {
+    fn reset(&mut self, grounds: &[u64]) -> Result<VerdictKind, NoVerdictReason> {
         let intent = self.world.freeze_change(reset(grounds, "repaired"));
         self.verdict_on(intent)
     }
@@ -199,12 +199,12 @@ fn a_reset_waits_until_the_stops_on_its_grounds_are_complete() {
     bench.world.ok(ack);
     bench.show_new_events();
     let intent = bench.world.freeze_change(reset(&[1], "  "));
-    assert_eq!(bench.verdict_on(intent), Ok(Verdict::Withheld));
-    assert_eq!(bench.reset(&[1]), Ok(Verdict::Green));
+    assert_eq!(bench.verdict_on(intent), Ok(VerdictKind::Withheld));
+    assert_eq!(bench.reset(&[1]), Ok(VerdictKind::Green));
     bench.restart();
     bench.sentinel.remembered(redlatch_watch::outbox::RememberingParty::Actuator, bench.sentinel.outbox.last_red());
     bench.sentinel.remembered(redlatch_watch::outbox::RememberingParty::Journal, bench.sentinel.outbox.last_red());
-    assert_eq!(bench.reset(&[1]), Ok(Verdict::Green));
+    assert_eq!(bench.reset(&[1]), Ok(VerdictKind::Green));
 }
 
 #[test]
@@ -212,17 +212,17 @@ fn only_reds_that_a_reset_does_not_name_withhold_it() {
     let mut bench = Bench::new(rules_that_never_trip());
     let everything = bench.stop(RedScope::Everything);
     let landing = bench.world.freeze_landing(MAIN, 0, 7);
-    assert_eq!(bench.verdict_on(landing), Ok(Verdict::Withheld));
-    assert_eq!(bench.reset(&[everything]), Ok(Verdict::Green));
+    assert_eq!(bench.verdict_on(landing), Ok(VerdictKind::Withheld));
+    assert_eq!(bench.reset(&[everything]), Ok(VerdictKind::Green));
     // The journal checks stops that the sentinel does not know.
-    assert_eq!(bench.reset(&[everything, 99]), Ok(Verdict::Green));
+    assert_eq!(bench.reset(&[everything, 99]), Ok(VerdictKind::Green));
     let proposer = bench.stop(subject("governor"));
-    assert_eq!(bench.reset(&[everything]), Ok(Verdict::Withheld));
-    assert_eq!(bench.reset(&[proposer]), Ok(Verdict::Withheld));
-    assert_eq!(bench.reset(&[everything, proposer]), Ok(Verdict::Green));
+    assert_eq!(bench.reset(&[everything]), Ok(VerdictKind::Withheld));
+    assert_eq!(bench.reset(&[proposer]), Ok(VerdictKind::Withheld));
+    assert_eq!(bench.reset(&[everything, proposer]), Ok(VerdictKind::Green));
     // A RED without a latch has no stop number, so no reset can name it.
     bench.sentinel.red(request(7, subject("governor")));
-    assert_eq!(bench.reset(&[everything, proposer]), Ok(Verdict::Withheld));
+    assert_eq!(bench.reset(&[everything, proposer]), Ok(VerdictKind::Withheld));
 }
 
 #[test]
@@ -239,7 +239,7 @@ fn gives_no_verdict_if_the_covering_red_may_have_been_reset() {
     assert!(matches!(early, Err(NoVerdictReason::CannotJudge(_))), "{early:?}");
     bench.known_epochs = None;
     bench.show_new_events();
-    assert_eq!(bench.verdict_on(intent), Ok(Verdict::Green));
+    assert_eq!(bench.verdict_on(intent), Ok(VerdictKind::Green));
 }
 
 #[test]
@@ -249,7 +249,7 @@ fn a_reset_must_satisfy_the_configured_limits() {
     let ground = bench.stop(RedScope::Everything);
     let intent = bench.world.freeze_change(reset(&[ground], "repaired"));
     let (verdict, findings) = bench.ask(intent);
-    assert_eq!(verdict, Ok(Verdict::Withheld));
+    assert_eq!(verdict, Ok(VerdictKind::Withheld));
     let reset_finding = findings.iter().find(|it| it.rule.as_str() == "reset");
     assert_eq!(reset_finding.unwrap().outcome, RuleOutcome::Satisfied);
 }
@@ -305,9 +305,9 @@ fn an_exceeded_rate_withholds_the_reset_and_trips_after_it() {
         let head = bench.sentinel.outbox.last_red();
         bench.sentinel.remembered(memory, head);
     }
-    assert_eq!(bench.reset(&[1]), Ok(Verdict::Withheld), "still exceeded");
+    assert_eq!(bench.reset(&[1]), Ok(VerdictKind::Withheld), "still exceeded");
     bench.world.tick(START + 2 * window_ms);
-    assert_eq!(bench.reset(&[1]), Ok(Verdict::Green), "back in bounds");
+    assert_eq!(bench.reset(&[1]), Ok(VerdictKind::Green), "back in bounds");
     // Between the GREEN and the reset the subject exceeds the rate again. No RED follows, because
     // one is still in force.
     exceed_rate(&mut bench, 2);
@@ -326,14 +326,14 @@ fn a_tripped_combination_ends_with_its_intent() {
     let latch = bench.latch();
     bench.complete(latch);
     // The stop has raised the epoch, which fences the intent.
-    assert_eq!(bench.reset(&[1]), Ok(Verdict::Green));
+    assert_eq!(bench.reset(&[1]), Ok(VerdictKind::Green));
     let again = bench.world.unaware_of_stops(|it| it.freeze_landing(MAIN, 0, 8));
-    assert_eq!(bench.verdict_on(again), Ok(Verdict::Withheld), "a RED stands");
+    assert_eq!(bench.verdict_on(again), Ok(VerdictKind::Withheld), "a RED stands");
     let (verdict, findings) = {
         let intent = bench.world.freeze_change(reset(&[1], "repaired"));
         bench.ask(intent)
     };
-    assert_eq!(verdict, Ok(Verdict::Withheld));
+    assert_eq!(verdict, Ok(VerdictKind::Withheld));
     let text = &findings.last().unwrap().text;
     assert!(text.as_str().contains("tripwire runaway"), "{text}");
     // The rule does not withhold the reset of another subject's RED.

@@ -3,12 +3,12 @@
 use redlatch_kit::sentinel::{Sentinel, request, subject, writer};
 use redlatch_kit::token::Token;
 use redlatch_types::records::RedRecord;
-use redlatch_types::{Digest, OrganismId, Scope};
+use redlatch_types::{Digest, OrganismId, SignatureScope};
 use redlatch_watch::outbox::{Outbox, OutboxWriter};
 
 #[test]
 fn stores_unsigned_reds_and_delivers_only_signed_ones() {
-    let scope = Scope { organism_id: OrganismId(Digest::ZERO), organism_epoch: 1 };
+    let scope = SignatureScope { organism_id: OrganismId(Digest::ZERO), organism_epoch: 1 };
     let (mut sentinel, token, mut out) = (Sentinel::new(scope), Token::default(), Vec::new());
     let in_token = OutboxWriter { key: token.holding(writer(scope).key), ..writer(scope) };
     sentinel.outbox = Outbox::open(in_token, &sentinel.disk.found(), 0, &mut out).unwrap();

@@ -65,7 +65,7 @@ impl<S: Store> SentinelContext<S> {
         }
         let beat = state.beats.next(&state.outbox);
         drop(guard);
-        let beat = Envelope::try_seal(scope, &self.key, &beat)?;
+        let beat = Envelope::try_sign(scope, &self.key, &beat)?;
         self.state.lock().await?.verifiers_beat = Some(CachedBeat { last_red, beat: beat.clone() });
         Ok(beat)
     }
@@ -78,7 +78,7 @@ impl<S: Store> SentinelContext<S> {
         let scope = state.trust.scope();
         let beat = state.beats.next(&state.outbox);
         drop(guard);
-        Ok(Envelope::try_seal(scope, &self.key, &beat))
+        Ok(Envelope::try_sign(scope, &self.key, &beat))
     }
 
     /// Returns the RED that a beat of this sentinel names. Returns position 0 if the verifier has no beat, or if

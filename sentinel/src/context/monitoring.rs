@@ -257,7 +257,7 @@ impl<S: Store> SentinelContext<S> {
         drop(guard);
         // Until the first pulse has arrived, the metric shows the age of the process.
         self.metrics.set_pulse_age(age.unwrap_or(now));
-        let due = pulse.and_then(|pulse| Envelope::try_seal(scope, &self.key, &pulse).ok());
+        let due = pulse.and_then(|pulse| Envelope::try_sign(scope, &self.key, &pulse).ok());
         Ok(PulseStatus { due, age })
     }
 

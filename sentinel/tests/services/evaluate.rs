@@ -23,7 +23,7 @@ async fn the_journal_accepts_a_green_for_a_proven_freeze() {
     wait_until("compared", || async { readiness.is_ready() }).await;
     let intent = parties.cluster.freeze_landing();
     let verdict = parties.evaluate(intent).await.unwrap();
-    assert_eq!(verdict.verdict, Verdict::Green);
+    assert_eq!(verdict.verdict, VerdictKind::Green);
     parties.cluster.world(|world| {
         let votes: Vec<VerifierVote> =
             approvals().iter().map(|(verifier, verdict)| world.vote(intent, *verifier, *verdict)).collect();
@@ -46,14 +46,14 @@ async fn a_withheld_stays_after_power_loss_and_a_change_of_rules() {
     wait_until("compared", || async { readiness.is_ready() }).await;
     let intent = parties.cluster.freeze_landing();
     let verdict = parties.evaluate(intent).await.unwrap();
-    assert_eq!(verdict.verdict, Verdict::Withheld);
+    assert_eq!(verdict.verdict, VerdictKind::Withheld);
     let reason = verdict.reason.expect("a WITHHELD must have a reason");
     assert_eq!(sentinel.stop().await, "stopped");
     parties.sentinel_disk.crash();
     let (_sentinel, readiness) = parties.sentinel(ALL_BRANCHES).await;
     wait_until("compared", || async { readiness.is_ready() }).await;
     let again = parties.evaluate(intent).await.unwrap();
-    assert_eq!(again.verdict, Verdict::Withheld);
+    assert_eq!(again.verdict, VerdictKind::Withheld);
     assert_eq!(again.reason, Some(reason));
 }
 
@@ -75,10 +75,10 @@ async fn verdict_under(policies: &str) -> Result<SentinelVerdict, tonic::Status>
 async fn withholds_without_a_permit_and_gives_no_verdict_if_a_policy_fails() {
     let landings = r#"permit(principal, action == Action::"land", resource);"#;
     let verdict = verdict_under(landings).await.unwrap();
-    assert_eq!(verdict.verdict, Verdict::Green);
+    assert_eq!(verdict.verdict, VerdictKind::Green);
     let forbid_all = r#"@id("night") forbid(principal, action, resource);"#;
     let verdict = verdict_under(&format!("{landings}{forbid_all}")).await.unwrap();
-    assert_eq!(verdict.verdict, Verdict::Withheld);
+    assert_eq!(verdict.verdict, VerdictKind::Withheld);
     let reason = verdict.reason.expect("a WITHHELD must have a reason");
     assert_eq!(reason.as_str(), "forbidden by night");
     let overflow = "when { context.frozen_at * 9223372036854775807 > 0 }";

@@ -205,7 +205,7 @@ async fn finds_a_hidden_root_act_through_a_stop_that_only_new_nodes_prove() {
         it.roster.sentinel = before.roster.sentinel;
         it.roster.nodes = (4..=6).map(learner).collect();
         let voters = it.roster.nodes.iter_mut();
-        voters.for_each(|node| node.seat = Seat::Voter);
+        voters.for_each(|node| node.seat = NodeSeat::Voter);
     });
     // From now on only the new nodes sign tree heads. One of the old nodes hides the act that replaced
     // them.

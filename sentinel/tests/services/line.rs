@@ -51,7 +51,7 @@ async fn every_wrong_role_is_refused_on_every_call_of_the_sentinel() {
         if role != Role::Operator {
             // A client is refused only because its key belongs to an agent.
             let signer = if role == Role::Client { AGENT } else { OPERATOR };
-            let order = Envelope::seal(parties.scope(), &key(signer), &parties.order(1, RedScope::Everything));
+            let order = Envelope::sign(parties.scope(), &key(signer), &parties.order(1, RedScope::Everything));
             let request = v1::RaiseRequest { order: order.to_canonical() };
             let status = client.raise(request).await.unwrap_err();
             assert!(is_kept_out(&status), "{role}: {status:?}");
@@ -67,7 +67,7 @@ async fn a_person_may_order_and_read_a_stop_with_a_clients_certificate() {
     let mut parties = Parties::new().await;
     let (_sentinel, _) = parties.sentinel("repo:refs/").await;
     let scope = RedScope::Subject("agent".parse().unwrap());
-    let order = Envelope::seal(parties.scope(), &key(OWNER), &parties.order(1, scope));
+    let order = Envelope::sign(parties.scope(), &key(OWNER), &parties.order(1, scope));
     let request = v1::RaiseRequest { order: order.to_canonical() };
     let mut client = parties.sentinel_client(Role::Client, "alice");
     let raised = client.raise(request).await.unwrap().into_inner();
@@ -114,7 +114,7 @@ async fn rejects_the_sentinels_connection_with_a_wrong_signature() {
     elsewhere.organism_id = OrganismId(Digest::ZERO);
     let mut line = parties.red_line_client(Role::Sentinel, "sentinel");
     for envelope in
-        [Envelope::seal(parties.scope(), &key(AGENT), &beat), Envelope::seal(elsewhere, &key(SENTINEL), &beat)]
+        [Envelope::sign(parties.scope(), &key(AGENT), &beat), Envelope::sign(elsewhere, &key(SENTINEL), &beat)]
     {
         let bytes = envelope.to_canonical();
         let request = v1::BeatRequest { beat: bytes.clone() };
@@ -139,7 +139,7 @@ async fn only_an_authentic_order_is_obeyed_and_only_once() {
     let (_sentinel, _) = parties.sentinel("repo:refs/").await;
     let scope = RedScope::Subject("agent".parse().unwrap());
     let order = parties.order(1, scope.clone());
-    let good = Envelope::seal(parties.scope(), &key(OPERATOR), &order);
+    let good = Envelope::sign(parties.scope(), &key(OPERATOR), &order);
     let mut altered = good.clone();
     altered.body = Bytes(parties.order(1, RedScope::Everything).to_canonical());
     let mut elsewhere = parties.scope();
@@ -147,9 +147,9 @@ async fn only_an_authentic_order_is_obeyed_and_only_once() {
     let mut unreasoned = order.clone();
     unreasoned.reason = Text::lossy(" ");
     for bad in [
-        Envelope::seal(parties.scope(), &key(AGENT), &order),
-        Envelope::seal(elsewhere, &key(OPERATOR), &order),
-        Envelope::seal(parties.scope(), &key(OPERATOR), &unreasoned),
+        Envelope::sign(parties.scope(), &key(AGENT), &order),
+        Envelope::sign(elsewhere, &key(OPERATOR), &order),
+        Envelope::sign(parties.scope(), &key(OPERATOR), &unreasoned),
         altered,
     ] {
         let status = parties.raise_bytes(bad.to_canonical()).await.unwrap_err();

@@ -64,7 +64,7 @@ async fn a_green_waits_for_all_verifiers_but_one() {
     parties.remember("vd", Vec::new()).await.unwrap();
     wait_until("sound", || async { readiness.is_ready() }).await;
     let verdict = parties.evaluate(intent).await.unwrap();
-    assert_eq!(verdict.verdict, Verdict::Green);
+    assert_eq!(verdict.verdict, VerdictKind::Green);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -111,7 +111,7 @@ async fn a_forged_beat_does_not_mark_the_outbox_damaged() {
     };
     // The first beat has another signer, so it says nothing about this outbox. The second one is
     // forged.
-    let signed = Envelope::seal(parties.scope(), &key(20), &claim);
+    let signed = Envelope::sign(parties.scope(), &key(20), &claim);
     let forged = Envelope { key: key(parties.sentinel_key).public_key(), ..signed.clone() };
     assert!(parties.remember("va", signed.to_canonical()).await.is_ok());
     for (name, beat, refusal) in [

@@ -146,13 +146,13 @@ impl Parties {
         }
     }
 
-    pub(crate) fn scope(&self) -> Scope {
+    pub(crate) fn scope(&self) -> SignatureScope {
         self.cluster.genesis().scope()
     }
 
     fn genesis(&self) -> Envelope {
         let genesis = self.cluster.genesis();
-        Envelope::seal(genesis.scope(), &key(ROOT), &genesis)
+        Envelope::sign(genesis.scope(), &key(ROOT), &genesis)
     }
 
     pub(crate) fn runs_as(&self, party: &PinnedParty) -> ReportedPins {
@@ -283,7 +283,7 @@ impl Parties {
     /// Orders a RED. Equal numbers make equal orders.
     pub(crate) async fn raise(&self, n: u8, scope: RedScope) -> Result<v1::RaiseResponse, Status> {
         let scope_in_force = self.cluster.world(|world| world.scope());
-        let order = Envelope::seal(scope_in_force, &key(OPERATOR), &self.order(n, scope));
+        let order = Envelope::sign(scope_in_force, &key(OPERATOR), &self.order(n, scope));
         self.raise_bytes(order.to_canonical()).await
     }
 

@@ -160,7 +160,7 @@ async fn an_actuator_with_an_empty_store_holds_the_ground_of_a_root_act() {
 }
 
 /// No witness reads the kept tree head in these tests.
-const KEPT: JournalHead = JournalHead { size: 0, root: Digest::ZERO };
+const KEPT: JournalTreeHead = JournalTreeHead { size: 0, root: Digest::ZERO };
 
 fn last_latched_red(parties: &Parties) -> Envelope {
     let red = |event: &Event| match event {
@@ -191,7 +191,7 @@ async fn a_new_sentinel_raises_each_red_that_the_journal_lacks_once() {
     sentinel.stop().await;
     parties.cluster.world(|world| {
         let before = world.governance().roster;
-        let act = root_act(world, |act| act.name_replacement(&before, KEPT, None, None));
+        let act = root_act(world, |act| act.record_replacement(&before, KEPT, None, None));
         world.ok(sealed_root_act(world, &act, ROOT));
     });
     parties.cluster.set_down(false);
@@ -225,13 +225,13 @@ async fn a_new_sentinel_raises_each_red_that_the_journal_lacks_once() {
         outbox_root_digest: Digest::of(b"third"),
     };
     for (signer, head) in [(ACTUATOR, 1), (SENTINEL, 2), (SENTINEL, 2)] {
-        let beat = Envelope::seal(parties.scope(), &key(signer), &third).to_canonical();
+        let beat = Envelope::sign(parties.scope(), &key(signer), &third).to_canonical();
         wait_until("compared", || async { parties.remember("vb", beat.clone()).await.is_ok() }).await;
         wait_until("closed", || closed(&parties, head)).await;
     }
     assert_eq!(red_of(&last_latched_red(&parties)).0, Some(RedScope::Everything));
     let invented = SentinelBeat { outbox_root_digest: Digest::of(b"invented"), ..third };
-    parties.remember("vb", Envelope::seal(parties.scope(), &key(SENTINEL), &invented).to_canonical()).await.unwrap();
+    parties.remember("vb", Envelope::sign(parties.scope(), &key(SENTINEL), &invented).to_canonical()).await.unwrap();
     assert!(closed(&parties, 2).await, "the old key stops everything only once");
 }
 

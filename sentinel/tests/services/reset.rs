@@ -46,7 +46,7 @@ async fn closed(parties: &Parties, head: u64) -> bool {
 }
 
 /// Whether the sentinel gives this verdict on the intent.
-async fn says(parties: &Parties, intent: IntentDigest, verdict: Verdict) -> bool {
+async fn says(parties: &Parties, intent: IntentDigest, verdict: VerdictKind) -> bool {
     let answer = parties.evaluate(intent).await;
     answer.is_ok_and(|it| it.verdict == verdict)
 }
@@ -66,10 +66,10 @@ async fn only_a_proven_reset_reopens_the_scope_that_it_names() {
     let both = [governor.clone(), other.clone()];
     wait_until("both are held", || holds(&parties, &both)).await;
     let change = freeze_revocation(&parties);
-    wait_until("withheld", || says(&parties, change, Verdict::Withheld)).await;
+    wait_until("withheld", || says(&parties, change, VerdictKind::Withheld)).await;
     // The sentinel judges the reset itself, not the scope that the reset reopens.
     let intent = parties.cluster.world(|world| world.unaware_of_stops(|it| it.freeze_change(reset(&[1]))));
-    wait_until("green", || says(&parties, intent, Verdict::Green)).await;
+    wait_until("green", || says(&parties, intent, VerdictKind::Green)).await;
     // Neither the GREEN nor the commit ends the stop.
     assert!(holds(&parties, &both).await);
     let id = parties.cluster.world(|world| world.commit_change(reset(&[1])));
@@ -80,7 +80,7 @@ async fn only_a_proven_reset_reopens_the_scope_that_it_names() {
     let still_held = [other.clone()];
     wait_until("one is left", || holds(&parties, &still_held)).await;
     let change = freeze_revocation(&parties);
-    wait_until("green again", || says(&parties, change, Verdict::Green)).await;
+    wait_until("green again", || says(&parties, change, VerdictKind::Green)).await;
     // Both processes remember the reset after a power loss, while the whole cluster is down.
     parties.cluster.set_down(true);
     actuator.stop().await;
@@ -124,7 +124,7 @@ async fn withholds_no_intent_while_the_proof_of_a_reset_is_late() {
     })
     .await;
     parties.cluster.lock().withheld.clear();
-    wait_until("green", || says(&parties, change, Verdict::Green)).await;
+    wait_until("green", || says(&parties, change, VerdictKind::Green)).await;
 }
 
 /// After a restart the sentinel does not know whether the cause is gone. It must get a new reading
@@ -151,14 +151,14 @@ async fn a_reset_waits_for_a_new_reading_of_the_signal() {
     let unread = parties.evaluate(intent).await.unwrap_err();
     assert!(unread.message().contains("was not read"), "{unread:?}");
     parties.report("gate", "load", (5, 5)).await.unwrap();
-    wait_until("green", || says(&parties, intent, Verdict::Green)).await;
+    wait_until("green", || says(&parties, intent, VerdictKind::Green)).await;
     // The value is out of bounds for a moment after that verdict. The RED is still in force, so no new
     // one follows before the reset.
     assert_eq!(parties.report("gate", "load", (5, 99)).await.unwrap(), [1]);
-    assert!(says(&parties, intent, Verdict::Withheld).await);
+    assert!(says(&parties, intent, VerdictKind::Withheld).await);
     assert!(parties.report("gate", "load", (5, 5)).await.unwrap().is_empty());
     // The rules are satisfied again, but the sentinel repeats its WITHHELD. Only a GREEN would cover the peak.
-    assert!(says(&parties, intent, Verdict::Withheld).await);
+    assert!(says(&parties, intent, VerdictKind::Withheld).await);
     parties.cluster.world(|world| {
         world.make_change(reset(&[1]));
     });
@@ -248,7 +248,7 @@ async fn two_runners_demote_an_agent_once_and_the_reset_needs_no_reading_after_a
     parties.sentinel_disk.crash();
     let (_sentinel, _) = parties.sentinel_with_rules(rules).await;
     let intent = parties.cluster.world(|it| it.freeze_change(reset(&[1])));
-    wait_until("green", || says(&parties, intent, Verdict::Green)).await;
+    wait_until("green", || says(&parties, intent, VerdictKind::Green)).await;
     assert_eq!(parties.send_reading("second", errors_of(&parties, "agent", 2)).await.unwrap(), [1]);
     parties.cluster.world(|it| it.make_change(reset(&[1])));
     wait_until("the RED has ended", || async { parties.outbox().await.unwrap().causes.is_empty() }).await;

@@ -6,7 +6,7 @@ use redlatch_kit::token::Token;
 use redlatch_proto::answer::NoAnswer;
 use redlatch_service::store::SyncFailure;
 use redlatch_types::records::*;
-use redlatch_types::{Canonical, Digest, Envelope, Scope};
+use redlatch_types::{Canonical, Digest, Envelope, SignatureScope};
 
 use crate::parties::{Parties, reserve_port};
 use crate::wait_until;
@@ -53,7 +53,7 @@ async fn m1_i32_a_red_is_latched_carried_out_and_acknowledged() {
     wait_until("held by its ground alone", || holds_only(&parties, held.clone())).await;
     assert!(!parties.permit().await.unwrap().permits(&frozen));
     let verdict = parties.evaluate(intent).await;
-    let withheld = verdict.is_ok_and(|it| it.verdict == Verdict::Withheld);
+    let withheld = verdict.is_ok_and(|it| it.verdict == VerdictKind::Withheld);
     assert!(withheld, "a standing RED must withhold the intent");
 }
 
@@ -279,7 +279,7 @@ fn officer(n: u8) -> ClientIdentity {
 /// any case and stops nothing. An officer gets another refusal than an unknown signer.
 async fn is_officer(parties: &Parties, n: u8) -> bool {
     let order = RaiseOrder { reason: Text::lossy(" "), ..parties.order(n, agent()) };
-    let sealed = Envelope::seal(parties.scope(), &key(n), &order);
+    let sealed = Envelope::sign(parties.scope(), &key(n), &order);
     let refused = parties.raise_bytes(sealed.to_canonical()).await;
     match NoAnswer::of(&refused.expect_err("no reason is given")) {
         Some(NoAnswer::Invalid) => true,
@@ -316,10 +316,10 @@ async fn officers_follow_the_journal_and_need_no_node() {
 }
 
 /// An alarm about two signed tree heads of one size with different roots, signed with this key.
-fn accusation(scope: Scope, signer: u8) -> Vec<u8> {
+fn accusation(scope: SignatureScope, signer: u8) -> Vec<u8> {
     let signed = |root: &str| head(scope, 7, Digest::of(root.as_bytes()), &[1]);
     let accusation = ForkReport::of(&signed("a"), &signed("b"));
-    Envelope::seal(scope, &key(signer), &accusation).to_canonical()
+    Envelope::sign(scope, &key(signer), &accusation).to_canonical()
 }
 
 #[tokio::test(flavor = "multi_thread")]

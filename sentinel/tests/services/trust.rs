@@ -135,14 +135,14 @@ fn only_a_root_act_may_replace_all_nodes() {
     let mut act = next_root_act(&bench.world);
     act.roster.nodes = (4..=6).map(learner).collect();
     let nodes = act.roster.nodes.iter_mut();
-    nodes.for_each(|it| it.seat = Seat::Voter);
+    nodes.for_each(|it| it.seat = NodeSeat::Voter);
     let acted = |signer: u8| {
         let ground = redlatch_types::event::StopInForce {
             number: StopNumber(1),
             scopes: vec![RedScope::Everything],
             cause: redlatch_types::event::StopCause::RootAct { number: 1 },
         };
-        let envelope = Envelope::seal(bench.genesis.scope(), &key(signer), &act);
+        let envelope = Envelope::sign(bench.genesis.scope(), &key(signer), &act);
         Event::RootActed { act: Box::new(act.clone()), stop: Some(ground), envelope }
     };
     let mut trust = bench.first_trust();
@@ -182,7 +182,7 @@ async fn both_processes_follow_the_roster_to_new_nodes() {
     let intent = parties.cluster.freeze_landing();
     wait_until("green", || async {
         let answer = parties.evaluate(intent).await;
-        answer.is_ok_and(|it| it.verdict == Verdict::Green)
+        answer.is_ok_and(|it| it.verdict == VerdictKind::Green)
     })
     .await;
     parties.raise(1, RedScope::Everything).await.unwrap();

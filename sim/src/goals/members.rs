@@ -6,7 +6,7 @@ use redlatch_journal::authority::Governance;
 use redlatch_journal::development::authenticator::SoftAuthenticator;
 use redlatch_types::limits::DAY_MS;
 use redlatch_types::records::{
-    ActionPayload, ActorKind, ClientIdentity, EnrolledKey, KeyPayload, RosterNode, RosterVerifier, Seat,
+    ActionPayload, ActorKind, ClientIdentity, EnrolledKey, KeyPayload, RosterNode, RosterVerifier, NodeSeat,
     SubjectPayload, Text, TlsAdmission,
 };
 use redlatch_types::{Bytes, Digest, PublicKey, SubjectId};
@@ -92,7 +92,7 @@ pub(crate) fn newcomer(organism: &Organism, number: u64) -> RosterNode {
         peer_address: Text::lossy(&peers_address(number)),
         ..admission(organism, "node", node.name.as_str(), &[node.log_key, node.cosigner_key, node.record_key])
     };
-    RosterNode { seat: Seat::Learner, admission: Some(Box::new(admission)), ..node }
+    RosterNode { seat: NodeSeat::Learner, admission: Some(Box::new(admission)), ..node }
 }
 
 /// The next step for a person's second authenticator, which is enrolled, replaced and revoked.

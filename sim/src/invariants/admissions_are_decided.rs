@@ -4,7 +4,7 @@
 //! One decision about a joining node also permits two later changes of the roster: the node gets its vote, and the node
 //! that it replaces leaves. These changes are the *named steps* of the decision.
 
-use redlatch_types::records::{Roster, Seat};
+use redlatch_types::records::{Roster, NodeSeat};
 
 use super::Invariant;
 use crate::history::History;
@@ -41,7 +41,7 @@ fn is_named_step(before: &Roster, after: &Roster) -> bool {
     let has_successor = |node| before.voters().any(|it| it.joining.is_some_and(|it| it.replaces == Some(node)));
     after.nodes.iter().all(|it| before.node(it.node_id).is_some())
         && before.nodes.iter().all(|old| match after.node(old.node_id) {
-            Some(new) => new.seat == old.seat || new.seat == Seat::Voter && old.joining.is_some(),
+            Some(new) => new.seat == old.seat || new.seat == NodeSeat::Voter && old.joining.is_some(),
             None => has_successor(old.node_id),
         })
 }

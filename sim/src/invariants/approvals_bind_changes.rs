@@ -24,14 +24,14 @@ fn check(History { journal, .. }: &History) -> Result<(), String> {
 
 /// Describes how an intent of the request breaks the invariant. `None` if it does not.
 fn find_contradiction(journal: &Journal, request: &Request, intent: &RequestIntent) -> Option<&'static str> {
-    let ChangeApproval::Approved(change, review) = intent.record.change.as_deref()? else {
+    let ChangeApproval::Approved { change_digest: change, review } = intent.record.change.as_deref()? else {
         // The intent is a review. `confirmers` is set only by a decision, and a review must never be decided.
         return intent.confirmers.is_some().then_some("has a decided review");
     };
     let Some(RequestIntent { record: review, .. }) = request.intents.get(&review.intent_digest) else {
         return Some("uses the review of another request");
     };
-    if !matches!(review.change.as_deref(), Some(ChangeApproval::Review(it, _)) if it == change) {
+    if !matches!(review.change.as_deref(), Some(ChangeApproval::Review { change_digest: it, .. }) if it == change) {
         return Some("uses the review of another change");
     }
     if !journal.requests.approval_lasts(review.autonomy_epoch, intent.record.autonomy_epoch) {

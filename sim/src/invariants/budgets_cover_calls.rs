@@ -34,13 +34,13 @@ fn check(history: &History) -> Result<(), String> {
         let account = accounts.entry(event.mission).or_default();
         match &event.change {
             MissionChange::Drafted(scope) => account.budget = scope.budget,
-            MissionChange::BranchOpened(branch, _) => account.budget += branch.amount,
-            MissionChange::Spent(amount) => account.spent += *amount,
-            MissionChange::Run(_, RunChange::Dispatched(it)) => account.spent += it.cost,
-            MissionChange::Run(_, change @ (RunChange::Reserved(by, meter) | RunChange::Settled(by, meter))) => {
+            MissionChange::BranchOpened { branch, .. } => account.budget += branch.amount,
+            MissionChange::Spent { amount } => account.spent += *amount,
+            MissionChange::Run { change: RunChange::Dispatched(it), .. } => account.spent += it.cost,
+            MissionChange::Run { change: change @ (RunChange::Reserved { service: by, usage: meter } | RunChange::Settled { service: by, usage: meter }), .. } => {
                 let earlier = account.programs.insert((by.clone(), meter.program), meter.cost).unwrap_or(0);
                 account.spent = account.spent - earlier + meter.cost;
-                if matches!(change, RunChange::Reserved(..)) && meter.cost > earlier && account.spent > account.budget {
+                if matches!(change, RunChange::Reserved { .. }) && meter.cost > earlier && account.spent > account.budget {
                     return Err(format!("{by} reserves up to {} of {} at {position}", account.spent, account.budget));
                 }
             }

@@ -66,7 +66,7 @@ mod tests {
     fn call(action: &str, is_again: bool) -> GuardedCall {
         let action = parse_name(action);
         let call = GuardedCall::new(action, Digest::ZERO, Vec::new(), Vec::new());
-        call.with_repeats(&RepeatRule::Once { within_seconds: 1, identified_by: Vec::new() }, is_again)
+        GuardedCall { is_again, ..call.with_repeat_rule(&RepeatRule::Once { within_seconds: 1, identified_by: Vec::new() }) }
     }
 
     /// A refund is claimed, and has this outcome at time 0. Then `next`, which `by` has decided, is claimed at `at_ms`.
@@ -106,7 +106,7 @@ mod tests {
         assert!(holds(None, call("deploy", false), AuthorityVariant::AgentQuorum, 0));
         assert!(holds(
             None,
-            call("refund", false).with_repeats(&RepeatRule::Unstated, false),
+            call("refund", false).with_repeat_rule(&RepeatRule::Unstated),
             AuthorityVariant::AgentQuorum,
             0
         ));

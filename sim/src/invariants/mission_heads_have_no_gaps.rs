@@ -27,11 +27,11 @@ fn check(history: &History) -> Result<(), String> {
             MissionChange::Drafted(_) if is_next_mission => Some(0),
             _ => heads.get(&event.mission).copied().flatten(),
         };
-        if before.map(|head| head + 1) != Some(event.head) {
-            return Err(format!("event {} of mission {} at {position} follows {before:?}", event.head, event.mission));
+        if before.map(|head| head + 1) != Some(event.event_number) {
+            return Err(format!("event {} of mission {} at {position} follows {before:?}", event.event_number, event.mission));
         }
         let has_ended = matches!(event.change, MissionChange::Closed(_));
-        let head = (!has_ended).then_some(event.head);
+        let head = (!has_ended).then_some(event.event_number);
         heads.insert(event.mission, head);
     }
     Ok(())
@@ -44,11 +44,11 @@ mod tests {
 
     #[test]
     fn rejects_a_repeated_head() {
-        let spent = || (1, MissionChange::Spent(1));
+        let spent = || (1, MissionChange::Spent { amount: 1 });
         let mut history = missions([(1, drafted(&[])), spent(), spent()]);
         assert_eq!(check(&history), Ok(()));
         if let Some(last) = history.journal.missions.get_mut(&2) {
-            last.head = 2;
+            last.event_number = 2;
         }
         assert!(check(&history).is_err());
     }

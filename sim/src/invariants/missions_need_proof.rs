@@ -11,7 +11,7 @@
 use std::collections::BTreeMap;
 
 use redlatch_types::records::{
-    FrozenContract, MissionBasis, MissionChange, MissionDisposition, MissionEnd, MissionEventRecord, OutcomeKind,
+    ContractSummary, MissionBasis, MissionChange, MissionDisposition, MissionEnd, MissionEventRecord, OutcomeKind,
     ProofMethod, StepPhase,
 };
 use redlatch_types::{Digest, IntentDigest};
@@ -53,19 +53,19 @@ struct Place<'a> {
     /// The number of the branch, or `None` for the current step.
     branch: Option<u64>,
     /// `None` after the last step.
-    contract: Option<&'a FrozenContract>,
+    contract: Option<&'a ContractSummary>,
     proof: Option<Digest>,
 }
 
 /// An open branch.
 struct Branch<'a> {
-    contract: &'a FrozenContract,
+    contract: &'a ContractSummary,
     is_blocking: bool,
 }
 
 /// The work on a mission, as its leaves show it.
 struct Work<'a> {
-    steps: &'a [FrozenContract],
+    steps: &'a [ContractSummary],
     /// The proof of each step, in the order of `steps`.
     proofs: Vec<Option<Digest>>,
     /// The open branches, by number.
@@ -79,7 +79,7 @@ struct Work<'a> {
 }
 
 impl<'a> Work<'a> {
-    fn new(steps: &'a [FrozenContract]) -> Work<'a> {
+    fn new(steps: &'a [ContractSummary]) -> Work<'a> {
         Work {
             steps,
             proofs: vec![None; steps.len()],
@@ -97,13 +97,13 @@ impl<'a> Work<'a> {
         has_landed: impl Fn(IntentDigest) -> bool,
     ) -> Result<(), &'static str> {
         match &event.change {
-            MissionChange::Readied(..) => self.begin_readiness(),
+            MissionChange::Readied { .. } => self.begin_readiness(),
             MissionChange::Opened => {
                 let is_ready = !self.lacks_readiness();
                 self.path = vec![self.step()];
                 return ensure(is_ready, "its readiness is not proven");
             }
-            MissionChange::Proven(proof) => return self.prove(&event.basis, *proof),
+            MissionChange::Proven { evidence: proof } => return self.prove(&event.basis, *proof),
             // `nothing_positive_after_latch` checks which proofs a stop voids, so that is not checked here.
             MissionChange::Distrusted(_) => self.is_distrusted = true,
             MissionChange::Landed(intent) => {
@@ -113,24 +113,24 @@ impl<'a> Work<'a> {
                 place.proof = Some(intent.0);
                 return ensure(has_landed(*intent), "the gate has not reported the landing");
             }
-            MissionChange::Advanced(_) => return self.advance(),
-            MissionChange::BranchOpened(branch, _) => {
+            MissionChange::Advanced { .. } => return self.advance(),
+            MissionChange::BranchOpened { branch, .. } => {
                 let opened = Branch { contract: &branch.contract, is_blocking: branch.is_blocking };
                 self.branches.insert(branch.number, opened);
                 if branch.is_blocking {
                     self.enter(branch.number);
                 }
             }
-            MissionChange::BranchEntered(branch, _) => {
+            MissionChange::BranchEntered { branch, .. } => {
                 self.set_blocking(*branch, true);
                 self.enter(*branch);
             }
-            MissionChange::BranchUnblocked(branch) => self.set_blocking(*branch, false),
-            MissionChange::BranchParked(branch) => {
+            MissionChange::BranchUnblocked { branch } => self.set_blocking(*branch, false),
+            MissionChange::BranchParked { branch } => {
                 self.branches.remove(branch);
             }
             MissionChange::ProofVoided(intent) => self.void(intent.0),
-            MissionChange::Closing(..) => {
+            MissionChange::Closing { .. } => {
                 self.is_closing = true;
                 self.path = vec![self.step()];
             }
@@ -195,7 +195,7 @@ impl<'a> Work<'a> {
         place.proof = Some(proof);
         let contract = place.contract.ok_or("every step is proven already")?;
         let fits = match basis {
-            MissionBasis::Reading(reading) => reading.contract.digest() == contract.digest,
+            MissionBasis::Evidence(reading) => reading.contract.digest() == contract.digest,
             MissionBasis::Answer(_) => contract.method == ProofMethod::Judgement,
             MissionBasis::Journal | MissionBasis::Command(_) => false,
         };
@@ -280,8 +280,8 @@ mod tests {
 
     const LANDING: IntentDigest = IntentDigest(Digest::ZERO);
 
-    fn contract() -> FrozenContract {
-        FrozenContract {
+    fn contract() -> ContractSummary {
+        ContractSummary {
             digest: Digest::ZERO,
             phase: StepPhase::Work,
             method: ProofMethod::Landing,
@@ -299,7 +299,7 @@ mod tests {
             contract: contract(),
             amount: 0,
         };
-        MissionChange::BranchOpened(Box::new(branch), Digest::ZERO)
+        MissionChange::BranchOpened { branch: Box::new(branch), tips: Digest::ZERO }
     }
 
     /// Checks a mission with one step, which a landing proves. The gate reports the landing first.
@@ -315,7 +315,7 @@ mod tests {
     #[test]
     fn rejects_a_step_without_proof() {
         let landed = MissionChange::Landed(LANDING);
-        let advanced = MissionChange::Advanced(false);
+        let advanced = MissionChange::Advanced { restarts: false };
         let success = complete(vec![Some(LANDING.0)]);
         assert_eq!(verdict(vec![landed, advanced.clone(), success.clone()]), Ok(()));
         assert!(verdict(vec![advanced]).is_err());
@@ -330,11 +330,11 @@ mod tests {
 
     #[test]
     fn rejects_a_mission_that_opens_without_its_readiness() {
-        let contract = FrozenContract { phase: StepPhase::Readiness, method: ProofMethod::Judgement, ..contract() };
+        let contract = ContractSummary { phase: StepPhase::Readiness, method: ProofMethod::Judgement, ..contract() };
         let steps = [contract];
         let event = MissionEventRecord {
             mission: MissionNumber(1),
-            head: 1,
+            event_number: 1,
             change: MissionChange::Opened,
             basis: MissionBasis::Journal,
         };
@@ -349,23 +349,23 @@ mod tests {
 
     #[test]
     fn rejects_success_over_an_open_branch() {
-        let proven = [MissionChange::Landed(LANDING), MissionChange::Advanced(false), opened_branch(false)];
+        let proven = [MissionChange::Landed(LANDING), MissionChange::Advanced { restarts: false }, opened_branch(false)];
         let success = [complete(vec![Some(LANDING.0)])];
-        let parked = [MissionChange::BranchParked(1)];
+        let parked = [MissionChange::BranchParked { branch: 1 }];
         assert!(verdict([&proven[..], &success].concat()).is_err());
         assert_eq!(verdict([&proven[..], &parked, &success].concat()), Ok(()));
     }
 
     #[test]
     fn only_a_person_lets_the_work_leave_a_branch_without_proof() {
-        let advanced = MissionChange::Advanced(false);
-        let unblocked = MissionChange::BranchUnblocked(1);
+        let advanced = MissionChange::Advanced { restarts: false };
+        let unblocked = MissionChange::BranchUnblocked { branch: 1 };
         assert!(verdict(vec![opened_branch(true), advanced.clone()]).is_err());
         assert_eq!(verdict(vec![opened_branch(true), unblocked, advanced]), Ok(()));
     }
     #[test]
     fn an_undone_landing_voids_later_proofs_except_other_landings() {
-        let judged = FrozenContract { method: ProofMethod::Judgement, ..contract() };
+        let judged = ContractSummary { method: ProofMethod::Judgement, ..contract() };
         let steps = [judged.clone(), contract(), judged, contract()];
         let (undone, other) = (Digest::of(b"undone"), Digest::of(b"other"));
         let mut work = Work::new(&steps);

@@ -39,26 +39,26 @@ fn check(history: &History) -> Result<(), String> {
         let interruptions = interrupted.entry(event.mission).or_default();
         let path_at = |head| history.mission_paths.get(&(event.mission, head));
         let is_interrupted = match &event.change {
-            MissionChange::BranchOpened(branch, _) => branch.is_blocking,
-            MissionChange::BranchEntered(..) => true,
+            MissionChange::BranchOpened { branch, .. } => branch.is_blocking,
+            MissionChange::BranchEntered { .. } => true,
             _ => false,
         };
         if is_interrupted {
-            interruptions.push(Interruption { path: path_at(event.head.saturating_sub(1)).cloned(), has_moved: false });
+            interruptions.push(Interruption { path: path_at(event.event_number.saturating_sub(1)).cloned(), has_moved: false });
         }
         match &event.change {
             MissionChange::Landed(intent) => interruptions.iter_mut().for_each(|it| it.land(intent)),
             // The events of the next two arms can end an attempt, so the saved paths are no longer valid.
-            MissionChange::BranchOpened(branch, _) if branch.kind == BranchKind::Stalled => {
+            MissionChange::BranchOpened { branch, .. } if branch.kind == BranchKind::Stalled => {
                 interruptions.iter_mut().for_each(|it| it.path = None)
             }
             MissionChange::ProofVoided(_)
             | MissionChange::Distrusted(_)
-            | MissionChange::Run(_, RunChange::Ended(..)) => interruptions.iter_mut().for_each(|it| it.path = None),
-            MissionChange::Closing(..) => interruptions.clear(),
-            MissionChange::Advanced(restarts) => {
+            | MissionChange::Run { change: RunChange::Ended { .. }, .. } => interruptions.iter_mut().for_each(|it| it.path = None),
+            MissionChange::Closing { .. } => interruptions.clear(),
+            MissionChange::Advanced { restarts } => {
                 let expected = interruptions.pop().and_then(Interruption::expected);
-                let Some(((expected, expects_restart), found)) = expected.zip(path_at(event.head)) else {
+                let Some(((expected, expects_restart), found)) = expected.zip(path_at(event.event_number)) else {
                     continue;
                 };
                 if *found != expected || *restarts != expects_restart {
@@ -121,9 +121,9 @@ mod tests {
         let landed = MissionChange::Landed(IntentDigest(Digest::ZERO));
         let changes = [
             MissionChange::Opened,
-            MissionChange::BranchEntered(1, Digest::ZERO),
-            if has_landed { landed } else { MissionChange::Spent(1) },
-            MissionChange::Advanced(attempt > 1),
+            MissionChange::BranchEntered { branch: 1, tips: Digest::ZERO },
+            if has_landed { landed } else { MissionChange::Spent { amount: 1 } },
+            MissionChange::Advanced { restarts: attempt > 1 },
         ];
         let mut history = missions(changes.map(|change| (1, change)));
         let paths = [(1, position(1)), (4, position(attempt))];

@@ -32,13 +32,13 @@ fn check(history: &History) -> Result<(), String> {
                 true
             }
             MissionChange::Drafted(_)
-            | MissionChange::Readied(..)
-            | MissionChange::Confirmed(..)
+            | MissionChange::Readied { .. }
+            | MissionChange::Confirmed { .. }
             | MissionChange::Declined(_)
             | MissionChange::Noted
             | MissionChange::Distrusted(_)
             | MissionChange::Assigned(_) => true,
-            MissionChange::Claimed(..) | MissionChange::Proven(_) => has_slot || !opened.contains(&event.mission),
+            MissionChange::Claimed { .. } | MissionChange::Proven { .. } => has_slot || !opened.contains(&event.mission),
             _ => has_slot,
         };
         if !is_allowed {
@@ -77,9 +77,9 @@ mod tests {
 
     #[test]
     fn rejects_work_without_the_slot() {
-        let advanced = (1, MissionChange::Advanced(false));
+        let advanced = (1, MissionChange::Advanced { restarts: false });
         assert!(check(&missions([advanced])).is_err());
-        let proven = || (1, MissionChange::Proven(Digest::ZERO));
+        let proven = || (1, MissionChange::Proven { evidence: Digest::ZERO });
         assert_eq!(check(&missions([proven()])), Ok(()), "it can be readiness");
         let ended = [(1, MissionChange::Opened), (1, complete(Vec::new())), proven()];
         assert!(check(&missions(ended)).is_err());

@@ -34,7 +34,7 @@ fn check(journal: &Journal, rule: &EvidenceRequirements, position: u64, intent: 
     let (mut reports, mut agreed) = (Vec::new(), None);
     for (at, (signer, act)) in journal.evidence.acts.range(count_from..position) {
         match act {
-            EvidenceAct::MarkWrong(_, it, _) if it == agent => (count_from, agreed) = (*at, None),
+            EvidenceAct::MarkWrong { agent: it, .. } if it == agent => (count_from, agreed) = (*at, None),
             EvidenceAct::Measure(it) if it.cohort.subject_id == *agent && rule.runners.contains(signer) => {
                 reports.push((signer, it));
                 let other_runner_agrees = reports.iter().any(|(by, other)| *by != signer && *other == it);

@@ -32,12 +32,12 @@ fn check(journal: &Journal, rule: &EvidenceRequirements, position: u64, intent: 
     let (mut passed_gates, mut approvals) = (Vec::new(), Vec::new());
     for (_, (signer, act)) in journal.evidence.acts.range(..position) {
         match act {
-            EvidenceAct::Gate(_, it) if it.release_candidate_digest == digest && terms.runners.contains(signer) => {
+            EvidenceAct::Gate { receipt: it, .. } if it.release_candidate_digest == digest && terms.runners.contains(signer) => {
                 let has_passed = it.verdict_and_findings.verdict == GateVerdict::Passed
                     && manifest.files().all(|file| it.artifact_digests.contains(&file.digest));
                 passed_gates.extend(has_passed.then_some(&it.gate_id));
             }
-            EvidenceAct::Review(_, named, it) if *named == digest && terms.reviewers.contains(signer) => {
+            EvidenceAct::Review { manifest_digest: named, review: it, .. } if *named == digest && terms.reviewers.contains(signer) => {
                 approvals.push(it.verdict == ReviewVerdict::Approve);
             }
             _ => {}

@@ -21,7 +21,7 @@ fn check(history: &History) -> Result<(), String> {
     // `open` has the mission, the id and the phase of the open run. The phases are numbered from 0.
     let (mut ids, mut open) = (BTreeSet::new(), None);
     for (position, event) in &history.journal.missions {
-        let MissionChange::Run(id, change) = &event.change else {
+        let MissionChange::Run { id, change } = &event.change else {
             if matches!(event.change, MissionChange::Landed(_) | MissionChange::Closed(_)) {
                 open = open.filter(|(mission, _, _)| *mission != event.mission);
             }
@@ -32,10 +32,10 @@ fn check(history: &History) -> Result<(), String> {
         let is_in_order = match change {
             RunChange::Dispatched(_) => ids.insert(id) && open.replace(at(0)).is_none(),
             RunChange::Started(_) => open.replace(at(1)) == Some(at(0)),
-            RunChange::Delivered(_) => open.replace(at(2)) == Some(at(1)),
-            RunChange::Checked(_) => open.replace(at(3)) == Some(at(2)),
+            RunChange::Delivered { .. } => open.replace(at(2)) == Some(at(1)),
+            RunChange::Checked { .. } => open.replace(at(3)) == Some(at(2)),
             RunChange::Approved(_) => open.replace(at(4)) == Some(at(3)),
-            RunChange::Ended(..) => open.take().is_some_and(|it| it.1 == id),
+            RunChange::Ended { .. } => open.take().is_some_and(|it| it.1 == id),
             _ => true,
         };
         if !is_in_order {
@@ -55,12 +55,12 @@ mod tests {
 
     #[test]
     fn rejects_a_second_open_run_and_a_repeated_id() {
-        let event = |id, change| (1, MissionChange::Run(Digest([id; 32]), change));
+        let event = |id, change| (1, MissionChange::Run { id: Digest([id; 32]), change });
         let dispatched = |id| {
             let worker = "worker".parse().expect("the name is valid");
             event(id, RunChange::Dispatched(RunOrder { worker, attempt: 1, cost: 0 }))
         };
-        let ended = || event(1, RunChange::Ended(RunEnd::Lost, None));
+        let ended = || event(1, RunChange::Ended { end: RunEnd::Lost, failed_check: None });
         assert_eq!(check(&missions([dispatched(1), ended(), dispatched(2)])), Ok(()));
         assert!(check(&missions([dispatched(1), ended(), dispatched(1)])).is_err());
         assert!(check(&missions([dispatched(1), dispatched(2)])).is_err());

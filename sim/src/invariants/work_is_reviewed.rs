@@ -58,13 +58,13 @@ fn approved_at<'a>(journal: &'a Journal, terms: &WorkTerms, position: u64) -> Op
     // Read backwards, so the approval comes before the delivery that it belongs to.
     for (_, event) in journal.missions.range(..position).rev() {
         match &event.change {
-            MissionChange::Run(_, RunChange::Approved(by)) => {
+            MissionChange::Run { change: RunChange::Approved(by), .. } => {
                 is_approved = terms.reviewers.contains(by) && !terms.workers.contains(by);
             }
-            MissionChange::Run(_, RunChange::Delivered(commit)) => {
+            MissionChange::Run { change: RunChange::Delivered { commit }, .. } => {
                 return is_approved.then_some(commit);
             }
-            MissionChange::Run(_, RunChange::Ended(..)) | MissionChange::Landed(_) => return None,
+            MissionChange::Run { change: RunChange::Ended { .. }, .. } | MissionChange::Landed(_) => return None,
             _ => {}
         }
     }

@@ -3,7 +3,7 @@
 
 use redlatch_types::command::RawCommand;
 use redlatch_types::records::{RedRecord, RedScope, RedVerdict, Text};
-use redlatch_types::{Bytes, Canonical, Digest, Envelope, OutboxEpoch, Scope, SigningKey};
+use redlatch_types::{Bytes, Canonical, Digest, Envelope, OutboxEpoch, SignatureScope, SigningKey};
 
 use super::{Organism, SENTINEL};
 use crate::seed::Rng;
@@ -25,7 +25,7 @@ impl Organism {
 /// The sentinel's chain of signed REDs.
 pub struct Outbox {
     key: SigningKey,
-    scope: Scope,
+    scope: SignatureScope,
     /// The number of the last signed RED.
     number: OutboxEpoch,
     /// The hash of the chain up to the last signed RED.
@@ -39,7 +39,8 @@ pub struct Outbox {
 impl Outbox {
     /// Signs the next RED and returns the digest of its record.
     pub fn sign(&mut self, scope: &RedScope, now: u64, rng: &mut Rng) -> Digest {
-        let (scope_kind, scope_value) = scope.to_kind_and_value();
+        let scope_kind = scope.verdict_kind();
+        let scope_value = scope.verdict_value();
         let verdict = RedVerdict {
             verdict_id: rng.digest(),
             scope_kind,
@@ -65,7 +66,7 @@ impl Outbox {
             protected_latest_outbox_epoch: number,
         };
         (self.number, self.root) = (number, root);
-        let sealed = Envelope::seal(self.scope, &self.key, &record);
+        let sealed = Envelope::sign(self.scope, &self.key, &record);
         let record = sealed.digest();
         self.entries.push(sealed);
         record

@@ -9,7 +9,7 @@ use redlatch_link::nodes::CallError;
 use redlatch_proto::v1;
 use redlatch_store::{Durability, Engine, Family, SimDisk, WriteBatch};
 use redlatch_types::NodeId;
-use redlatch_types::records::{RedScope, Seat};
+use redlatch_types::records::{RedScope, NodeSeat};
 
 use super::organism::{
     FREE_AGENT, START_TIMEOUT, STEP_TIMEOUT, land, raise, run_outside, subject, wait_for_complete_stops,
@@ -128,7 +128,7 @@ async fn rejoin(world: &mut World, load: &Workload, node: u64) -> Result<(), Fai
         nodes.end_quarantine(&node_name(node), PAUSE).await.ignore("the end of the process may cut off the answer");
     });
     restart_after_exit(world, node).await?;
-    let is_learner = |_: &World| (load.roster()?.node(NodeId(node))?.seat == Seat::Learner).then_some(());
+    let is_learner = |_: &World| (load.roster()?.node(NodeId(node))?.seat == NodeSeat::Learner).then_some(());
     world.until("the node is a learner", STEP_TIMEOUT, is_learner).await?;
     world.run(PAUSE).await
 }

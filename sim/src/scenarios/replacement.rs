@@ -14,7 +14,7 @@ use std::time::Duration;
 use redlatch_base::world::{sleep, timeout};
 use redlatch_types::Envelope;
 use redlatch_types::command::RawCommand;
-use redlatch_types::records::{Allowance, RedScope, RootAct};
+use redlatch_types::records::{RootAllowance, RedScope, RootAct};
 
 use super::expect;
 use super::gates::{wait_until_gate_is_idle, wait_until_landed};
@@ -143,7 +143,7 @@ pub(super) async fn one_server(world: &mut World) -> Result<Workload, Failure> {
 
     // A second act replaces no party, and only forbids landings without persons.
     let mut act = story.draft(&[]).await?;
-    act.kernel.set_allowance(Allowance::AgentsAlone, false);
+    act.kernel.set_allowance(RootAllowance::AgentsAlone, false);
     story.enact(act).await?;
     story.reset().await?;
     story.wait_until_ready().await?;
@@ -229,7 +229,7 @@ impl<'a> Story<'a> {
 
     fn sign(&self, act: &RootAct) -> RawCommand {
         let organism = &self.world.stage.organism;
-        RawCommand::RootAct(Envelope::seal(organism.scope(), &organism.party_key("root"), act))
+        RawCommand::RootAct(Envelope::sign(organism.scope(), &organism.party_key("root"), act))
     }
 
     /// Has the root put these servers into the roster. Returns the command with the signed act.

@@ -7,7 +7,7 @@ use std::time::Duration;
 use redlatch_raft::membership::Step;
 use redlatch_store::SimDisk;
 use redlatch_types::NodeId;
-use redlatch_types::records::{RosterPayload, Seat};
+use redlatch_types::records::{RosterPayload, NodeSeat};
 
 use super::disks::many_entries;
 use super::organism::run_outside;
@@ -157,7 +157,7 @@ pub(super) async fn damaged_log(world: &mut World) -> Result<Workload, Failure> 
     let is_learner = |_: &World| {
         let roster = load.roster()?;
         let seat = roster.node(NodeId(victim))?.seat;
-        (seat == Seat::Learner).then_some(())
+        (seat == NodeSeat::Learner).then_some(())
     };
     world.until("the node is a learner", SETTLE_TIMEOUT, is_learner).await?;
     let applied = |world: &World, node| Some(world.seat(node).raft()?.applied_position().entry?.index);
@@ -263,7 +263,7 @@ impl RosterChanges {
     /// Otherwise a random voter loses its disk or is removed.
     fn propose_next(&mut self, world: &mut World, load: &Workload, rng: &mut Rng) {
         let Some(roster) = load.roster() else { return };
-        let learner = roster.nodes.iter().find(|node| node.seat == Seat::Learner);
+        let learner = roster.nodes.iter().find(|node| node.seat == NodeSeat::Learner);
         if roster.voters().any(|node| Some(node.node_id) == self.replaced_node) {
             // The journal has not recorded the node's return yet. If another disk were replaced now, a
             // majority could lose its data.

@@ -180,8 +180,8 @@ fn check_outcome(world: &World) -> Result<(), Failure> {
     for event in history.journal.missions.values() {
         match event.change {
             // `Silent` is how a run ends when the fallback takes over. Such ends are not compared.
-            MissionChange::Run(_, RunChange::Ended(end, _)) if end != RunEnd::Silent => ends.push(end),
-            MissionChange::BranchOpened(..) => questions += 1,
+            MissionChange::Run { change: RunChange::Ended { end, .. }, .. } if end != RunEnd::Silent => ends.push(end),
+            MissionChange::BranchOpened { .. } => questions += 1,
             _ => {}
         }
     }

@@ -102,12 +102,12 @@ impl Attester {
                         artifact_digests: files.to_vec(),
                         ..passed_receipt(candidate)
                     };
-                    EvidenceAct::Gate(mission, Box::new(receipt))
+                    EvidenceAct::Gate { mission, receipt: Box::new(receipt) }
                 };
                 vec![act(Digest::ZERO, &files), act(digest, &files[1..]), act(digest, &files)]
             }
             EvidenceJob::Review(mission) => {
-                vec![EvidenceAct::Review(mission, digest, review_with(ReviewVerdict::Approve))]
+                vec![EvidenceAct::Review { mission, manifest_digest: digest, review: review_with(ReviewVerdict::Approve) }]
             }
             EvidenceJob::Seal(_) | EvidenceJob::Reveal(_) | EvidenceJob::Build { .. } => Vec::new(),
         }

@@ -34,7 +34,7 @@ impl Workload {
             Vec::new(),
         );
         let rule = RepeatRule::Once { within_seconds: ONCE_WITHIN_SECONDS, identified_by: Vec::new() };
-        let payload = CallPayload::new(resource, Bytes::default(), call.with_repeats(&rule, is_again));
+        let payload = CallPayload::new(resource, Bytes::default(), GuardedCall { is_again, ..call.with_repeat_rule(&rule) });
         let change = move |it: &mut ActionProposal| {
             it.payload = ActionPayload::Call(Box::new(payload.clone()));
             it.rollback = RollbackPlan::FreezeRef;

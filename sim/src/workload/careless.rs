@@ -278,7 +278,7 @@ impl<'a> Careless<'a> {
             detail: Text::lossy("simulated"),
             result: None,
         };
-        let signed = Envelope::seal(self.organism.scope(), &self.organism.party_key(GATE), &outcome);
+        let signed = Envelope::sign(self.organism.scope(), &self.organism.party_key(GATE), &outcome);
         named("rollback", RawCommand::ReportOutcome(signed))
     }
 
@@ -411,7 +411,7 @@ impl<'a> Careless<'a> {
         let Some((&number, mission)) = missions.and_then(|it| it.live.first_key_value()) else {
             return self.draft(missions.map_or(MissionNumber(0), |it| it.last).next());
         };
-        let command = |head, act| MissionCommand { mission: number, head, act };
+        let command = |head, act| MissionCommand { mission: number, event_number: head, act };
         let agent = mission.agent.as_str();
         // A mission with an odd number gives up at its reset step. It must still prove that step afterwards.
         let is_at_reset = mission.current_contract().is_some_and(|it| it.phase == StepPhase::Reset);
@@ -427,7 +427,7 @@ impl<'a> Careless<'a> {
                     Ok(act) => act,
                     Err(land) => return self.check_and_land(agent, land, None, Some(number)),
                 };
-                self.act(kind, &by, &command(0, MissionAct::Run(id, Box::new(act))))
+                self.act(kind, &by, &command(0, MissionAct::Run { id, act: Box::new(act) }))
             }
             NextAct::Land if self.state.open_candidate().is_some() => self.release(),
             NextAct::Land => {
@@ -472,7 +472,7 @@ impl<'a> Careless<'a> {
             }
         };
         let (head, act) = (0, MissionAct::New(Box::new(brief)));
-        self.act("draft", CALLER, &MissionCommand { mission, head, act })
+        self.act("draft", CALLER, &MissionCommand { mission, event_number: head, act })
     }
 
     /// Returns the next report about a run of the mission. `Err` is no failure: it means that the run needs its check
@@ -490,11 +490,11 @@ impl<'a> Careless<'a> {
         let (kind, by, act) = match run.phase {
             RunPhase::Dispatching => {
                 let head = self.state.head_of(&run.terms.branch).cloned();
-                ("start", worker, RunAct::Start(head.unwrap_or(Bytes(vec![1; 20]))))
+                ("start", worker, RunAct::Start { base: head.unwrap_or(Bytes(vec![1; 20])) })
             }
             RunPhase::Executing => {
                 let commit = Candidate::Good.landing(self.rng).new;
-                ("deliver", worker, RunAct::Deliver(commit, Debrief::default()))
+                ("deliver", worker, RunAct::Deliver { commit, debrief: Debrief::default() })
             }
             RunPhase::Review => {
                 let review = runs::review(run, ReviewVerdict::Approve)?;
@@ -518,11 +518,11 @@ impl<'a> Careless<'a> {
                     artifact_digests: manifest.file_digests(),
                     ..passed_receipt(manifest.digest())
                 };
-                ("gate", RUNNER.to_owned(), EvidenceAct::Gate(mission, Box::new(receipt)))
+                ("gate", RUNNER.to_owned(), EvidenceAct::Gate { mission, receipt: Box::new(receipt) })
             }
             None if candidate.reviews.is_empty() => {
                 let review = runs::review_with(ReviewVerdict::Approve);
-                let act = EvidenceAct::Review(mission, manifest.digest(), review);
+                let act = EvidenceAct::Review { mission, manifest_digest: manifest.digest(), review };
                 ("verdict", agent_name(REVIEWER), act)
             }
             None => {

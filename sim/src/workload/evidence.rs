@@ -84,7 +84,7 @@ impl Story {
     /// A3.
     pub(crate) async fn lose(mut self) -> Result<(), Surprise> {
         let (intent, agent) = (self.land(4).await?, parse_name(&agent_name(AGENT)));
-        self.record(EvidenceAct::MarkWrong(intent, agent, Text::lossy("simulated"))).await?;
+        self.record(EvidenceAct::MarkWrong { intent, agent, reason: Text::lossy("simulated") }).await?;
         self.load.wait_for(|it| (grant(it).max_tier == Tier::A2).then_some(())).await;
         let reset = |it: &Authority| match it.stops.is_empty() {
             true => NextStep::Done,

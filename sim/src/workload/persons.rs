@@ -17,7 +17,7 @@ use redlatch_journal::Authority;
 use redlatch_raft::proposal_queues::Class;
 use redlatch_types::command::RawCommand;
 use redlatch_types::event::Acceptance;
-use redlatch_types::records::{ActionPayload, CALLS, ORGANISM_REALM, Owned, OwnerRule, Owners, SubjectPayload, Text};
+use redlatch_types::records::{ActionPayload, CALLS, ORGANISM_REALM, OwnedTarget, OwnerRule, Owners, SubjectPayload, Text};
 use redlatch_types::{Canonical, IntentDigest};
 
 use super::Workload;
@@ -162,7 +162,7 @@ fn divide_duties(state: &Authority) -> NextStep {
     }
     let rule = OwnerRule {
         realm: parse_name(REPOSITORY),
-        owned: Owned::Resources(Text::lossy(OWNED)),
+        owned: OwnedTarget::Resources(Text::lossy(OWNED)),
         owners: Owners::new(1, [parse_name(OWNER)]),
     };
     NextStep::Change(amend_constitution(governance, |it| it.set_owner_rules(&[rule])))

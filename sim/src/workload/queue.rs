@@ -85,7 +85,7 @@ impl Workload {
 
     /// The person takes a request out of the queue.
     pub(crate) async fn remove_request(&self, id: Digest, rng: &mut Rng) -> Result<Acceptance, Refusal> {
-        self.act_on_queue(PERSON, QueueAct::End(id, RequestEnd::Removed, None, vec![Text::lossy("no")]), rng).await
+        self.act_on_queue(PERSON, QueueAct::End { request_id: id, cause: RequestEnd::Removed, refusal: None, remarks: vec![Text::lossy("no")] }, rng).await
     }
 
     /// The person enrols another agent. This changes the organism, but does not void the approval of a review.
@@ -112,18 +112,18 @@ impl Workload {
                 let act = match step {
                     Step::List(above) => {
                         let contents_above_parent = own_work(&entry.request.land.new, above.as_ref());
-                        QueueAct::List(entry.id, above, contents_above_parent)
+                        QueueAct::List { request_id: entry.id, parent_commit: above, contents: contents_above_parent }
                     }
                     Step::Build(onto, _) => self.build_entry(&entry, onto.unwrap_or_default(), None, rng).await,
                     Step::BuildChild(onto, _, parent) => {
                         self.build_entry(&entry, onto.unwrap_or_default(), Some(&parent.commit), rng).await
                     }
                     Step::RequestCheck(_) | Step::Freeze(_) | Step::Drop(_) | Step::End(_) => {
-                        QueueAct::Advance(entry.id)
+                        QueueAct::Advance { request_id: entry.id }
                     }
-                    Step::Decision(intent) if waited(intent) > DECISION_WAIT => QueueAct::Retry(entry.id, intent),
+                    Step::Decision(intent) if waited(intent) > DECISION_WAIT => QueueAct::Retry { request_id: entry.id, intent },
                     // The journal must refuse this retry, because the intent is committed.
-                    Step::Move(intent) if is_exact => QueueAct::Retry(entry.id, intent),
+                    Step::Move(intent) if is_exact => QueueAct::Retry { request_id: entry.id, intent },
                     _ => continue,
                 };
                 if let Ok(Acceptance::Frozen(intent)) = self.act_on_queue(GATE, act, rng).await
@@ -140,10 +140,10 @@ impl Workload {
     /// For an exact request, it first sends two reports that the journal must refuse. The gate reports a different
     /// commit, and the agent reports the build in the gate's place.
     async fn build_entry(&self, entry: &QueuedRequest, onto: Bytes, parent: Option<&Bytes>, rng: &mut Rng) -> QueueAct {
-        let report = |result| QueueAct::Build(entry.id, CandidateBuild { onto: onto.clone(), result });
+        let report = |result| QueueAct::Build { request_id: entry.id, build: CandidateBuild { onto: onto.clone(), result } };
         let request = entry.requested();
         let mut result = build(&request, &onto);
-        if let BuildResult::Commit(_, contents, _) = &mut result {
+        if let BuildResult::Commit { contents, .. } = &mut result {
             *contents = contents.clone().with_lines(own_work(&request.head, parent).lines());
         }
         let act = report(result);

@@ -12,7 +12,7 @@ use redlatch_types::event::Event;
 use redlatch_types::policy::RequiredSigners;
 use redlatch_types::receipt::{self, Receipt, VerifiedReceipt, verify_for};
 use redlatch_types::records::{
-    ActionPayload, AdmitPayload, ClientIdentity, Roster, RosterPayload, Seat, SubjectPayload,
+    ActionPayload, AdmitPayload, ClientIdentity, Roster, RosterPayload, NodeSeat, SubjectPayload,
 };
 use redlatch_types::{Canonical, Digest, NodeId, RosterEpoch};
 
@@ -175,7 +175,7 @@ fn contains_change(roster: &Roster, change: &RosterPayload) -> bool {
         RosterPayload::Join(node) => roster.node(node.node_id).is_some(),
         RosterPayload::Promote(node) => {
             let seat = roster.node(*node).map(|node| node.seat);
-            seat.is_none_or(|seat| seat == Seat::Voter)
+            seat.is_none_or(|seat| seat == NodeSeat::Voter)
         }
         RosterPayload::Builds(builds) => roster.builds == *builds,
         RosterPayload::Readmit { node_id: node, admission } => {

@@ -117,7 +117,7 @@ impl Member {
             DutyKind::Land => load.propose_run(agent, &run?, rng).await,
             DutyKind::Clean => load.report(agent, id, RunAct::Clean, rng).await,
             DutyKind::TakeOver => load.report(agent, id, RunAct::TakeOver(mission.agent), rng).await,
-            DutyKind::Complete => load.act(agent, mission.event_number, MissionAct::Complete(Vec::new()), rng).await,
+            DutyKind::Complete => load.act(agent, mission.event_number, MissionAct::Complete { carry_forward: Vec::new() }, rng).await,
             DutyKind::Seal | DutyKind::Reveal | DutyKind::Choose | DutyKind::Claim | DutyKind::Prepare => None,
         }
     }
@@ -138,11 +138,11 @@ impl Member {
         let (load, agent) = (&self.load, self.agent);
         if run.phase == RunPhase::Executing {
             // The run was started before this duty began, for example by a process that was killed. Report it as lost.
-            let lost = RunAct::Fail(RunEnd::Lost, Debrief::default());
+            let lost = RunAct::Fail { end: RunEnd::Lost, debrief: Debrief::default() };
             return load.report(agent, run.id, lost, rng).await;
         }
         let head = load.read_state(|it| Some(it.head_of(&branch()).cloned()))?;
-        let start = RunAct::Start(head.unwrap_or(Bytes(vec![1; 20])));
+        let start = RunAct::Start { base: head.unwrap_or(Bytes(vec![1; 20])) };
         load.report(agent, run.id, start.clone(), rng).await?;
         load.report(agent, run.id, start, rng).await;
         sleep(2 * DUTY_TIME).await;
@@ -217,7 +217,7 @@ impl Workload {
             BROKEN_ATTEMPT => Candidate::Broken,
             _ => Candidate::Good,
         };
-        let result = RunAct::Deliver(candidate.landing(rng).new, Debrief::default());
+        let result = RunAct::Deliver { commit: candidate.landing(rng).new, debrief: Debrief::default() };
         self.report(agent_number(run.worker.as_str())?, run.id, result, rng).await
     }
 
@@ -240,13 +240,13 @@ impl Workload {
     }
 
     async fn report(&self, agent: u64, run: Digest, act: RunAct, rng: &mut Rng) -> Option<()> {
-        self.act(agent, 0, MissionAct::Run(run, Box::new(act)), rng).await
+        self.act(agent, 0, MissionAct::Run { id: run, act: Box::new(act) }, rng).await
     }
 
     /// `None` if the journal refuses the act.
     pub(super) async fn act(&self, agent: u64, head: u64, act: MissionAct, rng: &mut Rng) -> Option<()> {
         let (organism, name) = (&self.stage.organism, agent_name(agent));
-        let payload = MissionCommand { mission: MISSION, head, act }.to_canonical();
+        let payload = MissionCommand { mission: MISSION, event_number: head, act }.to_canonical();
         let command = |now, key| {
             let signed = organism.originate_as(&name, ActorKind::Agent, now, key, &payload);
             RawCommand::Mission { envelope: signed, payload: Bytes(payload.clone()) }
@@ -299,7 +299,7 @@ pub(super) fn review_with(verdict: ReviewVerdict) -> ReviewAnswer {
 }
 
 pub(super) fn review(run: &WorkerRun, verdict: ReviewVerdict) -> Option<RunAct> {
-    Some(RunAct::Review(run.commit.clone()?, run.packet.as_ref()?.digest(), review_with(verdict)))
+    Some(RunAct::Review { commit: run.commit.clone()?, packet_digest: run.packet.as_ref()?.digest(), answer: review_with(verdict) })
 }
 
 pub(super) fn branch() -> GitRef {

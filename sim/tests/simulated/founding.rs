@@ -46,7 +46,7 @@ async fn node(id: u8, genesis: Arc<Genesis>) {
     let others = (1..=3).filter(|other| *other != id);
     let process = NodeProcess::start(NodeParts {
         engine: SimDisk::new().open().expect("the disk opens"),
-        genesis: Envelope::seal(genesis.scope(), &key(ROOT), &*genesis),
+        genesis: Envelope::sign(genesis.scope(), &key(ROOT), &*genesis),
         keys: NodeSigningKeys {
             log: Arc::new(key(100 + id)),
             cosigner: Arc::new(key(110 + id)),

@@ -34,7 +34,7 @@ pub struct StolenKeys {
 pub fn resign<T: Record + Clone>(envelope: &Envelope, by: &SigningKey, change: impl FnOnce(&mut T)) -> Envelope {
     let mut record = T::from_canonical(&envelope.body.0).unwrap();
     change(&mut record);
-    Envelope::seal(envelope.scope, by, &record)
+    Envelope::sign(envelope.scope, by, &record)
 }
 
 /// Encoded subsets that are not three of the four members: they leave out member 0, 5 or 65535.
@@ -144,8 +144,8 @@ pub fn tampers() -> Vec<(&'static str, Tamper, Refused)> {
             "another organism's vote",
             |stolen_keys, p| {
                 let vote = VerifierVote::from_canonical(&p.votes[2].body.0).unwrap();
-                let scope = Scope { organism_epoch: 2, ..p.votes[2].scope };
-                p.votes[2] = Envelope::seal(scope, &stolen_keys.verifiers[2], &vote);
+                let scope = SignatureScope { organism_epoch: 2, ..p.votes[2].scope };
+                p.votes[2] = Envelope::sign(scope, &stolen_keys.verifiers[2], &vote);
             },
             Refused::Tally(TallyFault::Unauthorized),
         ),
@@ -158,7 +158,7 @@ pub fn tampers() -> Vec<(&'static str, Tamper, Refused)> {
             "WITHHELD",
             |stolen_keys, p| {
                 p.green = resign::<SentinelVerdict>(&p.green, &stolen_keys.sentinel, |v| {
-                    v.verdict = Verdict::Withheld;
+                    v.verdict = VerdictKind::Withheld;
                 });
             },
             Refused::SentinelRequired,

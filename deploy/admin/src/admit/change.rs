@@ -18,7 +18,7 @@ use redlatch_types::limits::DAY_MS;
 use redlatch_types::records::{
     ActionClass, ActionPayload, ActorKind, AddedRepository, AdmitPayload, AutonomyGrant, ClientIdentity,
     EFFECTOR_SCHEME, EnrolledKey, KeyPayload, NodeJoining, ORGANISM_REALM, PromotionPayload, RepositoryPayload,
-    ResourceScope, RiskClass, RosterNode, RosterPayload, Seat, SubjectPayload, Text, Tier, TlsAdmission,
+    ResourceScope, RiskClass, RosterNode, RosterPayload, NodeSeat, SubjectPayload, Text, Tier, TlsAdmission,
 };
 use redlatch_types::roster_chain::RosterChain;
 use redlatch_types::{Bytes, Digest, Name, SubjectId};
@@ -419,7 +419,7 @@ impl AdmissionBuilder<'_> {
         let replaces = self.options.replaces.as_ref().map(find).transpose()?;
         let highest = rosters.all_nodes().chain(nodes).map(|it| it.node_id.0).max();
         let node = RosterNode {
-            seat: Seat::Learner,
+            seat: NodeSeat::Learner,
             admission: Some(self.admission),
             joining: Some(NodeJoining { replaces }),
             ..genesis::node(&self.newcomer.enrolment, highest.unwrap_or_default() + 1)?

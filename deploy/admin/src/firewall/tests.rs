@@ -1,7 +1,7 @@
 //! Tests of the rendered rules. `tests/founding/firewall.rs` loads rules into a kernel.
 
 use redlatch_types::Bytes;
-use redlatch_types::records::{JournalHead, Replacement, Text, TlsAdmission};
+use redlatch_types::records::{JournalTreeHead, Replacement, Text, TlsAdmission};
 
 use super::*;
 
@@ -50,7 +50,7 @@ fn opens_the_red_line_to_a_replaced_partner() {
     let mut roster = redlatch_kit::genesis_of_init().roster;
     roster.set_replacement(&Replacement {
         roster_epoch: roster.roster_epoch,
-        kept: JournalHead { size: 1, root: Digest::ZERO },
+        kept: JournalTreeHead { size: 1, root: Digest::ZERO },
         parties: Vec::new(),
         sentinel: Some(at("192.0.2.1")),
         actuator: Some(at("192.0.2.2")),

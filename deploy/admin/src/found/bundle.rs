@@ -60,7 +60,7 @@ impl Bundle {
             certificates,
             genesis,
         };
-        Bundle::of(Envelope::try_seal(record.genesis.scope, root, &record)?)
+        Bundle::of(Envelope::try_sign(record.genesis.scope, root, &record)?)
     }
 
     /// Opens a bundle. One root must have signed it and its genesis. Genesis and plan must name the same parties and
@@ -162,7 +162,7 @@ mod tests {
     fn changed(bundle: &Bundle, root: &SigningKey, change: impl FnOnce(&mut FoundingBundle)) -> String {
         let mut record = bundle.record.clone();
         change(&mut record);
-        let envelope = Envelope::seal(record.genesis.scope, root, &record);
+        let envelope = Envelope::sign(record.genesis.scope, root, &record);
         Bundle::of(envelope).expect_err("refused").text
     }
 

@@ -25,7 +25,7 @@ use redlatch_types::pins::any_build;
 use redlatch_types::policy::Policy;
 use redlatch_types::records::{
     ActorKind, AllowedBuilds, AttestationClass, ClientIdentity, EnrolledKey, EvidenceRequirements, Genesis,
-    ORGANISM_REALM, OrganismKind, PasskeySite, PinnedParty, Roster, RosterNode, RosterVerifier, Seat, Text,
+    ORGANISM_REALM, OrganismKind, PasskeySite, PinnedParty, Roster, RosterNode, RosterVerifier, NodeSeat, Text,
 };
 use redlatch_types::{Canonical, Digest, Envelope, Name, NodeId, PublicKey, RosterEpoch, SigningKey, SubjectId};
 use serde::Serialize;
@@ -73,7 +73,7 @@ pub(crate) fn of(plan: &Plan, root: PublicKey, created_at: u64, nonce: Digest) -
 /// # Errors
 /// [`Failure`] if the root's token fails, or if the nodes would refuse the genesis.
 pub(super) fn sign(genesis: &Genesis, root: &SigningKey) -> Result<Envelope, Failure> {
-    let signed = Envelope::try_seal(genesis.scope(), root, genesis)?;
+    let signed = Envelope::try_sign(genesis.scope(), root, genesis)?;
     try_genesis(&signed)?;
     Ok(signed)
 }
@@ -177,7 +177,7 @@ pub(crate) fn node(party: &Enrolment, number: u64) -> Result<RosterNode, Failure
     Ok(RosterNode {
         node_id: NodeId(number),
         name: name(party)?,
-        seat: Seat::Voter,
+        seat: NodeSeat::Voter,
         log_key: key(party, "log")?,
         cosigner_key: key(party, "cosigner")?,
         record_key: key(party, "record")?,
@@ -307,7 +307,7 @@ mod tests {
         let root = SigningKey::from_seed([9; 32]);
         let made = of(&samples::plan(), root.public_key(), samples::CREATED_AT, Digest::ZERO);
         let made = made.expect("a genesis");
-        try_genesis(&Envelope::seal(made.scope(), &root, &made)).expect("accepted");
+        try_genesis(&Envelope::sign(made.scope(), &root, &made)).expect("accepted");
         assert_eq!(made.kind, OrganismKind::Production);
         assert!(made.grants.is_empty());
         let modes: Vec<Mode> = made.activations.iter().map(|it| it.activated_mode).collect();

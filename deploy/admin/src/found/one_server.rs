@@ -10,7 +10,7 @@ use redlatch_base::file::{self, Access};
 use redlatch_base::world;
 use redlatch_client::{Failure, client};
 use redlatch_journal::founding::on_one_server;
-use redlatch_types::records::{Allowance, CheckRule, EnrolledKey, PullRequestRules, RefProtection};
+use redlatch_types::records::{RootAllowance, CheckRule, EnrolledKey, PullRequestRules, RefProtection};
 use redlatch_types::{OrganismId, SigningKey};
 
 use super::authority::{CertificateAuthority, AuthorityFiles};
@@ -68,8 +68,8 @@ pub(crate) fn sign(
     unsigned.constitution.checks.push(rules.check);
     unsigned.constitution.protections.push(rules.protection);
     unsigned.constitution.forges.push(rules.forge);
-    let mut allowances = vec![Allowance::ServedPasskeys];
-    allowances.extend(allows_autonomy.then_some(Allowance::AgentsAlone));
+    let mut allowances = vec![RootAllowance::ServedPasskeys];
+    allowances.extend(allows_autonomy.then_some(RootAllowance::AgentsAlone));
     // This also computes the constitution's digest again.
     let unsigned = on_one_server(unsigned, &allowances);
     let files = AuthorityFiles::generate("redlatch authority")?;

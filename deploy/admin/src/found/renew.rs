@@ -262,7 +262,7 @@ mod tests {
         let plan = samples::plan();
         let made = genesis::of(&plan, root.public_key(), samples::CREATED_AT, Digest::ZERO);
         let made = made.expect("a genesis");
-        let sealed = Envelope::seal(made.scope(), &root, &made);
+        let sealed = Envelope::sign(made.scope(), &root, &made);
         let folder = tempfile::tempdir().expect("a folder");
         let path = |name: &str| folder.path().join(name);
         requests::write(&path("founding"), &sealed, &plan).expect("written");

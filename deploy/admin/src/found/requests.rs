@@ -159,7 +159,7 @@ mod tests {
         let plan = samples::plan();
         let made = genesis::of(&plan, root.public_key(), samples::CREATED_AT, Digest::ZERO);
         let made = made.expect("a genesis");
-        let sealed = Envelope::seal(made.scope(), &root, &made);
+        let sealed = Envelope::sign(made.scope(), &root, &made);
         let folder = tempfile::tempdir().expect("a folder");
         let folder = folder.path();
         // A command that fails halfway can be repeated.

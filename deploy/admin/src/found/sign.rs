@@ -19,7 +19,7 @@ use redlatch_base::world;
 use redlatch_client::answer::SignedFounding;
 use redlatch_client::{Failure, client, escape};
 use redlatch_journal::founding::on_one_server;
-use redlatch_types::records::{Allowance, Genesis, PartyCertificate};
+use redlatch_types::records::{RootAllowance, Genesis, PartyCertificate};
 use redlatch_types::time::rfc3339;
 use redlatch_types::{Canonical, Envelope, Signed, SigningKey};
 
@@ -189,7 +189,7 @@ fn signed_genesis(plan: &Plan, root: &SigningKey, now: u64) -> Result<Signed<Gen
     let mut unsigned = genesis::of(plan, root.public_key(), now, client::random())?;
     if plan.is_one_server() {
         // `on_one_server` replaces all allowances, so pass on the one for served passkeys if the kernel has it.
-        let served = Some(Allowance::ServedPasskeys).filter(|it| unsigned.kernel.allows(*it));
+        let served = Some(RootAllowance::ServedPasskeys).filter(|it| unsigned.kernel.allows(*it));
         unsigned = on_one_server(unsigned, served.as_slice());
     }
     let signed = genesis::sign(&unsigned, root)?.open();

@@ -10,7 +10,7 @@ use redlatch_base::{file, text};
 use redlatch_client::Failure;
 use redlatch_node::NodeFiles;
 use redlatch_terminal::pasted;
-use redlatch_types::records::{RosterNode, Seat};
+use redlatch_types::records::{RosterNode, NodeSeat};
 use redlatch_types::sign::check_key;
 use redlatch_types::{Name, NodeId, PublicKey};
 use serde::Deserialize;
@@ -31,7 +31,7 @@ pub fn of(files: &NodeFiles) -> RosterNode {
     RosterNode {
         node_id: files.node_id,
         name: files.name.clone(),
-        seat: Seat::Learner,
+        seat: NodeSeat::Learner,
         log_key: files.keys.log.public_key(),
         cosigner_key: files.keys.cosigner.public_key(),
         record_key: files.keys.record.public_key(),
@@ -78,7 +78,7 @@ fn parse(text: &str) -> Result<RosterNode, String> {
     Ok(RosterNode {
         node_id: NodeId(file_content.number),
         name: Name::new(&file_content.name).map_err(|error| format!("name: {error}"))?,
-        seat: Seat::Learner,
+        seat: NodeSeat::Learner,
         log_key: key("log_key", &file_content.log_key)?,
         cosigner_key: key("cosigner_key", &file_content.cosigner_key)?,
         record_key: key("record_key", &file_content.record_key)?,
@@ -98,7 +98,7 @@ mod tests {
         RosterNode {
             node_id: NodeId(4),
             name: Name::new("n4").expect("a name"),
-            seat: Seat::Learner,
+            seat: NodeSeat::Learner,
             log_key: key(1),
             cosigner_key: key(2),
             record_key: key(3),

@@ -30,7 +30,7 @@ use redlatch_types::checkpoint::Origin;
 use redlatch_types::event::Event;
 use redlatch_types::note::Note;
 use redlatch_types::policy::{Policy, RequiredSigners};
-use redlatch_types::records::{JournalHead, RootAct, Roster};
+use redlatch_types::records::{JournalTreeHead, RootAct, Roster};
 use redlatch_types::{Digest, OrganismId, Signed};
 
 use super::findings::{EvaluatorFindings, check_writable};
@@ -177,7 +177,7 @@ impl Backup {
     }
 
     /// Size and root of the backup.
-    pub(super) fn head(&self) -> JournalHead {
+    pub(super) fn head(&self) -> JournalTreeHead {
         self.replay.state().kept()
     }
 
@@ -321,7 +321,7 @@ impl Backup {
         let backup = self.head();
         let policies = self.policies(findings.history, rosters, &tail);
         let receipts = known.read_receipts(&policies)?;
-        let receipt_heads = receipts.iter().map(|(_, it)| JournalHead { size: it.size, root: it.root });
+        let receipt_heads = receipts.iter().map(|(_, it)| JournalTreeHead { size: it.size, root: it.root });
         let heads = answers.heads.iter().filter_map(|head| accepted(head, &policies));
         // Use the earlier run's `last_seen` only if that run found lost leaves. Otherwise it is not a signed head, but
         // only the end of the leaves that the run kept.
@@ -336,7 +336,7 @@ impl Backup {
         let governance = self.replay.state().authority.governance.as_ref();
         findings.forget_acts(governance.map_or(0, |it| it.root_acts));
         let kept = state.kept();
-        let longest_head = heads.last_key_value().map(|(size, root)| JournalHead { size: *size, root: *root });
+        let longest_head = heads.last_key_value().map(|(size, root)| JournalTreeHead { size: *size, root: *root });
         findings.kept = kept;
         findings.last_seen = longest_head.filter(|it| it.size > kept.size).unwrap_or(kept);
         let highest = state.highest_number().max(answers.highest);
@@ -423,13 +423,13 @@ fn collect_again(folder: &TileFolder, why: &str) -> Failure {
 }
 
 /// Size and root of a head, if one of the policies accepts its signatures.
-fn accepted(head: &Note, policies: &[Policy]) -> Option<JournalHead> {
+fn accepted(head: &Note, policies: &[Policy]) -> Option<JournalTreeHead> {
     let mut accepted = policies.iter().filter_map(|policy| policy.accept(head, RequiredSigners::Nodes).ok());
-    accepted.next().map(|it| JournalHead { size: it.checkpoint.size, root: it.checkpoint.root })
+    accepted.next().map(|it| JournalTreeHead { size: it.checkpoint.size, root: it.checkpoint.root })
 }
 
 /// Maps the size of each signed head to its root. Fails if two heads of the same size have different roots.
-fn by_size(heads: impl Iterator<Item = JournalHead>) -> Result<BTreeMap<u64, Digest>, Failure> {
+fn by_size(heads: impl Iterator<Item = JournalTreeHead>) -> Result<BTreeMap<u64, Digest>, Failure> {
     let mut roots = BTreeMap::new();
     for head in heads {
         let earlier_root = roots.insert(head.size, head.root);

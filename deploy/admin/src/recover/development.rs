@@ -75,7 +75,7 @@ pub(crate) async fn sign_act(
     // The act replaces no node, and its history gets the next number.
     let draft = draft(&state, &findings, &changes, &[], None)?;
     check(state, &draft)?;
-    let act = Envelope::seal(draft.scope, &root, &draft.act);
+    let act = Envelope::sign(draft.scope, &root, &draft.act);
     // Store the act with the findings. If all nodes are lost again before the next backup, that is its only copy.
     findings.add_act(act.clone());
     findings.store(&backup_folder)?;

@@ -22,8 +22,8 @@ use redlatch_journal::authority::Governance;
 use redlatch_model::view;
 use redlatch_tiles::TileFolder;
 use redlatch_types::limits::{EVIDENCE_LEVEL, REPLACEMENT_LEVEL, SERVICE_BUILDS_LEVEL, VOTERS_MIN};
-use redlatch_types::records::{Allowance, ClientIdentity, ReplacedPersons, RootAct, Roster, RosterNode, Seat};
-use redlatch_types::{Digest, Envelope, OutboxEpoch, PublicKey, RosterEpoch, Scope, Signed, SigningKey, SubjectId};
+use redlatch_types::records::{RootAllowance, ClientIdentity, ReplacedPersons, RootAct, Roster, RosterNode, NodeSeat};
+use redlatch_types::{Digest, Envelope, OutboxEpoch, PublicKey, RosterEpoch, SignatureScope, Signed, SigningKey, SubjectId};
 
 use super::collect::{Backup, check_organism, collected};
 use super::findings::EvaluatorFindings;
@@ -115,7 +115,7 @@ pub fn draft_act(
     create_once(&out, draft.text().as_bytes())?;
     let mut must_replace = missing_verifiers(&draft.act.roster, &findings, &successors);
     let mut advice = Vec::from_iter(verifiers_advice(&must_replace, rules.feature_level));
-    if successors.growth.is_some() && draft.act.kernel.allows(Allowance::ServedPasskeys) {
+    if successors.growth.is_some() && draft.act.kernel.allows(RootAllowance::ServedPasskeys) {
         advice.push(SERVED_PASSKEYS_STAY.to_owned());
     }
     advice.extend(successors.refused_builds(&draft.act));
@@ -239,7 +239,7 @@ fn draft_with(
     if successors.growth.is_some() {
         act.grow();
     }
-    let scope = Scope { organism_epoch: last, ..kept.scope() };
+    let scope = SignatureScope { organism_epoch: last, ..kept.scope() };
     Ok(Draft { scope, act, setup: None })
 }
 
@@ -403,9 +403,9 @@ fn replace_node(roster: &mut Roster, name: &str, node: &RosterNode) -> Result<()
 fn restore_votes(roster: &mut Roster) {
     let missing = VOTERS_MIN.saturating_sub(roster.voters().count());
     let nodes = roster.nodes.iter_mut();
-    let learners = nodes.filter(|it| it.seat == Seat::Learner);
+    let learners = nodes.filter(|it| it.seat == NodeSeat::Learner);
     for node in learners.take(missing) {
-        node.seat = Seat::Voter;
+        node.seat = NodeSeat::Voter;
     }
 }
 
@@ -423,7 +423,7 @@ pub(super) fn check(mut state: State, draft: &Draft) -> Result<(), Failure> {
         recovery.earlier_acts.clear();
         recovery.root_acts = kept.root_acts;
     }
-    let signed = Envelope::seal(draft.scope, &key, &act).open::<RootAct>();
+    let signed = Envelope::sign(draft.scope, &key, &act).open::<RootAct>();
     let signed = signed.map_err(|why| Failure::new(ExitCode::Error, why.to_string()))?;
     state.begin_history(&signed).map(drop).map_err(|refusal| {
         let text = format!("the nodes would refuse this act: {refusal}");
@@ -462,7 +462,7 @@ mod tests {
     fn begin(state: &State, draft: &Draft, root: &SigningKey) -> Governance {
         let mut state = state.clone();
         check(state.clone(), draft).expect("sound");
-        let signed = Envelope::seal(draft.scope, root, &draft.act);
+        let signed = Envelope::sign(draft.scope, root, &draft.act);
         let signed = signed.open().expect("signed");
         state.begin_history(&signed).expect("the act must follow");
         state.authority.governance.expect("a governance")
@@ -476,8 +476,8 @@ mod tests {
     #[test]
     fn the_nodes_accept_the_drafted_growth_to_three_servers() {
         let root = SigningKey::from_seed([9; 32]);
-        let genesis = on_one_server(samples::bundle(&samples::plan(), &root).genesis, &[Allowance::ServedPasskeys]);
-        let command = RawCommand::Bootstrap(Envelope::seal(genesis.scope(), &root, &genesis)).to_canonical();
+        let genesis = on_one_server(samples::bundle(&samples::plan(), &root).genesis, &[RootAllowance::ServedPasskeys]);
+        let command = RawCommand::Bootstrap(Envelope::sign(genesis.scope(), &root, &genesis)).to_canonical();
         let mut state = State::new();
         state.apply(EntryId::default(), &[command]);
         let mut findings = EvaluatorFindings::new(0, state.kept());
@@ -527,7 +527,7 @@ mod tests {
         let lost = Changes::with_reason("a new root").for_recovery(&rules, 0);
         let mut lost = lost.expect("an act");
         lost.kernel.pinned_external_root_key = new_root.public_key();
-        findings.add_act(Envelope::seal(governance.scope(), &root, &lost));
+        findings.add_act(Envelope::sign(governance.scope(), &root, &lost));
         let changes = Changes::with_reason("the nodes burnt");
         let draft = draft(&state, &findings, &changes, &[], Some(4)).expect("sound");
         let after = begin(&state, &draft, &new_root);
@@ -536,7 +536,7 @@ mod tests {
 
         // An act that was not named is missing.
         lost.number = 3;
-        findings.acts = vec![Envelope::seal(governance.scope(), &root, &lost)];
+        findings.acts = vec![Envelope::sign(governance.scope(), &root, &lost)];
         let refused = earlier_acts(&state, &findings).expect_err("act 1 is missing");
         assert_eq!(refused.code, ExitCode::Refused);
     }
@@ -581,7 +581,7 @@ mod tests {
             subjects: vec![person("stays", 1, 10), person("leaves", 2, 10), person("rotates", 3, 10)],
             human_keys: vec![approval_key("stays"), approval_key("leaves")],
         });
-        findings.add_act(Envelope::seal(governance.scope(), &root, &lost));
+        findings.add_act(Envelope::sign(governance.scope(), &root, &lost));
         findings.add_subject(ClientIdentity { revoked_at: Some(20), ..person("leaves", 2, 10) });
         findings.add_subject(person("rotates", 4, 20));
         let changes = Changes::with_reason("the nodes burnt");
@@ -633,7 +633,7 @@ mod tests {
         let folder = tempfile::tempdir().expect("a folder");
         let (mut state, root, findings) = new_organism(folder.path());
         let kept = state.authority.governance.as_mut().expect("a genesis");
-        kept.roster.nodes[2].seat = Seat::Learner;
+        kept.roster.nodes[2].seat = NodeSeat::Learner;
         let changes = Changes::with_reason("n2 burnt before n3 was promoted");
         let draft = draft(&state, &findings, &changes, &[], None).expect("sound");
         let after = begin(&state, &draft, &root);
@@ -666,7 +666,7 @@ mod tests {
         lost.roster.sentinel.key = new;
         lost.kernel.sentinel_identity_binary_policy_digest = lost.roster.sentinel.pin_digest();
         lost.old_outbox_root = Some(old_end.1);
-        findings.add_act(Envelope::seal(kept.scope(), &root, &lost));
+        findings.add_act(Envelope::sign(kept.scope(), &root, &lost));
         findings.add_outbox(old, old_end);
         let drafted = |findings: &EvaluatorFindings| {
             let changes = Changes::with_reason("the nodes burnt");

@@ -16,7 +16,7 @@ use redlatch_base::file::{self, Access};
 use redlatch_client::Failure;
 use redlatch_tiles::TileFolder;
 use redlatch_types::limits::RECOVERY_MARGIN_MAX;
-use redlatch_types::records::{ClientIdentity, JournalHead, JournalRecovery, RootAct, Roster};
+use redlatch_types::records::{ClientIdentity, JournalTreeHead, JournalRecovery, RootAct, Roster};
 use redlatch_types::{Canonical, Digest, Envelope, HumanKeyId, OutboxEpoch, PublicKey, Signed, SubjectId};
 
 /// The file, in the folder of a backup. Beside it are the leaves of survivors.
@@ -33,10 +33,10 @@ const LAST_NUMBER_MIN: u64 = 1_000_000;
 pub(crate) struct EvaluatorFindings {
     /// The leaves that the new history will keep: those of the backup, and then those of survivors.
     #[n(0)]
-    pub(crate) kept: JournalHead,
+    pub(crate) kept: JournalTreeHead,
     /// The last head that any party knows.
     #[n(1)]
-    pub(crate) last_seen: JournalHead,
+    pub(crate) last_seen: JournalTreeHead,
     /// The highest number that any party knows.
     #[n(2)]
     pub(crate) highest: u64,
@@ -79,7 +79,7 @@ pub(crate) struct EvaluatorFindings {
 
 impl EvaluatorFindings {
     /// Empty findings, which know only the kept leaves.
-    pub(super) fn new(history: u64, kept: JournalHead) -> EvaluatorFindings {
+    pub(super) fn new(history: u64, kept: JournalTreeHead) -> EvaluatorFindings {
         EvaluatorFindings {
             kept,
             last_seen: kept,
@@ -243,8 +243,8 @@ mod tests {
     use super::*;
 
     /// A head with `size` leaves.
-    fn head(size: u64) -> JournalHead {
-        JournalHead { size, root: Digest::of(&size.to_be_bytes()) }
+    fn head(size: u64) -> JournalTreeHead {
+        JournalTreeHead { size, root: Digest::of(&size.to_be_bytes()) }
     }
 
     fn subject(key: u8, created_at: u64, revoked: bool) -> ClientIdentity {

@@ -5,7 +5,7 @@ use clap::Args;
 use redlatch_client::Failure;
 use redlatch_client::in_force::InForce;
 use redlatch_journal::founding::needs_served_passkeys;
-use redlatch_types::records::{Allowance, EnrolledKey, RootAct, SafetyKernel};
+use redlatch_types::records::{RootAllowance, EnrolledKey, RootAct, SafetyKernel};
 
 /// The allowances that an act gives or removes.
 #[derive(Args, Default)]
@@ -13,10 +13,10 @@ pub struct Allowances {
     /// With agents-alone, agents on one server can earn the right to act without persons. With served-passkeys, the
     /// passkeys of a served console can change and reset the organism, and promote releases. May be repeated.
     #[arg(long, value_name = "ALLOWANCE")]
-    pub allow: Vec<Allowance>,
+    pub allow: Vec<RootAllowance>,
     /// Remove an allowance; may be repeated. Without agents-alone, the mode returns to HUMAN_GATED.
     #[arg(long, value_name = "ALLOWANCE")]
-    pub forbid: Vec<Allowance>,
+    pub forbid: Vec<RootAllowance>,
 }
 
 impl Allowances {
@@ -36,7 +36,7 @@ impl Allowances {
     /// saves a wasted trip to the root's machine.
     fn check_passkeys(&self, keys: &[EnrolledKey], approvals: u64) -> Result<(), Failure> {
         let live = Vec::from_iter(keys.iter().filter(|it| it.revoked_at.is_none()).cloned());
-        if self.forbid.contains(&Allowance::ServedPasskeys) && needs_served_passkeys(&live, approvals) {
+        if self.forbid.contains(&RootAllowance::ServedPasskeys) && needs_served_passkeys(&live, approvals) {
             return Err(Failure::usage("without served passkeys, too few persons could reset the organism")
                 .hint("first let persons enrol passkeys for a local console"));
         }
@@ -46,7 +46,7 @@ impl Allowances {
     /// Sets the named allowances in the kernel. Refuses an allowance that would not change, because the act would then
     /// freeze everything for nothing.
     fn apply(&self, kernel: &mut SafetyKernel) -> Result<(), Failure> {
-        if self.forbid.contains(&Allowance::AgentsAlone) && !kernel.is_one_server() {
+        if self.forbid.contains(&RootAllowance::AgentsAlone) && !kernel.is_one_server() {
             return Err(Failure::usage("on separate servers, persons choose whether agents act alone")
                 .hint("redlatch propose mode HUMAN_GATED"));
         }
@@ -69,7 +69,7 @@ mod tests {
 
     #[test]
     fn keeps_served_passkeys_until_a_person_has_a_local_one() {
-        let forbidding = Allowances { allow: Vec::new(), forbid: vec![Allowance::ServedPasskeys] };
+        let forbidding = Allowances { allow: Vec::new(), forbid: vec![RootAllowance::ServedPasskeys] };
         let local = redlatch_kit::human_key("anna", 80);
         let site = redlatch_types::records::Text::lossy("ci.example");
         let served = EnrolledKey { relying_party: Some(site), ..local.clone() };
@@ -81,11 +81,11 @@ mod tests {
     #[test]
     fn changes_only_the_named_allowances_and_refuses_a_repeat() {
         let mut kernel = redlatch_kit::genesis_of_init().kernel;
-        let forbidding = Allowances { allow: Vec::new(), forbid: vec![Allowance::AgentsAlone] };
+        let forbidding = Allowances { allow: Vec::new(), forbid: vec![RootAllowance::AgentsAlone] };
         assert!(forbidding.apply(&mut kernel).unwrap_err().to_string().contains("propose mode"));
-        kernel.set_one_server(&[Allowance::ServedPasskeys]);
+        kernel.set_one_server(&[RootAllowance::ServedPasskeys]);
         let founded = kernel.clone();
-        let allowing = Allowances { allow: vec![Allowance::AgentsAlone], forbid: Vec::new() };
+        let allowing = Allowances { allow: vec![RootAllowance::AgentsAlone], forbid: Vec::new() };
         allowing.apply(&mut kernel).unwrap();
         assert_eq!(kernel.kernel_id.to_string(), "redlatch-kernel-1.one-server.agents-alone.served-passkeys");
         assert!(allowing.apply(&mut kernel).unwrap_err().to_string().contains("allowed already"));

@@ -19,7 +19,7 @@ use redlatch_types::records::{
     ActorKind, AttestationClass, ClientIdentity, EnrolledKey, PinnedParty, ReplacedPersons, RootAct, Roster,
     SafetyKernel, Text,
 };
-use redlatch_types::{Canonical, Digest, OrganismId, PublicKey, Scope, VerifierId};
+use redlatch_types::{Canonical, Digest, OrganismId, PublicKey, SignatureScope, VerifierId};
 use serde::{Deserialize, Serialize};
 
 use super::additions::{Addition, Additions, Pin};
@@ -376,7 +376,7 @@ fn verifier<'a>(
 /// A complete act, with the scope for its signature.
 #[derive(Debug, PartialEq)]
 pub(crate) struct Draft {
-    pub scope: Scope,
+    pub scope: SignatureScope,
     pub(crate) act: RootAct,
     /// What the new hosts need for their installation. `None` unless the draft was made for replacing parties.
     pub(crate) setup: Option<HostSetup>,
@@ -428,7 +428,7 @@ impl Draft {
         let setup = |digits: String| HostSetup::from_canonical(&hex::decode(digits).ok()?).ok();
         Ok(Draft {
             setup: draft_file.setup.map(|it| setup(it).ok_or("setup: it is damaged")).transpose()?,
-            scope: Scope {
+            scope: SignatureScope {
                 organism_id: OrganismId(organism.map_err(|_| "organism: not a digest")?),
                 organism_epoch: epoch.map_err(|_| "organism_epoch: not a number")?,
             },

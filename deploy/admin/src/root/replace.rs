@@ -17,7 +17,7 @@ use redlatch_client::{Client, ExitCode, Failure};
 use redlatch_link::founding::BUNDLE_FILE;
 use redlatch_types::event::Event;
 use redlatch_types::limits::REPLACEMENT_LEVEL;
-use redlatch_types::records::{JournalHead, OrganismKind, RootAct, Roster, RosterNode, Text, TlsAdmission};
+use redlatch_types::records::{JournalTreeHead, OrganismKind, RootAct, Roster, RosterNode, Text, TlsAdmission};
 use redlatch_types::roster_chain::RosterChain;
 use redlatch_types::{Bytes, Canonical, Envelope, FailureDomain};
 
@@ -134,7 +134,7 @@ impl Successors {
         &self,
         act: &mut RootAct,
         before: &Roster,
-        kept: JournalHead,
+        kept: JournalTreeHead,
         feature_level: u64,
     ) -> Result<(), Failure> {
         if feature_level < REPLACEMENT_LEVEL {
@@ -174,7 +174,7 @@ impl Successors {
         }
         act.kernel.sentinel_identity_binary_policy_digest = roster.sentinel.pin_digest();
         act.kernel.safety_actuator_identity_binary_policy_digest = roster.actuator.pin_digest();
-        act.name_replacement(before, kept, sentinel_admission, actuator_admission);
+        act.record_replacement(before, kept, sentinel_admission, actuator_admission);
         Ok(())
     }
 

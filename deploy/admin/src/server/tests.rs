@@ -8,7 +8,7 @@ use redlatch_client::propose::{CHECK_SECONDS, Check};
 use redlatch_types::Digest;
 use redlatch_types::builds::BootPolicy;
 use redlatch_types::pins::any_build;
-use redlatch_types::records::{Allowance, EnrolledKey, ONE_SERVER_DOMAIN, Text};
+use redlatch_types::records::{RootAllowance, EnrolledKey, ONE_SERVER_DOMAIN, Text};
 
 use super::settings::ServerSettings;
 use super::{backup, builds, forge, founding, host, parties, root_key, units};
@@ -86,7 +86,7 @@ fn the_nodes_accept_a_genesis_with_all_rules_and_autonomy_only_on_request() {
         let made =
             one_server::sign(&plan, rules, allows_autonomy, &root_key::generate(), folder.path()).unwrap().genesis;
         assert!(made.kernel.is_one_server() && made.kernel.evidence_rule_required);
-        assert_eq!(made.kernel.allows(Allowance::AgentsAlone), allows_autonomy);
+        assert_eq!(made.kernel.allows(RootAllowance::AgentsAlone), allows_autonomy);
         assert_eq!(BootPolicy::of(&made.kernel) == BootPolicy::Refuse, refuses);
         let roster = &made.roster;
         assert_eq!([&roster.builds.nodes, &roster.builds.verifiers].map(Vec::len), [usize::from(refuses); 2]);

@@ -28,7 +28,7 @@ use redlatch_types::event::Reply;
 use redlatch_types::limits::INTENT_TTL_MS_MAX;
 use redlatch_types::records::{ClientIdentity, Genesis, Ingress, Intent, NodeStatement, RosterNode};
 use redlatch_types::roster_chain::RosterChain;
-use redlatch_types::{Canonical, Digest, EventId, NodeId, Refusal, Scope, Signed, SigningKey};
+use redlatch_types::{Canonical, Digest, EventId, NodeId, Refusal, SignatureScope, Signed, SigningKey};
 
 use crate::authenticator;
 use crate::config::{ClientConfig, MissionSources, is_unset};
@@ -140,7 +140,7 @@ fn locked<T>(value: &Mutex<T>) -> MutexGuard<'_, T> {
 #[derive(Clone, Copy, Debug)]
 pub struct Stamp {
     /// The organism and its epoch.
-    pub scope: Scope,
+    pub scope: SignatureScope,
     /// When the command is issued.
     pub state_time: u64,
     /// When it expires.

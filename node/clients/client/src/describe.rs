@@ -147,7 +147,7 @@ pub fn event_view(event: &Event) -> EventView {
         },
         Event::Mission { record: event } => EventView::Mission {
             mission: event.mission.id().to_string(),
-            head: event.head.into(),
+            head: event.event_number.into(),
             change: event.change.word().to_owned(),
         },
         Event::MissionsRecorded { count, origination: origin } => {
@@ -277,16 +277,16 @@ fn evidence_view(act: &EvidenceAct, by: String) -> EventView {
                 measurement.counts.iter().map(|counted| format!("cases {}, errors {}", counted.cases, counted.errors));
             (measurement.cohort.subject_id.to_string(), Vec::from_iter(parts).join("; "))
         }
-        EvidenceAct::MarkWrong(intent, _, reason) => (intent.to_string(), reason.to_string()),
-        EvidenceAct::Seal(intent, seal) => (intent.to_string(), seal.to_string()),
-        EvidenceAct::Reveal(intent, it, _) => (intent.to_string(), it.verdict.to_string()),
-        EvidenceAct::Gate(mission, receipt) => {
+        EvidenceAct::MarkWrong { intent, reason, .. } => (intent.to_string(), reason.to_string()),
+        EvidenceAct::Seal { intent, seal } => (intent.to_string(), seal.to_string()),
+        EvidenceAct::Reveal { intent, review: it, .. } => (intent.to_string(), it.verdict.to_string()),
+        EvidenceAct::Gate { mission, receipt } => {
             (mission.id().to_string(), format!("{} {}", receipt.gate_id, receipt.verdict_and_findings.verdict))
         }
-        EvidenceAct::Review(mission, _, it) => (mission.id().to_string(), it.verdict.to_string()),
+        EvidenceAct::Review { mission, review: it, .. } => (mission.id().to_string(), it.verdict.to_string()),
         EvidenceAct::OrderBuild(it) => (it.digest().to_string(), format!("{} {}", it.terms.name, it.version)),
         EvidenceAct::Build(it) => (it.order().digest().to_string(), format!("manifest {}", it.digest())),
-        EvidenceAct::FailBuild(order, reason, _) => (order.to_string(), reason.to_string()),
+        EvidenceAct::FailBuild { order_digest: order, reason, .. } => (order.to_string(), reason.to_string()),
     };
     EventView::Evidence { act: act.word().to_owned(), by, about, detail }
 }

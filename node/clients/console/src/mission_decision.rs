@@ -73,7 +73,7 @@ fn decision(answer: &str, branch: Option<u64>) -> Result<MissionDecision, Failur
         ("approve", _) => Ok(MissionDecision::Approve),
         ("decline", _) => Ok(MissionDecision::Decline),
         ("open", _) => Ok(MissionDecision::WaiveReadiness),
-        ("unblock", Some(branch)) => Ok(MissionDecision::Unblock(branch)),
+        ("unblock", Some(branch)) => Ok(MissionDecision::Unblock { branch }),
         _ if ENDS.iter().any(|(end, _)| *end == answer) => {
             let end = answer.parse::<MissionDisposition>();
             end.map(MissionDecision::Close)
@@ -166,7 +166,7 @@ mod tests {
         assert_eq!(read("approve"), Some(MissionDecision::Approve));
         assert_eq!(read("decline"), Some(MissionDecision::Decline));
         assert_eq!(read("open"), Some(MissionDecision::WaiveReadiness));
-        assert_eq!(read("unblock"), Some(MissionDecision::Unblock(3)));
+        assert_eq!(read("unblock"), Some(MissionDecision::Unblock { branch: 3 }));
         for (end, _) in ENDS {
             assert!(matches!(read(end), Some(MissionDecision::Close(_))), "{end}");
         }

@@ -11,7 +11,7 @@ use redlatch_client::Failure;
 use redlatch_client::approve::person::Person;
 use redlatch_journal::development::authenticator::SoftAssertion;
 use redlatch_types::Digest;
-use redlatch_types::records::{Allowance, AttestationClass, Constitution, EnrolledKey};
+use redlatch_types::records::{KeySite, RootAllowance, AttestationClass, Constitution, EnrolledKey};
 use serde_json::Value;
 
 use crate::ceremony::signature_options;
@@ -39,8 +39,8 @@ pub(super) fn usable<'a>(
     // No key works here, so find the most helpful explanation. The person may have a passkey of this served console,
     // which decides only daily work unless the root allows more.
     let is_served_here =
-        |key: &&EnrolledKey| constitution.is_served(key) && relying_party(key, constitution, origin).is_some();
-    if !person.in_force().kernel.allows(Allowance::ServedPasskeys) && person.usable_keys().iter().any(is_served_here) {
+        |key: &&EnrolledKey| constitution.signs_on_served_pages(key) && relying_party(key, constitution, origin).is_some();
+    if !person.in_force().kernel.allows(RootAllowance::ServedPasskeys) && person.usable_keys().iter().any(is_served_here) {
         let text =
             format!("the root has not allowed a passkey of {origin} to decide more than landings, calls and missions");
         return Err(
@@ -50,7 +50,7 @@ pub(super) fn usable<'a>(
     let passkeys = keys.iter().filter(|key| is_passkey(key));
     let relying_parties = passkeys.filter_map(|key| constitution.relying_party_of(key));
     let working_origins: BTreeSet<&str> =
-        relying_parties.flat_map(|(_, origins)| origins.iter().map(|it| it.as_str())).collect();
+        relying_parties.flat_map(|site| site.origins.iter().map(|it| it.as_str())).collect();
     let refused = |text: String| Failure::new(ExitCode::Refused, text);
     Err(match (keys.is_empty(), working_origins.is_empty()) {
         (true, _) => refused(format!("{name} has no key that may decide this")).hint(
@@ -100,7 +100,7 @@ fn of_origin<'a>(
 
 /// The key's relying party. `None` unless the key is a passkey that works at this origin.
 pub(super) fn relying_party<'a>(key: &EnrolledKey, constitution: &'a Constitution, origin: &str) -> Option<&'a str> {
-    let (rp_id, origins) = constitution.relying_party_of(key)?;
+    let KeySite { rp_id, origins } = constitution.relying_party_of(key)?;
     let works_here = is_passkey(key) && origins.iter().any(|it| it.as_str() == origin);
     works_here.then(|| rp_id.as_str())
 }

@@ -456,7 +456,7 @@ mod tests {
             vec![input],
         );
         let publish = definition(PUBLISH);
-        let call = call.with_repeats(&publish.repeat_rule(), false);
+        let call = call.with_repeat_rule(&publish.repeat_rule());
         assert_eq!(publish.check_call("calls/npm/app", &call), Ok(()));
         // A grant may name that other resource.
         assert!(publish.check_call("calls/harmless", &call).is_err());
@@ -510,7 +510,7 @@ mod tests {
             assert_eq!(refund.check(), Ok(()));
             for is_again in [false, true] {
                 let starts =
-                    rules.each_ref().map(|it| refund.check_call("calls/a", &call.with_repeats(it, is_again)).is_ok());
+                    rules.each_ref().map(|it| refund.check_call("calls/a", &GuardedCall { is_again, ..call.with_repeat_rule(it) }).is_ok());
                 assert_eq!(starts, expected, "{keys}");
             }
         }

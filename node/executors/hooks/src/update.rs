@@ -195,7 +195,7 @@ fn option<'a>(options: &'a [String], name: &str) -> Result<Option<&'a str>, Refu
 mod tests {
     use redlatch_gate::push::candidate_option;
     use redlatch_types::records::CandidatePush;
-    use redlatch_types::{OrganismId, Scope, SigningKey};
+    use redlatch_types::{OrganismId, SignatureScope, SigningKey};
 
     use super::*;
 
@@ -213,9 +213,9 @@ mod tests {
     }
 
     fn signed() -> String {
-        let scope = Scope { organism_id: OrganismId(Digest::ZERO), organism_epoch: 1 };
+        let scope = SignatureScope { organism_id: OrganismId(Digest::ZERO), organism_epoch: 1 };
         let record = CandidatePush { repository: "repo".parse().unwrap(), object: Bytes(vec![0xaa; 20]) };
-        candidate_option(&Envelope::seal(scope, &SigningKey::from_seed([1; 32]), &record))
+        candidate_option(&Envelope::sign(scope, &SigningKey::from_seed([1; 32]), &record))
     }
 
     #[test]

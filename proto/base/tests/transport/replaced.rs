@@ -8,7 +8,7 @@ use redlatch_base::transport::{Dialer, Limits, Link, Listener};
 use redlatch_fakes::certificates::{Authority, Files, key, peer, pin};
 use redlatch_types::in_force::AdmittedSubject;
 use redlatch_types::records::{
-    ActorKind, AllowedBuilds, JournalHead, PinnedParty, Replacement, Roster, Text, TlsAdmission,
+    ActorKind, AllowedBuilds, JournalTreeHead, PinnedParty, Replacement, Roster, Text, TlsAdmission,
 };
 use redlatch_types::{Bytes, Digest, PublicKey, RosterEpoch, SubjectId};
 
@@ -35,7 +35,7 @@ fn roster_with_sentinel(name: &str, tls_key: &KeyPair, address: &str) -> Roster 
     };
     roster.set_replacement(&Replacement {
         roster_epoch: RosterEpoch(2),
-        kept: JournalHead { size: 0, root: Digest::ZERO },
+        kept: JournalTreeHead { size: 0, root: Digest::ZERO },
         parties: Vec::new(),
         sentinel: Some(admission),
         actuator: None,

@@ -24,7 +24,7 @@ use redlatch_types::policy::{Policy, PolicyError};
 use redlatch_types::proven::{NotProven, ProvenEvent};
 use redlatch_types::receipt::Receipt;
 use redlatch_types::records::Genesis;
-use redlatch_types::{Canonical, Scope};
+use redlatch_types::{Canonical, SignatureScope};
 
 /// The part of the trust that a follower stores.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
@@ -109,7 +109,7 @@ impl FollowerTrust {
     }
 
     /// The organism and its epoch.
-    pub fn scope(&self) -> Scope {
+    pub fn scope(&self) -> SignatureScope {
         self.stored.in_force.scope
     }
 

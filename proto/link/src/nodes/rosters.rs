@@ -23,7 +23,7 @@ use redlatch_proto::v1;
 use redlatch_types::RosterEpoch;
 use redlatch_types::chain::roster_epoch_of;
 use redlatch_types::receipt::Receipt;
-use redlatch_types::roster_chain::{RefusedLink, RosterChain, Step};
+use redlatch_types::roster_chain::{RefusedLink, RosterChain, LinkOutcome};
 
 use super::call::call;
 use super::{CallError, Client, MemberClient, Nodes, client};
@@ -174,7 +174,7 @@ async fn follow_over(
                     let receipts = fetch_receipts(client(&connection), after, timeout).await.unwrap_or_default();
                     let steps =
                         receipts.iter().map_while(|receipt| roster_chain.add_link_among(receipt, &receipts).ok());
-                    summary.taken += steps.filter(|it| *it == Step::Next).count();
+                    summary.taken += steps.filter(|it| *it == LinkOutcome::Added).count();
                 }
                 failure = error;
             }
@@ -215,8 +215,8 @@ fn add_receipts(
 ) -> Result<(), RosterChainError> {
     for receipt in receipts {
         match roster_chain.add_link_among(receipt, receipts) {
-            Ok(Step::Next) => summary.taken += 1,
-            Ok(Step::Known) => {}
+            Ok(LinkOutcome::Added) => summary.taken += 1,
+            Ok(LinkOutcome::Known) => {}
             Err(fork @ RefusedLink::Forked(_)) => {
                 return Err(RosterChainError::Forked { node: node.to_owned(), what: fork.to_string() });
             }

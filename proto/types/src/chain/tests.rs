@@ -9,8 +9,8 @@ use crate::merkle::definition::{path, root};
 use crate::merkle::leaf_hash;
 use crate::policy::fixtures::Organism;
 use crate::receipt::TlogProof;
-use crate::records::{JournalRecovery, PinnedParty, RootAct, RosterNode, RosterVerifier, Seat, Text};
-use crate::sign::{Envelope, Scope, SigningKey};
+use crate::records::{JournalRecovery, PinnedParty, RootAct, RosterNode, RosterVerifier, NodeSeat, Text};
+use crate::sign::{Envelope, SignatureScope, SigningKey};
 
 /// Seed of the first root key.
 const ROOT: [u8; 32] = [7; 32];
@@ -26,7 +26,7 @@ pub(crate) fn roster(organism: &Organism, epoch: u64, voters: &[usize]) -> Roste
     let node = |number: &usize| RosterNode {
         node_id: NodeId(*number as u64),
         name: name(&format!("node-{number}")),
-        seat: Seat::Voter,
+        seat: NodeSeat::Voter,
         log_key: organism.logs[number - 1].public_key(),
         cosigner_key: organism.nodes[number - 1].public_key(),
         record_key: SigningKey::from_seed([90 + u8::try_from(*number).expect("small"); 32]).public_key(),
@@ -66,8 +66,8 @@ pub(crate) fn trust(organism: &Organism, roster: Roster) -> TrustedRoster {
     TrustedRoster::of_roster(organism.origin, roster, root).expect("a policy")
 }
 
-fn scope(organism: &Organism, organism_epoch: u64) -> Scope {
-    Scope { organism_id: organism.origin.organism, organism_epoch }
+fn scope(organism: &Organism, organism_epoch: u64) -> SignatureScope {
+    SignatureScope { organism_id: organism.origin.organism, organism_epoch }
 }
 
 /// A receipt of `event` in a journal of two leaves. `nodes` and `witnesses` are the positions of
@@ -150,8 +150,8 @@ fn act(organism: &Organism) -> RootAct {
 }
 
 /// The leaf of an act that `signer` has signed.
-fn acted(scope: Scope, signer: [u8; 32], act: &RootAct) -> Event {
-    let envelope = Envelope::seal(scope, &SigningKey::from_seed(signer), act);
+fn acted(scope: SignatureScope, signer: [u8; 32], act: &RootAct) -> Event {
+    let envelope = Envelope::sign(scope, &SigningKey::from_seed(signer), act);
     let ground = crate::event::StopInForce {
         number: crate::StopNumber(1),
         scopes: Vec::new(),
@@ -171,7 +171,7 @@ fn only_a_replacement_by_the_root_leads_past_lost_witnesses() {
     let mut replacing = plain.clone();
     replacing.roster.verifiers[0].witness_key = SigningKey::from_seed([201; 32]).public_key();
     replacing.roster.verifiers[1].witness_key = SigningKey::from_seed([202; 32]).public_key();
-    replacing.name_replacement(&before, crate::records::JournalHead { size: 1, root: Digest::ZERO }, None, None);
+    replacing.record_replacement(&before, crate::records::JournalTreeHead { size: 1, root: Digest::ZERO }, None, None);
     for (signer, act, nodes, reached) in [
         (ROOT, &plain, [0, 2], 1),
         (SUCCESSOR, &replacing, [0, 2], 1),
@@ -193,13 +193,13 @@ fn follows_an_act_of_the_root_to_its_successor() {
     let organism = Organism::new(DeploymentStage::Development, 4, 0);
     let first = trust(&organism, roster(&organism, 1, &[1, 2, 3]));
     let (scope, act) = (scope(&organism, 1), act(&organism));
-    let follow = |scope: Scope, signer| {
+    let follow = |scope: SignatureScope, signer| {
         let link = link(&organism, &acted(scope, signer, &act), &[0, 2], &[]);
         first.follow(&link, RequiredSigners::Quorum)
     };
     let forged = follow(scope, [9; 32]);
     assert!(matches!(forged, Err(BadLink::NotTheRoot)), "{forged:?}");
-    let foreign = Scope { organism_id: crate::OrganismId(Digest::of(b"another")), ..scope };
+    let foreign = SignatureScope { organism_id: crate::OrganismId(Digest::of(b"another")), ..scope };
     assert!(matches!(follow(foreign, ROOT), Err(BadLink::NotTheRoot)));
     let second = follow(scope, ROOT).expect("an act of the first root must be accepted");
     assert_eq!(second.roster().voters().count(), 3);
@@ -279,7 +279,7 @@ pub(crate) fn recovered(organism: &Organism) -> Organism {
 
 /// A recovery into history 1. It names nodes 1, 3 and 4.
 fn recovery(organism: &Organism) -> RootAct {
-    let kept = crate::records::JournalHead { size: 1, root: Digest::ZERO };
+    let kept = crate::records::JournalTreeHead { size: 1, root: Digest::ZERO };
     let recovery = JournalRecovery {
         history: 1,
         kept,

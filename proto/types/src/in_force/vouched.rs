@@ -12,7 +12,7 @@ use crate::codec::Canonical;
 use crate::event::Event;
 use crate::ids::RosterEpoch;
 use crate::merkle::leaf_hash;
-use crate::records::{JournalHead, RootAct, Roster};
+use crate::records::{JournalTreeHead, RootAct, Roster};
 use crate::sign::Envelope;
 use crate::tree::Frontier;
 
@@ -21,7 +21,7 @@ use crate::tree::Frontier;
 pub struct VouchedLeaves {
     act: RootAct,
     envelope: Envelope,
-    kept: JournalHead,
+    kept: JournalTreeHead,
     tree: Frontier,
     in_force: GovernanceInForce,
 }

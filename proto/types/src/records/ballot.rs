@@ -13,7 +13,7 @@ use super::base::words;
 use crate::bytes::{Digest, PublicKey, Signature};
 use crate::codec::Canonical;
 use crate::ids::{FailureDomain, IntentDigest, KeyEpoch, RosterEpoch, VerifierId};
-use crate::sign::{Envelope, Scope};
+use crate::sign::{Envelope, SignatureScope};
 
 words! {
     /// A verifier's verdict.
@@ -59,7 +59,7 @@ pub struct VerifierVote {
 pub struct SealedVote {
     /// Scope of the signature: organism and epoch.
     #[n(0)]
-    pub scope: Scope,
+    pub scope: SignatureScope,
     /// The voter's key.
     #[n(1)]
     pub key: PublicKey,

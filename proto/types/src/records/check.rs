@@ -413,11 +413,11 @@ mod tests {
         for (ci, path, expected) in [
             (ForgeCi::GithubWorkflow(name()), folder, None),
             (ForgeCi::GithubWorkflow(name()), ".github/workflows/test.yml", Some(BadCheck::CiPaths)),
-            (ForgeCi::GiteaStatus(name(), 7), folder, Some(BadCheck::CiPaths)),
+            (ForgeCi::GiteaStatus { name: name(), account_id: 7 }, folder, Some(BadCheck::CiPaths)),
             (ForgeCi::GithubWorkflow(Text::lossy("../a.yml")), folder, Some(BadCheck::CiName)),
-            (ForgeCi::GithubStatus(name(), 0), folder, Some(BadCheck::CiName)),
-            (ForgeCi::GithubStatus(name(), 41_898_282), folder, Some(BadCheck::SharedCi)),
-            (ForgeCi::GithubCheckRun(name(), 15_368), folder, Some(BadCheck::SharedCi)),
+            (ForgeCi::GithubStatus { name: name(), account_id: 0 }, folder, Some(BadCheck::CiName)),
+            (ForgeCi::GithubStatus { name: name(), account_id: 41_898_282 }, folder, Some(BadCheck::SharedCi)),
+            (ForgeCi::GithubCheckRun { name: name(), app_id: 15_368 }, folder, Some(BadCheck::SharedCi)),
         ] {
             assert_eq!(fault(ci, path, ForgeCi::COMMAND), expected);
         }

@@ -125,7 +125,7 @@ pub use untested::*;
 pub use usage::*;
 pub use verdict::*;
 
-pub use crate::stored::{KernelName, MarkedNotes, ReplacementStatement, marks_only_too_large};
+pub use crate::stored::{KernelName, LegacyNotes, ReplacementStatement, says_only_too_large};
 
 /// Gives each record type its name in the signed bytes. A name is never used for another type.
 macro_rules! record {
@@ -166,7 +166,7 @@ record! {
     Rejoin = "rejoin";
     ForkReport = "heads-contradict";
     TestPulse = "test-pulse";
-    PulseHeard = "pulse-heard";
+    PulseConfirmation = "pulse-heard";
     Grievance = "grievance";
     FoundingBundle = "founding-bundle";
     FoundingConsent = "founding-word";

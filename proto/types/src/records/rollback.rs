@@ -73,7 +73,7 @@ impl RollbackOrder {
     /// Builds the order by which `stop` undoes the effect of `intent`, whose commit marker is `committed`. Returns
     /// `None` if the action took effect inside the journal, because such an action has no executor.
     pub fn of(stop: &SafetyMarker, committed: &CommitMarker, intent: &Intent) -> Option<RollbackOrder> {
-        let (old, new) = intent.payload.swap()?;
+        let (old, new) = intent.payload.old_and_new_head()?;
         Some(RollbackOrder {
             transaction_id: RollbackOrder::id_of(&stop.transaction_id, &committed.transaction_id),
             marker: stop.marker,

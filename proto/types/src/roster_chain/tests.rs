@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::chain::tests::{changed, link, recovered, recovery_link, roster, trust};
-use crate::checkpoint::Stage;
+use crate::checkpoint::DeploymentStage;
 use crate::codec::Canonical;
 use crate::policy::fixtures::Organism;
 
@@ -15,7 +15,7 @@ struct Fixture {
 }
 
 fn fixture() -> Fixture {
-    let organism = Organism::new(Stage::Development, 4, 0);
+    let organism = Organism::new(DeploymentStage::Development, 4, 0);
     let change = |epoch: u64, voters: &[usize]| changed(roster(&organism, epoch, voters));
     let links = [
         link(&organism, &change(2, &[1, 2, 3, 4]), &[0, 1], &[]),
@@ -77,7 +77,7 @@ fn refuses_links_in_the_wrong_order() {
 
 #[test]
 fn refuses_forged_and_foreign_links() {
-    let organism = Organism::new(Stage::Development, 4, 0);
+    let organism = Organism::new(DeploymentStage::Development, 4, 0);
     let change = |epoch, voters: &[usize]| changed(roster(&organism, epoch, voters));
     // Three wrong links: too few signatures, a replaced leaf, and a journal with the same nodes but
     // another name.
@@ -86,7 +86,7 @@ fn refuses_forged_and_foreign_links() {
     let mut altered = fixture().links[1].clone();
     altered.leaf = change(3, &[4]).to_canonical();
     assert_refused(fixture(), &altered, 1);
-    let mut other_history = Organism::new(Stage::Development, 4, 0);
+    let mut other_history = Organism::new(DeploymentStage::Development, 4, 0);
     other_history.origin.history = 1;
     let foreign = link(&other_history, &change(2, &[1, 2, 3, 4]), &[0, 1], &[]);
     let mut fixture = fixture();
@@ -162,7 +162,7 @@ fn numbers_of_a_later_history_begin_at_its_recovery() {
 
 #[test]
 fn a_production_link_needs_the_witnesses_of_the_previous_roster() {
-    let organism = Organism::new(Stage::Production, 4, 4);
+    let organism = Organism::new(DeploymentStage::Production, 4, 4);
     let mut roster_chain = RosterChain::from(trust(&organism, roster(&organism, 1, &[1, 2, 3])));
     let event = changed(roster(&organism, 2, &[1, 2, 3, 4]));
     let unwitnessed = link(&organism, &event, &[0, 1, 2], &[0, 1]);
@@ -189,7 +189,7 @@ fn replaces_a_policy_whose_roster_is_outdated() {
     assert_eq!(ahead.policy(&strict), Ok(policy_of(&ahead)));
     let refused = fixture.roster_chain.policy(&policy_of(&ahead));
     assert_eq!(refused, Err(PolicyMismatch::OtherKeys(RosterEpoch(1))));
-    let mut other_history = Organism::new(Stage::Development, 4, 0);
+    let mut other_history = Organism::new(DeploymentStage::Development, 4, 0);
     other_history.origin.history = 1;
     let foreign = RosterChain::from(trust(&other_history, roster(&other_history, 1, &[1, 2, 3])));
     assert!(matches!(fixture.roster_chain.policy(&policy_of(&foreign)), Err(PolicyMismatch::OtherJournal { .. })));

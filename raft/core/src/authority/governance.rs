@@ -10,7 +10,7 @@ use redlatch_types::records::{
     ActorKind, AutonomyGrant, ClientIdentity, Constitution, EnrolledKey, EpochRecord, Intent, OrganismKind, Roster,
     SafetyKernel, Text, grants_digest,
 };
-use redlatch_types::{Digest, GrantId, HumanKeyId, KeyEpoch, Name, OrganismId, PublicKey, Scope, SubjectId};
+use redlatch_types::{Digest, GrantId, HumanKeyId, KeyEpoch, Name, OrganismId, PublicKey, SignatureScope, SubjectId};
 
 use super::canary::Canary;
 use crate::planted::Bug;
@@ -157,8 +157,8 @@ impl Governance {
     }
 
     /// The organism and epoch for which a record must be signed now.
-    pub fn scope(&self) -> Scope {
-        Scope { organism_id: self.organism_id, organism_epoch: self.organism_epoch }
+    pub fn scope(&self) -> SignatureScope {
+        SignatureScope { organism_id: self.organism_id, organism_epoch: self.organism_epoch }
     }
 
     /// The subject's record, if the subject is enrolled and not revoked.

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use minicbor::{Decode, Encode};
 use redlatch_types::records::{
-    CandidateManifest, Cleanup, FrozenContract, MissionDecision, MissionDisposition, MissionScope, OpenBranch,
+    CandidateManifest, PendingCleanup, ContractSummary, MissionDecision, MissionDisposition, MissionScope, OpenBranch,
     StepPhase,
 };
 use redlatch_types::{Canonical, Digest, IntentDigest, MissionNumber, Name, SubjectId};
@@ -235,11 +235,11 @@ impl Mission {
 
     /// The cleanup that would remain if the mission ended without success now. `None` if nothing remains, or if the
     /// mission has never opened.
-    pub fn open_cleanup(&self) -> Option<Cleanup> {
+    pub fn open_cleanup(&self) -> Option<PendingCleanup> {
         let has_opened = !self.path.is_empty() && !self.lacks_readiness();
         let steps = Vec::from_iter(self.open_reset_steps().map(|it| it as u64));
         let workers = Vec::from_iter(BTreeSet::from_iter(self.work.uncleaned.values().cloned()));
-        (has_opened && steps.len() + workers.len() > 0).then_some(Cleanup { steps, workers })
+        (has_opened && steps.len() + workers.len() > 0).then_some(PendingCleanup { steps, workers })
     }
 
     /// The oldest event number that a person's answer may name. Each recorded answer raises this number, so no answer
@@ -261,7 +261,7 @@ impl Mission {
 
     /// The contract of the current position. `None` if the mission has nothing to prove now: it
     /// waits for its confirmation or for the slot, or all steps are proven.
-    pub fn current_contract(&self) -> Option<&FrozenContract> {
+    pub fn current_contract(&self) -> Option<&ContractSummary> {
         self.contract_at(self.path.last()?)
     }
 
@@ -283,7 +283,7 @@ impl Mission {
                 QuestionDigests { topic: scope, detail: Digest::of(&self.awaited_workers().to_canonical()) }
             }
             // A person can unblock only the branch that they would judge.
-            MissionDecision::Approve | MissionDecision::Unblock(_) => self.question_at_position()?,
+            MissionDecision::Approve | MissionDecision::Unblock { .. } => self.question_at_position()?,
             MissionDecision::Close(_) | MissionDecision::WaiveCleanup(_) => {
                 QuestionDigests { topic: scope, detail: Digest::ZERO }
             }

@@ -136,7 +136,7 @@ impl QueuedRequest {
 
     /// The landing of the last build's commit. `None` if there is no build, or if it has produced no commit.
     pub fn landing(&self) -> Option<LandPayload> {
-        let CandidateBuild { onto, result: BuildResult::Commit(commit, ..) } = &self.built.as_ref()?.build else {
+        let CandidateBuild { onto, result: BuildResult::Commit { commit, .. } } = &self.built.as_ref()?.build else {
             return None;
         };
         Some(LandPayload { resource: self.request.land.resource.clone(), old: onto.clone(), new: commit.clone() })
@@ -145,7 +145,7 @@ impl QueuedRequest {
     /// The git objects that the last build would add to the branch. `None` if there is no build with a commit.
     pub(crate) fn contents(&self) -> Option<&LandingContents> {
         match &self.built.as_ref()?.build.result {
-            BuildResult::Commit(_, contents, _) => Some(contents),
+            BuildResult::Commit { contents, .. } => Some(contents),
             BuildResult::Conflict(_) | BuildResult::Empty => None,
         }
     }

@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use minicbor::{Decode, Encode};
 use redlatch_types::limits::VERDICT_TRIES_MAX;
 use redlatch_types::records::{
-    BranchKind, FrozenContract, LandPayload, ModelUsage, PanelTerms, ProgramUsage, RunPhase, Stall, TaskPacket,
+    BranchKind, ContractSummary, LandPayload, ModelUsage, PanelTerms, ProgramUsage, RunPhase, StallCause, TaskPacket,
     WorkTerms,
 };
 use redlatch_types::{Bytes, Digest, MissionNumber, Name, SubjectId};
@@ -140,7 +140,7 @@ pub struct PositionProgress {
     pub findings: Vec<u64>,
     /// Why a founder must be asked now.
     #[n(5)]
-    pub stall: Option<Stall>,
+    pub stall: Option<StallCause>,
     /// The open panel.
     #[n(6)]
     pub panel: Option<OpenPanel>,
@@ -296,7 +296,7 @@ impl Mission {
         position.branch.map(PositionId::Branch).or_else(step)
     }
 
-    pub(crate) fn contract_at(&self, position: &MissionPosition) -> Option<&FrozenContract> {
+    pub(crate) fn contract_at(&self, position: &MissionPosition) -> Option<&ContractSummary> {
         match position.branch {
             Some(number) => Some(&self.branches.get(&number)?.contract),
             None => self.scope.steps.get(self.current_step()?),
@@ -317,7 +317,7 @@ impl Mission {
 
     /// Whether this position asks a founder to let the agent give up.
     pub(crate) fn asks_to_give_up(&self, position: &MissionPosition) -> bool {
-        self.contract_at(position).is_some_and(|contract| contract.digest == Stall::GiveUp.digest())
+        self.contract_at(position).is_some_and(|contract| contract.digest == StallCause::GiveUp.digest())
     }
 
     /// Whether the path has a branch that the journal itself has opened, after a stall or an undone landing.

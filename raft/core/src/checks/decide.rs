@@ -175,7 +175,7 @@ pub(crate) fn check_landing(
         let scope = block.scope_in(&findings.block_scopes);
         findings.blocks.push(BlockReceipt { scope, checks });
     }
-    let untested = findings.untested.take().and_then(|(name, files)| Some(IntentNote::Remark(name, files.note()?)));
+    let untested = findings.untested.take().and_then(|(name, files)| Some(IntentNote::Remark { name, note: files.note()? }));
     findings.notes.extend(untested);
     Ok(findings)
 }
@@ -210,9 +210,9 @@ impl CheckFindings {
                 .notes
                 .iter()
                 .filter(is_reported)
-                .map(|note| IntentNote::Remark(check.name.clone(), note.clone()));
+                .map(|note| IntentNote::Remark { name: check.name.clone(), note: note.clone() });
             let notes =
-                remarks.chain(statement.map(|old_tests| IntentNote::OldTests(check.name.clone(), old_tests.clone())));
+                remarks.chain(statement.map(|old_tests| IntentNote::OldTests { check: check.name.clone(), statement: old_tests.clone() }));
             self.notes.extend(notes.filter(|_| !Bug::WeakenedTestsCount.planted()));
             self.block_scopes.extend_from_slice(&passed.blocks);
             if let Some(untested) = &passed.untested {

@@ -112,7 +112,7 @@ fn transaction_of_claim<'a>(
 /// Returns the transaction `id` with its intent. Refuses unless `signer` is the intent's executor.
 fn transaction_of_executor<'a>(
     state: &'a Authority,
-    scope: &redlatch_types::Scope,
+    scope: &redlatch_types::SignatureScope,
     signer: Option<&ClientIdentity>,
     id: &TransactionId,
 ) -> Result<ExecutorTransaction<'a>, Refusal> {

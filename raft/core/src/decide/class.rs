@@ -7,7 +7,7 @@
 use std::collections::BTreeSet;
 
 use redlatch_types::limits::ONE_SERVER_LEVEL;
-use redlatch_types::records::{Allowance, Genesis, Mode, RootAct, Roster, SafetyKernel};
+use redlatch_types::records::{RootAllowance, Genesis, Mode, RootAct, Roster, SafetyKernel};
 use redlatch_types::{Envelope, PublicKey};
 
 use super::roster;
@@ -15,7 +15,7 @@ use crate::authority::Governance;
 
 /// Whether the root lets the organism enter this mode.
 pub(super) fn allows_mode(kernel: &SafetyKernel, mode: Mode) -> bool {
-    mode == Mode::HumanGated || kernel.allows(Allowance::AgentsAlone)
+    mode == Mode::HumanGated || kernel.allows(RootAllowance::AgentsAlone)
 }
 
 /// Whether the class of a genesis is valid. A genesis on one server needs a feature level that knows this class, must

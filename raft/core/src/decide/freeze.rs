@@ -53,12 +53,12 @@ pub(super) fn compose(
 ) -> Result<Intent, Refusal> {
     let governance = governance(state)?;
     let change = entry.filter(|it| approves_change(governance, it)).and_then(change_approval);
-    let may_be_review = matches!(change, Some(ChangeApproval::Review(..)));
+    let may_be_review = matches!(change, Some(ChangeApproval::Review { .. }));
     let classified =
         classify(proposal.ingress, &proposal.payload, governance.epoch.active_mode, &governance.constitution.policy)?;
     check_money(governance, &proposal.payload)?;
     // No grant applies to a forge account that the constitution maps to no subject, so persons decide.
-    let classified = if entry.is_some_and(|entry| entry.request.is_of_unmapped_account()) {
+    let classified = if entry.is_some_and(|entry| entry.request.is_from_unmapped_account()) {
         Classification { variant: AuthorityVariant::Human, ..classified }
     } else {
         with_decider(state, governance, subject, proposal, classified)?
@@ -152,12 +152,12 @@ impl Authority {
 /// Returns the role that a request's next intent has if persons approve the change and not one commit. The first intent
 /// is the review intent, and later ones use its approvals. `None` if the git gate has built no commit.
 fn change_approval(entry: &QueuedRequest) -> Option<ChangeApproval> {
-    let BuildResult::Commit(_, _, change) = entry.built.as_ref()?.build.result else {
+    let BuildResult::Commit { change_digest: change, .. } = entry.built.as_ref()?.build.result else {
         return None;
     };
     Some(match entry.review.clone() {
-        Some(review) => ChangeApproval::Approved(change, review),
-        None => ChangeApproval::Review(change, entry.earlier_review.clone()),
+        Some(review) => ChangeApproval::Approved { change_digest: change, review },
+        None => ChangeApproval::Review { change_digest: change, previous: entry.earlier_review.clone() },
     })
 }
 
@@ -201,7 +201,7 @@ fn with_decider(
         (None, Some(_))
             if !is_reserved
                 && !payload.needs_persons()
-                && !governance.constitution.gets_other_checks_by(payload)
+                && !governance.constitution.safeguards_are_changed_by(payload)
                 && !bundled::sets_listed_runner(governance, payload)
                 && !bundled::rotates_admitted_subject(governance, payload) =>
         {
@@ -391,7 +391,7 @@ impl<'a> IntentParts<'a> {
             waived_checks: proposal.waived_checks.clone(),
             pull_request: proposal.pull_request.clone(),
             redefined_checks: Vec::new(), blocks: Vec::new(), measured: None,
-            marked_notes: Default::default(), typed_notes: Default::default(), void_receipts: Vec::new(),
+            legacy_notes: Default::default(), typed_notes: Default::default(), void_receipts: Vec::new(),
             feature_level: Some(governance.feature_level).filter(|it| *it >= NOTE_LEVEL),
             contents: None, declined: None, request: None, change: None,
         }

@@ -8,7 +8,7 @@
 //! Each step changes one node, so the majorities before and after the step overlap. A step voids no intent.
 
 use redlatch_types::event::{Acceptance, Event};
-use redlatch_types::records::{Roster, RosterPayload, Seat};
+use redlatch_types::records::{Roster, RosterPayload, NodeSeat};
 use redlatch_types::{NodeId, Refusal};
 
 use super::roster;
@@ -36,7 +36,7 @@ pub(super) fn advance(state: &Authority, next: &Roster) -> Decision {
 pub fn roster_after_step(governance: &Governance, id: NodeId) -> Option<Roster> {
     let node = governance.roster.node(id)?;
     let joining = node.joining?;
-    if node.seat == Seat::Learner {
+    if node.seat == NodeSeat::Learner {
         return roster::after(governance, &RosterPayload::Promote(id));
     }
     roster::after(governance, &RosterPayload::Remove(joining.replaces?))

@@ -75,7 +75,7 @@ fn required_level(command: &Command) -> Option<u64> {
         Command::RequestCheck(_) | Command::ReportCheck(_) => Some(CHECK_LEVEL),
         Command::ReportGate(_) => Some(FORGE_LEVEL),
         Command::Queue(queue)
-            if matches!(queue.payload, QueueAct::List(..) | QueueAct::Front(_) | QueueAct::TooLarge(..)) =>
+            if matches!(queue.payload, QueueAct::List { .. } | QueueAct::Front { .. } | QueueAct::TooLarge { .. }) =>
         {
             Some(TEAM_LEVEL)
         }
@@ -170,8 +170,8 @@ fn needs_build_level(command: &Command) -> bool {
                 if releases_need_build_level(amend.constitution.evidence.as_deref()));
     }
     if let Command::Mission(mission) = command
-        && let MissionAct::Run(_, act) = &mission.payload.act
-        && let RunAct::Review(.., review) | RunAct::Reveal(review, _) | RunAct::Choose(review) = &**act
+        && let MissionAct::Run { act, .. } = &mission.payload.act
+        && let RunAct::Review { answer: review, .. } | RunAct::Reveal { answer: review, .. } | RunAct::Choose(review) = &**act
     {
         return review.release.is_some();
     }
@@ -179,13 +179,13 @@ fn needs_build_level(command: &Command) -> bool {
         return false;
     };
     match &evidence.payload {
-        EvidenceAct::OrderBuild(_) | EvidenceAct::Build(_) | EvidenceAct::FailBuild(..) => true,
-        EvidenceAct::Review(.., review) | EvidenceAct::Reveal(_, review, _) => review.release.is_some(),
+        EvidenceAct::OrderBuild(_) | EvidenceAct::Build(_) | EvidenceAct::FailBuild { .. } => true,
+        EvidenceAct::Review { review, .. } | EvidenceAct::Reveal { review, .. } => review.release.is_some(),
         EvidenceAct::Request(_)
         | EvidenceAct::Measure(_)
-        | EvidenceAct::MarkWrong(..)
-        | EvidenceAct::Seal(..)
-        | EvidenceAct::Gate(..) => false,
+        | EvidenceAct::MarkWrong { .. }
+        | EvidenceAct::Seal { .. }
+        | EvidenceAct::Gate { .. } => false,
     }
 }
 
@@ -201,7 +201,7 @@ fn lists_services(command: &Command) -> bool {
 
 /// Whether an evidence rule has terms for a release that need `RELEASE_BUILD_LEVEL`.
 fn releases_need_build_level(rule: Option<&EvidenceRequirements>) -> bool {
-    rule.into_iter().flat_map(|it| &it.releases).any(|it| it.is_of_build_level())
+    rule.into_iter().flat_map(|it| &it.releases).any(|it| it.uses_build_level())
 }
 
 fn has_queue_rules(constitution: &Constitution) -> bool {
@@ -218,7 +218,7 @@ fn has_receipt(command: &Command, predicate: fn(&GateReceipt) -> bool) -> bool {
     matches!(command, Command::ReportCheck(receipt) if predicate(receipt.record()))
         || matches!(command, Command::AuthorizePolicy(policy) if policy.receipts.iter().any(|it| predicate(it.record())))
         || matches!(command, Command::Evidence(act)
-            if matches!(&act.payload, EvidenceAct::Gate(_, receipt) if predicate(receipt)))
+            if matches!(&act.payload, EvidenceAct::Gate { receipt, .. } if predicate(receipt)))
         || matches!(command, Command::VerifyMission(verify)
             if matches!(&verify.statement, RunnerStatement::Receipt(receipt) if predicate(receipt.record())))
 }
@@ -257,11 +257,11 @@ fn is_brain(subject: &ClientIdentity) -> bool {
 
 fn needs_usage_level(act: &MissionAct) -> bool {
     let run_needs_usage_level = |act: &RunAct| {
-        matches!(act, RunAct::Reserve(_) | RunAct::Settle(_) | RunAct::OverBudget(_) | RunAct::NoVerdict(_))
+        matches!(act, RunAct::Reserve(_) | RunAct::Settle(_) | RunAct::OverBudget { .. } | RunAct::NoVerdict(_))
             || matches!(act, RunAct::Ready | RunAct::Unready(_))
-            || matches!(act, RunAct::Fail(RunEnd::OverBudget | RunEnd::NoVerdict, _))
+            || matches!(act, RunAct::Fail { end: RunEnd::OverBudget | RunEnd::NoVerdict, .. })
     };
-    matches!(act, MissionAct::Run(_, run) if run_needs_usage_level(run))
+    matches!(act, MissionAct::Run { act: run, .. } if run_needs_usage_level(run))
         || matches!(act, MissionAct::New(brief) if brief.steps.iter().any(terms_need_usage_level))
         || matches!(act, MissionAct::Branch(it) if terms_need_usage_level(&it.contract))
 }
@@ -270,13 +270,13 @@ fn needs_usage_level(act: &MissionAct) -> bool {
 fn terms_need_usage_level(contract: &Contract) -> bool {
     !contract.terms.access.is_empty()
         || contract.terms.has_seats()
-        || contract.terms.release.iter().any(|it| it.terms.is_of_build_level())
+        || contract.terms.release.iter().any(|it| it.terms.uses_build_level())
 }
 
 fn needs_run_level(act: &MissionAct) -> bool {
-    matches!(act, MissionAct::Run(..) | MissionAct::Note(_))
+    matches!(act, MissionAct::Run { .. } | MissionAct::Note(_))
         || matches!(act, MissionAct::New(brief) if brief.steps.iter().any(has_terms))
-        || matches!(act, MissionAct::Branch(it) if it.kind.is_of_runs() || has_terms(&it.contract))
+        || matches!(act, MissionAct::Branch(it) if it.kind.is_about_runs() || has_terms(&it.contract))
 }
 
 /// Whether the contract of a mission's step has a task or any terms. Both need `RUN_LEVEL`.

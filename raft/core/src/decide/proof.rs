@@ -5,7 +5,7 @@
 //! which the stop path was last proven.
 
 use redlatch_types::event::{Acceptance, Event};
-use redlatch_types::records::{PulseHeard, TestPulse};
+use redlatch_types::records::{PulseConfirmation, TestPulse};
 use redlatch_types::{Refusal, Signed};
 
 use super::check_signer;
@@ -14,7 +14,7 @@ use crate::guard::{Decision, governance};
 
 /// Records a proof of the stop path. The sentinel signs `pulse`, and the actuator signs in `heard` that it has received
 /// that pulse.
-pub(super) fn prove(state: &Authority, pulse: &Signed<TestPulse>, heard: &Signed<PulseHeard>) -> Decision {
+pub(super) fn prove(state: &Authority, pulse: &Signed<TestPulse>, heard: &Signed<PulseConfirmation>) -> Decision {
     let governance = governance(state)?;
     check_signer(governance, pulse, &governance.roster.sentinel.key)?;
     check_signer(governance, heard, &governance.roster.actuator.key)?;

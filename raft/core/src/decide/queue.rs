@@ -52,14 +52,14 @@ pub(super) fn act(state: &Authority, command: &ClientCommand<QueueAct>) -> Decis
         QueueCall { state, governance: governance(state)?, caller, origin: origination(command, &caller.subject_id) };
     match &command.payload {
         QueueAct::Request(request) => call.request(command.envelope.digest(), request),
-        QueueAct::Build(id, build) => call.build(id, build),
-        QueueAct::List(id, above, contents) => call.list(id, above.as_ref(), contents),
-        QueueAct::Front(id) => call.move_to_front(id),
-        QueueAct::Advance(id) => call.advance(id),
-        QueueAct::Forge(id, observation) => call.record_observation(id, observation),
-        QueueAct::Retry(id, intent) => call.retry(id, *intent),
-        QueueAct::TooLarge(id, intent, limit) => call.ask_persons(id, *intent, limit),
-        QueueAct::End(id, cause, refusal, remarks) => call.end(id, *cause, *refusal, remarks),
+        QueueAct::Build { request_id: id, build } => call.build(id, build),
+        QueueAct::List { request_id: id, parent_commit: above, contents } => call.list(id, above.as_ref(), contents),
+        QueueAct::Front { request_id: id } => call.move_to_front(id),
+        QueueAct::Advance { request_id: id } => call.advance(id),
+        QueueAct::Forge { request_id: id, observation } => call.record_observation(id, observation),
+        QueueAct::Retry { request_id: id, intent } => call.retry(id, *intent),
+        QueueAct::TooLarge { request_id: id, intent, limit } => call.ask_persons(id, *intent, limit),
+        QueueAct::End { request_id: id, cause, refusal, remarks } => call.end(id, *cause, *refusal, remarks),
     }
 }
 
@@ -128,7 +128,7 @@ impl<'a> QueueCall<'a> {
         if let Some(first) = requests_of_agent().find(|it| request.repeats(&it.request)) {
             let expires_at =
                 request.expires_at.max(first.request.expires_at).min(first.requested_at + REQUEST_TTL_MS_MAX);
-            return self.change(first.id, QueueChange::Repeated(expires_at));
+            return self.change(first.id, QueueChange::Repeated { expires_at });
         }
         if let Some(id) = &request.mission_id {
             let mission = id.number().and_then(|it| state.mission(it)).ok_or(Refusal::UnknownMission)?;
@@ -205,7 +205,7 @@ impl<'a> QueueCall<'a> {
         // A new ref has an empty base.
         let is_base_well_formed = build.onto.0.is_empty() || build.onto.0.len() == land.new.0.len();
         ensure(is_base_well_formed, Refusal::UnlandableCandidate)?;
-        if let BuildResult::Commit(commit, contents, _) = &build.result {
+        if let BuildResult::Commit { commit, contents, .. } = &build.result {
             let is_requested = if entry.request.method != LandingMethod::Exact {
                 !build.onto.0.is_empty() && commit.0.len() == land.new.0.len()
             } else if queue::is_pinned(self.state, entry) {
@@ -226,7 +226,7 @@ impl<'a> QueueCall<'a> {
                 *commit == land.new || contents.ancestors().is_none_or(|it| it.contains(&land.new));
             ensure(lists_requested_commit, Refusal::CandidateMismatch)?;
         }
-        self.change(*id, QueueChange::Built(build.clone(), is_ahead))
+        self.change(*id, QueueChange::Built { build: build.clone(), is_ahead })
     }
 
     /// Takes the request's next step, if the journal can take it without further input from the gate.
@@ -291,7 +291,7 @@ impl<'a> QueueCall<'a> {
         let dropped = self.drop_undecided(id, intent)?;
         let variant = self.state.intents.get(&intent).map(|tracked| tracked.intent.required_authority_variant);
         ensure(variant == Some(AuthorityVariant::AgentQuorum), Refusal::WrongVariant)?;
-        self.record(QueueEvent { change: QueueChange::TooLarge(intent, limit.clone()), ..dropped })
+        self.record(QueueEvent { change: QueueChange::TooLarge { intent, limit: limit.clone() }, ..dropped })
     }
 
     /// The event that drops an undecided intent.

@@ -12,7 +12,7 @@
 use redlatch_types::event::Event;
 use redlatch_types::in_force::NotApplied;
 use redlatch_types::limits::{EVIDENCE_LEVEL, FOUNDED_RULE_LEVEL, SERVICE_BUILDS_LEVEL};
-use redlatch_types::records::{JournalHead, JournalRecovery, KeyPayload, RootAct, SubjectPayload};
+use redlatch_types::records::{JournalTreeHead, JournalRecovery, KeyPayload, RootAct, SubjectPayload};
 use redlatch_types::{StopNumber, Refusal, Signed};
 
 use super::activate::{key_changes, subject_changes};
@@ -27,7 +27,7 @@ use crate::planted::Bug;
 /// # Errors
 /// [`Refusal::StaleHead`] if the act keeps other leaves. Another [`Refusal`] if the root did not sign
 /// it as its next act, or if its terms are not sound.
-pub(crate) fn begin(state: &Authority, kept: JournalHead, act: &Signed<RootAct>) -> Decision {
+pub(crate) fn begin(state: &Authority, kept: JournalTreeHead, act: &Signed<RootAct>) -> Decision {
     let before = governance(state)?;
     let record = act.record();
     let recovery = record.recovery.as_ref();

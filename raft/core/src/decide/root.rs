@@ -8,7 +8,7 @@ use redlatch_types::event::{Acceptance, Event, StopInForce, StopCause};
 use redlatch_types::limits::{LATEST_LEVEL, TEAM_LEVEL};
 use redlatch_types::limits::{NODES_MAX, STOP_LEVEL, VERIFIER_SEATS, VOTERS_MAX, VOTERS_MIN};
 use redlatch_types::records::{
-    ActorKind, AddedPin, FeatureSupport, KeyPayload, RedScope, Rejoin, ReplacedPersons, RootAct, Seat, SubjectPayload,
+    ActorKind, AddedPin, FeatureSupport, KeyPayload, RedScope, Rejoin, ReplacedPersons, RootAct, NodeSeat, SubjectPayload,
 };
 use redlatch_types::{StopNumber, Refusal, Signed, SubjectId};
 
@@ -227,7 +227,7 @@ pub(super) fn rejoin(state: &Authority, rejoin: &Signed<Rejoin>) -> Decision {
         return Err(Refusal::Unauthorized);
     }
     let accepted = Acceptance::Rejoined(record.node_id);
-    if node.seat == Seat::Learner {
+    if node.seat == NodeSeat::Learner {
         return Ok((Vec::new(), accepted));
     }
     if record.roster_epoch != governance.roster.roster_epoch {

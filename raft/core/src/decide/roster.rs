@@ -7,7 +7,7 @@
 use std::collections::BTreeSet;
 
 use redlatch_types::limits::{NODES_MAX, VERIFIER_SEATS, VOTERS_MAX, VOTERS_MIN};
-use redlatch_types::records::{Constitution, NodeJoining, Roster, RosterNode, RosterPayload, RosterVerifier, Seat};
+use redlatch_types::records::{Constitution, NodeJoining, Roster, RosterNode, RosterPayload, RosterVerifier, NodeSeat};
 use redlatch_types::sign::check_key;
 use redlatch_types::{NodeId, PublicKey};
 
@@ -21,7 +21,7 @@ pub(super) fn after(governance: &Governance, change: &RosterPayload) -> Option<R
     next.roster_epoch = roster.roster_epoch.next();
     match change {
         RosterPayload::Join(node) => {
-            let can_join = node.seat == Seat::Learner
+            let can_join = node.seat == NodeSeat::Learner
                 && roster.nodes.len() < NODES_MAX
                 && node_is_new(governance, node)
                 && node.joining.is_none_or(|it| can_complete(roster, it));
@@ -33,17 +33,17 @@ pub(super) fn after(governance: &Governance, change: &RosterPayload) -> Option<R
         }
         RosterPayload::Promote(id) => {
             let node = next.nodes.iter_mut().find(|n| n.node_id == *id)?;
-            let can_be_promoted = node.seat == Seat::Learner && roster.voters().count() < VOTERS_MAX;
+            let can_be_promoted = node.seat == NodeSeat::Learner && roster.voters().count() < VOTERS_MAX;
             if !can_be_promoted {
                 return None;
             }
-            node.seat = Seat::Voter;
+            node.seat = NodeSeat::Voter;
             // The join is complete, unless the node must still replace another one.
             node.joining.take_if(|it| it.replaces.is_none());
         }
         RosterPayload::Remove(id) => {
             let node = roster.node(*id)?;
-            let can_leave = node.seat == Seat::Learner || roster.voters().count() > VOTERS_MIN;
+            let can_leave = node.seat == NodeSeat::Learner || roster.voters().count() > VOTERS_MIN;
             if !can_leave {
                 return None;
             }
@@ -79,7 +79,7 @@ fn can_complete(roster: &Roster, joining: NodeJoining) -> bool {
 fn forget_replaced(node: &mut RosterNode, removed: NodeId) {
     if node.joining.is_some_and(|it| it.replaces == Some(removed)) {
         let promotion = NodeJoining { replaces: None };
-        node.joining = (node.seat == Seat::Learner).then_some(promotion);
+        node.joining = (node.seat == NodeSeat::Learner).then_some(promotion);
     }
 }
 
@@ -89,7 +89,7 @@ pub(super) fn rejoined(governance: &Governance, node: NodeId) -> Option<Roster> 
     let mut next = governance.roster.clone();
     next.roster_epoch = next.roster_epoch.next();
     let seat = next.nodes.iter_mut().find(|n| n.node_id == node)?;
-    seat.seat = Seat::Learner;
+    seat.seat = NodeSeat::Learner;
     (next.voters().count() >= 2).then_some(next)
 }
 

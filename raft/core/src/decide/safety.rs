@@ -12,7 +12,7 @@ use redlatch_types::event::{Acceptance, Event};
 use redlatch_types::limits::SAFETY_ATTEMPT_TTL_MS;
 use redlatch_types::mandate::{Mandate, NegativeVerb};
 use redlatch_types::records::{
-    AbortReason, AutonomyGrant, EpochRecord, Rebase, RedScope, SafetyActionIntent, SafetyCapability, SafetyMarker,
+    AbortReason, AutonomyGrant, EpochRecord, AttemptParameters, RedScope, SafetyActionIntent, SafetyCapability, SafetyMarker,
     SafetyState, TransactionVariant, grants_digest,
 };
 use redlatch_types::{LatchNumber, Refusal, Signed, TransactionId};
@@ -40,9 +40,9 @@ pub(super) fn store_intent(state: &Authority, attempt: &SafetyActionIntent) -> D
     }
     let previous = latch.attempt.as_ref().map(|a| &a.intent);
     // These are the only values in which two attempts for one latch differ.
-    let rebase = Rebase {
+    let rebase = AttemptParameters {
         attempt_sequence: previous.map_or(1, |p| p.attempt_sequence + 1),
-        rebased_from: previous.map(SafetyActionIntent::digest),
+        previous_attempt: previous.map(SafetyActionIntent::digest),
         expected_autonomy_epoch: governance.epoch.autonomy_epoch,
         attempt_idempotency_key: attempt.attempt_idempotency_key,
         nonce: attempt.nonce,

@@ -141,7 +141,7 @@ pub(super) fn is_valid_amendment(governance: &Governance, next: &Constitution) -
 /// Whether the feature level allows what the checks of `next` use. Options and long host names need `TEAM_LEVEL`,
 /// because earlier builds consider both invalid.
 fn level_allows_check_options(governance: &Governance, next: &Constitution) -> bool {
-    (governance.feature_level >= TEAM_LEVEL || !next.all_checks().any(CheckRule::is_of_team_level))
+    (governance.feature_level >= TEAM_LEVEL || !next.all_checks().any(CheckRule::needs_team_level))
         && level_allows_check_paths(next, governance.feature_level)
 }
 

@@ -203,7 +203,7 @@ impl Cases {
                 self.action_or_insert(state, leaf_index, intent)?.record_error(leaf_index)
             }
             Event::Queue { record: queue_event, .. } => {
-                let (intent, _) = queue_event.sent_back()?;
+                let intent = queue_event.sent_back()?.intent;
                 self.action_or_insert(state, leaf_index, &intent)?.record_error(leaf_index);
             }
             Event::Authorized { authorization: authorized } => {
@@ -222,8 +222,8 @@ impl Cases {
             // A review in a mission's run is not sealed, so persons can read it.
             Event::Mission { record: event } => {
                 if let MissionBasis::Command(origin) = &event.basis
-                    && let MissionAct::Run(_, act) = MissionCommand::from_canonical(&origin.payload.0).ok()?.act
-                    && let RunAct::Review(commit, ..) = *act
+                    && let MissionAct::Run { act, .. } = MissionCommand::from_canonical(&origin.payload.0).ok()?.act
+                    && let RunAct::Review { commit, .. } = *act
                 {
                     self.shown.insert((origin.subject_id.clone(), commit));
                 }
@@ -268,23 +268,23 @@ impl Cases {
                     self.false_reports.push((leaf_index, signer));
                 }
             }
-            EvidenceAct::MarkWrong(intent, agent, _) => {
+            EvidenceAct::MarkWrong { intent, agent, .. } => {
                 self.action(intent).filter(|it| it.agent == *agent)?.record_error(leaf_index)
             }
-            EvidenceAct::Seal(intent, _) => {
+            EvidenceAct::Seal { intent, .. } => {
                 let commit = state.intents.get(intent)?.intent.payload.land()?.new.clone();
                 self.sealed.insert((signer, *intent), commit);
             }
-            EvidenceAct::Reveal(intent, review, _) => {
+            EvidenceAct::Reveal { intent, review, .. } => {
                 let commit = self.sealed.remove(&(signer.clone(), *intent))?;
                 self.shown.insert((signer.clone(), commit));
                 *self.action(intent)?.verdicts.get_mut(&signer)? = Some(review.verdict);
             }
-            EvidenceAct::Gate(..)
-            | EvidenceAct::Review(..)
+            EvidenceAct::Gate { .. }
+            | EvidenceAct::Review { .. }
             | EvidenceAct::OrderBuild(_)
             | EvidenceAct::Build(_)
-            | EvidenceAct::FailBuild(..) => {}
+            | EvidenceAct::FailBuild { .. } => {}
         }
         Some(())
     }

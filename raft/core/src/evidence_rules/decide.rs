@@ -87,12 +87,12 @@ pub(crate) fn command(state: &Authority, command: &ClientCommand<EvidenceAct>) -
     match act {
         EvidenceAct::Request(cohort) => check_request(state, caller, cohort)?,
         EvidenceAct::Measure(measurement) => check_measurement(state, caller, measurement)?,
-        EvidenceAct::MarkWrong(intent, agent, reason) => {
+        EvidenceAct::MarkWrong { intent, agent, reason } => {
             check_error_report(state, caller, intent, agent)?;
             ensure(!reason.as_str().trim().is_empty(), Refusal::Incomplete)?;
         }
-        EvidenceAct::Seal(intent, _) => check_sealer(state, caller, intent)?,
-        EvidenceAct::Reveal(intent, review, salt) => {
+        EvidenceAct::Seal { intent, .. } => check_sealer(state, caller, intent)?,
+        EvidenceAct::Reveal { intent, review, salt } => {
             let (seal, _) = state.evidence.seals.get(&(name.clone(), *intent)).ok_or(Refusal::WrongState)?;
             require(!is_undecided(state, intent), Refusal::WrongState, Bug::VerdictShownEarly)?;
             require(review.seal(&intent.0, name, salt) == *seal, Refusal::CandidateMismatch, Bug::AnyVerdictOpens)?;
@@ -101,13 +101,13 @@ pub(crate) fn command(state: &Authority, command: &ClientCommand<EvidenceAct>) -
         EvidenceAct::Build(manifest) => {
             build::check_answer(state, caller, &manifest.order().digest(), Some(&**manifest))?
         }
-        EvidenceAct::FailBuild(order, ..) => {
+        EvidenceAct::FailBuild { order_digest: order, .. } => {
             build::check_answer(state, caller, order, None)?;
             check_not_stopped(state, caller)?;
         }
-        EvidenceAct::Gate(..) | EvidenceAct::Review(..) => {
+        EvidenceAct::Gate { .. } | EvidenceAct::Review { .. } => {
             let candidate = state.open_candidate().ok_or(Refusal::UnknownMission)?;
-            let kind = if matches!(act, EvidenceAct::Gate(..)) { ActorKind::Runner } else { ActorKind::Agent };
+            let kind = if matches!(act, EvidenceAct::Gate { .. }) { ActorKind::Runner } else { ActorKind::Agent };
             candidate.check(name, act)?;
             check_release_reporter(state, caller, kind, candidate)?;
         }

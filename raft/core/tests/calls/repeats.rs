@@ -22,7 +22,7 @@ fn call(rule: &RepeatRule, values: [&str; 2]) -> GuardedCall {
     for (argument, value) in call.arguments.iter_mut().zip(values) {
         argument.value = Text::lossy(value);
     }
-    call.with_repeats(rule, false)
+    call.with_repeat_rule(rule)
 }
 
 fn refund() -> GuardedCall {
@@ -173,12 +173,12 @@ pub(crate) fn persons_decide_a_second_run_and_sign_that_it_is_one() {
     grant_calls(&mut world);
     assert_eq!(judged(&world, call(&once(), ["8", "1"])), (AuthorityVariant::AgentQuorum, String::new()));
     for rule in [once(), RepeatRule::Unstated, RepeatRule::Repeatable] {
-        let (variant, warning) = judged(&world, refund().with_repeats(&rule, true));
+        let (variant, warning) = judged(&world, GuardedCall { is_again: true, ..refund().with_repeat_rule(&rule) });
         assert_eq!(variant, AuthorityVariant::Human);
         assert!(warning.starts_with("the proposer asks for a second run; the same call was done"), "{warning}");
         assert!(warning.ends_with(&first.to_string()), "{warning}");
     }
-    let second = run(&mut world, refund().with_repeats(&once(), true));
+    let second = run(&mut world, GuardedCall { is_again: true, ..refund().with_repeat_rule(&once()) });
     assert_eq!(Vec::from_iter(world.state.authority.calls.done.values().map(|it| it.intent)), [second]);
 }
 
@@ -190,7 +190,7 @@ fn without_a_rule_a_repeat_goes_on_and_only_persons_who_decide_it_read_of_it() {
     run(&mut world, plain.clone());
     assert!(world.state.authority.calls.is_empty());
     assert!(judged(&world, plain.clone()).1.starts_with("the same call was done"));
-    assert_eq!(judged(&world, plain.with_repeats(&RepeatRule::Repeatable, false)).1, "");
+    assert_eq!(judged(&world, plain.with_repeat_rule(&RepeatRule::Repeatable)).1, "");
     // A new rule knows the calls of the last day.
     assert_eq!(ask(&mut world, "agent", refund()), Err(Refusal::RepeatedCall));
     grant_calls(&mut world);
@@ -247,7 +247,7 @@ fn refuses_an_invalid_rule_and_an_unknown_mark() {
     let mut world = World::new();
     let once = |within_seconds, names: &[&str]| {
         let identified_by = names.iter().map(ToString::to_string).collect();
-        refund().with_repeats(&RepeatRule::Once { within_seconds, identified_by }, false)
+        refund().with_repeat_rule(&RepeatRule::Once { within_seconds, identified_by })
     };
     let mut marked = refund();
     marked.arguments.insert(0, CallArgument { name: Text::lossy("!approved"), value: Text::lossy("true") });
@@ -261,7 +261,7 @@ fn refuses_an_invalid_rule_and_an_unknown_mark() {
 fn below_their_level_marks_are_invalid_names_and_the_state_remembers_nothing() {
     let mut world = World::at_level(TEAM_LEVEL - 1);
     let plain = call(&RepeatRule::Unstated, ["7", "1"]);
-    for marked in [refund(), plain.with_repeats(&RepeatRule::Unstated, true)] {
+    for marked in [refund(), GuardedCall { is_again: true, ..plain.with_repeat_rule(&RepeatRule::Unstated) }] {
         let command = world.freeze_command(AGENT, "agent", &proposal(&world, "agent", marked));
         assert_eq!(world.refused(command), Refusal::UnlandableCandidate);
     }

@@ -58,7 +58,7 @@ fn a_recovery_can_list_builds_from_their_level_on() {
         let plain = recovery_act(&world, |_| {});
         let mut act = plain.record().clone();
         act.roster.builds = builds.clone();
-        let act = Envelope::seal(*plain.scope(), &key(ROOT), &act).open().unwrap();
+        let act = Envelope::sign(*plain.scope(), &key(ROOT), &act).open().unwrap();
         assert_eq!(world.state.begin_history(&act).is_ok(), is_accepted, "{level} {builds:?}");
     }
 }

@@ -69,7 +69,7 @@ fn a_rollback_by_a_stop_is_an_error() {
 pub(crate) fn a_person_marks_a_decided_action_with_a_reason_even_under_a_red() {
     let mut world = World::with_rule(|_| {});
     let (landed, open) = (world.land_cases([1])[0], world.freeze_case(2));
-    let mark = |intent, agent, reason| EvidenceAct::MarkWrong(intent, id(agent), Text::lossy(reason));
+    let mark = |intent, agent, reason| EvidenceAct::MarkWrong { intent, agent: id(agent), reason: Text::lossy(reason) };
     for (signer, act, refusal) in [
         ("other", mark(landed, "agent", "bad"), Refusal::Unauthorized),
         ("runner", mark(landed, "agent", "bad"), Refusal::Unauthorized),

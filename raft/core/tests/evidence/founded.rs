@@ -79,7 +79,7 @@ fn a_recovery_requires_the_rule_only_from_its_level_on() {
         let plain = recovery_act(&world, |_| {});
         let mut act = plain.record().clone();
         act.kernel.evidence_rule_required = true;
-        let act = Envelope::seal(*plain.scope(), &key(ROOT), &act).open().unwrap();
+        let act = Envelope::sign(*plain.scope(), &key(ROOT), &act).open().unwrap();
         assert_eq!(world.state.begin_history(&act).is_ok(), is_accepted, "{level}");
     }
 }

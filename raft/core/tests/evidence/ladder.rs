@@ -55,7 +55,7 @@ fn working(level: u64, tier: Tier) -> World {
 }
 
 fn leave_scope(world: &mut World, worker: &str) -> Result<(), Refusal> {
-    world.report_as(worker, RunAct::Fail(RunEnd::ForbiddenPath, Debrief::default()))
+    world.report_as(worker, RunAct::Fail { end: RunEnd::ForbiddenPath, debrief: Debrief::default() })
 }
 
 #[test]
@@ -114,7 +114,7 @@ fn a_violation_below_the_level_costs_nothing() {
 #[test]
 fn a_worker_does_not_answer_for_the_paths_of_another_worker() {
     let mut world = working(LATEST_LEVEL, Tier::A2);
-    world.report_as("worker", RunAct::Fail(RunEnd::RateLimited, Debrief::default())).unwrap();
+    world.report_as("worker", RunAct::Fail { end: RunEnd::RateLimited, debrief: Debrief::default() }).unwrap();
     assert_eq!(world.last_run().worker, id("fallback"));
     world.run_until(RunPhase::Executing);
     leave_scope(&mut world, "fallback").unwrap();
@@ -155,7 +155,7 @@ fn release(world: &mut World, version: &str) -> IntentDigest {
     world.pass_release();
     let intent = world.promote_release(ReleaseChannel::Canary);
     world.promote_release(ReleaseChannel::Stable);
-    world.act(mission, MissionAct::Complete(Vec::new()));
+    world.act(mission, MissionAct::Complete { carry_forward: Vec::new() });
     intent
 }
 

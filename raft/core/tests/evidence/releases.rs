@@ -51,11 +51,11 @@ fn a_release_passes_gates_review_canary_and_stable_with_and_without_a_rule() {
             assert_eq!(jobs(&world, "reviewer"), [EvidenceJob::Review(mission)]);
             world.attest("reviewer", &world.release_review(Approve)).unwrap();
             for channel in [Canary, Stable] {
-                assert_eq!(world.act_as("agent", MissionAct::Complete(Vec::new())), Err(Refusal::NotProven));
+                assert_eq!(world.act_as("agent", MissionAct::Complete { carry_forward: Vec::new() }), Err(Refusal::NotProven));
                 let intent = world.promote_release(channel);
                 assert_says(&world, intent, &format!("app.tar, 7 bytes, SHA-256 {}", manifest.artifacts[0].digest));
             }
-            world.act(mission, MissionAct::Complete(Vec::new()));
+            world.act(mission, MissionAct::Complete { carry_forward: Vec::new() });
         }
         assert_replays(&world);
     }
@@ -88,7 +88,7 @@ pub(crate) fn m1_i10_the_results_of_the_previous_candidate_do_not_count() {
         ("runner", receipt),
         ("runner", world.release_gate("install", |it| it.release_candidate_digest = previous)),
         ("reviewer", review),
-        ("reviewer", EvidenceAct::Review(mission, previous, review_answer(Approve))),
+        ("reviewer", EvidenceAct::Review { mission, manifest_digest: previous, review: review_answer(Approve) }),
     ] {
         assert_eq!(world.attest(signer, &act), Err(Refusal::CandidateMismatch));
     }
@@ -150,8 +150,8 @@ fn refuses_an_invalid_manifest_or_brief() {
         (|it| it.rollback_plan.bytes = 0, BadRelease::Files),
         (|it| it.sbom.bytes = u64::MAX, BadRelease::Files),
         (|it| it.sbom.name = Text::lossy("APP.tar"), BadRelease::Files),
-        (|it| it.sbom.name = Text::lossy("a/../../b"), BadRelease::Word),
-        (|it| it.version = Text::lossy("--force"), BadRelease::Word),
+        (|it| it.sbom.name = Text::lossy("a/../../b"), BadRelease::UnsafeName),
+        (|it| it.version = Text::lossy("--force"), BadRelease::UnsafeName),
         (|it| it.commit.0.truncate(7), BadRelease::Commit),
         (|it| it.terms.gates[1].command = None, BadRelease::Rehearsal),
         (|it| it.terms.gates[0].name = id("g10"), BadRelease::Gates),

@@ -291,7 +291,7 @@ impl Composer {
             Goal::Demote | Goal::Reset(_) => ("governor", GOVERNOR),
         };
         let record = world.envelope_record(subject, &payload);
-        let envelope = Envelope::seal(world.scope(), &key(n), &record);
+        let envelope = Envelope::sign(world.scope(), &key(n), &record);
         Some(RawCommand::Withdraw { envelope, payload: Bytes(payload) })
     }
 
@@ -310,13 +310,13 @@ impl Composer {
         let mut world = World::at(then, 1_000 * (goal as u64 + 1) + serial);
         let mut green = world.green_record(intent);
         if flaw == Some(Flaw::Withheld) {
-            green.verdict = Verdict::Withheld;
+            green.verdict = VerdictKind::Withheld;
             green.reason = Some(Text::lossy("not convinced"));
         }
         if flaw == Some(Flaw::BeforeTheFreeze) {
             green.issued_at = state.intents.get(&intent)?.frozen_at - 1;
         }
-        let sealed = Envelope::seal(world.scope(), &key(SENTINEL), &green);
+        let sealed = Envelope::sign(world.scope(), &key(SENTINEL), &green);
         let by_quorum = matches!(self.scenario.goals[goal], Goal::Land(..));
         if by_quorum && flaw == Some(Flaw::WrongVariant) {
             return Some(RawCommand::AuthorizePolicy(Box::new(command::PolicyAuthorization {
@@ -365,7 +365,7 @@ impl Composer {
             Claimer::Agent => agent.key(),
             Claimer::Gate | Claimer::GateAgain => GATE,
         };
-        Some(Envelope::seal(state.scope()?, &key(n), &record))
+        Some(Envelope::sign(state.scope()?, &key(n), &record))
     }
 
     fn report(&self, w: usize, outcome: OutcomeKind, state: &Authority, past: &Past) -> Option<RawCommand> {
@@ -382,7 +382,7 @@ impl Composer {
             detail: Text::default(),
             result: None,
         };
-        let sealed = Envelope::seal(state.scope()?, &key(GATE), &record);
+        let sealed = Envelope::sign(state.scope()?, &key(GATE), &record);
         Some(RawCommand::ReportOutcome(sealed))
     }
 

@@ -107,7 +107,7 @@ fn acts_about(number: MissionNumber, mission: &Mission, bound: &Bound) -> Vec<Ac
         acts.extend(lands.then_some(Act::Land(number)));
     }
     if let Some(active) = position.branch {
-        acts.push(person(MissionDecision::Unblock(active)));
+        acts.push(person(MissionDecision::Unblock { branch: active }));
     }
     if mission.last_branch < bound.branches {
         let branch = blocker(&format!("cause-{}", mission.last_branch));
@@ -115,8 +115,8 @@ fn acts_about(number: MissionNumber, mission: &Mission, bound: &Bound) -> Vec<Ac
     }
     let interrupts = |branch: &u64| mission.path.iter().any(|it| it.branch == Some(*branch));
     if let Some(waiting) = mission.branches.keys().find(|it| !interrupts(it)) {
-        acts.push(agent(MissionAct::Enter(*waiting)));
-        acts.push(agent(MissionAct::Park(*waiting)));
+        acts.push(agent(MissionAct::Enter { branch: *waiting }));
+        acts.push(agent(MissionAct::Park { branch: *waiting }));
     }
     acts
 }

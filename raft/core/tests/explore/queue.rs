@@ -69,7 +69,7 @@ impl Past {
             }
             Event::ApprovalRecorded { intent_digest: review, .. } => {
                 let review = &before.intents[review].intent;
-                let Some(ChangeApproval::Review(change, _)) = review.change.as_deref() else {
+                let Some(ChangeApproval::Review { change_digest: change, .. }) = review.change.as_deref() else {
                     panic!("persons answer a final intent")
                 };
                 self.approved.insert(request_of(review), (*change, review.autonomy_epoch));
@@ -112,8 +112,8 @@ impl Past {
     fn check_decision(&self, intent: &Intent, decision: &AuthorizationRecord) {
         match intent.change.as_deref() {
             None => assert!(intent.proposer_subject_id != id(UNGRANTED), "no grant and no approval"),
-            Some(ChangeApproval::Review(..)) => panic!("a review is decided"),
-            Some(ChangeApproval::Approved(change, _)) => {
+            Some(ChangeApproval::Review { .. }) => panic!("a review is decided"),
+            Some(ChangeApproval::Approved { change_digest: change, .. }) => {
                 let (approved, epoch) = self.approved[&request_of(intent)];
                 assert!(approved == *change, "another change");
                 assert!(epoch == intent.autonomy_epoch, "an approval of an earlier epoch");
@@ -165,7 +165,7 @@ fn perform(world: &mut World, request: Digest, act: Act) -> bool {
         Act::OtherChange => world.build(request, other_change),
         Act::BuildAsAgent => world.send("agent", &world.build_act(request, |_| {})),
         Act::FailCheck => world.run_check(request, failure),
-        Act::Retry => world.send("gate", &QueueAct::Retry(request, world.intent_of(request))),
+        Act::Retry => world.send("gate", &QueueAct::Retry { request_id: request, intent: world.intent_of(request) }),
         Act::DecideUnconfirmed => {
             let decision = world.human_authorization(world.intent_of(request), Vec::new());
             world.apply(decision).reply

@@ -76,7 +76,7 @@ impl Past {
     fn take(&mut self, before: &Authority, event: &Event) {
         match event {
             Event::Mission { record: event } => match &event.change {
-                MissionChange::Run(id, change) => self.take_run(before, id, change),
+                MissionChange::Run { id, change } => self.take_run(before, id, change),
                 MissionChange::Closed(_) => assert!(self.uncleaned == 0, "a checkout remains"),
                 _ => {}
             },
@@ -98,7 +98,7 @@ impl Past {
     fn take_run(&mut self, before: &Authority, run: &Digest, change: &RunChange) {
         match change {
             RunChange::Cleaned => return self.uncleaned -= 1,
-            RunChange::Ended(..) => {
+            RunChange::Ended { .. } => {
                 assert!(!self.has_landed, "a landing outlives its run");
                 return self.steps.clear();
             }
@@ -107,8 +107,8 @@ impl Past {
                 self.ids.push(*run);
             }
             RunChange::Started(_) => self.uncleaned += 1,
-            RunChange::Delivered(commit) => self.commit = Some(commit.clone()),
-            RunChange::Checked(receipts) => check_receipts(before, self.commit.as_ref().unwrap(), receipts),
+            RunChange::Delivered { commit } => self.commit = Some(commit.clone()),
+            RunChange::Checked { receipts } => check_receipts(before, self.commit.as_ref().unwrap(), receipts),
             RunChange::Approved(by) => assert!(by.as_str() == "reviewer", "a worker reviews"),
             _ => {}
         }
@@ -206,11 +206,11 @@ fn acts(story: Story, state: &Authority, past: &Past) -> Vec<Act> {
 fn perform(world: &mut World, past: &Past, act: Act) -> Option<()> {
     let agent = world.mission(WORK).agent.to_string();
     match act {
-        Act::Start => world.report_as(&agent, RunAct::Start(world.run_base())).ok()?,
+        Act::Start => world.report_as(&agent, RunAct::Start { base: world.run_base() }).ok()?,
         Act::Deliver(run) => {
             world.report_about(run, &agent, run_result(10 + u8::try_from(past.ids.len()).unwrap())).ok()?
         }
-        Act::Fail(end) => world.report_as(&agent, RunAct::Fail(end, Debrief::default())).ok()?,
+        Act::Fail(end) => world.report_as(&agent, RunAct::Fail { end, debrief: Debrief::default() }).ok()?,
         Act::TakeOver => {
             let other = ["worker", "fallback"].into_iter().find(|it| *it != agent)?;
             world.report_as(other, RunAct::TakeOver(id(&agent))).ok()?;
@@ -276,7 +276,7 @@ fn check(world: &mut World, commit: u8, name: &str, verdict: GateVerdict) -> Opt
     };
     let payload = request.to_canonical();
     let record = world.envelope_record("other", &payload);
-    let signed = Envelope::seal(world.scope(), &key(OTHER_AGENT), &record);
+    let signed = Envelope::sign(world.scope(), &key(OTHER_AGENT), &record);
     let requested = world.apply(RawCommand::RequestCheck { envelope: signed, payload: Bytes(payload) });
     requested.reply.ok().filter(|_| !requested.events.is_empty())?;
     let blocks = constitution(&world.state.authority).blocks.iter();

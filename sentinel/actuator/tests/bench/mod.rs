@@ -23,7 +23,7 @@ use redlatch_types::*;
 use world::{ACTUATOR, SENTINEL, key, prove};
 
 /// A verifier for an organism whose root has never acted.
-pub fn verifier(scope: Scope) -> RedVerifier {
+pub fn verifier(scope: SignatureScope) -> RedVerifier {
     RedVerifier { scope, sentinel: key(SENTINEL).public_key(), former: Vec::new() }
 }
 
@@ -59,7 +59,7 @@ pub struct Actuator {
     draws: u64,
 }
 
-fn signer(scope: Scope, own: u8, pin: Digest) -> AttemptSigner {
+fn signer(scope: SignatureScope, own: u8, pin: Digest) -> AttemptSigner {
     AttemptSigner { scope, key: key(own), pin }
 }
 

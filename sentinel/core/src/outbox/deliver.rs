@@ -65,7 +65,7 @@ impl Outbox {
             let Some(record) = record_of(&entry.envelope) else {
                 return;
             };
-            let Ok(signed) = Envelope::try_seal(entry.envelope.scope, &self.writer.key, &record) else {
+            let Ok(signed) = Envelope::try_sign(entry.envelope.scope, &self.writer.key, &record) else {
                 return;
             };
             entry.envelope = signed;
@@ -151,7 +151,7 @@ impl Outbox {
         terminal
             .filter_map(|(outbox_epoch, latch)| {
                 let record = OutboxAck { latch, outbox_epoch, sentinel_key: self.writer.key.public_key() };
-                Envelope::try_seal(self.writer.scope, &self.writer.key, &record).ok()
+                Envelope::try_sign(self.writer.scope, &self.writer.key, &record).ok()
             })
             .collect()
     }

@@ -43,7 +43,7 @@ use redlatch_types::event::Event;
 use redlatch_types::proven::ProvenEvent;
 use redlatch_types::records::{RedLatchReceipt, RedRecord, RedVerdict};
 use redlatch_types::{
-    Bytes, Canonical, Digest, Envelope, StopNumber, IntentDigest, LatchNumber, NodeId, OutboxEpoch, Scope,
+    Bytes, Canonical, Digest, Envelope, StopNumber, IntentDigest, LatchNumber, NodeId, OutboxEpoch, SignatureScope,
     SigningKey, VerifierId,
 };
 
@@ -127,7 +127,7 @@ pub enum OutboxEffect {
 #[derive(Debug)]
 pub struct OutboxWriter {
     /// Organism and its epoch.
-    pub scope: Scope,
+    pub scope: SignatureScope,
     /// The sentinel's key.
     pub key: SigningKey,
     /// Nodes of the roster.
@@ -512,7 +512,7 @@ impl Outbox {
             protected_latest_outbox_epoch: self.state.highest_remembered,
         };
         let entry = StoredEntry {
-            envelope: Envelope::seal(self.writer.scope, &self.writer.key, &record),
+            envelope: Envelope::sign(self.writer.scope, &self.writer.key, &record),
             progress: EntryProgress::Chained,
             link,
         };

@@ -80,7 +80,8 @@ pub(super) fn coalesce(reds: Vec<RedRequest>) -> MergedRequests {
 
 /// The record that the sentinel signs for a request.
 pub(super) fn verdict_record(red: &RedRequest) -> RedVerdict {
-    let (scope_kind, scope_value) = red.scope.to_kind_and_value();
+    let scope_kind = red.scope.verdict_kind();
+    let scope_value = red.scope.verdict_value();
     let mut negative_verbs: Vec<u64> = red.verbs.iter().map(|verb| verb.number()).collect();
     negative_verbs.sort_unstable();
     negative_verbs.dedup();

@@ -30,7 +30,7 @@ use redlatch_types::event::Acceptance;
 use redlatch_types::records::{
     ActionPayload, ActionProposal, AuthorityVariant, GitRef, Ingress, LandPayload, ResourceScope, Text, Withdrawal,
 };
-use redlatch_types::{Bytes, IntentDigest, Scope, SubjectId};
+use redlatch_types::{Bytes, IntentDigest, SignatureScope, SubjectId};
 
 use super::load::{self, Load, Operation};
 
@@ -187,7 +187,7 @@ fn landing(scope: &ResourceScope) -> ActionPayload {
 /// What all clients share.
 struct Context {
     proposer: Proposer,
-    scope: Scope,
+    scope: SignatureScope,
     /// State time in the latest signed status.
     state_time: AtomicU64,
     deadline: Duration,

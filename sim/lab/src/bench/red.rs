@@ -28,7 +28,7 @@ use redlatch_proto::v1::sentinel_client::SentinelClient;
 use redlatch_terminal::{Common, Done};
 use redlatch_types::event::Event;
 use redlatch_types::records::{RaiseOrder, RedScope, Text};
-use redlatch_types::{Canonical, Envelope, MissionId, OutboxEpoch, Scope, SigningKey};
+use redlatch_types::{Canonical, Envelope, MissionId, OutboxEpoch, SignatureScope, SigningKey};
 
 use super::decide::candidate::development_folder;
 use super::decide::follower::{Follower, Outcome};
@@ -72,7 +72,7 @@ pub(super) fn spread(load: &Load) -> Load {
 
 /// What all clients share.
 struct Context {
-    scope: Scope,
+    scope: SignatureScope,
     key: SigningKey,
     latches: Follower<OutboxEpoch>,
     /// How many REDs this run may raise.
@@ -201,7 +201,7 @@ impl Context {
             rollback_candidate_plan_digest: None,
             reason: Text::lossy("a benchmark"),
         };
-        Ok(Envelope::seal(self.scope, &self.key, &order).to_canonical())
+        Ok(Envelope::sign(self.scope, &self.key, &order).to_canonical())
     }
 }
 

@@ -142,7 +142,7 @@ async fn sign_empty_commit(runner: &Client, repository: &Name, commit: &str, out
         evidence_refs: Vec::new(),
         check: None,
     };
-    let envelope = Envelope::seal(runner.rosters().scope(), &runner.key()?, &receipt);
+    let envelope = Envelope::sign(runner.rosters().scope(), &runner.key()?, &receipt);
     Ok(file::replace_file(out, &envelope.to_canonical(), Access::Public)?)
 }
 

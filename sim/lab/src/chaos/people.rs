@@ -20,7 +20,7 @@ use redlatch_client::request::RequestContent;
 use redlatch_client::{Client, Failure, Reporter};
 use redlatch_terminal::Common;
 use redlatch_types::event::Event;
-use redlatch_types::records::{ActionPayload, MissionChange, MissionDecision, RosterPayload, Seat};
+use redlatch_types::records::{ActionPayload, MissionChange, MissionDecision, RosterPayload, NodeSeat};
 use redlatch_types::{IntentDigest, MissionNumber, Refusal};
 use tokio::process::Command;
 
@@ -110,7 +110,7 @@ impl People {
                     self.approve(*digest, log).await.map(drop)
                 }
                 Event::Mission { record: it }
-                    if releases.contains(&it.mission) && matches!(it.change, MissionChange::Readied(..)) =>
+                    if releases.contains(&it.mission) && matches!(it.change, MissionChange::Readied { .. }) =>
                 {
                     answer(&self.approver, it.mission, MissionDecision::Confirm).await
                 }
@@ -175,7 +175,7 @@ impl People {
             return Err(failed("a node is behind"));
         }
         // A learner that is not in the middle of joining is a node that has rejoined, and needs its vote back.
-        let learner = in_force.roster.nodes.iter().find(|it| it.seat == Seat::Learner && it.joining.is_none());
+        let learner = in_force.roster.nodes.iter().find(|it| it.seat == NodeSeat::Learner && it.joining.is_none());
         let has_lowered_grant = in_force.grants.iter().any(|(it, _)| it.restorable_tier.is_some());
         let proposed = if !in_force.grounds.is_empty() {
             let cause = "a drill of redlatch chaos".to_owned();

@@ -14,7 +14,7 @@ use redlatch_proto::v1::ProgressVote;
 use redlatch_terminal::output;
 use redlatch_types::event::{AuthorizationRecord, Event};
 use redlatch_types::records::{
-    GateVerdict, Intent, OutcomeKind, PositiveTransaction, QueueChange, QuorumDecision, SentinelVerdict, Verdict,
+    GateVerdict, Intent, OutcomeKind, PositiveTransaction, QueueChange, QuorumDecision, SentinelVerdict, VerdictKind,
     VerifierVote, VoteVerdict,
 };
 use redlatch_types::{Envelope, IntentDigest, MarkerNumber, TransactionId};
@@ -349,7 +349,7 @@ async fn verify_and_print_decision(cluster: &DemoCluster, at: u64, body: &Author
     let green = body.green.open::<SentinelVerdict>().map_err(invalid_signature)?;
     let by_sentinel = *green.key() == roster.sentinel.key;
     let verdict = green.record();
-    let is_green = by_sentinel && verdict.verdict == Verdict::Green && verdict.intent_digest == intent;
+    let is_green = by_sentinel && verdict.verdict == VerdictKind::Green && verdict.intent_digest == intent;
     expect(is_green, "a GREEN for this intent, signed by the sentinel", verdict.verdict)?;
     print_detail("GREEN", &format!("signed by the sentinel, valid until {}", output::time(verdict.expires_at)))?;
     for vote in body.votes() {

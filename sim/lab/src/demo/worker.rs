@@ -137,7 +137,7 @@ impl Story {
             let (at, event) = self.next_event(next).await?;
             let text = describe(&event.change);
             print_leaf(at, "MISSION", &format!("m1 {text}"))?;
-            if !matches!(event.change, MissionChange::Assigned(_) | MissionChange::Run(_, RunChange::Cleaned)) {
+            if !matches!(event.change, MissionChange::Assigned(_) | MissionChange::Run { change: RunChange::Cleaned, .. }) {
                 expect(text == *next, next, &text)?;
                 expected = later;
             }
@@ -159,7 +159,7 @@ impl Story {
     /// Expects that the branch is at the commit of the last run, and that every node has exactly one commit marker.
     async fn expect_one_landing(&self, cluster: &DemoCluster, repository: &Repository) -> Result<(), Failure> {
         let approved = self.events.iter().rev().find_map(|it| match &it.change {
-            MissionChange::Run(_, RunChange::Delivered(commit)) => Some(hex::encode(&commit.0)),
+            MissionChange::Run { change: RunChange::Delivered { commit }, .. } => Some(hex::encode(&commit.0)),
             _ => None,
         });
         let head = repository.head()?.map_or("nothing".to_owned(), |it| it.to_string());
@@ -182,8 +182,8 @@ impl Story {
         let mut uncleaned = BTreeSet::new();
         for event in &self.events {
             match &event.change {
-                MissionChange::Run(id, RunChange::Started(_)) => uncleaned.insert(id),
-                MissionChange::Run(id, RunChange::Cleaned) => uncleaned.remove(id),
+                MissionChange::Run { id, change: RunChange::Started(_) } => uncleaned.insert(id),
+                MissionChange::Run { id, change: RunChange::Cleaned } => uncleaned.remove(id),
                 _ => continue,
             };
         }
@@ -196,9 +196,9 @@ fn describe(change: &MissionChange) -> String {
     let word = change.word();
     match change {
         MissionChange::Assigned(agent) => format!("{word} to {agent}"),
-        MissionChange::Run(_, RunChange::Dispatched(it)) => format!("{word} to {}", it.worker),
-        MissionChange::Run(_, RunChange::Approved(reviewer)) => format!("{word} by {reviewer}"),
-        MissionChange::Run(_, RunChange::Ended(end, _)) => format!("{word}: {end}"),
+        MissionChange::Run { change: RunChange::Dispatched(it), .. } => format!("{word} to {}", it.worker),
+        MissionChange::Run { change: RunChange::Approved(reviewer), .. } => format!("{word} by {reviewer}"),
+        MissionChange::Run { change: RunChange::Ended { end, .. }, .. } => format!("{word}: {end}"),
         MissionChange::Closed(packet) => format!("{word}: {}", packet.disposition),
         _ => word.to_owned(),
     }

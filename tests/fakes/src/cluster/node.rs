@@ -127,7 +127,7 @@ impl Node {
             _ => {}
         }
         let record_key = key(node_key(u8::try_from(self.id).expect("a small number")));
-        Envelope::seal(scope, &record_key, &status)
+        Envelope::sign(scope, &record_key, &status)
     }
 
     /// Applies a command. Returns the reply, and the position and number of its leaves.

@@ -95,7 +95,7 @@ impl World {
     pub fn evidence_command(&mut self, subject: &str, act: &EvidenceAct) -> RawCommand {
         let payload = act.to_canonical();
         let record = self.envelope_record(subject, &payload);
-        RawCommand::Evidence { envelope: Envelope::seal(self.scope(), &key(key_of(subject)), &record), payload: Bytes(payload) }
+        RawCommand::Evidence { envelope: Envelope::sign(self.scope(), &key(key_of(subject)), &record), payload: Bytes(payload) }
     }
 
     /// A subject sends an act about evidence.
@@ -161,7 +161,7 @@ impl World {
     /// Alice approves an intent, and the gate makes its effect.
     pub fn finish_approved(&mut self, intent: IntentDigest) -> IntentDigest {
         let (transaction_id, marker) = self.commit_approved(intent);
-        let claim = Envelope::seal(self.scope(), &key(GATE), &self.claim_record(transaction_id, marker));
+        let claim = Envelope::sign(self.scope(), &key(GATE), &self.claim_record(transaction_id, marker));
         let outcome = EffectOutcome {
             transaction_id,
             marker,
@@ -172,7 +172,7 @@ impl World {
             result: None,
         };
         self.ok(RawCommand::ClaimEffect(claim));
-        self.ok(RawCommand::ReportOutcome(Envelope::seal(self.scope(), &key(GATE), &outcome)));
+        self.ok(RawCommand::ReportOutcome(Envelope::sign(self.scope(), &key(GATE), &outcome)));
         intent
     }
 
@@ -196,16 +196,16 @@ impl World {
 
     /// Alice says that an action of the agent was wrong.
     pub fn mark_wrong(&mut self, intent: IntentDigest) {
-        self.attest("alice", &EvidenceAct::MarkWrong(intent, id("agent"), Text::lossy("reverted"))).unwrap();
+        self.attest("alice", &EvidenceAct::MarkWrong { intent, agent: id("agent"), reason: Text::lossy("reverted") }).unwrap();
     }
 
     pub fn seal_verdict(&mut self, intent: IntentDigest, verdict: ReviewVerdict) -> Result<(), Refusal> {
         let seal = review_answer(verdict).seal(&intent.0, &id("reviewer"), &digest("salt"));
-        self.attest("reviewer", &EvidenceAct::Seal(intent, seal))
+        self.attest("reviewer", &EvidenceAct::Seal { intent, seal })
     }
 
     pub fn reveal_verdict(&mut self, intent: IntentDigest, verdict: ReviewVerdict) -> Result<(), Refusal> {
-        self.attest("reviewer", &EvidenceAct::Reveal(intent, review_answer(verdict), digest("salt")))
+        self.attest("reviewer", &EvidenceAct::Reveal { intent, review: review_answer(verdict), salt: digest("salt") })
     }
 
     /// A landing that is a case of the agent and of the reviewer.

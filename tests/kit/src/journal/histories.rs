@@ -66,7 +66,7 @@ fn aborted_and_withdrawn(world: &mut World) {
     let digest = world.freeze_landing("refs/heads/regret", NO_COMMIT, 7);
     let payload = Withdrawal { intent_digest: digest, reason: Text::new("no longer wanted").unwrap() }.to_canonical();
     let record = world.envelope_record("agent", &payload);
-    world.ok(RawCommand::Withdraw { envelope: Envelope::seal(world.scope(), &key(AGENT), &record), payload: Bytes(payload) });
+    world.ok(RawCommand::Withdraw { envelope: Envelope::sign(world.scope(), &key(AGENT), &record), payload: Bytes(payload) });
 }
 
 /// A history of an organism that rises to this feature level, and then changes its own governance.
@@ -146,7 +146,7 @@ fn rosters(world: &mut World) {
         incarnation: 7,
         record_key: key(node_key(3)).public_key(),
     };
-    let rejoin = Envelope::seal(world.scope(), &key(node_key(3)), &record);
+    let rejoin = Envelope::sign(world.scope(), &key(node_key(3)), &record);
     world.ok(RawCommand::Rejoin(rejoin));
 }
 
@@ -234,6 +234,6 @@ impl World {
 
     /// A gate's report, signed with the key `n`.
     pub fn gate_report(&self, report: &GateReport, n: u8) -> RawCommand {
-        RawCommand::ReportGate(Envelope::seal(self.scope(), &key(n), report))
+        RawCommand::ReportGate(Envelope::sign(self.scope(), &key(n), report))
     }
 }

@@ -93,21 +93,21 @@ impl World {
     pub fn act_command(&mut self, n: u8, subject: &str, mission: MissionNumber, act: MissionAct) -> RawCommand {
         let live = self.state.authority.mission(mission);
         let head = live.map_or(0, |it| it.event_number);
-        self.mission_command(n, subject, &MissionCommand { mission, head, act })
+        self.mission_command(n, subject, &MissionCommand { mission, event_number: head, act })
     }
     /// This command, signed with key `n`.
     pub fn mission_command(&mut self, n: u8, subject: &str, command: &MissionCommand) -> RawCommand {
         let payload = command.to_canonical();
         let record = self.envelope_record(subject, &payload);
-        RawCommand::Mission { envelope: Envelope::seal(self.scope(), &key(n), &record), payload: Bytes(payload) }
+        RawCommand::Mission { envelope: Envelope::sign(self.scope(), &key(n), &record), payload: Bytes(payload) }
     }
     /// The operator confirms the records of this many ended missions.
     pub fn confirm_records(&mut self, count: u64) -> Acceptance {
         let missions = self.state.authority.missions.as_ref();
         let command = MissionCommand {
             mission: MissionNumber(0),
-            head: missions.map_or(0, |it| it.recorded),
-            act: MissionAct::Record(count),
+            event_number: missions.map_or(0, |it| it.recorded),
+            act: MissionAct::Record { count },
         };
         let command = self.mission_command(GOVERNOR, "governor", &command);
         self.ok(command)
@@ -199,7 +199,7 @@ impl World {
     pub fn reading(&self, mission: MissionNumber, contract: &Contract, evidence: RunnerEvidence) -> RawCommand {
         RawCommand::VerifyMission(Box::new(ContractEvidence {
             mission,
-            head: self.mission(mission).event_number,
+            event_number: self.mission(mission).event_number,
             contract: contract.clone(),
             evidence,
         }))
@@ -237,7 +237,7 @@ impl World {
         let live = self.mission(mission);
         let mut record = Readback {
             mission,
-            head: live.event_number,
+            event_number: live.event_number,
             scope_digest: live.scope.scope_digest,
             contract_digest: contract.digest(),
             resolved_place: contract.place.clone(),
@@ -247,7 +247,7 @@ impl World {
             read_at_clock: 1,
         };
         change(&mut record);
-        let signed = Envelope::seal(self.scope(), &key(n), &record);
+        let signed = Envelope::sign(self.scope(), &key(n), &record);
         self.reading(mission, contract, RunnerEvidence::Readback(signed))
     }
 }

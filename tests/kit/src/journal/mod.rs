@@ -91,7 +91,7 @@ pub const fn node_key(node: u8) -> u8 {
 }
 
 /// The roster's entry for the node with this number.
-pub fn roster_node(n: u8, seat: Seat) -> RosterNode {
+pub fn roster_node(n: u8, seat: NodeSeat) -> RosterNode {
     RosterNode {
         node_id: NodeId(u64::from(n)),
         name: id(&format!("n{n}")),
@@ -105,7 +105,7 @@ pub fn roster_node(n: u8, seat: Seat) -> RosterNode {
 }
 
 pub fn learner(n: u8) -> RosterNode {
-    roster_node(n, Seat::Learner)
+    roster_node(n, NodeSeat::Learner)
 }
 
 pub fn parties() -> DevParties {
@@ -132,7 +132,7 @@ pub fn parties() -> DevParties {
         created_at: START,
         nonce: digest("nonce"),
         root: key(ROOT).public_key(),
-        nodes: (1..=3).map(|n| roster_node(n, Seat::Voter)).collect(),
+        nodes: (1..=3).map(|n| roster_node(n, NodeSeat::Voter)).collect(),
         verifiers,
         sentinel: pinned("sentinel", SENTINEL),
         actuator: pinned("actuator", ACTUATOR),
@@ -170,7 +170,7 @@ pub fn development_genesis() -> Genesis {
 }
 
 pub fn seal_genesis(genesis: &Genesis) -> RawCommand {
-    RawCommand::Bootstrap(Envelope::seal(genesis.scope(), &key(ROOT), genesis))
+    RawCommand::Bootstrap(Envelope::sign(genesis.scope(), &key(ROOT), genesis))
 }
 
 pub struct World {
@@ -240,7 +240,7 @@ impl World {
         }
     }
 
-    pub fn scope(&self) -> Scope {
+    pub fn scope(&self) -> SignatureScope {
         self.state.authority.scope().expect("the genesis must be applied")
     }
     pub fn now(&self) -> u64 {
@@ -304,7 +304,7 @@ impl World {
             previous_tick: self.state.authority.clock.tick,
             clock_ms: *clock_ms,
         };
-        clocks.iter().map(|c| Envelope::seal(self.scope(), &key(node_key(c.0)), &record(c))).collect()
+        clocks.iter().map(|c| Envelope::sign(self.scope(), &key(node_key(c.0)), &record(c))).collect()
     }
     pub fn tick(&mut self, time: u64) {
         let readings = self.readings(&[(1, time), (2, time)]);
@@ -314,10 +314,10 @@ impl World {
 
     /// A test pulse of the sentinel that names this state time.
     pub fn pulse(&self, state_time: u64) -> RawCommand {
-        let pulse = Envelope::seal(self.scope(), &self.sentinel(), &TestPulse { state_time });
+        let pulse = Envelope::sign(self.scope(), &self.sentinel(), &TestPulse { state_time });
         let pulse_digest = pulse.digest();
         let actuator = private_key(&self.governance().roster.actuator.key);
-        let heard = Envelope::seal(self.scope(), &actuator, &PulseHeard { pulse_digest });
+        let heard = Envelope::sign(self.scope(), &actuator, &PulseConfirmation { pulse_digest });
         RawCommand::ProveStopPath { pulse, confirmation: heard }
     }
 
@@ -325,7 +325,7 @@ impl World {
     pub fn boot(&self, n: u8, generation: u64, boot: &str) -> RawCommand {
         let claim =
             BootClaim { verifier_id: id(VERIFIERS[0].0), generation, boot: digest(boot), key_epoch: KeyEpoch(0) };
-        RawCommand::CountBoot(Envelope::seal(self.scope(), &key(n), &claim))
+        RawCommand::CountBoot(Envelope::sign(self.scope(), &key(n), &claim))
     }
 
     pub fn key_confirmations(&self, mut tamper: impl FnMut(usize, &mut KeyConfirmation)) -> Vec<Envelope> {
@@ -340,7 +340,7 @@ impl World {
                 public_key_package_digest: digest("package"),
             };
             tamper(i, &mut record);
-            confirmations.push(Envelope::seal(self.scope(), &key(*n), &record));
+            confirmations.push(Envelope::sign(self.scope(), &key(*n), &record));
         }
         confirmations
     }
@@ -399,7 +399,7 @@ impl World {
     pub fn freeze_command(&mut self, n: u8, subject: &str, proposal: &ActionProposal) -> RawCommand {
         let payload = proposal.to_canonical();
         let record = self.envelope_record(subject, &payload);
-        RawCommand::FreezeIntent { envelope: Envelope::seal(self.scope(), &key(n), &record), payload: Bytes(payload) }
+        RawCommand::FreezeIntent { envelope: Envelope::sign(self.scope(), &key(n), &record), payload: Bytes(payload) }
     }
     /// Applies a command that must freeze an intent.
     #[track_caller]
@@ -426,7 +426,7 @@ impl World {
             verdict_id: self.unused_digest(),
             sentinel_identity_key_binary_policy_digest: governance.roster.sentinel.pin_digest(),
             metric_evidence_rollback_digest: intent.metric_evidence_rollout_rollback_digest,
-            verdict: Verdict::Green,
+            verdict: VerdictKind::Green,
             intent_digest: digest,
             intent_core_ref: digest,
             intent_canonicalization_version: 1,
@@ -465,8 +465,8 @@ impl World {
     ) -> Authorization {
         let scope = self.scope();
         let sealed: Vec<Envelope> =
-            votes.iter().map(|v| Envelope::seal(scope, &key(vote_key(&v.verifier_id)), v)).collect();
-        let green = Envelope::seal(scope, &self.sentinel(), &green);
+            votes.iter().map(|v| Envelope::sign(scope, &key(vote_key(&v.verifier_id)), v)).collect();
+        let green = Envelope::sign(scope, &self.sentinel(), &green);
         let mut seals: Vec<SealLine> = votes
             .iter()
             .zip(&sealed)
@@ -479,7 +479,7 @@ impl World {
             intent_digest: digest,
             green,
             votes: sealed,
-            decision: Envelope::seal(scope, &key(GROUP), &decision),
+            decision: Envelope::sign(scope, &key(GROUP), &decision),
             sheet,
         }
     }
@@ -570,7 +570,7 @@ impl World {
     }
     pub fn claim(&self, id: TransactionId, marker: MarkerNumber) -> RawCommand {
         let record = self.claim_record(id, marker);
-        RawCommand::ClaimEffect(Envelope::seal(self.scope(), &key(GATE), &record))
+        RawCommand::ClaimEffect(Envelope::sign(self.scope(), &key(GATE), &record))
     }
     pub fn outcome(&self, id: TransactionId, marker: MarkerNumber, outcome: OutcomeKind, head: u8) -> RawCommand {
         let claim = match self.claim(id, marker) {
@@ -586,7 +586,7 @@ impl World {
             detail: Text::default(),
             result: None,
         };
-        RawCommand::ReportOutcome(Envelope::seal(self.scope(), &key(GATE), &record))
+        RawCommand::ReportOutcome(Envelope::sign(self.scope(), &key(GATE), &record))
     }
     /// The answer of `signer` to a rollback order.
     pub fn rollback_report(&self, order: &RollbackOrder, outcome: OutcomeKind, head: &Bytes, signer: u8) -> RawCommand {
@@ -599,7 +599,7 @@ impl World {
             detail: Text::default(),
             result: None,
         };
-        RawCommand::ReportOutcome(Envelope::seal(self.scope(), &key(signer), &record))
+        RawCommand::ReportOutcome(Envelope::sign(self.scope(), &key(signer), &record))
     }
     /// A complete landing whose effect is done.
     pub fn land(&mut self, reference: &str, old: u8, new: u8) -> (TransactionId, MarkerNumber) {

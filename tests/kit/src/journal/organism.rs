@@ -65,7 +65,7 @@ pub fn gate_receipt(world: &World, commit: u8, change: impl FnOnce(&mut GateRece
     change(&mut record);
     let notes = record.check.as_mut().and_then(|it| it.notes.take());
     record.set_notes(notes.unwrap_or_default(), world.state.authority.feature_level());
-    Envelope::seal(world.scope(), &key(n), &record)
+    Envelope::sign(world.scope(), &key(n), &record)
 }
 
 /// Freezes a landing with these gate receipts as its evidence.
@@ -82,7 +82,7 @@ pub fn policy_authorization(world: &mut World, digest: IntentDigest, receipts: V
     let green = world.green_record(digest);
     RawCommand::AuthorizePolicy(Box::new(PolicyAuthorization {
         intent_digest: digest,
-        green: Envelope::seal(world.scope(), &world.sentinel(), &green),
+        green: Envelope::sign(world.scope(), &world.sentinel(), &green),
         receipts,
     }))
 }
@@ -111,7 +111,7 @@ pub fn next_root_act(world: &World) -> RootAct {
 pub fn replacing_act(world: &World, change: impl FnOnce(&mut Roster)) -> RootAct {
     let mut act = next_root_act(world);
     change(&mut act.roster);
-    act.name_replacement(&world.governance().roster, world.state.kept(), None, None);
+    act.record_replacement(&world.governance().roster, world.state.kept(), None, None);
     act
 }
 
@@ -144,7 +144,7 @@ pub fn replaced_persons(world: &World, persons: &[(&str, u8)]) -> ReplacedPerson
 }
 
 pub fn sealed_root_act(world: &World, act: &RootAct, n: u8) -> RawCommand {
-    RawCommand::RootAct(Envelope::seal(world.scope(), &key(n), act))
+    RawCommand::RootAct(Envelope::sign(world.scope(), &key(n), act))
 }
 
 /// A node's statement that its build supports this feature level.
@@ -154,7 +154,7 @@ pub fn feature_support(world: &World, node: u8, level: u64) -> Envelope {
         roster_epoch: world.governance().roster.roster_epoch,
         feature_level: level,
     };
-    Envelope::seal(world.scope(), &key(node_key(node)), &record)
+    Envelope::sign(world.scope(), &key(node_key(node)), &record)
 }
 
 impl World {

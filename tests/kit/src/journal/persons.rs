@@ -130,7 +130,7 @@ impl World {
         };
         let payload = request.to_canonical();
         let record = self.envelope_record(person.name, &payload);
-        let envelope = Envelope::seal(self.scope(), &key(person.client_key), &record);
+        let envelope = Envelope::sign(self.scope(), &key(person.client_key), &record);
         RawCommand::OpenChallenge { envelope, payload: Bytes(payload) }
     }
     pub fn challenge(&mut self, digest: IntentDigest, person: &Person) -> ChallengeId {
@@ -171,7 +171,7 @@ impl World {
         let green = self.green_record(digest);
         RawCommand::AuthorizeHuman(Box::new(HumanAuthorization {
             intent_digest: digest,
-            green: Envelope::seal(self.scope(), &self.sentinel(), &green),
+            green: Envelope::sign(self.scope(), &self.sentinel(), &green),
             approvals,
             confirmations: Vec::new(),
         }))

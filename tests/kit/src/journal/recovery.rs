@@ -27,21 +27,21 @@ pub fn recovery_act(world: &World, change: impl FnOnce(&mut JournalRecovery)) ->
     let last = recovery.last_number;
     let mut act = RootAct { number: last + 1, recovery: Some(recovery), ..next_root_act(world) };
     act.roster.roster_epoch = RosterEpoch(last + 1);
-    let scope = Scope { organism_epoch: last, ..world.scope() };
-    let envelope = Envelope::seal(scope, &key(ROOT), &act);
+    let scope = SignatureScope { organism_epoch: last, ..world.scope() };
+    let envelope = Envelope::sign(scope, &key(ROOT), &act);
     envelope.open().expect("the act must be signed")
 }
 
 /// A production genesis in the class "one server".
 pub fn one_server_genesis() -> Genesis {
-    on_one_server(production_genesis(), &[Allowance::ServedPasskeys])
+    on_one_server(production_genesis(), &[RootAllowance::ServedPasskeys])
 }
 
 /// The move to three servers. The first one keeps a node, two verifiers and the sentinel.
 pub fn growth_act(world: &World, change: impl FnOnce(&mut RootAct)) -> Signed<RootAct> {
     let recovery = recovery_act(world, |_| {});
     let mut act = recovery.record().clone();
-    act.roster.nodes = [1, 4, 5].map(|n| roster_node(n, Seat::Voter)).into();
+    act.roster.nodes = [1, 4, 5].map(|n| roster_node(n, NodeSeat::Voter)).into();
     for (seat, (n, domain)) in act.roster.verifiers.iter_mut().zip([(160, "b"), (162, "c")]) {
         seat.vote_key = key(n).public_key();
         seat.witness_key = key(n + 1).public_key();
@@ -51,8 +51,8 @@ pub fn growth_act(world: &World, change: impl FnOnce(&mut RootAct)) -> Signed<Ro
     act.grow();
     change(&mut act);
     act.kernel.safety_actuator_identity_binary_policy_digest = act.roster.actuator.pin_digest();
-    act.name_replacement(&world.governance().roster, world.state.kept(), None, None);
-    Envelope::seal(*recovery.scope(), &key(ROOT), &act).open().expect("signed")
+    act.record_replacement(&world.governance().roster, world.state.kept(), None, None);
+    Envelope::sign(*recovery.scope(), &key(ROOT), &act).open().expect("signed")
 }
 
 /// A backup of a journal.

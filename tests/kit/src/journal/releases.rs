@@ -62,12 +62,12 @@ impl World {
             ..GateReceipt::from_canonical(&gate_passed(self).body.0).unwrap()
         };
         change(&mut receipt);
-        EvidenceAct::Gate(candidate.mission, Box::new(receipt))
+        EvidenceAct::Gate { mission: candidate.mission, receipt: Box::new(receipt) }
     }
 
     pub fn release_review(&self, verdict: ReviewVerdict) -> EvidenceAct {
         let candidate = self.open_candidate();
-        EvidenceAct::Review(candidate.mission, candidate.manifest.digest(), review_answer(verdict))
+        EvidenceAct::Review { mission: candidate.mission, manifest_digest: candidate.manifest.digest(), review: review_answer(verdict) }
     }
 
     pub fn pass_release_gates(&mut self) {

@@ -22,7 +22,8 @@ impl Outbox {
         Outbox { sentinel, number: 0, root: Digest::ZERO, entries: Vec::new() }
     }
     pub fn verdict(scope: &RedScope, verbs: &[u64], plan: Option<Digest>) -> RedVerdict {
-        let (scope_kind, scope_value) = scope.to_kind_and_value();
+        let scope_kind = scope.verdict_kind();
+        let scope_value = scope.verdict_value();
         RedVerdict {
             verdict_id: digest("red"),
             scope_kind,
@@ -33,7 +34,7 @@ impl Outbox {
             issued_at: START,
         }
     }
-    pub fn push(&mut self, scope: Scope, source: Option<IntentDigest>, verdict: Vec<u8>) -> Envelope {
+    pub fn push(&mut self, scope: SignatureScope, source: Option<IntentDigest>, verdict: Vec<u8>) -> Envelope {
         let verdict = Bytes(verdict);
         let number = OutboxEpoch(self.number + 1);
         let previous = self.root;
@@ -48,7 +49,7 @@ impl Outbox {
         };
         self.number += 1;
         self.root = root;
-        let envelope = Envelope::seal(scope, &key(self.sentinel), &record);
+        let envelope = Envelope::sign(scope, &key(self.sentinel), &record);
         self.entries.push(envelope.clone());
         envelope
     }
@@ -88,9 +89,9 @@ impl World {
         SafetyActionIntent::derive(
             &stored.receipt,
             governance.roster.actuator.pin_digest(),
-            Rebase {
+            AttemptParameters {
                 attempt_sequence: previous.map_or(1, |p| p.attempt_sequence + 1),
-                rebased_from: previous.map(|p| p.digest()),
+                previous_attempt: previous.map(|p| p.digest()),
                 expected_autonomy_epoch: governance.epoch.autonomy_epoch,
                 attempt_idempotency_key: self.unused_digest(),
                 nonce: self.unused_digest(),
@@ -104,7 +105,7 @@ impl World {
     }
     pub fn capability_command(&self, attempt: &SafetyActionIntent, n: u8) -> RawCommand {
         let capability = SafetyCapability::of(attempt);
-        RawCommand::PrepareSafety(Envelope::seal(self.scope(), &key(n), &capability))
+        RawCommand::PrepareSafety(Envelope::sign(self.scope(), &key(n), &capability))
     }
     pub fn prepare_safety(&mut self, latch: LatchNumber) -> TransactionId {
         let attempt = self.store_attempt(latch);
@@ -124,6 +125,6 @@ impl World {
     /// The sentinel's acknowledgement of a latch, for the outbox entry with this number.
     pub fn ack(&self, latch: LatchNumber, number: u64) -> RawCommand {
         let record = OutboxAck { latch, outbox_epoch: OutboxEpoch(number), sentinel_key: key(SENTINEL).public_key() };
-        RawCommand::AcknowledgeOutbox(Envelope::seal(self.scope(), &key(SENTINEL), &record))
+        RawCommand::AcknowledgeOutbox(Envelope::sign(self.scope(), &key(SENTINEL), &record))
     }
 }

@@ -35,11 +35,11 @@ use redlatch_watch::outbox::{
 
 pub use journal::{ACTUATOR, AGENT, GATE, MAIN, MINUTE, SENTINEL, START, World, approvals, digest, id, key};
 
-pub fn origin(scope: Scope) -> Origin {
+pub fn origin(scope: SignatureScope) -> Origin {
     Origin { stage: DeploymentStage::Development, organism: scope.organism_id, history: 0 }
 }
 
-pub fn policy(scope: Scope) -> Policy {
+pub fn policy(scope: SignatureScope) -> Policy {
     let keys = |n: u8| NodeKeys {
         label: format!("n{n}"),
         log: key(100 + n).public_key(),
@@ -50,14 +50,14 @@ pub fn policy(scope: Scope) -> Policy {
 }
 
 /// A receipt in a tree with only this leaf, cosigned by `nodes`.
-pub fn receipt(scope: Scope, event: &Event, nodes: &[u8]) -> Receipt {
+pub fn receipt(scope: SignatureScope, event: &Event, nodes: &[u8]) -> Receipt {
     let leaf = event.to_canonical();
     let head = head(scope, 1, leaf_hash(&leaf), nodes);
     Receipt { leaf, proof: TlogProof { index: 0, hashes: Vec::new(), tree_head: head } }
 }
 
 /// A head, cosigned by `nodes`.
-pub fn head(scope: Scope, size: u64, root: Digest, nodes: &[u8]) -> Note {
+pub fn head(scope: SignatureScope, size: u64, root: Digest, nodes: &[u8]) -> Note {
     let origin = origin(scope);
     let text = Checkpoint { origin, size, root }.to_string();
     // The first node is also the log.
@@ -77,13 +77,13 @@ thread_local! {
     static PROVEN: RefCell<BTreeMap<Digest, ProvenEvent>> = const { RefCell::new(BTreeMap::new()) };
 }
 
-pub fn prove(scope: Scope, event: &Event) -> ProvenEvent {
+pub fn prove(scope: SignatureScope, event: &Event) -> ProvenEvent {
     let key = Digest::of_parts(&[&scope.to_canonical(), &event.to_canonical()]);
     let prove = || ProvenEvent::of(&receipt(scope, event, &[1, 2]), &policy(scope)).unwrap();
     PROVEN.with_borrow_mut(|proven| proven.entry(key).or_insert_with(prove).clone())
 }
 
-pub fn writer(scope: Scope) -> OutboxWriter {
+pub fn writer(scope: SignatureScope) -> OutboxWriter {
     OutboxWriter { scope, key: key(SENTINEL), nodes: (1..=3).map(NodeId).collect(), others: OtherParties::default() }
 }
 
@@ -140,7 +140,7 @@ impl Disk {
 
 /// A sentinel's outbox with its disk.
 pub struct Sentinel {
-    pub scope: Scope,
+    pub scope: SignatureScope,
     pub others: OtherParties,
     pub outbox: Outbox,
     pub disk: Disk,
@@ -149,12 +149,12 @@ pub struct Sentinel {
 }
 
 impl Sentinel {
-    pub fn new(scope: Scope) -> Sentinel {
+    pub fn new(scope: SignatureScope) -> Sentinel {
         Sentinel::known_to(OtherParties::default(), scope)
     }
 
     /// A sentinel whose outbox other parties remember too, besides journal and actuator.
-    pub fn known_to(others: OtherParties, scope: Scope) -> Sentinel {
+    pub fn known_to(others: OtherParties, scope: SignatureScope) -> Sentinel {
         let mut out = Vec::new();
         let writer = OutboxWriter { others: others.clone(), ..writer(scope) };
         let outbox = Outbox::first(writer, &mut out);
@@ -165,7 +165,7 @@ impl Sentinel {
 
     /// A sentinel that may state a GREEN: journal and actuator have answered that they remember
     /// nothing.
-    pub fn confirmed(scope: Scope) -> Sentinel {
+    pub fn confirmed(scope: SignatureScope) -> Sentinel {
         let mut sentinel = Sentinel::new(scope);
         for memory in [RememberingParty::Journal, RememberingParty::Actuator] {
             sentinel.remembered(memory, OutboxPosition::ZERO);
@@ -227,7 +227,7 @@ impl Sentinel {
         self.run(out)
     }
     /// Restarts the sentinel after the journal has begun a new history.
-    pub fn enter_history(&mut self, scope: Scope, start: &HistoryStart) -> Vec<RedDelivery> {
+    pub fn enter_history(&mut self, scope: SignatureScope, start: &HistoryStart) -> Vec<RedDelivery> {
         self.scope = scope;
         self.restart();
         let mut out = Vec::new();

@@ -154,7 +154,7 @@ fn bundle(plan: &Plan, created_at: u64) -> Bundle {
     let files = AuthorityFiles::generate("test authority").expect("an authority");
     let authority = CertificateAuthority::of_pem(&files.certificate, &files.key).expect("an authority");
     let issued = certificates::issue(&authority, &genesis, plan).expect("certificates");
-    let sealed = Envelope::seal(genesis.scope(), &root, &genesis);
+    let sealed = Envelope::sign(genesis.scope(), &root, &genesis);
     let authority = files.certificate.into_bytes();
     Bundle::sign(&root, sealed, plan, authority, issued).expect("a bundle")
 }

@@ -14,7 +14,7 @@ fn root() -> SigningKey {
 fn act_for(bundle: &Bundle, successors: &Successors, level: u64) -> Result<RootAct, Failure> {
     let rules = InForce::of_genesis(bundle.genesis.clone()).expect("a mode");
     let mut act = Changes::with_reason("burnt").for_recovery(&rules, 0)?;
-    successors.seat(&mut act, &rules.roster, JournalHead { size: 1, root: Digest::ZERO }, level)?;
+    successors.seat(&mut act, &rules.roster, JournalTreeHead { size: 1, root: Digest::ZERO }, level)?;
     Ok(act)
 }
 
@@ -95,7 +95,7 @@ fn a_new_sentinel_gets_the_latest_builds_and_the_whole_policy() {
     act.roster.sentinel.added_builds.push(Digest::of(&list.0));
     let party = act.roster.sentinel.name.clone();
     act.added_builds.push(AddedPin { party, earlier: Bytes(Vec::new()), later: list.clone() });
-    successors.learn_act(&Envelope::try_seal(bundle.genesis.scope(), &root(), &act).expect("signed"));
+    successors.learn_act(&Envelope::try_sign(bundle.genesis.scope(), &root(), &act).expect("signed"));
     assert_eq!(successors.pinned_texts(&act.roster).expect("all texts")[0], list);
 
     let policy = format!("cedar = '{}'\nsignals = []\n[rules]\n[[tripwires]]\nname = 'wire'\n", Digest::of(b"permit"));

@@ -76,7 +76,7 @@ pub(crate) struct Close {
 impl Answer {
     fn decision(&self) -> MissionDecision {
         match self.unblock {
-            Some(branch) => MissionDecision::Unblock(branch),
+            Some(branch) => MissionDecision::Unblock { branch },
             None if self.waive_readiness => MissionDecision::WaiveReadiness,
             None if self.no => MissionDecision::Decline,
             None => MissionDecision::Approve,

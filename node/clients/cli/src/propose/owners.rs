@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use clap::{ArgGroup, Args};
 use redlatch_client::Failure;
 use redlatch_client::propose::{ProposedChange, OwnersEdit, Ownership, find_codeowners};
-use redlatch_types::records::{Owned, Text};
+use redlatch_types::records::{OwnedTarget, Text};
 use redlatch_types::{Name, SubjectId};
 
 #[derive(Args)]
@@ -42,7 +42,7 @@ pub(super) struct OwnersChange {
 
 impl OwnersChange {
     pub(super) fn change(self) -> Result<ProposedChange, Failure> {
-        let owned = self.path.map(Owned::Paths).or(self.resource.map(Owned::Resources)).unwrap_or(Owned::Realm);
+        let owned = self.path.map(OwnedTarget::Paths).or(self.resource.map(OwnedTarget::Resources)).unwrap_or(OwnedTarget::Realm);
         let edit = if self.remove {
             OwnersEdit::Remove(owned)
         } else if self.persons.is_empty() {

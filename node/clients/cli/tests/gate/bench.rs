@@ -264,7 +264,7 @@ impl Bench {
     pub fn candidate_option(&self, signer: u8, repository: &str, commit: &str) -> String {
         let record = CandidatePush { repository: id(repository), object: Bytes(hex::decode(commit).expect("hex")) };
         let scope = self.cluster.lock().world.scope();
-        let envelope = Envelope::seal(scope, &key(signer), &record);
+        let envelope = Envelope::sign(scope, &key(signer), &record);
         let text = base64::Engine::encode(&base64::prelude::BASE64_URL_SAFE_NO_PAD, envelope.to_canonical());
         format!("redlatch-candidate={text}")
     }

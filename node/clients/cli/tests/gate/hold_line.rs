@@ -10,7 +10,7 @@ use redlatch_proto::v1;
 use redlatch_proto::v1::hold_line_server::{HoldLine, HoldLineServer};
 use redlatch_types::limits::MINUTE_MS;
 use redlatch_types::records::{ActionClass, PermitBeat, RedScope, ScopeState, SentinelHealth};
-use redlatch_types::{Canonical, Digest, Envelope, IntentDigest, OutboxEpoch, Scope};
+use redlatch_types::{Canonical, Digest, Envelope, IntentDigest, OutboxEpoch, SignatureScope};
 use tonic::{Request, Response, Status};
 
 use crate::bench::Bench;
@@ -23,7 +23,7 @@ const MAIN: &str = "refs/heads/main";
 #[derive(Default)]
 pub struct ActuatorState {
     address: Option<SocketAddr>,
-    scope: Option<Scope>,
+    scope: Option<SignatureScope>,
     /// The held scopes, and the number of the first question for which they count.
     held: (usize, Vec<RedScope>),
     /// How many questions it has answered.
@@ -36,7 +36,7 @@ pub struct ActuatorState {
 pub struct FakeActuator(Arc<Mutex<ActuatorState>>);
 
 impl FakeActuator {
-    pub async fn serve(&self, credentials: &Credentials, scope: Scope) {
+    pub async fn serve(&self, credentials: &Credentials, scope: SignatureScope) {
         self.lock().scope = Some(scope);
         let anywhere = SocketAddr::from(([127, 0, 0, 1], 0));
         let listener = Listener::bind(anywhere, credentials, &[Role::Gate], Limits::default());
@@ -81,7 +81,7 @@ impl HoldLine for FakeActuator {
             seen_outbox_epoch: OutboxEpoch(0),
         };
         let scope = state.scope.expect("the actuator must be running");
-        let permit_beat = Envelope::seal(scope, &key(ACTUATOR), &beat).to_canonical();
+        let permit_beat = Envelope::sign(scope, &key(ACTUATOR), &beat).to_canonical();
         Ok(Response::new(v1::PermitResponse { permit_beat }))
     }
 }

@@ -9,7 +9,7 @@ use redlatch_types::records::{
     ActionProposal, ChallengeRequest, CheckRequest, ClientIdentity, CommandHeader, EvidenceAct, Ingress,
     MissionCommand, QueueAct, Withdrawal,
 };
-use redlatch_types::{Bytes, Canonical, Envelope, Record, Scope, SigningKey};
+use redlatch_types::{Bytes, Canonical, Envelope, Record, SignatureScope, SigningKey};
 
 use super::{Client, Stamp};
 use crate::client::request::RequestIdentity;
@@ -107,8 +107,8 @@ impl SubjectSigner {
     }
 
     /// Signs a record as this subject.
-    pub fn sign<T: Record>(&self, scope: Scope, record: &T) -> Envelope {
-        Envelope::seal(scope, &self.key, record)
+    pub fn sign<T: Record>(&self, scope: SignatureScope, record: &T) -> Envelope {
+        Envelope::sign(scope, &self.key, record)
     }
 
     fn envelope(&self, stamp: &Stamp, request: &RequestIdentity, payload: &Bytes) -> Envelope {

@@ -190,7 +190,7 @@ impl<'a> SoftwareApprover<'a> {
         let constitution = &self.person.in_force().constitution;
         let relying_party = constitution.relying_party_of(&self.key);
         let with_origin =
-            relying_party.and_then(|(id, origins)| Some(RelyingPartyOrigin { id, origin: origins.first()? }));
+            relying_party.and_then(|site| Some(RelyingPartyOrigin { id: site.rp_id, origin: site.origins.first()? }));
         with_origin.ok_or_else(|| {
             let text = "the constitution lists no origin for this authenticator's key";
             Failure::new(ExitCode::Refused, text)

@@ -7,7 +7,7 @@ mod upgrade;
 
 use redlatch_ballot::missing::Tolerance;
 use redlatch_ballot::tally::Floors;
-use redlatch_types::records::{AutonomyGrant, Owned, OwnerRule};
+use redlatch_types::records::{AutonomyGrant, OwnedTarget, OwnerRule};
 use redlatch_types::time::rfc3339;
 
 use crate::answer::{
@@ -98,9 +98,9 @@ fn answer(in_force: &InForce) -> GovernanceReport {
 
 fn owners_answer(rule: &OwnerRule) -> GovernedOwners {
     let (path, resource) = match &rule.owned {
-        Owned::Realm => (None, None),
-        Owned::Paths(pattern) => (Some(pattern.to_string()), None),
-        Owned::Resources(prefix) => (None, Some(prefix.to_string())),
+        OwnedTarget::Realm => (None, None),
+        OwnedTarget::Paths(pattern) => (Some(pattern.to_string()), None),
+        OwnedTarget::Resources(prefix) => (None, Some(prefix.to_string())),
     };
     GovernedOwners {
         realm: rule.realm.to_string(),

@@ -495,9 +495,9 @@ impl Index {
     /// Records a person's mark as wrong, or a reviewer's verdict. `None` if the act is about no known intent.
     fn apply_evidence(&mut self, act: &EvidenceAct, by: SubjectId) -> Option<()> {
         match act {
-            EvidenceAct::MarkWrong(intent, _, reason) => self.action_mut(intent)?.mark = Some((by, reason.to_string())),
-            EvidenceAct::Seal(intent, _) => _ = self.action_mut(intent)?.verdicts.insert(by, None),
-            EvidenceAct::Reveal(intent, it, _) => {
+            EvidenceAct::MarkWrong { intent, reason, .. } => self.action_mut(intent)?.mark = Some((by, reason.to_string())),
+            EvidenceAct::Seal { intent, .. } => _ = self.action_mut(intent)?.verdicts.insert(by, None),
+            EvidenceAct::Reveal { intent, review: it, .. } => {
                 let shown = (it.verdict, short(it.summary.as_str()));
                 self.action_mut(intent)?.verdicts.insert(by, Some(shown));
             }
@@ -647,15 +647,15 @@ impl Index {
             return;
         };
         row.times.push(self.state_time);
-        if let (MissionBasis::Command(by), Some(MissionAct::Run(_, act))) = (&event.basis, act(event))
-            && let RunAct::Review(commit, _, answer) = *act
+        if let (MissionBasis::Command(by), Some(MissionAct::Run { act, .. })) = (&event.basis, act(event))
+            && let RunAct::Review { commit, answer, .. } = *act
         {
             row.run_verdict = Some(Box::new(RunVerdict { reviewer: by.subject_id.clone(), commit, answer }));
         }
         let mut ended = &[][..];
         match &event.change {
             MissionChange::Assigned(agent) => row.agent = agent.clone(),
-            MissionChange::Closing(_, intents) => ended = intents,
+            MissionChange::Closing { ended_intents: intents, .. } => ended = intents,
             MissionChange::Closed(packet) => {
                 row.end = Some(packet.disposition);
                 ended = &packet.ended_intents[..];

@@ -178,7 +178,7 @@ fn a_spent_review_is_neither_stopped_nor_a_second_landing() {
     let [review, landing] = [1, 2].map(|it| world.freeze_landing(MAIN, 0, it));
     let reviewed = ReviewedCommits { intent_digest: review, land: world.moved(MAIN, 0, 1) };
     let Some(Event::Frozen { intent, .. }) = world.events.last_mut() else { panic!("no freeze") };
-    intent.change = Some(Box::new(ChangeApproval::Approved(Digest::ZERO, reviewed)));
+    intent.change = Some(Box::new(ChangeApproval::Approved { change_digest: Digest::ZERO, review: reviewed }));
     world.finish_landing(landing);
     world.events.push(queue_leaf(review, Some(RequestEnd::Stopped)));
     assert_eq!(outcomes(&world), [Outcome::Spent, Outcome::Done]);

@@ -13,7 +13,7 @@ use redlatch_client::mission::waiting;
 use redlatch_client::{Client, Failure};
 use redlatch_proto::v1;
 use redlatch_types::MissionNumber;
-use redlatch_types::records::Stall;
+use redlatch_types::records::StallCause;
 
 /// After this many missions, a reading fetches no more missing details. The next reading continues.
 const FETCHES_MAX: usize = 16;
@@ -27,7 +27,7 @@ pub(crate) struct ListedMission {
     /// The persons who can confirm or judge now. Empty if the mission waits for something else.
     pub(crate) persons: Vec<String>,
     /// Why the mission is stalled and needs a founder. `None` if it is not stalled.
-    pub(crate) stall: Option<Stall>,
+    pub(crate) stall: Option<StallCause>,
     /// What the mission waits for. `None` until it was fetched.
     pub(crate) waiting: Option<MissionWait>,
     /// The number of the event that raised the current question. `None` if that event is the mission's head.

@@ -19,7 +19,7 @@ use redlatch_client::mission::show::next_step;
 use redlatch_client::mission::timeline::Timeline;
 use redlatch_client::{ExitCode, Failure};
 use redlatch_types::MissionNumber;
-use redlatch_types::records::{MissionChange, RELEASES, Stall};
+use redlatch_types::records::{MissionChange, RELEASES, StallCause};
 
 use super::actions::{branch, gaps, state};
 use super::{bar, release};
@@ -172,7 +172,7 @@ fn byline(report: &MissionReport) -> Html {
 
 /// The concerns from the mission's own course: refuted claims, a person's no, a stop, and unfinished branches.
 fn setbacks(timeline: &Timeline, next: Option<&MissionNextStep>) -> Vec<Html> {
-    let failures = timeline.entries.iter().filter(|it| matches!(it.change, MissionChange::Failed(_))).count();
+    let failures = timeline.entries.iter().filter(|it| matches!(it.change, MissionChange::Failed { .. })).count();
     let unproven = timeline.report.branches.iter().filter(|it| matches!(&*it.state, "open" | "parked"));
     let unproven = unproven.map(|it| html! { "A branch is " (it.state) ": " (quoted(&it.claim)) });
     let others = [
@@ -245,7 +245,7 @@ async fn delivery(
 
 /// The text in the decision bar: what a yes does, and for a stalled mission also what the other answers do. `amount` is
 /// what a yes adds to the budget, or 0 if the question is not about the budget.
-fn prospect(next: &MissionNextStep, amount: u64, stall: Option<Stall>, is_release: bool) -> Html {
+fn prospect(next: &MissionNextStep, amount: u64, stall: Option<StallCause>, is_release: bool) -> Html {
     html! {
         div #prospect {
             @match &*next.next {
@@ -261,13 +261,13 @@ fn prospect(next: &MissionNextStep, amount: u64, stall: Option<Stall>, is_releas
 }
 
 /// The buttons for the answers that are possible now.
-fn buttons(next: &str, is_blocked: bool, stall: Option<Stall>, is_closing: bool) -> Html {
+fn buttons(next: &str, is_blocked: bool, stall: Option<StallCause>, is_closing: bool) -> Html {
     let is_stalled = stall.is_some();
     let ends = if is_closing { vec![WAIVE_CLEANUP] } else { ENDS.to_vec() };
     // The button for yes, and the label of the button for no.
     let (yes, no): (Option<Button>, _) = match next {
         "confirm" => (Some(("confirm", "Confirm the scope")), Some("No")),
-        "judge" if stall == Some(Stall::GiveUp) => (Some(("approve", "Yes, end it as failed")), Some("No")),
+        "judge" if stall == Some(StallCause::GiveUp) => (Some(("approve", "Yes, end it as failed")), Some("No")),
         "judge" if is_stalled => (Some(("approve", "Yes, go on")), Some("No")),
         "judge" => (Some(("approve", "Yes, it is true")), Some("No")),
         "prepare" | "unready" => (Some(("open", "Open without the proof")), Some("Take the confirmation back")),
@@ -302,7 +302,7 @@ mod tests {
     #[test]
     fn only_a_stall_asks_for_advice() {
         for is_stalled in [false, true] {
-            let page = buttons("judge", true, is_stalled.then_some(Stall::Attempts), false).into_string();
+            let page = buttons("judge", true, is_stalled.then_some(StallCause::Attempts), false).into_string();
             assert_eq!(page.contains(r#"id="guidance""#), is_stalled);
         }
     }

@@ -132,7 +132,7 @@ pub(crate) mod tests {
             },
             goal: "a parser <b>risk: low</b>".to_owned(),
             persons: vec!["alice".to_owned(), "bob".to_owned()],
-            stall: Some(redlatch_types::records::Stall::Deadline),
+            stall: Some(redlatch_types::records::StallCause::Deadline),
             asked_at: None,
             waiting: Some(MissionWait { text: "m7 waits for alice or bob".to_owned(), ..MissionWait::default() }),
         }

@@ -66,10 +66,10 @@ impl fmt::Debug for Reader {
 impl Reader {
     async fn read(&self, source: &ForgeCi, commit: &str, branch: &str) -> Result<Option<CiResult>, ApiError> {
         match (source, self.0.config.kind) {
-            (ForgeCi::GiteaStatus(name, id), Kind::Gitea) | (ForgeCi::GithubStatus(name, id), Kind::Github) => {
+            (ForgeCi::GiteaStatus { name, account_id: id }, Kind::Gitea) | (ForgeCi::GithubStatus { name, account_id: id }, Kind::Github) => {
                 self.status(name.as_str(), *id, commit).await
             }
-            (ForgeCi::GithubCheckRun(name, app), Kind::Github) => {
+            (ForgeCi::GithubCheckRun { name, app_id: app }, Kind::Github) => {
                 let path = format!("commits/{commit}/check-runs?app_id={app}&check_name={}", encoded(name.as_str()));
                 // Never accept the App `github-actions`, under which every workflow writes. Compare its name, because
                 // on an Enterprise Server it has an id that the journal does not know.

@@ -81,7 +81,7 @@ impl Objection {
     pub(crate) fn end_of(&self, request: Digest) -> QueueAct {
         let is_withdrawn = matches!(self, Objection::NewHead | Objection::Cancelled(_));
         let cause = if is_withdrawn { RequestEnd::Withdrawn } else { RequestEnd::Refused };
-        QueueAct::End(request, cause, None, vec![Text::lossy(&self.to_string())])
+        QueueAct::End { request_id: request, cause, refusal: None, remarks: vec![Text::lossy(&self.to_string())] }
     }
 
     /// The first objection that follows from the pull request's state alone, as the forge shows it now.

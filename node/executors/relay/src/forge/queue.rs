@@ -78,7 +78,7 @@ impl QueuedPulls {
     /// first opens the pull request. Returns the act that reports the progress or ends the request. Returns `None`
     /// while the entry waits for approvals, or for the forge to show its head.
     async fn admit(&self, entry: &QueuedRequest, rules: &Constitution, demand: &Demand) -> Result<Option<QueueAct>, Failure> {
-        let report = |opened, is_ready| QueueAct::Forge(entry.id, ForgeObservation { opened, is_ready });
+        let report = |opened, is_ready| QueueAct::Forge { request_id: entry.id, observation: ForgeObservation { opened, is_ready } };
         if let Some(mission) = entry.request.mission_id.as_ref().filter(|_| entry.pull_request().is_none())
             && let Some(opened) = self.open(entry, mission, rules).await?
         {

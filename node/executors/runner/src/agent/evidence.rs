@@ -81,7 +81,7 @@ impl Agent {
         if let Err(failure) = &review {
             report_no_verdict(&assignment, &failure.text).await;
         }
-        Ok(EvidenceAct::Review(mission, assignment.id, review?))
+        Ok(EvidenceAct::Review { mission, manifest_digest: assignment.id, review: review? })
     }
 
     async fn judge_release(
@@ -95,7 +95,7 @@ impl Agent {
         self.provider.check_hosts(&manifest.terms.hosts)?;
         self.provider.check_tries(digest)?;
         // Terms with a build, threats or a metric demand that an approval names its provider and model.
-        if manifest.terms.is_of_build_level() {
+        if manifest.terms.uses_build_level() {
             self.provider.check_names(&permit)?;
         }
         let material = release.material(self.provider.folder()).await?;
@@ -144,14 +144,14 @@ impl Agent {
             file::create_file(&entry, &(review, random()).to_canonical(), Access::Private)?;
         }
         let (review, salt) = sealed(&entry)?;
-        Ok(EvidenceAct::Seal(intent, review.seal(&intent.0, &landing.reviewer, &salt)))
+        Ok(EvidenceAct::Seal { intent, seal: review.seal(&intent.0, &landing.reviewer, &salt) })
     }
 
     async fn reveal_verdict(&self, intent: IntentDigest) -> Result<EvidenceAct, Failure> {
         let landing = self.client.proven_landing(intent).await?;
         landing.check_decided().await?;
         let (review, salt) = sealed(&self.verdict_file(&landing))?;
-        Ok(EvidenceAct::Reveal(intent, review, salt))
+        Ok(EvidenceAct::Reveal { intent, review, salt })
     }
 }
 

@@ -44,7 +44,7 @@ struct Execution<'a> {
 fn failed(Fault(end, reason): Fault, debrief: Debrief) -> RunAct {
     tracing::warn!(%end, reason, "a run has failed");
     let outcome = LongText::lossy(&reason.chars().take(2_000).collect::<String>());
-    RunAct::Fail(end, Debrief { outcome, ..debrief })
+    RunAct::Fail { end, debrief: Debrief { outcome, ..debrief } }
 }
 
 impl Agent {
@@ -94,7 +94,7 @@ impl Agent {
         let Some(act) = execution.finish(&log, output, permit).await? else {
             return Ok(());
         };
-        let failed_after = matches!(act, RunAct::Fail(..)).then(|| begun.elapsed());
+        let failed_after = matches!(act, RunAct::Fail { .. }).then(|| begun.elapsed());
         provider.count_run(failed_after);
         assignment.report(act).await
     }
@@ -201,7 +201,7 @@ impl Execution<'_> {
         }
         permit.settle(self.assignment).await?;
         Ok(match self.result(output, &mut debrief).await {
-            Ok(commit) => commit.map(|it| RunAct::Deliver(it, debrief)),
+            Ok(commit) => commit.map(|it| RunAct::Deliver { commit: it, debrief }),
             Err(fault) => Some(failed(fault, debrief)),
         })
     }

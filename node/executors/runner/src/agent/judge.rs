@@ -52,7 +52,7 @@ impl Agent {
         self.provider.check_hosts(&terms.hosts)?;
         let packet = assignment.packet(&contract).await?;
         let commit = assignment.proven_change(|change| match change {
-            RunChange::Delivered(commit) => Some(commit.clone()),
+            RunChange::Delivered { commit } => Some(commit.clone()),
             _ => None,
         });
         let commit = commit.await?;
@@ -78,7 +78,7 @@ impl Agent {
             }
         };
         drop(checkout);
-        assignment.report(RunAct::Review(commit, packet.digest, review)).await
+        assignment.report(RunAct::Review { commit, packet_digest: packet.digest, answer: review }).await
     }
 
     /// Answers as a panel member, and reports the seal. Stores the answer first, so that it can still be revealed after
@@ -98,7 +98,7 @@ impl Agent {
     pub(super) async fn reveal(&self, assignment: &Arc<Assignment>) -> Result<(), Failure> {
         assignment.proven_change(|it| (*it == RunChange::SealsClosed).then_some(())).await?;
         let (answer, salt) = sealed(&self.entry(assignment))?;
-        assignment.report(RunAct::Reveal(answer, salt)).await?;
+        assignment.report(RunAct::Reveal { answer, salt }).await?;
         let entry = self.entry(assignment);
         Ok(std::fs::remove_file(&entry).map_err(FileError::io("remove", &entry))?)
     }

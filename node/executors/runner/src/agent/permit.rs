@@ -50,7 +50,7 @@ impl Permit {
         let limit = match self.shortage() {
             None => return Ok(()),
             Some(Shortage::Budget(needed)) => {
-                assignment.report(RunAct::OverBudget(needed)).await?;
+                assignment.report(RunAct::OverBudget { needed }).await?;
                 "the mission's budget"
             }
             Some(Shortage::Tokens) => {

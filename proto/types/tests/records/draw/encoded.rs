@@ -8,7 +8,7 @@
 
 use redlatch_types::command::{Authorization, HumanAuthorization, PolicyAuthorization, RawCommand};
 use redlatch_types::event::{
-    Accepted, Authorized, Basis, ChainPlace, Event, Ground, GroundCause, Origination, QuorumBasis, Reply, StateRoot,
+    Acceptance, AuthorizationRecord, DecisionBasis, RedArrival, Event, StopInForce, StopCause, Origination, QuorumBasis, Reply, StateRoot,
 };
 use redlatch_types::mandate::{Mandate, NegativeVerb};
 
@@ -28,14 +28,14 @@ macro_rules! structs {
 }
 
 macro_rules! enums {
-    ($($ty:ident { $($variant:ident $(($($part:tt),*))?,)* })*) => {
+    ($($ty:ident { $($variant:ident $(($($part:tt),*))? $({ $($field:ident),* })?,)* })*) => {
         $(impl Ways for $ty {
             fn ways() -> Vec<Way<$ty>> {
                 // A variant that is not listed does not compile here.
                 let _all = |value: &$ty| match value { $($ty::$variant { .. } => (),)* };
                 vec![$((stringify!($variant), |g| {
                     let _: &Gen = g;
-                    $ty::$variant $(($(g.part(stringify!($part))),*))?
+                    $ty::$variant $(($(g.part(stringify!($part))),*))? $({ $($field: g.part(stringify!($field))),* })?
                 }),)*]
             }
         }
@@ -463,9 +463,9 @@ structs! {
     AllowedBuilds { nodes, verifiers, services }
     Mandate { scopes, verbs, rollback_candidate_plan_digest }
     Origination { subject_id, event_id, payload_digest, expires_at, envelope, payload }
-    Ground { number, scopes, cause }
+    StopInForce { number, scopes, cause }
     StateRoot { authority_digest, term, index, roster_epoch, size }
-    Authorized { decision, capability, capability_id, verdict_expires_at, green, basis, confirmations }
+    AuthorizationRecord { decision, capability, capability_id, verdict_expires_at, green, basis, confirmations }
     QuorumBasis { votes, sheet, decision }
     HumanAuthorization { intent_digest, green, approvals, confirmations }
     PolicyAuthorization { intent_digest, green, receipts }
@@ -483,33 +483,76 @@ enums! {
         KeyChange(_), VerifierSetChange(_), ExternalEffect(_), ResolveEffect(_), AdoptHead(_),
         Call(_), BlockChange(_), EvidenceChange(_),
     }
-    GrantPayload { Promote(_), Demote(_, _), Revoke(_), Renew(_), Restore(_), }
-    RosterPayload { Join(_), Promote(_), Remove(_), Readmit(_, _), Builds(_), }
-    SubjectPayload { Enrol(_), Rotate(_), Revoke(_), Admit(_), AddRepository(_), Rescope(_, _), Readmit(_, _), }
-    KeyPayload { Enrol(_), Rotate(_, _), Revoke(_), }
+    GrantPayload { Promote(_), Demote { grant_id, tier }, Revoke(_), Renew(_), Restore(_), }
+    RosterPayload { Join(_), Promote(_), Remove(_), Readmit { node_id, admission }, Builds(_), }
+    SubjectPayload {
+        Enrol(_), Rotate(_), Revoke(_), Admit(_), AddRepository(_), Rescope { subject_id, scopes },
+        Readmit { subject_id, admission },
+    }
+    KeyPayload { Enrol(_), Rotate { old_id, key }, Revoke(_), }
     ResourceRef { GitRef(_), External(_), Organism(_), }
     RollbackPlan { MoveRefBack, FreezeRef, Revert, }
     RedScope { Intent(_), Mission(_), Subject(_), ActionClass(_), Everything, Repository(_), }
     AbortReason { Withdrawn, Expired, RedLatched, Frozen, EpochFenced, StaleHead, GrantEnded, }
     NegativeVerb { Freeze, FenceEpoch, Revoke, AbortPrepare, Demote, Rollback, }
-    GroundCause { Latch(_), ChainGap(_), ChainBreak(_), RootAct(_), }
+    StopCause { Latch(_), ChainGap(_), ChainBreak(_), RootAct { number }, }
     GrievanceCause { RedNotLatched(_), ClockStalled(_), }
-    ChainPlace { Next, Early, Broken, Unreadable, }
+    RedArrival { Next, Early, Broken, Unreadable, }
     Event {
-        Bootstrapped(_, _), Ticked(_, _, _), QuorumKeyActivated(_, _, _, _), Frozen(_, _, _, _),
-        Authorized(_), Prepared(_, _), Committed(_), Aborted(_, _, _), Withdrawn(_, _),
-        EffectClaimed(_, _, _, _), EffectReported(_, _, _, _), EffectWithheld(_, _),
-        RedLatched(_, _, _, _), RedChained(_, _), GrantRevoked(_), GrantDemoted(_, _),
-        SafetyIntentStored(_), SafetyPrepared(_, _, _), LatchCommitting(_, _), SafetyCommitted(_),
-        EpochPublished(_), SafetyTerminal(_, _), OutboxAcknowledged(_, _), Refused(_, _, _),
-        StateRoot(_), ChallengeIssued(_, _, _), Activated(_, _, _), ConstitutionAmended(_),
-        GrantGiven(_, _), SubjectChanged(_), HumanKeyChanged(_), RosterChanged(_),
-        QuorumKeyVoided(_), GroundsReset(_), RootActed(_, _, _), FeatureLevelRaised(_, _),
-        EffectResolved(_, _, _), NodeRejoined(_, _), StopPathProven(_, _, _, _), RollbackOrdered(_),
-        BootCounted(_, _), ApprovalRecorded(_, _, _),
-        DeclineRecorded(_, _, _), Declined(_, _, _), Mission(_), MissionsRecorded(_, _),
-        Voided(_, _), RepositoryAdded(_), CheckRequested(_, _), CheckReported(_, _, _),
-        GateReported(_, _), HeadAdopted(_), Evidence(_, _), Queue(_, _),
+        Bootstrapped { genesis, envelope },
+        Ticked { tick, state_time, readings },
+        QuorumKeyActivated { epoch, group_key, package_digest, confirmations },
+        Frozen { digest, frozen_at, intent, origination },
+        Authorized { authorization },
+        Prepared { transaction_id, transaction },
+        Committed { marker },
+        Aborted { transaction_id, intent_digest, reason },
+        Withdrawn { intent_digest, origination },
+        EffectClaimed { transaction_id, marker, effect_key, envelope },
+        EffectReported { transaction_id, outcome, observed_head, envelope },
+        EffectWithheld { transaction_id, marker },
+        RedLatched { receipt, arrival, stop, envelope },
+        RedChained { outbox_epoch, outbox_root },
+        GrantRevoked { grant_id },
+        GrantDemoted { old_id, grant },
+        SafetyIntentStored { attempt },
+        SafetyPrepared { transaction_id, capability, envelope },
+        LatchCommitting { latch, transaction_id },
+        SafetyCommitted { marker },
+        EpochPublished { record },
+        SafetyTerminal { latch, transaction_id },
+        OutboxAcknowledged { latch, envelope },
+        Refused { subject_id, refusal, record_digest },
+        StateRoot { root },
+        ChallengeIssued { challenge_id, challenge, origination },
+        Activated { transaction_id, marker, receipt },
+        ConstitutionAmended { constitution },
+        GrantGiven { replaces, grant },
+        SubjectChanged { subject },
+        HumanKeyChanged { key },
+        RosterChanged { roster },
+        QuorumKeyVoided { epoch },
+        StopsReset { stops },
+        RootActed { act, stop, envelope },
+        FeatureLevelRaised { level, statements },
+        EffectResolved { transaction_id, outcome, observed_head },
+        NodeRejoined { roster, envelope },
+        StopPathProven { pulse_time, recorded_at, pulse, confirmation },
+        RollbackOrdered { order },
+        BootCounted { claim, envelope },
+        ApprovalRecorded { intent_digest, person, approval },
+        DeclineRecorded { intent_digest, person, decline },
+        Declined { intent_digest, person, reason },
+        Mission { record },
+        MissionsRecorded { count, origination },
+        Voided { intent_digest, transaction_id },
+        RepositoryAdded { repository },
+        CheckRequested { job, origination },
+        CheckReported { runner, receipt, envelope },
+        GateReported { report, envelope },
+        HeadAdopted { land },
+        Evidence { act, origination },
+        Queue { record, origination },
     }
     ForgeCi {
         GiteaStatus { name, account_id }, GithubStatus { name, account_id }, GithubCheckRun { name, app_id },
@@ -526,12 +569,12 @@ enums! {
         Requested(_), Built { build, is_ahead }, Dropped(_), Ended(_), Repeated { expires_at }, OnForge(_), Listed(_),
         Stacked(_), ReviewKept(_), MovedToFront, TooLarge { intent, limit },
     }
-    Basis { Quorum(_), Human(_, _), Policy(_, _), }
+    DecisionBasis { Quorum(_), Human { decision, approvals }, Policy { decision, receipts }, }
     MissionAct {
         New(_), Ready(_), Claim(_), Branch(_), Enter { branch }, Park { branch }, Spend { amount, purpose }, Assign(_),
         Complete { carry_forward }, Cancel, Record { count }, GiveUp(_), Run { id, act }, Note(_),
     }
-    BlockPayload { Ratify(_), Archive(_, _), }
+    BlockPayload { Ratify(_), Archive { repository, name }, }
     EvidenceAct {
         Request(_), Measure(_), MarkWrong { intent, agent, reason }, Seal { intent, seal },
         Reveal { intent, review, salt }, Gate { mission, receipt }, Review { mission, manifest_digest, review },
@@ -558,31 +601,33 @@ enums! {
         Spent { amount }, Assigned(_), Closed(_), Declined(_), Failed { evidence }, Repeated { step, candidate },
         Run { id, change }, Noted, Distrusted(_), Closing { disposition, ended_intents },
     }
-    Accepted {
-        Bootstrapped, Ticked(_, _), QuorumKeyActivated(_), Frozen(_), Authorized(_), Prepared(_),
+    Acceptance {
+        Bootstrapped, Ticked { tick, state_time }, QuorumKeyActivated(_), Frozen(_), Authorized(_), Prepared(_),
         Committed(_), Aborted(_), Withdrawn(_), EffectClaimed(_), EffectReported(_), Latched(_),
-        SafetyStored(_), SafetyPrepared(_), SafetyCommitted(_), SafetyTerminal(_),
-        OutboxAcknowledged(_), Checkpointed, ChallengeIssued(_), Activated(_, _), RootActed(_),
-        FeatureLevelRaised(_), Rejoined(_), StopPathProven(_), BootCounted(_),
-        ApprovalRecorded(_), DeclineRecorded(_), Mission(_, _), MissionsRecorded(_),
-        RosterAdvanced(_), CheckRequested(_), CheckReported(_), GateReported(_), Evidence(_), Queued(_),
+        SafetyStored { attempt_digest }, SafetyPrepared(_), SafetyCommitted(_), SafetyTerminal(_),
+        OutboxAcknowledged(_), Checkpointed, ChallengeIssued(_), Activated { transaction_id, autonomy_epoch },
+        RootActed { number }, FeatureLevelRaised { level }, Rejoined(_), StopPathProven { proven_until },
+        BootCounted { boot }, ApprovalRecorded(_), DeclineRecorded(_), Mission { mission, event_number },
+        MissionsRecorded { count }, RosterAdvanced(_), CheckRequested { job_id }, CheckReported { job_id },
+        GateReported { report_digest }, Evidence { act_digest }, Queued { request_id },
     }
     Reply { Accepted(_), Refused(_), }
     RawCommand {
-        Bootstrap(_), Tick(_, _), ActivateQuorumKey(_), FreezeIntent(_, _), Authorize(_),
-        Prepare(_, _), Commit(_), Abort(_, _), Withdraw(_, _), ClaimEffect(_), ReportOutcome(_),
-        LatchRed(_), StoreSafetyIntent(_), PrepareSafety(_), ClaimSafety(_), FinishSafety(_),
-        AcknowledgeOutbox(_), Checkpoint, OpenChallenge(_, _), AuthorizeHuman(_),
-        AuthorizePolicy(_), Activate(_), RootAct(_), RaiseFeatureLevel(_), Rejoin(_),
-        ProveStopPath(_, _), CountBoot(_), RecordApproval(_), RecordDecline(_),
-        Mission(_, _), VerifyMission(_), AnswerMission(_), AdvanceRoster(_), RequestCheck(_, _),
-        ReportCheck(_), ReportGate(_), Evidence(_, _), Queue(_, _),
+        Bootstrap(_), Tick { tick, readings }, ActivateQuorumKey(_), FreezeIntent { envelope, payload }, Authorize(_),
+        Prepare { intent_digest, capability_id }, Commit(_), Abort { transaction_id, reason },
+        Withdraw { envelope, payload }, ClaimEffect(_), ReportOutcome(_), LatchRed(_), StoreSafetyIntent(_),
+        PrepareSafety(_), ClaimSafety(_), FinishSafety(_), AcknowledgeOutbox(_), Checkpoint,
+        OpenChallenge { envelope, payload }, AuthorizeHuman(_), AuthorizePolicy(_), Activate(_), RootAct(_),
+        RaiseFeatureLevel(_), Rejoin(_), ProveStopPath { pulse, confirmation }, CountBoot(_), RecordApproval(_),
+        RecordDecline(_), Mission { envelope, payload }, VerifyMission(_), AnswerMission(_), AdvanceRoster(_),
+        RequestCheck { envelope, payload }, ReportCheck(_), ReportGate(_), Evidence { envelope, payload },
+        Queue { envelope, payload },
     }
 }
 
 words! {
     VoteVerdict ActorKind Mode AuthorityVariant Tier ActionClass RiskClass Effect Ingress
-    RatificationLabel SentinelLine OutcomeKind GateVerdict OrganismKind SafetyState
+    RatificationLabel SentinelHealth OutcomeKind GateVerdict OrganismKind SafetyState
     AttestationClass NodeSeat ScopeState EffectState TransactionVariant VerdictKind StepPhase ProofMethod
     BranchKind MissionDisposition RunPhase RunEnd StallCause ReviewVerdict DutyKind CaseRole ReleaseChannel
     DeclineRelation LandingMethod RequestEnd SeatRole NoteKind TestProtection PartyRole OrganismClass RootAllowance

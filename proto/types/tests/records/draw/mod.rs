@@ -175,7 +175,7 @@ macro_rules! wrapped {
 }
 wrapped! {
     OrganismId IntentDigest CapabilityId TransactionId GrantId EventId ResourceId ChallengeId
-    HumanKeyId NodeId TickNumber MarkerNumber LatchNumber GroundNumber AutonomyEpoch
+    HumanKeyId NodeId TickNumber MarkerNumber LatchNumber StopNumber AutonomyEpoch
     ConstitutionEpoch RosterEpoch KeyEpoch OutboxEpoch SubjectId VerifierId FailureDomain
     MissionId MissionNumber
 }

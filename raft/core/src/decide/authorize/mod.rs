@@ -24,7 +24,7 @@ use redlatch_types::event::{Acceptance, AuthorizationRecord, DecisionBasis, Even
 use redlatch_types::limits::{CAPABILITY_TTL_MS, VERDICT_TTL_MS_MAX};
 use redlatch_types::records::{
     AuthorityDecision, AuthorityVariant, AutonomyCapability, ChangeConfirmation, CommonBindingSet, Intent,
-    RatificationLabel, SentinelVerdict, Verdict,
+    RatificationLabel, SentinelVerdict, VerdictKind,
 };
 use redlatch_types::{Canonical, Digest, IntentDigest, Refusal, Signed};
 
@@ -155,7 +155,7 @@ fn check_green(
     check_signer(governance, green, &sentinel.key).map_err(|_| Refusal::SentinelRequired)?;
     let verdict = green.record();
     let intent = &tracked.intent;
-    let is_valid_green = verdict.verdict == Verdict::Green
+    let is_valid_green = verdict.verdict == VerdictKind::Green
         && verdict.intent_digest == digest
         && verdict.intent_core_ref == digest
         && verdict.intent_canonicalization_version == intent.intent_canonicalization_version

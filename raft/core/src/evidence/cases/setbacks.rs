@@ -120,7 +120,7 @@ impl Setbacks {
 
     /// Remembers which workers have started a run in each mission, and forgets the missions that have ended.
     fn follow_workers(&mut self, state: &Authority, event: &MissionEventRecord) {
-        if let (MissionChange::Run(_, RunChange::Started(_)), MissionBasis::Command(origin)) =
+        if let (MissionChange::Run { change: RunChange::Started(_), .. }, MissionBasis::Command(origin)) =
             (&event.change, &event.basis)
         {
             self.workers.retain(|it, _| state.mission(*it).is_some());
@@ -260,9 +260,9 @@ fn refused_by_persons(event: &Event) -> Option<IntentDigest> {
     if let Event::DeclineRecorded { intent_digest: intent, .. } = event {
         Some(*intent)
     } else if let Event::Queue { record: queue_event, .. } = event {
-        queue_event.sent_back().map(|(intent, _)| intent)
+        queue_event.sent_back().map(|it| it.intent)
     } else if let Event::Evidence { act, .. } = event
-        && let EvidenceAct::MarkWrong(intent, ..) = &**act
+        && let EvidenceAct::MarkWrong { intent, .. } = &**act
     {
         Some(*intent)
     } else {

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use redlatch_types::IntentDigest;
 use redlatch_types::event::{AuthorizationRecord, DecisionBasis};
 use redlatch_types::records::{
-    AbortReason, AuthorityVariant, SentinelVerdict, TransactionVariant, Verdict, VerifierVote, VoteVerdict,
+    AbortReason, AuthorityVariant, SentinelVerdict, TransactionVariant, VerdictKind, VerifierVote, VoteVerdict,
 };
 
 use super::*;
@@ -134,7 +134,7 @@ impl AcceptedStep<'_> {
         let sentinel = self.before.governance.as_ref().map(|g| g.roster.sentinel.key);
         let green = SentinelVerdict::from_canonical(&body.green.body.0);
         let valid = green.is_ok_and(|green| {
-            green.verdict == Verdict::Green
+            green.verdict == VerdictKind::Green
                 && green.intent_digest == digest
                 && green.autonomy_epoch.0 == epoch(self.before)
                 && green.issued_at >= live.frozen_at

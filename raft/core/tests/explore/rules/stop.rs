@@ -2,7 +2,7 @@
 
 use redlatch_journal::Command;
 use redlatch_types::limits::SAFETY_ATTEMPT_TTL_MS;
-use redlatch_types::records::{Rebase, SafetyActionIntent, SafetyMarker, TransactionVariant};
+use redlatch_types::records::{AttemptParameters, SafetyActionIntent, SafetyMarker, TransactionVariant};
 use redlatch_types::{Envelope, LatchNumber};
 
 use super::super::past::red_index;
@@ -73,9 +73,9 @@ impl AcceptedStep<'_> {
         broken.unless(!previous.is_some_and(|a| self.is_valid(a)), Rule::I35);
         let pin = self.before.governance.as_ref().map(|g| g.roster.actuator.pin_digest());
         let derived = pin.map(|pin| {
-            let rebase = Rebase {
+            let rebase = AttemptParameters {
                 attempt_sequence: previous.map_or(1, |a| a.intent.attempt_sequence + 1),
-                rebased_from: previous.map(|a| a.intent.digest()),
+                previous_attempt: previous.map(|a| a.intent.digest()),
                 expected_autonomy_epoch: redlatch_types::AutonomyEpoch(epoch(self.before)),
                 attempt_idempotency_key: attempt.attempt_idempotency_key,
                 nonce: attempt.nonce,

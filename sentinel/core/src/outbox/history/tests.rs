@@ -2,8 +2,8 @@
 
 use std::panic::catch_unwind;
 
-use redlatch_types::records::{JournalHead, JournalRecovery};
-use redlatch_types::{StopNumber, NodeId, OrganismId, OutboxEpoch, Scope, SigningKey};
+use redlatch_types::records::{JournalTreeHead, JournalRecovery};
+use redlatch_types::{StopNumber, NodeId, OrganismId, OutboxEpoch, SignatureScope, SigningKey};
 
 use super::*;
 use crate::OutboxHealth;
@@ -18,7 +18,7 @@ fn sentinel() -> SigningKey {
 
 fn outbox() -> Outbox {
     let writer = OutboxWriter {
-        scope: Scope { organism_id: OrganismId(Digest::ZERO), organism_epoch: 1 },
+        scope: SignatureScope { organism_id: OrganismId(Digest::ZERO), organism_epoch: 1 },
         key: sentinel(),
         nodes: vec![NodeId(1)],
         others: OtherParties::default(),
@@ -59,7 +59,7 @@ fn close_all(outbox: &mut Outbox) {
 
 /// Enters history 1. `known` is the last RED that its act names.
 fn enter(outbox: &mut Outbox, known: OutboxPosition) {
-    let kept = JournalHead { size: ACT, root: Digest::ZERO };
+    let kept = JournalTreeHead { size: ACT, root: Digest::ZERO };
     let start = HistoryStart {
         recovery: JournalRecovery {
             history: 1,

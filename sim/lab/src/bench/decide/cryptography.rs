@@ -30,7 +30,7 @@ use redlatch_client::client::random;
 use redlatch_types::event::Event;
 use redlatch_types::in_force::GovernanceInForce;
 use redlatch_types::limits::MINUTE_MS;
-use redlatch_types::records::{KeyConfirmation, SentinelVerdict, Verdict, VoteVerdict};
+use redlatch_types::records::{KeyConfirmation, SentinelVerdict, VerdictKind, VoteVerdict};
 use redlatch_types::{Canonical, Digest, Envelope, KeyEpoch, SigningKey, VerifierId};
 
 /// The time that these ballots give the coordinator. It never advances, so no deadline passes.
@@ -217,7 +217,7 @@ fn green(terms: &Terms, key: &SigningKey, frozen: &FrozenIntent) -> Envelope {
         verdict_id: random(),
         sentinel_identity_key_binary_policy_digest: terms.roster().sentinel.pin_digest(),
         metric_evidence_rollback_digest: intent.metric_evidence_rollout_rollback_digest,
-        verdict: Verdict::Green,
+        verdict: VerdictKind::Green,
         intent_digest: digest,
         intent_core_ref: digest,
         intent_canonicalization_version: intent.intent_canonicalization_version,
@@ -230,7 +230,7 @@ fn green(terms: &Terms, key: &SigningKey, frozen: &FrozenIntent) -> Envelope {
         expires_at: frozen.state_time() + MINUTE_MS,
         reason: None,
     };
-    Envelope::seal(terms.scope(), key, &verdict)
+    Envelope::sign(terms.scope(), key, &verdict)
 }
 
 /// A participant of the ceremony that creates the quorum's key.
@@ -362,7 +362,7 @@ mod tests {
         let genesis = init::make(folder, &init::InitOptions::default()).expect("made");
         let mut state = State::new();
         let root = load_key(&folder.join("authority/root.key")).expect("a key");
-        let bootstrap = RawCommand::Bootstrap(Envelope::seal(genesis.scope(), &root, &genesis));
+        let bootstrap = RawCommand::Bootstrap(Envelope::sign(genesis.scope(), &root, &genesis));
         state.apply(EntryId::default(), &[bootstrap.to_canonical()]);
         let now = state.authority.clock.state_time;
         let payload = proposal(&genesis, now).to_canonical();
@@ -370,7 +370,7 @@ mod tests {
         let (event, expires_at) = (EventId(random()), now + MINUTE_MS);
         let record = CommandHeader::new(event, agent, ActorKind::Agent, &payload, now, expires_at);
         let key = load_key(&folder.join("clients/agent/signing.key")).expect("a key");
-        let envelope = Envelope::seal(genesis.scope(), &key, &record);
+        let envelope = Envelope::sign(genesis.scope(), &key, &record);
         let freeze = RawCommand::FreezeIntent { envelope, payload: Bytes(payload) };
         let entry = EntryId { index: 1, ..EntryId::default() };
         let applied = state.apply(entry, &[freeze.to_canonical()]);

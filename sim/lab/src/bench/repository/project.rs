@@ -103,7 +103,7 @@ impl Project {
     pub(super) async fn land(&mut self) -> Result<Duration, Failure> {
         let commit = Bytes(commit_file(&self.clone)?.bytes().to_vec());
         self.receipt.release_candidate_digest = candidate_digest(&name(REPOSITORY)?, &commit);
-        let receipt = Envelope::seal(self.runner.rosters().scope(), &self.runner.key()?, &self.receipt);
+        let receipt = Envelope::sign(self.runner.rosters().scope(), &self.runner.key()?, &self.receipt);
         file::replace_file(&self.organism.folder().join("receipt"), &receipt.to_canonical(), Access::Public)?;
         self.time_landing(&["--evidence", "../receipt"]).await
     }
@@ -306,7 +306,7 @@ fn empty_check() -> Result<CheckRule, Failure> {
         time_limit_seconds: 600,
         runners: vec!["runner".parse().map_err(failed)?],
         defining_paths: Vec::new(),
-        options: CheckOptions::NONE.with_overlay(true),
+        options: CheckOptions { allows_overlay: true, ..CheckOptions::NONE },
         terms: redlatch_types::records::CheckTerms::default(),
     })
 }

@@ -122,13 +122,13 @@ fn lines(sign: &str, terms: &[SummaryLine]) -> String {
 #[cfg(test)]
 mod tests {
     use redlatch_kit::{MAIN, World, development_genesis, id, unit_check};
-    use redlatch_types::records::{CheckRule, Owned, OwnerRule, Owners};
+    use redlatch_types::records::{CheckRule, OwnedTarget, OwnerRule, Owners};
 
     use super::*;
 
     fn owner_rule(path: &str) -> OwnerRule {
         let owners = Owners { approvals: 1, persons: vec![id("deputy")] };
-        OwnerRule { realm: id("repo"), owned: Owned::Paths(Text::lossy(path)), owners }
+        OwnerRule { realm: id("repo"), owned: OwnedTarget::Paths(Text::lossy(path)), owners }
     }
 
     fn in_force() -> Constitution {

@@ -26,7 +26,7 @@ use redlatch_types::records::{
     ActionClass, ApprovalChallenge, ChallengeRequest, CommonBindingSet, EnrolledKey, HumanApproval, HumanDecline,
     Intent, Text,
 };
-use redlatch_types::{Bytes, Canonical, ChallengeId, Digest, EventId, IntentDigest, Scope, SubjectId};
+use redlatch_types::{Bytes, Canonical, ChallengeId, Digest, EventId, IntentDigest, SignatureScope, SubjectId};
 
 use super::{amendment, reason};
 use crate::client::request::RequestIdentity;
@@ -56,7 +56,7 @@ pub struct ApprovalQuestion {
     pub challenge: ApprovalChallenge,
     /// For an amendment, the text with only its changes: see [`amendment::short_summary`].
     pub short_summary: Option<String>,
-    scope: Scope,
+    scope: SignatureScope,
 }
 
 /// A person's answer.

@@ -104,10 +104,10 @@ impl Client {
         let agent = intent.measured_subject();
         let is_repeat = matches!(
             client.event_by_key(IndexKey::MarkedWrong(digest)).await?,
-            Some(Event::Evidence { act, .. }) if matches!(&*act, EvidenceAct::MarkWrong(_, it, _) if it == agent)
+            Some(Event::Evidence { act, .. }) if matches!(&*act, EvidenceAct::MarkWrong { agent: it, .. } if it == agent)
         );
         if !is_repeat {
-            let act = EvidenceAct::MarkWrong(digest, agent.clone(), reason);
+            let act = EvidenceAct::MarkWrong { intent: digest, agent: agent.clone(), reason };
             client.record_evidence(&act).await.map_err(|failure| match failure.refusal {
                 Some(Refusal::Unauthorized) => failure.hint("only a person or an operator marks an action as wrong"),
                 _ => failure,

@@ -232,7 +232,7 @@ mod tests {
         };
         let file = gate_receipt(&world, 1, |it| it.check = Some(checked), RUNNER).to_canonical();
         let mut intent = Intent { evidence: vec![Digest::of(&file)], ..world.intent(digest) };
-        let note = redlatch_types::records::IntentNote::OldTests("unit".parse().unwrap(), tests);
+        let note = redlatch_types::records::IntentNote::OldTests { check: "unit".parse().unwrap(), statement: tests };
         intent.set_notes(vec![note], rules.feature_level);
         let shown = of_files(&intent, intent.payload.land().unwrap(), &rules, &[file]);
         assert!(

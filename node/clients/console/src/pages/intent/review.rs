@@ -16,11 +16,11 @@ pub(super) fn approval(change: &ChangeApproval) -> Html {
     html! {
         div #approval {
             @match change {
-                ChangeApproval::Review(..) => {
+                ChangeApproval::Review { .. } => {
                     "It holds for this change, also on later heads of the branch, if all checks pass there."
                     span.about { "Persons decide again if a touched file, a commit message or a file that defines a check differs." }
                 }
-                ChangeApproval::Approved(_, it) => {
+                ChangeApproval::Approved { review: it, .. } => {
                     "Persons have approved this change in " a href={ "/intents/" (it.intent_digest) } { "review " (short_id(it.intent_digest)) } "."
                     span.about { "Verifiers must confirm that this commit is the same change. No person is asked again." }
                 }
@@ -32,7 +32,7 @@ pub(super) fn approval(change: &ChangeApproval) -> Html {
 /// What is new since the request's earlier review. Empty if there was no earlier review, or if the current change
 /// (`now`) could not be read.
 pub(super) async fn since(context: &ConsoleContext, intent: &Intent, now: Option<&Comparison>) -> Html {
-    let (Some(ChangeApproval::Review(_, Some(earlier))), Some(now)) = (intent.change.as_deref(), now) else {
+    let (Some(ChangeApproval::Review { previous: Some(earlier), .. }), Some(now)) = (intent.change.as_deref(), now) else {
         return Html::default();
     };
     let land = earlier.land.clone();

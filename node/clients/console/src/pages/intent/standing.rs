@@ -490,7 +490,7 @@ mod tests {
     fn a_review_asks_until_it_is_approved_and_its_landing_never_asks() {
         let context = crate::tests::context(false, Default::default());
         let mut standing = undecided(&context);
-        standing.intent.change = Some(Box::new(ChangeApproval::Review(Digest::ZERO, None)));
+        standing.intent.change = Some(Box::new(ChangeApproval::Review { change_digest: Digest::ZERO, previous: None }));
         assert!(standing.is_open() && standing.prospect().into_string().contains("or a later one"));
         standing.live =
             Some(v1::LiveIntent { action: "land".into(), approvers: vec!["bob".into()], ..Default::default() });
@@ -499,7 +499,7 @@ mod tests {
             intent_digest: standing.intent.digest(),
             land: standing.intent.payload.land().unwrap().clone(),
         };
-        standing.intent.change = Some(Box::new(ChangeApproval::Approved(Digest::ZERO, review)));
+        standing.intent.change = Some(Box::new(ChangeApproval::Approved { change_digest: Digest::ZERO, review }));
         standing.live = None;
         assert!(!standing.is_open() && !standing.objections(false).into_string().contains("No advice"));
     }

@@ -47,7 +47,7 @@ pub(super) fn events(context: &ConsoleContext, number: MissionNumber, timeline: 
     // Number the events before filtering them, because `times` has an element for every event.
     let events = timeline.entries.iter().zip(&timeline.report.events).enumerate();
     let events = events.filter(|(_, (_, event))| !event.is_reservation());
-    let events = events.filter(|(_, (entry, _))| !matches!(entry.change, MissionChange::Advanced(_)));
+    let events = events.filter(|(_, (entry, _))| !matches!(entry.change, MissionChange::Advanced { .. }));
     html! {
         section #timeline {
             h2 { "Timeline" }
@@ -60,10 +60,10 @@ pub(super) fn events(context: &ConsoleContext, number: MissionNumber, timeline: 
                             @if let Some(step) = entry.step { "step " (step) " " }
                             @if event.by != "journal" { "by " strong { (plain(&event.by)) } " " }
                             @match (&entry.evidence, &entry.change) {
-                                (Some(it), MissionChange::Run(..)) => { (quoted(&event.note)) (evidence(it)) },
+                                (Some(it), MissionChange::Run { .. }) => { (quoted(&event.note)) (evidence(it)) },
                                 (Some(it), _) => (evidence(it)),
                                 (_, MissionChange::ProofVoided(it)) => a href={ "/intents/" (it) } { "intent " (short_id(it)) },
-                                (_, MissionChange::Repeated(..) | MissionChange::Distrusted(_)) => (plain(&event.note)),
+                                (_, MissionChange::Repeated { .. } | MissionChange::Distrusted(_)) => (plain(&event.note)),
                                 _ if event.note.is_empty() => {}
                                 _ => (quoted(&event.note)),
                             }

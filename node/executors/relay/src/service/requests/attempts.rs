@@ -163,14 +163,14 @@ impl Attempts {
                 let queued = Queued { id, method: it.method, asker: it.asker };
                 return Some(Attempt::new(it.land, it.pull_request?, Some(queued)));
             }
-            QueueChange::Dropped(_) | QueueChange::TooLarge(..) => {
+            QueueChange::Dropped(_) | QueueChange::TooLarge { .. } => {
                 let attempt = self.change(|it| it.is_of(id))?;
                 attempt.intent = None;
                 attempt.transaction = None;
             }
             QueueChange::Ended(end) => self.change(|it| it.is_of(id))?.end = Some(*end),
-            QueueChange::Built(..)
-            | QueueChange::Repeated(_)
+            QueueChange::Built { .. }
+            | QueueChange::Repeated { .. }
             | QueueChange::OnForge(_)
             | QueueChange::Listed(_)
             | QueueChange::Stacked(_)

@@ -11,7 +11,7 @@ use std::time::Duration;
 use redlatch_base::world::{self, Monotonic};
 use redlatch_client::carrier::ForgeLanding;
 use redlatch_client::{ExitCode, Failure};
-use redlatch_types::records::{ForgeRequester, LandingMethod, PullRequestLink, Text};
+use redlatch_types::records::{AccountSubject, ForgeRequester, LandingMethod, PullRequestLink, Text};
 use redlatch_types::{Bytes, Refusal};
 use serde_json::Value;
 
@@ -133,7 +133,7 @@ impl Watch {
             return Ok(Err(Denial::Unprotected(pull.base)));
         }
         let rules = round.forge_rules();
-        let Some((subject, is_mapped)) = rules.subject_of(order.account.id) else {
+        let Some(AccountSubject { subject, is_mapped }) = rules.subject_of(order.account.id) else {
             return Ok(Err(Denial::NoSubject));
         };
         let before = self.0.as_ref().filter(|it| it.at.elapsed() < GAP_MAX).map(|it| &it.pull);

@@ -44,7 +44,7 @@ fn try_check(sandbox: &Bubblewrap, setup: &str, command: &str, allows_overlay: b
         runners: vec!["runner".to_owned()],
         ..Check::default()
     };
-    let options = CheckOptions::new(TestProtection::Scripts, None).with_overlay(allows_overlay);
+    let options = CheckOptions { allows_overlay, ..CheckOptions::new(TestProtection::Scripts, None) };
     let check = check.with_options(options).record().expect("a valid check");
     let protection =
         RefProtection { repository: check.repository.clone(), ref_prefixes: Vec::new(), allows_submodules: false };
