@@ -1,8 +1,7 @@
 //! The commands of `redlatch queue`: they list landing requests, end them, and move them to the front.
 //!
-//! An agent puts a request into the queue with [`crate::land`]. The git gate's service, the [`Carrier`], then *carries*
-//! the request through its steps. As the first step, the gate *lists* the request's commits and changed lines in the
-//! journal. That is unrelated to a `Listing`, which is the leader's view of the whole queue.
+//! An agent puts a request into the queue with [`crate::land`]. The git gate's service, the [`Carrier`], then takes the
+//! request through its steps.
 
 mod ended;
 mod titles;
@@ -35,26 +34,24 @@ use crate::failure::{Failure, refused};
 pub(crate) const ACT_TTL_MS: u64 = 60 * 1_000;
 /// Pause between two polls, if the node cannot hold a call open until the queue changes.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
-/// How long a removal waits until the git gate has listed the request's lines.
-const LINES_WAIT: Duration = Duration::from_secs(10);
+/// How long a removal waits until the git gate has recorded the request's changed lines.
+const CHANGED_LINES_WAIT: Duration = Duration::from_secs(10);
 /// Digits of a request's id in a sentence.
-const SHORT_DIGITS: usize = 12;
+const SHORT_ID_DIGITS: usize = 12;
 
 /// The leader's view of the queue. Nothing proves it.
 #[derive(Default)]
-pub(crate) struct Listing {
+pub(crate) struct QueueListing {
     pub(crate) entries: Vec<(QueuedRequest, Step)>,
-    /// The gates whose service runs.
-    carriers: Vec<String>,
+    running_gates: Vec<String>,
     /// Identifies this state of the queue, so that the next call can wait for a change.
     pub(crate) version: Vec<u8>,
     errors: Vec<v1::StepError>,
 }
 
-impl Listing {
-    /// Whether the service of this gate is running.
-    pub(crate) fn is_carried_by(&self, gate: &SubjectId) -> bool {
-        self.carriers.iter().any(|it| it == gate.as_str())
+impl QueueListing {
+    pub(crate) fn is_service_running(&self, gate: &SubjectId) -> bool {
+        self.running_gates.iter().any(|it| it == gate.as_str())
     }
 
     pub(crate) fn find(&self, id: Digest) -> Option<&(QueuedRequest, Step)> {
@@ -66,17 +63,19 @@ impl Listing {
         self.errors.iter().find(|it| it.request_id == id.0).map(|it| it.text.as_str())
     }
 
-    pub(crate) fn describe(&self, (entry, step): &(QueuedRequest, Step)) -> QueueEntry {
+    pub(crate) fn describe(&self, entry: &QueuedRequest, step: &Step) -> QueueEntry {
         fn names(all: &[impl ToString]) -> Vec<String> {
             all.iter().map(ToString::to_string).collect()
         }
         let gate = &entry.request.executor_subject_id;
         let (state, waits_for, mut summary) = match step {
-            Step::Checks(it) => ("checks", names(it), format!("waits for check {}", names(it).join(", "))),
-            Step::Persons(_, it) => ("persons", names(it), format!("waits for persons: {}", names(it).join(", "))),
+            Step::Checks(checks) => ("checks", names(checks), format!("waits for check {}", names(checks).join(", "))),
+            Step::Persons(_, persons) => {
+                ("persons", names(persons), format!("waits for persons: {}", names(persons).join(", ")))
+            }
             Step::Behind(id) => {
                 let agent = self.find(*id).map_or("another agent", |(it, _)| it.agent.as_str());
-                ("behind", names(&[id]), format!("waits for request {} of {agent}", &id.to_string()[..SHORT_DIGITS]))
+                ("behind", names(&[id]), format!("waits for request {} of {agent}", &id.to_string()[..SHORT_ID_DIGITS]))
             }
             Step::Reserved => ("reserved", Vec::new(), "waits for a rollback or another landing".to_owned()),
             Step::Forge(count @ 1..) => {
@@ -86,7 +85,7 @@ impl Listing {
             Step::Move(_) => ("gate", names(&[gate]), "waits for the git gate to move the ref".to_owned()),
             _ => ("gate", names(&[gate]), "waits for the git gate".to_owned()),
         };
-        if !self.is_carried_by(gate) {
+        if !self.is_service_running(gate) {
             summary += &format!("; the service of {gate} does not run");
         } else if let Some(error) = self.error_of(entry.id) {
             summary += &format!("; last error: {}", escape::line(error));
@@ -95,13 +94,19 @@ impl Listing {
             commit: entry.landing().map(|it| hex::encode(it.new.0)),
             intent: entry.intents().next().map(|it| it.to_string()),
             waits_for,
-            ..described(entry.id, &entry.agent, &entry.request, (state, summary))
+            ..entry_from_request(entry.id, &entry.agent, &entry.request, state, summary)
         }
     }
 }
 
 /// The parts of a queue entry that follow from the request itself, with the given state and summary.
-fn described(id: Digest, agent: &SubjectId, request: &LandingRequest, (state, summary): (&str, String)) -> QueueEntry {
+fn entry_from_request(
+    id: Digest,
+    agent: &SubjectId,
+    request: &LandingRequest,
+    state: &str,
+    summary: String,
+) -> QueueEntry {
     QueueEntry {
         request: id.to_string(),
         agent: agent.to_string(),
@@ -119,6 +124,11 @@ fn described(id: Digest, agent: &SubjectId, request: &LandingRequest, (state, su
     }
 }
 
+pub(crate) struct RequestWithAgent {
+    pub(crate) agent: SubjectId,
+    pub(crate) request: LandingRequest,
+}
+
 fn unreadable() -> Failure {
     Failure::new(ExitCode::Error, "cannot read the queue").hint("install the same version of redlatch as on the nodes")
 }
@@ -131,8 +141,8 @@ impl Client {
     pub async fn queue(&self) -> Result<Queue, Failure> {
         let listing = self.for_call().await?.whole_listing().await?;
         Ok(Queue {
-            entries: listing.entries.iter().map(|it| listing.describe(it)).collect(),
-            carriers: listing.carriers,
+            entries: listing.entries.iter().map(|(entry, step)| listing.describe(entry, step)).collect(),
+            carriers: listing.running_gates,
         })
     }
 
@@ -172,8 +182,8 @@ impl Client {
     pub async fn landing_request(&self, id: Digest) -> Result<QueueEntry, Failure> {
         let client = self.for_call().await?;
         let listing = client.whole_listing().await?;
-        if let Some(open) = listing.find(id) {
-            return Ok(listing.describe(open));
+        if let Some((entry, step)) = listing.find(id) {
+            return Ok(listing.describe(entry, step));
         }
         let unknown =
             || Failure::usage(format!("the journal has no landing request {id}")).hint("redlatch queue lists them");
@@ -194,16 +204,16 @@ impl Client {
         if is_own {
             return self.end_request(id, RequestEnd::Withdrawn, &remarks).await;
         }
-        self.for_call().await?.wait_until_listed(id).await?;
+        self.for_call().await?.wait_for_changed_lines(id).await?;
         self.end_request(id, RequestEnd::Removed, &remarks).await
     }
 
-    /// Waits for at most [`LINES_WAIT`] until the git gate has listed the changed lines of a request. Without those
-    /// lines, a removal sends unrelated landings to persons too.
-    async fn wait_until_listed(&self, id: Digest) -> Result<(), Failure> {
+    /// Waits for at most [`CHANGED_LINES_WAIT`] until the git gate has recorded the changed lines of a request.
+    /// Without those lines, a removal sends unrelated landings to persons too.
+    async fn wait_for_changed_lines(&self, id: Digest) -> Result<(), Failure> {
         let started = Monotonic::now();
         let mut listing = self.whole_listing().await?;
-        while matches!(listing.find(id), Some((_, Step::List(_)))) && started.elapsed() <= LINES_WAIT {
+        while matches!(listing.find(id), Some((_, Step::List(_)))) && started.elapsed() <= CHANGED_LINES_WAIT {
             self.restart_deadline();
             listing = self.listing_after(Some(listing.version), v1::QueueRequest::default()).await?;
         }
@@ -232,8 +242,10 @@ impl Client {
         in_force.check_not_held()?;
         match client.act_on_queue(&signer, &QueueAct::Front(id)).await? {
             Ok(_) => self.landing_request(id).await,
-            Err(it @ Refusal::UnknownIntent) => Err(refused(it).hint("redlatch queue show says how it has ended")),
-            Err(it @ Refusal::Unauthorized) => Err(refused(it).hint("ask a person or an operator")),
+            Err(refusal @ Refusal::UnknownIntent) => {
+                Err(refused(refusal).hint("redlatch queue show says how it has ended"))
+            }
+            Err(refusal @ Refusal::Unauthorized) => Err(refused(refusal).hint("ask a person or an operator")),
             Err(other) => Err(refused(other)),
         }
     }
@@ -248,9 +260,9 @@ impl Client {
     }
 
     async fn end_request(&self, id: Digest, cause: RequestEnd, remarks: &[String]) -> Result<QueueEntry, Failure> {
-        let one_line = remarks.iter().map(|it| Vec::from_iter(it.split_whitespace()).join(" "));
+        let one_line = remarks.iter().map(|remark| Vec::from_iter(remark.split_whitespace()).join(" "));
         let remarks: Result<Vec<Text>, _> = one_line.filter(|it| !it.is_empty()).map(|it| Text::new(&it)).collect();
-        let remarks = remarks.map_err(|it| Failure::usage(format!("a reason or comment is invalid: {it}")))?;
+        let remarks = remarks.map_err(|error| Failure::usage(format!("a reason or comment is invalid: {error}")))?;
         if !(1..=REQUEST_REMARKS_MAX).contains(&remarks.len()) {
             return Err(Failure::usage(format!(
                 "give 1 to {REQUEST_REMARKS_MAX} reasons and comments, not {}",
@@ -276,14 +288,18 @@ impl Client {
     }
 
     /// The requests of all repositories, for a caller that is no gate's service.
-    async fn whole_listing(&self) -> Result<Listing, Failure> {
+    async fn whole_listing(&self) -> Result<QueueListing, Failure> {
         self.listing_after(None, v1::QueueRequest::default()).await
     }
 
-    /// The requests of one repository, or of all repositories if the name is empty. A gate's service sets
-    /// `is_carrying`, to tell the leader that it is running.
-    pub(crate) async fn listing(&self, repository: &str, is_carrying: bool) -> Result<Listing, Failure> {
-        let request = v1::QueueRequest { repository: repository.to_owned(), is_carrying, ..Default::default() };
+    /// The requests of one repository, or of all repositories if the name is empty.
+    pub(crate) async fn listing(&self, repository: &str) -> Result<QueueListing, Failure> {
+        self.listing_after(None, v1::QueueRequest { repository: repository.to_owned(), ..Default::default() }).await
+    }
+
+    /// Like [`Client::listing`], and tells the leader that the calling gate's service is running.
+    pub(crate) async fn listing_as_service(&self, repository: &str) -> Result<QueueListing, Failure> {
+        let request = v1::QueueRequest { repository: repository.to_owned(), is_carrying: true, ..Default::default() };
         self.listing_after(None, request).await
     }
 
@@ -293,7 +309,7 @@ impl Client {
         &self,
         known_version: Option<Vec<u8>>,
         request: v1::QueueRequest,
-    ) -> Result<Listing, Failure> {
+    ) -> Result<QueueListing, Failure> {
         // An empty version comes from a node that cannot wait for a change, so wait here instead.
         if known_version.as_ref().is_some_and(Vec::is_empty) {
             world::sleep(POLL_INTERVAL).await;
@@ -302,15 +318,15 @@ impl Client {
         let v1::QueueResponse { entries, carriers, version, errors } =
             self.ask(async |time_left| self.nodes.queue(request, time_left).await).await?;
         let entries: Result<_, _> = entries.iter().map(|it| Canonical::from_canonical(it)).collect();
-        Ok(Listing { entries: entries.map_err(|_| unreadable())?, carriers, version, errors })
+        Ok(QueueListing { entries: entries.map_err(|_| unreadable())?, running_gates: carriers, version, errors })
     }
 
     /// A request and its agent, without a proof.
-    pub(crate) async fn signed_request(&self, id: Digest) -> Result<(SubjectId, LandingRequest), Failure> {
+    pub(crate) async fn signed_request(&self, id: Digest) -> Result<RequestWithAgent, Failure> {
         if let Ok(Event::Queue(event, Some(by))) = Event::from_canonical(&self.leaf(&IndexKey::Requested(id)).await?.1)
             && let QueueChange::Requested(request) = event.change
         {
-            return Ok((request.agent(&by.subject_id).clone(), *request));
+            return Ok(RequestWithAgent { agent: request.agent(&by.subject_id).clone(), request: *request });
         }
         Err(unreadable())
     }

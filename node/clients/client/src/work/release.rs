@@ -1,11 +1,8 @@
 //! Releases: builds a candidate once, takes its mission to stable, and verifies the result offline.
 //!
 //! ```text
-//!   brief ─▶ build ─▶ files to the effector ─▶ mission ─▶ gates, review ─▶ canary ─▶ stable ─▶ folder ─▶ verify
+//!   brief ─▶ build ─▶ files to the effector ─▶ mission ─▶ tests, review ─▶ canary ─▶ stable ─▶ folder ─▶ verify
 //! ```
-//!
-//! The *candidate* is the built files, and its *manifest* lists the commit and the hash of each file. The *gates* are
-//! the release's named tests. To *promote* is to publish the candidate in a channel, first canary and then stable.
 //!
 //! The client stores nothing. The journal has the manifest and the effector has the files, so a repeated command
 //! continues where the last one stopped.
@@ -29,7 +26,6 @@ use std::time::Duration;
 use futures::future::join_all;
 use redlatch_base::exit::ExitCode;
 use redlatch_journal::evidence::ReleaseCandidate;
-use redlatch_journal::mission::Mission;
 use redlatch_types::records::{CandidateManifest, ReleaseChannel, Text};
 use redlatch_types::{MissionNumber, Name};
 
@@ -39,12 +35,15 @@ use crate::failure::{Failure, FailureWithAnswer};
 use crate::git::{Git, ObjectId};
 use crate::services::attest::OpenSandbox;
 use crate::work::call::transfer::Store;
-use crate::work::mission::facts::{candidates, fetch_brief, fetch_live, fetch_state, fetch_unproven_brief};
+use crate::work::mission::facts::{
+    LiveMissionState, candidates, fetch_brief, fetch_live, fetch_state, fetch_unproven_brief,
+};
 use brief::Brief;
-use stage::Stage;
+use record::FetchedRecord;
+use stage::ReleaseStage;
 
 pub use crate::work::call::transfer::PIECE_BYTES_MAX;
-pub use brief::gates_of;
+pub use brief::tests_of;
 pub use folder::verify;
 pub use packages::released_builds;
 pub use sandboxed::ProvenBuild;
@@ -83,7 +82,7 @@ impl Client {
     /// # Errors
     /// [`FailureWithAnswer`] unless the candidate has been promoted to the requested channel.
     pub async fn new_release(&self, request: &NewRelease) -> Result<ReleaseReport, FailureWithAnswer<ReleaseReport>> {
-        let mission = begin(self, request).await?;
+        let mission = find_or_propose(self, request).await?;
         let failure = drive::drive(self, mission, request).await.err();
         match self.release(Some(mission)).await {
             Ok(report) => FailureWithAnswer::unless(failure, report),
@@ -102,8 +101,8 @@ impl Client {
             None => latest(client).await?,
         };
         let manifest = client.release_manifest(mission).await?;
-        let next = Stage::fetch(client, mission, &manifest).await?.sentence(&manifest);
-        let (record, state) = record::fetch(client, mission, manifest).await?;
+        let next = ReleaseStage::fetch(client, mission, &manifest).await?.sentence(&manifest);
+        let FetchedRecord { record, state } = record::fetch(client, mission, manifest).await?;
         Ok(record.report(state, next))
     }
 
@@ -122,17 +121,17 @@ impl Client {
 
 /// Returns the earlier mission for this version and commit, if there is one. Otherwise builds the candidate, and
 /// proposes a new mission.
-async fn begin(client: &Client, request: &NewRelease) -> Result<MissionNumber, Failure> {
+async fn find_or_propose(client: &Client, request: &NewRelease) -> Result<MissionNumber, Failure> {
     let brief = Brief::read(&request.brief)?;
-    let version = build::word("the version", &request.version)?;
-    let commit = Git::in_folder(&request.source).named_commit(&request.commit)?;
+    let version = build::manifest_text("the version", &request.version)?;
+    let (commit, format) = Git::in_folder(&request.source).named_commit(&request.commit)?;
     let client = &client.for_call().await?;
-    if let Some(mission) = earlier(client, &brief, &version, &commit.0).await? {
+    if let Some(mission) = earlier_mission(client, &brief, &version, &commit).await? {
         client.reporter().notice(format!("{} has this candidate, so nothing is built", mission.id()));
         restore_files(client, mission, request.saved.as_deref()).await?;
         return Ok(mission);
     }
-    let manifest = build::candidate(client, &brief, request, version, commit).await?;
+    let manifest = build::candidate(client, &brief, request, version, &commit, format).await?;
     let mission = client.draft_release(&manifest, brief.deadline, brief.budget).await?;
     client.reporter().notice(format!("mission {}, manifest {}", mission.id(), manifest.digest()));
     Ok(mission)
@@ -143,7 +142,7 @@ async fn begin(client: &Client, request: &NewRelease) -> Result<MissionNumber, F
 ///
 /// If the caller has a live release of another version or commit of this product, that release is given up if it has
 /// failed, and is an error otherwise. A version that was released from another commit is an error too.
-async fn earlier(
+async fn earlier_mission(
     client: &Client,
     brief: &Brief,
     version: &Text,
@@ -161,7 +160,7 @@ async fn earlier(
         }
         let id = mission.id();
         let at = hex::encode(&open.commit.0);
-        let Stage::Failed(reason) = Stage::fetch(client, mission, &open).await? else {
+        let ReleaseStage::Failed(reason) = ReleaseStage::fetch(client, mission, &open).await? else {
             return Err(Failure::new(
                 ExitCode::Refused,
                 format!("{id} still releases {name} {} from commit {at}", open.version),
@@ -172,9 +171,9 @@ async fn earlier(
         };
         client.reporter().notice(drive::give_up(client, mission, &reason).await?);
     }
-    match released(client, &name, version).await? {
-        Some(it) if it.manifest.commit.0 != commit.bytes() => {
-            let text = format!("{} has released {name} {version} from another commit", it.mission.id());
+    match find_released(client, &name, version).await? {
+        Some(candidate) if candidate.manifest.commit.0 != commit.bytes() => {
+            let text = format!("{} has released {name} {version} from another commit", candidate.mission.id());
             Err(Failure::usage(text).hint("choose a new version"))
         }
         released => Ok(released.map(|it| it.mission)),
@@ -183,7 +182,7 @@ async fn earlier(
 
 /// The candidate with this version that has reached stable. The nodes' state keeps only the latest candidate of each
 /// product, so this searches the briefs of earlier missions.
-async fn released(client: &Client, name: &Name, version: &Text) -> Result<Option<ReleaseCandidate>, Failure> {
+async fn find_released(client: &Client, name: &Name, version: &Text) -> Result<Option<ReleaseCandidate>, Failure> {
     let last = fetch_live(client, None).await?.last;
     let missions = Vec::from_iter((1..=last).rev().take(SEARCHED_MISSIONS_MAX).map(MissionNumber));
     for missions in missions.chunks(MISSIONS_PER_READ) {
@@ -191,8 +190,10 @@ async fn released(client: &Client, name: &Name, version: &Text) -> Result<Option
         client.restart_deadline();
         for (mission, brief) in missions.iter().zip(briefs) {
             let brief = brief?;
-            if let Some(manifest) = brief.manifest().filter(|it| it.terms.name == *name && it.version == *version) {
-                let (record, _) = record::fetch(client, *mission, manifest.clone()).await?;
+            if let Some(manifest) =
+                brief.manifest().filter(|manifest| manifest.terms.name == *name && manifest.version == *version)
+            {
+                let record = record::fetch(client, *mission, manifest.clone()).await?.record;
                 if record.candidate.is_released() {
                     return Ok(Some(record.candidate));
                 }
@@ -211,29 +212,32 @@ async fn released(client: &Client, name: &Name, version: &Text) -> Result<Option
 /// folder, if its files are intact. Otherwise a missing file is an error, because waiting would be useless.
 async fn restore_files(client: &Client, mission: MissionNumber, saved: Option<&Path>) -> Result<(), Failure> {
     let manifest = client.release_manifest(mission).await?;
-    let stage = Stage::fetch(client, mission, &manifest).await?;
-    if matches!(stage, Stage::Ended | Stage::Complete | Stage::Failed(_) | Stage::Blocked(_)) {
+    let stage = ReleaseStage::fetch(client, mission, &manifest).await?;
+    if matches!(
+        stage,
+        ReleaseStage::Ended | ReleaseStage::Complete | ReleaseStage::Failed(_) | ReleaseStage::Blocked(_)
+    ) {
         return Ok(());
     }
     let store = Store::of(client, &manifest.terms.realm).await?;
-    let copies = saved.and_then(|it| folder::intact_files(it, &manifest));
+    let copies = saved.and_then(|path| folder::intact_files(path, &manifest));
     for file in Vec::from_iter(manifest.files()) {
         match &copies {
             Some(copies) => store.put(file, &copies.join(file.name.as_str())).await?,
             // Ask for the empty piece at the end, only to check that the effector has the file.
-            None => drop(store.piece(file, file.bytes).await.map_err(|it| match it.code {
-                ExitCode::Refused => it.hint(format!(
+            None => drop(store.piece(file, file.bytes).await.map_err(|failure| match failure.code {
+                ExitCode::Refused => failure.hint(format!(
                     "name a saved folder with {} in --out, or end the release: redlatch mission give-up {} --reason TEXT", file.name, mission.id())),
-                _ => it,
+                _ => failure,
             })?),
         }
     }
     Ok(())
 }
 
-/// The manifest of a live mission, unproven.
+/// The manifest of a live mission, without a receipt.
 async fn live_manifest(client: &Client, mission: MissionNumber) -> Result<Option<CandidateManifest>, Failure> {
-    let manifest = |(_, state): (_, Mission)| state.scope.steps.into_iter().find_map(|it| it.terms.release);
+    let manifest = |live: LiveMissionState| live.state.scope.steps.into_iter().find_map(|step| step.terms.release);
     Ok(fetch_state(client, mission).await?.and_then(manifest).map(|it| *it))
 }
 

@@ -1,8 +1,7 @@
 //! Requests the named checks of a landing, and collects their receipts.
 //!
-//! A direct landing calls `collect`, which requests the checks and waits for the runners. In a queued landing the git
-//! gate requests the checks, and `Collector::observe` only reports their progress to the user. A *job* is the journal's
-//! request for one check on one commit. A check is *unserved* if no runner asks for its job.
+//! A direct landing calls `collect`, which requests a job for each check and waits for the runners. In a queued landing
+//! the git gate requests the jobs, and `CheckCollector::observe` only reports their progress to the user.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -19,8 +18,8 @@ use redlatch_types::records::{
 use redlatch_types::{Bytes, Canonical, Digest, Name, Refusal, SubjectId};
 
 use super::COMMAND_TTL_MS;
-use super::evidence::Evidence;
-use super::plan::{Caller, Plan};
+use super::evidence::EvidenceFile;
+use super::plan::{LandingCaller, LandingPlan};
 use crate::checks::cause::{BASE_FAILS, ENDED_EARLY, FLAKY, has_finding, likely_cause, setup_outage};
 use crate::checks::{later_pass_hint, log_end, read_log, reasons_for_persons, receipt_in, running_time};
 use crate::client::request::RequestIdentity;
@@ -32,44 +31,47 @@ use crate::progress::Progress;
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// How long a landing waits while no runner asks for work, or no node answers.
 pub(super) const OUTAGE_WAIT: Duration = Duration::from_secs(30);
-/// How long a check waits before the user learns that it is unserved. A new leader needs a moment to hear the runners.
-const UNSERVED_NOTICE_DELAY: Duration = Duration::from_secs(3);
+/// How long a check waits before the user learns that it has no runner. A new leader must first hear the runners.
+const NO_RUNNER_NOTICE_DELAY: Duration = Duration::from_secs(3);
 /// How often a check that takes long is reported again.
 const REPORT_INTERVAL: Duration = Duration::from_secs(30);
 
-/// The passed checks of a landing.
 #[derive(Default)]
-pub(super) struct Checked {
+pub(super) struct PassedChecks {
     pub(super) base: Option<BaseBranch>,
-    pub(super) evidence: Vec<Evidence>,
+    pub(super) evidence: Vec<EvidenceFile>,
     /// Whether persons decide, because a check is waived or redefined, or its tests are weakened.
     pub(super) is_for_persons: bool,
 }
 
 /// Requests the checks of one landing and waits for them, or reports on the checks that a git gate has requested.
-pub(super) struct Collector<'a> {
-    caller: &'a Caller,
-    plan: &'a Plan<'a>,
+pub(super) struct CheckCollector<'a> {
+    caller: &'a LandingCaller,
+    plan: &'a LandingPlan<'a>,
     /// The checks without a passed receipt.
     open: Vec<(&'a CheckRule, CheckRequest)>,
-    /// What was last reported about each check, and when.
-    reported: BTreeMap<Name, (String, Monotonic)>,
+    /// What was last reported about each check.
+    reported: BTreeMap<Name, ReportedState>,
     /// The passed jobs that were reported, and the receipts of the flaky failures that were reported.
     shown: BTreeSet<Vec<u8>>,
-    /// The checks that were reported as unserved.
-    unserved: BTreeSet<Name>,
-    checked: Checked,
+    warned_of_no_runner: BTreeSet<Name>,
+    passed: PassedChecks,
     /// What the passed receipts say about the blocks.
     scopes: Vec<BlockScope>,
+}
+
+struct ReportedState {
+    text: String,
+    at: Monotonic,
 }
 
 /// Waits until the checks of the ref have passed, and then those of the blocks that the landing touches.
 ///
 /// # Errors
 /// [`Failure`] with the end of the log, as soon as one check has failed.
-pub(super) async fn collect(caller: &Caller, plan: &Plan<'_>) -> Result<Checked, Failure> {
-    let mut collector = Collector::new(caller, plan);
-    collector.checked.base = checked_base(caller, plan).await?;
+pub(super) async fn collect(caller: &LandingCaller, plan: &LandingPlan<'_>) -> Result<PassedChecks, Failure> {
+    let mut collector = CheckCollector::new(caller, plan);
+    collector.passed.base = checked_base(caller, plan).await?;
     let constitution = &caller.rules.constitution;
     let branch = &plan.land.resource;
     let started = Monotonic::now();
@@ -79,38 +81,45 @@ pub(super) async fn collect(caller: &Caller, plan: &Plan<'_>) -> Result<Checked,
         collector.add(block.checks_of(branch));
     }
     collector.run(started).await?;
-    Ok(collector.checked)
+    Ok(collector.passed)
 }
 
 /// Verifies that each waived name is a check of the branch. If the landing creates its branch, returns the existing
 /// branch and commit from which the new branch starts. Otherwise returns `None`.
-pub(super) async fn checked_base(caller: &Caller, plan: &Plan<'_>) -> Result<Option<BaseBranch>, Failure> {
+pub(super) async fn checked_base(
+    caller: &LandingCaller,
+    plan: &LandingPlan<'_>,
+) -> Result<Option<BaseBranch>, Failure> {
     let rules = &caller.rules;
     let required: Vec<&CheckRule> = rules.constitution.possible_checks_of(&plan.land.resource).collect();
     if let Some(name) = plan.waived.iter().find(|name| required.iter().all(|it| it.name != **name)) {
         return Err(Failure::usage(format!("--waive: {} needs no check named {name}", plan.land.resource.reference))
             .hint("redlatch constitution lists the checks"));
     }
-    if plan.creates_ref() { base(caller, plan, &required).await } else { Ok(None) }
+    if plan.creates_ref() { nearest_base(caller, plan, &required).await } else { Ok(None) }
 }
 
 /// The protected branch from which a new branch starts. The journal must know its head, and all `required` checks must
 /// apply to it too. Among such branches, this picks the one to which the commit adds the fewest commits.
-async fn base(caller: &Caller, plan: &Plan<'_>, required: &[&CheckRule]) -> Result<Option<BaseBranch>, Failure> {
-    let Caller { client, rules, .. } = caller;
+async fn nearest_base(
+    caller: &LandingCaller,
+    plan: &LandingPlan<'_>,
+    required: &[&CheckRule],
+) -> Result<Option<BaseBranch>, Failure> {
+    let LandingCaller { client, rules, .. } = caller;
     let listed = plan.git.for_remote().line(&["ls-remote", "--heads", "--end-of-options", plan.remote])?;
     let branches = listed.lines().filter_map(|line| {
-        let (head, name) = line.split_once('\t')?;
+        let (tip, name) = line.split_once('\t')?;
         let branch = GitRef { repository: plan.land.resource.repository.clone(), reference: Text::new(name).ok()? };
         let is_eligible = rules.constitution.protects(&branch) && required.iter().all(|it| it.covers(&branch));
-        is_eligible.then_some((head, branch))
+        is_eligible.then_some((tip, branch))
     });
-    // The clone may lack a head. Such a branch comes last.
-    let distance = |head: &str| {
-        let count = plan.git.line(&["rev-list", "--count", &format!("{head}..{}", plan.commit)]);
+    // The clone may lack a branch's tip. Such a branch comes last.
+    let distance = |tip: &str| {
+        let count = plan.git.line(&["rev-list", "--count", &format!("{tip}..{}", plan.commit)]);
         count.ok().and_then(|it| it.parse().ok()).unwrap_or(u64::MAX)
     };
-    let mut branches: Vec<_> = branches.map(|(head, it)| (distance(head), it)).collect();
+    let mut branches: Vec<_> = branches.map(|(tip, branch)| (distance(tip), branch)).collect();
     branches.sort();
     for (_, branch) in branches {
         client.restart_deadline();
@@ -128,22 +137,22 @@ async fn base(caller: &Caller, plan: &Plan<'_>, required: &[&CheckRule]) -> Resu
     Ok(None)
 }
 
-impl<'a> Collector<'a> {
-    pub(super) fn new(caller: &'a Caller, plan: &'a Plan<'a>) -> Self {
-        let checked = Checked { is_for_persons: !plan.waived.is_empty(), ..Checked::default() };
-        Collector {
+impl<'a> CheckCollector<'a> {
+    pub(super) fn new(caller: &'a LandingCaller, plan: &'a LandingPlan<'a>) -> Self {
+        let passed = PassedChecks { is_for_persons: !plan.waived.is_empty(), ..PassedChecks::default() };
+        CheckCollector {
             caller,
             plan,
             open: Vec::new(),
             reported: BTreeMap::new(),
             shown: BTreeSet::new(),
-            unserved: BTreeSet::new(),
-            checked,
+            warned_of_no_runner: BTreeSet::new(),
+            passed,
             scopes: Vec::new(),
         }
     }
 
-    async fn listed(&self, candidate: Digest) -> Result<v1::ChecksResponse, CallError> {
+    async fn fetch_jobs(&self, candidate: Digest) -> Result<v1::ChecksResponse, CallError> {
         let client = &self.caller.client;
         client.ask(async |left| client.nodes.checks(candidate, left).await).await
     }
@@ -151,9 +160,9 @@ impl<'a> Collector<'a> {
     /// The failure for a check that no runner takes. A stop may be the cause, and then no restart helps.
     async fn no_runner(&self, check: &CheckRule) -> Failure {
         let present = self.caller.client.in_force().await;
-        let grounds = &present.as_ref().unwrap_or(&self.caller.rules).grounds;
+        let stops = &present.as_ref().unwrap_or(&self.caller.rules).grounds;
         let is_stopped =
-            |it: &&SubjectId| grounds.iter().any(|ground| ground.scopes.contains(&RedScope::Subject((*it).clone())));
+            |runner: &&SubjectId| stops.iter().any(|stop| stop.scopes.contains(&RedScope::Subject((*runner).clone())));
         match check.runners.iter().find(is_stopped) {
             Some(runner) => stopped_runner(check, runner),
             None => absent_runner(check),
@@ -165,19 +174,19 @@ impl<'a> Collector<'a> {
         let rules = &self.caller.rules;
         // A ref without checks needs no question to the nodes.
         rules.constitution.possible_checks_of(&land.resource).next()?;
-        let listed = self.listed(land.candidate_digest()).await.ok()?;
-        let mut unserved = None;
+        let listed = self.fetch_jobs(land.candidate_digest()).await.ok()?;
+        let mut without_runner = None;
         for check in rules.constitution.possible_checks_of(&land.resource) {
             for job in listed.jobs.iter().filter(|it| it.name == check.name.as_str()) {
                 match (job.state.as_str(), receipt_in(&job.receipt)) {
                     ("passed", Some(receipt)) => {
                         self.report_flaky(check, &listed);
-                        self.passed(check, job, &listed, receipt);
+                        self.report_passed(check, job, &listed, receipt);
                     }
                     ("waiting" | "running", _) => {
                         self.report_flaky(check, &listed);
-                        if !job.has_runner && unserved.is_none() {
-                            unserved = Some(self.no_runner(check).await);
+                        if !job.has_runner && without_runner.is_none() {
+                            without_runner = Some(self.no_runner(check).await);
                         }
                         self.report(check, job);
                     }
@@ -185,7 +194,7 @@ impl<'a> Collector<'a> {
                 }
             }
         }
-        unserved
+        without_runner
     }
 
     /// The failure for a landing request that has ended because a check failed. `None` if the end has no receipt of a
@@ -193,17 +202,17 @@ impl<'a> Collector<'a> {
     pub(super) async fn failure_in(&self, end: &EndedRequest) -> Option<Failure> {
         let bytes = end.receipt.as_ref()?.to_canonical();
         let receipt = receipt_in(&bytes)?;
-        let listed = self.listed(receipt.release_candidate_digest).await.unwrap_or_default();
+        let listed = self.fetch_jobs(receipt.release_candidate_digest).await.unwrap_or_default();
         let runner = listed.results.iter().find(|it| it.receipt == bytes).map_or("a runner", |it| &it.runner);
-        Some(self.failed(&receipt, &describe(&receipt, runner, &listed)).await)
+        Some(self.check_failure(&receipt, &describe(&receipt, runner, &listed)).await)
     }
 
     /// Adds the checks that are not waived.
     fn add(&mut self, checks: impl Iterator<Item = &'a CheckRule>) {
-        for check in checks.filter(|it| !self.plan.waived.contains(&it.name)) {
+        for check in checks.filter(|check| !self.plan.waived.contains(&check.name)) {
             let request = CheckRequest {
                 land: self.plan.land.clone(),
-                base: self.checked.base.clone(),
+                base: self.passed.base.clone(),
                 definition_digest: check.digest(),
                 pull_request: self.plan.pull_request.clone(),
             };
@@ -216,29 +225,29 @@ impl<'a> Collector<'a> {
         for (_, request) in &self.open {
             self.request(request).await?;
         }
-        let mut served_at = Monotonic::now();
+        let mut runner_seen_at = Monotonic::now();
         let candidate = self.plan.land.candidate_digest();
         while let Some((check, _)) = self.open.first().cloned() {
             self.caller.client.restart_deadline();
-            let listed = self.listed(candidate).await;
-            // A check is unserved if no runner asks for it, or if no node answers.
-            let unserved = match &listed {
+            let listed = self.fetch_jobs(candidate).await;
+            // If no node answers, wait as for a missing runner.
+            let without_runner = match &listed {
                 Ok(listed) => self.advance(listed).await?,
                 Err(_) => Some(check),
             };
             if self.open.is_empty() {
                 break;
             }
-            match unserved {
-                None => served_at = Monotonic::now(),
-                Some(check) if served_at.elapsed() >= self.plan.wait.unwrap_or(OUTAGE_WAIT) => {
+            match without_runner {
+                None => runner_seen_at = Monotonic::now(),
+                Some(check) if runner_seen_at.elapsed() >= self.plan.wait.unwrap_or(OUTAGE_WAIT) => {
                     // If no node answers, report that outage, and not a missing runner.
                     listed?;
                     return Err(self.no_runner(check).await);
                 }
                 Some(_) => {}
             }
-            if self.plan.wait.is_some_and(|it| started.elapsed() >= it) && unserved.is_none() {
+            if self.plan.wait.is_some_and(|it| started.elapsed() >= it) && without_runner.is_none() {
                 let text = format!("unavailable: check {} has not ended within --wait", check.name);
                 return Err(Failure::new(ExitCode::Unavailable, text).hint("the check goes on: run this command again"));
             }
@@ -257,7 +266,7 @@ impl<'a> Collector<'a> {
     /// Processes the nodes' list of jobs, and removes the passed checks from `open`. Fails if a check has failed.
     /// Returns the first open check that has no runner, if there is one.
     async fn advance(&mut self, listed: &v1::ChecksResponse) -> Result<Option<&'a CheckRule>, Failure> {
-        let mut unserved = None;
+        let mut without_runner = None;
         for (check, request) in std::mem::take(&mut self.open) {
             let job = listed.jobs.iter().find(|it| it.id == request.job_id().0);
             let Some(job) = job.filter(|it| it.state != "void") else {
@@ -270,8 +279,8 @@ impl<'a> Collector<'a> {
                 return Err(refused_request(stop));
             }
             let Some(receipt) = receipt_in(&job.receipt) else {
-                if !job.has_runner && unserved.is_none() {
-                    unserved = Some(check);
+                if !job.has_runner && without_runner.is_none() {
+                    without_runner = Some(check);
                 }
                 self.report(check, job);
                 self.open.push((check, request));
@@ -285,12 +294,12 @@ impl<'a> Collector<'a> {
                 continue;
             }
             if job.state != "passed" {
-                return Err(self.failed(&receipt, &describe(&receipt, &job.runner, listed)).await);
+                return Err(self.check_failure(&receipt, &describe(&receipt, &job.runner, listed)).await);
             }
-            self.passed(check, job, listed, receipt);
-            self.checked.evidence.push(Evidence::of_runner(job.receipt.clone()));
+            self.report_passed(check, job, listed, receipt);
+            self.passed.evidence.push(EvidenceFile::of_runner(job.receipt.clone()));
         }
-        Ok(unserved)
+        Ok(without_runner)
     }
 
     /// Tells the user once that a check runs again, if only flaky tests have failed in its first try.
@@ -303,28 +312,34 @@ impl<'a> Collector<'a> {
         }
     }
 
-    /// Reports a passed job to the user, and notes its receipt. Does so only once for each job.
-    fn passed(&mut self, check: &CheckRule, job: &v1::CheckJob, listed: &v1::ChecksResponse, receipt: GateReceipt) {
+    /// Reports a passed job to the user, and records its receipt. Does so only once for each job.
+    fn report_passed(
+        &mut self,
+        check: &CheckRule,
+        job: &v1::CheckJob,
+        listed: &v1::ChecksResponse,
+        receipt: GateReceipt,
+    ) {
         if self.shown.insert(job.id.clone()) {
             let result = format!("passed {}", describe(&receipt, &job.runner, listed));
             self.caller.client.report(Progress::Check(check.name.clone(), crate::escape::line(&result)));
-            self.note(check, receipt);
+            self.record_receipt(check, receipt);
         }
     }
 
-    /// Notes what a passed receipt says about the landing.
-    fn note(&mut self, check: &CheckRule, receipt: GateReceipt) {
+    /// Records what a passed receipt says about the landing.
+    fn record_receipt(&mut self, check: &CheckRule, receipt: GateReceipt) {
         for reason in reasons_for_persons(&receipt) {
-            self.checked.is_for_persons = true;
+            self.passed.is_for_persons = true;
             let text = crate::escape::line(&format!("persons decide: {reason}"));
             self.caller.client.report(Progress::Check(check.name.clone(), text));
         }
-        if let Some(checked) = receipt.check {
-            self.scopes.extend(checked.blocks);
+        if let Some(details) = receipt.check {
+            self.scopes.extend(details.blocks);
         }
     }
 
-    /// Reports the state of a check when it changes, and now and then while it lasts. Warns once if it is unserved.
+    /// Reports the state of a check when it changes, and now and then while it lasts. Warns once if it has no runner.
     fn report(&mut self, check: &CheckRule, job: &v1::CheckJob) {
         let setup = check.terms.setup.as_ref().filter(|_| job.is_in_setup);
         let state = match (job.runner.as_str(), setup) {
@@ -336,22 +351,22 @@ impl<'a> Collector<'a> {
             }
         };
         let last = self.reported.get(&check.name);
-        let has_waited = last.is_some_and(|(_, at)| at.elapsed() >= UNSERVED_NOTICE_DELAY);
-        if !job.has_runner && has_waited && self.unserved.insert(check.name.clone()) {
+        let has_waited = last.is_some_and(|last| last.at.elapsed() >= NO_RUNNER_NOTICE_DELAY);
+        if !job.has_runner && has_waited && self.warned_of_no_runner.insert(check.name.clone()) {
             let text = format!("waiting for a runner: none asks for the check {}; see redlatch status", check.name);
             self.caller.client.reporter().notice(text);
         }
-        if last.is_none_or(|(reported, at)| *reported != state || at.elapsed() >= REPORT_INTERVAL) {
-            let long_ms = job.running_ms.filter(|it| Duration::from_millis(*it) >= REPORT_INTERVAL / 2);
-            let time = long_ms.map(|it| format!(" (for {}; see redlatch check log)", running_time(it)));
+        if last.is_none_or(|last| last.text != state || last.at.elapsed() >= REPORT_INTERVAL) {
+            let long_ms = job.running_ms.filter(|ms| Duration::from_millis(*ms) >= REPORT_INTERVAL / 2);
+            let time = long_ms.map(|ms| format!(" (for {}; see redlatch check log)", running_time(ms)));
             let text = format!("{state}{}", time.unwrap_or_default());
             self.caller.client.report(Progress::Check(check.name.clone(), text));
-            self.reported.insert(check.name.clone(), (state, Monotonic::now()));
+            self.reported.insert(check.name.clone(), ReportedState { text: state, at: Monotonic::now() });
         }
     }
 
     /// The failure for a check that has not passed, with the end of its log and advice. `result` is from `describe`.
-    async fn failed(&self, receipt: &GateReceipt, result: &str) -> Failure {
+    async fn check_failure(&self, receipt: &GateReceipt, result: &str) -> Failure {
         let found = &receipt.verdict_and_findings;
         let log = &found.log_digest;
         let (end, cause) = match read_log(&self.plan.git, self.plan.remote, log).await {

@@ -1,4 +1,4 @@
-//! The direct route of a landing, which is used if no service of the git gate carries the landing through the queue.
+//! The direct route of a landing, which is used if no service of the git gate works on the landing queue.
 //!
 //! This process then does each step itself: it requests the checks, freezes an intent, waits for the decision, and
 //! pushes the branch.
@@ -10,19 +10,20 @@ mod push_branch;
 use std::time::Duration;
 
 use redlatch_base::world::Monotonic;
+use redlatch_types::IntentDigest;
 use redlatch_types::records::OutcomeKind;
-use redlatch_types::{EventId, IntentDigest};
 
 use super::answer::{self, Ending, RefMove};
-use super::checks::{self, Checked};
-use super::plan::{Caller, Plan};
+use super::checks::{self, PassedChecks};
+use super::plan::{LandingCaller, LandingPlan};
+use super::resume::OpenIntent;
 use super::send::{announce_new_ref, push_candidate, send_candidate};
 use super::{branch, relayed};
 use crate::client::Client;
 use crate::client::request::RequestIdentity;
 use crate::failure::Failure;
 use crate::progress::Progress;
-use decision::Proposer;
+use decision::{CommittedIntent, LandingProposer};
 use push_branch::{push_branch, push_wait};
 
 /// How long to wait for the gate's report after the push.
@@ -30,34 +31,38 @@ const REPORT_WAIT: Duration = Duration::from_secs(10);
 
 /// Where a direct landing starts.
 #[derive(Clone, Copy)]
-pub(super) enum Start {
+pub(super) enum DirectStart {
     /// With a new intent, on this version of the branch in the journal. If the version changes before COMMIT, the
     /// landing is refused.
-    Freeze(RequestIdentity, u64),
+    Freeze { command: RequestIdentity, store_version: u64 },
     /// With the intent of an earlier command, which the caller has named.
     Resume(IntentDigest),
-    /// With an open intent for the same landing, which the command with this event id has frozen.
-    Found(IntentDigest, EventId),
+    /// With an open intent for the same landing, which another command has frozen.
+    Found(OpenIntent),
 }
 
 /// Gets one intent decided, and pushes its commit.
-pub(super) async fn land(caller: &Caller, mut plan: Plan<'_>, start: Start) -> Result<Ending, Failure> {
-    let Caller { client, signer, .. } = caller;
+pub(super) async fn land(
+    caller: &LandingCaller,
+    mut plan: LandingPlan<'_>,
+    start: DirectStart,
+) -> Result<Ending, Failure> {
+    let LandingCaller { client, signer, .. } = caller;
     branch::check_moves(&plan)?;
     announce(client, &plan, start);
-    let is_new = matches!(start, Start::Freeze(..));
+    let is_new = matches!(start, DirectStart::Freeze { .. });
     send_candidate(caller, &plan, is_new)?;
-    let mut checked = if is_new { checks::collect(caller, &plan).await? } else { Checked::default() };
-    if !checked.evidence.is_empty() {
+    let mut passed_checks = if is_new { checks::collect(caller, &plan).await? } else { PassedChecks::default() };
+    if !passed_checks.evidence.is_empty() {
         // Push again after the checks. While they ran, no intent named the candidate or the evidence, so the gate may
         // have removed their refs as unused.
-        plan.evidence.append(&mut checked.evidence);
+        plan.evidence.append(&mut passed_checks.evidence);
         push_candidate(&plan, (signer, *client.signed_status().await?.scope()))?;
     }
 
     let plan = &plan;
-    let proposer = Proposer { caller, plan, start, checked };
-    let (mut watch, commit_leaf) = proposer.commit().await?;
+    let proposer = LandingProposer { caller, plan, start, passed_checks };
+    let CommittedIntent { mut watch, commit_leaf } = proposer.commit().await?;
     let intent = watch.intent();
 
     // The wait for COMMIT may have used up the deadline.
@@ -83,9 +88,9 @@ pub(super) async fn land(caller: &Caller, mut plan: Plan<'_>, start: Start) -> R
 }
 
 /// Reports what is about to land, and how the landing starts.
-fn announce(client: &Client, plan: &Plan<'_>, start: Start) {
+fn announce(client: &Client, plan: &LandingPlan<'_>, start: DirectStart) {
     client.report(Progress::Landing(plan.commit.to_string(), plan.land.resource.clone()));
-    if let Start::Found(intent, event_id) = start {
+    if let DirectStart::Found(OpenIntent { intent, event_id }) = start {
         client.report(Progress::EventId(event_id));
         client.reporter().detail(format!("continuing your open intent {intent}"));
     } else if plan.is_reserved {

@@ -1,5 +1,4 @@
-//! Checks the evidence for a landing before anything is sent. Evidence is the signed files about the commit that the
-//! caller passes with `--evidence`. There are two kinds, and these questions are asked about them:
+//! Checks the signed files that the caller passes with `--evidence`, before anything is sent:
 //!
 //! ```text
 //!   file ─▶ gate receipt: signed by an enrolled runner? passed? for this commit?
@@ -25,7 +24,7 @@ const EVIDENCE_HINT: &str =
     "pass a gate receipt from redlatch gate attest, or an in-toto attestation in a DSSE envelope";
 
 /// A file that is valid evidence for the commit.
-pub(super) struct Evidence {
+pub(super) struct EvidenceFile {
     /// The content.
     pub(super) bytes: Vec<u8>,
     /// SHA-256 of the file. The intent refers to the evidence by this digest.
@@ -34,10 +33,10 @@ pub(super) struct Evidence {
     pub(super) receipt: Option<Vec<u8>>,
 }
 
-impl Evidence {
+impl EvidenceFile {
     /// Wraps the gate receipt that a runner has signed for a named check.
-    pub(super) fn of_runner(receipt: Vec<u8>) -> Evidence {
-        Evidence { bytes: receipt.clone(), digest: Digest::of(&receipt), receipt: Some(receipt) }
+    pub(super) fn of_runner(receipt: Vec<u8>) -> EvidenceFile {
+        EvidenceFile { bytes: receipt.clone(), digest: Digest::of(&receipt), receipt: Some(receipt) }
     }
 }
 
@@ -47,7 +46,7 @@ pub(super) fn read(
     land: &LandPayload,
     organism: OrganismId,
     subjects: &[ClientIdentity],
-) -> Result<Vec<Evidence>, Failure> {
+) -> Result<Vec<EvidenceFile>, Failure> {
     let files = files.iter();
     files
         .map(|path| {
@@ -59,19 +58,19 @@ pub(super) fn read(
                 check_attestation(&bytes, &hex::encode(&land.new.0))
             };
             checked.map_err(|fault| fault.into_failure(path))?;
-            Ok(Evidence { bytes: bytes.clone(), digest: Digest::of(&bytes), receipt: is_receipt.then_some(bytes) })
+            Ok(EvidenceFile { bytes: bytes.clone(), digest: Digest::of(&bytes), receipt: is_receipt.then_some(bytes) })
         })
         .collect()
 }
 
 /// Why a file is not valid evidence for this landing.
 #[derive(Debug)]
-struct Fault {
+struct EvidenceFault {
     what: String,
     hint: &'static str,
 }
 
-impl Fault {
+impl EvidenceFault {
     fn into_failure(self, path: &Path) -> Failure {
         let text = format!("evidence {}: {}", path.display(), self.what);
         Failure::new(ExitCode::Refused, text).hint(self.hint)
@@ -84,7 +83,7 @@ fn read_bounded(path: &Path) -> Result<Vec<u8>, Failure> {
     let size = std::fs::metadata(path).map_or(0, |it| it.len());
     if size > EVIDENCE_BYTES_MAX {
         let what = format!("the file has {size} bytes; at most {EVIDENCE_BYTES_MAX} are allowed");
-        return Err(Fault { what, hint: EVIDENCE_HINT }.into_failure(path));
+        return Err(EvidenceFault { what, hint: EVIDENCE_HINT }.into_failure(path));
     }
     Ok(file::read_file(path)?)
 }
@@ -95,9 +94,9 @@ fn check_receipt(
     land: &LandPayload,
     organism: OrganismId,
     subjects: &[ClientIdentity],
-) -> Result<(), Fault> {
-    let refuse = |what: String| Fault { what, hint: "run redlatch gate attest again on exactly this commit" };
-    let envelope = Envelope::from_canonical(bytes).map_err(|_| Fault {
+) -> Result<(), EvidenceFault> {
+    let refuse = |what: String| EvidenceFault { what, hint: "run redlatch gate attest again on exactly this commit" };
+    let envelope = Envelope::from_canonical(bytes).map_err(|_| EvidenceFault {
         what: "it is not a signed record; unsigned reports are no evidence".into(),
         hint: EVIDENCE_HINT,
     })?;
@@ -117,12 +116,12 @@ fn check_receipt(
 }
 
 /// Checks an in-toto attestation. Only the verifiers know which signing keys count.
-fn check_attestation(bytes: &[u8], commit: &str) -> Result<(), Fault> {
-    let refuse = |what: String| Fault {
+fn check_attestation(bytes: &[u8], commit: &str) -> Result<(), EvidenceFault> {
+    let refuse = |what: String| EvidenceFault {
         what,
         hint: "create an attestation for exactly this commit; docs/operate/evaluators.md describes the format under `evidence`",
     };
-    let envelope = attestation::DsseEnvelope::parse(bytes).map_err(|fault| Fault {
+    let envelope = attestation::DsseEnvelope::parse(bytes).map_err(|fault| EvidenceFault {
         what: format!("the file is JSON, but not a DSSE envelope: {fault}"),
         hint: EVIDENCE_HINT,
     })?;

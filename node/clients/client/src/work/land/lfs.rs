@@ -1,14 +1,14 @@
 //! Uploads the Git LFS content of a landing.
 //!
-//! For a file in Git LFS, a commit contains only a *pointer*: a small blob with the id of the content. A normal
-//! `git push` uploads the content in a hook, but `land` runs no hooks, so `send` calls this module. Without the
-//! content, the branch could not be cloned. The search for pointers needs only git, and not the program git-lfs.
+//! A commit contains only pointers to that content. A normal `git push` uploads the content in a hook, but `land` runs
+//! no hooks, so `send` calls this module. Without the content, the branch could not be cloned. The search for pointers
+//! needs only git, and not the program git-lfs.
 
 use std::collections::BTreeSet;
 
 use redlatch_base::exit::ExitCode;
 
-use super::plan::Plan;
+use super::plan::LandingPlan;
 use crate::checkout::lfs::{LfsPointer, next_blob};
 use crate::client::Client;
 use crate::failure::Failure;
@@ -27,7 +27,7 @@ const REMOTE: &str = "redlatch-land";
 
 /// Whether [`upload`] may have work: the landing creates the branch, or adds a pointer to it. This test reads only the
 /// local clone, and most landings add no pointer.
-pub(super) fn may_add_content(plan: &Plan<'_>) -> Result<bool, GitError> {
+pub(super) fn may_add_content(plan: &LandingPlan<'_>) -> Result<bool, GitError> {
     let old = hex::encode(&plan.land.old.0);
     Ok(old.is_empty() || !pointers(plan, [old.as_str()].into_iter())?.is_empty())
 }
@@ -36,7 +36,7 @@ pub(super) fn may_add_content(plan: &Plan<'_>) -> Result<bool, GitError> {
 ///
 /// # Errors
 /// [`Failure`] if git-lfs or some content is missing, or if the upload fails.
-pub(super) fn upload(client: &Client, plan: &Plan<'_>) -> Result<(), Failure> {
+pub(super) fn upload(client: &Client, plan: &LandingPlan<'_>) -> Result<(), Failure> {
     let ids = new_content(plan)?;
     if ids.is_empty() {
         return Ok(());
@@ -62,14 +62,14 @@ pub(super) fn upload(client: &Client, plan: &Plan<'_>) -> Result<(), Failure> {
 }
 
 /// Makes an address absolute if it is an existing local path. Any other address is returned unchanged.
-fn absolute(plan: &Plan<'_>, address: &str) -> String {
+fn absolute(plan: &LandingPlan<'_>, address: &str) -> String {
     let path = plan.arguments.source.join(address).canonicalize();
     path.map_or_else(|_| address.to_owned(), |it| it.display().to_string())
 }
 
-/// The name of the source repository's remote that `--repo` refers to, by name or by address. `None` if no configured
+/// The name of the clone's remote that `--repo` refers to, by name or by address. `None` if no configured
 /// remote matches.
-fn configured_remote(plan: &Plan<'_>) -> Option<String> {
+fn configured_remote(plan: &LandingPlan<'_>) -> Option<String> {
     let list = ["config", "--get-regexp", r"^remote\..*\.url$"];
     let remotes = plan.git.line(&list).ok()?;
     let address = absolute(plan, plan.remote);
@@ -79,7 +79,7 @@ fn configured_remote(plan: &Plan<'_>) -> Option<String> {
     })
 }
 
-fn upload_failure(plan: &Plan<'_>, error: GitError) -> Failure {
+fn upload_failure(plan: &LandingPlan<'_>, error: GitError) -> Failure {
     let messages = error.to_string();
     let is_missing = ["Unable to stat local media", "(missing)", "(corrupt)"].iter().any(|it| messages.contains(it));
     let reason = Failure::from(error);
@@ -94,21 +94,21 @@ fn upload_failure(plan: &Plan<'_>, error: GitError) -> Failure {
 }
 
 /// The ids of the LFS content that is in the commit's history, but in no branch of the gated repository.
-fn new_content(plan: &Plan<'_>) -> Result<Vec<String>, Failure> {
+fn new_content(plan: &LandingPlan<'_>) -> Result<Vec<String>, Failure> {
     let list = ["ls-remote", "--heads", "--end-of-options", plan.remote];
     let mut branches = plan.git.for_remote().run(&list)?;
-    // The source repository may not have fetched the newest heads, so also use its remote-tracking branches.
+    // The clone may not have fetched the newest tips, so also use its remote-tracking branches.
     if let Some(name) = configured_remote(plan) {
         let tracked = format!("refs/remotes/{name}/");
         branches.extend(plan.git.run(&["for-each-ref", "--format=%(objectname)", &tracked])?);
     }
     let branches = String::from_utf8_lossy(&branches);
-    let heads = branches.lines().filter_map(|it| it.split('\t').next());
-    Ok(pointers(plan, heads)?.into_iter().collect())
+    let tips = branches.lines().filter_map(|it| it.split('\t').next());
+    Ok(pointers(plan, tips)?.into_iter().collect())
 }
 
 /// The content ids in all pointers that are reachable from the plan's commit, but not from the `excluded` commits.
-fn pointers<'a>(plan: &Plan<'_>, excluded: impl Iterator<Item = &'a str>) -> Result<BTreeSet<String>, GitError> {
+fn pointers<'a>(plan: &LandingPlan<'_>, excluded: impl Iterator<Item = &'a str>) -> Result<BTreeSet<String>, GitError> {
     let mut range = vec![plan.commit.to_string()];
     range.extend(excluded.map(|it| format!("^{it}")));
     let list = [

@@ -1,8 +1,4 @@
-//! The two values that every step of a landing reads: `Caller` says who lands, and `Plan` says what lands. Each attempt
-//! to land makes both anew.
-//!
-//! The *source repository* is the caller's clone, which contains the commit. The *gated repository* is the repository
-//! behind the git gate, in which the branch moves.
+//! What every step of a landing reads: who lands, and what lands. Each attempt to land builds both values anew.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -12,7 +8,7 @@ use redlatch_types::records::{ActionProposal, AuthorityVariant, LandPayload, Pul
 use redlatch_types::{Digest, IntentDigest, Name, SubjectId};
 
 use super::Land;
-use super::evidence::Evidence;
+use super::evidence::EvidenceFile;
 use crate::client::request::RequestIdentity;
 use crate::client::{Client, SubjectSigner};
 use crate::failure::Failure;
@@ -20,23 +16,23 @@ use crate::git::{Git, ObjectFormat, ObjectId};
 use crate::in_force::InForce;
 
 /// The subject that lands, with its client and the rules in force.
-pub(super) struct Caller {
+pub(super) struct LandingCaller {
     pub(super) client: Client,
     pub(super) signer: SubjectSigner,
     pub(super) rules: InForce,
 }
 
-impl Caller {
+impl LandingCaller {
     /// Fetches the current rules, and finds the client's subject in them. Fails if the organism is held.
-    pub(super) async fn new(client: Client) -> Result<Caller, Failure> {
+    pub(super) async fn new(client: Client) -> Result<LandingCaller, Failure> {
         let (signer, rules) = client.signer().await?;
         rules.check_not_held()?;
-        Ok(Caller { client, signer, rules })
+        Ok(LandingCaller { client, signer, rules })
     }
 
     /// Predicts who decides the proposal, such as a policy, the verifiers or persons. `None` if the journal would
     /// refuse the proposal.
-    pub(super) fn variant(&self, proposal: &ActionProposal) -> Option<AuthorityVariant> {
+    pub(super) fn predict_authority(&self, proposal: &ActionProposal) -> Option<AuthorityVariant> {
         let mode = self.rules.epoch.active_mode;
         let payload = &proposal.payload;
         let clauses = &self.rules.constitution.policy;
@@ -53,17 +49,17 @@ impl Caller {
     }
 }
 
-/// What one attempt lands. Before anything is sent, the plan is checked against the source repository, the journal and
+/// What one attempt lands. Before anything is sent, the plan is checked against the caller's clone, the journal and
 /// the branch.
-pub(super) struct Plan<'a> {
+pub(super) struct LandingPlan<'a> {
     /// The caller's arguments, unchanged. The other fields have the resolved values.
     pub(super) arguments: &'a Land,
-    /// The source repository.
+    /// The caller's clone, which contains the commit.
     pub(super) git: Git,
     pub(super) format: ObjectFormat,
-    /// Whether the source repository was a shallow clone when the command began.
+    /// Whether that clone was shallow when the command began.
     pub(super) was_shallow: bool,
-    /// Path or URL of the gated repository.
+    /// Path or URL of the repository behind the git gate.
     pub(super) remote: &'a str,
     /// Whether the repository is on a forge, where a relay moves the branch.
     pub(super) is_relayed: bool,
@@ -74,8 +70,8 @@ pub(super) struct Plan<'a> {
     pub(super) commit: ObjectId,
     /// The commit that the caller has named, if `commit` is a rebase of it.
     pub(super) rebased_from: Option<ObjectId>,
-    pub(super) evidence: Vec<Evidence>,
-    pub(super) origin: Origin,
+    pub(super) evidence: Vec<EvidenceFile>,
+    pub(super) origin: LandingOrigin,
     /// The digest of what the command asks for. A repeat with the same event id must have the same digest.
     pub(super) request_digest: Digest,
     /// What is left of the caller's time limit.
@@ -86,10 +82,10 @@ pub(super) struct Plan<'a> {
     pub(super) waived: Vec<Name>,
     pub(super) pull_request: Option<PullRequestLink>,
     /// The git gate whose service can do the landing through the queue. `None` if this process must do the landing.
-    pub(super) carrier: Option<SubjectId>,
+    pub(super) queue_gate: Option<SubjectId>,
 }
 
-impl Plan<'_> {
+impl LandingPlan<'_> {
     /// The digests of the evidence, ascending.
     pub(super) fn evidence_digests(&self) -> Vec<Digest> {
         Vec::from_iter(BTreeSet::from_iter(self.evidence.iter().map(|it| it.digest)))
@@ -97,7 +93,7 @@ impl Plan<'_> {
 
     /// Whether the landing is new, and not the repeat of an earlier command.
     pub(super) fn is_new(&self) -> bool {
-        matches!(self.origin, Origin::New { .. })
+        matches!(self.origin, LandingOrigin::New { .. })
     }
 
     pub(super) fn creates_ref(&self) -> bool {
@@ -107,7 +103,7 @@ impl Plan<'_> {
 
 /// Whether a landing is new, or repeats an earlier command through `--intent` or `--event-id`.
 #[derive(Clone, Copy)]
-pub(super) enum Origin {
+pub(super) enum LandingOrigin {
     /// The journal does not have the command yet. `store_version` is the journal's version of the branch.
     New { command: RequestIdentity, store_version: u64 },
     /// The earlier command has frozen this intent.

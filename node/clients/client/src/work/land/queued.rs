@@ -14,7 +14,7 @@ use redlatch_types::records::{ActionPayload, AuthorityVariant, LandingMethod, La
 use redlatch_types::{Bytes, Digest, MissionNumber, Refusal, SubjectId};
 
 use super::answer::Ending;
-use super::plan::{Caller, Plan};
+use super::plan::{LandingCaller, LandingPlan};
 use super::send::{announce_new_ref, send_candidate};
 use super::{COMMAND_TTL_MS, REVIEW_TIME, branch, checks, rebase};
 use crate::client::Client;
@@ -26,35 +26,48 @@ use crate::intent::cause::Cause;
 use crate::intent::proposal;
 use crate::intent::request_end::{already_contained, freeze_failure};
 use crate::progress::Progress;
-use follow::Follower;
+use follow::RequestFollower;
 
 /// How long the leader may know of no service of a gate before the service counts as stopped. After a change of leader,
 /// a running service needs some time to contact the new leader.
-pub(super) const CARRIER_WAIT: Duration = Duration::from_secs(5);
+pub(super) const SERVICE_ABSENCE_MAX: Duration = Duration::from_secs(5);
 
 /// Where a queued landing starts.
-pub(super) enum Start {
+pub(super) enum QueuedStart {
     /// With a new request for this gate.
-    Submit(RequestIdentity, SubjectId),
+    Submit { command: RequestIdentity, gate: SubjectId },
     /// With the request of an earlier command.
     Resume(Digest),
 }
 
-/// Submits the request, and follows it to its end.
-pub(super) async fn land(caller: &Caller, mut plan: Plan<'_>, start: Start) -> Result<Ending, Failure> {
-    let (id, is_new) = submit(caller, &mut plan, start).await?;
-    caller.client.report(Progress::Queued(id));
-    Follower::new(caller, &plan, id).run(is_new).await
+pub(super) struct SubmittedRequest {
+    pub(super) id: Digest,
+    /// Whether this command has created the request.
+    pub(super) is_new: bool,
 }
 
-/// Pushes the candidate, and submits the request. Returns the request's id, and whether this call has created the
-/// request.
-pub(super) async fn submit(caller: &Caller, plan: &mut Plan<'_>, start: Start) -> Result<(Digest, bool), Failure> {
-    let Caller { client, signer, rules } = caller;
+/// Submits the request, and follows it to its end.
+pub(super) async fn land(
+    caller: &LandingCaller,
+    mut plan: LandingPlan<'_>,
+    start: QueuedStart,
+) -> Result<Ending, Failure> {
+    let SubmittedRequest { id, is_new } = submit(caller, &mut plan, start).await?;
+    caller.client.report(Progress::Queued(id));
+    RequestFollower::new(caller, &plan, id).run(is_new).await
+}
+
+/// Pushes the candidate, and submits the request.
+pub(super) async fn submit(
+    caller: &LandingCaller,
+    plan: &mut LandingPlan<'_>,
+    start: QueuedStart,
+) -> Result<SubmittedRequest, Failure> {
+    let LandingCaller { client, signer, rules } = caller;
     let arguments = plan.arguments;
     let (command, gate) = match start {
-        Start::Submit(command, gate) => (command, gate),
-        Start::Resume(id) => return Ok((id, false)),
+        QueuedStart::Submit { command, gate } => (command, gate),
+        QueuedStart::Resume(id) => return Ok(SubmittedRequest { id, is_new: false }),
     };
     if arguments.method == Some(LandingMethod::Squash) && plan.creates_ref() {
         return Err(Failure::usage("--squash needs an existing branch").hint("leave out --squash"));
@@ -83,7 +96,7 @@ pub(super) async fn submit(caller: &Caller, plan: &mut Plan<'_>, start: Start) -
         ..LandingRequest::new(plan.land.clone(), method, gate, 0)
     };
     // The queue before the submission tells a new request from a repeated one.
-    let queue_before = client.listing(plan.land.resource.repository.as_str(), false).await?;
+    let queue_before = client.listing(plan.land.resource.repository.as_str()).await?;
     let lifetime_ms = lifetime_ms(rules, plan);
     let submitted = client.submit_stamped(signer, &command, COMMAND_TTL_MS, |stamp| {
         // State time lags while the journal is idle. That must not shorten the lifetime.
@@ -98,15 +111,15 @@ pub(super) async fn submit(caller: &Caller, plan: &mut Plan<'_>, start: Start) -
     match submitted?.accepted() {
         Ok(Accepted::Queued(id)) if queue_before.find(id).is_some() => {
             announce_repeat(client, id).await;
-            Ok((id, false))
+            Ok(SubmittedRequest { id, is_new: false })
         }
-        Ok(Accepted::Queued(id)) => Ok((id, true)),
+        Ok(Accepted::Queued(id)) => Ok(SubmittedRequest { id, is_new: true }),
         Ok(other) => Err(unexpected_answer(&other)),
         Err(refusal) => Err(request_failure(refusal, plan)),
     }
 }
 
-fn request_failure(refusal: Refusal, plan: &Plan<'_>) -> Failure {
+fn request_failure(refusal: Refusal, plan: &LandingPlan<'_>) -> Failure {
     match refusal {
         Refusal::RedLatched | Refusal::Frozen => Cause::of_refusal(refusal).failure(),
         Refusal::LimitExceeded => refused(refusal).hint(format!(
@@ -132,14 +145,14 @@ async fn announce_repeat(client: &Client, id: Digest) {
 
 /// Warns if none of the caller's grants covers the landing. This is only a warning, because the checks may still find
 /// that persons must decide the landing, and then no grant is needed.
-pub(super) fn warn_without_grant(caller: &Caller, plan: &Plan<'_>) {
-    let Caller { client, signer, rules } = caller;
+pub(super) fn warn_without_grant(caller: &LandingCaller, plan: &LandingPlan<'_>) {
+    let LandingCaller { client, signer, rules } = caller;
     let payload = ActionPayload::Land(plan.land.clone());
     let is_for_persons = plan.arguments.ask || !plan.waived.is_empty() || rules.constitution.reserves(&payload);
     if !is_for_persons
-        && let Ok(proposed) = proposal(signer, rules, payload, plan.carrier.clone(), world::now_unix_ms())
+        && let Ok(proposed) = proposal(signer, rules, payload, plan.queue_gate.clone(), world::now_unix_ms())
         && proposed.applicable_grant_id.is_none()
-        && caller.variant(&proposed) != Some(AuthorityVariant::Human)
+        && caller.predict_authority(&proposed) != Some(AuthorityVariant::Human)
     {
         client.reporter().notice(
             "warning: no grant reaches this landing. It will be refused, unless the change itself needs persons. To \
@@ -150,7 +163,7 @@ pub(super) fn warn_without_grant(caller: &Caller, plan: &Plan<'_>) {
 
 /// How long the request lives. That is the time of `--wait` if it is given, and otherwise seven days for a durable
 /// request. Any other request gets the sum of the checks' time limits, plus an hour for persons to decide.
-fn lifetime_ms(rules: &InForce, plan: &Plan<'_>) -> u64 {
+fn lifetime_ms(rules: &InForce, plan: &LandingPlan<'_>) -> u64 {
     let checks = rules.constitution.possible_checks_of(&plan.land.resource);
     let lifetime = match plan.wait {
         Some(wait) => wait.max(Duration::from_secs(1)),
@@ -160,22 +173,22 @@ fn lifetime_ms(rules: &InForce, plan: &Plan<'_>) -> u64 {
     u64::try_from(lifetime.as_millis()).unwrap_or(u64::MAX)
 }
 
-/// The merge base of the plan's commit and the head of the branch. Fetches history if the clone lacks it.
-fn fork_point(client: &Client, plan: &Plan<'_>) -> Result<Bytes, Failure> {
-    let Plan { git, land, commit, .. } = plan;
-    let (head, format) = ObjectId::of_bytes(&land.old.0).ok_or_else(|| refused(Refusal::StaleHead))?;
+/// The merge base of the plan's commit and the tip of the branch. Fetches history if the clone lacks it.
+fn fork_point(client: &Client, plan: &LandingPlan<'_>) -> Result<Bytes, Failure> {
+    let LandingPlan { git, land, commit, .. } = plan;
+    let (tip, format) = ObjectId::of_bytes(&land.old.0).ok_or_else(|| refused(Refusal::StaleHead))?;
     let merge_base = || {
-        let found = git.line(&["merge-base", &head.to_string(), &commit.to_string()]).ok()?;
+        let found = git.line(&["merge-base", &tip.to_string(), &commit.to_string()]).ok()?;
         hex::decode(found).ok().map(Bytes)
     };
-    // Most clones have the head and all its history.
+    // Most clones have the tip and all its history.
     if !plan.was_shallow
         && let Some(found) = merge_base()
     {
         return Ok(found);
     }
-    rebase::fetch(git, plan.remote, land.resource.reference.as_str(), &head, format)?;
-    rebase::deepen(git, &head, commit, client.reporter())?;
+    rebase::fetch(git, plan.remote, land.resource.reference.as_str(), &tip, format)?;
+    rebase::deepen(git, &tip, commit, client.reporter())?;
     merge_base().ok_or_else(|| {
         let what = "the commit and the branch have no common history";
         Cause::over(Refusal::UnlandableCandidate, what).failure().hint("check --repo and --ref")

@@ -1,10 +1,10 @@
-//! Rebases a commit on the head of its branch, for `land --rebase` if the git gate's service does not build the commit.
+//! Rebases a commit on the tip of its branch, for `land --rebase` if the git gate's service does not build the commit.
 //!
 //! A rebase drops merge commits, and commits that the branch seems to contain already, so it can lose changes. To
 //! notice that, this module also makes a true merge, and compares the two results.
 //!
-//! The work is done in a temporary repository, the *workplace*. It stores the new commits among the objects of the
-//! source repository, which is the caller's clone. The refs, index and files of that clone stay as they are.
+//! The work is done in a scratch repository, which stores the new commits among the objects of the caller's clone. The
+//! refs, index and files of that clone stay as they are.
 
 use std::path::Path;
 
@@ -19,7 +19,7 @@ use crate::progress::{Progress, Reporter};
 use crate::{clone, escape, push};
 
 /// Most files that an error message lists.
-const NAMED_MAX: usize = 20;
+const LISTED_FILES_MAX: usize = 20;
 
 /// The commit to land: `commit` itself if it needs no rebase, or else the rebased commit. If a rebase would lose what a
 /// merge commit has changed, the result is instead a merge of `commit` into the branch.
@@ -34,17 +34,17 @@ pub(super) fn on_branch(
     format: ObjectFormat,
     reporter: &Reporter,
 ) -> Result<ObjectId, Failure> {
-    let Some(head) = push::remote_head(git, remote, reference, format)? else {
+    let Some(tip) = push::remote_head(git, remote, reference, format)? else {
         return Ok(commit.clone());
     };
-    fetch(git, remote, reference, &head, format)?;
-    deepen(git, &head, commit, reporter)?;
-    if git.is_ancestor(&head, commit)? || git.is_ancestor(commit, &head)? {
+    fetch(git, remote, reference, &tip, format)?;
+    deepen(git, &tip, commit, reporter)?;
+    if git.is_ancestor(&tip, commit)? || git.is_ancestor(commit, &tip)? {
         return Ok(commit.clone());
     }
     let folder = tempfile::tempdir().map_err(GitError::Start)?;
-    let scratch = workplace(git, folder.path(), [&head, commit], format)?;
-    let onto = head.to_string();
+    let scratch = scratch_repository(git, folder.path(), &tip, commit, format)?;
+    let onto = tip.to_string();
     let from = commit.to_string();
     let has_merges = !scratch.run(&["rev-list", "--merges", &format!("{onto}..{from}")])?.is_empty();
     let result_of = |start: &str, command: &[&str]| {
@@ -66,7 +66,7 @@ pub(super) fn on_branch(
     if has_merges && (merged.is_err() || rebased.is_err() || differing_files.is_some()) {
         let merged = merged?;
         reporter.notice(format!(
-            "merged into {head}, because a rebase would lose the work in a merge commit: the commit is now {merged}, \
+            "merged into {tip}, because a rebase would lose the work in a merge commit: the commit is now {merged}, \
              and your files are unchanged"
         ));
         return Ok(merged);
@@ -98,8 +98,8 @@ pub(super) fn on_branch(
 ///
 /// # Errors
 /// [`Failure`] if the clone's remote does not have that history.
-pub(super) fn deepen(git: &Git, head: &ObjectId, commit: &ObjectId, reporter: &Reporter) -> Result<(), Failure> {
-    if !git.is_cut_between(head, commit)? {
+pub(super) fn deepen(git: &Git, tip: &ObjectId, commit: &ObjectId, reporter: &Reporter) -> Result<(), Failure> {
+    if !git.is_cut_between(tip, commit)? {
         return Ok(());
     }
     let hint = "the source repository lacks a part of its history: run git fetch --unshallow in it";
@@ -108,24 +108,22 @@ pub(super) fn deepen(git: &Git, head: &ObjectId, commit: &ObjectId, reporter: &R
             .detail(format!("the shallow clone ends too early: fetching its history from {}", escape::value(&remote)));
         git.unshallow(&remote).map_err(|error| Failure::from(error).hint(hint))?;
     }
-    if git.is_cut_between(head, commit)? {
-        Err(Failure::new(ExitCode::Error, format!("the shallow clone cannot compare the commit with {head}"))
-            .hint(hint))
+    if git.is_cut_between(tip, commit)? {
+        Err(Failure::new(ExitCode::Error, format!("the shallow clone cannot compare the commit with {tip}")).hint(hint))
     } else {
         Ok(())
     }
 }
 
-/// Fetches the objects of `reference`, unless the source repository already has the commit `head`. No ref of the source
-/// repository changes.
+/// Fetches the objects of `reference`, unless the clone already has the commit `tip`. No ref of the clone changes.
 pub(crate) fn fetch(
     git: &Git,
     remote: &str,
     reference: &str,
-    head: &ObjectId,
+    tip: &ObjectId,
     format: ObjectFormat,
 ) -> Result<(), GitError> {
-    if git.resolve(&head.to_string(), format).is_err() {
+    if git.resolve(&tip.to_string(), format).is_err() {
         let options = ["--refmap=", "--end-of-options", remote, reference];
         git.for_remote().run(&[&FETCH_OBJECTS[..], &options].concat())?;
     }
@@ -137,8 +135,8 @@ fn changed_files(scratch: &Git, arguments: &[&str]) -> Result<Option<String>, Gi
     let listed = scratch.run(&[&["diff", "--name-only", "--ignore-submodules=none", "-z"], arguments].concat())?;
     let listed = String::from_utf8_lossy(&listed);
     let files: Vec<String> = listed.split_terminator('\0').map(escape::value).collect();
-    let ending = if files.len() > NAMED_MAX { ", and more" } else { "" };
-    Ok((!files.is_empty()).then(|| files[..files.len().min(NAMED_MAX)].join(", ") + ending))
+    let ending = if files.len() > LISTED_FILES_MAX { ", and more" } else { "" };
+    Ok((!files.is_empty()).then(|| files[..files.len().min(LISTED_FILES_MAX)].join(", ") + ending))
 }
 
 /// The failure of a rebase or merge, with the files in conflict if there are any.
@@ -150,21 +148,22 @@ pub(super) fn conflict(scratch: &Git, error: GitError, reference: &str, hint: St
     Failure::new(ExitCode::Refused, text).hint(hint)
 }
 
-/// Creates an empty repository in `folder`, in which `head` and `commit` can be merged or rebased. It shares the
+/// Creates an empty repository in `folder`, in which `tip` and `commit` can be merged or rebased. It shares the
 /// objects of `source`.
 ///
 /// New commits get the committer of `commit`, and the later date of the two commits. So a repeated command builds the
 /// same commit id, and finds the intent of the first command.
-pub(super) fn workplace(
+pub(super) fn scratch_repository(
     source: &Git,
     folder: &Path,
-    [head, commit]: [&ObjectId; 2],
+    tip: &ObjectId,
+    commit: &ObjectId,
     format: ObjectFormat,
 ) -> Result<Git, GitError> {
     let path = |name| source.line(&["rev-parse", "--path-format=absolute", "--git-path", name]);
     let committer =
         |field| source.line(&["log", "-1", "--no-show-signature", &format!("--format={field}"), &commit.to_string()]);
-    source.fetch_files(&[&format!("{head}...{commit}")])?;
+    source.fetch_files(&[&format!("{tip}...{commit}")])?;
     let scratch = Git::init(folder, format)?;
     if source.is_shallow() {
         std::fs::copy(path("shallow")?, folder.join(".git/shallow")).map_err(GitError::Start)?;
@@ -173,7 +172,7 @@ pub(super) fn workplace(
     let email = committer("%ce")?;
     // Ignore dates in the future. Otherwise a commit from a wrong clock would pass its date on to all later landings.
     let latest = ["log", "-1", "--until=now", "--no-show-signature", "--format=%cI"];
-    let date = source.line(&[&latest[..], &[head.to_string().as_str(), commit.to_string().as_str()]].concat())?;
+    let date = source.line(&[&latest[..], &[tip.to_string().as_str(), commit.to_string().as_str()]].concat())?;
     Ok(scratch
         .with("GIT_OBJECT_DIRECTORY", path("objects")?)
         .with("GIT_AUTHOR_NAME", &name)

@@ -14,7 +14,7 @@ use redlatch_types::event::Event;
 use redlatch_types::records::{EffectOutcome, OutcomeKind, PullRequestLink, Text};
 use redlatch_types::{Bytes, Canonical, Refusal, TransactionId};
 
-use super::plan::Plan;
+use super::plan::LandingPlan;
 use super::rebase;
 use crate::client::Client;
 use crate::clone::GatedRemote;
@@ -33,9 +33,13 @@ const STOP_INTERVAL: Duration = Duration::from_secs(1);
 /// Pause between two polls for problems that the relay has reported to the nodes.
 const TROUBLE_INTERVAL: Duration = Duration::from_secs(5);
 
-/// Returns the pull request with this number, and the commit that lands it. That commit is the pull request's head if
-/// the branch can be fast-forwarded to it, and otherwise a new merge commit on the branch. Merging the same two heads
-/// again gives the same merge commit.
+pub(super) struct PullRequestCandidate {
+    pub(super) link: PullRequestLink,
+    pub(super) commit: ObjectId,
+}
+
+/// Returns the commit that lands a pull request: its head if the branch can be fast-forwarded to it, and otherwise a
+/// new merge commit on the branch. Merging the same two commits again gives the same merge commit.
 ///
 /// # Errors
 /// [`Failure`] if the forge has no such request, or if it conflicts with the branch.
@@ -46,29 +50,30 @@ pub(super) fn candidate(
     number: u64,
     branch: &Text,
     reporter: &Reporter,
-) -> Result<(PullRequestLink, ObjectId), Failure> {
+) -> Result<PullRequestCandidate, Failure> {
     if !in_force.relayed.contains(remote.name.as_str()) {
         let text = format!("--pr: {} has no relay, so it has no pull requests", remote.name);
         return Err(Failure::usage(text).hint("leave out --pr, or connect the forge: redlatch gate connect --help"));
     }
     let address = remote.address.as_str();
     let format = git.format()?;
-    let fetched = |reference: &str| {
-        let head = push::remote_head(git, address, reference, format)?;
-        if let Some(head) = &head {
-            rebase::fetch(git, address, reference, head, format)?;
+    let fetch_tip = |reference: &str| {
+        let tip = push::remote_head(git, address, reference, format)?;
+        if let Some(tip) = &tip {
+            rebase::fetch(git, address, reference, tip, format)?;
         }
-        Ok::<_, Failure>(head)
+        Ok::<_, Failure>(tip)
     };
     // GitHub and Gitea have `refs/pull`, and GitLab has `refs/merge-requests`. A forge turns the number in the title
     // into a link only if the number follows that forge's own sign: `#` or `!`.
-    let (head, title) = match fetched(&format!("refs/pull/{number}/head"))? {
+    let (head, title) = match fetch_tip(&format!("refs/pull/{number}/head"))? {
         Some(head) => (Some(head), format!("Merge pull request #{number}")),
-        None => (fetched(&format!("refs/merge-requests/{number}/head"))?, format!("Merge request !{number}")),
+        None => (fetch_tip(&format!("refs/merge-requests/{number}/head"))?, format!("Merge request !{number}")),
     };
     let head = head.ok_or_else(|| Failure::usage(format!("--pr: the forge has no pull request {number}")))?;
-    let request = PullRequestLink { number, head: Bytes(head.bytes().to_vec()) };
-    let base = fetched(branch.as_str())?.ok_or_else(|| Failure::usage(format!("the forge has no branch {branch}")))?;
+    let link = PullRequestLink { number, head: Bytes(head.bytes().to_vec()) };
+    let base =
+        fetch_tip(branch.as_str())?.ok_or_else(|| Failure::usage(format!("the forge has no branch {branch}")))?;
     rebase::deepen(git, &base, &head, reporter)?;
     if git.is_ancestor(&head, &base)? {
         let text = format!("refused: {}: pull request {number} is merged already", Refusal::UnlandableCandidate.code());
@@ -76,19 +81,19 @@ pub(super) fn candidate(
             .hint("to land a change again that a stop has undone, revert the revert in a new request"));
     }
     if git.is_ancestor(&base, &head)? {
-        return Ok((request, head));
+        return Ok(PullRequestCandidate { link, commit: head });
     }
-    Ok((request, merge(git, &title, branch, &base, &head)?))
+    Ok(PullRequestCandidate { link, commit: merge(git, &title, branch, &base, &head)? })
 }
 
-/// Merges the head of a pull request into the head of its branch.
+/// Merges the head of a pull request into the tip of its branch.
 fn merge(git: &Git, title: &str, branch: &Text, base: &ObjectId, head: &ObjectId) -> Result<ObjectId, Failure> {
     let format = git.format()?;
 
     let folder = tempfile::tempdir().map_err(GitError::Start)?;
     let onto = base.to_string();
     let from = head.to_string();
-    let mut scratch = rebase::workplace(git, folder.path(), [base, head], format)?;
+    let mut scratch = rebase::scratch_repository(git, folder.path(), base, head, format)?;
     for role in ["AUTHOR", "COMMITTER"] {
         for (field, value) in [("NAME", "redlatch"), ("EMAIL", "redlatch@localhost")] {
             scratch = scratch.with(format!("GIT_{role}_{field}"), value);
@@ -109,7 +114,7 @@ fn merge(git: &Git, title: &str, branch: &Text, base: &ObjectId, head: &ObjectId
 pub(super) async fn outcome(
     client: &Client,
     watch: &Watch<'_>,
-    plan: &Plan<'_>,
+    plan: &LandingPlan<'_>,
     transaction: TransactionId,
     wait: Duration,
 ) -> Result<(u64, OutcomeKind), Failure> {
@@ -128,12 +133,13 @@ pub(super) async fn outcome(
             trouble_checked_at = Monotonic::now();
             let status = node_status::of_nodes(client).await;
             let drifts = status.map(|it| it.drifts).unwrap_or_default();
-            let repository_drifts = drifts.iter().filter(|it| it.repository == plan.land.resource.repository.as_str());
+            let repository_drifts =
+                drifts.iter().filter(|drift| drift.repository == plan.land.resource.repository.as_str());
             let waiting = "waiting for the relay, which goes on without this command";
             if shown_lines.insert(waiting.to_owned()) {
                 client.reporter().detail(waiting);
             }
-            for line in repository_drifts.map(|it| format!("the relay reports: {}", escape::line(&it.text))) {
+            for line in repository_drifts.map(|drift| format!("the relay reports: {}", escape::line(&drift.text))) {
                 if shown_lines.insert(line.clone()) {
                     client.reporter().notice(line);
                 }
@@ -141,7 +147,7 @@ pub(super) async fn outcome(
         }
         let at = At::IndexKey(IndexKey::Effect(transaction).to_bytes());
         let leaf = client.ask(async |within| client.nodes.leaf(at, within).await).await.ok();
-        match leaf.and_then(|(position, it)| Some((position, Event::from_canonical(&it).ok()?))) {
+        match leaf.and_then(|(position, bytes)| Some((position, Event::from_canonical(&bytes).ok()?))) {
             Some((_, Event::EffectWithheld(..))) => return Err(refused(Refusal::RedLatched)),
             Some((_, Event::EffectReported(_, OutcomeKind::Failed, _, report))) => {
                 let detail = EffectOutcome::from_canonical(&report.body.0).map(|it| it.detail).unwrap_or_default();

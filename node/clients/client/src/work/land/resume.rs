@@ -13,18 +13,24 @@ use redlatch_types::records::{AuthorityVariant, GitRef, Intent, LandPayload};
 use redlatch_types::{Canonical, Digest, EventId, IntentDigest, Refusal};
 
 use super::Land;
-use super::plan::{Caller, Origin, Plan};
+use super::plan::{LandingCaller, LandingOrigin, LandingPlan};
 use crate::client::Client;
 use crate::client::request::stored_digest;
 use crate::failure::{Failure, refused, unexpected_answer};
 use crate::git::ObjectId;
 
-/// Finds an intent that this subject has frozen for the same plan, and that can still land. Returns the intent's
-/// digest, and the event id of the command that froze it. Continuing that intent is better than freezing a second
-/// intent, which would wait for the first one, and ask persons again.
+#[derive(Clone, Copy)]
+pub(super) struct OpenIntent {
+    pub(super) intent: IntentDigest,
+    /// The event id of the command that froze the intent.
+    pub(super) event_id: EventId,
+}
+
+/// Finds an intent that this subject has frozen for the same plan, and that can still land. Continuing that intent is
+/// better than freezing a second intent, which would wait for the first one, and ask persons again.
 ///
 /// One node lists the intents, without a proof. That is enough, because the gate checks the decision.
-pub(super) async fn open_intent(caller: &Caller, plan: &Plan<'_>) -> Result<Option<(IntentDigest, EventId)>, Failure> {
+pub(super) async fn open_intent(caller: &LandingCaller, plan: &LandingPlan<'_>) -> Result<Option<OpenIntent>, Failure> {
     let client = &caller.client;
     let mut listed = own_intents(caller).await;
     let commit = plan.commit.to_string();
@@ -42,7 +48,7 @@ pub(super) async fn open_intent(caller: &Caller, plan: &Plan<'_>) -> Result<Opti
             && has_terms_of(&intent, plan)
             && can_continue(&client.intent(digest).await?.state, intent.required_authority_variant)
         {
-            return Ok(Some((digest, intent.idempotency_key)));
+            return Ok(Some(OpenIntent { intent: digest, event_id: intent.idempotency_key }));
         }
     }
     Ok(None)
@@ -50,7 +56,7 @@ pub(super) async fn open_intent(caller: &Caller, plan: &Plan<'_>) -> Result<Opti
 
 /// Whether an earlier command has rebased or merged this change locally, outside the queue, and still has an open
 /// intent. The landing must then stay on the direct route, because the queue would not continue that intent.
-pub(super) async fn has_own_build(caller: &Caller, arguments: &Land, commit: &ObjectId) -> bool {
+pub(super) async fn has_own_build(caller: &LandingCaller, arguments: &Land, commit: &ObjectId) -> bool {
     if !arguments.rebase && arguments.pull_request.is_none() {
         return false;
     }
@@ -58,7 +64,7 @@ pub(super) async fn has_own_build(caller: &Caller, arguments: &Land, commit: &Ob
         let leaf = caller.client.leaf(&IndexKey::Frozen(digest)).await.map(|(_, it)| Event::from_canonical(&it));
         let Ok(Ok(Event::Frozen(_, _, intent, _))) = leaf else { continue };
         let is_same_change = match &intent.pull_request {
-            Some(it) => arguments.pull_request == Some(it.number),
+            Some(link) => arguments.pull_request == Some(link.number),
             None => intent.contents.and_then(|it| it.rebased_from).is_some_and(|it| it.0 == commit.bytes()),
         };
         if is_same_change && intent.request.is_none() {
@@ -69,11 +75,11 @@ pub(super) async fn has_own_build(caller: &Caller, arguments: &Land, commit: &Ob
 }
 
 /// The subject's live intents, as one node lists them.
-async fn own_intents(caller: &Caller) -> Vec<(IntentDigest, v1::LiveIntent)> {
-    let Caller { client, signer, .. } = caller;
+async fn own_intents(caller: &LandingCaller) -> Vec<(IntentDigest, v1::LiveIntent)> {
+    let LandingCaller { client, signer, .. } = caller;
     let listed = client.ask(async |time_left| client.nodes.all_intents(time_left).await).await.unwrap_or_default();
-    let of_subject = listed.into_iter().filter(|it| it.proposer == signer.subject.subject_id.as_str());
-    of_subject.filter_map(|it| Some((IntentDigest(Digest(it.intent_digest[..].try_into().ok()?)), it))).collect()
+    let of_subject = listed.into_iter().filter(|live| live.proposer == signer.subject.subject_id.as_str());
+    of_subject.filter_map(|live| Some((IntentDigest(Digest(live.intent_digest[..].try_into().ok()?)), live))).collect()
 }
 
 /// Whether an intent can still land. `state` is the intent's state as `intent show` prints it. The test is needed
@@ -89,15 +95,20 @@ pub(super) fn can_continue(state: &str, variant: AuthorityVariant) -> bool {
 
 /// Whether the intent has everything that the plan asks for. The intent may have more evidence than the plan, because
 /// it also includes the receipts of named checks.
-fn has_terms_of(intent: &Intent, plan: &Plan<'_>) -> bool {
+fn has_terms_of(intent: &Intent, plan: &LandingPlan<'_>) -> bool {
     intent.payload.land() == Some(&plan.land)
         && intent.waived_checks == plan.waived
         && intent.pull_request == plan.pull_request
-        && plan.arguments.executor.as_ref().is_none_or(|it| intent.executor_subject_id.as_ref() == Some(it))
-        && plan.evidence.iter().all(|it| intent.evidence.contains(&it.digest))
+        && plan.arguments.executor.as_ref().is_none_or(|executor| intent.executor_subject_id.as_ref() == Some(executor))
+        && plan.evidence.iter().all(|file| intent.evidence.contains(&file.digest))
 }
 
-/// Returns the intent or request that a repeated command continues, and its landing. `None` if the command is new.
+pub(super) struct EarlierLanding {
+    pub(super) origin: LandingOrigin,
+    pub(super) land: LandPayload,
+}
+
+/// Returns the intent or request that a repeated command continues. `None` if the command is new.
 ///
 /// `first_outcome` is the journal's reply to the earlier command with the same `--event-id`. `named_intent` is the
 /// value of `--intent`, and is used only if there is no such reply.
@@ -107,12 +118,12 @@ pub(super) async fn earlier(
     named_intent: Option<IntentDigest>,
     branch: &GitRef,
     commit: &ObjectId,
-) -> Result<Option<(Origin, LandPayload)>, Failure> {
+) -> Result<Option<EarlierLanding>, Failure> {
     let accepted = first_outcome.map(|it| it.accepted().map_err(refused)).transpose()?;
     Ok(Some(match (accepted, named_intent) {
         (Some(Accepted::Queued(id)), _) => {
-            let (_, request) = client.signed_request(id).await?;
-            (Origin::Request(id), request.land)
+            let request = client.signed_request(id).await?.request;
+            EarlierLanding { origin: LandingOrigin::Request(id), land: request.land }
         }
         (Some(Accepted::Frozen(intent)), _) | (None, Some(intent)) => {
             frozen_landing(client, intent, branch, commit).await?
@@ -131,7 +142,7 @@ async fn frozen_landing(
     intent: IntentDigest,
     branch: &GitRef,
     commit: &ObjectId,
-) -> Result<(Origin, LandPayload), Failure> {
+) -> Result<EarlierLanding, Failure> {
     let leaf = match client.leaf(&IndexKey::Frozen(intent)).await {
         Ok((_, leaf)) => leaf,
         Err(CallError::Absent(_)) => {
@@ -156,7 +167,8 @@ async fn frozen_landing(
     let request = frozen.request.as_ref();
     let is_same_commit = land.new.0 == commit.bytes() || request.is_some_and(|it| it.head.0 == commit.bytes());
     if land.resource == *branch && is_same_commit {
-        return Ok((request.map_or(Origin::Intent(intent), |it| Origin::Request(it.request_id)), land.clone()));
+        let origin = request.map_or(LandingOrigin::Intent(intent), |source| LandingOrigin::Request(source.request_id));
+        return Ok(EarlierLanding { origin, land: land.clone() });
     }
     let GitRef { repository, reference } = &land.resource;
     let text = format!(

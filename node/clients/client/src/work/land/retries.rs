@@ -1,7 +1,7 @@
 //! Decides whether `Client::land` makes another attempt after a failed one. This module reads no clock, and asks no
 //! node.
 //!
-//! The usual reason for another attempt is a *lost race*: another landing has moved the branch first.
+//! The usual reason for another attempt is that another landing has moved the branch first.
 
 use std::time::Duration;
 
@@ -51,7 +51,7 @@ impl From<Failure> for FailedAttempt {
 
 /// Whether and how another attempt follows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Retry {
+pub(super) enum RetryDecision {
     Never,
     /// Retry after a pause, because another landing, or a person's decline, has come first.
     AfterPause,
@@ -64,7 +64,7 @@ pub(super) enum Retry {
 /// What a landing remembers between its attempts.
 pub(super) struct Retries {
     options: AttemptOptions,
-    /// Whether each attempt rebases or merges the change on the current head.
+    /// Whether each attempt rebases or merges the change on the branch's current tip.
     follows_branch: bool,
     lost_races: u32,
     /// Whether the last attempt has found a branch that differed from the journal for no known reason.
@@ -95,13 +95,13 @@ impl Retries {
     }
 
     /// Decides what follows a failed attempt.
-    pub(super) fn after(&mut self, attempt: &FailedAttempt) -> Retry {
+    pub(super) fn after(&mut self, attempt: &FailedAttempt) -> RetryDecision {
         if attempt.is_repeat || self.options.wait == Some(Duration::ZERO) {
-            return Retry::Never;
+            return RetryDecision::Never;
         }
         self.options.event_id = None;
         let failure = &attempt.failure;
-        // The landing of a new branch names the head of the branch from which it forks. If that head moves, the same
+        // The landing of a new branch names the tip of the branch from which it forks. If that tip moves, the same
         // commit can be proposed again, so this retry needs no `--rebase`.
         let may_follow = (self.follows_branch || attempt.creates_ref) && self.lost_races < RACES_MAX;
         // When persons decline work in a repository for the first time, the journal refuses the other open landings of
@@ -109,13 +109,13 @@ impl Retries {
         let is_first_decline = self.lost_races == 0 && failure.refusal == Some(Refusal::WrongVariant);
         if (may_follow && self.has_lost_a_race(failure)) || is_first_decline {
             self.lost_races += 1;
-            return Retry::AfterPause;
+            return RetryDecision::AfterPause;
         }
         if attempt.has_found_intent && (failure.is_caused_by_outage() || failure.refusal == Some(Refusal::Expired)) {
             self.options.may_find_intent = false;
-            return Retry::WithNewIntent;
+            return RetryDecision::WithNewIntent;
         }
-        Retry::IfOrganismChanged
+        RetryDecision::IfOrganismChanged
     }
 
     /// Whether a landing has failed only because another one came first. A single drift may come from a race, but the
@@ -133,7 +133,7 @@ impl Retries {
 mod tests {
     use redlatch_types::Digest;
 
-    use super::Retry::{AfterPause, IfOrganismChanged, Never, WithNewIntent};
+    use super::RetryDecision::{AfterPause, IfOrganismChanged, Never, WithNewIntent};
     use super::*;
     use crate::failure::refused;
 

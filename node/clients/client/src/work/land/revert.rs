@@ -16,11 +16,11 @@ use crate::git::{Git, GitError, ObjectFormat, ObjectId};
 use crate::intent::request_end::already_contained;
 use crate::push;
 
-/// The landing to revert. It has moved its branch from `old` to `new`, and the branch is now at `head`.
-struct Reverted<'a> {
+/// A landing that has moved its branch from `old` to `new`. The branch is now at `tip`.
+struct LandingToRevert<'a> {
     old: &'a ObjectId,
     new: &'a ObjectId,
-    head: &'a ObjectId,
+    tip: &'a ObjectId,
     format: ObjectFormat,
 }
 
@@ -52,13 +52,13 @@ impl Client {
             Failure::usage(format!("{reference} does not have the commit of intent {intent}"))
                 .hint("redlatch red show names the landings whose rollback has failed")
         };
-        let head = push::remote_head(&git, &remote.address, reference, format)?.ok_or_else(not_on_branch)?;
-        rebase::fetch(&git, &remote.address, reference, &head, format)?;
-        if !git.is_ancestor(&new, &head).unwrap_or(false) {
+        let tip = push::remote_head(&git, &remote.address, reference, format)?.ok_or_else(not_on_branch)?;
+        rebase::fetch(&git, &remote.address, reference, &tip, format)?;
+        if !git.is_ancestor(&new, &tip).unwrap_or(false) {
             return Err(not_on_branch());
         }
-        let reverted = Reverted { old: &old, new: &new, head: &head, format };
-        let commit = reverted.commit(&git, signer.subject.subject_id.as_str(), intent, reference)?;
+        let to_revert = LandingToRevert { old: &old, new: &new, tip: &tip, format };
+        let commit = to_revert.revert_commit(&git, signer.subject.subject_id.as_str(), intent, reference)?;
         Ok(Land {
             repo: remote.address,
             repository: Some(remote.name),
@@ -72,12 +72,18 @@ impl Client {
     }
 }
 
-impl Reverted<'_> {
-    /// Makes one commit on top of the head that undoes all commits of the landing.
-    fn commit(&self, source: &Git, author: &str, intent: IntentDigest, reference: &str) -> Result<ObjectId, Failure> {
-        let Reverted { old, new, head, format } = *self;
+impl LandingToRevert<'_> {
+    /// Makes one commit on top of the tip that undoes all commits of the landing.
+    fn revert_commit(
+        &self,
+        source: &Git,
+        author: &str,
+        intent: IntentDigest,
+        reference: &str,
+    ) -> Result<ObjectId, Failure> {
+        let LandingToRevert { old, new, tip, format } = *self;
         let folder = tempfile::tempdir().map_err(GitError::Start)?;
-        let mut scratch = rebase::workplace(source, folder.path(), [head, old], format)?;
+        let mut scratch = rebase::scratch_repository(source, folder.path(), tip, old, format)?;
         for role in ["AUTHOR", "COMMITTER"] {
             scratch = scratch.with(format!("GIT_{role}_NAME"), author);
             scratch = scratch.with(format!("GIT_{role}_EMAIL"), format!("{author}@redlatch.invalid"));
@@ -85,7 +91,7 @@ impl Reverted<'_> {
         // Squash the landing into one commit, so that one revert undoes all of it.
         let squashed =
             scratch.line(&["commit-tree", "-m", "landing", "-p", &old.to_string(), &format!("{new}^{{tree}}")])?;
-        scratch.run(&["checkout", "-q", "--force", "--detach", &head.to_string()])?;
+        scratch.run(&["checkout", "-q", "--force", "--detach", &tip.to_string()])?;
         let hint = format!(
             "pull the branch, run git diff --binary {new} {old} | git apply --3way, resolve the conflicts, commit, and \
              run redlatch land --ask"

@@ -1,41 +1,46 @@
-//! Chooses who *carries* a landing, that is, who gets the commit checked and decided, and then moves the branch.
+//! Chooses who gets a commit checked and decided, and then moves the branch.
 //!
-//! On the queued route, the git gate's service carries the landing. On the direct route, this process does.
+//! On the queued route, the git gate's service does that. On the direct route, this process does.
 
 use redlatch_base::exit::ExitCode;
 use redlatch_base::world::{self, Monotonic};
 use redlatch_types::SubjectId;
 use redlatch_types::records::GitRef;
 
-use super::plan::{Caller, Origin, Plan};
-use super::queued::{self, CARRIER_WAIT};
+use super::direct::DirectStart;
+use super::plan::{LandingCaller, LandingOrigin, LandingPlan};
+use super::queued::{QueuedStart, SERVICE_ABSENCE_MAX};
 use super::retries::AttemptOptions;
-use super::{Land, RETRY_PAUSE, direct, resume};
+use super::{Land, RETRY_PAUSE, resume};
 use crate::failure::Failure;
 use crate::git::ObjectId;
 
-/// Who carries one attempt, and where the attempt starts.
-pub(super) enum Route {
+/// Who does one attempt, and where the attempt starts.
+pub(super) enum LandingRoute {
     /// The gate's service.
-    Queued(queued::Start),
+    Queued(QueuedStart),
     /// This process.
-    Direct(direct::Start),
+    Direct(DirectStart),
 }
 
-impl Route {
-    /// A repeated landing keeps its route. A new landing uses the queue if a gate's service can carry it.
-    pub(super) async fn choose(caller: &Caller, plan: &Plan<'_>, options: AttemptOptions) -> Result<Route, Failure> {
+impl LandingRoute {
+    /// A repeated landing keeps its route. A new landing uses the queue if a gate's service can take it.
+    pub(super) async fn choose(
+        caller: &LandingCaller,
+        plan: &LandingPlan<'_>,
+        options: AttemptOptions,
+    ) -> Result<LandingRoute, Failure> {
         if options.may_find_intent
-            && let Some((intent, event_id)) = resume::open_intent(caller, plan).await?
+            && let Some(open) = resume::open_intent(caller, plan).await?
         {
-            return Ok(Route::Direct(direct::Start::Found(intent, event_id)));
+            return Ok(LandingRoute::Direct(DirectStart::Found(open)));
         }
         Ok(match plan.origin {
-            Origin::Request(id) => Route::Queued(queued::Start::Resume(id)),
-            Origin::Intent(intent) => Route::Direct(direct::Start::Resume(intent)),
-            Origin::New { command, store_version } => match &plan.carrier {
-                Some(gate) => Route::Queued(queued::Start::Submit(command, gate.clone())),
-                None => Route::Direct(direct::Start::Freeze(command, store_version)),
+            LandingOrigin::Request(id) => LandingRoute::Queued(QueuedStart::Resume(id)),
+            LandingOrigin::Intent(intent) => LandingRoute::Direct(DirectStart::Resume(intent)),
+            LandingOrigin::New { command, store_version } => match &plan.queue_gate {
+                Some(gate) => LandingRoute::Queued(QueuedStart::Submit { command, gate: gate.clone() }),
+                None => LandingRoute::Direct(DirectStart::Freeze { command, store_version }),
             },
         })
     }
@@ -49,19 +54,19 @@ pub(super) enum AllowedRoutes {
     Direct,
 }
 
-/// Returns the gate whose service can carry the landing, or `None` if the landing must take the direct route. If the
+/// Returns the gate whose service can take the landing, or `None` if the landing must take the direct route. If the
 /// subject has an open request for the same commit, the gate is returned even while its service is not running.
 ///
 /// # Errors
 /// [`Failure`] if the landing needs the queue, and cannot use it.
-pub(super) async fn carrier(
-    caller: &Caller,
+pub(super) async fn queue_gate(
+    caller: &LandingCaller,
     arguments: &Land,
     allowed: AllowedRoutes,
     branch: &GitRef,
     commit: &ObjectId,
 ) -> Result<Option<SubjectId>, Failure> {
-    let Caller { client, signer, rules } = caller;
+    let LandingCaller { client, signer, rules } = caller;
     let needs_queue = allowed == AllowedRoutes::Queued || arguments.method.is_some();
     let without_queue = |obstacle: Failure| if needs_queue { Err(obstacle) } else { Ok(None) };
     let needs = "--detach, --merge and --squash need the landing queue";
@@ -78,16 +83,15 @@ pub(super) async fn carrier(
     };
     let started = Monotonic::now();
     loop {
-        let is_carrying = false;
-        let listing = client.clone().listing(branch.repository.as_str(), is_carrying).await?;
+        let listing = client.clone().listing(branch.repository.as_str()).await?;
         let has_open_request = listing
             .entries
             .iter()
             .any(|(entry, _)| entry.agent == signer.subject.subject_id && entry.request.land.new.0 == commit.bytes());
-        if listing.is_carried_by(&gate) || has_open_request {
+        if listing.is_service_running(&gate) || has_open_request {
             return Ok(Some(gate));
         }
-        if !needs_queue || started.elapsed() >= CARRIER_WAIT {
+        if !needs_queue || started.elapsed() >= SERVICE_ABSENCE_MAX {
             break;
         }
         world::sleep(RETRY_PAUSE).await;

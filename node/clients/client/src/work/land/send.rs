@@ -4,7 +4,7 @@
 
 use redlatch_gate::push::EVIDENCE;
 
-use super::plan::{Caller, Plan};
+use super::plan::{LandingCaller, LandingPlan};
 use super::{branch, lfs};
 use crate::client::Client;
 use crate::clone::GatedRemote;
@@ -14,7 +14,7 @@ use crate::progress::Progress;
 use crate::push::{self, Seal, Stored};
 
 /// Tells the caller if the landing creates a protected ref.
-pub(super) fn announce_new_ref(client: &Client, plan: &Plan<'_>) {
+pub(super) fn announce_new_ref(client: &Client, plan: &LandingPlan<'_>) {
     if plan.creates_protected_ref {
         client.reporter().notice(format!(
             "{} does not exist yet: this landing creates it, and it is protected",
@@ -25,8 +25,8 @@ pub(super) fn announce_new_ref(client: &Client, plan: &Plan<'_>) {
 
 /// Sends the commit, its evidence and its Git LFS content to the gated repository. If `is_new` is set, this also checks
 /// that the landing moves the branch forward.
-pub(super) fn send_candidate(caller: &Caller, plan: &Plan<'_>, is_new: bool) -> Result<(), Failure> {
-    let Caller { client, signer, .. } = caller;
+pub(super) fn send_candidate(caller: &LandingCaller, plan: &LandingPlan<'_>, is_new: bool) -> Result<(), Failure> {
+    let LandingCaller { client, signer, .. } = caller;
     let scope = client.rosters().scope();
     if is_new {
         branch::complete_history(plan, client.reporter())?;
@@ -47,7 +47,7 @@ pub(super) fn send_candidate(caller: &Caller, plan: &Plan<'_>, is_new: bool) -> 
 }
 
 /// Pushes the candidate and its evidence to the gate, signed by this subject. Returns the candidate's ref.
-pub(super) fn push_candidate(plan: &Plan<'_>, seal: Seal<'_>) -> Result<String, Failure> {
+pub(super) fn push_candidate(plan: &LandingPlan<'_>, seal: Seal<'_>) -> Result<String, Failure> {
     let remote = GatedRemote { name: plan.land.resource.repository.clone(), address: plan.remote.to_owned() };
     let mut refs = vec![Stored::candidate(&plan.commit)];
     for evidence in &plan.evidence {

@@ -1,15 +1,15 @@
 //! Turns the arguments of `land` into a plan, in three stages.
 //!
-//! The `Target` is resolved once: it has the repository, the branch and the commit that the caller means. Each attempt
-//! then makes a `Candidate`, which is that commit after any local rebase or merge. Last, the attempt makes a `Plan`,
-//! which adds the current state of the journal and of the branch.
+//! The `LandingTarget` is resolved once. Each attempt then makes a `LandingCandidate` by any local rebase or merge.
+//! Last, the attempt makes a `LandingPlan`, which adds the current state of the journal and of the branch.
 
 use std::collections::BTreeSet;
 
 use redlatch_types::records::{GitRef, LandPayload, LandingMethod, PullRequestLink};
 use redlatch_types::{Bytes, Canonical, Digest, SubjectId};
 
-use super::plan::{Caller, Origin, Plan};
+use super::plan::{LandingCaller, LandingOrigin, LandingPlan};
+use super::relayed::PullRequestCandidate;
 use super::retries::AttemptOptions;
 use super::route::{self, AllowedRoutes};
 use super::{Land, branch, evidence, rebase, relayed, resume};
@@ -23,39 +23,39 @@ use crate::push;
 use crate::work::mission;
 
 /// The repository, branch and commit that the arguments mean. They are the same for all attempts.
-pub(super) struct Target<'a> {
+pub(super) struct LandingTarget<'a> {
     arguments: &'a Land,
-    /// The source repository.
+    /// The caller's clone.
     git: Git,
     format: ObjectFormat,
     was_shallow: bool,
     remote: GatedRemote,
     branch: GitRef,
-    /// The head of the branch, if the caller named no branch and `git ls-remote` listed the head during the search.
-    listed_head: Option<Vec<u8>>,
+    /// The tip of the branch, if the caller named no branch and `git ls-remote` listed the tip during the search.
+    listed_tip: Option<Vec<u8>>,
     /// The commit that the caller has named.
     commit: ObjectId,
 }
 
 /// The commit that one attempt sends to the gate.
-pub(super) struct Candidate {
+pub(super) struct LandingCandidate {
     commit: ObjectId,
     /// The commit that the caller has named, if `commit` is a rebase of it.
     rebased_from: Option<ObjectId>,
     pull_request: Option<PullRequestLink>,
-    /// The gate whose service can carry the landing.
-    carrier: Option<SubjectId>,
+    /// The gate whose service can take the landing.
+    queue_gate: Option<SubjectId>,
     /// Whether the gate's service builds the commit that lands, so that this process does not rebase or merge.
-    is_built: bool,
-    /// Whether this is the first attempt. After it, the target's listed head is stale.
+    is_built_by_gate: bool,
+    /// Whether this is the first attempt. After it, the target's listed tip is stale.
     is_first: bool,
 }
 
-impl<'a> Target<'a> {
-    /// Resolves the arguments, and takes the missing ones from the source repository. A name such as HEAD is turned
+impl<'a> LandingTarget<'a> {
+    /// Resolves the arguments, and takes the missing ones from the caller's clone. A name such as HEAD is turned
     /// into a commit id, because the name may mean another commit later.
-    pub(super) fn resolve(caller: &Caller, arguments: &'a Land) -> Result<Target<'a>, Failure> {
-        let Caller { client, signer, rules } = caller;
+    pub(super) fn resolve(caller: &LandingCaller, arguments: &'a Land) -> Result<LandingTarget<'a>, Failure> {
+        let LandingCaller { client, signer, rules } = caller;
         let git = Git::in_folder(&arguments.source).with_lazy_fetch();
         let find_branch = || -> Result<_, Failure> {
             let (remote, mut own) = together(
@@ -68,9 +68,10 @@ impl<'a> Target<'a> {
             }
             let protection = rules.constitution.protection_of(&remote.name);
             // Use a ref of the current branch only if it is protected, and never for a pull request.
-            own.retain(|it| arguments.pull_request.is_none() && protection.covers(it));
-            let clone::RemoteBranch { name: reference, tip: listed_head } = clone::branch_or_default(&git, &remote.address, own)?;
-            Ok((remote, reference, listed_head))
+            own.retain(|reference| arguments.pull_request.is_none() && protection.covers(reference));
+            let clone::RemoteBranch { name: reference, tip: listed_tip } =
+                clone::branch_or_default(&git, &remote.address, own)?;
+            Ok((remote, reference, listed_tip))
         };
         let lands_head = arguments.commit == "HEAD" && arguments.pull_request.is_none() && arguments.intent.is_none();
         let inspect_clone = || {
@@ -80,7 +81,7 @@ impl<'a> Target<'a> {
         let (found_branch, (named_commit, was_shallow, finished)) = together(find_branch, inspect_clone);
         let (commit, format) = named_commit.map_err(no_source)?;
         finished?;
-        let (remote, reference, listed_head) = found_branch?;
+        let (remote, reference, listed_tip) = found_branch?;
         let needs_exact_commit =
             !arguments.evidence.is_empty() || arguments.intent.is_some() || arguments.event_id.is_some();
         if arguments.rebase && needs_exact_commit {
@@ -89,34 +90,34 @@ impl<'a> Target<'a> {
             ));
         }
         let branch = GitRef { repository: remote.name.clone(), reference: branch::name(&git, &reference)? };
-        Ok(Target { arguments, git, format, was_shallow, remote, branch, listed_head, commit })
+        Ok(LandingTarget { arguments, git, format, was_shallow, remote, branch, listed_tip, commit })
     }
 
     /// Merges or rebases the commit, unless a gate's service does that. A retry begins with the previous candidate.
     pub(super) async fn candidate(
         &self,
-        caller: &Caller,
+        caller: &LandingCaller,
         allowed: AllowedRoutes,
-        previous: Option<&Candidate>,
-    ) -> Result<Candidate, Failure> {
-        let Target { arguments, git, remote, branch, .. } = self;
+        previous: Option<&LandingCandidate>,
+    ) -> Result<LandingCandidate, Failure> {
+        let LandingTarget { arguments, git, remote, branch, .. } = self;
         let original = previous.map_or(&self.commit, |it| &it.commit);
-        let carrier = route::carrier(caller, arguments, allowed, branch, original).await?;
-        let is_built = carrier.is_some() && arguments.queued_method() != LandingMethod::Exact;
+        let queue_gate = route::queue_gate(caller, arguments, allowed, branch, original).await?;
+        let is_built_by_gate = queue_gate.is_some() && arguments.queued_method() != LandingMethod::Exact;
 
         let reporter = caller.client.reporter();
         let mut commit = original.clone();
         let mut pull_request = None;
         if let Some(number) = arguments.pull_request {
-            let (request, merged) =
+            let PullRequestCandidate { link, commit: merged } =
                 relayed::candidate(git, remote, &caller.rules, number, &branch.reference, reporter)?;
-            commit = match ObjectId::of_bytes(&request.head.0) {
-                Some((head, _)) if is_built => head,
+            commit = match ObjectId::of_bytes(&link.head.0) {
+                Some((head, _)) if is_built_by_gate => head,
                 _ => merged,
             };
-            pull_request = Some(request);
+            pull_request = Some(link);
         }
-        if arguments.rebase && !is_built {
+        if arguments.rebase && !is_built_by_gate {
             commit =
                 rebase::on_branch(git, &remote.address, branch.reference.as_str(), &commit, self.format, reporter)?;
         }
@@ -126,40 +127,48 @@ impl<'a> Target<'a> {
             git.commit(&commit, self.format)?;
             rebased_from = arguments.rebase.then(|| self.commit.clone());
         }
-        Ok(Candidate { commit, rebased_from, pull_request, carrier, is_built, is_first: previous.is_none() })
+        Ok(LandingCandidate {
+            commit,
+            rebased_from,
+            pull_request,
+            queue_gate,
+            is_built_by_gate,
+            is_first: previous.is_none(),
+        })
     }
 
     /// Checks the candidate against the journal and the branch, and reads its evidence.
     pub(super) async fn plan(
         &self,
-        caller: &Caller,
-        candidate: &Candidate,
+        caller: &LandingCaller,
+        candidate: &LandingCandidate,
         options: AttemptOptions,
-    ) -> Result<Plan<'_>, Failure> {
-        let Caller { client, signer, rules } = caller;
-        let Target { arguments, git, remote, branch, .. } = self;
+    ) -> Result<LandingPlan<'_>, Failure> {
+        let LandingCaller { client, signer, rules } = caller;
+        let LandingTarget { arguments, git, remote, branch, .. } = self;
         let commit = &candidate.commit;
         let request_digest = self.request_digest(commit);
         let (command, first_outcome) = client.request(signer, options.event_id, request_digest).await?;
         let mut is_reserved = false;
         let (origin, land) = match resume::earlier(client, first_outcome, options.intent, branch, commit).await? {
-            // An earlier push may have moved the branch already, so its current head does not matter.
-            Some(earlier) => earlier,
+            // An earlier push may have moved the branch already, so its current tip does not matter.
+            Some(earlier) => (earlier.origin, earlier.land),
             None => {
                 if let Some(mission) = arguments.mission {
                     mission::check_landing(client, mission, arguments.step, branch.id()).await?;
                 }
-                let listed_head = if candidate.is_first { self.listed_head.clone() } else { None };
-                let read_head = || push::remote_head(git, &remote.address, branch.reference.as_str(), self.format);
-                let (old, state) = branch::state(client, branch, listed_head, candidate.is_built, read_head).await?;
+                let listed_tip = if candidate.is_first { self.listed_tip.clone() } else { None };
+                let read_tip = || push::remote_head(git, &remote.address, branch.reference.as_str(), self.format);
+                let (old, state) =
+                    branch::state(client, branch, listed_tip, candidate.is_built_by_gate, read_tip).await?;
                 is_reserved = state.reserved_by.is_some();
                 let land =
                     LandPayload { resource: branch.clone(), old: Bytes(old), new: Bytes(commit.bytes().to_vec()) };
-                (Origin::New { command, store_version: state.store_version }, land)
+                (LandingOrigin::New { command, store_version: state.store_version }, land)
             }
         };
         let evidence = evidence::read(&arguments.evidence, &land, client.genesis.organism_id(), &rules.subjects)?;
-        Ok(Plan {
+        Ok(LandingPlan {
             arguments: self.arguments,
             git: git.clone(),
             format: self.format,
@@ -178,7 +187,7 @@ impl<'a> Target<'a> {
             is_durable: options.is_durable,
             waived: Vec::from_iter(BTreeSet::from_iter(arguments.waive.clone())),
             pull_request: candidate.pull_request.clone(),
-            carrier: candidate.carrier.clone(),
+            queue_gate: candidate.queue_gate.clone(),
         })
     }
 
@@ -191,7 +200,7 @@ impl<'a> Target<'a> {
     }
 }
 
-/// Converts an error of the first git call in the source repository. If the error has no hint, this adds the hint that
+/// Converts an error of the first git call in the caller's clone. If the error has no hint, this adds the hint that
 /// the folder must be a git repository.
 pub(super) fn no_source(error: GitError) -> Failure {
     let failure = Failure::from(error);

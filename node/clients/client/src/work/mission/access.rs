@@ -1,10 +1,8 @@
 //! The access terms of a mission's step: which hosts its programs may reach, and whether the budget limits their calls.
 //! This module reads those terms from the brief, and describes them for the person who confirms the mission.
 //!
-//! The *services* of a step are its workers, reviewers and panel members. Each service runs a program, such as a coding
-//! agent. The *crew* is the list of running services, each with an announcement of what it does. A service
-//! is *confined* if its program reaches only confirmed hosts, and *priced* if its calls to the provider count against
-//! the budget.
+//! A running service announces whether its program reaches only confirmed hosts (`is_confined`), and whether its calls
+//! to the provider count against the budget (`is_priced`).
 
 use std::collections::BTreeSet;
 
@@ -15,7 +13,7 @@ use redlatch_types::records::{Contract, MissionBrief, StepAccess, StepTerms};
 
 use super::brief::StepFile;
 use super::hints::join;
-use super::terms::Defaults;
+use super::terms::TermDefaults;
 use crate::failure::Failure;
 
 impl StepFile {
@@ -24,17 +22,17 @@ impl StepFile {
     pub(super) fn add_access(
         &self,
         terms: &mut StepTerms,
-        defaults: Defaults<'_>,
+        defaults: TermDefaults<'_>,
         proposed: Option<&Contract>,
     ) -> Result<(), Failure> {
         terms.access = StepAccess {
-            hosts: endpoint::parse_all(&self.hosts).map_err(|it| Failure::usage(format!("hosts: {it}")))?,
+            hosts: endpoint::parse_all(&self.hosts).map_err(|error| Failure::usage(format!("hosts: {error}")))?,
             has_fetch_tools: self.fetch_tools,
             ..proposed.map(|it| it.terms.access.clone()).unwrap_or_default()
         };
-        if let Defaults::Announced(_, crew) = defaults {
-            terms.access.confined = announcing(terms, crew, |it| it.is_confined);
-            terms.access.priced = announcing(terms, crew, |it| it.is_priced);
+        if let TermDefaults::Announced { crew, .. } = defaults {
+            terms.access.confined = services_announcing(terms, crew, |it| it.is_confined);
+            terms.access.priced = services_announcing(terms, crew, |it| it.is_priced);
         }
         // With priced services, an attempt reserves only the `cost` that the brief sets. The usual default, an equal
         // share of the budget for each attempt, would leave nothing for the calls of those services.
@@ -47,14 +45,19 @@ impl StepFile {
     }
 }
 
+/// The step's workers, reviewers, panel members and chair.
 fn services(terms: &StepTerms) -> BTreeSet<&SubjectId> {
-    let of_work = terms.work.iter().flat_map(|it| it.workers.iter().chain(&it.reviewers));
-    of_work.chain(terms.panel.iter().flat_map(|it| it.members.iter().chain([&it.chair]))).collect()
+    let of_work = terms.work.iter().flat_map(|work| work.workers.iter().chain(&work.reviewers));
+    of_work.chain(terms.panel.iter().flat_map(|panel| panel.members.iter().chain([&panel.chair]))).collect()
 }
 
-/// The services of a step that are in the crew with an announcement that satisfies `predicate`.
-fn announcing(terms: &StepTerms, crew: &[v1::CrewMember], predicate: fn(&v1::Announcement) -> bool) -> Vec<SubjectId> {
-    let members = crew.iter().filter(|it| it.announcement.as_ref().is_some_and(predicate));
+/// The services of a step that are running, with an announcement that satisfies `predicate`.
+fn services_announcing(
+    terms: &StepTerms,
+    crew: &[v1::CrewMember],
+    predicate: fn(&v1::Announcement) -> bool,
+) -> Vec<SubjectId> {
+    let members = crew.iter().filter(|member| member.announcement.as_ref().is_some_and(predicate));
     services(terms).into_iter().filter(|id| members.clone().any(|it| it.name == id.as_str())).cloned().collect()
 }
 
@@ -65,7 +68,7 @@ fn services_except(terms: &StepTerms, listed: &[SubjectId]) -> String {
 
 /// The names of the step's services that are not priced, so that the budget does not limit their calls to a provider.
 /// Empty if the step has no provider.
-fn unpriced(terms: &StepTerms) -> String {
+fn services_outside_budget(terms: &StepTerms) -> String {
     let has_provider =
         terms.work.iter().any(|it| !it.hosts.is_empty()) || terms.panel.iter().any(|it| !it.hosts.is_empty());
     if has_provider { services_except(terms, &terms.access.priced) } else { String::new() }
@@ -80,7 +83,7 @@ pub(super) fn rows(terms: &StepTerms) -> impl Iterator<Item = (&'static str, Str
         ("fetch tools", fetches.to_owned()),
         ("may reach any host", services_except(terms, &access.confined)),
         ("within the budget", join(&access.priced)),
-        ("outside the budget", unpriced(terms)),
+        ("outside the budget", services_outside_budget(terms)),
     ];
     rows.into_iter().filter(|(_, it)| !it.is_empty())
 }
@@ -95,7 +98,7 @@ pub(super) fn check_budget(brief: &MissionBrief) -> Result<(), Failure> {
             .hint("set `budget` at the top of the brief, in the unit of the operator's prices"));
     }
     let has_prices = brief.steps.iter().any(|it| !it.terms.access.priced.is_empty());
-    if let Some(services) = brief.steps.iter().map(|it| unpriced(&it.terms)).find(|it| !it.is_empty())
+    if let Some(services) = brief.steps.iter().map(|it| services_outside_budget(&it.terms)).find(|it| !it.is_empty())
         && brief.budget > 0
         && !has_prices
     {
@@ -119,7 +122,7 @@ mod tests {
         let zed = crew[0].announcement.as_mut().unwrap();
         (zed.is_confined, zed.is_priced) = (true, true);
         let file = "goal = 'g'\nbudget = 50\n[[steps]]\nwork = 'w'\nhosts = ['Registry.example:443']";
-        let brief = brief_with(file, Defaults::Announced(&rules, &crew)).unwrap();
+        let brief = brief_with(file, TermDefaults::Announced { rules: &rules, crew: &crew }).unwrap();
         let terms = &brief.steps[0].terms;
         let shown = Vec::from_iter(rows(terms).map(|(name, value)| format!("{name}: {value}"))).join("; ");
         assert_eq!(
@@ -128,7 +131,7 @@ mod tests {
              outside the budget: ada, rev"
         );
         assert_eq!(terms.work.as_ref().unwrap().cost, 0);
-        assert_eq!(brief_with(file, Defaults::Proposed(&brief.steps)).unwrap(), brief);
+        assert_eq!(brief_with(file, TermDefaults::Proposed(&brief.steps)).unwrap(), brief);
         assert_eq!(check_budget(&brief), Ok(()));
         let mut brief = MissionBrief { budget: 0, ..brief };
         assert!(check_budget(&brief).is_err());

@@ -1,8 +1,5 @@
 //! The acts with which an agent moves its mission on, as the caller describes them. The parent module signs and sends
 //! them.
-//!
-//! A *branch* is an extra step for something unforeseen, and not a git branch. The *contract* of a step or branch says
-//! how it is proven. The contract's *verifier* is the runner or person who checks the agent's claim.
 
 use std::path::PathBuf;
 
@@ -15,17 +12,22 @@ use crate::client::request::RequestContent;
 /// An act of the mission's agent.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
-pub enum Act {
+pub enum RequestedAct {
     /// Claim that the current step or branch is done.
-    Claim(Claim),
+    Claim(ClaimOptions),
     /// Report something that the work did not foresee.
-    Branch(Box<Branch>),
+    Branch(Box<BranchOptions>),
     /// Work on this open branch now.
     Enter(u64),
     /// Leave this open branch to a later mission.
     Park(u64),
-    /// Reserve an amount for a purpose, before a paid action.
-    Spend(u64, String),
+    /// Reserve a part of the budget, before a paid action.
+    Spend {
+        /// How much.
+        amount: u64,
+        /// What for.
+        purpose: String,
+    },
     /// Give the work to another agent. The position stays.
     Assign(SubjectId),
     /// Complete the mission, with notes for later missions.
@@ -58,7 +60,7 @@ pub struct Delegation {
 
 /// The agent's claim that the current step or branch is done. It states what the verifier will find.
 #[derive(Clone, Debug, PartialEq, Eq, Default)]
-pub struct Claim {
+pub struct ClaimOptions {
     /// The commit on which the command passes, or to which the ref points: its full id, or a name such as HEAD in the
     /// current folder.
     pub commit: Option<String>,
@@ -72,9 +74,9 @@ pub struct Claim {
     pub used: Vec<String>,
 }
 
-/// Something that the work did not foresee.
+/// An extra step for something that the work did not foresee. It is not a git branch.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Branch {
+pub struct BranchOptions {
     /// Short name of the cause. If an open branch has the same cause, the report joins that branch.
     pub cause: Name,
     /// The kind of problem or request.
@@ -87,22 +89,22 @@ pub struct Branch {
     pub contract: ContractOptions,
 }
 
-impl Act {
+impl RequestedAct {
     /// The word for what the agent has done.
     pub(super) fn result(&self) -> &'static str {
         match self {
-            Act::Claim(_) => "claimed",
-            Act::Branch(_) => "branched",
-            Act::Enter(_) => "entered",
-            Act::Park(_) => "parked",
-            Act::Spend(..) => "reserved",
-            Act::Assign(_) => "assigned",
-            Act::Complete(_) => "completed",
-            Act::CancelDraft => "cancelled",
-            Act::GiveUp(_) => "failed",
-            Act::Note(_) => "noted",
-            Act::CarryForward(_) => "asked",
-            Act::Delegate(_) => "delegated",
+            RequestedAct::Claim(_) => "claimed",
+            RequestedAct::Branch(_) => "branched",
+            RequestedAct::Enter(_) => "entered",
+            RequestedAct::Park(_) => "parked",
+            RequestedAct::Spend { .. } => "reserved",
+            RequestedAct::Assign(_) => "assigned",
+            RequestedAct::Complete(_) => "completed",
+            RequestedAct::CancelDraft => "cancelled",
+            RequestedAct::GiveUp(_) => "failed",
+            RequestedAct::Note(_) => "noted",
+            RequestedAct::CarryForward(_) => "asked",
+            RequestedAct::Delegate(_) => "delegated",
         }
     }
 
@@ -111,39 +113,41 @@ impl Act {
     pub fn content(&self, mission: MissionNumber) -> RequestContent {
         let of = |command| RequestContent::of(command).text("mission", mission.id());
         match self {
-            Act::Claim(it) => of("mission claim")
-                .texts("commit", &it.commit)
-                .files("file", &it.file)
-                .unless("absent", it.absent, "false")
-                .unless("note", &it.note, "")
-                .texts("used", &it.used),
-            Act::Branch(it) => of("mission branch")
-                .text("cause", &it.cause)
-                .unless("kind", it.kind, "issue")
-                .unless("parallel", it.parallel, "false")
-                .unless("amount", it.amount, "0")
-                .texts("command", &it.contract.command)
-                .texts("land", &it.contract.land)
-                .texts("read", &it.contract.read)
-                .texts("judge", &it.contract.judge)
-                .texts("claim", &it.contract.claim)
-                .texts("expected", &it.contract.expected)
-                .texts("place", &it.contract.place)
-                .texts("verifiers", &it.contract.verifiers),
-            Act::Enter(branch) => of("mission resolve").text("branch", branch),
-            Act::Park(branch) => of("mission resolve").text("branch", branch).text("park", true),
-            Act::Spend(amount, purpose) => of("mission spend").text("amount", amount).text("purpose", purpose),
-            Act::Assign(agent) => of("mission assign").text("agent", agent),
-            Act::Complete(notes) => of("mission close").texts("notes", notes),
-            Act::GiveUp(reason) => of("mission give-up").text("reason", reason),
-            Act::CancelDraft => of("mission close").text("draft", true),
-            Act::Note(note) => of("mission note").text("note", note),
-            Act::CarryForward(notes) => of("mission carry-forward").texts("notes", notes),
-            Act::Delegate(it) => of("mission delegate")
-                .text("work", &it.work)
-                .texts("paths", &it.paths)
-                .texts("to", &it.to)
-                .texts("attempts", it.attempts),
+            RequestedAct::Claim(claim) => of("mission claim")
+                .texts("commit", &claim.commit)
+                .files("file", &claim.file)
+                .unless("absent", claim.absent, "false")
+                .unless("note", &claim.note, "")
+                .texts("used", &claim.used),
+            RequestedAct::Branch(branch) => of("mission branch")
+                .text("cause", &branch.cause)
+                .unless("kind", branch.kind, "issue")
+                .unless("parallel", branch.parallel, "false")
+                .unless("amount", branch.amount, "0")
+                .texts("command", &branch.contract.command)
+                .texts("land", &branch.contract.land)
+                .texts("read", &branch.contract.read)
+                .texts("judge", &branch.contract.judge)
+                .texts("claim", &branch.contract.claim)
+                .texts("expected", &branch.contract.expected)
+                .texts("place", &branch.contract.place)
+                .texts("verifiers", &branch.contract.verifiers),
+            RequestedAct::Enter(branch) => of("mission resolve").text("branch", branch),
+            RequestedAct::Park(branch) => of("mission resolve").text("branch", branch).text("park", true),
+            RequestedAct::Spend { amount, purpose } => {
+                of("mission spend").text("amount", amount).text("purpose", purpose)
+            }
+            RequestedAct::Assign(agent) => of("mission assign").text("agent", agent),
+            RequestedAct::Complete(notes) => of("mission close").texts("notes", notes),
+            RequestedAct::GiveUp(reason) => of("mission give-up").text("reason", reason),
+            RequestedAct::CancelDraft => of("mission close").text("draft", true),
+            RequestedAct::Note(note) => of("mission note").text("note", note),
+            RequestedAct::CarryForward(notes) => of("mission carry-forward").texts("notes", notes),
+            RequestedAct::Delegate(part) => of("mission delegate")
+                .text("work", &part.work)
+                .texts("paths", &part.paths)
+                .texts("to", &part.to)
+                .texts("attempts", part.attempts),
         }
     }
 }

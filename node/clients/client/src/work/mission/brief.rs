@@ -8,9 +8,8 @@
 //! command = "make test"
 //! ```
 //!
-//! `mission new` calls this module. Each step becomes a *contract*, which says how the step is proven: its *method* is
-//! one of `command`, `land`, `read` and `judge`, and its *target* is the value of that key. The step's *place* is the
-//! repository or host of the target, and its *verifiers* are the runners that may prove it.
+//! `mission new` calls this module. Each step becomes a `Contract`. The key `command`, `land`, `read` or `judge`
+//! selects its `method`, and the value of that key becomes its `target`.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -26,7 +25,7 @@ use redlatch_types::{Name, SubjectId};
 use serde::Deserialize;
 
 use super::seats::{self, ByRole, MemberFile};
-use super::terms::{self, Defaults};
+use super::terms::{self, TermDefaults};
 use super::{form, limits, parse_number};
 use crate::failure::Failure;
 use crate::git::full_ref;
@@ -177,7 +176,7 @@ impl From<&StepFile> for ContractOptions {
 }
 
 /// The subject that proposes, and all subjects of the organism.
-pub(super) struct Caller<'a> {
+pub(super) struct BriefContext<'a> {
     pub(super) subject: &'a ClientIdentity,
     pub(super) subjects: &'a [ClientIdentity],
     /// The realms of the caller that can be the place of a step.
@@ -223,13 +222,13 @@ impl BriefFile {
     pub(super) fn check_spelling(&self) -> Result<(), Failure> {
         self.steps.iter().zip(1..).try_for_each(|(step, number): (_, u64)| {
             form::check_spelling(step.land.as_deref(), step.paths.as_deref().unwrap_or_default())
-                .map_err(|it| Failure::usage(format!("step {number}: {}", it.text)))
+                .map_err(|failure| Failure::usage(format!("step {number}: {}", failure.text)))
         })
     }
 
     /// Whether a step has work, a panel or a deadline.
     pub(super) fn has_terms(&self) -> bool {
-        self.steps.iter().any(|it| it.work.is_some() || it.panel.is_some() || it.deadline.is_some())
+        self.steps.iter().any(|step| step.work.is_some() || step.panel.is_some() || step.deadline.is_some())
     }
 
     /// The default cost of an attempt. Steps with their own `cost` are subtracted from the budget first. The rest is
@@ -251,7 +250,7 @@ impl BriefFile {
     ///
     /// # Errors
     /// [`Failure`] that names the first missing or invalid field.
-    pub(super) fn brief(&self, caller: &Caller<'_>, defaults: Defaults<'_>) -> Result<MissionBrief, Failure> {
+    pub(super) fn brief(&self, caller: &BriefContext<'_>, defaults: TermDefaults<'_>) -> Result<MissionBrief, Failure> {
         let mut steps = Vec::new();
         let cost = self.cost();
         for (index, step) in self.steps.iter().enumerate() {
@@ -260,7 +259,8 @@ impl BriefFile {
             let phase = phase.map_err(|error| Failure::usage(format!("{name}: phase: {error}")))?;
             let options = ContractOptions::from(step);
             let contract = options.contract(phase.unwrap_or(StepPhase::Work), caller);
-            let contract = contract.and_then(|it| check_step(step.with_terms(it, cost, defaults, &steps)?, caller));
+            let contract =
+                contract.and_then(|contract| check_step(step.with_terms(contract, cost, defaults, &steps)?, caller));
             steps.push(contract.map_err(|failure| Failure { text: format!("{name}: {}", failure.text), ..failure })?);
         }
         let goal = text("goal", &self.goal)?;
@@ -275,7 +275,7 @@ impl BriefFile {
         let mut places = names::<Name>("places", &self.places)?;
         places.extend(steps.iter().map(|it| it.place.clone()));
         places.extend(steps.iter().flat_map(terms::hosts).cloned());
-        let places = ascending(places);
+        let places = sorted_unique(places);
         limits::check_list("places, with those of the steps,", &places)?;
         let supersedes = self.supersedes.as_deref().map(parse_number).transpose();
         let agent = self.agent.as_deref().map(|it| name("agent", it));
@@ -286,7 +286,7 @@ impl BriefFile {
             contacts: names("contacts", &self.contacts)?,
             budget: self.budget,
             places,
-            supersedes: supersedes.map_err(|it| Failure::usage(format!("supersedes: {it}")))?,
+            supersedes: supersedes.map_err(|error| Failure::usage(format!("supersedes: {error}")))?,
         };
         brief.check().map_err(|missing| Failure::usage(missing.to_string()))?;
         Ok(brief)
@@ -309,7 +309,7 @@ impl BriefFile {
 
 /// Refuses a step that is incomplete, or that can never be proven. The error names the key as it is written in the
 /// file, because the fields of the record have different names.
-fn check_step(step: Contract, caller: &Caller<'_>) -> Result<Contract, Failure> {
+fn check_step(step: Contract, caller: &BriefContext<'_>) -> Result<Contract, Failure> {
     let places = Vec::from_iter(terms::hosts(&step).chain([&step.place]).cloned());
     let Err(missing) = step.check(&places) else {
         // The step is complete, so only its target remains to be checked.
@@ -321,7 +321,7 @@ fn check_step(step: Contract, caller: &Caller<'_>) -> Result<Contract, Failure> 
         }
         return Ok(step);
     };
-    let key = key(step.method);
+    let key = method_key(step.method);
     let has_runner = !runners(&step.place, caller.subjects).is_empty();
     Err(Failure::usage(match (missing, step.method.fixed_result()) {
         (MissingField::Claim, _) => "claim is missing: say what must be true".to_owned(),
@@ -343,7 +343,7 @@ fn check_step(step: Contract, caller: &Caller<'_>) -> Result<Contract, Failure> 
 }
 
 /// The key that selects this method in a step of the file. The key's value is the target.
-fn key(method: ProofMethod) -> &'static str {
+fn method_key(method: ProofMethod) -> &'static str {
     match method {
         ProofMethod::Command => "command",
         ProofMethod::Landing => "land",
@@ -377,11 +377,11 @@ impl ContractOptions {
     ///
     /// # Errors
     /// [`Failure`] that names the missing or invalid option.
-    pub(super) fn contract(&self, phase: StepPhase, caller: &Caller<'_>) -> Result<Contract, Failure> {
-        let (method, target) = self.method()?;
+    pub(super) fn contract(&self, phase: StepPhase, caller: &BriefContext<'_>) -> Result<Contract, Failure> {
+        let (method, target) = self.method_and_target()?;
         let target = match method {
-            ProofMethod::Landing => one_line(key(method), &full_ref(target.trim()))?,
-            _ => one_line(key(method), target)?,
+            ProofMethod::Landing => one_line(method_key(method), &full_ref(target.trim()))?,
+            _ => one_line(method_key(method), target)?,
         };
         let expected = match (&self.expected, method.fixed_result()) {
             // Git prints ids in lower case.
@@ -418,7 +418,7 @@ impl ContractOptions {
         check_step(contract, caller)
     }
 
-    fn method(&self) -> Result<(ProofMethod, &str), Failure> {
+    fn method_and_target(&self) -> Result<(ProofMethod, &str), Failure> {
         let all = [
             (ProofMethod::Command, &self.command),
             (ProofMethod::Landing, &self.land),
@@ -433,7 +433,7 @@ impl ContractOptions {
     }
 
     /// The given place, the host of a URL, or the only repository of the caller.
-    fn place(&self, target: &Text, caller: &Caller<'_>) -> Result<Name, Failure> {
+    fn place(&self, target: &Text, caller: &BriefContext<'_>) -> Result<Name, Failure> {
         if let Some(given) = &self.place {
             return name("place", given);
         }
@@ -458,14 +458,15 @@ pub(super) fn url_host(target: &str) -> Option<String> {
 /// All enrolled runners that may use the place. A place that is in no subject's scopes is taken for a host, and every
 /// runner may read from a host.
 pub(crate) fn runners(place: &Name, subjects: &[ClientIdentity]) -> Vec<SubjectId> {
-    let enrolled = subjects.iter().filter(|it| it.actor_kind == ActorKind::Runner && it.revoked_at.is_none());
+    let enrolled =
+        subjects.iter().filter(|subject| subject.actor_kind == ActorKind::Runner && subject.revoked_at.is_none());
     let is_repository = subjects.iter().any(|it| it.scopes.contains(place));
-    let may_use = |it: &&ClientIdentity| !is_repository || it.scopes.contains(place);
+    let may_use = |runner: &&ClientIdentity| !is_repository || runner.scopes.contains(place);
     let runners = enrolled.filter(may_use).map(|it| it.subject_id.clone());
-    ascending(runners.collect())
+    sorted_unique(runners.collect())
 }
 
-fn ascending<T: Ord>(mut list: Vec<T>) -> Vec<T> {
+fn sorted_unique<T: Ord>(mut list: Vec<T>) -> Vec<T> {
     list.sort();
     list.dedup();
     list
@@ -505,7 +506,7 @@ pub(crate) fn names<T: Ord + std::str::FromStr<Err: std::fmt::Display>>(
     values: &[String],
 ) -> Result<Vec<T>, Failure> {
     let parsed: Result<Vec<T>, Failure> = values.iter().map(|it| name(field, it)).collect();
-    let names = ascending(parsed?);
+    let names = sorted_unique(parsed?);
     limits::check_list(field, &names)?;
     Ok(names)
 }

@@ -1,8 +1,7 @@
 //! The texts about a mission that ends without success.
 //!
-//! Such a mission does no more work, but stays *closing* until its *cleanup* is done: its reset steps are proven, and
-//! its workers have removed their checkouts and processes. A founder can waive the cleanup, and so end the mission at
-//! once.
+//! Such a mission does no more work, but ends only after its cleanup: its reset steps are proven, and its workers have
+//! removed their checkouts and processes. A founder can waive the cleanup, and so end the mission at once.
 
 use redlatch_journal::IndexKey;
 use redlatch_journal::mission::Mission;
@@ -15,16 +14,18 @@ use crate::client::Client;
 use crate::failure::Failure;
 
 /// Lists the reset steps and the workers of a cleanup, in words.
-pub(super) fn cleanup_words(cleanup: &Cleanup) -> String {
-    let steps = cleanup.steps.iter().map(|it| format!("reset step {}", it.saturating_add(1)));
-    join(&Vec::from_iter(steps.chain(cleanup.workers.iter().map(|it| format!("the checkouts and processes of {it}")))))
+pub(super) fn describe_cleanup(cleanup: &Cleanup) -> String {
+    let steps = cleanup.steps.iter().map(|index| format!("reset step {}", index.saturating_add(1)));
+    join(&Vec::from_iter(
+        steps.chain(cleanup.workers.iter().map(|worker| format!("the checkouts and processes of {worker}"))),
+    ))
 }
 
 /// What a closing mission waits for, and how a founder ends it at once. `None` for any other mission.
 pub(super) fn position(number: MissionNumber, state: &Mission) -> Option<String> {
     let id = number.id();
     let outcome = state.closing.as_ref()?.disposition;
-    let open = state.open_cleanup().map_or_else(String::new, |it| format!(" ({})", cleanup_words(&it)));
+    let open = state.open_cleanup().map_or_else(String::new, |cleanup| format!(" ({})", describe_cleanup(&cleanup)));
     Some(format!(
         "{id} does no more work, and ends as {outcome} after its cleanup{open}: see redlatch mission next {id}. \
          A founder can end it now: redlatch mission close {id} --outcome {outcome} --waive-cleanup --reason TEXT"
@@ -38,8 +39,8 @@ pub(super) fn note(change: &MissionChange, reason: String) -> String {
         MissionChange::Closing(outcome, _) => {
             format!("ends as {outcome} after its cleanup. {reason}").trim_end().to_owned()
         }
-        MissionChange::Closed(packet) if let Some(it) = &packet.waived => {
-            format!("a founder has waived {}: {reason}", cleanup_words(it))
+        MissionChange::Closed(packet) if let Some(cleanup) = &packet.waived => {
+            format!("a founder has waived {}: {reason}", describe_cleanup(cleanup))
         }
         _ => reason,
     };
@@ -49,12 +50,12 @@ pub(super) fn note(change: &MissionChange, reason: String) -> String {
     note
 }
 
-/// Finds out what a command to end a mission has achieved. `head` is the number of the command's event.
+/// Finds out what a command to end a mission has achieved. `event_number` is that of the command's event.
 ///
 /// Returns the mission's outcome if it has ended, `asked` if a founder must agree first, and otherwise `closing`.
-pub(super) async fn result(client: &Client, number: MissionNumber, head: u64) -> Result<&'static str, Failure> {
+pub(super) async fn result(client: &Client, number: MissionNumber, event_number: u64) -> Result<&'static str, Failure> {
     client.restart_deadline();
-    let Ok((_, leaf)) = client.leaf(&IndexKey::Mission(number, head)).await else {
+    let Ok((_, leaf)) = client.leaf(&IndexKey::Mission(number, event_number)).await else {
         let text = "the journal has accepted the command, and no node says whether the mission has ended";
         let hint = format!("redlatch mission show {}", number.id());
         return Err(Failure::new(crate::ExitCode::Indeterminate, text).hint(hint));

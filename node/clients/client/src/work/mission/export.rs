@@ -4,9 +4,8 @@
 //!   journal: ends 1, 2, … ─▶ proven events ─▶ m7.md, missions.jsonl ─▶ operator confirms the number of records
 //! ```
 //!
-//! The journal numbers the missions in the order in which they end. This *end number* is not the mission's own number.
-//! Records are written in that order, so a single count tells the next export where to continue, and tells the journal
-//! which missions have a record.
+//! Records are written in the order in which the missions end (`end_number`). So a single count tells the next export
+//! where to continue, and tells the journal which missions have a record.
 
 mod folder;
 mod markdown;
@@ -17,7 +16,7 @@ use redlatch_types::event::Accepted;
 use redlatch_types::records::{ActorKind, MissionAct};
 use redlatch_types::{MissionNumber, Refusal};
 
-use super::Attempt;
+use super::CommandSender;
 use super::facts::{brief_in, fetch_ended, fetch_live, fetch_received};
 use super::show::report;
 use crate::answer::{self, ExportedMissions, MissionReport};
@@ -67,7 +66,7 @@ async fn fetch_record(client: &Client, end_number: u64) -> Result<MissionReport,
 /// operator may raise the count. Returns the journal's count afterwards.
 async fn confirm(client: &Client, signer: SubjectSigner, records: u64) -> Result<u64, Failure> {
     let is_operator = signer.subject.actor_kind == ActorKind::Operator;
-    let attempt = Attempt { client, signer, request: RequestIdentity::unrepeatable(), first: None };
+    let sender = CommandSender { client, signer, request: RequestIdentity::unrepeatable(), earlier_outcome: None };
     loop {
         let recorded = fetch_live(client, None).await?.recorded;
         if recorded >= records {
@@ -77,10 +76,9 @@ async fn confirm(client: &Client, signer: SubjectSigner, records: u64) -> Result
             client.reporter().notice("an operator must run this command too: until then the records count as pending");
             return Ok(recorded);
         }
-        // This act is about no single mission, so the mission number is 0, and the old count takes the place of the
-        // head.
+        // This act is about no single mission, so the mission number is 0, and the old count is the event number.
         let act = |_| MissionAct::Record(records);
-        let submitted = attempt.send(&attempt.request, MissionNumber(0), recorded, act);
+        let submitted = sender.send(&sender.request, MissionNumber(0), recorded, act);
         match submitted.await?.accepted() {
             Ok(Accepted::MissionsRecorded(count)) => return Ok(count),
             Ok(other) => return Err(unexpected_answer(&other)),

@@ -6,11 +6,8 @@
 //!   journal: events 1, 2, … with the signed commands, which have the texts ──┴─ same digests? ─▶ MissionFacts
 //! ```
 //!
-//! A mission's events are numbered from 1, and `head` is such a number. An event or text is *proven* if it comes with a
-//! valid journal receipt, and *unproven* if it is only one node's word.
-//!
-//! The brief is always proven. The other texts must match the digests in the state. A person's answer signs these
-//! digests, so the journal refuses the answer if the person has seen different texts.
+//! The brief always comes with a valid journal receipt. The other texts must match the digests in the state. A person's
+//! answer signs these digests, so the journal refuses the answer if the person has seen different texts.
 
 use std::slice;
 
@@ -55,11 +52,23 @@ pub struct MissionFacts {
     pub received: Option<String>,
 }
 
-/// The latest candidate of each release, unproven.
+/// A live mission without its texts, as one node reports it.
+pub struct LiveMissionState {
+    /// What the mission waits for.
+    pub summary: v1::LiveMission,
+    /// Position, digests, branches and budget.
+    pub state: Mission,
+}
+
+/// The latest candidate of each release, without a receipt.
 pub(crate) async fn candidates(client: &Client) -> Result<Vec<ReleaseCandidate>, Failure> {
     let request = v1::EvidenceRequest { with_candidates: true, ..Default::default() };
     let answer = client.ask(async |time_left| client.nodes.evidence(request, time_left).await).await?;
-    answer.candidates.iter().map(|it| ReleaseCandidate::from_canonical(it).map_err(|fault| unreadable(&fault))).collect()
+    answer
+        .candidates
+        .iter()
+        .map(|bytes| ReleaseCandidate::from_canonical(bytes).map_err(|fault| unreadable(&fault)))
+        .collect()
 }
 
 /// Lists the live missions, or only the mission `only`. The answer also says how many missions have ended.
@@ -72,19 +81,16 @@ pub(crate) async fn fetch_live(client: &Client, only: Option<MissionNumber>) -> 
 ///
 /// # Errors
 /// [`Failure`] if this build cannot read the state.
-pub(super) fn first_state(listed: v1::MissionsResponse) -> Result<Option<(v1::LiveMission, Mission)>, Failure> {
+pub(super) fn first_state(listed: v1::MissionsResponse) -> Result<Option<LiveMissionState>, Failure> {
     let Some(summary) = listed.missions.into_iter().next() else {
         return Ok(None);
     };
     let state = Mission::from_canonical(&summary.state).map_err(|fault| unreadable(&fault))?;
-    Ok(Some((summary, state)))
+    Ok(Some(LiveMissionState { summary, state }))
 }
 
 /// The state of a live mission, without its texts. `None` if the mission does not exist or has ended.
-pub async fn fetch_state(
-    client: &Client,
-    number: MissionNumber,
-) -> Result<Option<(v1::LiveMission, Mission)>, Failure> {
+pub async fn fetch_state(client: &Client, number: MissionNumber) -> Result<Option<LiveMissionState>, Failure> {
     first_state(fetch_live(client, Some(number)).await?)
 }
 
@@ -92,10 +98,7 @@ pub async fn fetch_state(
 ///
 /// # Errors
 /// [`Failure`] if no node answers, or if the mission does not exist or has ended.
-pub(super) async fn fetch_live_state(
-    client: &Client,
-    number: MissionNumber,
-) -> Result<(v1::LiveMission, Mission), Failure> {
+pub(super) async fn fetch_live_state(client: &Client, number: MissionNumber) -> Result<LiveMissionState, Failure> {
     let listed = fetch_live(client, Some(number)).await?;
     let last = MissionNumber(listed.last);
     first_state(listed)?.ok_or_else(|| hints::not_live(number, last))
@@ -105,9 +108,8 @@ pub(super) async fn fetch_live_state(
 ///
 /// # Errors
 /// [`Failure`] if no node answers, or if the mission does not exist or has ended.
-pub(crate) async fn fetch_head(client: &Client, number: MissionNumber) -> Result<u64, Failure> {
-    let (summary, _) = fetch_live_state(client, number).await?;
-    Ok(summary.head)
+pub(crate) async fn fetch_event_number(client: &Client, number: MissionNumber) -> Result<u64, Failure> {
+    Ok(fetch_live_state(client, number).await?.summary.head)
 }
 
 impl MissionFacts {
@@ -116,7 +118,7 @@ impl MissionFacts {
     /// # Errors
     /// [`Failure`] if no node answers, if the mission is not live, or if the texts do not match the state.
     pub async fn fetch(client: &Client, number: MissionNumber) -> Result<MissionFacts, Failure> {
-        let (summary, state) = fetch_live_state(client, number).await?;
+        let LiveMissionState { summary, state } = fetch_live_state(client, number).await?;
         let mut events = fetch_events(client, number).await?;
         if events.last().is_none_or(|it| it.head < state.event_number) {
             let text = "a node does not have all events of the mission yet";
@@ -129,8 +131,8 @@ impl MissionFacts {
         if matches!(summary.next.as_str(), "judge" | "unready") {
             // A person is about to decide from the findings, and the state has no digest of them. So fetch their events
             // again, with receipts.
-            let heads = runs::finding_heads(&state, &events);
-            for event in events.iter_mut().filter(|it| heads.contains(&it.head)) {
+            let event_numbers = runs::finding_event_numbers(&state, &events);
+            for event in events.iter_mut().filter(|it| event_numbers.contains(&it.head)) {
                 *event = fetch_proven(client, number, event.head).await?;
             }
         }
@@ -154,7 +156,8 @@ impl MissionFacts {
         };
         let branch = self.state.path.last().and_then(|it| it.branch);
         let opened = branch.and_then(|it| self.state.branches.get(&it));
-        let is_by_journal = opened.is_some_and(|it| it.kind == BranchKind::Undone || runs::stall_of(it).is_some());
+        let is_by_journal =
+            opened.is_some_and(|branch| branch.kind == BranchKind::Undone || runs::stall_of(branch).is_some());
         let contract = match branch {
             Some(branch) => branch_contract(&self.events, branch),
             None => self.state.current_step().and_then(|step| self.brief.steps.get(step).cloned()),
@@ -166,8 +169,8 @@ impl MissionFacts {
         }
     }
 
-    /// The contract of the current position, proven by a receipt. A runner needs that proof before it carries the
-    /// contract out, or one node alone could make the runner execute any command.
+    /// The contract of the current position, proven by a receipt. A runner needs that proof before it executes the
+    /// contract, or one node alone could make the runner execute any command.
     ///
     /// # Errors
     /// [`Failure`] if no node proves the contract, or if it does not have the digest in the state.
@@ -178,8 +181,8 @@ impl MissionFacts {
             return Ok(contract);
         };
         let opened = self.events.iter().find(|it| opens(it, branch));
-        let head = opened.ok_or_else(|| text_mismatch("branch"))?.head;
-        let event = fetch_proven(client, self.number, head).await?;
+        let event_number = opened.ok_or_else(|| text_mismatch("branch"))?.head;
+        let event = fetch_proven(client, self.number, event_number).await?;
         if branch_contract(slice::from_ref(&event), branch) == contract {
             Ok(contract)
         } else {
@@ -199,7 +202,7 @@ impl MissionFacts {
             Some(MissionAct::Ready(readiness)) => Some(readiness),
             _ => None,
         });
-        let matches = |it: &MissionReadiness| Digest::of(&it.to_canonical()) == stored.digest;
+        let matches = |readiness: &MissionReadiness| Digest::of(&readiness.to_canonical()) == stored.digest;
         let readiness = last.filter(matches);
         readiness.map(Some).ok_or_else(|| text_mismatch("readiness record"))
     }
@@ -208,12 +211,12 @@ impl MissionFacts {
     ///
     /// # Errors
     /// [`Failure`] if no event has the proof with the digest in the state.
-    pub fn found(&self, step: usize) -> Result<Option<String>, Failure> {
+    pub fn describe_proof(&self, step: usize) -> Result<Option<String>, Failure> {
         let Some(proof) = self.state.proofs.get(step).copied().flatten() else {
             return Ok(None);
         };
         let mut latest = self.events.iter().rev();
-        let found = latest.find_map(|event| found(&event.basis, proof));
+        let found = latest.find_map(|event| describe_evidence(&event.basis, proof));
         found.map(Some).ok_or_else(|| text_mismatch("proof"))
     }
 
@@ -234,17 +237,17 @@ impl MissionFacts {
             return Ok(false);
         }
         let opened = self.events.iter().find(|it| it.change == MissionChange::Opened);
-        let Some(MissionEventRecord { head, .. }) = opened else {
+        let Some(MissionEventRecord { head: event_number, .. }) = opened else {
             return Ok(false);
         };
-        Ok(fetch_proven(client, self.number, *head).await?.change == MissionChange::Opened)
+        Ok(fetch_proven(client, self.number, *event_number).await?.change == MissionChange::Opened)
     }
 
     /// Why the current claim does not hold, and how many tries of this contract have failed. `None` without a failure.
     pub(super) fn failure(&self) -> Option<String> {
         self.state.path.last()?.failure?;
         let contract = self.state.current_contract()?.digest;
-        let failures = self.events.iter().filter_map(|it| match &it.basis {
+        let failures = self.events.iter().filter_map(|event| match &event.basis {
             MissionBasis::Reading(reading) if reading.contract.digest() == contract => failure_in(reading),
             _ => None,
         });
@@ -254,14 +257,16 @@ impl MissionFacts {
 
     /// The events with the panel's decision and the last findings about the current work.
     pub(super) fn findings(&self) -> impl Iterator<Item = &MissionEventRecord> {
-        let heads = runs::finding_heads(&self.state, &self.events);
-        self.events.iter().filter(move |it| heads.contains(&it.head))
+        let event_numbers = runs::finding_event_numbers(&self.state, &self.events);
+        self.events.iter().filter(move |it| event_numbers.contains(&it.head))
     }
 
     /// State time of the last act of an agent.
     pub(super) fn last_act_at(&self) -> Option<u64> {
         self.events.iter().rev().find_map(|event| match &event.basis {
-            MissionBasis::Command(it) => Some(CommandHeader::from_canonical(&it.envelope.body.0).ok()?.issued_at),
+            MissionBasis::Command(origin) => {
+                Some(CommandHeader::from_canonical(&origin.envelope.body.0).ok()?.issued_at)
+            }
             _ => None,
         })
     }
@@ -278,17 +283,17 @@ impl MissionFacts {
 }
 
 /// Describes the result of the evidence in `basis`, if that evidence has the digest `proof`. Otherwise `None`.
-fn found(basis: &MissionBasis, proof: Digest) -> Option<String> {
+fn describe_evidence(basis: &MissionBasis, proof: Digest) -> Option<String> {
     let (result, at) = match basis {
         MissionBasis::Reading(reading) => match &reading.evidence {
-            RunnerEvidence::Receipt(it) if it.digest() == proof => {
-                let receipt = GateReceipt::from_canonical(&it.body.0).ok()?;
+            RunnerEvidence::Receipt(signed) if signed.digest() == proof => {
+                let receipt = GateReceipt::from_canonical(&signed.body.0).ok()?;
                 let verdict = receipt.verdict_and_findings.verdict.to_string();
                 (verdict, receipt.generated_at_clock)
             }
-            RunnerEvidence::Readback(it) if it.digest() == proof => {
-                let readback = Readback::from_canonical(&it.body.0).ok()?;
-                let result = seen(reading).unwrap_or_else(|| readback.result.to_string());
+            RunnerEvidence::Readback(signed) if signed.digest() == proof => {
+                let readback = Readback::from_canonical(&signed.body.0).ok()?;
+                let result = runner_remark(reading).unwrap_or_else(|| readback.result.to_string());
                 (result, readback.read_at_clock)
             }
             _ => return None,
@@ -303,7 +308,7 @@ fn found(basis: &MissionBasis, proof: Digest) -> Option<String> {
 
 /// What a runner's report adds to its contract: the findings of a failure, or what the runner read and where. `None`
 /// for a passed gate receipt, and for a readback whose source is just the contract's target.
-pub(super) fn seen(reading: &ContractEvidence) -> Option<String> {
+pub(super) fn runner_remark(reading: &ContractEvidence) -> Option<String> {
     let RunnerEvidence::Readback(signed) = &reading.evidence else {
         return failure_in(reading);
     };
@@ -343,10 +348,10 @@ pub(crate) async fn fetch_brief(client: &Client, number: MissionNumber) -> Resul
 pub(crate) async fn fetch_proven(
     client: &Client,
     number: MissionNumber,
-    head: u64,
+    event_number: u64,
 ) -> Result<MissionEventRecord, Failure> {
-    let at = At::IndexKey(IndexKey::Mission(number, head).to_bytes());
-    of_mission(client.proven_event(at).await?.0, number, head)
+    let at = At::IndexKey(IndexKey::Mission(number, event_number).to_bytes());
+    expect_mission_event(client.proven_event(at).await?.0, number, event_number)
 }
 
 /// The notes that a mission has received from an earlier mission, in the form `m7: notes`. For a live mission, `state`
@@ -363,12 +368,12 @@ pub(super) async fn fetch_received(
         }
         _ => None,
     });
-    let Some((number, head)) = state.map_or(in_packet, |it| it.work.received) else {
+    let Some((number, event_number)) = state.map_or(in_packet, |it| it.work.received) else {
         return Ok(None);
     };
-    match act(&fetch_proven(client, number, head).await?) {
-        Some(MissionAct::Branch(it)) if it.kind == BranchKind::CarryForward => {
-            Ok(it.contract.task.map(|notes| format!("{}: {notes}", number.id())))
+    match act(&fetch_proven(client, number, event_number).await?) {
+        Some(MissionAct::Branch(branch)) if branch.kind == BranchKind::CarryForward => {
+            Ok(branch.contract.task.map(|notes| format!("{}: {notes}", number.id())))
         }
         _ => Err(text_mismatch("carry-forward")),
     }
@@ -385,12 +390,12 @@ pub(crate) fn brief_in(event: &MissionEventRecord) -> Result<MissionBrief, Failu
     }
 }
 
-/// All events of a mission, unproven. Empty if there is no such mission.
+/// All events of a mission, without receipts. Empty if there is no such mission.
 pub(crate) async fn fetch_events(client: &Client, number: MissionNumber) -> Result<Vec<MissionEventRecord>, Failure> {
     fetch_events_after(client, number, 0).await
 }
 
-/// The events after the one with the number `last_known`, unproven.
+/// The events after the one with the number `last_known`, without receipts.
 pub(super) async fn fetch_events_after(
     client: &Client,
     number: MissionNumber,
@@ -399,21 +404,21 @@ pub(super) async fn fetch_events_after(
     let mut events = Vec::new();
     for first in (last_known + 1..).step_by(EVENTS_PER_READ) {
         let read = client.ask(async |time_left| {
-            let heads = (first..).take(EVENTS_PER_READ);
-            let leaves = heads.map(|head| {
-                let at = At::IndexKey(IndexKey::Mission(number, head).to_bytes());
+            let event_numbers = (first..).take(EVENTS_PER_READ);
+            let leaves = event_numbers.map(|event_number| {
+                let at = At::IndexKey(IndexKey::Mission(number, event_number).to_bytes());
                 client.nodes.leaf(at, time_left)
             });
             join_all(leaves).await
         });
-        for (leaf, head) in read.await.into_iter().zip(first..) {
+        for (leaf, event_number) in read.await.into_iter().zip(first..) {
             let leaf = match leaf {
                 Ok((_, leaf)) => leaf,
                 Err(CallError::Absent(_)) => return Ok(events),
                 Err(other) => return Err(other.into()),
             };
             let event = Event::from_canonical(&leaf).map_err(|fault| unreadable(&fault))?;
-            events.push(of_mission(event, number, head)?);
+            events.push(expect_mission_event(event, number, event_number)?);
         }
     }
     Ok(events)
@@ -427,33 +432,33 @@ pub(super) async fn fetch_ended(client: &Client, end_number: u64) -> Result<Vec<
     let at = |key: IndexKey| At::IndexKey(key.to_bytes());
     let (last, _) = client.proven_event(at(IndexKey::MissionEnd(end_number))).await?;
     let last = match last {
-        Event::Mission(event) if ends_as(&event, end_number) => *event,
+        Event::Mission(event) if has_end_number(&event, end_number) => *event,
         other => return Err(unexpected_leaf(&other)),
     };
     let mut events = Vec::new();
     for first in (1..last.head).step_by(EVENTS_PER_READ) {
-        let heads = (first..last.head).take(EVENTS_PER_READ);
+        let event_numbers = (first..last.head).take(EVENTS_PER_READ);
         let receipts = client.ask(async |time_left| {
-            let keys = heads.clone().map(|head| IndexKey::Mission(last.mission, head));
+            let keys = event_numbers.clone().map(|event_number| IndexKey::Mission(last.mission, event_number));
             join_all(keys.map(|key| client.nodes.receipt(at(key), time_left))).await
         });
-        for (receipt, head) in receipts.await.into_iter().zip(heads) {
+        for (receipt, event_number) in receipts.await.into_iter().zip(event_numbers) {
             let (event, _) = client.verify_receipt(&receipt?)?;
-            events.push(of_mission(event, last.mission, head)?);
+            events.push(expect_mission_event(event, last.mission, event_number)?);
         }
     }
     events.push(last);
     Ok(events)
 }
 
-fn ends_as(event: &MissionEventRecord, end_number: u64) -> bool {
+fn has_end_number(event: &MissionEventRecord, end_number: u64) -> bool {
     matches!(&event.change, MissionChange::Closed(packet) if packet.end_number == end_number)
 }
 
-/// Unwraps an event, and checks that it is really the event `head` of this mission.
-fn of_mission(event: Event, number: MissionNumber, head: u64) -> Result<MissionEventRecord, Failure> {
+/// Unwraps an event, and checks that it is really the event `event_number` of this mission.
+fn expect_mission_event(event: Event, number: MissionNumber, event_number: u64) -> Result<MissionEventRecord, Failure> {
     match event {
-        Event::Mission(event) if (event.mission, event.head) == (number, head) => Ok(*event),
+        Event::Mission(event) if (event.mission, event.head) == (number, event_number) => Ok(*event),
         other => Err(unexpected_leaf(&other)),
     }
 }
@@ -497,7 +502,7 @@ fn text_mismatch(what: &str) -> Failure {
     Failure::new(ExitCode::Error, text).hint("run the command again; if it repeats, tell the operators")
 }
 
-/// The goal of a mission, unproven.
+/// The goal of a mission, without a receipt.
 pub async fn fetch_goal(client: &Client, number: MissionNumber) -> Result<String, Failure> {
     Ok(fetch_unproven_brief(client, number).await?.goal.to_string())
 }
@@ -506,5 +511,5 @@ pub async fn fetch_goal(client: &Client, number: MissionNumber) -> Result<String
 pub(crate) async fn fetch_unproven_brief(client: &Client, number: MissionNumber) -> Result<MissionBrief, Failure> {
     let (_, leaf) = client.leaf(&IndexKey::Mission(number, 1)).await?;
     let event = Event::from_canonical(&leaf).map_err(|fault| unreadable(&fault))?;
-    brief_in(&of_mission(event, number, 1)?)
+    brief_in(&expect_mission_event(event, number, 1)?)
 }

@@ -1,5 +1,5 @@
-//! Checks the form of a step's *target*: the git branch on which the step lands, or the URL, ref or file that a runner
-//! reads for it (a *readback*). The checks run when a step is proposed, and again before a runner reads.
+//! Checks the form of a step's target: the git branch on which the step lands, or the URL, ref or file that a runner
+//! reads for it. The checks run when a step is proposed, and again before a runner reads.
 //!
 //! A target is refused if no runner or git gate could ever prove it, or if people and runners would understand it
 //! differently. The second case matters most when the step expects `absent`: a runner takes `*.log` for the name of one
@@ -33,8 +33,8 @@ pub(super) fn check_landing(reference: &str) -> Result<(), Failure> {
 /// Refuses a git branch or a path pattern that is spelled so that it can never match. This is only for new steps: a
 /// step that is already proposed is not checked again.
 pub(super) fn check_spelling(land: Option<&str>, paths: &[String]) -> Result<(), Failure> {
-    let land_flaw = land.and_then(|it| Some(format!("land: {}", ref_name_flaw(it.trim())?)));
-    let path_flaw = |it: &String| Some(format!("paths: {}", pattern_flaw(it.trim())?));
+    let land_flaw = land.and_then(|branch| Some(format!("land: {}", ref_name_flaw(branch.trim())?)));
+    let path_flaw = |path: &String| Some(format!("paths: {}", pattern_flaw(path.trim())?));
     let flaw = land_flaw.or_else(|| paths.iter().find_map(path_flaw));
     flaw.map_or(Ok(()), |it| Err(Failure::usage(it)))
 }
@@ -57,7 +57,7 @@ pub(super) fn check_readback(contract: &Contract) -> Result<(), Failure> {
 
 /// Whether git accepts the name for a ref: see git-check-ref-format(1).
 fn is_ref(name: &str) -> bool {
-    let is_part = |it: &str| !it.is_empty() && !it.starts_with('.') && !it.ends_with(".lock");
+    let is_part = |part: &str| !part.is_empty() && !part.starts_with('.') && !part.ends_with(".lock");
     name.split('/').all(is_part)
         && !name.contains([' ', '~', '^', ':', '?', '*', '[', '\\'])
         && !name.contains("..")
@@ -111,7 +111,7 @@ fn file_fault(path: &str, must_be_absent: bool) -> Option<&'static str> {
         return Some("name a file below the runner's folder, without ..");
     }
     let is_explicit = path.starts_with("./") || path.starts_with('/');
-    let is_plain = path.chars().all(|it| it.is_alphanumeric() || "._-+/".contains(it));
+    let is_plain = path.chars().all(|character| character.is_alphanumeric() || "._-+/".contains(character));
     let is_ambiguous = !is_plain || is_like_an_address(path);
     (must_be_absent && !is_explicit && is_ambiguous)
         .then_some("begin a URL with https:// and a ref with refs/; if this is the name of a file, begin it with ./")

@@ -1,7 +1,5 @@
-//! Builds the two kinds of mission branch (extra steps) in which an agent passes something on.
-//!
-//! A *delegation* gives a part of the current work to another worker. A *carry-forward* leaves notes for the next
-//! mission, if a founder agrees. Both block the mission's work until they end.
+//! Builds the mission branches for `mission delegate` and `mission carry-forward`. Both block the mission's work until
+//! they end.
 
 use redlatch_journal::mission::Mission;
 use redlatch_proto::v1;
@@ -64,12 +62,12 @@ pub(super) fn delegation(state: &Mission, asked: &Delegation) -> Result<MissionB
             ..StepTerms::default()
         },
     };
-    blocking(state, BranchKind::Delegation, contract)
+    blocking_branch(state, BranchKind::Delegation, contract)
 }
 
 /// Returns the branch unchanged, unless its worker is among the running services (`crew`) and takes no delegated tasks.
 /// This is checked early, because submitting the delegation ends the open run and reserves budget.
-pub(super) fn if_accepted(branch: MissionBranch, crew: &[v1::CrewMember]) -> Result<MissionBranch, Failure> {
+pub(super) fn check_worker_accepts(branch: MissionBranch, crew: &[v1::CrewMember]) -> Result<MissionBranch, Failure> {
     let workers = branch.contract.terms.work.iter().flat_map(|it| &it.workers);
     let refuses = |member: &&v1::CrewMember| {
         let mut capabilities = member.announcement.iter().flat_map(|it| &it.capabilities);
@@ -101,11 +99,11 @@ pub(super) fn carry_forward(state: &Mission, notes: &[String]) -> Result<Mission
         task: Some(text("--note", &notes.join("; "))?),
         terms: StepTerms::default(),
     };
-    blocking(state, BranchKind::CarryForward, contract)
+    blocking_branch(state, BranchKind::CarryForward, contract)
 }
 
 /// Makes a branch with this contract that blocks the work.
-fn blocking(state: &Mission, kind: BranchKind, contract: Contract) -> Result<MissionBranch, Failure> {
+fn blocking_branch(state: &Mission, kind: BranchKind, contract: Contract) -> Result<MissionBranch, Failure> {
     contract.check(&state.scope.places).map_err(|it| Failure::usage(it.to_string()))?;
     // Make the cause unique. Otherwise the journal would merge this branch into an open branch with the same cause.
     let cause = format!("{kind}-{}", state.last_branch + 1).replace('_', "-");

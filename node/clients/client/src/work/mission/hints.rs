@@ -1,9 +1,8 @@
 //! Tells the user what to do after the journal has refused a command about a mission.
 //!
 //! Each refusal code has a general hint, which must fit every command. This module finds a more exact hint from the
-//! refused command and the mission's current state. The command is either an *act* of an agent, or a *record*: a
-//! runner's evidence or a person's answer. The functions named `of_…` return the hint, or `None` if they have no better
-//! one.
+//! refused command and the mission's current state. The functions named `hint_for_…` return `None` if they have no
+//! better hint.
 
 use redlatch_base::exit::ExitCode;
 use redlatch_journal::mission::Mission;
@@ -50,36 +49,39 @@ pub(super) async fn refused_act(
 ) -> Failure {
     if !matches!(act, MissionAct::New(_)) {
         let hint = |summary: &_, state: &_| {
-            of_work(act, refusal, caller, number, state).or_else(|| of_act(act, refusal, caller, summary, state))
+            hint_for_work(act, refusal, caller, number, state)
+                .or_else(|| hint_for_act(act, refusal, caller, summary, state))
         };
-        return explained(client, number, refusal, hint).await;
+        return failure_from_state(client, number, refusal, hint).await;
     }
     // A refused proposal has created no mission, so there is no state to explain it.
     let live = fetch_live(client, None).await;
-    let hint = of_proposal(refusal, live.map_or(0, |it| it.missions.len()));
+    let hint = hint_for_proposal(refusal, live.map_or(0, |it| it.missions.len()));
     with_hint(refusal, hint)
 }
 
-/// The failure of a runner's or a person's record that the journal refused.
-pub(super) async fn refused_record(
+/// The failure of a runner's evidence or a person's answer that the journal refused.
+pub(super) async fn refused_evidence_or_answer(
     client: &Client,
     number: MissionNumber,
     command: &RawCommand,
     refusal: Refusal,
 ) -> Failure {
-    let hint = |summary: &_, state: &_| of_record(command, refusal).or_else(|| of_state(refusal, summary, state));
-    explained(client, number, refusal, hint).await
+    let hint = |summary: &_, state: &_| {
+        hint_for_evidence_or_answer(command, refusal).or_else(|| hint_for_state(refusal, summary, state))
+    };
+    failure_from_state(client, number, refusal, hint).await
 }
 
 /// The failure of a refused command, with a hint that follows from the mission's state.
-async fn explained(
+async fn failure_from_state(
     client: &Client,
     number: MissionNumber,
     refusal: Refusal,
     hint: impl FnOnce(&v1::LiveMission, &Mission) -> Option<String>,
 ) -> Failure {
     match fetch_live_state(client, number).await {
-        Ok((summary, state)) => with_hint(refusal, hint(&summary, &state)),
+        Ok(live) => with_hint(refusal, hint(&live.summary, &live.state)),
         Err(ended) if refusal == Refusal::UnknownMission && ended.code == ExitCode::Refused => ended,
         // The state cannot be fetched, so keep the general hint.
         Err(_) => refused(refusal),
@@ -102,28 +104,28 @@ pub(crate) fn position(summary: &v1::LiveMission, state: &Mission) -> String {
     }
     let id = MissionNumber(summary.mission).id();
     let branch = state.path.last().map(|it| it.branch);
-    let place = match (branch, state.current_step()) {
+    let position_text = match (branch, state.current_step()) {
         (Some(Some(branch)), _) => format!("is in branch {branch}"),
         (Some(None), Some(step)) => format!("is at step {}", step + 1),
         (None, Some(_)) => "is not open yet".to_owned(),
         (_, None) => "has proven all steps".to_owned(),
     };
     let next = summary.next.as_str();
-    let stop = summary.stopped_by.parse().ok().and_then(of_stop);
+    let stop = summary.stopped_by.parse().ok().and_then(hint_for_stop);
     match (next, stop) {
-        ("advance" | "wait" | "run" | "panel", Some(stop)) => format!("{id} {place}, and {stop}"),
+        ("advance" | "wait" | "run" | "panel", Some(stop)) => format!("{id} {position_text}, and {stop}"),
         ("run" | "panel" | "clean" | "prepare", None) => {
-            format!("{id} {place}, and goes on by itself: see redlatch mission watch {id}")
+            format!("{id} {position_text}, and goes on by itself: see redlatch mission watch {id}")
         }
         ("wait", None) => {
             format!("{id} is confirmed, and waits for the slot; redlatch mission list shows the queue")
         }
-        _ => format!("{id} {place} and waits for `{next}`; redlatch mission next {id} has the command"),
+        _ => format!("{id} {position_text} and waits for `{next}`; redlatch mission next {id} has the command"),
     }
 }
 
 /// Explains a refusal that comes from a stop or from an unproven stop path, and says how to end that condition.
-fn of_stop(refusal: Refusal) -> Option<&'static str> {
+fn hint_for_stop(refusal: Refusal) -> Option<&'static str> {
     match refusal {
         Refusal::RedLatched | Refusal::Frozen => Some(
             "a stop covers the mission or its agent: redlatch red show names the cause, and persons end the stop \
@@ -137,7 +139,7 @@ fn of_stop(refusal: Refusal) -> Option<&'static str> {
 }
 
 /// The hint for a refused proposal of a mission. `live` is the number of live missions.
-fn of_proposal(refusal: Refusal, live: usize) -> Option<String> {
+fn hint_for_proposal(refusal: Refusal, live: usize) -> Option<String> {
     let hint = match refusal {
         Refusal::LimitExceeded => {
             let limit = if live >= MISSIONS_LIVE_MAX {
@@ -167,7 +169,7 @@ fn of_proposal(refusal: Refusal, live: usize) -> Option<String> {
 }
 
 /// The hint for a refusal that means the same for every command about a live mission.
-pub(super) fn of_state(refusal: Refusal, summary: &v1::LiveMission, state: &Mission) -> Option<String> {
+pub(super) fn hint_for_state(refusal: Refusal, summary: &v1::LiveMission, state: &Mission) -> Option<String> {
     let id = MissionNumber(summary.mission).id();
     Some(match refusal {
         Refusal::WrongState | Refusal::NotProven => position(summary, state),
@@ -177,13 +179,12 @@ pub(super) fn of_state(refusal: Refusal, summary: &v1::LiveMission, state: &Miss
         Refusal::Expired if summary.next == "ready" => {
             format!("the readiness of {id} has expired: {} runs redlatch mission new FILE --renew {id}", state.agent)
         }
-        _ => of_stop(refusal)?.to_owned(),
+        _ => hint_for_stop(refusal)?.to_owned(),
     })
 }
 
 /// The hint for an act that is refused because of the rules for steps that workers do, or for a carry-forward.
-/// The *principal* is the agent on whose behalf the workers act.
-fn of_work(
+fn hint_for_work(
     act: &MissionAct,
     refusal: Refusal,
     caller: &SubjectId,
@@ -205,15 +206,16 @@ fn of_work(
             let work = state.current_work().filter(|it| !it.workers.contains(agent))?;
             format!("only a confirmed worker can take this step: {}", join(&work.workers))
         }
-        (Refusal::Unauthorized, MissionAct::Branch(it))
-            if is_agent && it.contract.method == ProofMethod::Landing && !state.workers().is_empty() =>
+        (Refusal::Unauthorized, MissionAct::Branch(branch))
+            if is_agent && branch.contract.method == ProofMethod::Landing && !state.workers().is_empty() =>
         {
             format!(
                 "a branch would land without the review that {id} needs: propose a mission with supersedes = \"{id}\""
             )
         }
-        (Refusal::WrongState, MissionAct::Branch(it))
-            if it.kind == BranchKind::CarryForward && state.branches.values().any(|open| open.kind == it.kind) =>
+        (Refusal::WrongState, MissionAct::Branch(branch))
+            if branch.kind == BranchKind::CarryForward
+                && state.branches.values().any(|open| open.kind == branch.kind) =>
         {
             format!("a carry-forward waits for a founder already: see redlatch mission next {id}")
         }
@@ -222,7 +224,7 @@ fn of_work(
 }
 
 /// The hint for any other refused act of an agent.
-fn of_act(
+fn hint_for_act(
     act: &MissionAct,
     refusal: Refusal,
     caller: &SubjectId,
@@ -258,8 +260,8 @@ fn of_act(
             state.budget.saturating_sub(state.spent)
         ),
         (Refusal::Incomplete, MissionAct::GiveUp(_)) => "say why with --reason".to_owned(),
-        (Refusal::Incomplete, MissionAct::Branch(branch)) => of_branch(branch)?.to_owned(),
-        (Refusal::LimitExceeded, _) => of_limit(act, summary, state),
+        (Refusal::Incomplete, MissionAct::Branch(branch)) => hint_for_branch(branch)?.to_owned(),
+        (Refusal::LimitExceeded, _) => hint_for_limit(act, summary, state),
         (Refusal::MissionBlocked, _) if state.path.iter().any(|it| it.branch.is_some()) => position(summary, state),
         (Refusal::MissionBlocked, _) => {
             let branch = state.branches.keys().next()?;
@@ -268,13 +270,13 @@ fn of_act(
                  it is left to a later mission"
             )
         }
-        (Refusal::WrongState, _) => of_wrong_state(act, summary, state),
-        _ => of_state(refusal, summary, state)?,
+        (Refusal::WrongState, _) => hint_for_wrong_state(act, summary, state),
+        _ => hint_for_state(refusal, summary, state)?,
     })
 }
 
 /// Why an act does not fit the mission's state.
-fn of_wrong_state(act: &MissionAct, summary: &v1::LiveMission, state: &Mission) -> String {
+fn hint_for_wrong_state(act: &MissionAct, summary: &v1::LiveMission, state: &Mission) -> String {
     let id = MissionNumber(summary.mission).id();
     match act {
         MissionAct::Spend(0, _) => "the amount must be greater than 0".to_owned(),
@@ -298,14 +300,14 @@ fn of_wrong_state(act: &MissionAct, summary: &v1::LiveMission, state: &Mission) 
             }
         }
         MissionAct::Complete(_) | MissionAct::GiveUp(_) if summary.has_slot => {
-            open_effect(MissionNumber(summary.mission))
+            hint_for_open_effect(MissionNumber(summary.mission))
         }
         _ => position(summary, state),
     }
 }
 
 /// Says which of a mission's limits an act has exceeded.
-fn of_limit(act: &MissionAct, summary: &v1::LiveMission, state: &Mission) -> String {
+fn hint_for_limit(act: &MissionAct, summary: &v1::LiveMission, state: &Mission) -> String {
     let id = MissionNumber(summary.mission).id();
     let events = state.event_number;
     let open = state.branches.len();
@@ -328,7 +330,7 @@ fn of_limit(act: &MissionAct, summary: &v1::LiveMission, state: &Mission) -> Str
 }
 
 /// The hint for a mission that cannot end yet, because the outcome of one of its effects or rollbacks is not reported.
-fn open_effect(mission: MissionNumber) -> String {
+fn hint_for_open_effect(mission: MissionNumber) -> String {
     format!(
         "the executor has not reported yet how an effect of {} ended, or its rollback: see redlatch red show, and run \
          the command again afterwards",
@@ -337,7 +339,7 @@ fn open_effect(mission: MissionNumber) -> String {
 }
 
 /// What is missing in a branch, or contradicts its kind.
-fn of_branch(branch: &MissionBranch) -> Option<&'static str> {
+fn hint_for_branch(branch: &MissionBranch) -> Option<&'static str> {
     let is_judged = branch.contract.method == ProofMethod::Judgement;
     match branch.kind {
         BranchKind::Spending if branch.amount == 0 => Some("say with --amount how much to add to the budget"),
@@ -354,20 +356,20 @@ fn of_branch(branch: &MissionBranch) -> Option<&'static str> {
     }
 }
 
-/// What a runner or a person can do after the journal refused their record.
-pub(super) fn of_record(command: &RawCommand, refusal: Refusal) -> Option<String> {
+/// What a runner or a person can do after the journal refused their evidence or answer.
+pub(super) fn hint_for_evidence_or_answer(command: &RawCommand, refusal: Refusal) -> Option<String> {
     match command {
         RawCommand::AnswerMission(answer) => {
             let id = answer.mission.id();
             let end = match answer.decision {
-                MissionDecision::Close(it) | MissionDecision::WaiveCleanup(it) => Some(it),
+                MissionDecision::Close(outcome) | MissionDecision::WaiveCleanup(outcome) => Some(outcome),
                 _ => None,
             };
             match refusal {
                 Refusal::WrongState if end == Some(MissionDisposition::Superseded) => {
                     Some(format!("a newer mission must replace {id}: its brief needs supersedes = \"{id}\""))
                 }
-                Refusal::WrongState if end.is_some() => Some(open_effect(answer.mission)),
+                Refusal::WrongState if end.is_some() => Some(hint_for_open_effect(answer.mission)),
                 Refusal::WrongState if answer.decision == MissionDecision::Confirm => {
                     Some(format!("{id} has this confirmation already: redlatch mission next {id} says who must act"))
                 }
@@ -382,22 +384,22 @@ pub(super) fn of_record(command: &RawCommand, refusal: Refusal) -> Option<String
                 _ => None,
             }
         }
-        RawCommand::VerifyMission(reading) => match refusal {
+        RawCommand::VerifyMission(evidence) => match refusal {
             Refusal::Unauthorized => {
-                let verifiers = join(&reading.contract.verifiers);
+                let verifiers = join(&evidence.contract.verifiers);
                 Some(format!("the contract can be verified by: {verifiers}"))
             }
             Refusal::SelfAuthorization => Some(format!(
                 "this runner acts for the same person as the agent: use another one of {}",
-                join(&reading.contract.verifiers)
+                join(&evidence.contract.verifiers)
             )),
             Refusal::CandidateMismatch => Some(format!(
                 "the agent has claimed something else meanwhile: see redlatch mission next {}",
-                reading.mission.id()
+                evidence.mission.id()
             )),
             Refusal::StaleScope => Some(format!(
                 "the work has gone on or started again meanwhile: see redlatch mission next {}",
-                reading.mission.id()
+                evidence.mission.id()
             )),
             _ => None,
         },
@@ -422,7 +424,7 @@ mod tests {
     fn hint(act: &MissionAct, refusal: Refusal) -> String {
         let facts = mission(true);
         let summary = v1::LiveMission { mission: 7, next: "judge".to_owned(), ..v1::LiveMission::default() };
-        let hint = of_act(act, refusal, &facts.state.agent, &summary, &facts.state);
+        let hint = hint_for_act(act, refusal, &facts.state.agent, &summary, &facts.state);
         hint.unwrap_or_default()
     }
 
@@ -434,7 +436,7 @@ mod tests {
             let number = MissionNumber(7);
             let answer = MissionAnswer::unsigned(number, 1, Digest::ZERO, decision, reason);
             let command = RawCommand::AnswerMission(Box::new(answer));
-            of_record(&command, Refusal::WrongState).unwrap_or_default()
+            hint_for_evidence_or_answer(&command, Refusal::WrongState).unwrap_or_default()
         };
         let failed = hint(MissionDisposition::Failed);
         assert!(failed.contains("an effect of m7"), "{failed}");
@@ -446,13 +448,13 @@ mod tests {
     fn a_stopped_judge_is_sent_to_another_person() {
         let (number, yes) = (MissionNumber(7), MissionDecision::Approve);
         let answer = MissionAnswer::unsigned(number, 1, Digest::ZERO, yes, Text::default());
-        let hint = of_record(&RawCommand::AnswerMission(Box::new(answer)), Refusal::Frozen);
+        let hint = hint_for_evidence_or_answer(&RawCommand::AnswerMission(Box::new(answer)), Refusal::Frozen);
         assert_eq!(hint.as_deref(), Some(STOPPED_PERSON));
     }
 
     #[test]
     fn a_refused_proposal_names_the_limit_that_it_met() {
-        let hint = |live| of_proposal(Refusal::LimitExceeded, live).unwrap_or_default();
+        let hint = |live| hint_for_proposal(Refusal::LimitExceeded, live).unwrap_or_default();
         assert!(hint(20).starts_with("16 missions of this proposer"));
         assert!(hint(256).starts_with("256 missions are live, and the limit is 256"));
     }
@@ -484,7 +486,8 @@ mod tests {
         for (caller, expected) in
             [("agent", "zed works on m7 for you"), ("zed", "a worker cannot"), ("operator", "zed, ada")]
         {
-            let hint = of_work(&assign, Refusal::Unauthorized, &redlatch_kit::id(caller), MissionNumber(7), &state);
+            let hint =
+                hint_for_work(&assign, Refusal::Unauthorized, &redlatch_kit::id(caller), MissionNumber(7), &state);
             assert!(hint.is_some_and(|it| it.contains(expected)), "{caller}");
         }
     }

@@ -30,20 +30,25 @@ impl BranchState {
 
 /// What follows from all events of a mission.
 #[derive(Debug, Default)]
-pub(super) struct History {
+pub(super) struct MissionHistory {
     /// All branches by number, also those that have ended.
     pub(super) branches: BTreeMap<u64, (OpenBranch, BranchState)>,
     /// How much the mission may spend, with the amounts that persons have added.
     pub(super) budget: u64,
-    /// The stack of branches that the work has entered, with the current branch last. Each entry has the branch's
-    /// number, and whether the branch is proven.
-    path: Vec<(u64, bool)>,
+    /// The stack of branches that the work has entered, with the current branch last.
+    path: Vec<EnteredBranch>,
 }
 
-impl History {
+#[derive(Debug)]
+struct EnteredBranch {
+    number: u64,
+    is_proven: bool,
+}
+
+impl MissionHistory {
     /// Reads the events of a mission that began with this budget.
-    pub(super) fn of(budget: u64, events: &[MissionEventRecord]) -> History {
-        let mut history = History { budget, ..History::default() };
+    pub(super) fn of(budget: u64, events: &[MissionEventRecord]) -> MissionHistory {
+        let mut history = MissionHistory { budget, ..MissionHistory::default() };
         for event in events {
             history.add(&event.change);
         }
@@ -63,15 +68,15 @@ impl History {
             MissionChange::BranchUnblocked(branch) => self.set_state(*branch, BranchState::Open),
             MissionChange::BranchParked(branch) => self.set_state(*branch, BranchState::Parked),
             MissionChange::Proven(_) => {
-                if let Some((_, is_proven)) = self.path.last_mut() {
-                    *is_proven = true;
+                if let Some(current) = self.path.last_mut() {
+                    current.is_proven = true;
                 }
             }
             MissionChange::Distrusted(_) => {
                 // A stop has voided proofs that the mission had not used yet. Enter each branch on the stack again,
                 // which makes it blocking and unproven.
-                for (branch, _) in std::mem::take(&mut self.path) {
-                    self.enter(branch);
+                for branch in std::mem::take(&mut self.path) {
+                    self.enter(branch.number);
                 }
             }
             MissionChange::Closing(..) => self.path.clear(),
@@ -88,13 +93,13 @@ impl History {
 
     fn enter(&mut self, branch: u64) {
         self.set_state(branch, BranchState::Blocking);
-        self.path.push((branch, false));
+        self.path.push(EnteredBranch { number: branch, is_proven: false });
     }
 
     /// Leaves the current branch, if there is one. A branch that is still blocking counts as proven, because the work
     /// can leave a blocking branch only with proof.
     fn leave(&mut self) {
-        let Some((number, is_proven)) = self.path.pop() else {
+        let Some(EnteredBranch { number, is_proven }) = self.path.pop() else {
             return;
         };
         let Some((branch, state)) = self.branches.get_mut(&number) else {
@@ -109,7 +114,7 @@ impl History {
 
 /// The last person who said no, and their reason. `None` if there was no such answer, or if the mission has moved on
 /// since, for example with a new claim.
-pub(crate) fn last_no(events: &[MissionEventRecord]) -> Option<String> {
+pub(crate) fn last_decline(events: &[MissionEventRecord]) -> Option<String> {
     let moves_on = |event: &&MissionEventRecord| match &event.change {
         MissionChange::Readied(..)
         | MissionChange::Opened
@@ -167,7 +172,7 @@ mod tests {
 
     #[test]
     fn knows_every_branch_and_the_final_budget() {
-        let history = History::of(
+        let history = MissionHistory::of(
             100,
             &events(vec![
                 MissionChange::Opened,
@@ -206,7 +211,7 @@ mod tests {
             Text::lossy("a test is missing"),
         )));
         let expected = Some("alice: a test is missing".to_owned());
-        assert_eq!(last_no(&events[..3]), expected);
-        assert_eq!(last_no(&events), None);
+        assert_eq!(last_decline(&events[..3]), expected);
+        assert_eq!(last_decline(&events), None);
     }
 }

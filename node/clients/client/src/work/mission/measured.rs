@@ -1,8 +1,7 @@
 //! Reports what a mission's programs have used: tokens, cost and hosts.
 //!
-//! A worker or reviewer runs its program behind a proxy, which measures the calls to the provider. The service
-//! first *reserves* an amount of the budget for the program, and later *settles* the reservation with the measured
-//! cost.
+//! A worker or reviewer runs its program behind a proxy, which measures the calls to the provider. The service first
+//! reserves a part of the budget for the program, and later reports the measured cost.
 
 use std::collections::BTreeMap;
 
@@ -25,16 +24,16 @@ pub(super) fn of_mission(usage: &ModelUsage, events: &[MissionEventRecord]) -> O
         }
     }
     let is_reported = cost.is_some() || !unsettled.is_empty() || !usage.is_empty();
-    is_reported.then(|| answer(usage, cost.unwrap_or(0), unsettled.into_values().fold(0, u64::saturating_add)))
+    is_reported.then(|| usage_answer(usage, cost.unwrap_or(0), unsettled.into_values().fold(0, u64::saturating_add)))
 }
 
 /// The totals of one program, in one line.
 pub(super) fn of_program(meter: &ProgramUsage) -> String {
-    let rows = answer(&meter.usage, meter.cost, 0).rows();
+    let rows = usage_answer(&meter.usage, meter.cost, 0).rows();
     Vec::from_iter(rows.iter().map(|(name, value)| format!("{name}: {value}"))).join("; ")
 }
 
-fn answer(usage: &ModelUsage, cost: u64, reserved: u64) -> MissionUsage {
+fn usage_answer(usage: &ModelUsage, cost: u64, reserved: u64) -> MissionUsage {
     MissionUsage {
         input_tokens: Decimal(usage.input_tokens),
         output_tokens: Decimal(usage.output_tokens),
@@ -90,7 +89,7 @@ mod tests {
         let reserved = |program, cost| RunChange::Reserved(id("zed"), meter(program, cost));
         let changes = [reserved(1, 5), reserved(1, 8), reserved(2, 9), RunChange::Settled(id("zed"), meter(2, 3))];
         let events = changes.map(|it| event(1, MissionChange::Run(Digest::ZERO, it)));
-        assert_eq!(of_mission(&usage, &events), Some(answer(&usage, 3, 8)));
+        assert_eq!(of_mission(&usage, &events), Some(usage_answer(&usage, 3, 8)));
         assert_eq!(of_mission(&ModelUsage::default(), &[]), None);
 
         let report = show::report(events[0].mission, &brief(""), &events, None, 0, None, &organism().0);

@@ -6,13 +6,12 @@
 //!   agent  person     agent   agent             runner     person                 agent
 //! ```
 //!
-//! A mission works on one *position* at a time: a step of its brief, or a *branch*, which is an extra step for
-//! something unforeseen. The position's *contract* says how it is proven, and in which *place*, a repository or host.
-//! A *claim* is the agent's statement that the contract is fulfilled. The contract's *verifier*, a runner or person,
-//! checks the claim.
+//! A mission works on one *position* at a time: a step of its brief, or an extra step for something unforeseen (a
+//! branch). The position's *contract* says how it is proven, by which runner or person, and in which *place*, a
+//! repository or host.
 //!
-//! Every command names the mission's *head*, the number of its last event. If another event has happened since, the
-//! journal refuses the command.
+//! Every command names the number of the mission's last event. If another event has happened since, the journal refuses
+//! the command.
 //!
 //! This file builds and sends the agent's acts. The submodules have the other commands.
 
@@ -60,28 +59,28 @@ use redlatch_types::{Bytes, Canonical, Digest, EventId, MissionNumber, Name, Ref
 use crate::answer::MissionChanged;
 use crate::checkout::source;
 use crate::client::request::{RequestContent, RequestIdentity};
-use crate::client::{Client, SubjectSigner, Stamp};
+use crate::client::{Client, Stamp, SubjectSigner};
 use crate::clone::GatedRemote;
 use crate::failure::{Failure, refused, unexpected_answer};
 use crate::git::Git;
 use crate::in_force::InForce;
 use crate::progress::Reporter;
 use crate::push;
-use brief::{Caller, names, text};
-use facts::{MissionFacts, fetch_head, fetch_live_state, fetch_state};
+use brief::{BriefContext, names, text};
+use facts::{LiveMissionState, MissionFacts, fetch_event_number, fetch_live_state, fetch_state};
 
-pub use act::{Act, Branch, Claim, Delegation};
+pub use act::{BranchOptions, ClaimOptions, Delegation, RequestedAct};
 pub use brief::ContractOptions;
 pub use handover::DELEGATION_CAPABILITY;
-pub use person::{Answer, Prompt};
-pub use propose::New;
-pub use watch::Watch;
+pub use person::{AnswerPrompt, PersonAnswer};
+pub use propose::NewMission;
+pub use watch::MissionWatch;
 
 /// The prefix of the note of a claim about a commit. The note is `commit ID`, or `commit ID: the agent's text`.
 const COMMIT_NOTE: &str = "commit ";
 /// How long a command is valid, in state time.
 const COMMAND_TTL_MS: u64 = 60 * 60 * 1_000;
-/// How often a note or carry-forward is sent again if the journal refuses it because the head has changed. That happens
+/// How often a note or carry-forward is sent again if the journal refuses it because of a newer event. That happens
 /// easily while a worker's run adds events.
 const NOTE_RETRIES_MAX: u32 = 8;
 
@@ -93,21 +92,25 @@ pub fn parse_number(text: &str) -> Result<MissionNumber, String> {
     number.map_err(|_| format!("{text:?} is no mission: write it as m7"))
 }
 
-/// One attempt to send an agent's command.
-struct Attempt<'a> {
+/// Signs and sends an agent's command.
+struct CommandSender<'a> {
     client: &'a Client,
     signer: SubjectSigner,
     request: RequestIdentity,
     /// The journal's reply to an earlier attempt with the same event id, if there was one.
-    first: Option<SubmitOutcome>,
+    earlier_outcome: Option<SubmitOutcome>,
 }
 
-impl<'a> Attempt<'a> {
-    async fn new(client: &'a Client, event_id: Option<EventId>, content: RequestContent) -> Result<Attempt<'a>, Failure> {
+impl<'a> CommandSender<'a> {
+    async fn new(
+        client: &'a Client,
+        event_id: Option<EventId>,
+        content: RequestContent,
+    ) -> Result<CommandSender<'a>, Failure> {
         let (signer, _) = client.signer().await?;
         let digest = content.digest()?;
-        let (request, first) = client.request(&signer, event_id, digest).await?;
-        Ok(Attempt { client, signer, request, first })
+        let (request, earlier_outcome) = client.request(&signer, event_id, digest).await?;
+        Ok(CommandSender { client, signer, request, earlier_outcome })
     }
 
     /// Sends the act that `build` returns for a state time.
@@ -115,17 +118,17 @@ impl<'a> Attempt<'a> {
         &self,
         request: &RequestIdentity,
         mission: MissionNumber,
-        head: u64,
+        event_number: u64,
         build: impl Fn(u64) -> MissionAct,
     ) -> Result<SubmitOutcome, Failure> {
         let client = self.client;
         let signer = &self.signer;
         // The state time is not known yet, so check the limits with the largest value.
         let act = build(u64::MAX);
-        limits::check_command(&MissionCommand { mission, head, act })?;
+        limits::check_command(&MissionCommand { mission, head: event_number, act })?;
         let command = |stamp: &Stamp| {
             let act = build(stamp.state_time);
-            signer.mission(stamp, request, &MissionCommand { mission, head, act })
+            signer.mission(stamp, request, &MissionCommand { mission, head: event_number, act })
         };
         let submitted = client.submit_stamped(signer, request, COMMAND_TTL_MS, command);
         submitted.await
@@ -154,59 +157,65 @@ impl Client {
     pub async fn act_on_mission(
         &self,
         mission: MissionNumber,
-        act: &Act,
+        act: &RequestedAct,
         event_id: Option<EventId>,
     ) -> Result<MissionChanged, Failure> {
         let client = &self.for_call().await?;
-        let answer = carry_out(client, mission, act, event_id).await;
+        let answer = send_act(client, mission, act, event_id).await;
         answer.map_err(|it| client.with_event_id(it))
     }
 }
 
 /// Builds and sends the act, unless an earlier attempt with this event id already has an outcome.
-async fn carry_out(
+async fn send_act(
     client: &Client,
     mission: MissionNumber,
-    act: &Act,
+    act: &RequestedAct,
     event_id: Option<EventId>,
 ) -> Result<MissionChanged, Failure> {
-    if let Act::Claim(Claim { file: Some(file), .. }) = act {
+    if let RequestedAct::Claim(ClaimOptions { file: Some(file), .. }) = act {
         limits::check_file(file, target::FILE_BYTES_MAX)?;
     }
-    let mut attempt = Attempt::new(client, event_id, act.content(mission)).await?;
+    let mut sender = CommandSender::new(client, event_id, act.content(mission)).await?;
     let mut retries = match act {
-        Act::Note(_) | Act::CarryForward(_) => NOTE_RETRIES_MAX,
+        RequestedAct::Note(_) | RequestedAct::CarryForward(_) => NOTE_RETRIES_MAX,
         _ => 0,
     };
-    let submitted = match attempt.first.take() {
-        Some(first) => first,
+    let submitted = match sender.earlier_outcome.take() {
+        Some(outcome) => outcome,
         None => loop {
-            let (act, head) = build_act(client, mission, act, &attempt.signer).await?;
+            let PreparedAct { act, event_number } = build_act(client, mission, act, &sender.signer).await?;
             let build = |_| act.clone();
-            let submitted = attempt.send(&attempt.request, mission, head, build).await?;
+            let submitted = sender.send(&sender.request, mission, event_number, build).await?;
             if retries == 0 || submitted.reply != Reply::Refused(Refusal::StaleHead) {
-                break attempt.unless_refused(submitted, mission, &act).await?;
+                break sender.unless_refused(submitted, mission, &act).await?;
             }
             retries -= 1;
         },
     };
-    let (mission, head) = accepted(submitted)?;
+    let AcceptedEvent { mission, event_number } = accepted(submitted)?;
     let result = match act {
-        Act::GiveUp(_) => closing::result(client, mission, head).await?,
+        RequestedAct::GiveUp(_) => closing::result(client, mission, event_number).await?,
         _ => act.result(),
     };
-    Ok(changed(mission, head, result, Some(attempt.request.event)))
+    Ok(changed(mission, event_number, result, Some(sender.request.event)))
 }
 
-/// Converts the caller's act to the journal's record. Also returns the mission's current head.
+struct PreparedAct {
+    act: MissionAct,
+    /// The mission's last event when the act was built.
+    event_number: u64,
+}
+
+/// Converts the caller's act to the journal's record.
 async fn build_act(
     client: &Client,
     mission: MissionNumber,
-    act: &Act,
+    act: &RequestedAct,
     signer: &SubjectSigner,
-) -> Result<(MissionAct, u64), Failure> {
+) -> Result<PreparedAct, Failure> {
     let act = match act {
-        Act::Claim(it) => {
+        RequestedAct::Claim(options) => {
             let facts = MissionFacts::fetch(client, mission).await?;
             // A step that workers do takes no claim.
             let contract = facts.contract()?.filter(|it| it.terms.work.is_none());
@@ -214,70 +223,71 @@ async fn build_act(
                 let position = hints::position(&facts.summary, &facts.state);
                 refused(Refusal::WrongState).hint(position)
             })?;
-            let claim = claim(mission, it, &contract, client.reporter())?;
-            if let Some(commit) = it.commit.as_deref().filter(|_| contract.method == ProofMethod::Command) {
+            let claim = claim(mission, options, &contract, client.reporter())?;
+            if let Some(commit) = options.commit.as_deref().filter(|_| contract.method == ProofMethod::Command) {
                 push_claimed_commit(client, signer, &contract.place, commit).await?;
             }
-            return Ok((MissionAct::Claim(claim), facts.state.event_number));
+            return Ok(PreparedAct { act: MissionAct::Claim(claim), event_number: facts.state.event_number });
         }
-        Act::Branch(it) => {
+        RequestedAct::Branch(options) => {
             let rules = client.in_force().await?;
-            return branch_act(client, mission, |state| requested_branch(mission, state, it, signer, &rules)).await;
+            return branch_act(client, mission, |state| requested_branch(mission, state, options, signer, &rules))
+                .await;
         }
-        Act::Delegate(it) => {
+        RequestedAct::Delegate(delegation) => {
             let crew = client.ask(async |left| client.nodes.crew(left).await).await?.members;
-            let branch = |state: &Mission| handover::if_accepted(handover::delegation(state, it)?, &crew);
+            let branch =
+                |state: &Mission| handover::check_worker_accepts(handover::delegation(state, delegation)?, &crew);
             return branch_act(client, mission, branch).await;
         }
-        Act::CarryForward(it) => {
-            return branch_act(client, mission, |state| handover::carry_forward(state, it)).await;
+        RequestedAct::CarryForward(notes) => {
+            return branch_act(client, mission, |state| handover::carry_forward(state, notes)).await;
         }
-        Act::Note(note) if note.trim().is_empty() => return Err(Failure::usage("the note is empty")),
-        Act::Note(note) => MissionAct::Note(text("the note", note)?),
-        Act::Park(branch) => MissionAct::Park(*branch),
-        Act::Enter(branch) => MissionAct::Enter(*branch),
-        Act::Spend(amount, purpose) => MissionAct::Spend(*amount, text("--for", purpose)?),
-        Act::Assign(agent) => MissionAct::Assign(agent.clone()),
-        Act::Complete(notes) => {
+        RequestedAct::Note(note) if note.trim().is_empty() => return Err(Failure::usage("the note is empty")),
+        RequestedAct::Note(note) => MissionAct::Note(text("the note", note)?),
+        RequestedAct::Park(branch) => MissionAct::Park(*branch),
+        RequestedAct::Enter(branch) => MissionAct::Enter(*branch),
+        RequestedAct::Spend { amount, purpose } => MissionAct::Spend(*amount, text("--for", purpose)?),
+        RequestedAct::Assign(agent) => MissionAct::Assign(agent.clone()),
+        RequestedAct::Complete(notes) => {
             let notes = notes.iter().map(|it| text("--note", it));
             MissionAct::Complete(notes.collect::<Result<_, _>>()?)
         }
-        Act::CancelDraft => MissionAct::Cancel,
-        Act::GiveUp(reason) => MissionAct::GiveUp(text("--reason", reason)?),
+        RequestedAct::CancelDraft => MissionAct::Cancel,
+        RequestedAct::GiveUp(reason) => MissionAct::GiveUp(text("--reason", reason)?),
     };
-    Ok((act, fetch_head(client, mission).await?))
+    Ok(PreparedAct { act, event_number: fetch_event_number(client, mission).await? })
 }
 
-/// Fetches the mission's state, and lets `branch` build a branch from it. Returns the act that opens this branch, and
-/// the head of the fetched state.
+/// Fetches the mission's state, and lets `branch` build a branch from it. Returns the act that opens this branch.
 async fn branch_act(
     client: &Client,
     mission: MissionNumber,
     branch: impl FnOnce(&Mission) -> Result<MissionBranch, Failure>,
-) -> Result<(MissionAct, u64), Failure> {
-    let (_, state) = fetch_live_state(client, mission).await?;
-    Ok((MissionAct::Branch(Box::new(branch(&state)?)), state.event_number))
+) -> Result<PreparedAct, Failure> {
+    let state = fetch_live_state(client, mission).await?.state;
+    Ok(PreparedAct { act: MissionAct::Branch(Box::new(branch(&state)?)), event_number: state.event_number })
 }
 
 /// Builds and checks the branch that the agent asks for with `mission branch`.
 fn requested_branch(
     mission: MissionNumber,
     state: &Mission,
-    asked: &Branch,
+    options: &BranchOptions,
     signer: &SubjectSigner,
     rules: &InForce,
 ) -> Result<MissionBranch, Failure> {
-    if asked.kind.is_of_runs() {
-        return Err(Failure::usage(format!("this command opens no branch of the kind {}", asked.kind))
+    if options.kind.is_of_runs() {
+        return Err(Failure::usage(format!("this command opens no branch of the kind {}", options.kind))
             .hint("choose another --kind, or use redlatch mission delegate or carry-forward"));
     }
-    let caller = Caller {
+    let caller = BriefContext {
         subject: &signer.subject,
         subjects: &rules.subjects,
         places: rules.repositories_among(&signer.subject.scopes),
     };
-    let contract = asked.contract.contract(StepPhase::Work, &caller)?;
-    form::check_spelling(asked.contract.land.as_deref(), &[])?;
+    let contract = options.contract.contract(StepPhase::Work, &caller)?;
+    form::check_spelling(options.contract.land.as_deref(), &[])?;
     let place = &contract.place;
     let places = &state.scope.places;
     if !places.contains(place) {
@@ -288,17 +298,22 @@ fn requested_branch(
     }
     propose::check_provers(&contract, &state.agent, &[], rules)?;
     Ok(MissionBranch {
-        kind: asked.kind,
-        is_blocking: !asked.parallel,
-        cause: asked.cause.clone(),
+        kind: options.kind,
+        is_blocking: !options.parallel,
+        cause: options.cause.clone(),
         contract,
-        amount: asked.amount,
+        amount: options.amount,
     })
 }
 
 /// Pushes a claimed commit of the current folder to the gate, from which a runner service fetches it. A failed push is
 /// only reported, because a runner that a person starts by hand can get the commit from elsewhere.
-async fn push_claimed_commit(client: &Client, signer: &SubjectSigner, repository: &Name, commit: &str) -> Result<(), Failure> {
+async fn push_claimed_commit(
+    client: &Client,
+    signer: &SubjectSigner,
+    repository: &Name,
+    commit: &str,
+) -> Result<(), Failure> {
     let git = Git::in_folder(Path::new("."));
     let in_force = client.in_force().await?;
     let local = git.format().and_then(|format| Ok((git.resolve(commit, format)?, format)));
@@ -320,7 +335,7 @@ async fn push_claimed_commit(client: &Client, signer: &SubjectSigner, repository
 /// The claim about a contract. Its value is the digest of what the verifier will find.
 fn claim(
     mission: MissionNumber,
-    arguments: &Claim,
+    arguments: &ClaimOptions,
     contract: &Contract,
     reporter: &Reporter,
 ) -> Result<StepClaim, Failure> {
@@ -354,7 +369,7 @@ fn claim(
 /// runner can prove it.
 fn readback_value(
     mission: MissionNumber,
-    arguments: &Claim,
+    arguments: &ClaimOptions,
     commit: Option<String>,
     contract: &Contract,
 ) -> Result<Digest, Failure> {
@@ -385,47 +400,62 @@ fn commit_value(contract: &Contract, commit: &str) -> Result<Digest, Failure> {
 /// The digest that a gate receipt has for this commit.
 pub(crate) fn candidate(contract: &Contract, commit: &str) -> Result<Digest, Failure> {
     let bytes = hex::decode(commit.trim().to_ascii_lowercase()).ok();
-    let bytes = bytes.filter(|it| matches!(it.len(), 20 | 32));
+    let bytes = bytes.filter(|bytes| matches!(bytes.len(), 20 | 32));
     let bytes =
         bytes.ok_or_else(|| Failure::usage("--commit is not a full object id").hint("git rev-parse prints one"))?;
     Ok(candidate_digest(&contract.place, &Bytes(bytes)))
 }
 
+struct AcceptedEvent {
+    mission: MissionNumber,
+    event_number: u64,
+}
+
 /// Takes the mission and the number of the new event from the journal's reply. A refusal becomes a failure.
-fn accepted(submitted: SubmitOutcome) -> Result<(MissionNumber, u64), Failure> {
+fn accepted(submitted: SubmitOutcome) -> Result<AcceptedEvent, Failure> {
     match submitted.accepted().map_err(refused)? {
-        Accepted::Mission(mission, head) => Ok((mission, head)),
+        Accepted::Mission(mission, event_number) => Ok(AcceptedEvent { mission, event_number }),
         other => Err(unexpected_answer(&other)),
     }
 }
 
-pub(crate) fn changed(mission: MissionNumber, head: u64, result: &str, event: Option<EventId>) -> MissionChanged {
-    MissionChanged { mission, result: result.to_owned(), head: head.into(), event_id: event.map(|it| it.to_string()) }
+pub(crate) fn changed(
+    mission: MissionNumber,
+    event_number: u64,
+    result: &str,
+    event: Option<EventId>,
+) -> MissionChanged {
+    MissionChanged {
+        mission,
+        result: result.to_owned(),
+        head: event_number.into(),
+        event_id: event.map(|it| it.to_string()),
+    }
 }
 
-/// Submits a runner's evidence or a person's answer, which refers to the event `head` of a mission. Returns the number
-/// of the event that records it.
+/// Submits a runner's evidence or a person's answer, which refers to the event `event_number`. Returns the number of
+/// the event that records it.
 ///
 /// If the command was already accepted once, the journal refuses the repeat, because the mission has a newer event or
 /// has ended. So after such a refusal, this function checks whether the next event records this very command. It skips
-/// events that leave a person's question unchanged, such as notes, because those can come between `head` and the
-/// answer.
+/// events that leave a person's question unchanged, such as notes, because those can come before the answer.
 pub(crate) async fn submit_once(
     client: &Client,
     command: &RawCommand,
     mission: MissionNumber,
-    head: u64,
+    event_number: u64,
 ) -> Result<u64, Failure> {
     let submitted = client.submit(command).await?;
     let refusal = match submitted.accepted() {
-        Ok(Accepted::Mission(_, head)) => return Ok(head),
+        Ok(Accepted::Mission(_, event_number)) => return Ok(event_number),
         Ok(other) => return Err(unexpected_answer(&other)),
         Err(refusal) => refusal,
     };
     if matches!(refusal, Refusal::StaleHead | Refusal::UnknownMission) {
         // An ended mission has no state, so the number of its last event is unknown.
-        let last = fetch_state(client, mission).await?.map_or(u64::MAX, |(_, it)| it.event_number.max(head + 1));
-        for next in head + 1..=last {
+        let last =
+            fetch_state(client, mission).await?.map_or(u64::MAX, |live| live.state.event_number.max(event_number + 1));
+        for next in event_number + 1..=last {
             let (_, leaf) = client.leaf(&IndexKey::Mission(mission, next)).await?;
             if is_recorded(&leaf, command) {
                 return Ok(next);
@@ -434,7 +464,7 @@ pub(crate) async fn submit_once(
             }
         }
     }
-    Err(hints::refused_record(client, mission, command, refusal).await)
+    Err(hints::refused_evidence_or_answer(client, mission, command, refusal).await)
 }
 
 /// Whether the leaf records exactly this command.
@@ -460,7 +490,7 @@ pub(crate) async fn check_landing(
     step: Option<u64>,
     resource: ResourceId,
 ) -> Result<(), Failure> {
-    let (summary, state) = fetch_live_state(client, mission).await?;
+    let LiveMissionState { summary, state } = fetch_live_state(client, mission).await?;
     if let Some(step) = step {
         check_step(mission, &state, step)?;
     }
@@ -527,8 +557,8 @@ mod tests {
         }
     }
 
-    fn claim_options(commit: Option<&str>, absent: bool) -> Claim {
-        Claim {
+    fn claim_options(commit: Option<&str>, absent: bool) -> ClaimOptions {
+        ClaimOptions {
             commit: commit.map(str::to_owned),
             file: None,
             absent,
@@ -539,8 +569,9 @@ mod tests {
 
     #[test]
     fn a_claim_has_the_digest_that_the_verifier_will_find() {
-        let claim =
-            |options: &Claim, contract: &Contract| claim(MissionNumber(1), options, contract, &Reporter::default());
+        let claim = |options: &ClaimOptions, contract: &Contract| {
+            claim(MissionNumber(1), options, contract, &Reporter::default())
+        };
         let commit = "1a".repeat(20);
         let command = contract(ProofMethod::Command);
         let claimed = claim(&claim_options(Some(&commit), false), &command).expect("complete");

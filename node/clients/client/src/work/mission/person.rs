@@ -1,6 +1,6 @@
 //! Lets a person answer about a mission from the terminal: confirm it, judge a claim, unblock a branch, or end it.
 //!
-//! The person signs digests of the texts in a [`Prompt`], with the same authenticator as for an approval.
+//! The person signs digests of the texts in an [`AnswerPrompt`], with the same authenticator as for an approval.
 
 use redlatch_base::exit::ExitCode;
 use redlatch_types::records::MissionDecision;
@@ -9,7 +9,7 @@ use redlatch_types::{MissionNumber, SubjectId};
 use super::brief::text;
 use super::changed;
 use super::facts::MissionFacts;
-use super::question::{self, Reading};
+use super::question::{self, QuestionText};
 use crate::answer::MissionChanged;
 use crate::client::Client;
 use crate::failure::Failure;
@@ -17,7 +17,7 @@ use crate::govern::approve::SoftwareApprover;
 
 /// A person's answer about a mission.
 #[derive(Clone, Debug)]
-pub struct Answer {
+pub struct PersonAnswer {
     /// The mission.
     pub mission: MissionNumber,
     /// What the person decides.
@@ -27,9 +27,9 @@ pub struct Answer {
 }
 
 /// What a person reads before they sign an answer.
-pub struct Prompt<'a> {
+pub struct AnswerPrompt<'a> {
     /// Facts from the journal, and texts by the agent.
-    pub reading: Reading,
+    pub question: QuestionText,
     /// The mission's present agent.
     pub agent: &'a SubjectId,
     /// The person who signs.
@@ -44,46 +44,49 @@ impl Client {
     /// [`Failure`] if the mission has no such question, or if the journal refuses the answer.
     pub async fn answer_mission(
         &self,
-        request: &Answer,
-        confirm: impl FnOnce(&Prompt<'_>) -> Result<bool, Failure>,
+        request: &PersonAnswer,
+        confirm: impl FnOnce(&AnswerPrompt<'_>) -> Result<bool, Failure>,
     ) -> Result<MissionChanged, Failure> {
         let client = &self.for_call().await?;
         let reason = text("--reason", &request.reason)?;
         let decider = SoftwareApprover::new(client).await?;
         let facts = MissionFacts::fetch(client, request.mission).await?;
         let mut answer = question::unsigned_answer(&facts, request.decision.clone(), reason)?;
-        let prompt =
-            Prompt { reading: reading(&facts, &answer.decision)?, agent: &facts.state.agent, person: decider.name() };
+        let prompt = AnswerPrompt {
+            question: question_text(&facts, &answer.decision)?,
+            agent: &facts.state.agent,
+            person: decider.name(),
+        };
         if !confirm(&prompt)? {
             let text = "not answered: nothing was signed";
             return Err(Failure::new(ExitCode::Refused, text));
         }
         let scope = *client.signed_status().await?.scope();
         answer.assertion = decider.sign_value(&answer.to_sign(&scope))?;
-        let head = question::submit(client, answer).await?;
-        let result = question::result(client, &facts, &request.decision, head).await?;
-        Ok(changed(request.mission, head, result, None))
+        let event_number = question::submit(client, answer).await?;
+        let result = question::result(client, &facts, &request.decision, event_number).await?;
+        Ok(changed(request.mission, event_number, result, None))
     }
 }
 
 /// What the person reads before they answer.
-fn reading(mission: &MissionFacts, decision: &MissionDecision) -> Result<Reading, Failure> {
-    let mut reading = Reading::new(mission);
+fn question_text(mission: &MissionFacts, decision: &MissionDecision) -> Result<QuestionText, Failure> {
+    let mut shown = QuestionText::new(mission);
     match decision {
-        MissionDecision::Confirm => reading.push_scope(mission)?,
+        MissionDecision::Confirm => shown.push_scope(mission)?,
         MissionDecision::WaiveReadiness => {
-            reading.push_scope(mission)?;
-            reading.push_findings(mission);
+            shown.push_scope(mission)?;
+            shown.push_findings(mission);
         }
         // Before the mission opens, the question is whether to confirm it.
-        MissionDecision::Decline if mission.state.path.is_empty() => reading.push_scope(mission)?,
+        MissionDecision::Decline if mission.state.path.is_empty() => shown.push_scope(mission)?,
         MissionDecision::Approve | MissionDecision::Decline | MissionDecision::Unblock(_) => {
-            reading.push_current(mission)?;
+            shown.push_current(mission)?;
         }
         MissionDecision::Close(outcome) | MissionDecision::WaiveCleanup(outcome) => {
-            reading.facts.push(("ends as", outcome.to_string()));
-            reading.push_cleanup(mission);
+            shown.facts.push(("ends as", outcome.to_string()));
+            shown.push_cleanup(mission);
         }
     }
-    Ok(reading)
+    Ok(shown)
 }

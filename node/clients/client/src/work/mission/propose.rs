@@ -1,6 +1,6 @@
 //! `mission new`: proposes a mission with two commands. `New` stores the brief as a draft. `Ready` stores
 //! the *readiness record*, in which the agent lists what it has found out about tools, access and cost. That record
-//! expires, and a *renewal* (`--renew`) sends only a new one.
+//! expires, and `--renew` sends only a new one.
 //!
 //! ```text
 //!   file ─▶ brief, readiness ─▶ checks ─▶ New ─▶ Ready ─▶ a person confirms
@@ -19,22 +19,22 @@ use redlatch_types::records::{
 };
 use redlatch_types::{EventId, MissionNumber, Name, Refusal, SubjectId};
 
-use super::brief::{self, BriefFile, Caller, runners, url_host};
+use super::brief::{self, BriefContext, BriefFile, runners, url_host};
 use super::facts::{fetch_brief, fetch_live, fetch_live_state};
-use super::terms::{self, Defaults, person_of};
-use super::{Attempt, accepted, changed, limits};
+use super::terms::{self, TermDefaults, person_of};
+use super::{AcceptedEvent, CommandSender, accepted, changed, limits};
 use crate::answer::MissionChanged;
 use crate::client::Client;
 use crate::client::request::RequestContent;
 use crate::failure::Failure;
-use crate::follow_up::{WithFollowUp, FollowUp};
+use crate::follow_up::{FollowUp, WithFollowUp};
 use crate::in_force::InForce;
 use crate::progress::Reporter;
 use crate::unmatched::Definition;
 
 /// The proposal of a mission.
 #[derive(Clone, Debug)]
-pub struct New {
+pub struct NewMission {
     /// The brief, in TOML. It needs a goal, and one step with a test command.
     pub file: PathBuf,
     /// Only renew the readiness of this mission, because the old one has expired.
@@ -43,7 +43,7 @@ pub struct New {
     pub event_id: Option<EventId>,
 }
 
-impl New {
+impl NewMission {
     /// The command and arguments of the request. A repeat with the same event id must have the same content.
     pub fn content(&self) -> RequestContent {
         let renew = self.renew.map(|it| it.id());
@@ -56,7 +56,7 @@ impl Client {
     ///
     /// # Errors
     /// [`Failure`] if the brief is not valid, if the journal refuses it, or if no node answers.
-    pub async fn propose_mission(&self, request: &New) -> Result<WithFollowUp<MissionChanged>, Failure> {
+    pub async fn propose_mission(&self, request: &NewMission) -> Result<WithFollowUp<MissionChanged>, Failure> {
         let client = &self.for_call().await?;
         let answer = propose(client, request).await;
         answer.map_err(|it| client.with_event_id(it))
@@ -70,117 +70,115 @@ impl Client {
         budget: u64,
     ) -> Result<MissionNumber, Failure> {
         let client = &self.with_reporter(Reporter::default()).for_call().await?;
-        let attempt = Attempt::new(client, None, RequestContent::of("release new")).await?;
+        let sender = CommandSender::new(client, None, RequestContent::of("release new")).await?;
         let brief =
-            MissionBrief { budget, ..manifest.brief(attempt.signer.subject.subject_id.clone(), deadline_seconds) };
+            MissionBrief { budget, ..manifest.brief(sender.signer.subject.subject_id.clone(), deadline_seconds) };
         // A repeated `release new` finds the mission by the release's version, so the hint needs no event id.
-        let drafted = draft(&attempt, &brief).await.map_err(|it| match it.refusal {
-            None => it.hint("repeat this command"),
-            Some(_) => it,
+        let drafted = draft(&sender, &brief).await.map_err(|failure| match failure.refusal {
+            None => failure.hint("repeat this command"),
+            Some(_) => failure,
         });
-        let (mission, _) = accepted(drafted?)?;
-        Ok(mission)
+        Ok(accepted(drafted?)?.mission)
     }
 
-    /// Stores the default readiness record for the mission of a release. `head` is the number of the mission's last
-    /// event.
-    pub(crate) async fn ready_release(&self, mission: MissionNumber, head: u64) -> Result<(), Failure> {
-        let attempt = Attempt::new(self, None, RequestContent::of("release new")).await?;
+    /// Stores the default readiness record for the mission of a release. `event_number` is that of its last event.
+    pub(crate) async fn ready_release(&self, mission: MissionNumber, event_number: u64) -> Result<(), Failure> {
+        let sender = CommandSender::new(self, None, RequestContent::of("release new")).await?;
         let readiness = BriefFile::default().readiness()?;
-        let submitted = attempt.send(&attempt.request, mission, head, |now| ready(&readiness, now));
+        let submitted = sender.send(&sender.request, mission, event_number, |now| ready(&readiness, now));
         accepted(submitted.await?).map(drop)
     }
 }
 
-async fn propose(client: &Client, arguments: &New) -> Result<WithFollowUp<MissionChanged>, Failure> {
+async fn propose(client: &Client, arguments: &NewMission) -> Result<WithFollowUp<MissionChanged>, Failure> {
     let file = brief::read(&arguments.file)?;
     let readiness = file.readiness()?;
-    let attempt = Attempt::new(client, arguments.event_id, arguments.content()).await?;
+    let sender = CommandSender::new(client, arguments.event_id, arguments.content()).await?;
     let rules = client.in_force().await?;
     rules.check_not_held()?;
-    let brief = completed(&file, &attempt, arguments.renew, &rules).await?;
-    let answered = |mission, head, result, next| WithFollowUp {
-        answer: changed(mission, head, result, Some(attempt.request.event)),
+    let brief = brief_with_defaults(&file, &sender, arguments.renew, &rules).await?;
+    let answered = |mission, event_number, result, next| WithFollowUp {
+        answer: changed(mission, event_number, result, Some(sender.request.event)),
         next: Some(next),
     };
     if let Some(mission) = arguments.renew {
-        let submitted = match &attempt.first {
-            Some(first) => first.clone(),
-            None => renew(&attempt, mission, &brief, &readiness).await?,
+        let submitted = match &sender.earlier_outcome {
+            Some(earlier) => earlier.clone(),
+            None => renew(&sender, mission, &brief, &readiness).await?,
         };
-        let (mission, head) = accepted(submitted)?;
-        return Ok(answered(mission, head, "ready", after_readiness(client, &brief, mission)));
+        let AcceptedEvent { mission, event_number } = accepted(submitted)?;
+        return Ok(answered(mission, event_number, "ready", after_readiness(client, &brief, mission)));
     }
-    let proposed = match &attempt.first {
-        Some(first) => first.clone(),
+    let proposed = match &sender.earlier_outcome {
+        Some(earlier) => earlier.clone(),
         None => {
             file.check_spelling()?;
             check_readiness(&readiness, brief.budget)?;
             check_parties(&brief, &rules, client.reporter())?;
             super::access::check_budget(&brief)?;
             warn_about_costs(&brief, client.reporter());
-            client.unmatched_guards(&rules, brief.steps.iter().filter_map(definition));
-            draft(&attempt, &brief).await?
+            client.unmatched_guards(&rules, brief.steps.iter().filter_map(path_patterns));
+            draft(&sender, &brief).await?
         }
     };
-    let (mission, head) = accepted(proposed)?;
+    let AcceptedEvent { mission, event_number } = accepted(proposed)?;
     let id = mission.id();
     // Only the mission's agent can store the readiness record, so a proposal for another agent ends here.
-    if brief.agent != attempt.signer.subject.subject_id {
+    if brief.agent != sender.signer.subject.subject_id {
         let next = FollowUp::StoreReadiness { mission, agent: brief.agent.clone() };
-        return Ok(answered(mission, head, "drafted", next));
+        return Ok(answered(mission, event_number, "drafted", next));
     }
     // The second command has an event id of its own, which a repeated call finds again.
     let digest = arguments.content().digest()?;
-    let second = Some(attempt.request.second_event());
-    let (request, first) = client.request(&attempt.signer, second, digest).await?;
-    let submitted = match first {
-        Some(first) => first,
+    let second = Some(sender.request.second_event());
+    let (request, earlier) = client.request(&sender.signer, second, digest).await?;
+    let submitted = match earlier {
+        Some(earlier) => earlier,
         None => {
             let ready = |now| ready(&readiness, now);
-            attempt.send(&request, mission, head, ready).await?
+            sender.send(&request, mission, event_number, ready).await?
         }
     };
-    let (mission, head) = accepted(submitted).map_err(|failure| {
+    let AcceptedEvent { mission, event_number } = accepted(submitted).map_err(|failure| {
         let renew = format!("{id} is drafted, but not ready: redlatch mission new FILE --renew {id}");
         failure.hint(renew)
     })?;
-    Ok(answered(mission, head, "proposed", after_readiness(client, &brief, mission)))
+    Ok(answered(mission, event_number, "proposed", after_readiness(client, &brief, mission)))
 }
 
 /// The brief with its defaults filled in. Some defaults, such as the workers, depend on which services run at the
 /// moment. A renewal and a repeated command take those defaults from the first proposal, so that the brief stays the
 /// same.
-async fn completed(
+async fn brief_with_defaults(
     file: &BriefFile,
-    attempt: &Attempt<'_>,
+    sender: &CommandSender<'_>,
     renew: Option<MissionNumber>,
     rules: &InForce,
 ) -> Result<MissionBrief, Failure> {
-    let client = attempt.client;
-    let subject = &attempt.signer.subject;
-    let caller = Caller { subject, subjects: &rules.subjects, places: rules.repositories_among(&subject.scopes) };
+    let client = sender.client;
+    let subject = &sender.signer.subject;
+    let caller = BriefContext { subject, subjects: &rules.subjects, places: rules.repositories_among(&subject.scopes) };
     if !file.has_terms() {
-        return file.brief(&caller, Defaults::Announced(rules, &[]));
+        return file.brief(&caller, TermDefaults::Announced { rules, crew: &[] });
     }
     let default_place = caller.places.first().map(Name::as_str);
     let file = file.with_branches(|place| client.default_branch(rules, place.or(default_place)));
-    let file = file.map_err(|it| it.hint("name it in each step with work, such as land = \"main\""))?;
-    let mission = match (attempt.first.clone(), renew) {
-        (Some(first), _) => accepted(first)?.0,
+    let file = file.map_err(|failure| failure.hint("name it in each step with work, such as land = \"main\""))?;
+    let mission = match (sender.earlier_outcome.clone(), renew) {
+        (Some(earlier), _) => accepted(earlier)?.mission,
         (None, Some(mission)) => fetch_live_state(client, mission).await.map(|_| mission)?,
         (None, None) => {
             let crew = client.ask(async |time_left| client.nodes.crew(time_left).await).await?;
-            return file.brief(&caller, Defaults::Announced(rules, &crew.members));
+            return file.brief(&caller, TermDefaults::Announced { rules, crew: &crew.members });
         }
     };
     let proposed = fetch_brief(client, mission).await?;
-    file.brief(&caller, Defaults::Proposed(&proposed.steps))
+    file.brief(&caller, TermDefaults::Proposed(&proposed.steps))
 }
 
 /// The path patterns of a step's work, in the form that `unmatched_guards` compares with the repository's files.
 /// `None` if the step has no work, or may change every path.
-fn definition(step: &Contract) -> Option<Definition> {
+fn path_patterns(step: &Contract) -> Option<Definition> {
     let paths = &step.terms.work.as_ref()?.paths;
     paths.iter().all(|it| it.as_str() != "**").then(|| Definition {
         repository: step.place.to_string(),
@@ -208,13 +206,13 @@ fn after_readiness(client: &Client, brief: &MissionBrief, mission: MissionNumber
     }
 }
 
-/// Sends the brief with the next free mission number. A new mission has no events, so the head in the command is 0.
-async fn draft(attempt: &Attempt<'_>, brief: &MissionBrief) -> Result<SubmitOutcome, Failure> {
-    let client = attempt.client;
+/// Sends the brief with the next free mission number. A new mission has no events, so the event number is 0.
+async fn draft(sender: &CommandSender<'_>, brief: &MissionBrief) -> Result<SubmitOutcome, Failure> {
+    let client = sender.client;
     let act = MissionAct::New(Box::new(brief.clone()));
     let mut next = MissionNumber(fetch_live(client, None).await?.last).next();
     loop {
-        let submitted = attempt.send(&attempt.request, next, 0, |_| act.clone());
+        let submitted = sender.send(&sender.request, next, 0, |_| act.clone());
         let submitted = submitted.await?;
         if submitted.reply == Reply::Refused(Refusal::StaleHead) {
             let free = MissionNumber(fetch_live(client, None).await?.last).next();
@@ -224,29 +222,29 @@ async fn draft(attempt: &Attempt<'_>, brief: &MissionBrief) -> Result<SubmitOutc
                 continue;
             }
         }
-        return attempt.unless_refused(submitted, next, &act).await;
+        return sender.unless_refused(submitted, next, &act).await;
     }
 }
 
 /// Sends a new readiness record for a mission with the same scope.
 async fn renew(
-    attempt: &Attempt<'_>,
+    sender: &CommandSender<'_>,
     mission: MissionNumber,
     brief: &MissionBrief,
     readiness: &MissionReadiness,
 ) -> Result<SubmitOutcome, Failure> {
-    let (_, state) = fetch_live_state(attempt.client, mission).await?;
+    let state = fetch_live_state(sender.client, mission).await?.state;
     if brief.digest() != state.scope.scope_digest {
-        let proposed = fetch_brief(attempt.client, mission).await?;
+        let proposed = fetch_brief(sender.client, mission).await?;
         check_same_scope(mission, &proposed, brief)?;
     }
     check_readiness(readiness, state.budget)?;
     let ready = |now| ready(readiness, now);
-    let submitted = attempt.send(&attempt.request, mission, state.event_number, ready);
+    let submitted = sender.send(&sender.request, mission, state.event_number, ready);
     let submitted = submitted.await?;
     // This copy only selects the hint of a refusal, so its time does not matter.
     let act = ready(0);
-    attempt.unless_refused(submitted, mission, &act).await
+    sender.unless_refused(submitted, mission, &act).await
 }
 
 /// The act that stores a readiness record. The given `expires_at` is a duration, which is added to the state time
@@ -260,7 +258,7 @@ fn ready(readiness: &MissionReadiness, now: u64) -> MissionAct {
 fn check_same_scope(mission: MissionNumber, proposed: &MissionBrief, brief: &MissionBrief) -> Result<(), Failure> {
     let steps = |brief: &MissionBrief| -> Vec<Contract> {
         let steps = brief.steps.iter().cloned();
-        let without_verifiers = |it| Contract { verifiers: Vec::new(), ..it };
+        let without_verifiers = |step| Contract { verifiers: Vec::new(), ..step };
         steps.map(without_verifiers).collect()
     };
     let differs = [
@@ -315,14 +313,14 @@ pub(super) fn check_provers(
     let enrolled = rules.subjects.iter().filter(|it| it.revoked_at.is_none());
     let serves_place = |kind| {
         let mut subjects = enrolled.clone();
-        subjects.any(|it| it.actor_kind == kind && it.scopes.contains(place))
+        subjects.any(|subject| subject.actor_kind == kind && subject.scopes.contains(place))
     };
     let person = |id: &SubjectId| {
         let subject = enrolled.clone().find(|it| it.subject_id == *id);
         subject.map_or(id, ClientIdentity::person).clone()
     };
     let keys = rules.human_keys.iter().filter(|it| rules.is_usable(it));
-    let founders = keys.filter(|it| it.scopes.contains(&ActionClass::Land));
+    let founders = keys.filter(|key| key.scopes.contains(&ActionClass::Land));
     let contacts = contacts.iter().filter(|_| contract.phase == StepPhase::Acceptance);
     let mut judges = founders.map(|it| &it.subject_id).chain(contacts);
     // The person behind the agent must not prove the agent's work, neither as a judge nor through a runner.
@@ -355,7 +353,7 @@ fn check_parties(brief: &MissionBrief, rules: &InForce, reporter: &Reporter) -> 
     check_independence(brief, rules)?;
     let has_key = |person: &SubjectId| {
         let mut keys = rules.human_keys.iter();
-        keys.any(|it| it.subject_id == *person && rules.is_usable(it))
+        keys.any(|key| key.subject_id == *person && rules.is_usable(key))
     };
     if let Some(other) = brief.contacts.iter().find(|it| !has_key(it)) {
         let text = format!("contacts: {other} is no person with a usable key");
@@ -387,7 +385,7 @@ fn check_independence(brief: &MissionBrief, rules: &InForce) -> Result<(), Failu
             .hint("name other workers, or enrol the missing party: redlatch governance lists the subjects"))
     };
     let mut founders =
-        rules.human_keys.iter().filter(|it| rules.is_usable(it) && it.scopes.contains(&ActionClass::Land));
+        rules.human_keys.iter().filter(|key| rules.is_usable(key) && key.scopes.contains(&ActionClass::Land));
     if founders.all(|it| is_involved(&it.subject_id)) {
         return refuse("no founder may answer about the result: the agent or a worker acts for each founder");
     }
@@ -415,7 +413,7 @@ fn unknown_places<'a>(brief: &'a MissionBrief, rules: &InForce) -> Vec<&'a Name>
         let is_enrolled = rules.subjects.iter().any(|it| it.scopes.contains(place));
         let mut hosts = brief.steps.iter().map(|it| url_host(it.target.as_str()));
         let is_provider = brief.steps.iter().flat_map(terms::hosts).any(|it| it == place);
-        is_enrolled || is_provider || hosts.any(|it| it.as_deref() == Some(place.as_str()))
+        is_enrolled || is_provider || hosts.any(|host| host.as_deref() == Some(place.as_str()))
     };
     let places = brief.places.iter();
     places.filter(|it| !is_known(it)).collect()

@@ -2,12 +2,11 @@
 //! both use this module.
 //!
 //! ```text
-//!   MissionFacts ─┬─▶ Reading ─▶ terminal, or page of the console
-//!                 └─▶ answer without assertion ─▶ authenticator in a file, or passkey ─▶ journal
+//!   MissionFacts ─┬─▶ QuestionText ─▶ terminal, or page of the console
+//!                 └─▶ unsigned answer ─▶ authenticator in a file, or passkey ─▶ journal
 //! ```
 //!
-//! The *question* is what the mission asks a person now: to confirm its brief, to judge a claim, or to decide about
-//! a *stall*, in which the journal has halted the work and called a founder. The *assertion* is the person's signature.
+//! A mission asks a person to confirm its brief, to judge a claim, or to decide whether stalled work goes on.
 
 use redlatch_journal::summary::manifest_terms;
 use redlatch_types::command::RawCommand;
@@ -31,7 +30,7 @@ const EARLIER_FINDINGS: &str = "earlier findings";
 const OPEN_CLEANUP: &str = "pending cleanup";
 
 /// What a person reads about a mission.
-pub struct Reading {
+pub struct QuestionText {
     /// Names and values from the journal.
     pub facts: Vec<(&'static str, String)>,
     /// Names and texts that the agent wrote.
@@ -41,14 +40,17 @@ pub struct Reading {
     pub authors: String,
 }
 
-impl Reading {
+impl QuestionText {
     /// Begins with the mission, its last event and its goal.
-    pub fn new(mission: &MissionFacts) -> Reading {
+    pub fn new(mission: &MissionFacts) -> QuestionText {
         let first = &mission.brief.agent;
         let present = &mission.state.agent;
-        Reading {
+        QuestionText {
             authors: if first == present { first.to_string() } else { format!("{first} or {present}") },
-            facts: vec![("mission", mission.number.id().to_string()), (LAST_EVENT, mission.state.event_number.to_string())],
+            facts: vec![
+                ("mission", mission.number.id().to_string()),
+                (LAST_EVENT, mission.state.event_number.to_string()),
+            ],
             texts: vec![("goal".to_owned(), mission.brief.goal.to_string())],
         }
     }
@@ -82,7 +84,7 @@ impl Reading {
             // The person's signature covers the proofs of the readiness steps, so show them. Other steps are proven
             // later.
             if step.phase == StepPhase::Readiness
-                && let Some(found) = mission.found(index)?
+                && let Some(found) = mission.describe_proof(index)?
             {
                 self.push_text(&format!("{name}, found"), found);
             }
@@ -134,7 +136,7 @@ impl Reading {
         // Show the claim's note only if the person's signature covers it, that is, if the claim's value is its digest.
         let is_signed = |note: &LongText, value: Digest| Digest::of(note.as_str().as_bytes()) == value;
         let claim = mission.claim();
-        if let Some(claim) = claim.filter(|it| is_signed(&it.note, it.value)) {
+        if let Some(claim) = claim.filter(|claim| is_signed(&claim.note, claim.value)) {
             self.push_text("agent's note", claim.note.to_string());
         }
         Ok(())
@@ -159,7 +161,8 @@ impl Reading {
 
     /// Adds the pending cleanup.
     pub fn push_cleanup(&mut self, mission: &MissionFacts) {
-        self.facts.extend(mission.state.open_cleanup().map(|it| (OPEN_CLEANUP, closing::cleanup_words(&it))));
+        self.facts
+            .extend(mission.state.open_cleanup().map(|cleanup| (OPEN_CLEANUP, closing::describe_cleanup(&cleanup))));
     }
 
     /// The text by which the console checks that the question has not changed between showing the page and signing. It
@@ -177,12 +180,12 @@ impl Reading {
             let is_finding = |name: &str| name.contains(" by ") && name.ends_with(", note");
             texts.retain(|(name, _)| name != EARLIER_FINDINGS && !is_finding(name));
         }
-        Reading { facts, texts, authors: String::new() }.to_text()
+        QuestionText { facts, texts, authors: String::new() }.to_text()
     }
 
     /// Adds why the journal has called a founder, and what each possible answer does.
     fn push_stall(&mut self, mission: &MissionFacts, stall: Stall) {
-        let (cause, after_yes) = runs::stall_words(stall);
+        let runs::StallTexts { cause, after_yes } = runs::stall_texts(stall);
         let state = &mission.state;
         self.facts.push(("you are called because", cause.to_owned()));
         self.facts.push((SPENT, format!("{} of {}", state.spent, state.budget)));
@@ -243,7 +246,7 @@ impl Reading {
 
     /// Everything in one text, one line each. No value has a line break.
     pub fn to_text(&self) -> String {
-        let facts = self.facts.iter().map(|(name, it)| (*name, it.as_str()));
+        let facts = self.facts.iter().map(|(name, value)| (*name, value.as_str()));
         let all = facts.chain(self.free_texts());
         all.map(|(name, value)| format!("{name}: {value}\n")).collect()
     }
@@ -254,9 +257,17 @@ pub fn current_branch(mission: &MissionFacts) -> Option<u64> {
     mission.state.path.last()?.branch
 }
 
-/// Two words for a decision: the verb in the prompt, and the word that reports the result.
-pub fn words(decision: &MissionDecision) -> (&'static str, &'static str) {
-    match decision {
+/// How the terminal names a decision.
+pub struct DecisionWords {
+    /// In the prompt, such as `confirm`.
+    pub verb: &'static str,
+    /// In the report afterwards, such as `confirmed`.
+    pub result: &'static str,
+}
+
+/// The words for a decision.
+pub fn decision_words(decision: &MissionDecision) -> DecisionWords {
+    let (verb, result) = match decision {
         MissionDecision::Confirm => ("confirm", "confirmed"),
         MissionDecision::Approve => ("approve", "approved"),
         MissionDecision::Decline => ("decline", "declined"),
@@ -264,7 +275,8 @@ pub fn words(decision: &MissionDecision) -> (&'static str, &'static str) {
         MissionDecision::WaiveReadiness => ("waive", "waived"),
         MissionDecision::Close(outcome) => ("close", outcome.word()),
         MissionDecision::WaiveCleanup(outcome) => ("waive", outcome.word()),
-    }
+    };
+    DecisionWords { verb, result }
 }
 
 /// Whether the journal refuses the decision without a reason.
@@ -279,7 +291,7 @@ fn needs_reason(decision: &MissionDecision) -> bool {
     }
 }
 
-/// The answer to the mission's present question, still without an assertion.
+/// The answer to the mission's present question, still unsigned.
 ///
 /// # Errors
 /// [`Failure`] if there is no such question, or if the reason is missing.
@@ -301,7 +313,7 @@ pub fn unsigned_answer(
         _ => Refusal::WrongState,
     };
     let not_asked = || {
-        let hint = hints::of_state(refusal, summary, state);
+        let hint = hints::hint_for_state(refusal, summary, state);
         refused(refusal).hint(hint.unwrap_or_default())
     };
     if !is_asked(mission, &decision) {
@@ -323,7 +335,7 @@ fn is_asked(mission: &MissionFacts, decision: &MissionDecision) -> bool {
     let state = &mission.state;
     let is_open = !state.path.is_empty();
     let contract = state.current_contract().filter(|_| state.awaited_panel().is_none());
-    let is_judged = contract.is_some_and(|it| it.method == ProofMethod::Judgement);
+    let is_judged = contract.is_some_and(|contract| contract.method == ProofMethod::Judgement);
     match decision {
         MissionDecision::Confirm => {
             !is_open && !matches!(mission.summary.next.as_str(), "ready" | "wait" | "prepare" | "unready")
@@ -331,13 +343,13 @@ fn is_asked(mission: &MissionFacts, decision: &MissionDecision) -> bool {
         MissionDecision::WaiveReadiness => !state.awaited_workers().is_empty(),
         MissionDecision::Approve => is_judged,
         MissionDecision::Decline => is_judged || !is_open,
-        // Only the current branch can be unblocked, because the reading describes only that branch.
+        // Only the current branch can be unblocked, because the question's text describes only that branch.
         MissionDecision::Unblock(branch) => current_branch(mission) == Some(*branch),
         MissionDecision::Close(_) | MissionDecision::WaiveCleanup(_) => true,
     }
 }
 
-/// The word for what an answer has done. `mission` is from before the answer, and `head` is the answer's event.
+/// The word for what an answer has done. `mission` is from before the answer's event, `event_number`.
 ///
 /// # Errors
 /// [`Failure`] if no node has that event in time.
@@ -345,7 +357,7 @@ pub async fn result(
     client: &Client,
     mission: &MissionFacts,
     decision: &MissionDecision,
-    head: u64,
+    event_number: u64,
 ) -> Result<&'static str, Failure> {
     // These answers may end the mission only after its cleanup, so only their event tells the result.
     let may_wait = match decision {
@@ -354,10 +366,9 @@ pub async fn result(
         _ => false,
     };
     if may_wait {
-        return closing::result(client, mission.number, head).await;
+        return closing::result(client, mission.number, event_number).await;
     }
-    let (_, result) = words(decision);
-    Ok(result)
+    Ok(decision_words(decision).result)
 }
 
 /// Submits a signed answer. Returns the number of its event.
@@ -366,9 +377,9 @@ pub async fn result(
 /// [`Failure`] if the journal refuses the answer, or if there is no reply in time.
 pub async fn submit(client: &Client, answer: MissionAnswer) -> Result<u64, Failure> {
     let mission = answer.mission;
-    let head = answer.head;
+    let event_number = answer.head;
     let command = RawCommand::AnswerMission(Box::new(answer));
-    submit_once(client, &command, mission, head).await
+    submit_once(client, &command, mission, event_number).await
 }
 
 #[cfg(test)]
@@ -408,8 +419,15 @@ pub(super) mod tests {
     /// A mission whose only step is a judgement. It waits for its confirmation, or for this judgement.
     pub(in crate::work::mission) fn mission(is_open: bool) -> MissionFacts {
         let brief = brief();
-        let position =
-            MissionPosition { branch: None, attempt: 1, tips: None, claim: None, landing: None, proof: None, failure: None };
+        let position = MissionPosition {
+            branch: None,
+            attempt: 1,
+            tips: None,
+            claim: None,
+            landing: None,
+            proof: None,
+            failure: None,
+        };
         let state = Mission {
             event_number: 2,
             scope: MissionScope {
@@ -465,11 +483,11 @@ pub(super) mod tests {
 
     #[test]
     fn a_note_changes_neither_the_answer_nor_its_binding_text() {
-        let signed = |head, asked_at| {
+        let signed = |event_number, asked_at| {
             let mut mission = mission(true);
-            (mission.state.event_number, mission.state.asked_at) = (head, asked_at);
+            (mission.state.event_number, mission.state.asked_at) = (event_number, asked_at);
             let answer = unsigned_answer(&mission, MissionDecision::Approve, Text::default()).expect("a question");
-            (answer, Reading::new(&mission).binding_text(&mission))
+            (answer, QuestionText::new(&mission).binding_text(&mission))
         };
         assert_eq!(signed(2, None), signed(3, Some(2)));
         assert_ne!(signed(2, None).1, signed(3, None).1);
@@ -482,9 +500,9 @@ pub(super) mod tests {
             mission.state.no_reset = mission.state.scope.no_reset_statement().filter(|_| is_stated);
             let answer = unsigned_answer(&mission, MissionDecision::Confirm, Text::default()).expect("a question");
             mission.state.readiness = None;
-            let mut reading = Reading::new(&mission);
-            reading.push_scope(&mission).expect("a scope");
-            (answer.question, reading.binding_text(&mission))
+            let mut question_text = QuestionText::new(&mission);
+            question_text.push_scope(&mission).expect("a scope");
+            (answer.question, question_text.binding_text(&mission))
         };
         let (question, text) = signed(true);
         assert!(text.contains("\nreset: nothing will be reset, because the brief has no reset step\n"), "{text}");
@@ -535,9 +553,9 @@ pub(super) mod tests {
         let mut mission = mission(false);
         mission.brief.steps[0].phase = StepPhase::Readiness;
         let scope = |mission: &MissionFacts| -> Result<String, ExitCode> {
-            let mut reading = Reading::new(mission);
-            reading.push_scope(mission).map_err(|it| it.code)?;
-            Ok(reading.to_text())
+            let mut question_text = QuestionText::new(mission);
+            question_text.push_scope(mission).map_err(|it| it.code)?;
+            Ok(question_text.to_text())
         };
         let mut answer =
             MissionAnswer::unsigned(mission.number, 2, Digest::ZERO, MissionDecision::Approve, Text::default());

@@ -1,9 +1,9 @@
-//! Two look-ups in a git repository. A runner reads the ref that a mission's `read` step names. A client reads the name
+//! Two lookups in a git repository. A runner reads the ref that a mission's `read` step names. A client reads the name
 //! of the default branch, for a proposal that names no branch.
 //!
 //! A step can expect that a ref is absent. A clone or an unrelated repository may lack the ref although the real
-//! repository has it. So absence is accepted only from a repository that is known to be the step's repository
-//! (its *place*): either the runner's configuration says so, or the configuration of the repository's git gate does.
+//! repository has it. So absence is accepted only from a repository that is known to be the step's repository:
+//! either the runner's configuration says so, or the configuration of the repository's git gate does.
 
 use std::path::Path;
 use std::time::Duration;
@@ -13,7 +13,7 @@ use redlatch_base::{config, file};
 use redlatch_gate::config::GateConfig;
 use redlatch_types::records::Contract;
 
-use super::target::{ABSENT, Seen, Sources};
+use super::target::{ABSENT, ReadSources, TargetContent};
 use crate::checkout::source;
 use crate::client::Client;
 use crate::clone::{self, without_login};
@@ -37,9 +37,9 @@ impl Client {
         let git = Git::in_folder(Path::new(".")).within(LOOKUP_TIMEOUT);
         let address = clone::address_to_read(self, rules, &name);
         let found = address.ok_or_else(|| Failure::usage("this folder is no clone of it"));
-        found
-            .and_then(|it| default_branch_at(&git, &it))
-            .map_err(|it| Failure::new(it.code, format!("cannot read the default branch of {name}: {}", it.text)))
+        found.and_then(|it| default_branch_at(&git, &it)).map_err(|failure| {
+            Failure::new(failure.code, format!("cannot read the default branch of {name}: {}", failure.text))
+        })
     }
 }
 
@@ -51,7 +51,7 @@ fn default_branch_at(git: &Git, address: &str) -> Result<String, Failure> {
 ///
 /// # Errors
 /// [`Failure`] if git cannot read the repository, or if it may not be the repository that the contract names.
-pub(super) fn read(contract: &Contract, sources: &Sources<'_>) -> Result<Seen, Failure> {
+pub(super) fn read(contract: &Contract, sources: &ReadSources<'_>) -> Result<TargetContent, Failure> {
     let reference = contract.target.as_str();
     let address = address(contract, sources)?;
     let peeled = format!("{reference}^{{}}");
@@ -67,7 +67,7 @@ pub(super) fn read(contract: &Contract, sources: &Sources<'_>) -> Result<Seen, F
     let direct_id = id_of(reference);
     let expected = direct_id.filter(|id| *id == contract.expected.as_str());
     let id = expected.or(id_of(&peeled)).or(direct_id);
-    Ok(Seen {
+    Ok(TargetContent {
         content: id.map(|it| it.as_bytes().to_vec()),
         source: format!("{reference} in {}", without_login(&address)),
     })
@@ -75,16 +75,16 @@ pub(super) fn read(contract: &Contract, sources: &Sources<'_>) -> Result<Seen, F
 
 /// Path or URL of the contract's repository. The runner's configuration has priority over `--repo` and the current
 /// folder. Fails if the address may be that of a different repository, as the header explains.
-fn address(contract: &Contract, sources: &Sources<'_>) -> Result<String, Failure> {
+fn address(contract: &Contract, sources: &ReadSources<'_>) -> Result<String, Failure> {
     let place = contract.place.as_str();
     let key = format!("`missions.repositories.{place}`");
     let refuse = |address: &str, cause: &str, hint: String| {
         let text = format!("{} {cause}", without_login(address));
         Err(Failure::new(ExitCode::Refused, text).hint(hint))
     };
-    let given = expanded(sources.repo.unwrap_or("."))?;
+    let given = expand_address(sources.repo.unwrap_or("."))?;
     if let Some(configured) = sources.allowed.repositories.get(place) {
-        let configured = expanded(&configured.0)?;
+        let configured = expand_address(&configured.0)?;
         if sources.repo.is_some() && given != configured {
             let cause = format!("is not the repository in {key}");
             return refuse(&given, &cause, "leave out --repo".to_owned());
@@ -95,7 +95,7 @@ fn address(contract: &Contract, sources: &Sources<'_>) -> Result<String, Failure
         "set {key} in the runner's configuration to the URL of {place}, or name the folder that its git gate protects \
          with --repo"
     );
-    match gate_in(Path::new(&given)) {
+    match gate_config_in(Path::new(&given)) {
         Some(gate) if gate.repository == place && gate.tls.organism == sources.organism => Ok(given),
         Some(_) => refuse(&given, &format!("has the git gate of another repository than {place}"), hint),
         None if contract.expected.as_str() == ABSENT => {
@@ -107,7 +107,7 @@ fn address(contract: &Contract, sources: &Sources<'_>) -> Result<String, Failure
 }
 
 /// The URL or the absolute path that git uses for a path, a URL or the name of a remote.
-fn expanded(repo: &str) -> Result<String, Failure> {
+fn expand_address(repo: &str) -> Result<String, Failure> {
     let git = Git::in_folder(Path::new(".")).for_remote();
     let url = git.line(&["ls-remote", "--get-url", "--end-of-options", repo])?;
     let folder = source::folder(&url).map(|it| it.display().to_string());
@@ -115,7 +115,7 @@ fn expanded(repo: &str) -> Result<String, Failure> {
 }
 
 /// The configuration that the gate's hook in this repository names. `None` if the runner can read no such file.
-fn gate_in(repository: &Path) -> Option<GateConfig> {
+fn gate_config_in(repository: &Path) -> Option<GateConfig> {
     let hook = file::read_file(&repository.join("hooks/pre-receive")).ok()?;
     let hook = String::from_utf8(hook).ok()?;
     let (_, rest) = hook.split_once(" gate pre-receive --config '")?;

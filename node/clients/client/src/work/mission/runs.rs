@@ -1,15 +1,13 @@
 //! Describes runs, panels and their terms in words, for `mission show`, `mission next` and the questions to persons.
 //!
-//! A *run* is one attempt of a worker at a step. The step's *terms* are what persons have confirmed about it, such as
-//! its workers, paths and attempts. *Findings* are the reports on earlier attempts, such as a reviewer's objections.
 //! A *stall* is a condition in which the work cannot go on, such as a used-up budget. The journal then opens a branch
 //! of the mission, in which it asks a founder whether to continue.
 
 use redlatch_journal::mission::{Mission, PanelStage, PositionId, PositionProgress};
 use redlatch_types::endpoint::as_typed;
 use redlatch_types::records::{
-    BranchKind, Debrief, GateFindings, GateReceipt, MissionAct, MissionChange, MissionEventRecord, OpenBranch,
-    ReviewAnswer, RunAct, RunChange, RunPhase, Stall, StepTerms, Text,
+    BranchKind, Debrief, GateReceipt, MissionAct, MissionChange, MissionEventRecord, OpenBranch, ReviewAnswer, RunAct,
+    RunChange, RunPhase, Stall, StepTerms, Text,
 };
 use redlatch_types::{Canonical, Digest, SubjectId};
 
@@ -28,7 +26,7 @@ pub const AFTER_CLOSE: &str =
 
 /// Every term of a step, by name.
 pub(super) fn terms(terms: &StepTerms) -> Vec<(&'static str, String)> {
-    let seconds = |it: u64| format!("{it} seconds");
+    let seconds = |count: u64| format!("{count} seconds");
     let mut rows = Vec::new();
     if let Some(work) = &terms.work {
         rows.extend([
@@ -84,10 +82,18 @@ pub fn after_no(stall: Stall) -> &'static str {
     if stall == Stall::GiveUp { "the work returns to the blocking branch" } else { AFTER_NO }
 }
 
-/// Two texts about a stall: what has happened, and what a founder's yes does.
-pub fn stall_words(stall: Stall) -> (&'static str, &'static str) {
+/// What a founder reads about a stall.
+pub struct StallTexts {
+    /// What has happened.
+    pub cause: &'static str,
+    /// What a founder's yes does.
+    pub after_yes: &'static str,
+}
+
+/// Explains a stall.
+pub fn stall_texts(stall: Stall) -> StallTexts {
     let again = "the work goes on, with all its attempts and its whole time again";
-    match stall {
+    let (cause, after_yes) = match stall {
         Stall::Attempts => ("the last attempt has failed", again),
         Stall::Rejected => ("a reviewer has answered REJECT, or a panel has not approved", again),
         Stall::Budget => (
@@ -116,7 +122,8 @@ pub fn stall_words(stall: Stall) -> (&'static str, &'static str) {
             "a worker has not reported that its checkout and processes are gone",
             "you state that they are gone, and the mission can end",
         ),
-    }
+    };
+    StallTexts { cause, after_yes }
 }
 
 /// What a yes in the current branch adds to the budget. `None` if it adds nothing.
@@ -138,7 +145,7 @@ fn progress(state: &Mission) -> Option<&PositionProgress> {
     state.work.progress.get(&position.branch.map(PositionId::Branch).or(step)?)
 }
 
-/// Whether [`finding_heads`] leaves out earlier findings.
+/// Whether [`finding_event_numbers`] leaves out earlier findings.
 pub(super) fn has_earlier_findings(state: &Mission) -> bool {
     progress(state).is_some_and(|it| it.findings.len() > FINDINGS_MAX)
 }
@@ -146,25 +153,29 @@ pub(super) fn has_earlier_findings(state: &Mission) -> bool {
 /// The numbers of the events that a person should read about the current or the stalled position. These are the panel's
 /// decision, the last findings, the last failure of each worker that is not ready yet, and the event that has caused a
 /// stall by giving up or by failing a step.
-pub(super) fn finding_heads(state: &Mission, events: &[MissionEventRecord]) -> Vec<u64> {
-    let mut heads = Vec::new();
+pub(super) fn finding_event_numbers(state: &Mission, events: &[MissionEventRecord]) -> Vec<u64> {
+    let mut event_numbers = Vec::new();
     if let Some(progress) = progress(state) {
-        heads.extend(progress.plan);
-        heads.extend(progress.findings.iter().rev().take(FINDINGS_MAX).rev());
+        event_numbers.extend(progress.plan);
+        event_numbers.extend(progress.findings.iter().rev().take(FINDINGS_MAX).rev());
     }
     for worker in state.awaited_workers() {
-        let failure = state.work.preparation.as_ref().map(|it| MissionChange::Run(it.id, RunChange::Unready(worker)));
-        heads.extend(events.iter().rfind(|it| Some(&it.change) == failure.as_ref()).map(|it| it.head));
+        let failure = state
+            .work
+            .preparation
+            .as_ref()
+            .map(|preparation| MissionChange::Run(preparation.id, RunChange::Unready(worker)));
+        event_numbers.extend(events.iter().rfind(|event| Some(&event.change) == failure.as_ref()).map(|it| it.head));
     }
     if stall(state) == Some(Stall::GiveUp) {
-        let asked = events.iter().rfind(|it| matches!(act(it), Some(MissionAct::GiveUp(_))));
-        heads.extend(asked.map(|it| it.head));
+        let asked = events.iter().rfind(|event| matches!(act(event), Some(MissionAct::GiveUp(_))));
+        event_numbers.extend(asked.map(|it| it.head));
     }
     if stall(state) == Some(Stall::FailedStep) {
-        let failed = events.iter().rfind(|it| matches!(it.change, MissionChange::Failed(_)));
-        heads.extend(failed.map(|it| it.head));
+        let failed = events.iter().rfind(|event| matches!(event.change, MissionChange::Failed(_)));
+        event_numbers.extend(failed.map(|it| it.head));
     }
-    heads
+    event_numbers
 }
 
 /// The last run of a live mission, or the panel that precedes the next one.
@@ -199,12 +210,12 @@ pub(super) fn last(events: &[MissionEventRecord]) -> Option<MissionRun> {
         match &event.change {
             MissionChange::Landed(_) => phase = RunPhase::Landed,
             MissionChange::Run(_, RunChange::Ended(..)) => phase = RunPhase::Archived,
-            MissionChange::Run(_, RunChange::Delivered(it)) => commit = Some(hex::encode(&it.0)),
-            MissionChange::Run(id, RunChange::Dispatched(it)) => {
+            MissionChange::Run(_, RunChange::Delivered(delivered)) => commit = Some(hex::encode(&delivered.0)),
+            MissionChange::Run(id, RunChange::Dispatched(order)) => {
                 return Some(MissionRun {
                     phase: phase.to_string(),
-                    attempt: Decimal(it.attempt),
-                    worker: Some(it.worker.to_string()),
+                    attempt: Decimal(order.attempt),
+                    worker: Some(order.worker.to_string()),
                     execution_id: id.to_string(),
                     commit,
                 });
@@ -220,10 +231,10 @@ pub(super) fn last(events: &[MissionEventRecord]) -> Option<MissionRun> {
 pub(super) fn awaited_members(state: &Mission) -> Option<Vec<SubjectId>> {
     let terms = state.awaited_panel()?;
     let panel = state.current_progress()?.panel.as_ref()?;
-    let is_awaited = |it: &&SubjectId| match panel.stage {
-        PanelStage::Sealing => **it != terms.chair && !panel.seals.contains_key(*it),
-        PanelStage::Revealing => panel.seals.contains_key(*it) && !panel.answers.contains_key(*it),
-        PanelStage::Choosing => **it == terms.chair,
+    let is_awaited = |member: &&SubjectId| match panel.stage {
+        PanelStage::Sealing => **member != terms.chair && !panel.seals.contains_key(*member),
+        PanelStage::Revealing => panel.seals.contains_key(*member) && !panel.answers.contains_key(*member),
+        PanelStage::Choosing => **member == terms.chair,
     };
     Some(terms.members.iter().chain([&terms.chair]).filter(is_awaited).cloned().collect())
 }
@@ -231,7 +242,7 @@ pub(super) fn awaited_members(state: &Mission) -> Option<Vec<SubjectId>> {
 /// What an event of a run or panel says. `None` for all other events.
 pub(crate) fn note(event: &MissionEventRecord) -> Option<String> {
     match &event.change {
-        MissionChange::Run(_, change) => Some(words(change, run_act(event).as_ref())),
+        MissionChange::Run(_, change) => Some(describe_change(change, run_act(event).as_ref())),
         _ => None,
     }
 }
@@ -239,8 +250,8 @@ pub(crate) fn note(event: &MissionEventRecord) -> Option<String> {
 /// Digest of the stored log that an event of a run names.
 pub(super) fn log(event: &MissionEventRecord) -> Option<Digest> {
     match (&event.change, run_act(event)) {
-        (_, Some(RunAct::Deliver(_, it) | RunAct::Fail(_, it))) => it.log,
-        (MissionChange::Run(_, change), _) => failed_check(change).map(|(_, found)| found.log_digest),
+        (_, Some(RunAct::Deliver(_, debrief) | RunAct::Fail(_, debrief))) => debrief.log,
+        (MissionChange::Run(_, change), _) => failed_check(change).map(|it| it.verdict_and_findings.log_digest),
         _ => None,
     }
 }
@@ -252,19 +263,20 @@ fn run_act(event: &MissionEventRecord) -> Option<RunAct> {
     }
 }
 
-/// The command and the findings of the check that has ended a run.
-fn failed_check(change: &RunChange) -> Option<(Text, GateFindings)> {
+/// The receipt of the check that has ended a run.
+fn failed_check(change: &RunChange) -> Option<GateReceipt> {
     let RunChange::Ended(_, Some(signed)) = change else {
         return None;
     };
-    let receipt = GateReceipt::from_canonical(&signed.body.0).ok()?;
-    Some((receipt.command, receipt.verdict_and_findings))
+    GateReceipt::from_canonical(&signed.body.0).ok()
 }
 
 /// Describes an event of a run: first the fact that the journal has recorded, then the report that came with the act.
-fn words(change: &RunChange, act: Option<&RunAct>) -> String {
+fn describe_change(change: &RunChange, act: Option<&RunAct>) -> String {
     let fact = match change {
-        RunChange::Dispatched(it) => format!("attempt {} goes to {}, and reserves {}", it.attempt, it.worker, it.cost),
+        RunChange::Dispatched(order) => {
+            format!("attempt {} goes to {}, and reserves {}", order.attempt, order.worker, order.cost)
+        }
         RunChange::Started(packet) => format!("base {}", hex::encode(&packet.base.0)),
         RunChange::Delivered(commit) => format!("commit {}", hex::encode(&commit.0)),
         RunChange::Checked(_) => "all checks have passed".to_owned(),
@@ -280,28 +292,29 @@ fn words(change: &RunChange, act: Option<&RunAct>) -> String {
         _ => String::new(),
     };
     let report = match act {
-        Some(RunAct::Deliver(_, it) | RunAct::Fail(_, it)) => debrief(it),
-        Some(RunAct::Review(.., it) | RunAct::Reveal(it, _)) => answer(it, "finding"),
-        Some(RunAct::Choose(it)) => answer(it, "reason"),
+        Some(RunAct::Deliver(_, debrief) | RunAct::Fail(_, debrief)) => describe_debrief(debrief),
+        Some(RunAct::Review(.., answer) | RunAct::Reveal(answer, _)) => describe_answer(answer, "finding"),
+        Some(RunAct::Choose(answer)) => describe_answer(answer, "reason"),
         Some(RunAct::NoVerdict(reason) | RunAct::Unready(reason)) => reason.to_string(),
         Some(RunAct::TakeOver(silent)) => format!("{silent} has missed its heartbeats"),
-        _ => failed_check(change)
-            .map_or_else(String::new, |(command, it)| format!("`{command}`{}", labelled("finding", &it.findings))),
+        _ => failed_check(change).map_or_else(String::new, |GateReceipt { command, verdict_and_findings, .. }| {
+            format!("`{command}`{}", labelled("finding", &verdict_and_findings.findings))
+        }),
     };
     let report = report.trim_start_matches("; ");
     let colon = if fact.is_empty() || report.is_empty() { "" } else { ": " };
     format!("{fact}{colon}{report}")
 }
 
-fn debrief(it: &Debrief) -> String {
-    let lists = [("deviation", &it.deviations), ("note", &it.notes), ("for later", &it.carry_forward)];
+fn describe_debrief(debrief: &Debrief) -> String {
+    let lists = [("deviation", &debrief.deviations), ("note", &debrief.notes), ("for later", &debrief.carry_forward)];
     let lists = lists.map(|(label, texts)| labelled(label, texts)).concat();
-    let log = it.log.map(|digest| format!("; redlatch check log {digest}"));
-    format!("{}{lists}{}", it.outcome, log.unwrap_or_default())
+    let log = debrief.log.map(|digest| format!("; redlatch check log {digest}"));
+    format!("{}{lists}{}", debrief.outcome, log.unwrap_or_default())
 }
 
-fn answer(it: &ReviewAnswer, label: &str) -> String {
-    format!("{}: {}{}", it.verdict, it.summary, labelled(label, &it.findings))
+fn describe_answer(answer: &ReviewAnswer, label: &str) -> String {
+    format!("{}: {}{}", answer.verdict, answer.summary, labelled(label, &answer.findings))
 }
 
 fn labelled(label: &str, texts: &[Text]) -> String {

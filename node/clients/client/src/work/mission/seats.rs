@@ -1,8 +1,7 @@
 //! Reads the seats of a step from a brief, and describes them for the person who confirms the mission.
 //!
-//! A *seat* is a role in a step: worker, reviewer, panel member or chair. A *service*, which is a running worker or
-//! reviewer, fills the seat. The brief can say which capabilities the service needs, and give it an instruction. It can
-//! also require that the workers prove their readiness before the mission opens.
+//! For each seat (worker, reviewer, panel member or chair), the brief can say which capabilities its service needs, and
+//! give an instruction. It can also require that the workers prove their readiness before the mission opens.
 
 use redlatch_types::records::{Contract, SeatRole, SeatTerms, StepTerms};
 use redlatch_types::{MissionNumber, Name, SubjectId};
@@ -11,7 +10,7 @@ use serde::{Deserialize, Deserializer};
 
 use super::brief::{StepFile, names, one_line, text};
 use super::hints::join;
-use super::terms::Defaults;
+use super::terms::TermDefaults;
 use crate::failure::Failure;
 
 /// One value for each role.
@@ -93,12 +92,12 @@ impl StepFile {
     /// Adds the seats, the setup command and the required workers to `terms`, which must already list the step's
     /// services.
     ///
-    /// The workers are *required* to prove their readiness if the step names them or has a
-    /// `setup`. When a mission is renewed, they are required exactly if the `proposed` step required its workers.
+    /// The workers must prove their readiness if the step names them or has a `setup`. When a mission is renewed, they
+    /// must do so exactly if the `proposed` step required that.
     pub(super) fn add_seats(
         &self,
         terms: &mut StepTerms,
-        defaults: Defaults<'_>,
+        defaults: TermDefaults<'_>,
         proposed: Option<&Contract>,
     ) -> Result<(), Failure> {
         for &role in SeatRole::ALL {
@@ -115,11 +114,11 @@ impl StepFile {
                 instruction: text("instruction", &seat.instruction)?,
             });
         }
-        terms.seats.retain(|it| !it.capabilities.is_empty() || !it.instruction.as_str().is_empty());
+        terms.seats.retain(|seat| !seat.capabilities.is_empty() || !seat.instruction.as_str().is_empty());
         terms.setup = self.setup.as_deref().map(|it| one_line("setup", it)).transpose()?;
         let must_prove = match defaults {
-            Defaults::Announced(..) => !self.workers.is_empty() || self.setup.is_some(),
-            Defaults::Proposed(_) => proposed.is_some_and(|it| !it.terms.required_workers.is_empty()),
+            TermDefaults::Announced { .. } => !self.workers.is_empty() || self.setup.is_some(),
+            TermDefaults::Proposed(_) => proposed.is_some_and(|step| !step.terms.required_workers.is_empty()),
         };
         if must_prove && let Some(work) = &terms.work {
             terms.required_workers.clone_from(&work.workers);
@@ -139,11 +138,11 @@ pub(super) fn assign(candidates: &[Vec<SubjectId>], taken: Vec<SubjectId>) -> Op
     // Each later seat takes away at most one candidate, so it is enough to try one more candidate than there are later
     // seats.
     let mut free = seat_candidates.iter().filter(|it| !taken.contains(it)).take(candidates.len() - taken.len());
-    free.find_map(|it| assign(candidates, [&taken[..], std::slice::from_ref(it)].concat()))
+    free.find_map(|service| assign(candidates, [&taken[..], std::slice::from_ref(service)].concat()))
 }
 
 /// The command with which a founder lets the mission open although its workers have not proven their readiness.
-pub(super) fn waiver(mission: MissionNumber) -> String {
+pub(super) fn waive_readiness_command(mission: MissionNumber) -> String {
     format!("redlatch mission answer {} --waive-readiness --reason TEXT", mission.id())
 }
 
@@ -153,7 +152,9 @@ pub(super) fn rows(terms: &StepTerms) -> Vec<(&'static str, String)> {
     for seat in &terms.seats {
         let holder = seat.member.as_ref().map_or(seat.role.to_string(), |it| format!("member {it}"));
         let parts = [("seat needs", join(&seat.capabilities)), ("instruction", seat.instruction.to_string())];
-        rows.extend(parts.iter().filter(|(_, it)| !it.is_empty()).map(|(name, it)| (*name, format!("{holder}: {it}"))));
+        rows.extend(
+            parts.iter().filter(|(_, text)| !text.is_empty()).map(|(name, text)| (*name, format!("{holder}: {text}"))),
+        );
     }
     rows.extend(terms.setup.iter().map(|it| ("setup command", it.to_string())));
     rows.push(("must be ready", join(&terms.required_workers)));
@@ -171,11 +172,11 @@ mod tests {
     fn shown(keys: &str) -> String {
         let (rules, crew) = organism();
         let file = format!("goal = 'g'\n[[steps]]\nwork = 'w'\n{keys}");
-        let brief = match brief_with(&file, Defaults::Announced(&rules, &crew)) {
+        let brief = match brief_with(&file, TermDefaults::Announced { rules: &rules, crew: &crew }) {
             Ok(brief) => brief,
             Err(failure) => return failure.text,
         };
-        assert_eq!(brief_with(&file, Defaults::Proposed(&brief.steps)).unwrap(), brief, "a renewal");
+        assert_eq!(brief_with(&file, TermDefaults::Proposed(&brief.steps)).unwrap(), brief, "a renewal");
         Vec::from_iter(super::super::runs::terms(&brief.steps[0].terms).iter().map(|it| format!("{}: {}", it.0, it.1)))
             .join("; ")
     }

@@ -1,9 +1,7 @@
 //! Builds the answers of `mission list` (the live missions), `mission next` (what a mission waits for) and `mission
 //! show` (everything that has happened to a mission).
 //!
-//! In this file, `next` is the node's word for what a mission waits for, such as `claim`, `verify` or `judge`. The
-//! journal's `NextAct` explains each word. A *contract* says how a step or branch is proven. Only the mission that has
-//! the *slot* works. The *principal* is the agent on whose behalf workers do a step.
+//! The journal's `NextAct` explains the values of `next`, such as `claim`, `verify` or `judge`.
 
 use std::collections::BTreeSet;
 
@@ -20,15 +18,15 @@ use redlatch_types::{Digest, MissionNumber, Name, SubjectId};
 
 use super::brief::{runners, url_host};
 use super::facts::{
-    MissionFacts, act, branch_contract, fetch_brief, fetch_events, fetch_goal, fetch_live, fetch_received, fetch_state,
-    first_state, seen,
+    LiveMissionState, MissionFacts, act, branch_contract, fetch_brief, fetch_events, fetch_goal, fetch_live,
+    fetch_received, fetch_state, first_state, runner_remark,
 };
-use super::history::{BranchState, History, last_no};
+use super::history::{BranchState, MissionHistory, last_decline};
 use super::question::current_branch;
 use super::terms::person_of;
 use super::{hints, measured, runs, waiting};
 use crate::answer::{
-    Decimal, LiveMission, LiveMissions, MissionContract, MissionEvent, MissionReport, MissionTerm, MissionNextStep,
+    Decimal, LiveMission, LiveMissions, MissionContract, MissionEvent, MissionNextStep, MissionReport, MissionTerm,
 };
 use crate::authenticator;
 use crate::client::Client;
@@ -42,7 +40,7 @@ impl Client {
         list(client).await
     }
 
-    /// The live missions of an agent, including a mission in which the agent is the principal. The mission with the
+    /// The live missions of an agent, including a mission in which workers act for the agent. The mission with the
     /// slot comes first.
     pub async fn missions_of(&self, agent: &SubjectId) -> Result<Vec<MissionNumber>, Failure> {
         let mut live = fetch_live(self, None).await?.missions;
@@ -50,7 +48,7 @@ impl Client {
         let mut of_agent = Vec::new();
         for summary in live {
             let number = MissionNumber(summary.mission);
-            let is_principal = |(_, state): (_, Mission)| state.work.principal.as_ref() == Some(agent);
+            let is_principal = |live: LiveMissionState| live.state.work.principal.as_ref() == Some(agent);
             let is_agent = summary.agent == agent.as_str();
             if is_agent || (summary.has_slot && fetch_state(self, number).await?.is_some_and(is_principal)) {
                 of_agent.push(number);
@@ -74,31 +72,31 @@ impl Client {
     /// [`Failure`] if there is no such mission, or if no node answers.
     pub async fn mission(&self, mission: MissionNumber) -> Result<MissionReport, Failure> {
         let client = &self.for_call().await?;
-        Ok(fetch_report(client, mission).await?.0)
+        Ok(fetch_report(client, mission).await?.report)
     }
 }
 
 async fn list(client: &Client) -> Result<LiveMissions, Failure> {
     let live = fetch_live(client, None).await?;
     let mut missions = Vec::new();
-    for it in live.missions {
-        let goal = fetch_goal(client, MissionNumber(it.mission)).await?;
-        missions.push(listed(it, goal));
+    for summary in live.missions {
+        let goal = fetch_goal(client, MissionNumber(summary.mission)).await?;
+        missions.push(list_entry(summary, goal));
     }
     Ok(LiveMissions { missions, pending_records: live.ended.saturating_sub(live.recorded).into() })
 }
 
-fn listed(it: v1::LiveMission, goal: String) -> LiveMission {
+fn list_entry(summary: v1::LiveMission, goal: String) -> LiveMission {
     LiveMission {
-        mission: MissionNumber(it.mission).id().to_string(),
+        mission: MissionNumber(summary.mission).id().to_string(),
         goal,
-        agent: it.agent,
-        has_slot: it.has_slot,
-        queue: (it.queue > 0).then_some(Decimal(it.queue.into())),
-        total_steps: Decimal(it.steps.into()),
-        proven_steps: Decimal(it.proven.into()),
-        next: it.next,
-        stopped_by: not_empty(it.stopped_by),
+        agent: summary.agent,
+        has_slot: summary.has_slot,
+        queue: (summary.queue > 0).then_some(Decimal(summary.queue.into())),
+        total_steps: Decimal(summary.steps.into()),
+        proven_steps: Decimal(summary.proven.into()),
+        next: summary.next,
+        stopped_by: not_empty(summary.stopped_by),
     }
 }
 
@@ -123,9 +121,9 @@ async fn next(client: &Client, given: Option<MissionNumber>) -> Result<MissionNe
     let facts = MissionFacts::fetch(client, number).await?;
     let rules = client.in_force().await?;
     let mut answer = next_step(&facts, &rules)?;
-    answer.command = answer.command.map(|it| match answer.next.as_str() {
-        "confirm" | "judge" | "unready" => authenticator::command_for_person(client.genesis.kind, it),
-        _ => it,
+    answer.command = answer.command.map(|command| match answer.next.as_str() {
+        "confirm" | "judge" | "unready" => authenticator::command_for_person(client.genesis.kind, command),
+        _ => command,
     });
     let wait = waiting::fetch(client, &facts.summary, &facts.state, &rules).await;
     // If the landing of a run waits for persons, they are the ones who must act.
@@ -154,7 +152,7 @@ pub fn next_step(facts: &MissionFacts, rules: &InForce) -> Result<MissionNextSte
         failed: facts.failure(),
         waiting_since: facts.last_act_at().map(rfc3339),
         claimed: contract.as_ref().and_then(|it| claimed(facts, it)),
-        declined: last_no(&facts.events),
+        declined: last_decline(&facts.events),
         contract: current(facts, contract.as_ref()),
         run: runs::current(&facts.state),
         findings: facts.findings().map(|it| event(it, rules)).collect(),
@@ -205,17 +203,16 @@ pub(super) fn services(next: &str, state: &Mission, rules: &InForce) -> Vec<Subj
 /// The persons who can confirm the scope, or judge the claim. Empty if the mission waits for something else.
 pub fn persons(next: &str, mission: &Mission, rules: &InForce) -> Vec<String> {
     let keys = rules.human_keys.iter();
-    let founders = keys.filter(|it| rules.is_usable(it) && it.scopes.contains(&ActionClass::Land));
+    let founders = keys.filter(|key| rules.is_usable(key) && key.scopes.contains(&ActionClass::Land));
     // A founder must be allowed to answer in every realm that the mission uses.
     let mut realms = rules.gated_realms();
     realms.retain(|it| mission.scope.places.contains(it));
     let founders =
-        founders.filter(|key| realms.iter().all(|it| rules.answers_in(key.subject_id.as_str(), it.as_str())));
+        founders.filter(|key| realms.iter().all(|realm| rules.answers_in(key.subject_id.as_str(), realm.as_str())));
     let contract = mission.current_contract();
     let is_acceptance = contract.is_some_and(|it| it.phase == StepPhase::Acceptance);
     let contacts: &[SubjectId] = if next == "confirm" || is_acceptance { &mission.scope.contacts } else { &[] };
-    // The persons behind the agent and the workers must not judge that work. But if the journal has halted the work (a
-    // stall), every founder may answer.
+    // The persons behind the agent and the workers must not judge that work. In a stall, every founder may answer.
     let mut agents = mission.workers();
     agents.extend(mission.work.principal.iter().chain([&mission.agent]));
     let can_act = |person: &&SubjectId| match next {
@@ -244,7 +241,7 @@ fn command(next: &str, facts: &MissionFacts, contract: Option<&Contract>, rules:
     }
     Some(match next {
         "panel" | "run" | "clean" | "prepare" => watch,
-        "unready" => super::seats::waiver(facts.number),
+        "unready" => super::seats::waive_readiness_command(facts.number),
         "claim" | "complete" if facts.state.is_unattended() => watch,
         "ready" => format!("redlatch mission new FILE --renew {id}"),
         "confirm" => mission,
@@ -261,7 +258,9 @@ fn command(next: &str, facts: &MissionFacts, contract: Option<&Contract>, rules:
             };
             format!("redlatch land --mission {id}{step} --ref {}{evidence}", branch.reference)
         }
-        "claim" if contract.is_some_and(|it| repair(facts, it).is_some()) => repair(facts, contract?)?,
+        "claim" if contract.is_some_and(|contract| repair_command(facts, contract).is_some()) => {
+            repair_command(facts, contract?)?
+        }
         "claim" => {
             format!("{mission} {}", contract.map_or(String::new(), |it| claim_options(facts, it))).trim_end().to_owned()
         }
@@ -294,19 +293,19 @@ fn claim_options(facts: &MissionFacts, contract: &Contract) -> String {
 
 /// The command to suggest if a step has failed on the landed commit, and no later step lands anything. It usually opens
 /// a branch that lands a repair. `None` in any other situation.
-fn repair(facts: &MissionFacts, contract: &Contract) -> Option<String> {
+fn repair_command(facts: &MissionFacts, contract: &Contract) -> Option<String> {
     let state = &facts.state;
     let is_after_last_landing =
         !state.has_open_landing_step() && current_branch(facts).is_none() && state.closing.is_none();
     let landed = hex::encode(&state.delivery.landed.get(&contract.place)?.0);
     let has_failed = state.path.last()?.failure.is_some() && facts.claimed_commit(contract)? == landed;
     let mut steps = facts.brief.steps.iter();
-    let step = steps.rfind(|it| it.method == ProofMethod::Landing && it.place == contract.place)?;
+    let step = steps.rfind(|step| step.method == ProofMethod::Landing && step.place == contract.place)?;
     if !is_after_last_landing || !has_failed {
         return None;
     }
     // A repair would bypass the review that workers' changes need on this ref, so the agent can only give up.
-    if facts.brief.steps.iter().any(|it| it.terms.work.is_some() && it.landing() == step.landing()) {
+    if facts.brief.steps.iter().any(|other| other.terms.work.is_some() && other.landing() == step.landing()) {
         return Some(format!("redlatch mission give-up {} --reason TEXT", facts.number.id()));
     }
     Some(format!("redlatch mission branch {} --cause repair --land {}", facts.number.id(), step.target))
@@ -334,24 +333,24 @@ fn current(facts: &MissionFacts, contract: Option<&Contract>) -> Option<MissionC
                 (false, true) => BranchState::Blocking,
                 (false, false) => BranchState::Open,
             };
-            Some(shown_branch(branch, state, contract))
+            Some(branch_answer(branch, state, contract))
         }
-        (None, Some(step)) => Some(shown_step(step, contract?, is_proven)),
-        (None, None) => Some(shown(contract?, is_proven)),
+        (None, Some(step)) => Some(step_answer(step, contract?, is_proven)),
+        (None, None) => Some(contract_answer(contract?, is_proven)),
     }
 }
 
 /// A step in the form of the answer. `step` is an index from 0, but the answer numbers the steps from 1.
-fn shown_step(step: usize, contract: &Contract, proven: bool) -> MissionContract {
+fn step_answer(step: usize, contract: &Contract, proven: bool) -> MissionContract {
     let number = u64::try_from(step).unwrap_or(u64::MAX).saturating_add(1);
-    MissionContract { step: Some(Decimal(number)), ..shown(contract, proven) }
+    MissionContract { step: Some(Decimal(number)), ..contract_answer(contract, proven) }
 }
 
 /// A branch in the form of the answer. `contract` is `None` if the journal itself has opened the branch, for a stall or
 /// an undone landing. Such a branch has no texts, so this function supplies them.
-fn shown_branch(branch: &OpenBranch, state: BranchState, contract: Option<&Contract>) -> MissionContract {
+fn branch_answer(branch: &OpenBranch, state: BranchState, contract: Option<&Contract>) -> MissionContract {
     let (cause, target) = match runs::stall_of(branch) {
-        Some(stall) => (runs::stall_words(stall).0, "the last findings"),
+        Some(stall) => (runs::stall_texts(stall).cause, "the last findings"),
         None => ("a stop has undone a landing", "the undone landing"),
     };
     let by_journal = || MissionContract {
@@ -379,11 +378,11 @@ fn shown_branch(branch: &OpenBranch, state: BranchState, contract: Option<&Contr
         kind: Some(branch.kind.to_string()),
         cause: Some(branch.cause.to_string()),
         state: state.word().to_owned(),
-        ..contract.map_or_else(by_journal, |it| shown(it, state == BranchState::Proven))
+        ..contract.map_or_else(by_journal, |contract| contract_answer(contract, state == BranchState::Proven))
     }
 }
 
-fn shown(contract: &Contract, proven: bool) -> MissionContract {
+fn contract_answer(contract: &Contract, proven: bool) -> MissionContract {
     MissionContract {
         step: None,
         branch: None,
@@ -424,11 +423,13 @@ pub fn proof(contract: &MissionContract) -> String {
     format!("{method} of {target} in {place} must give: {expected}")
 }
 
-/// The report about a mission, and the brief and the events from which it comes.
-pub(super) async fn fetch_report(
-    client: &Client,
-    number: MissionNumber,
-) -> Result<(MissionReport, MissionBrief, Vec<MissionEventRecord>), Failure> {
+pub(super) struct ReportWithSources {
+    pub(super) report: MissionReport,
+    pub(super) brief: MissionBrief,
+    pub(super) events: Vec<MissionEventRecord>,
+}
+
+pub(super) async fn fetch_report(client: &Client, number: MissionNumber) -> Result<ReportWithSources, Failure> {
     let listed = fetch_live(client, Some(number)).await?;
     let recorded = listed.recorded;
     let last = MissionNumber(listed.last);
@@ -439,14 +440,14 @@ pub(super) async fn fetch_report(
     }
     let brief = fetch_brief(client, number).await?;
     let rules = client.in_force().await?;
-    let received = fetch_received(client, live.as_ref().map(|(_, state)| state), &events).await?;
+    let received = fetch_received(client, live.as_ref().map(|it| &it.state), &events).await?;
     let mut answer = report(number, &brief, &events, live.as_ref(), recorded, received, &rules);
-    if let Some((summary, state)) = live
+    if let Some(LiveMissionState { summary, state }) = live
         && answer.ended_at.is_none()
     {
         answer.waiting = Some(waiting::fetch(client, &summary, &state, &rules).await);
     }
-    Ok((answer, brief, events))
+    Ok(ReportWithSources { report: answer, brief, events })
 }
 
 /// Builds the full report about a mission. `live` is `None` if the mission has ended. `recorded` is the number of ended
@@ -455,54 +456,54 @@ pub(super) fn report(
     number: MissionNumber,
     brief: &MissionBrief,
     events: &[MissionEventRecord],
-    live: Option<&(v1::LiveMission, Mission)>,
+    live: Option<&LiveMissionState>,
     recorded: u64,
     received: Option<String>,
     rules: &InForce,
 ) -> MissionReport {
-    let closed = events.iter().find_map(|it| match &it.change {
+    let closed = events.iter().find_map(|event| match &event.change {
         MissionChange::Closed(packet) => Some(&**packet),
         _ => None,
     });
-    let assigned = events.iter().rev().find_map(|it| match &it.change {
+    let assigned = events.iter().rev().find_map(|event| match &event.change {
         MissionChange::Assigned(agent) => Some(agent),
         _ => None,
     });
-    let proofs = live.map(|(_, state)| &state.proofs);
+    let proofs = live.map(|it| &it.state.proofs);
     let proofs = proofs.or(closed.map(|it| &it.proofs));
-    let is_proven = |step: usize| proofs.is_some_and(|it| it.get(step).is_some_and(Option::is_some));
+    let is_proven = |step: usize| proofs.is_some_and(|proofs| proofs.get(step).is_some_and(Option::is_some));
     let steps = brief.steps.iter().enumerate();
-    let history = History::of(brief.budget, events);
+    let history = MissionHistory::of(brief.budget, events);
     let branches = history.branches.values().map(|(branch, state)| {
         let contract = branch_contract(events, branch.number);
-        shown_branch(branch, *state, contract.as_ref())
+        branch_answer(branch, *state, contract.as_ref())
     });
-    let spent = live.map(|(_, state)| state.spent);
-    let record = closed.map(|it| if it.end_number <= recorded { "written" } else { "pending" });
-    let usage = closed.map(|it| &it.usage).or(live.map(|(_, state)| &state.work.usage));
+    let spent = live.map(|it| it.state.spent);
+    let record = closed.map(|end| if end.end_number <= recorded { "written" } else { "pending" });
+    let usage = closed.map(|it| &it.usage).or(live.map(|it| &it.state.work.usage));
     let used: Vec<&Name> = match (live, closed) {
         (_, Some(packet)) => packet.used.iter().collect(),
-        (Some((_, state)), None) => state.used.iter().collect(),
+        (Some(live), None) => live.state.used.iter().collect(),
         (None, None) => Vec::new(),
     };
     MissionReport {
         mission: number.id().to_string(),
         goal: brief.goal.to_string(),
-        state: state_word(live.map(|(summary, _)| summary), closed.map(|it| it.disposition.word())).to_owned(),
+        state: state_word(live.map(|it| &it.summary), closed.map(|it| it.disposition.word())).to_owned(),
         ended_at: closed.map(|it| rfc3339(it.ended_at)),
         record: record.map(str::to_owned),
         agent: assigned.unwrap_or(&brief.agent).to_string(),
-        path: live.map_or_else(Vec::new, |(_, state)| path(state)),
-        next: live.map(|(summary, _)| summary.next.clone()),
-        stopped_by: live.and_then(|(summary, _)| not_empty(summary.stopped_by.clone())),
-        budget: Decimal(live.map_or(history.budget, |(_, state)| state.budget)),
+        path: live.map_or_else(Vec::new, |it| path(&it.state)),
+        next: live.map(|it| it.summary.next.clone()),
+        stopped_by: live.and_then(|live| not_empty(live.summary.stopped_by.clone())),
+        budget: Decimal(live.map_or(history.budget, |it| it.state.budget)),
         spent: Decimal(spent.or(closed.map(|it| it.spent)).unwrap_or_default()),
         places: brief.places.iter().map(ToString::to_string).collect(),
         used: used.into_iter().map(ToString::to_string).collect(),
-        steps: steps.map(|(index, it)| shown_step(index, it, is_proven(index))).collect(),
+        steps: steps.map(|(index, step)| step_answer(index, step, is_proven(index))).collect(),
         branches: branches.collect(),
         events: events.iter().map(|it| event(it, rules)).collect(),
-        run: live.map_or_else(|| runs::last(events), |(_, state)| runs::current(state)),
+        run: live.map_or_else(|| runs::last(events), |it| runs::current(&it.state)),
         received,
         waiting: None,
         usage: usage.and_then(|it| measured::of_mission(it, events)),
@@ -540,9 +541,9 @@ fn author(event: &MissionEventRecord, rules: &InForce) -> String {
             let key = rules.human_keys.iter().find(|it| it.id() == id);
             key.map_or_else(|| format!("key {id}"), |it| it.subject_id.to_string())
         }
-        (MissionBasis::Reading(reading), _) => {
+        (MissionBasis::Reading(runner_report), _) => {
             let (RunnerEvidence::Receipt(signed) | RunnerEvidence::Readback(signed) | RunnerEvidence::Failure(signed)) =
-                &reading.evidence;
+                &runner_report.evidence;
             let key = signed.key;
             let runner = rules.subjects.iter().find(|it| it.public_key == key);
             runner.map_or_else(|| format!("key {key}"), |it| it.subject_id.to_string())
@@ -554,7 +555,7 @@ fn author(event: &MissionEventRecord, rules: &InForce) -> String {
 pub(super) fn event_note(event: &MissionEventRecord) -> String {
     let note = match (&event.basis, &event.change) {
         (MissionBasis::Answer(answer), _) => answer.reason.to_string(),
-        (MissionBasis::Reading(reading), _) => seen(reading).unwrap_or_default(),
+        (MissionBasis::Reading(runner_report), _) => runner_remark(runner_report).unwrap_or_default(),
         (_, MissionChange::Landed(intent) | MissionChange::ProofVoided(intent)) => {
             format!("intent {intent}")
         }
@@ -567,7 +568,7 @@ pub(super) fn event_note(event: &MissionEventRecord) -> String {
         (_, MissionChange::Run(..)) => runs::note(event).unwrap_or_default(),
         (_, MissionChange::Assigned(agent)) => agent.to_string(),
         (MissionBasis::Journal, MissionChange::BranchOpened(branch, _)) => {
-            runs::stall_of(branch).map_or("", |it| runs::stall_words(it).0).to_owned()
+            runs::stall_of(branch).map_or("", |it| runs::stall_texts(it).cause).to_owned()
         }
         _ => act(event).map_or_else(String::new, |act| note(&act)),
     };
@@ -641,13 +642,19 @@ pub const EVENT_HEADINGS: [&str; 4] = ["EVENT", "CHANGE", "BY", "NOTE"];
 /// Steps and branches, with texts of at most this many characters.
 pub fn contract_rows(answer: &MissionReport, chars_max: usize) -> Vec<Vec<String>> {
     let contracts = answer.steps.iter().chain(&answer.branches);
-    let row = |it: &MissionContract| {
+    let row = |contract: &MissionContract| {
         // A branch belongs to the work, so its kind and cause say more than its phase.
-        let about = match (&it.kind, &it.cause) {
+        let about = match (&contract.kind, &contract.cause) {
             (Some(kind), Some(cause)) => format!("{kind}: {cause}"),
-            _ => it.phase.clone(),
+            _ => contract.phase.clone(),
         };
-        vec![position(it), about, it.state.clone(), shorten(it.claim.clone(), chars_max), shorten(proof(it), chars_max)]
+        vec![
+            position(contract),
+            about,
+            contract.state.clone(),
+            shorten(contract.claim.clone(), chars_max),
+            shorten(proof(contract), chars_max),
+        ]
     };
     contracts.map(row).collect()
 }
@@ -657,7 +664,7 @@ pub fn term_rows(answer: &MissionReport) -> Vec<(String, Vec<(&str, String)>)> {
     let mut all = Vec::new();
     for contract in answer.steps.iter().chain(&answer.branches) {
         let task = contract.task.iter().map(|it| ("task", it.clone()));
-        let terms = contract.terms.iter().map(|it| (it.name.as_str(), it.value.clone()));
+        let terms = contract.terms.iter().map(|term| (term.name.as_str(), term.value.clone()));
         all.push((position(contract), Vec::from_iter(task.chain(terms))));
     }
     all.retain(|(_, rows)| !rows.is_empty());
@@ -666,12 +673,12 @@ pub fn term_rows(answer: &MissionReport) -> Vec<(String, Vec<(&str, String)>)> {
 
 /// The events, with texts of at most this many characters. Work notes and the reports of runs and panels stay whole.
 pub fn event_rows(answer: &MissionReport, chars_max: usize) -> Vec<Vec<String>> {
-    let row = |it: &MissionEvent| {
+    let row = |event: &MissionEvent| {
         let is_whole = ["run_", "panel_", "usage_", "no_verdict", "noted", "closing", "closed"]
             .iter()
-            .any(|start| it.change.starts_with(start));
-        let note = shorten(it.note.clone(), if is_whole { usize::MAX } else { chars_max });
-        vec![it.head.to_string(), it.change.clone(), it.by.clone(), note]
+            .any(|start| event.change.starts_with(start));
+        let note = shorten(event.note.clone(), if is_whole { usize::MAX } else { chars_max });
+        vec![event.head.to_string(), event.change.clone(), event.by.clone(), note]
     };
     answer.events.iter().filter(|it| !it.is_reservation()).map(row).collect()
 }

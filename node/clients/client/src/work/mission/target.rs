@@ -36,7 +36,7 @@ const FOLDER_HINT: &str = "name the folder that missions may read: `missions.fol
 const REPLACE_HINT: &str = "a step cannot change, so propose a mission that supersedes this one";
 
 /// Where a runner may read.
-pub(crate) struct Sources<'a> {
+pub(crate) struct ReadSources<'a> {
     /// What the runner's configuration allows, plus what its command line adds.
     pub(crate) allowed: MissionSources,
     /// Path or URL of the repository, if an option names one.
@@ -47,12 +47,12 @@ pub(crate) struct Sources<'a> {
     pub(crate) organism: String,
 }
 
-/// What a runner saw.
+/// What a runner has found at a target.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) struct Seen {
+pub(crate) struct TargetContent {
     /// `None` if the target does not exist.
     pub(crate) content: Option<Vec<u8>>,
-    /// Where the runner looked, for the record.
+    /// Where the runner has read, for the record.
     pub(crate) source: String,
 }
 
@@ -60,7 +60,7 @@ pub(crate) struct Seen {
 ///
 /// # Errors
 /// [`Failure`] if the target may not be read, or cannot be read now.
-pub(crate) async fn read(contract: &Contract, sources: &Sources<'_>) -> Result<Seen, Failure> {
+pub(crate) async fn read(contract: &Contract, sources: &ReadSources<'_>) -> Result<TargetContent, Failure> {
     let target = contract.target.as_str();
     let host = url_host(target);
     let place = contract.place.as_str();
@@ -89,7 +89,7 @@ pub(crate) async fn read(contract: &Contract, sources: &Sources<'_>) -> Result<S
     let content = read_file(target, folder)?;
     let folder = folder.canonicalize().unwrap_or_else(|_| folder.clone());
     let source = format!("the file {}", folder.join(target).display());
-    Ok(Seen { content, source })
+    Ok(TargetContent { content, source })
 }
 
 /// Refuses a host that neither the runner's configuration nor its options list.
@@ -116,13 +116,13 @@ fn service(url: &str, authority: Option<&Path>) -> Result<HttpService, Failure> 
     Ok(HttpService::new(parsed, connector))
 }
 
-async fn fetch(contract: &Contract, sources: &Sources<'_>) -> Result<Seen, Failure> {
+async fn fetch(contract: &Contract, sources: &ReadSources<'_>) -> Result<TargetContent, Failure> {
     let url = contract.target.as_str();
     let service = service(url, sources.authority)?.through_system_proxy();
     let answer = world::timeout(FETCH_TIMEOUT, service.get()).await;
     let late = || HttpError::NoAnswer(format!("{} s have passed", FETCH_TIMEOUT.as_secs()));
     let answer = answer.unwrap_or_else(|_| Err(late()));
-    let answer = answer.map_err(|error| unanswered(url, &error))?;
+    let answer = answer.map_err(|error| request_failure(url, &error))?;
     let status = answer.status();
     let content = match status {
         StatusCode::OK => Some(answer.into_body()),
@@ -133,10 +133,10 @@ async fn fetch(contract: &Contract, sources: &Sources<'_>) -> Result<Seen, Failu
             }
             None
         }
-        status => return Err(unusable(url, status)),
+        status => return Err(status_failure(url, status)),
     };
     let source = format!("{url}, which answered {status} without a login");
-    Ok(Seen { content, source })
+    Ok(TargetContent { content, source })
 }
 
 /// Accepts a 404 as proof of absence only if the URL is below one of the `public` URLs. Elsewhere, a 404 may only mean
@@ -144,7 +144,7 @@ async fn fetch(contract: &Contract, sources: &Sources<'_>) -> Result<Seen, Failu
 fn check_public(url: &str, public: &[String]) -> Result<(), Failure> {
     let covers = |prefix: &String| {
         let rest = url.strip_prefix(prefix.trim_end_matches('/'));
-        let is_below = rest.is_some_and(|it| it.is_empty() || it.starts_with('/'));
+        let is_below = rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('/'));
         is_below && url_host(prefix).is_some()
     };
     if public.iter().any(covers) {
@@ -157,7 +157,7 @@ fn check_public(url: &str, public: &[String]) -> Result<(), Failure> {
     ))
 }
 
-fn unanswered(url: &str, error: &HttpError) -> Failure {
+fn request_failure(url: &str, error: &HttpError) -> Failure {
     let (code, hint) = match error {
         HttpError::TooLarge { .. } => {
             (ExitCode::Refused, format!("{REPLACE_HINT}: read a smaller page, or check this one with a command"))
@@ -176,7 +176,7 @@ fn unanswered(url: &str, error: &HttpError) -> Failure {
 }
 
 /// The failure for a status that shows neither the content nor its absence.
-fn unusable(url: &str, status: StatusCode) -> Failure {
+fn status_failure(url: &str, status: StatusCode) -> Failure {
     let text = format!("{url} answered {status}");
     let refused = |text, advice| Failure::new(ExitCode::Refused, text).hint(format!("{REPLACE_HINT}: {advice}"));
     match status.as_u16() {
@@ -196,7 +196,7 @@ fn unusable(url: &str, status: StatusCode) -> Failure {
 }
 
 fn read_file(target: &str, folder: &Path) -> Result<Option<Vec<u8>>, Failure> {
-    let Some(path) = below(target, folder)? else {
+    let Some(path) = resolve_in_folder(target, folder)? else {
         return Ok(None);
     };
     if !path.is_file() {
@@ -209,7 +209,7 @@ fn read_file(target: &str, folder: &Path) -> Result<Option<Vec<u8>>, Failure> {
 }
 
 /// The canonical path of `target` in the folder. `None` if there is no such file. Fails if the path leaves the folder.
-fn below(target: &str, folder: &Path) -> Result<Option<PathBuf>, Failure> {
+fn resolve_in_folder(target: &str, folder: &Path) -> Result<Option<PathBuf>, Failure> {
     let real = |path: &Path| match path.canonicalize() {
         Ok(path) => Ok(Some(path)),
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
@@ -305,7 +305,12 @@ mod tests {
         seen.map(|it| it.content)
     }
 
-    async fn read_as(allowed: MissionSources, target: &str, place: &str, expected: &str) -> Result<Seen, Failure> {
+    async fn read_as(
+        allowed: MissionSources,
+        target: &str,
+        place: &str,
+        expected: &str,
+    ) -> Result<TargetContent, Failure> {
         let contract = Contract {
             phase: StepPhase::Work,
             claim: Text::lossy("it is released"),
@@ -317,7 +322,7 @@ mod tests {
             task: None,
             terms: Default::default(),
         };
-        let sources = Sources { allowed, repo: None, authority: None, organism: String::new() };
+        let sources = ReadSources { allowed, repo: None, authority: None, organism: String::new() };
         read(&contract, &sources).await
     }
 
@@ -446,7 +451,7 @@ mod tests {
             }
         });
         let by_system = service(&url, None).expect("the system's authorities");
-        let failure = unanswered(&url, &by_system.get().await.expect_err("unknown"));
+        let failure = request_failure(&url, &by_system.get().await.expect_err("unknown"));
         assert_eq!(failure.code, ExitCode::Refused, "{failure}");
         assert!(failure.to_string().contains("--authority"), "{failure}");
         let by_file = service(&url, Some(authority.as_path())).expect("an authority");

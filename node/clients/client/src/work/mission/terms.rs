@@ -1,9 +1,8 @@
 //! Fills in the terms of a step that workers or a panel do, and refuses terms under which no run could succeed. `brief`
 //! calls this for each step of the file.
 //!
-//! The *terms* say who works and who reviews (the *parties*), and which checks, paths, hosts and limits apply. Parties
-//! that the file does not name are chosen from the *crew*: the workers and reviewers, or *services*, that currently ask
-//! the leader for work.
+//! The terms say who works and who reviews, and which checks, paths, hosts and limits apply. Workers and reviewers that
+//! the file does not name are chosen from the services that currently ask the leader for work.
 //!
 //! Each service announces its own role, capabilities and hosts, and nothing proves them. So defaults that come from an
 //! announcement permit nothing until a person has read and confirmed them.
@@ -34,19 +33,19 @@ const START_HINT: &str = "correct the step, or start redlatch-runner with [worke
 
 /// Where the parties, checks and hosts of a brief come from.
 #[derive(Clone, Copy)]
-pub(super) enum Defaults<'a> {
+pub(super) enum TermDefaults<'a> {
     /// From the constitution, and from the services that ask for work now.
-    Announced(&'a InForce, &'a [v1::CrewMember]),
+    Announced { rules: &'a InForce, crew: &'a [v1::CrewMember] },
     /// From the steps of a mission that is already proposed. A renewal or a repeated command uses this, because
     /// different services may be running by then.
     Proposed(&'a [Contract]),
 }
 
-impl<'a> Defaults<'a> {
+impl<'a> TermDefaults<'a> {
     /// The proposed step that corresponds to the file's next step. `earlier` has the file's steps so far. The proposed
     /// steps are sorted by phase, so the steps are matched by their position within `phase`. `None` for `Announced`.
     fn proposed(self, phase: StepPhase, earlier: &[Contract]) -> Option<&'a Contract> {
-        let Defaults::Proposed(steps) = self else {
+        let TermDefaults::Proposed(steps) = self else {
             return None;
         };
         let has_phase = |it: &&Contract| it.phase == phase;
@@ -55,10 +54,16 @@ impl<'a> Defaults<'a> {
 }
 
 /// The services that can work in one repository.
-struct Crew<'a> {
+struct AvailableServices<'a> {
     rules: &'a InForce,
     members: &'a [v1::CrewMember],
     repository: &'a Name,
+}
+
+struct ChosenPanel {
+    members: Vec<SubjectId>,
+    chair: SubjectId,
+    hosts: Vec<Name>,
 }
 
 impl StepFile {
@@ -68,7 +73,7 @@ impl StepFile {
         &self,
         mut contract: Contract,
         cost: u64,
-        defaults: Defaults<'_>,
+        defaults: TermDefaults<'_>,
         earlier: &[Contract],
     ) -> Result<Contract, Failure> {
         self.check_keys(contract.method)?;
@@ -81,28 +86,28 @@ impl StepFile {
         let members: Vec<Option<SubjectId>> = members.collect::<Result<_, _>>()?;
         let chair: Option<SubjectId> = self.chair.as_deref().map(|it| name("chair", it)).transpose()?;
         let repository = &contract.place;
-        // This completes `work`, and gives the members, chair and hosts of the panel.
+        // This also completes `work`.
         let panel = match defaults {
-            Defaults::Announced(rules, announced) => {
-                let crew = Crew { rules, members: announced, repository };
+            TermDefaults::Announced { rules, crew } => {
+                let services = AvailableServices { rules, members: crew, repository };
                 if let Some(work) = &mut work {
-                    crew.staff(work, &self.needs_of(SeatRole::Reviewer)?)?;
+                    services.complete_work(work, &self.needs_of(SeatRole::Reviewer)?)?;
                 }
-                self.panel.as_ref().map(|_| crew.panel(self, &members, chair.as_slice())).transpose()?
+                self.panel.as_ref().map(|_| services.choose_panel(self, &members, chair.as_slice())).transpose()?
             }
-            Defaults::Proposed(_) => {
+            TermDefaults::Proposed(_) => {
                 let proposed = self.same_terms(defaults.proposed(contract.phase, earlier))?;
                 work = match (work, proposed.work) {
-                    (Some(named), Some(proposed)) => Some(staffed_like(named, *proposed)),
+                    (Some(named), Some(proposed)) => Some(completed_from(named, *proposed)),
                     _ => None,
                 };
                 proposed.panel.map(|panel| {
                     let members = members.into_iter().zip(panel.members).map(|(named, seated)| named.unwrap_or(seated));
-                    (members.collect(), chair.unwrap_or(panel.chair), panel.hosts)
+                    ChosenPanel { members: members.collect(), chair: chair.unwrap_or(panel.chair), hosts: panel.hosts }
                 })
             }
         };
-        let panel = panel.map(|(members, chair, hosts)| PanelTerms {
+        let panel = panel.map(|ChosenPanel { members, chair, hosts }| PanelTerms {
             members,
             chair,
             time_limit_seconds: self.time_limit.unwrap_or(TIME_LIMIT_SECONDS),
@@ -187,7 +192,7 @@ impl StepFile {
 
 /// Completes the terms from the file (`named`) with the checks and hosts of the `proposed` step. Workers and reviewers
 /// also come from that step, unless the file names them.
-fn staffed_like(named: WorkTerms, proposed: WorkTerms) -> WorkTerms {
+fn completed_from(named: WorkTerms, proposed: WorkTerms) -> WorkTerms {
     let either = |named: Vec<SubjectId>, proposed| if named.is_empty() { proposed } else { named };
     WorkTerms {
         workers: either(named.workers, proposed.workers),
@@ -220,25 +225,32 @@ pub(crate) fn person_of<'a>(rules: &'a InForce, subject: &'a SubjectId) -> &'a S
     identity.map_or(subject, ClientIdentity::person)
 }
 
-/// The named reviewers of a release, or else the ready ones, ascending. Also the hosts of their providers.
-pub(crate) fn reviewers_and_hosts(
+pub(crate) struct ChosenReviewers {
+    pub(crate) reviewers: Vec<SubjectId>,
+    /// The hosts of their providers.
+    pub(crate) hosts: Vec<Name>,
+}
+
+/// The named reviewers of a release, or else the ready ones, ascending.
+pub(crate) fn choose_reviewers(
     rules: &InForce,
     members: &[v1::CrewMember],
     repository: &Name,
     named: &[SubjectId],
-) -> Result<(Vec<SubjectId>, Vec<Name>), Failure> {
-    let crew = Crew { rules, members, repository };
-    let chosen = crew.choose(REVIEWER, named, |id| crew.misfit(id, &[REVIEWER], &[]));
-    let mut reviewers = chosen
-        .map_err(|it| it.hint("start redlatch-runner with [reviewer], or set `reviewers` and `hosts` in the brief"))?;
+) -> Result<ChosenReviewers, Failure> {
+    let services = AvailableServices { rules, members, repository };
+    let chosen = services.choose(REVIEWER, named, |id| services.why_unsuitable(id, &[REVIEWER], &[]));
+    let mut reviewers = chosen.map_err(|failure| {
+        failure.hint("start redlatch-runner with [reviewer], or set `reviewers` and `hosts` in the brief")
+    })?;
     reviewers.sort();
-    let hosts = crew.hosts(reviewers.iter())?;
-    Ok((reviewers, hosts))
+    let hosts = services.hosts(reviewers.iter())?;
+    Ok(ChosenReviewers { reviewers, hosts })
 }
 
-impl Crew<'_> {
+impl AvailableServices<'_> {
     /// Completes the terms from a file: adds the checks and hosts, and checks or chooses the workers and reviewers.
-    fn staff(&self, work: &mut WorkTerms, reviewer_needs: &[Name]) -> Result<(), Failure> {
+    fn complete_work(&self, work: &mut WorkTerms, reviewer_needs: &[Name]) -> Result<(), Failure> {
         work.checks = self.rules.constitution.checks_of(&work.branch).map(|it| it.name.clone()).collect();
         if work.checks.is_empty() {
             let cause =
@@ -246,9 +258,10 @@ impl Crew<'_> {
             return Err(because(Refusal::CheckMissing, &cause)
                 .hint("persons add one with redlatch propose check: see docs/guides/checks.md"));
         }
-        work.workers = self.choose(WORKER, &work.workers, |id| self.misfit(id, &[WORKER], &work.capabilities))?;
+        work.workers =
+            self.choose(WORKER, &work.workers, |id| self.why_unsuitable(id, &[WORKER], &work.capabilities))?;
         work.reviewers = self.choose(REVIEWER, &work.reviewers, |id| {
-            self.own_work(id, &work.workers).or_else(|| self.misfit(id, &[REVIEWER], reviewer_needs))
+            self.why_not_independent(id, &work.workers).or_else(|| self.why_unsuitable(id, &[REVIEWER], reviewer_needs))
         })?;
         work.hosts = self.hosts(work.workers.iter().chain(&work.reviewers))?;
         Ok(())
@@ -256,20 +269,22 @@ impl Crew<'_> {
 
     /// Members, chair and hosts of the step's panel. `members` has the name for each seat, if the file gives one.
     /// `chair` has the named chair, or is empty. Each seat and the chair get a different service.
-    fn panel(
+    fn choose_panel(
         &self,
         step: &StepFile,
         members: &[Option<SubjectId>],
         chair: &[SubjectId],
-    ) -> Result<(Vec<SubjectId>, SubjectId, Vec<Name>), Failure> {
+    ) -> Result<ChosenPanel, Failure> {
         if !(2..=RUN_PARTIES_MAX).contains(&members.len()) {
             return Err(Failure::usage(BadTerms::Panel.to_string()));
         }
-        let misfit = |id: &SubjectId, needs: &[Name]| self.misfit(id, &[WORKER, REVIEWER], needs);
+        let why_unsuitable = |id: &SubjectId, needs: &[Name]| self.why_unsuitable(id, &[WORKER, REVIEWER], needs);
         let candidates = |chair: &[SubjectId]| -> Result<Vec<_>, Failure> {
             let seats = step.panel.iter().flatten().zip(members).map(|(seat, named)| {
                 let needs = [step.needs_of(SeatRole::Member)?, names("needs", &seat.needs)?].concat();
-                self.choose("panel member", named.as_slice(), |id| misfit(id, &needs).or(self.own_work(id, chair)))
+                self.choose("panel member", named.as_slice(), |id| {
+                    why_unsuitable(id, &needs).or(self.why_not_independent(id, chair))
+                })
             });
             seats.collect()
         };
@@ -277,9 +292,10 @@ impl Crew<'_> {
         candidates(&[])?;
         let named = Vec::from_iter(members.iter().flatten().cloned());
         let needs = step.needs_of(SeatRole::Chair)?;
-        let mut chairs = self.choose("chair", chair, |id| self.own_work(id, &named).or_else(|| misfit(id, &needs)))?;
+        let mut chairs = self
+            .choose("chair", chair, |id| self.why_not_independent(id, &named).or_else(|| why_unsuitable(id, &needs)))?;
         // Prefer a reviewer to a worker as the chair.
-        chairs.sort_by_key(|it| self.misfit(it, &[REVIEWER], &[]).is_some());
+        chairs.sort_by_key(|chair| self.why_unsuitable(chair, &[REVIEWER], &[]).is_some());
         let seated = chairs.into_iter().find_map(|chair| {
             let candidates = candidates(std::slice::from_ref(&chair)).ok()?;
             let members = seats::assign(&candidates, Vec::new())?;
@@ -290,28 +306,30 @@ impl Crew<'_> {
                 .hint(START_HINT)
         })?;
         let hosts = self.hosts(members.iter().chain([&chair]))?;
-        Ok((members, chair, hosts))
+        Ok(ChosenPanel { members, chair, hosts })
     }
 
     /// Returns the `named` subjects if there are any, and otherwise the services that are ready and suitable. The
-    /// result is never empty. `misfit` says why a subject is unsuitable, and `post` names the role for error messages.
+    /// result is never empty. `role` is only for error messages.
     fn choose(
         &self,
-        post: &str,
+        role: &str,
         named: &[SubjectId],
-        misfit: impl Fn(&SubjectId) -> Option<String>,
+        why_unsuitable: impl Fn(&SubjectId) -> Option<String>,
     ) -> Result<Vec<SubjectId>, Failure> {
         let refuse = |text: String| Failure::usage(text).hint(START_HINT);
-        if let Some((id, fault)) = named.iter().find_map(|it| Some((it, misfit(it)?))) {
-            return Err(refuse(format!("{id} cannot be a {post}: it {fault}")));
+        if let Some((id, fault)) = named.iter().find_map(|id| Some((id, why_unsuitable(id)?))) {
+            return Err(refuse(format!("{id} cannot be a {role}: it {fault}")));
         } else if !named.is_empty() {
             return Ok(named.to_vec());
         }
         let mut chosen = Vec::new();
-        let mut text = format!("no {post} is available for {}", self.repository);
+        let mut text = format!("no {role} is available for {}", self.repository);
         for id in self.members.iter().filter_map(|it| it.name.parse::<SubjectId>().ok()) {
             let unready = self.announcement(&id).filter(|it| !it.unready.is_empty());
-            match misfit(&id).or(unready.map(|it| format!("is not ready: {}", Text::lossy(&it.unready)))) {
+            match why_unsuitable(&id)
+                .or(unready.map(|announcement| format!("is not ready: {}", Text::lossy(&announcement.unready))))
+            {
                 Some(fault) => text += &format!("; {id} {fault}"),
                 None => chosen.push(id),
             }
@@ -322,10 +340,13 @@ impl Crew<'_> {
 
     /// Why a subject is unsuitable, as the end of a sentence. `None` if it is an enrolled agent of the repository that
     /// has announced one of the `roles`, and all capabilities in `needs`.
-    fn misfit(&self, id: &SubjectId, roles: &[&str], needs: &[Name]) -> Option<String> {
-        let mut agents =
-            self.rules.subjects.iter().filter(|it| it.actor_kind == ActorKind::Agent && it.revoked_at.is_none());
-        if !agents.any(|it| it.subject_id == *id && it.scopes.contains(self.repository)) {
+    fn why_unsuitable(&self, id: &SubjectId, roles: &[&str], needs: &[Name]) -> Option<String> {
+        let mut agents = self
+            .rules
+            .subjects
+            .iter()
+            .filter(|subject| subject.actor_kind == ActorKind::Agent && subject.revoked_at.is_none());
+        if !agents.any(|agent| agent.subject_id == *id && agent.scopes.contains(self.repository)) {
             return Some(format!("is no enrolled agent of {}", self.repository));
         }
         let Some(announced) = self.announcement(id) else {
@@ -334,14 +355,14 @@ impl Crew<'_> {
         if !roles.contains(&announced.role.as_str()) {
             return Some("has another role".to_owned());
         }
-        let missing = join(needs.iter().filter(|it| !announced.capabilities.contains(&it.to_string())));
+        let missing = join(needs.iter().filter(|need| !announced.capabilities.contains(&need.to_string())));
         (!missing.is_empty()).then(|| format!("lacks the capability {missing}"))
     }
 
     /// Why `judge` is not independent of the authors. `None` if it is.
-    fn own_work(&self, judge: &SubjectId, authors: &[SubjectId]) -> Option<String> {
+    fn why_not_independent(&self, judge: &SubjectId, authors: &[SubjectId]) -> Option<String> {
         let person = person_of(self.rules, judge);
-        let author = authors.iter().find(|it| person_of(self.rules, it) == person)?;
+        let author = authors.iter().find(|author| person_of(self.rules, author) == person)?;
         Some(if author == judge {
             "would judge its own work".to_owned()
         } else {
@@ -402,14 +423,14 @@ pub(super) mod tests {
         (rules, members.into())
     }
 
-    fn parsed(keys: &str, defaults: Defaults<'_>) -> Result<MissionBrief, Failure> {
+    fn parsed(keys: &str, defaults: TermDefaults<'_>) -> Result<MissionBrief, Failure> {
         brief_with(&format!("goal = 'a parser'\nbudget = 52\n[[steps]]\nwork = 'repair it'\n{keys}"), defaults)
     }
 
     /// A brief whose first step has work, and these further keys.
     pub(in crate::work::mission) fn brief(keys: &str) -> MissionBrief {
         let (rules, crew) = organism();
-        parsed(keys, Defaults::Announced(&rules, &crew)).expect("complete")
+        parsed(keys, TermDefaults::Announced { rules: &rules, crew: &crew }).expect("complete")
     }
 
     #[test]
@@ -442,11 +463,11 @@ pub(super) mod tests {
             ("command = 'ls'", "work is only for"),
             ("chair = 'rev'", "chair is only for"),
         ] {
-            let text = parsed(keys, Defaults::Announced(&rules, &crew)).expect_err(keys).text;
+            let text = parsed(keys, TermDefaults::Announced { rules: &rules, crew: &crew }).expect_err(keys).text;
             assert!(text.starts_with("step 1: ") && text.contains(cause), "{text}");
         }
         rules.subjects.iter_mut().for_each(|it| it.person = Some(id("deputy")));
-        let text = parsed("", Defaults::Announced(&rules, &crew)).expect_err("one person").text;
+        let text = parsed("", TermDefaults::Announced { rules: &rules, crew: &crew }).expect_err("one person").text;
         assert!(text.contains("no reviewer") && text.contains("also acts for deputy"), "{text}");
     }
 
@@ -454,7 +475,7 @@ pub(super) mod tests {
     fn a_renewal_keeps_the_proposed_parties() {
         let keys = "panel = ['zed', 'ada']\n[[steps]]\nphase = 'readiness'\ncommand = 'ls'";
         let proposed = brief(keys);
-        let renewed = |keys: &str| parsed(keys, Defaults::Proposed(&proposed.steps));
+        let renewed = |keys: &str| parsed(keys, TermDefaults::Proposed(&proposed.steps));
         assert_eq!(renewed(keys).expect("the same"), proposed);
         assert_ne!(renewed(&format!("workers = ['ada']\n{keys}")).expect("complete"), proposed);
         assert!(renewed("").is_err(), "the panel is missing");

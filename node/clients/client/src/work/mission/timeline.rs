@@ -1,7 +1,7 @@
 //! Builds the timeline of a mission: its events, each with the evidence that belongs to it, such as the intent of a
 //! landing, a runner's signed result, or a log.
 //!
-//! The events are only one node's word. The intents of the landings are proven by receipts.
+//! The events come from one node, without receipts. The intents of the landings are proven by receipts.
 
 use redlatch_types::records::{
     Contract, ContractEvidence, GateReceipt, Intent, MissionAct, MissionBasis, MissionBrief, MissionChange,
@@ -10,7 +10,7 @@ use redlatch_types::records::{
 use redlatch_types::{Canonical, Digest, IntentDigest, MissionNumber, Name};
 
 use super::facts::{act, claimed_commit, fetch_state};
-use super::show::fetch_report;
+use super::show::{ReportWithSources, fetch_report};
 use super::{commit_value, runs};
 use crate::answer::MissionReport;
 use crate::client::Client;
@@ -22,23 +22,28 @@ pub struct Timeline {
     /// Steps, branches and budget, and the author of each event.
     pub report: MissionReport,
     /// One entry for each event of the report, in the same order.
-    pub entries: Vec<Entry>,
+    pub entries: Vec<TimelineEntry>,
 }
 
 /// One event.
-pub struct Entry {
+pub struct TimelineEntry {
     /// What has changed.
     pub change: MissionChange,
     /// The number of the step that the evidence is about.
     pub step: Option<usize>,
     /// What proves or refutes the claim.
-    pub evidence: Option<Evidence>,
+    pub evidence: Option<EventEvidence>,
 }
 
 /// The evidence of an event.
-pub enum Evidence {
+pub enum EventEvidence {
     /// This intent has moved a ref.
-    Landing(IntentDigest, Box<Intent>),
+    Landing {
+        /// Digest of the intent.
+        digest: IntentDigest,
+        /// The intent.
+        intent: Box<Intent>,
+    },
     /// A runner has run a command.
     Command {
         /// The repository of the commit and of the log.
@@ -68,23 +73,26 @@ impl Client {
     /// [`Failure`] if there is no such mission, or if no node answers.
     pub async fn mission_timeline(&self, mission: MissionNumber) -> Result<Timeline, Failure> {
         let client = &self.for_call().await?;
-        let (report, brief, events) = fetch_report(client, mission).await?;
+        let ReportWithSources { report, brief, events } = fetch_report(client, mission).await?;
         let proofs = match events.last().map(|it| &it.change) {
             Some(MissionChange::Closed(packet)) => packet.proofs.clone(),
-            _ => fetch_state(client, mission).await?.map_or_else(Vec::new, |(_, it)| it.proofs),
+            _ => fetch_state(client, mission).await?.map_or_else(Vec::new, |it| it.state.proofs),
         };
-        let mut entries: Vec<Entry> = Vec::new();
+        let mut entries: Vec<TimelineEntry> = Vec::new();
         for (index, event) in events.iter().enumerate() {
             let evidence = match (&event.change, &event.basis) {
                 (MissionChange::Landed(intent), _) => {
                     client.restart_deadline();
-                    Some(Evidence::Landing(*intent, Box::new(fetch_intent(client, *intent).await?)))
+                    Some(EventEvidence::Landing {
+                        digest: *intent,
+                        intent: Box::new(fetch_intent(client, *intent).await?),
+                    })
                 }
-                (_, MissionBasis::Reading(reading)) => of_runner(reading, &events[..index], &entries),
-                (MissionChange::Run(..), _) => of_run(event, &events[..index], &brief),
+                (_, MissionBasis::Reading(reading)) => runner_evidence(reading, &events[..index], &entries),
+                (MissionChange::Run(..), _) => run_evidence(event, &events[..index], &brief),
                 _ => None,
             };
-            entries.push(Entry { change: event.change.clone(), step: step(event, &brief, &proofs), evidence });
+            entries.push(TimelineEntry { change: event.change.clone(), step: step(event, &brief, &proofs), evidence });
         }
         Ok(Timeline { report, entries })
     }
@@ -92,28 +100,36 @@ impl Client {
 
 /// The log that an event of a worker's run names, with the repository and base commit of that run. `earlier` has the
 /// events before it.
-fn of_run(event: &MissionEventRecord, earlier: &[MissionEventRecord], brief: &MissionBrief) -> Option<Evidence> {
+fn run_evidence(
+    event: &MissionEventRecord,
+    earlier: &[MissionEventRecord],
+    brief: &MissionBrief,
+) -> Option<EventEvidence> {
     let digest = runs::log(event)?;
-    let packet = earlier.iter().rev().find_map(|it| match &it.change {
+    let packet = earlier.iter().rev().find_map(|event| match &event.change {
         MissionChange::Run(_, RunChange::Started(packet)) => Some(packet),
         _ => None,
     })?;
-    let branches = earlier.iter().filter_map(|it| match &it.change {
+    let branches = earlier.iter().filter_map(|event| match &event.change {
         MissionChange::BranchOpened(branch, _) => Some(branch.contract.clone()),
         _ => None,
     });
     let mut contracts = brief.steps.iter().map(Contract::frozen).chain(branches);
-    let work = contracts.find(|it| it.digest == packet.contract_digest)?.terms.work?;
-    Some(Evidence::Log { repository: work.branch.repository, base: hex::encode(&packet.base.0), digest })
+    let work = contracts.find(|contract| contract.digest == packet.contract_digest)?.terms.work?;
+    Some(EventEvidence::Log { repository: work.branch.repository, base: hex::encode(&packet.base.0), digest })
 }
 
 /// The evidence in a runner's report. `earlier` has the events before the report, and `entries` has their entries.
-fn of_runner(reading: &ContractEvidence, earlier: &[MissionEventRecord], entries: &[Entry]) -> Option<Evidence> {
+fn runner_evidence(
+    reading: &ContractEvidence,
+    earlier: &[MissionEventRecord],
+    entries: &[TimelineEntry],
+) -> Option<EventEvidence> {
     Some(match &reading.evidence {
-        RunnerEvidence::Readback(it) => Evidence::Readback(Readback::from_canonical(&it.body.0).ok()?),
-        RunnerEvidence::Receipt(it) | RunnerEvidence::Failure(it) => {
-            let receipt = GateReceipt::from_canonical(&it.body.0).ok()?;
-            Evidence::Command {
+        RunnerEvidence::Readback(signed) => EventEvidence::Readback(Readback::from_canonical(&signed.body.0).ok()?),
+        RunnerEvidence::Receipt(signed) | RunnerEvidence::Failure(signed) => {
+            let receipt = GateReceipt::from_canonical(&signed.body.0).ok()?;
+            EventEvidence::Command {
                 repository: reading.contract.place.clone(),
                 commit: commit_of(receipt.release_candidate_digest, &reading.contract, earlier, entries),
                 receipt: Box::new(receipt),
@@ -128,12 +144,12 @@ fn commit_of(
     candidate: Digest,
     contract: &Contract,
     earlier: &[MissionEventRecord],
-    entries: &[Entry],
+    entries: &[TimelineEntry],
 ) -> Option<String> {
     let mut commits =
         earlier.iter().zip(entries).rev().filter_map(|(event, entry)| match (act(event), &entry.evidence) {
             (Some(MissionAct::Claim(claim)), _) => Some(claimed_commit(&claim, contract)?.to_owned()),
-            (_, Some(Evidence::Landing(_, intent))) => Some(hex::encode(&intent.payload.land()?.new.0)),
+            (_, Some(EventEvidence::Landing { intent, .. })) => Some(hex::encode(&intent.payload.land()?.new.0)),
             _ => None,
         });
     commits.find(|commit| commit_value(contract, commit).is_ok_and(|digest| digest == candidate))

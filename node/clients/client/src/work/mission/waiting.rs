@@ -1,8 +1,7 @@
 //! Builds the sentence that says what a live mission waits for, such as "m1 waits for a runner to verify step 2". Every
 //! view of a mission shows this sentence. It relies on the nodes' answers, and checks no receipt.
 //!
-//! The sentence starts from `next`, the node's word for the mission's next act (see the journal's `NextAct`).
-//! The *crew* is the workers and reviewers that currently ask the leader for work.
+//! The sentence starts from the node's `next`, whose values the journal's `NextAct` explains.
 
 use redlatch_journal::IndexKey;
 use redlatch_journal::evidence::MissingEvidence;
@@ -28,24 +27,24 @@ const SEARCHED_EVENTS_MAX: usize = 64;
 /// Facts for the sentence that are not in the mission's state. A part is `None` if it does not matter now, or if no
 /// node has sent it.
 #[derive(Default)]
-struct Details {
+struct WaitDetails {
     /// The workers and reviewers that ask the leader for work.
     crew: Option<Vec<v1::CrewMember>>,
     /// The proposed landing or promotion.
     intent: Option<LiveIntent>,
     /// The mission that has the slot, or prepares for it.
     ahead: Option<MissionNumber>,
-    /// For a release, the result that its candidate still lacks, such as a release gate or the review.
+    /// For a release, the result that its candidate still lacks, such as a release test or the review.
     missing: Option<MissingEvidence>,
     /// Why the last try has given no verdict.
     failure: Option<String>,
 }
 
-struct Situation<'a> {
+struct WaitSituation<'a> {
     summary: &'a v1::LiveMission,
     state: &'a Mission,
     rules: &'a InForce,
-    details: Details,
+    details: WaitDetails,
 }
 
 /// Fetches the details that matter now, and says who must do what. If a node does not answer, the sentence has fewer
@@ -53,7 +52,7 @@ struct Situation<'a> {
 pub async fn fetch(client: &Client, summary: &v1::LiveMission, state: &Mission, rules: &InForce) -> MissionWait {
     let number = MissionNumber(summary.mission);
     let next = summary.next.as_str();
-    let mut details = Details::default();
+    let mut details = WaitDetails::default();
     if let ("land" | "run", Some(intent)) = (next, state.path.last().and_then(|it| it.landing)) {
         let live = client.intents().await.map(|it| it.answer.intents).unwrap_or_default();
         details.intent = live.into_iter().find(|it| it.intent == intent.to_string());
@@ -62,30 +61,30 @@ pub async fn fetch(client: &Client, summary: &v1::LiveMission, state: &Mission, 
         let live = fetch_live(client, None).await.unwrap_or_default().missions;
         details.ahead = live
             .iter()
-            .find(|it| it.has_slot || matches!(&*it.next, "prepare" | "unready"))
+            .find(|mission| mission.has_slot || matches!(&*mission.next, "prepare" | "unready"))
             .map(|it| MissionNumber(it.mission));
     }
     if next == "land" && state.manifest().is_some() {
         let all = candidates(client).await.unwrap_or_default();
         details.missing = all.iter().find(|it| it.mission == number).and_then(|it| it.check_passed().err());
     }
-    let mut situation = Situation { summary, state, rules, details };
-    let awaited = situation.awaited_crew();
+    let mut situation = WaitSituation { summary, state, rules, details };
+    let awaited = situation.awaited_services();
     if !awaited.is_empty() {
         situation.details.crew = watch::crew(client).await;
     }
-    if next == "unready" || awaited.iter().any(|it| situation.failed_tries(it).is_some()) {
+    if next == "unready" || awaited.iter().any(|service| situation.failed_tries(service).is_some()) {
         situation.details.failure = last_failure(client, number, state.event_number).await;
     }
     let wait = situation.describe();
-    MissionWait { command: wait.command.map(|it| command_for_person(client.genesis.kind, it)), ..wait }
+    MissionWait { command: wait.command.map(|command| command_for_person(client.genesis.kind, command)), ..wait }
 }
 
 /// The reason of the latest failed try: a service has given no verdict, or a worker was not ready. Searches backwards
-/// from the event `head`.
-async fn last_failure(client: &Client, number: MissionNumber, head: u64) -> Option<String> {
-    for head in (1..=head).rev().take(SEARCHED_EVENTS_MAX) {
-        let (_, leaf) = client.leaf(&IndexKey::Mission(number, head)).await.ok()?;
+/// from the event `last`.
+async fn last_failure(client: &Client, number: MissionNumber, last: u64) -> Option<String> {
+    for event_number in (1..=last).rev().take(SEARCHED_EVENTS_MAX) {
+        let (_, leaf) = client.leaf(&IndexKey::Mission(number, event_number)).await.ok()?;
         if let Event::Mission(event) = Event::from_canonical(&leaf).ok()?
             && matches!(event.change, MissionChange::Run(_, RunChange::NoVerdict(_) | RunChange::Unready(_)))
         {
@@ -95,7 +94,7 @@ async fn last_failure(client: &Client, number: MissionNumber, head: u64) -> Opti
     None
 }
 
-impl Situation<'_> {
+impl WaitSituation<'_> {
     fn describe(&self) -> MissionWait {
         let id = MissionNumber(self.summary.mission).id();
         let is_red = matches!(self.summary.stopped_by.as_str(), "red_latched" | "frozen");
@@ -109,9 +108,11 @@ impl Situation<'_> {
                 (self.question() + stop, Some(format!("redlatch mission {verb} {id}")))
             }
             _ if is_red => ("persons to reset the RED that stops it".to_owned(), Some("redlatch red show".to_owned())),
-            ("unready", _) => (self.work(), Some(super::seats::waiver(MissionNumber(self.summary.mission)))),
+            ("unready", _) => {
+                (self.work(), Some(super::seats::waive_readiness_command(MissionNumber(self.summary.mission))))
+            }
             (_, Some(intent)) => {
-                let who = either(&deciders, "a person");
+                let who = join_with_or(&deciders, "a person");
                 let given = intent.approvers.len();
                 let text = format!("{who} to decide the {} ({given} of {} approvals)", self.effect(), intent.required);
                 (text, Some(format!("redlatch approve {}", intent.intent)))
@@ -121,9 +122,13 @@ impl Situation<'_> {
             }
             _ => (self.work(), None),
         };
-        let unready = |it: &SubjectId| Some(format!("{it} is not ready: {}", self.unready(it)?));
-        let reasons = self.awaited_crew().iter().filter_map(unready).chain(self.details.failure.clone()).collect();
-        let end = self.state.closing.as_ref().map(|it| format!("; after its cleanup it ends as {}", it.disposition));
+        let unready = |service: &SubjectId| Some(format!("{service} is not ready: {}", self.unready(service)?));
+        let reasons = self.awaited_services().iter().filter_map(unready).chain(self.details.failure.clone()).collect();
+        let end = self
+            .state
+            .closing
+            .as_ref()
+            .map(|closing| format!("; after its cleanup it ends as {}", closing.disposition));
         MissionWait { text: format!("{id} waits for {text}{}", end.unwrap_or_default()), reasons, deciders, command }
     }
 
@@ -133,12 +138,13 @@ impl Situation<'_> {
         let next = self.summary.next.as_str();
         let contacts = state.scope.contacts.iter().filter(|it| !state.confirmed_by.contains(*it));
         let contacts = Vec::from_iter(contacts.map(ToString::to_string));
-        let who = either(&persons(next, state, self.rules), "a person");
-        let amount = runs::asked_amount(state).map(|it| format!("; a yes adds {it} to the budget")).unwrap_or_default();
+        let who = join_with_or(&persons(next, state, self.rules), "a person");
+        let amount =
+            runs::asked_amount(state).map(|amount| format!("; a yes adds {amount} to the budget")).unwrap_or_default();
         match (next, runs::stall(state)) {
             ("confirm", _) if contacts.is_empty() => format!("{who} to confirm its scope"),
             ("confirm", _) => format!("{who} to confirm its scope; it cannot open without {}", contacts.join(" and ")),
-            (_, Some(stall)) => format!("{who} to answer, because {}{amount}", runs::stall_words(stall).0),
+            (_, Some(stall)) => format!("{who} to answer, because {}{amount}", runs::stall_texts(stall).cause),
             (_, None) => format!("{who} to judge {}{amount}", self.position()),
         }
     }
@@ -148,41 +154,40 @@ impl Situation<'_> {
         let state = self.state;
         let position = self.position();
         let effect = self.effect();
-        let crew = Vec::from_iter(self.awaited_crew().iter().map(|it| self.with_condition(it)));
-        // `one` joins the awaited services with "or", and is the mission's agent if there are none. `all` uses "and".
-        let one = either(&crew, state.agent.as_str());
-        let all = crew.join(" and ");
-        let is_voting = |it: &LiveIntent| it.stage == "frozen" && it.decided_by == "AGENT_QUORUM";
+        let services = Vec::from_iter(self.awaited_services().iter().map(|it| self.with_condition(it)));
+        let any_actor = join_with_or(&services, state.agent.as_str());
+        let all_actors = services.join(" and ");
+        let is_voting = |intent: &LiveIntent| intent.stage == "frozen" && intent.decided_by == "AGENT_QUORUM";
         match (self.summary.next.as_str(), state.open_run().map(|it| it.phase)) {
             _ if self.details.intent.as_ref().is_some_and(is_voting) => format!("the verifiers to decide the {effect}"),
-            ("ready", _) => format!("{one} to renew its readiness"),
+            ("ready", _) => format!("{any_actor} to renew its readiness"),
             ("wait", _) => {
                 let ahead = self.details.ahead.map_or("the slot".to_owned(), |it| format!("{} to end", it.id()));
                 format!("{ahead}, as number {} in the queue", self.summary.queue)
             }
             ("land", _) | ("run", Some(RunPhase::MergeWait)) => match &self.details.missing {
-                Some(MissingEvidence::TestNotRun(gate)) => format!("a runner to run release gate {gate}"),
-                Some(MissingEvidence::ReviewNotRun) => format!("{one} to review the release"),
-                Some(_) => format!("{one} to end the release, which cannot be promoted"),
-                None => format!("{one} to make the {effect} of {position}"),
+                Some(MissingEvidence::TestNotRun(test)) => format!("a runner to run release gate {test}"),
+                Some(MissingEvidence::ReviewNotRun) => format!("{any_actor} to review the release"),
+                Some(_) => format!("{any_actor} to end the release, which cannot be promoted"),
+                None => format!("{any_actor} to make the {effect} of {position}"),
             },
-            ("claim", _) => format!("{one} to claim {position}"),
+            ("claim", _) => format!("{any_actor} to claim {position}"),
             ("verify", _) => format!("a runner to verify {position}"),
-            ("resolve", _) => format!("{one} to end its open branches"),
-            ("complete", _) => format!("{one} to complete it"),
-            ("panel", _) if !crew.is_empty() => format!("{all} to answer in the panel of {position}"),
+            ("resolve", _) => format!("{any_actor} to end its open branches"),
+            ("complete", _) => format!("{any_actor} to complete it"),
+            ("panel", _) if !services.is_empty() => format!("{all_actors} to answer in the panel of {position}"),
             ("prepare" | "unready", _) => {
                 format!(
-                    "{all} to get ready, or for {} to waive that",
-                    either(&persons("unready", state, self.rules), "a founder")
+                    "{all_actors} to get ready, or for {} to waive that",
+                    join_with_or(&persons("unready", state, self.rules), "a founder")
                 )
             }
-            ("clean", _) => format!("{all} to remove checkouts and processes"),
-            ("run", Some(RunPhase::Dispatching)) => format!("{one} to start the work on {position}"),
-            ("run", Some(RunPhase::Executing)) => format!("{one} to finish the work on {position}"),
-            ("run", Some(RunPhase::Gate)) => format!("a runner to check the commit of {one}"),
-            ("run", Some(RunPhase::Review)) => format!("{one} to review the commit"),
-            ("run", None) => format!("the journal to give {position} to {one}"),
+            ("clean", _) => format!("{all_actors} to remove checkouts and processes"),
+            ("run", Some(RunPhase::Dispatching)) => format!("{any_actor} to start the work on {position}"),
+            ("run", Some(RunPhase::Executing)) => format!("{any_actor} to finish the work on {position}"),
+            ("run", Some(RunPhase::Gate)) => format!("a runner to check the commit of {any_actor}"),
+            ("run", Some(RunPhase::Review)) => format!("{any_actor} to review the commit"),
+            ("run", None) => format!("the journal to give {position} to {any_actor}"),
             _ => "the journal to make its next step".to_owned(),
         }
     }
@@ -197,7 +202,7 @@ impl Situation<'_> {
     }
 
     /// The workers or reviewers that must act.
-    fn awaited_crew(&self) -> Vec<SubjectId> {
+    fn awaited_services(&self) -> Vec<SubjectId> {
         let state = self.state;
         match (self.summary.next.as_str(), state.open_run().map(|it| it.phase)) {
             ("run", None) => state.current_work().map(|it| it.workers.clone()).unwrap_or_default(),
@@ -227,8 +232,9 @@ impl Situation<'_> {
 
     /// The name of a service, followed in parentheses by anything that keeps it from working, such as being offline.
     fn with_condition(&self, service: &SubjectId) -> String {
-        let is_stopped = self.rules.grounds.iter().any(|it| it.scopes.contains(&RedScope::Subject(service.clone())));
-        let tries = self.failed_tries(service).map(|it| format!("failed {it} of {VERDICT_TRIES_MAX} tries"));
+        let is_stopped =
+            self.rules.grounds.iter().any(|stop| stop.scopes.contains(&RedScope::Subject(service.clone())));
+        let tries = self.failed_tries(service).map(|tries| format!("failed {tries} of {VERDICT_TRIES_MAX} tries"));
         let conditions = [
             is_stopped.then_some("stopped by a RED"),
             (self.details.crew.is_some() && self.announcement(service).is_none()).then_some("offline"),
@@ -241,7 +247,7 @@ impl Situation<'_> {
 }
 
 /// Joins the names with "or". Returns `otherwise` if there are no names.
-fn either(names: &[String], otherwise: &str) -> String {
+fn join_with_or(names: &[String], otherwise: &str) -> String {
     if names.is_empty() { otherwise.to_owned() } else { names.join(" or ") }
 }
 
@@ -258,8 +264,8 @@ mod tests {
 
     fn wait(facts: &MissionFacts) -> MissionWait {
         let (rules, crew) = organism();
-        let details = Details { crew: Some(crew), ahead: Some(MissionNumber(3)), ..Details::default() };
-        Situation { summary: &facts.summary, state: &facts.state, rules: &rules, details }.describe()
+        let details = WaitDetails { crew: Some(crew), ahead: Some(MissionNumber(3)), ..WaitDetails::default() };
+        WaitSituation { summary: &facts.summary, state: &facts.state, rules: &rules, details }.describe()
     }
 
     #[test]

@@ -1,8 +1,8 @@
 //! `mission watch`: polls the nodes for a mission's new events, for the output of the programs that work for it, and
 //! for what it waits for. It relies on the nodes' answers, and checks no receipt.
 //!
-//! A worker or reviewer sends the end of its program's output to the leader when it asks for work. That is a
-//! *live log*: `end` has the latest bytes, and `offset` says how many bytes came before them.
+//! A worker or reviewer sends the end of its program's output to the leader when it asks for work. In
+//! `v1::LiveLog`, `end` has the latest bytes, and `offset` says how many bytes came before them.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -13,7 +13,7 @@ use redlatch_proto::v1;
 use redlatch_types::MissionNumber;
 use redlatch_types::records::MissionChange;
 
-use super::facts::{fetch_events_after, fetch_live, fetch_state};
+use super::facts::{LiveMissionState, fetch_events_after, fetch_live, fetch_state};
 use super::{hints, show, waiting};
 use crate::answer::{MissionUpdate, MissionWait, RunLog};
 use crate::client::Client;
@@ -28,18 +28,23 @@ const WAIT_INTERVAL: Duration = Duration::from_secs(1);
 const LOG_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The updates of one mission, from its first event on.
-pub struct Watch {
+pub struct MissionWatch {
     client: Client,
     mission: MissionNumber,
-    /// Number of the last fetched event.
-    head: u64,
+    last_fetched_event: u64,
     /// How far each log is read, by the name of its service and the id of its run.
     logs: BTreeMap<(String, Vec<u8>), LogCursor>,
     pending: VecDeque<MissionUpdate>,
-    /// The last sentence about what the mission waits for, the time at which it was fetched, and the mission's summary
-    /// at that time.
-    wait: Option<(MissionWait, Monotonic, v1::LiveMission)>,
+    wait: Option<FetchedWait>,
     is_over: bool,
+}
+
+/// The last sentence about what the mission waits for.
+struct FetchedWait {
+    sentence: MissionWait,
+    at: Monotonic,
+    /// The mission's summary at that time.
+    summary: v1::LiveMission,
 }
 
 /// How far one log is read, in bytes.
@@ -56,17 +61,17 @@ impl Client {
     ///
     /// # Errors
     /// [`Failure`] if there is no such mission, or if no node answers.
-    pub async fn watch_mission(&self, mission: Option<MissionNumber>) -> Result<Watch, Failure> {
+    pub async fn watch_mission(&self, mission: Option<MissionNumber>) -> Result<MissionWatch, Failure> {
         let client = self.for_call().await?;
         let mission = show::given_or_current(&client, mission).await?;
         let last = fetch_live(&client, Some(mission)).await?.last;
         if !(1..=last).contains(&mission.0) {
             return Err(hints::not_live(mission, MissionNumber(last)));
         }
-        Ok(Watch {
+        Ok(MissionWatch {
             client,
             mission,
-            head: 0,
+            last_fetched_event: 0,
             logs: BTreeMap::new(),
             pending: VecDeque::new(),
             wait: None,
@@ -98,11 +103,11 @@ pub(super) async fn crew(client: &Client) -> Option<Vec<v1::CrewMember>> {
 
 async fn live_logs(client: &Client) -> Vec<(String, v1::LiveLog)> {
     let members = crew(client).await.unwrap_or_default();
-    let logs = members.into_iter().filter_map(|it| Some((it.name, it.announcement?.log?)));
+    let logs = members.into_iter().filter_map(|member| Some((member.name, member.announcement?.log?)));
     logs.filter(|(_, it)| !it.end.is_empty()).collect()
 }
 
-impl Watch {
+impl MissionWatch {
     /// Waits for the next update, also through an outage. The last update has the mission's outcome, or a command that
     /// a person must run. After it, this returns `None`.
     ///
@@ -110,7 +115,7 @@ impl Watch {
     /// [`Failure`] for an error that a retry cannot fix.
     pub async fn next(&mut self) -> Result<Option<MissionUpdate>, Failure> {
         while self.pending.is_empty() && !self.is_over {
-            if self.head > 0 {
+            if self.last_fetched_event > 0 {
                 world::sleep(POLL_INTERVAL).await;
             }
             match self.poll().await {
@@ -127,20 +132,22 @@ impl Watch {
         let client = &self.client.for_call().await?;
         client.restart_deadline();
         let live = fetch_state(client, self.mission).await?;
-        if live.as_ref().is_none_or(|(it, _)| it.head > self.head) {
+        if live.as_ref().is_none_or(|live| live.summary.head > self.last_fetched_event) {
             let rules = client.in_force().await?;
-            for event in fetch_events_after(client, self.mission, self.head).await? {
-                self.head = event.head;
-                self.push(|it| it.event = Some(show::event(&event, &rules)));
+            for event in fetch_events_after(client, self.mission, self.last_fetched_event).await? {
+                self.last_fetched_event = event.head;
+                self.push(|update| update.event = Some(show::event(&event, &rules)));
                 if let MissionChange::Closed(packet) = &event.change {
-                    self.push(|it| it.outcome = Some(packet.disposition.to_string()));
+                    self.push(|update| update.outcome = Some(packet.disposition.to_string()));
                     return Ok(());
                 }
             }
         }
         // Use the state only if it matches the last fetched event. An older state could name a question that a person
         // has already answered.
-        let Some((summary, state)) = live.filter(|(it, _)| it.head == self.head) else {
+        let Some(LiveMissionState { summary, state }) =
+            live.filter(|live| live.summary.head == self.last_fetched_event)
+        else {
             return Ok(());
         };
         if let Some(run) = &state.work.run {
@@ -149,17 +156,17 @@ impl Watch {
                 let text = cursor.advance(&log);
                 let execution_id = run.id.to_string();
                 if !text.is_empty() {
-                    self.push(|it| it.log = Some(RunLog { by, execution_id, steps: logs::steps(&text), text }));
+                    self.push(|update| update.log = Some(RunLog { by, execution_id, steps: logs::steps(&text), text }));
                 }
             }
         }
         // Keep the last sentence if it is recent, and the summary has not changed.
-        if self.wait.as_ref().is_some_and(|(_, at, known)| *known == summary && at.elapsed() < WAIT_INTERVAL) {
+        if self.wait.as_ref().is_some_and(|last| last.summary == summary && last.at.elapsed() < WAIT_INTERVAL) {
             return Ok(());
         }
         let wait = waiting::fetch(client, &summary, &state, &client.in_force().await?).await;
-        let previous = self.wait.replace((wait.clone(), Monotonic::now(), summary));
-        if previous.is_none_or(|(last, ..)| last != wait) {
+        let previous = self.wait.replace(FetchedWait { sentence: wait.clone(), at: Monotonic::now(), summary });
+        if previous.is_none_or(|last| last.sentence != wait) {
             self.push(|it| it.waiting = Some(wait.clone()));
         }
         if wait.command.is_some() {

@@ -13,7 +13,7 @@ use redlatch_types::event::Event;
 use redlatch_types::records::{EndedRequest, Intent, LandPayload, RequestEnd};
 use redlatch_types::{Canonical, Digest, Refusal};
 
-use super::{describe_end, described};
+use super::{RequestWithAgent, describe_end, entry_from_request};
 use crate::answer::QueueEntry;
 use crate::checks::{later_pass_hint, receipt_in};
 use crate::client::Client;
@@ -32,7 +32,7 @@ impl Client {
         let Ok(client) = self.for_call().await else { return Vec::new() };
         let size = client.signed_status().await.map_or(0, |it| it.record().tree_size);
         let ends = client.search_leaves(size.saturating_sub(PAGE_LEAVES)..size, |event| match event {
-            Event::Queue(it, _) => Some((it.request_id, it.end()?.clone())),
+            Event::Queue(record, _) => Some((record.request_id, record.end()?.clone())),
             _ => None,
         });
         let mut entries = Vec::new();
@@ -43,7 +43,7 @@ impl Client {
     }
 
     pub(super) async fn ended_request(&self, id: Digest, end: &EndedRequest) -> Result<QueueEntry, Failure> {
-        let (agent, request) = self.signed_request(id).await?;
+        let RequestWithAgent { agent, request } = self.signed_request(id).await?;
         // The commit that was built last is in the request's last intent, or else in the job of the failed check.
         let built = match end.intent.filter(|_| end.cause != RequestEnd::CheckFailed) {
             Some(intent) => match Event::from_canonical(&self.leaf(&IndexKey::Frozen(intent)).await?.1) {
@@ -78,7 +78,7 @@ impl Client {
         };
         let commit = built.map(|it| hex::encode(it.new.0));
         let intent = end.intent.map(|it| it.to_string());
-        Ok(QueueEntry { commit, intent, next, ..described(id, &agent, &request, (end.cause.word(), summary)) })
+        Ok(QueueEntry { commit, intent, next, ..entry_from_request(id, &agent, &request, end.cause.word(), summary) })
     }
 
     /// The landing (base and built commit) on which the check has failed that ended a request. The check's receipt has
@@ -100,7 +100,7 @@ impl Client {
     pub(crate) async fn replacement_hint(&self, intent: &Intent) -> Option<String> {
         let id = intent.request.as_ref()?.request_id;
         let digest = intent.digest();
-        let listing = world::timeout(NODE_TIMEOUT, self.listing("", false)).await.ok()?.ok()?;
+        let listing = world::timeout(NODE_TIMEOUT, self.listing("")).await.ok()?.ok()?;
         let is_replaced = match listing.find(id) {
             Some((_, Step::Persons(new, _))) if *new != digest => {
                 return Some(format!("its landing request is open, and persons now answer intent {new}"));

@@ -22,11 +22,12 @@ impl Client {
     /// repository. Leaves out the commits that git does not find in time. The titles are untrusted, because agents have
     /// written them.
     pub async fn commit_titles(&self, entries: &[QueueEntry]) -> BTreeMap<String, String> {
-        let heads = Vec::from_iter(entries.iter().map(|it| it.head.as_str()));
-        let mut titles = read(&Git::in_folder(Path::new(".")), &heads).await;
+        let commits = Vec::from_iter(entries.iter().map(|it| it.head.as_str()));
+        let mut titles = read(&Git::in_folder(Path::new(".")), &commits).await;
         for repository in BTreeSet::from_iter(entries.iter().map(|it| &it.repository)) {
             let Some(address) = self.config().address_of(repository) else { continue };
-            let missing = entries.iter().filter(|it| it.repository == *repository && !titles.contains_key(&it.head));
+            let missing =
+                entries.iter().filter(|entry| entry.repository == *repository && !titles.contains_key(&entry.head));
             let missing = Vec::from_iter(missing.map(|it| it.head.as_str()));
             titles.extend(match source::folder(address) {
                 Some(folder) => read(&Git::in_folder(&folder), &missing).await,

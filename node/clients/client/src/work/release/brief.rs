@@ -1,9 +1,9 @@
-//! Reads the brief of a release from its TOML file, and turns it into the release's *terms*: its gates (named tests),
-//! its runners and reviewers, and where it is published.
+//! Reads the brief of a release from its TOML file, and turns it into `ReleaseTerms`: the tests, the runners and
+//! reviewers, and where the release is published.
 //!
-//! What the file leaves out comes from one of two sources. If the organism has an evidence rule, persons
-//! have *ratified* the terms in that rule, and the file must agree with them. Otherwise the defaults are the organism's
-//! current repository, effector, runners and reviewers.
+//! If the organism has an evidence rule, persons have ratified the terms in that rule. The file must agree with them,
+//! and takes its defaults from them. Otherwise the defaults are the organism's current repository, effector, runners
+//! and reviewers.
 
 use std::path::Path;
 
@@ -24,7 +24,7 @@ use crate::git::full_ref;
 use crate::in_force::InForce;
 use crate::services::attest::check_passable;
 use crate::work::mission::brief::{name, names, one_line, runners, text};
-use crate::work::mission::terms::{TIME_LIMIT_SECONDS, person_of, reviewers_and_hosts};
+use crate::work::mission::terms::{ChosenReviewers, TIME_LIMIT_SECONDS, choose_reviewers, person_of};
 
 const GUIDE: &str = "docs/guides/releases.md explains the brief";
 
@@ -109,16 +109,15 @@ impl Client {
     }
 }
 
-/// The gates in the brief of a release. Asks no node.
-pub fn gates_of(brief: &Path) -> Result<Vec<ReleaseTest>, Failure> {
+/// The tests in the brief of a release. Asks no node.
+pub fn tests_of(brief: &Path) -> Result<Vec<ReleaseTest>, Failure> {
     Brief::read(brief)?.gates.iter().map(Gate::record).collect()
 }
 
 impl Gate {
-    /// The metric of a gate that measures an error rate. The keys `corpus`, `cases` and `error_bound` form the
-    /// metric's *specification*. `cases` and `error_bound` default to the values that an agent's track record must
-    /// meet.
-    fn metric_with_spec(&self) -> Result<TestMetric, Failure> {
+    /// The metric of a test that measures an error rate. `cases` and `error_bound` default to the values that an
+    /// agent's track record must meet.
+    fn error_rate_metric(&self) -> Result<TestMetric, Failure> {
         let invalid = |cause: &str| Failure::usage(format!("release gate {}: {cause}", self.name)).hint(GUIDE);
         let (Some(metric), Some(corpus), None) = (&self.metric, &self.corpus, self.at_least.or(self.at_most)) else {
             return Err(invalid("a specification needs metric and corpus, and takes neither at_least nor at_most"));
@@ -135,7 +134,7 @@ impl Gate {
 
     fn metric(&self) -> Result<Option<TestMetric>, Failure> {
         if self.corpus.is_some() || self.cases.is_some() || self.error_bound.is_some() {
-            return self.metric_with_spec().map(Some);
+            return self.error_rate_metric().map(Some);
         }
         let min = self.at_least.map(|it| Text::lossy(&it.to_string()));
         let max = self.at_most.map(|it| Text::lossy(&it.to_string()));
@@ -149,21 +148,22 @@ impl Gate {
     }
 
     fn record(&self) -> Result<ReleaseTest, Failure> {
-        let command = self.command.as_deref().map(|it| check_passable(it).and_then(|()| one_line("command", it)));
+        let command = self.command.as_deref().map(|line| check_passable(line).and_then(|()| one_line("command", line)));
         Ok(ReleaseTest {
             name: name("the name of a release gate", &self.name)?,
             about: text("about", &self.about)?,
             metric: self.metric()?,
-            command: command
-                .transpose()
-                .map_err(|it| Failure { text: format!("release gate {}: {}", self.name, it.text), ..it })?,
+            command: command.transpose().map_err(|failure| Failure {
+                text: format!("release gate {}: {}", self.name, failure.text),
+                ..failure
+            })?,
         })
     }
 }
 
 /// Chooses among the `known` names: the `given` one if the file has the key, or else the only known name. Fails if the
 /// given name is unknown, or if there is no single name to choose.
-fn chosen(key: &str, given: Option<&str>, mut known: Vec<&Name>) -> Result<Name, Failure> {
+fn choose_name(key: &str, given: Option<&str>, mut known: Vec<&Name>) -> Result<Name, Failure> {
     let all = Vec::from_iter(known.iter().map(|it| it.as_str())).join(", ");
     if let Some(given) = given {
         known.retain(|it| it.as_str() == given.trim());
@@ -222,8 +222,8 @@ impl Brief {
     fn check_files(&self) -> Result<(), Failure> {
         let artifacts = self.artifacts.iter().map(|it| ("artifacts", it));
         let others = [("sbom", &self.sbom), ("rollback_plan", &self.rollback_plan)];
-        let flaw = artifacts.chain(others).find_map(|(key, it)| Some(format!("{key}: {}", file_flaw(it)?)));
-        flaw.map_or(Ok(()), |it| Err(Failure::usage(it).hint(GUIDE)))
+        let flaw = artifacts.chain(others).find_map(|(key, path)| Some(format!("{key}: {}", file_flaw(path)?)));
+        flaw.map_or(Ok(()), |flaw| Err(Failure::usage(flaw).hint(GUIDE)))
     }
 
     pub(super) fn name(&self) -> Result<Name, Failure> {
@@ -242,8 +242,8 @@ impl Brief {
     }
 
     /// The build that the file describes, for this number of builders.
-    pub(super) fn build_by(&self, builders: u64) -> Result<Box<BuildRecipe>, Failure> {
-        let path = |key: &str, it: &str| one_line(key, it.trim_start_matches("./"));
+    pub(super) fn build_recipe(&self, builders: u64) -> Result<Box<BuildRecipe>, Failure> {
+        let path = |key: &str, value: &str| one_line(key, value.trim_start_matches("./"));
         let command =
             self.build.as_deref().ok_or_else(|| Failure::usage("builders needs the command `build`").hint(GUIDE))?;
         Ok(Box::new(BuildRecipe {
@@ -258,7 +258,7 @@ impl Brief {
     /// Overwrites the default `terms` with the values that the file sets, and validates the result.
     pub(super) fn applied_to(&self, mut terms: ReleaseTerms) -> Result<ReleaseTerms, Failure> {
         terms.gates = self.gates.iter().map(Gate::record).collect::<Result<_, _>>()?;
-        terms.build = self.builders.map(|it| self.build_by(it)).transpose()?;
+        terms.build = self.builders.map(|it| self.build_recipe(it)).transpose()?;
         terms.threats = self.threats.iter().map(|it| one_line("threats", it)).collect::<Result<_, _>>()?;
         for (key, given, term) in [
             ("rehearsal", &self.rehearsal, &mut terms.rehearsal),
@@ -285,7 +285,7 @@ impl Brief {
             terms.hosts = endpoint::parse_all(hosts).or_else(|_| names("hosts", hosts))?;
         }
         terms.time_limit_seconds = self.time_limit.unwrap_or(terms.time_limit_seconds);
-        terms.validate().map_err(|it| Failure::usage(it.to_string()).hint(GUIDE))?;
+        terms.validate().map_err(|error| Failure::usage(error.to_string()).hint(GUIDE))?;
         Ok(terms)
     }
 
@@ -294,19 +294,19 @@ impl Brief {
         if let Some(flaw) = self.branch.as_deref().and_then(|it| ref_name_flaw(it.trim())) {
             return Err(Failure::usage(format!("branch: {flaw}")));
         }
-        let repository = chosen("repository", self.repository.as_deref(), rules.gated_repositories())?;
+        let repository = choose_name("repository", self.repository.as_deref(), rules.gated_repositories())?;
         let realms =
             Vec::from_iter(rules.repositories.iter().filter(|it| it.effector_address().is_some()).map(|it| &it.name));
-        let realm = chosen("realm", self.realm.as_deref(), realms)?;
+        let realm = choose_name("realm", self.realm.as_deref(), realms)?;
         let named: Vec<SubjectId> = names("reviewers", &self.reviewers)?;
-        let (reviewers, hosts) = if named.is_empty() || self.hosts.is_none() {
+        let ChosenReviewers { reviewers, hosts } = if named.is_empty() || self.hosts.is_none() {
             let crew = client.ask(async |time_left| client.nodes.crew(time_left).await).await?;
-            reviewers_and_hosts(rules, &crew.members, &repository, &named)?
+            choose_reviewers(rules, &crew.members, &repository, &named)?
         } else {
-            (named, Vec::new())
+            ChosenReviewers { reviewers: named, hosts: Vec::new() }
         };
         let branch = self.branch.clone().map_or_else(|| client.default_branch(rules, Some(repository.as_str())), Ok);
-        let branch = branch.map_err(|it| it.hint("name it in the brief, such as branch = \"main\""))?;
+        let branch = branch.map_err(|failure| failure.hint("name it in the brief, such as branch = \"main\""))?;
         let enrolled = runners(&repository, &rules.subjects);
         let terms = self.applied_to(ReleaseTerms {
             name: self.name()?,
@@ -347,8 +347,10 @@ impl Brief {
         };
         let is_able = |party: &SubjectId| {
             person_of(rules, party) != person_of(rules, agent)
-                && rules.subjects.iter().any(|it| {
-                    it.subject_id == *party && it.revoked_at.is_none() && it.scopes.contains(&terms.branch.repository)
+                && rules.subjects.iter().any(|subject| {
+                    subject.subject_id == *party
+                        && subject.revoked_at.is_none()
+                        && subject.scopes.contains(&terms.branch.repository)
                 })
         };
         for (role, parties) in [("runner", &terms.runners), ("reviewer", &terms.reviewers)] {

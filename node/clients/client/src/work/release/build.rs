@@ -3,8 +3,7 @@
 //!
 //! The brief selects one of three ways. With `builders`, runners build (see `order`). With only `build`, this process
 //! runs the command as a runner would, in a sandbox on this machine. With neither, the files must exist already.
-//! Besides the artifacts, a release has an SBOM (the list of its components), a rollback plan, and a *provenance*,
-//! which this module writes to say how the files were built.
+//! Besides the artifacts, a release has an SBOM, a rollback plan, and a SLSA provenance, which this module writes.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -23,7 +22,7 @@ use serde_json::{Value, json};
 use super::brief::Brief;
 use super::{NewRelease, order, packed};
 use crate::checkout;
-use crate::checkout::lfs::{POINTER_BYTES_LIMIT, LfsPointer};
+use crate::checkout::lfs::{LfsPointer, POINTER_BYTES_LIMIT};
 use crate::client::Client;
 use crate::clone::{self, GatedRemote};
 use crate::environment::blocking;
@@ -41,10 +40,27 @@ const PROVENANCE_FILE: &str = "provenance.intoto.json";
 const SBOM_BYTES_MAX: u64 = 64 << 20;
 
 /// A file of the candidate, and where it is.
-pub(super) type Found = (ManifestFile, PathBuf);
+#[derive(Debug)]
+pub(super) struct BuiltFile {
+    pub(super) entry: ManifestFile,
+    pub(super) path: PathBuf,
+}
+
+/// The files that a brief names.
+#[derive(Debug)]
+pub(super) struct BriefFiles {
+    pub(super) artifacts: Vec<BuiltFile>,
+    sbom: BuiltFile,
+    rollback_plan: BuiltFile,
+}
+
+pub(super) struct BuiltCandidate {
+    pub(super) manifest: CandidateManifest,
+    pub(super) files: Vec<BuiltFile>,
+}
 
 /// What a provenance says about the builder.
-pub(super) struct Builder {
+pub(super) struct BuilderIdentity {
     pub(super) id: String,
     /// Whether the command was isolated from the builder's host.
     pub(super) is_isolated: bool,
@@ -56,7 +72,8 @@ pub(super) async fn candidate(
     brief: &Brief,
     request: &NewRelease,
     version: Text,
-    commit: (ObjectId, ObjectFormat),
+    commit: &ObjectId,
+    format: ObjectFormat,
 ) -> Result<CandidateManifest, Failure> {
     let (signer, rules) = client.signer().await?;
     let reporter = client.reporter();
@@ -66,8 +83,7 @@ pub(super) async fn candidate(
     // Ask the effector for the action that promotes this release. If it has none, this fails before the build.
     let definition_digest = store.promoter(&terms.name).await?;
     let source = request.source.as_path();
-    let (commit_id, _) = &commit;
-    let id = Bytes(commit_id.bytes().to_vec());
+    let id = Bytes(commit.bytes().to_vec());
     let mut order =
         BuildOrder { terms: terms.clone(), version, commit: id, definition_digest, created_at: world::now_unix_ms() };
 
@@ -76,15 +92,15 @@ pub(super) async fn candidate(
     let remote = GatedRemote::find(client, &signer, &rules, &clone, repository, "")?;
     let work = tempfile::tempdir().map_err(GitError::Start)?;
     let url = clone::url(&clone, &remote.address);
-    // The head is not needed. The call fails if the branch is not protected.
+    // The tip is not needed. The call fails if the branch is not protected.
     client.protected_head(&terms.branch).await?;
-    check_landed(work.path(), &url, &terms.branch, &commit, reporter)?;
+    check_landed(work.path(), &url, &terms.branch, commit, format, reporter)?;
     if terms.build.is_some() {
-        return Box::pin(order::built(client, agent, order, &url, request.wait)).await;
+        return Box::pin(order::build_by_runners(client, agent, order, &url, request.wait)).await;
     }
     let root = match brief.build {
         Some(_) => {
-            reporter.notice(format!("building commit {commit_id}"));
+            reporter.notice(format!("building commit {commit}"));
             let protection = rules.constitution.protection_of(&remote.name);
             Box::pin(build_here(client, brief, &order, &url, protection, work.path(), request.open_sandbox)).await?
         }
@@ -92,11 +108,11 @@ pub(super) async fn candidate(
     };
     // The effector's action may have changed during the build.
     order.definition_digest = store.promoter(&terms.name).await?;
-    let builder = Builder { id: builder_id(client, agent), is_isolated: false };
-    let (manifest, files) = blocking(|| manifest_of(order, brief, &root, work.path(), &builder))?;
-    for (file, path) in files {
-        reporter.notice(format!("sending {}, {} bytes", file.name, file.bytes));
-        store.put(&file, &path).await?;
+    let builder = BuilderIdentity { id: builder_id(client, agent), is_isolated: false };
+    let BuiltCandidate { manifest, files } = blocking(|| manifest_of(order, brief, &root, work.path(), &builder))?;
+    for BuiltFile { entry, path } in files {
+        reporter.notice(format!("sending {}, {} bytes", entry.name, entry.bytes));
+        store.put(&entry, &path).await?;
     }
     Ok(manifest)
 }
@@ -112,25 +128,26 @@ pub(super) fn manifest_of(
     brief: &Brief,
     root: &Path,
     work: &Path,
-    builder: &Builder,
-) -> Result<(CandidateManifest, Vec<Found>), Failure> {
-    let (mut files, [sbom, rollback_plan]) = collect(brief, root)?;
-    let provenance = stored(&provenance(&files, &order, brief.build.as_deref(), builder), work.join(PROVENANCE_FILE))?;
+    builder: &BuilderIdentity,
+) -> Result<BuiltCandidate, Failure> {
+    let BriefFiles { artifacts: mut files, sbom, rollback_plan } = collect(brief, root)?;
+    let provenance =
+        write_statement(&provenance(&files, &order, brief.build.as_deref(), builder), work.join(PROVENANCE_FILE))?;
     let BuildOrder { terms, version, commit, definition_digest, created_at } = order;
     let manifest = CandidateManifest {
         definition_digest,
         terms,
         version,
         commit,
-        artifacts: files.iter().map(|(file, _)| file.clone()).collect(),
-        sbom: sbom.0.clone(),
-        provenance: provenance.0.clone(),
-        rollback_plan: rollback_plan.0.clone(),
+        artifacts: files.iter().map(|it| it.entry.clone()).collect(),
+        sbom: sbom.entry.clone(),
+        provenance: provenance.entry.clone(),
+        rollback_plan: rollback_plan.entry.clone(),
         created_at,
     };
     manifest.validate().map_err(|it| Failure::usage(it.to_string()))?;
     files.extend([sbom, provenance, rollback_plan]);
-    Ok((manifest, files))
+    Ok(BuiltCandidate { manifest, files })
 }
 
 /// Fetches the branch into a new clone below `work`. Refuses a commit that has not landed there.
@@ -138,16 +155,17 @@ fn check_landed(
     work: &Path,
     url: &str,
     branch: &GitRef,
-    (commit, format): &(ObjectId, ObjectFormat),
+    commit: &ObjectId,
+    format: ObjectFormat,
     reporter: &Reporter,
 ) -> Result<(), Failure> {
     let tree = work.join("tree");
     let landed = "refs/landed";
     file::create_private_folder(&tree)?;
-    let git = Git::init(&tree, *format)?;
+    let git = Git::init(&tree, format)?;
     checkout::fetch(&tree, url, &format!("{}:{landed}", branch.reference), reporter)?;
-    let [id, head] = [commit, &git.resolve(landed, *format)?].map(|it| Bytes(it.bytes().to_vec()));
-    if git.has_landed(&id, &head)? { Ok(()) } else { Err(not_landed(&commit.to_string(), branch)) }
+    let [id, tip] = [commit, &git.resolve(landed, format)?].map(|it| Bytes(it.bytes().to_vec()));
+    if git.has_landed(&id, &tip)? { Ok(()) } else { Err(not_landed(&commit.to_string(), branch)) }
 }
 
 /// Builds the commit in a sandbox on this machine, after the setup of the repository's check. Shows the log, and
@@ -161,7 +179,7 @@ async fn build_here(
     work: &Path,
     open: OpenSandbox,
 ) -> Result<PathBuf, Failure> {
-    let build = brief.build_by(1)?;
+    let build = brief.build_recipe(1)?;
     let terms = &order.terms;
     let repository = &terms.branch.repository;
     let check_terms = client.terms_with_setup(repository, |_| true).await?;
@@ -189,38 +207,37 @@ async fn build_here(
     Ok(root)
 }
 
-/// Finds and hashes the brief's files below `root`. Returns the artifacts, and the pair of SBOM and rollback plan.
-pub(super) fn collect(brief: &Brief, root: &Path) -> Result<(Vec<Found>, [Found; 2]), Failure> {
-    let single_file = |key: &str, pattern: &str| match <[PathBuf; 1]>::try_from(matching(root, key, pattern)?) {
-        Ok([path]) => described(path),
+/// Finds and hashes the brief's files below `root`.
+pub(super) fn collect(brief: &Brief, root: &Path) -> Result<BriefFiles, Failure> {
+    let single_file = |key: &str, pattern: &str| match <[PathBuf; 1]>::try_from(matching_files(root, key, pattern)?) {
+        Ok([path]) => describe_file(path),
         Err(_) => Err(Failure::usage(format!("{key}: several files match {pattern}"))),
     };
     let sbom = single_file("sbom", &brief.sbom)?;
-    let plan = single_file("rollback_plan", &brief.rollback_plan)?;
-    let (_, sbom_path) = &sbom;
-    let (_, plan_path) = &plan;
-    let content = String::from_utf8_lossy(&file::read_at_most(sbom_path, SBOM_BYTES_MAX)?).to_ascii_lowercase();
+    let rollback_plan = single_file("rollback_plan", &brief.rollback_plan)?;
+    let content = String::from_utf8_lossy(&file::read_at_most(&sbom.path, SBOM_BYTES_MAX)?).to_ascii_lowercase();
     if !["cyclonedx", "spdx"].iter().any(|it| content.contains(it)) {
         return Err(Failure::usage(format!("sbom: {} is no CycloneDX or SPDX document in UTF-8", brief.sbom)));
     }
     let mut paths = Vec::new();
     for pattern in &brief.artifacts {
-        paths.extend(matching(root, "artifacts", pattern)?);
+        paths.extend(matching_files(root, "artifacts", pattern)?);
     }
     paths.sort();
     paths.dedup();
-    paths.retain(|it| it != sbom_path && it != plan_path);
-    Ok((paths.into_iter().map(described).collect::<Result<_, _>>()?, [sbom, plan]))
+    paths.retain(|path| *path != sbom.path && *path != rollback_plan.path);
+    let artifacts = paths.into_iter().map(describe_file).collect::<Result<_, _>>()?;
+    Ok(BriefFiles { artifacts, sbom, rollback_plan })
 }
 
 /// The files below `root` that match `path`. Only the last part of the path is a pattern. As in a shell, hidden files
 /// do not match. Fails if no file matches, and then names the brief's `key`.
-fn matching(root: &Path, key: &str, path: &str) -> Result<Vec<PathBuf>, Failure> {
+fn matching_files(root: &Path, key: &str, path: &str) -> Result<Vec<PathBuf>, Failure> {
     let (folder, name) = path.split_at(path.rfind('/').map_or(0, |it| it + 1));
     let pattern = Pattern::new(name).ok();
     let matches = |name: &str| !name.starts_with('.') && pattern.as_ref().is_some_and(|it| it.matches(name));
     let entries = fs::read_dir(root.join(folder)).into_iter().flatten().flatten();
-    let named = entries.filter(|it| matches(&it.file_name().to_string_lossy())).map(|it| it.path());
+    let named = entries.filter(|entry| matches(&entry.file_name().to_string_lossy())).map(|it| it.path());
     let files = Vec::from_iter(named.filter(|it| !it.is_dir()));
     if files.is_empty() {
         return Err(Failure::usage(format!("{key}: no file matches {path}")).hint(
@@ -230,14 +247,14 @@ fn matching(root: &Path, key: &str, path: &str) -> Result<Vec<PathBuf>, Failure>
     Ok(files)
 }
 
-fn stored(statement: &Value, path: PathBuf) -> Result<Found, Failure> {
+fn write_statement(statement: &Value, path: PathBuf) -> Result<BuiltFile, Failure> {
     file::create_file(&path, format!("{statement:#}\n").as_bytes(), Access::Private)?;
-    described(path)
+    describe_file(path)
 }
 
 /// Finds the name, size and digest of a file. Refuses an empty file, and a pointer of Git LFS.
-fn described(path: PathBuf) -> Result<Found, Failure> {
-    let name = word("the file", &path.file_name().unwrap_or_default().to_string_lossy())?;
+fn describe_file(path: PathBuf) -> Result<BuiltFile, Failure> {
+    let name = manifest_text("the file", &path.file_name().unwrap_or_default().to_string_lossy())?;
     // A pipe or a device also has the size 0, so it is refused like an empty file.
     let bytes = path.metadata().map_err(FileError::io("read", &path))?.len();
     if bytes == 0 {
@@ -248,19 +265,25 @@ fn described(path: PathBuf) -> Result<Found, Failure> {
             .hint("give it the attribute filter=lfs in the commit; without `build`, run git lfs pull"));
     }
     let digest = file::digest_file(&path)?;
-    Ok((ManifestFile { name, digest, bytes }, path))
+    Ok(BuiltFile { entry: ManifestFile { name, digest, bytes }, path })
 }
 
 /// Checks that a text is allowed in a manifest as a version or a file name. `what` names the text in the error.
-pub(super) fn word(what: &str, text: &str) -> Result<Text, Failure> {
-    let word = Text::new(text).ok().filter(CandidateManifest::accepts_word);
-    word.ok_or_else(|| Failure::usage(format!("{what} {text:?}: {}", BadRelease::Word)))
+pub(super) fn manifest_text(what: &str, text: &str) -> Result<Text, Failure> {
+    let accepted = Text::new(text).ok().filter(CandidateManifest::accepts_word);
+    accepted.ok_or_else(|| Failure::usage(format!("{what} {text:?}: {}", BadRelease::Word)))
 }
 
 /// The in-toto statement, with a predicate of SLSA provenance v1. Without a command, it claims no build.
-pub(super) fn provenance(artifacts: &[Found], order: &BuildOrder, command: Option<&str>, builder: &Builder) -> Value {
+pub(super) fn provenance(
+    artifacts: &[BuiltFile],
+    order: &BuildOrder,
+    command: Option<&str>,
+    builder: &BuilderIdentity,
+) -> Value {
+    let entries = artifacts.iter().map(|it| &it.entry);
     let subjects =
-        artifacts.iter().map(|(it, _)| json!({"name": it.name.as_str(), "digest": {"sha256": it.digest.to_string()}}));
+        entries.map(|file| json!({"name": file.name.as_str(), "digest": {"sha256": file.digest.to_string()}}));
     let branch = &order.terms.branch;
     let version = &order.version;
     let kind = match (&order.terms.build, command) {

@@ -1,8 +1,8 @@
 //! Does the agent's part of a release after the build: stores the readiness record, proposes each promotion, and ends
 //! the mission. `release new` stays in this loop until the candidate is in the requested channel.
 //!
-//! Each *turn* of the loop fetches the release's `Stage`, and either acts or waits. Every act follows from the
-//! journal's state, so an outage only delays it.
+//! The loop fetches the `ReleaseStage`, and either acts or waits. Every act follows from the journal's state, so an
+//! outage only delays it.
 
 use std::time::Duration;
 
@@ -13,7 +13,7 @@ use redlatch_types::event::Accepted;
 use redlatch_types::records::{ActionPayload, CandidateManifest, Mode, ReleaseChannel, ResourceRef, SwapPayload, Text};
 use redlatch_types::{Bytes, IntentDigest, MissionNumber, Refusal};
 
-use super::stage::{Stage, Unpromoted};
+use super::stage::{FailedPromotion, ReleaseStage};
 use super::{NewRelease, candidates, record};
 use crate::checks::{CheckedCommit, log_end};
 use crate::client::request::RequestIdentity;
@@ -22,12 +22,12 @@ use crate::failure::{Failure, refused, unexpected_answer};
 use crate::govern::propose::ProposalOptions;
 use crate::intent;
 use crate::progress::Reporter;
-use crate::work::mission::Act;
+use crate::work::mission::RequestedAct;
 
 /// The shortest and the longest pause between two polls. The pause grows while nothing changes.
 const POLL_INTERVALS: [Duration; 2] = [Duration::from_millis(200), Duration::from_secs(2)];
 
-struct Driver<'a> {
+struct ReleaseDriver<'a> {
     mission: MissionNumber,
     manifest: CandidateManifest,
     request: &'a NewRelease,
@@ -36,8 +36,8 @@ struct Driver<'a> {
     watched: Option<IntentDigest>,
 }
 
-/// The result of one turn of the loop. `Waiting` has the text that tells the user what the release waits for.
-enum Turn {
+/// `Waiting` has the text that tells the user what the release waits for.
+enum DriverProgress {
     Acted,
     Waiting(String),
     Done,
@@ -46,21 +46,21 @@ enum Turn {
 /// Returns once the candidate has been promoted to the requested channel.
 pub(super) async fn drive(client: &Client, mission: MissionNumber, request: &NewRelease) -> Result<(), Failure> {
     let manifest = client.release_manifest(mission).await?;
-    let mut driver = Driver { mission, manifest, request, watched: None };
+    let mut driver = ReleaseDriver { mission, manifest, request, watched: None };
     let until = Monotonic::now().plus(request.wait.min(TIME_LIMIT_MAX));
     let mut shown = String::new();
     let mut pause = POLL_INTERVALS[0];
     loop {
         let client = &client.for_call().await?;
-        let turn = match Stage::fetch(client, mission, &driver.manifest).await {
-            Ok(Stage::Blocked(failure)) => return Err(failure),
-            Ok(stage) => driver.turn(client, stage).await,
+        let progress = match ReleaseStage::fetch(client, mission, &driver.manifest).await {
+            Ok(ReleaseStage::Blocked(failure)) => return Err(failure),
+            Ok(stage) => driver.advance(client, stage).await,
             Err(failure) => Err(failure),
         };
-        let text = match turn {
-            Ok(Turn::Done) => return Ok(()),
-            Ok(Turn::Acted) => continue,
-            Ok(Turn::Waiting(text)) => text,
+        let text = match progress {
+            Ok(DriverProgress::Done) => return Ok(()),
+            Ok(DriverProgress::Acted) => continue,
+            Ok(DriverProgress::Waiting(text)) => text,
             Err(failure) if is_temporary(&failure) => failure.text,
             Err(failure) => return Err(failure),
         };
@@ -90,10 +90,10 @@ fn silent(client: &Client) -> Client {
 
 /// Ends the mission of a failed candidate, which frees the slot. Returns a sentence about that.
 pub(super) async fn give_up(client: &Client, mission: MissionNumber, reason: &str) -> Result<String, Failure> {
-    let act = Act::GiveUp(Text::lossy(reason).to_string());
+    let act = RequestedAct::GiveUp(Text::lossy(reason).to_string());
     let id = mission.id();
     match silent(client).act_on_mission(mission, &act, None).await {
-        Ok(it) if it.result == "failed" => Ok(format!("{id} has ended: {reason}")),
+        Ok(changed) if changed.result == "failed" => Ok(format!("{id} has ended: {reason}")),
         Err(failure) if failure.refusal != Some(Refusal::MissionBlocked) => Err(failure),
         _ => Ok(format!(
             "{id} has failed, and keeps the slot until a founder agrees (redlatch mission next {id}): {reason}"
@@ -101,56 +101,60 @@ pub(super) async fn give_up(client: &Client, mission: MissionNumber, reason: &st
     }
 }
 
-impl Driver<'_> {
-    async fn turn(&mut self, client: &Client, stage: Stage) -> Result<Turn, Failure> {
+impl ReleaseDriver<'_> {
+    async fn advance(&mut self, client: &Client, stage: ReleaseStage) -> Result<DriverProgress, Failure> {
         let mission = self.mission;
         let to = self.request.to;
         // If only canary is requested, stop once the candidate is there, although the mission stays open.
         if to == ReleaseChannel::Canary
-            && candidates(client).await?.iter().any(|it| it.mission == mission && it.promoted.contains_key(&to))
+            && candidates(client)
+                .await?
+                .iter()
+                .any(|candidate| candidate.mission == mission && candidate.promoted.contains_key(&to))
         {
-            return Ok(Turn::Done);
+            return Ok(DriverProgress::Done);
         }
         match stage {
-            Stage::Waiting(text) => return Ok(Turn::Waiting(text)),
-            Stage::Promoting(intent, text) => {
+            ReleaseStage::Waiting(text) => return Ok(DriverProgress::Waiting(text)),
+            ReleaseStage::Promoting { intent, text } => {
                 self.watched = Some(intent);
-                return Ok(Turn::Waiting(text));
+                return Ok(DriverProgress::Waiting(text));
             }
-            Stage::Ready(head) => silent(client).ready_release(mission, head).await?,
-            Stage::Promote(channel, earlier) => {
+            ReleaseStage::Ready { event_number } => silent(client).ready_release(mission, event_number).await?,
+            ReleaseStage::Promote { channel, earlier } => {
                 if let Some(earlier) = earlier {
                     self.clear_earlier_promotion(client, earlier).await?;
                 }
                 self.watched = Some(self.promote(client, channel).await?);
             }
-            Stage::Complete => {
-                silent(client).act_on_mission(mission, &Act::Complete(Vec::new()), None).await?;
+            ReleaseStage::Complete => {
+                silent(client).act_on_mission(mission, &RequestedAct::Complete(Vec::new()), None).await?;
             }
-            Stage::Failed(reason) => {
+            ReleaseStage::Failed(reason) => {
                 let text =
                     give_up(client, mission, &reason).await? + &self.failed_log(client).await.unwrap_or_default();
                 return Err(Failure::new(ExitCode::Refused, text)
                     .hint("remove the cause; a repeat of this command builds a new candidate"));
             }
-            Stage::Blocked(failure) => return Err(failure),
-            Stage::Ended => {
-                let (record, state) = record::fetch(client, mission, self.manifest.clone()).await?;
+            ReleaseStage::Blocked(failure) => return Err(failure),
+            ReleaseStage::Ended => {
+                let record::FetchedRecord { record, state } =
+                    record::fetch(client, mission, self.manifest.clone()).await?;
                 if record.candidate.promoted.contains_key(&to) {
-                    return Ok(Turn::Done);
+                    return Ok(DriverProgress::Done);
                 }
                 let text = format!("{} has ended as {state}, and the candidate is not in {to}", mission.id());
                 return Err(Failure::new(ExitCode::Refused, text));
             }
         }
-        Ok(Turn::Acted)
+        Ok(DriverProgress::Acted)
     }
 
     /// Handles an earlier promotion that has ended without an effect. Returns `Ok` if a new promotion may be proposed,
     /// because the earlier one was only outdated, or had ended before this call saw it. Otherwise fails with its
     /// reason.
-    async fn clear_earlier_promotion(&self, client: &Client, earlier: Unpromoted) -> Result<(), Failure> {
-        let Unpromoted { intent, reason, is_outdated } = earlier;
+    async fn clear_earlier_promotion(&self, client: &Client, earlier: FailedPromotion) -> Result<(), Failure> {
+        let FailedPromotion { intent, reason, is_outdated } = earlier;
         // Withdraw the intent, because a refused intent would otherwise stay open until it expires. For any other ended
         // intent the journal refuses the withdrawal, so the result is ignored.
         silent(client).withdraw(intent, &reason, None).await.ignore("the journal refuses it for a committed intent");
@@ -190,7 +194,8 @@ impl Driver<'_> {
         let is_autonomous = proposal.applicable_grant_id.is_some() && rules.epoch.active_mode == Mode::FullAutonomy;
         client.measure_for(&proposal.payload, !is_autonomous).await?;
         let submitted =
-            intent::submit(client, &signer, proposal, &RequestIdentity::unrepeatable(), ProposalOptions::default().ttl).await?;
+            intent::submit(client, &signer, proposal, &RequestIdentity::unrepeatable(), ProposalOptions::default().ttl)
+                .await?;
         match submitted.accepted() {
             Ok(Accepted::Frozen(intent)) => Ok(intent),
             Ok(other) => Err(unexpected_answer(&other)),
@@ -198,16 +203,16 @@ impl Driver<'_> {
         }
     }
 
-    /// The last lines of the failed gate's log, if they can be read.
+    /// The last lines of the failed release test's log, if they can be read.
     async fn failed_log(&self, client: &Client) -> Option<String> {
-        let gates = client.release(Some(self.mission)).await.ok()?.gates;
-        let digest = gates.into_iter().find(|it| it.state == "failed")?.log_digest?.parse().ok()?;
-        let of = CheckedCommit {
+        let tests = client.release(Some(self.mission)).await.ok()?.gates;
+        let digest = tests.into_iter().find(|it| it.state == "failed")?.log_digest?.parse().ok()?;
+        let commit = CheckedCommit {
             commit: self.request.commit.clone(),
             repository: Some(self.manifest.terms.branch.repository.clone()),
             repo: String::new(),
             source: self.request.source.clone(),
         };
-        Some(log_end(client.check_log(&of, Some(digest)).await.ok()?.log.as_bytes()))
+        Some(log_end(client.check_log(&commit, Some(digest)).await.ok()?.log.as_bytes()))
     }
 }

@@ -23,7 +23,7 @@ use redlatch_types::records::{CandidateManifest, ReleaseChannel};
 use redlatch_types::{MissionNumber, Refusal};
 use serde_json::Value;
 
-use super::record::{self, Record, shown};
+use super::record::{self, ReleaseRecord, manifest_answer};
 use crate::answer::VerifiedRelease;
 use crate::client::Client;
 use crate::config::read_policy;
@@ -59,12 +59,12 @@ fn describes(folder: &Path, manifest: &CandidateManifest) -> bool {
         let content = text::decode(&bytes).ok()?;
         json::read::<Value>(content.as_bytes()).ok()
     };
-    path.is_file() && read() == Some(serde_json::json!(shown(manifest)))
+    path.is_file() && read() == Some(serde_json::json!(manifest_answer(manifest)))
 }
 
 /// The path of the subfolder `files`, if it contains exactly the manifest's files.
 pub(super) fn intact_files(folder: &Path, manifest: &CandidateManifest) -> Option<PathBuf> {
-    Some(folder.join(FILES)).filter(|it| blocking(|| check_files(it, manifest)).is_ok())
+    Some(folder.join(FILES)).filter(|files| blocking(|| check_files(files, manifest)).is_ok())
 }
 
 impl Client {
@@ -80,7 +80,7 @@ impl Client {
             return Err(Failure::usage(format!("{} has other files than those of {}", folder.display(), mission.id()))
                 .hint("repeat the command with a new folder in --out"));
         }
-        let (record, _) = record::fetch(client, mission, manifest.clone()).await?;
+        let record = record::fetch(client, mission, manifest.clone()).await?.record;
         let mut proofs = BTreeMap::new();
         for (position, kind) in record.leaves {
             client.restart_deadline();
@@ -90,7 +90,7 @@ impl Client {
         }
         let create = |path: &Path| fs::create_dir_all(path).map_err(FileError::io("create", path));
         create(folder)?;
-        let described = format!("{:#}\n", serde_json::json!(shown(&manifest)));
+        let described = format!("{:#}\n", serde_json::json!(manifest_answer(&manifest)));
         file::replace_file(&folder.join(MANIFEST), described.as_bytes(), Access::Public)?;
         create(&folder.join(RECEIPTS))?;
         for (path, proof) in &proofs {
@@ -110,7 +110,7 @@ impl Client {
     }
 }
 
-/// Verifies that the files in a release's folder have passed their gates and review, and were promoted to `channel`.
+/// Verifies that the files in a release's folder have passed their tests and review, and were promoted to `channel`.
 /// Asks no node.
 ///
 /// # Errors
@@ -125,7 +125,7 @@ pub fn verify(
         return Err(Failure::usage(format!("{} is no folder", folder.display()))
             .hint("redlatch release show --out DIR writes the folder of a release"));
     }
-    Ok(judge(folder, &policy, channel))
+    Ok(verify_folder(folder, &policy, channel))
 }
 
 fn invalid(reason: impl std::fmt::Display) -> Rejection {
@@ -133,7 +133,7 @@ fn invalid(reason: impl std::fmt::Display) -> Rejection {
 }
 
 /// Verifies each receipt, finds the manifest among them, replays their events, and then compares the files.
-fn judge(folder: &Path, policy: &Policy, channel: ReleaseChannel) -> Result<VerifiedRelease, Rejection> {
+fn verify_folder(folder: &Path, policy: &Policy, channel: ReleaseChannel) -> Result<VerifiedRelease, Rejection> {
     let mut leaves = BTreeMap::new();
     let mut origin = String::new();
     for path in receipts(folder) {
@@ -156,7 +156,7 @@ fn judge(folder: &Path, policy: &Policy, channel: ReleaseChannel) -> Result<Veri
     });
     let (mission, manifest) =
         drafted.ok_or_else(|| invalid(format!("no receipt proves {}", folder.join(MANIFEST).display())))?;
-    let mut record = Record::new(mission, manifest);
+    let mut record = ReleaseRecord::new(mission, manifest);
     for (position, (name, event)) in &leaves {
         record.add(*position, event).map_err(|refusal| match refusal {
             Refusal::UnknownIntent => invalid(format!("{name} lacks the receipt of its intent")),
@@ -164,9 +164,9 @@ fn judge(folder: &Path, policy: &Policy, channel: ReleaseChannel) -> Result<Veri
         })?;
     }
     let candidate = &record.candidate;
-    candidate.check_passed().map_err(|it| invalid(format!("by its receipts, {it}")))?;
+    candidate.check_passed().map_err(|missing| invalid(format!("by its receipts, {missing}")))?;
     let mut needed = ReleaseChannel::ALL.iter().filter(|it| **it <= channel);
-    if let Some(missing) = needed.find(|it| !candidate.promoted.contains_key(*it)) {
+    if let Some(missing) = needed.find(|channel| !candidate.promoted.contains_key(*channel)) {
         return Err(invalid(format!("no receipt proves its promotion to {missing}")));
     }
     check_files(&folder.join(FILES), &candidate.manifest)?;
@@ -185,5 +185,5 @@ fn check_files(folder: &Path, manifest: &CandidateManifest) -> Result<(), Reject
         }
         others.retain(|it| *it != path);
     }
-    others.first().map_or(Ok(()), |it| Err(invalid(format!("{} is not in the manifest", it.display()))))
+    others.first().map_or(Ok(()), |other| Err(invalid(format!("{} is not in the manifest", other.display()))))
 }

@@ -1,4 +1,4 @@
-//! The agent's side of a release that runners build: puts a *build order* into the journal, and waits for the runners'
+//! The agent's side of a release that runners build: puts a `BuildOrder` into the journal, and waits for the runners'
 //! manifest. `sandboxed` is the runners' side.
 //!
 //! The manifest is read from one node, without a proof. That is enough, because the journal later compares the manifest
@@ -37,10 +37,13 @@ pub(super) async fn builds(client: &Client) -> Result<Vec<ReleaseBuild>, Failure
 }
 
 /// Sends the order, or returns an earlier one for the same candidate that has not failed.
-async fn place(client: &Client, agent: &SubjectId, order: BuildOrder) -> Result<BuildOrder, Failure> {
-    let is_same = |it: &ReleaseBuild| it.order == BuildOrder { created_at: it.order.created_at, ..order.clone() };
-    let earlier =
-        builds(client).await?.into_iter().find(|it| it.agent == *agent && it.failure.is_none() && is_same(it));
+async fn submit_order(client: &Client, agent: &SubjectId, order: BuildOrder) -> Result<BuildOrder, Failure> {
+    let is_same =
+        |build: &ReleaseBuild| build.order == BuildOrder { created_at: build.order.created_at, ..order.clone() };
+    let earlier = builds(client)
+        .await?
+        .into_iter()
+        .find(|build| build.agent == *agent && build.failure.is_none() && is_same(build));
     if let Some(earlier) = earlier {
         return Ok(earlier.order);
     }
@@ -54,7 +57,7 @@ async fn place(client: &Client, agent: &SubjectId, order: BuildOrder) -> Result<
 
 /// The current state of the ordered build. Fails if the build is void or has failed, or if a stop covers it. `url` is
 /// the repository from which the log of a failed build is read.
-async fn progress(client: &Client, order: &BuildOrder, url: &str) -> Result<ReleaseBuild, Failure> {
+async fn fetch_build(client: &Client, order: &BuildOrder, url: &str) -> Result<ReleaseBuild, Failure> {
     let build = builds(client).await?.into_iter().find(|it| it.order == *order).ok_or_else(|| {
         let text = "the build is void, after a stop of its runner, a change of the evidence rule or a later order";
         Failure::new(ExitCode::Refused, text).hint(BUILD_AGAIN)
@@ -64,24 +67,24 @@ async fn progress(client: &Client, order: &BuildOrder, url: &str) -> Result<Rele
         let failure = Failure::new(ExitCode::Error, format!("the build has failed on {runner}: {reason}{end}"));
         return Err(failure.hint(format!("read redlatch check log {log}, and {BUILD_AGAIN}")));
     }
-    let grounds = client.for_call().await?.in_force().await?.grounds;
+    let stops = client.for_call().await?.in_force().await?.grounds;
     let reach = Reach { parties: vec![build.agent.clone()], ..Reach::of_release(&order.terms) };
-    if reach.meets(grounds.iter().flat_map(|it| &it.scopes)) { Err(stopped()) } else { Ok(build) }
+    if reach.meets(stops.iter().flat_map(|it| &it.scopes)) { Err(stopped()) } else { Ok(build) }
 }
 
-/// Places the order, and returns the candidate's manifest once enough runners have built it.
-pub(super) async fn built(
+/// Submits the order, and returns the candidate's manifest once enough runners have built it.
+pub(super) async fn build_by_runners(
     client: &Client,
     agent: &SubjectId,
     order: BuildOrder,
     url: &str,
     wait: Duration,
 ) -> Result<CandidateManifest, Failure> {
-    let order = place(client, agent, order).await?;
+    let order = submit_order(client, agent, order).await?;
     let until = Monotonic::now().plus(wait.min(TIME_LIMIT_MAX));
     let mut shown = String::new();
     loop {
-        let text = match progress(client, &order, url).await {
+        let text = match fetch_build(client, &order, url).await {
             Ok(build) => {
                 if let Some(manifest) = build.built().filter(|it| it.order() == order) {
                     return Ok(manifest.clone());

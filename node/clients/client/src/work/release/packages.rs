@@ -1,8 +1,7 @@
-//! Reads the builds in a verified release of redlatch itself, and compares packages with that release.
+//! Finds the SHA-256 of each program in a verified release of redlatch itself, and compares packages with that release.
 //!
-//! Here a *build* is the SHA-256 of one program, which is how a running node, verifier, sentinel or actuator reports
-//! what it runs. The manifest of a release has only the hashes of whole Debian packages. So this module extracts each
-//! program from its package, and hashes it.
+//! A running node, verifier, sentinel or actuator reports the hash of its program. The manifest of a release has only
+//! the hashes of whole Debian packages. So this module extracts each program from its package, and hashes it.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -19,10 +18,10 @@ use crate::answer::{ReleaseFile, ReleaseManifest, ReleasedBuilds};
 use crate::failure::Failure;
 use crate::receipt::Rejection;
 
-/// The product name that the release must have. The release of another product has passed other release gates, so its
+/// The product name that the release must have. The release of another product has passed other release tests, so its
 /// files are not accepted, even if they are named like redlatch's packages.
 const PRODUCT: &str = "redlatch";
-/// The roles whose parties report their builds.
+/// The roles whose parties report the hashes of their programs.
 const ROLES: [&str; 4] = ["node", "verifier", "sentinel", "actuator"];
 
 /// Verifies the folder of a stable release of redlatch, and returns its builds. If `packages` is given, also compares
@@ -46,9 +45,10 @@ pub fn released_builds(folder: &Path, policy: &Path, packages: Option<&Path>) ->
     let built_by = verified.release.builders();
     let manifest = verified.release.manifest;
     let not_run = verified.release.gates.into_iter().filter(|it| it.state == "not_run");
-    let released = BTreeMap::from_iter(packages_of(&manifest).map(|it| (it.name.clone(), it.sha256.clone())));
+    let released =
+        BTreeMap::from_iter(packages_of(&manifest).map(|package| (package.name.clone(), package.sha256.clone())));
     Ok(ReleasedBuilds {
-        builds: builds(&folder.join(FILES), &manifest)?,
+        builds: program_hashes(&folder.join(FILES), &manifest)?,
         differing_packages: packages.map(|it| differing(it, &released)).transpose()?,
         packages: released,
         origin: verified.origin,
@@ -64,37 +64,39 @@ fn is_package(name: &str) -> bool {
 }
 
 fn packages_of(manifest: &ReleaseManifest) -> impl Iterator<Item = &ReleaseFile> {
-    manifest.files.iter().filter(|it| it.kind == "artifact" && is_package(&it.name))
+    manifest.files.iter().filter(|file| file.kind == "artifact" && is_package(&file.name))
 }
 
 /// For each role, the SHA-256 of its program in each of its packages. Every role in `ROLES` must have a package.
-fn builds(files: &Path, manifest: &ReleaseManifest) -> Result<BTreeMap<String, Vec<String>>, Failure> {
+fn program_hashes(files: &Path, manifest: &ReleaseManifest) -> Result<BTreeMap<String, Vec<String>>, Failure> {
     if manifest.name != PRODUCT {
         return Err(Failure::usage(format!("this is a release of {}, and not of {PRODUCT}", manifest.name)));
     }
-    let mut builds = BTreeMap::<String, Vec<String>>::new();
+    let mut hashes = BTreeMap::<String, Vec<String>>::new();
     for role in ROLES.into_iter().chain(ReleasedBuilds::SERVICES) {
         let program = if role == "tool" { PRODUCT.to_owned() } else { format!("{PRODUCT}-{role}") };
-        let found = builds.entry(role.to_owned()).or_default();
-        for package in packages_of(manifest).filter(|it| it.name.starts_with(&format!("{program}_"))) {
-            found.push(build_in(files, package, &program)?.to_string());
+        let found = hashes.entry(role.to_owned()).or_default();
+        for package in packages_of(manifest).filter(|package| package.name.starts_with(&format!("{program}_"))) {
+            found.push(program_hash(files, package, &program)?.to_string());
         }
         if found.is_empty() && ROLES.contains(&role) {
             return Err(Failure::usage(format!("the release has no package {program}"))
                 .hint("release all files of make package"));
         }
     }
-    Ok(builds)
+    Ok(hashes)
 }
 
 /// The SHA-256 of a program in a package. This works on a private copy of the package, and checks the copy's hash
 /// again, because the folder can change after its verification.
-fn build_in(files: &Path, package: &ReleaseFile, program: &str) -> Result<Digest, Failure> {
+fn program_hash(files: &Path, package: &ReleaseFile, program: &str) -> Result<Digest, Failure> {
     let temporary = || tempfile::NamedTempFile::new().map_err(FileError::io("create a file in", &std::env::temp_dir()));
     let source = files.join(&package.name);
     let mut copy = temporary()?;
     let extracted = temporary()?;
-    fs::File::open(&source).and_then(|mut it| io::copy(&mut it, &mut copy)).map_err(FileError::io("copy", &source))?;
+    fs::File::open(&source)
+        .and_then(|mut original| io::copy(&mut original, &mut copy))
+        .map_err(FileError::io("copy", &source))?;
     if file::digest_file(copy.path())?.to_string() != package.sha256 {
         return Err(Failure::new(ExitCode::Error, format!("{} differs from the manifest", source.display())));
     }
@@ -124,7 +126,7 @@ fn extract(package: &Path, program: &str, out: &fs::File) -> io::Result<()> {
 /// The names of the packages in a folder that are not in the release, or have different bytes there. `released` has the
 /// SHA-256 of each released package, by name.
 fn differing(folder: &Path, released: &BTreeMap<String, String>) -> Result<Vec<String>, Failure> {
-    let names = entries(folder).into_iter().filter_map(|it| Some(it.file_name()?.to_string_lossy().into_owned()));
+    let names = entries(folder).into_iter().filter_map(|path| Some(path.file_name()?.to_string_lossy().into_owned()));
     let names = Vec::from_iter(names.filter(|it| is_package(it)));
     if names.is_empty() {
         return Err(Failure::usage(format!("{} is no folder with packages of {PRODUCT}", folder.display())));
@@ -172,7 +174,7 @@ mod tests {
             let manifest = serde_json::json!({
                 "digest": "", "name": product, "version": "", "repository": "", "commit": "", "files": [file]
             });
-            let failure = builds(folder.path(), &serde_json::from_value(manifest).unwrap()).unwrap_err();
+            let failure = program_hashes(folder.path(), &serde_json::from_value(manifest).unwrap()).unwrap_err();
             assert!(failure.text.contains(cause), "{failure}");
         }
     }

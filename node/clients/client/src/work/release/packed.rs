@@ -34,21 +34,21 @@ pub(super) fn prepare(workspace: &mut Workspace<'_>, build: &BuildRecipe, versio
     let time = workspace.git().line(&["log", "-1", "--format=%ct", commit.as_str()])?;
     let variables = [("REDLATCH_VERSION", version.to_string()), ("SOURCE_DATE_EPOCH", time)];
     let variables = variables.map(|(name, value)| (name.to_owned(), value)).into();
-    workspace.build = Some(BuildOutput { file: output, script: packing(build), variables });
+    workspace.build = Some(BuildOutput { file: output, script: packing_script(build), variables });
     Ok(())
 }
 
 /// Writes the files of a build's `output` below `root`.
 pub(super) fn extract(output: &Path, root: &Path) -> Result<(), Failure> {
     let packed = BufReader::new(File::open(output).map_err(FileError::io("read", output))?);
-    unpack(packed, root).map_err(|it| Failure::usage(format!("cannot read the files of the build: {it}")))
+    unpack(packed, root).map_err(|error| Failure::usage(format!("cannot read the files of the build: {error}")))
 }
 
 /// The shell script that packs the brief's files into the output, each as path, size and content. The paths are quoted
 /// so that the shell expands only `*` and `?`.
-fn packing(build: &BuildRecipe) -> String {
+fn packing_script(build: &BuildRecipe) -> String {
     let quoted =
-        |it: &Text| format!("'{}'", it.as_str().replace('\'', r"'\''").replace('*', "'*'").replace('?', "'?'"));
+        |path: &Text| format!("'{}'", path.as_str().replace('\'', r"'\''").replace('*', "'*'").replace('?', "'?'"));
     let paths = Vec::from_iter(build.paths().map(quoted)).join(" ");
     format!(
         r#"for it in {paths}; do
@@ -58,7 +58,7 @@ done >"$REDLATCH_OUTPUT" && echo 'redlatch: the command has passed'"#
 }
 
 /// Reads a path or a size, which ends with a zero byte.
-fn field(packed: &mut impl BufRead) -> io::Result<String> {
+fn read_field(packed: &mut impl BufRead) -> io::Result<String> {
     let mut bytes = Vec::new();
     packed.take(FIELD_BYTES_MAX).read_until(0, &mut bytes)?;
     if bytes.pop() != Some(0) {
@@ -67,19 +67,19 @@ fn field(packed: &mut impl BufRead) -> io::Result<String> {
     String::from_utf8(bytes).map_err(io::Error::other)
 }
 
-/// Unpacks the output of the `packing` script. The output is untrusted, so this writes only plain files, and only below
+/// Unpacks the output of `packing_script`. The output is untrusted, so this writes only plain files, and only below
 /// `root`.
 fn unpack(mut packed: impl BufRead, root: &Path) -> io::Result<()> {
     for _ in 0..=ENTRIES_MAX {
         if packed.fill_buf()?.is_empty() {
             return Ok(());
         }
-        let name = field(&mut packed)?;
+        let name = read_field(&mut packed)?;
         if name.is_empty() || !Path::new(&name).components().all(|it| matches!(it, Component::Normal(_))) {
             return Err(io::Error::other("a path leaves the checkout"));
         }
         let path = root.join(name);
-        let bytes = field(&mut packed)?.trim().parse::<u64>().map_err(io::Error::other)?;
+        let bytes = read_field(&mut packed)?.trim().parse::<u64>().map_err(io::Error::other)?;
         fs::create_dir_all(path.parent().unwrap_or(root))?;
         if io::copy(&mut packed.by_ref().take(bytes), &mut File::create(path)?)? != bytes {
             return Err(io::ErrorKind::UnexpectedEof.into());
@@ -101,7 +101,8 @@ mod tests {
             fs::write(tree.join(name), "x\0y").unwrap();
         }
         let [command, pattern, sbom, rollback_plan] = ["", "it's $HOME/*.t?r", "none", "none"].map(Text::lossy);
-        let script = packing(&BuildRecipe { command, artifacts: vec![pattern], sbom, rollback_plan, builders: 1 });
+        let script =
+            packing_script(&BuildRecipe { command, artifacts: vec![pattern], sbom, rollback_plan, builders: 1 });
         let mut shell = std::process::Command::new("/bin/sh");
         shell.args(["-c", &script]).current_dir(&folder).env("REDLATCH_OUTPUT", &output);
         assert!(shell.output().unwrap().status.success());

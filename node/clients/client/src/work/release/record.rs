@@ -1,8 +1,8 @@
-//! Collects what the journal's leaves say about one release candidate: its builds, the results of its release gates,
+//! Collects what the journal's leaves say about one release candidate: its builds, the results of its tests,
 //! its reviews and its promotions.
 //!
 //! `release show` gets the leaves from a node, and `release verify` gets them from the receipts in a folder. Both pass
-//! them to `Record::add`, so the same rules apply.
+//! them to `ReleaseRecord::add`, so the same rules apply.
 
 use std::collections::BTreeMap;
 
@@ -24,7 +24,7 @@ use crate::failure::Failure;
 use crate::work::mission::facts::fetch_events;
 
 /// A candidate with the details of its results.
-pub(super) struct Record {
+pub(super) struct ReleaseRecord {
     pub(super) candidate: ReleaseCandidate,
     /// Position and kind of each leaf that `add` has accepted.
     pub(super) leaves: Vec<(u64, &'static str)>,
@@ -36,9 +36,9 @@ pub(super) struct Record {
     proposed: BTreeMap<IntentDigest, ReleaseChannel>,
 }
 
-impl Record {
-    pub(super) fn new(mission: MissionNumber, manifest: CandidateManifest) -> Record {
-        Record {
+impl ReleaseRecord {
+    pub(super) fn new(mission: MissionNumber, manifest: CandidateManifest) -> ReleaseRecord {
+        ReleaseRecord {
             candidate: ReleaseCandidate::new(mission, manifest),
             leaves: Vec::new(),
             has_rule: false,
@@ -58,10 +58,10 @@ impl Record {
                 let signer = &origin.subject_id;
                 self.candidate.check(signer, act)?;
                 self.candidate.record(signer, act);
-                if let EvidenceAct::Gate(_, it) = &**act {
-                    self.findings.insert(it.gate_id.clone(), it.verdict_and_findings.clone());
-                } else if let EvidenceAct::Review(_, _, it) = &**act {
-                    self.reviews.push((signer.clone(), it.clone()));
+                if let EvidenceAct::Gate(_, receipt) = &**act {
+                    self.findings.insert(receipt.gate_id.clone(), receipt.verdict_and_findings.clone());
+                } else if let EvidenceAct::Review(_, _, answer) = &**act {
+                    self.reviews.push((signer.clone(), answer.clone()));
                 }
                 act.word()
             }
@@ -70,15 +70,15 @@ impl Record {
                 self.has_rule = intent.measured.as_ref().is_some_and(|it| it.has_rule);
                 "intent"
             }
-            Event::Mission(it) if it.mission == self.candidate.mission => match it.change {
+            Event::Mission(record) if record.mission == self.candidate.mission => match record.change {
                 MissionChange::Landed(intent) => {
                     let channel = *self.proposed.get(&intent).ok_or(Refusal::UnknownIntent)?;
                     self.candidate.promoted.insert(channel, intent);
                     channel.word()
                 }
                 // The first event of the mission has the brief, which contains the manifest.
-                _ if it.head == 1 => {
-                    if let MissionBasis::Command(origin) = &it.basis {
+                _ if record.head == 1 => {
+                    if let MissionBasis::Command(origin) = &record.basis {
                         self.proposer = Some(origin.subject_id.clone());
                     }
                     "manifest"
@@ -109,10 +109,10 @@ impl Record {
         ReleaseReport {
             mission: candidate.mission.id().to_string(),
             state: state.to_owned(),
-            manifest: shown(&candidate.manifest),
+            manifest: manifest_answer(&candidate.manifest),
             built_by,
             is_built_by_runners,
-            gates: terms.gates.iter().map(|it| self.gate(it)).collect(),
+            gates: terms.gates.iter().map(|it| self.test_result(it)).collect(),
             review: self.review(),
             channels: candidate.promoted.keys().map(ToString::to_string).collect(),
             final_gate: terms.final_gate.to_string(),
@@ -121,14 +121,14 @@ impl Record {
         }
     }
 
-    fn gate(&self, gate: &ReleaseTest) -> ReleaseResult {
-        let found = self.findings.get(&gate.name);
+    fn test_result(&self, test: &ReleaseTest) -> ReleaseResult {
+        let found = self.findings.get(&test.name);
         ReleaseResult {
-            name: gate.name.to_string(),
-            state: self.candidate.gate(&gate.name).word().to_owned(),
-            is_required: gate.command.is_some(),
-            about: gate.about.to_string(),
-            by: self.candidate.tests.get(&gate.name).map(|(runner, _)| runner.to_string()),
+            name: test.name.to_string(),
+            state: self.candidate.gate(&test.name).word().to_owned(),
+            is_required: test.command.is_some(),
+            about: test.about.to_string(),
+            by: self.candidate.tests.get(&test.name).map(|(runner, _)| runner.to_string()),
             findings: found.iter().flat_map(|it| &it.findings).map(Text::to_string).collect(),
             log_digest: found.map(|it| it.log_digest.to_string()),
             value: found.and_then(|it| it.metric.as_ref()).map(Text::to_string),
@@ -139,7 +139,7 @@ impl Record {
 
     /// The review that decides: an objection, or else an approval.
     fn review(&self) -> ReleaseResult {
-        let review = self.reviews.iter().min_by_key(|(_, it)| it.verdict == ReviewVerdict::Approve);
+        let review = self.reviews.iter().min_by_key(|(_, answer)| answer.verdict == ReviewVerdict::Approve);
         let stated = review.and_then(|(_, it)| it.release.clone()).unwrap_or_default();
         let [provider, model] =
             [&stated.provider, &stated.model].map(|text| Some(text.to_string()).filter(|it| !it.is_empty()));
@@ -150,7 +150,7 @@ impl Record {
             name: "review".to_owned(),
             state: self.candidate.review().word().to_owned(),
             is_required: true,
-            about: review.map(|(_, it)| format!("{}: {}", it.verdict, it.summary)).unwrap_or_default(),
+            about: review.map(|(_, answer)| format!("{}: {}", answer.verdict, answer.summary)).unwrap_or_default(),
             by: review.map(|(it, _)| it.to_string()),
             findings,
             log_digest: None,
@@ -161,15 +161,15 @@ impl Record {
     }
 }
 
-pub(super) fn shown(manifest: &CandidateManifest) -> ReleaseManifest {
+pub(super) fn manifest_answer(manifest: &CandidateManifest) -> ReleaseManifest {
     let others =
         [("sbom", &manifest.sbom), ("provenance", &manifest.provenance), ("rollback_plan", &manifest.rollback_plan)];
     let files = manifest.artifacts.iter().map(|it| ("artifact", it)).chain(others);
-    let files = files.map(|(kind, it)| ReleaseFile {
+    let files = files.map(|(kind, file)| ReleaseFile {
         kind: kind.to_owned(),
-        name: it.name.to_string(),
-        bytes: it.bytes.into(),
-        sha256: it.digest.to_string(),
+        name: file.name.to_string(),
+        bytes: file.bytes.into(),
+        sha256: file.digest.to_string(),
     });
     ReleaseManifest {
         digest: manifest.digest().to_string(),
@@ -181,36 +181,46 @@ pub(super) fn shown(manifest: &CandidateManifest) -> ReleaseManifest {
     }
 }
 
-/// The index keys of the leaves with the candidate's builds, gate results and reviews.
+/// The index keys of the leaves with the candidate's builds, test results and reviews.
 ///
-/// A stop of a runner or reviewer voids its results, but their leaves remain. `kept` is the candidate in the nodes'
-/// state, which has only the valid results, so only their keys are returned. If the state does not have the candidate,
-/// all possible keys are returned.
-fn result_keys(mission: MissionNumber, manifest: &CandidateManifest, kept: Option<&ReleaseCandidate>) -> Vec<IndexKey> {
+/// A stop of a runner or reviewer voids its results, but their leaves remain. The candidate `in_state` has only the
+/// valid results, so only their keys are returned. If the nodes' state does not have the candidate, all possible keys
+/// are returned.
+fn result_keys(
+    mission: MissionNumber,
+    manifest: &CandidateManifest,
+    in_state: Option<&ReleaseCandidate>,
+) -> Vec<IndexKey> {
     let terms = &manifest.terms;
-    let has_gate = |name: &Name| kept.is_none_or(|candidate| candidate.tests.contains_key(name));
-    let has_review = |name: &SubjectId| kept.is_none_or(|candidate| candidate.reviews.contains_key(name));
-    let has_built = |name: &SubjectId| match kept {
+    let has_test = |name: &Name| in_state.is_none_or(|candidate| candidate.tests.contains_key(name));
+    let has_review = |name: &SubjectId| in_state.is_none_or(|candidate| candidate.reviews.contains_key(name));
+    let has_built = |name: &SubjectId| match in_state {
         Some(candidate) => candidate.builders.contains(name),
         None => terms.builders() > 0,
     };
-    let gates = terms.required().filter(|(name, _)| has_gate(name));
+    let tests = terms.required().filter(|(name, _)| has_test(name));
     let reviewers = terms.reviewers.iter().filter(|name| has_review(name));
-    let gates = gates.map(|(it, _)| IndexKey::ReleaseGate(mission, it.clone()));
+    let tests = tests.map(|(name, _)| IndexKey::ReleaseGate(mission, name.clone()));
     let builders = terms.runners.iter().filter(|name| has_built(name));
-    let builds = builders.map(|it| IndexKey::ReleaseBuild(manifest.digest(), it.clone()));
-    builds.chain(gates).chain(reviewers.map(|it| IndexKey::ReleaseReview(mission, it.clone()))).collect()
+    let builds = builders.map(|runner| IndexKey::ReleaseBuild(manifest.digest(), runner.clone()));
+    builds.chain(tests).chain(reviewers.map(|reviewer| IndexKey::ReleaseReview(mission, reviewer.clone()))).collect()
 }
 
-/// The record of a release, and the state of its mission. Both are unproven.
+pub(super) struct FetchedRecord {
+    pub(super) record: ReleaseRecord,
+    /// The state of the release's mission, such as `draft` or `open`.
+    pub(super) state: &'static str,
+}
+
+/// Reads the record of a release from one node, without receipts.
 pub(super) async fn fetch(
     client: &Client,
     mission: MissionNumber,
     manifest: CandidateManifest,
-) -> Result<(Record, &'static str), Failure> {
+) -> Result<FetchedRecord, Failure> {
     let events = fetch_events(client, mission).await?;
-    let kept = candidates(client).await?.into_iter().find(|it| it.mission == mission);
-    let mut keys = result_keys(mission, &manifest, kept.as_ref());
+    let in_state = candidates(client).await?.into_iter().find(|it| it.mission == mission);
+    let mut keys = result_keys(mission, &manifest, in_state.as_ref());
     let mut state = "draft";
     keys.push(IndexKey::Mission(mission, 1));
     for event in events {
@@ -222,8 +232,8 @@ pub(super) async fn fetch(
             MissionChange::Opened => state = "open",
             MissionChange::Closed(packet) => state = packet.disposition.word(),
             MissionChange::Landed(intent) => {
-                let is_valid_promotion = match &kept {
-                    Some(kept) => kept.promoted.values().any(|it| *it == intent),
+                let is_valid_promotion = match &in_state {
+                    Some(in_state) => in_state.promoted.values().any(|it| *it == intent),
                     None => is_done_promotion(client, intent).await?,
                 };
                 if is_valid_promotion {
@@ -233,7 +243,7 @@ pub(super) async fn fetch(
             _ => {}
         }
     }
-    let mut record = Record::new(mission, manifest);
+    let mut record = ReleaseRecord::new(mission, manifest);
     for key in keys {
         let at = At::IndexKey(key.to_bytes());
         match client.ask(async |time_left| client.nodes.leaf(at, time_left).await).await {
@@ -244,8 +254,8 @@ pub(super) async fn fetch(
             Err(error) => return Err(error.into()),
         }
     }
-    record.candidate.is_undone = kept.is_some_and(|it| it.is_undone);
-    Ok((record, state))
+    record.candidate.is_undone = in_state.is_some_and(|it| it.is_undone);
+    Ok(FetchedRecord { record, state })
 }
 
 /// Whether an intent is a promotion, and is still in the state `done`. A `Landed` event alone does not show that,

@@ -1,4 +1,4 @@
-//! A runner's build of a release, for a *build order* that an agent has put into the journal.
+//! A runner's build of a release, for a `BuildOrder` that an agent has put into the journal.
 //!
 //! The first runner that builds sends the files to the effector. Each later runner only checks that it gets the same
 //! bytes.
@@ -22,7 +22,7 @@ use redlatch_types::records::{BuildOrder, BuildRecipe, CandidateManifest, Eviden
 use redlatch_types::{Digest, SubjectId};
 
 use super::brief::Brief;
-use super::build::{Builder, Found, builder_id, manifest_of};
+use super::build::{BuilderIdentity, BuiltCandidate, BuiltFile, builder_id, manifest_of};
 use super::order::builds;
 use super::packed;
 use crate::client::Client;
@@ -68,7 +68,7 @@ impl Client {
         }
         for (key, act) in acts {
             let (event, _) = client.proven_event(At::IndexKey(key.to_bytes())).await?;
-            if !matches!(event, Event::Evidence(it, _) if *it == act) {
+            if !matches!(event, Event::Evidence(recorded, _) if *recorded == act) {
                 return Err(unproven("the order to build, or its first build"));
             }
         }
@@ -104,7 +104,7 @@ impl ProvenBuild {
         workspace.terms = client.repository_terms(&branch.repository, runner).await?;
         // Only a commit that has landed on a protected branch may be built. Any other commit makes the build fail.
         let obstacle = match client.for_call().await?.protected_head(branch).await {
-            Ok(head) if workspace.is_on(branch.reference.as_str(), head.as_ref())? => None,
+            Ok(tip) if workspace.is_on(branch.reference.as_str(), tip.as_ref())? => None,
             Ok(_) => Some(not_landed(&commit, branch)),
             // The branch is not protected.
             Err(failure) if failure.code == ExitCode::Usage => Some(failure),
@@ -149,11 +149,11 @@ impl ProvenBuild {
     ) -> Result<CandidateManifest, Failure> {
         // A later runner names the first builder too, so that both get the same provenance file.
         let id = builder_id(&self.client, self.first.as_ref().map_or(runner, |(first, _)| first));
-        let builder = &Builder { id, is_isolated };
+        let builder = &BuilderIdentity { id, is_isolated };
         let work = output.with_file_name("built");
         let root = work.join("files");
         file::create_private_folder(&work)?;
-        let (this_build, files) = blocking(|| {
+        let BuiltCandidate { manifest: this_build, files } = blocking(|| {
             packed::extract(output, &root)?;
             manifest_of(self.order.clone(), &Brief::of_build(build), &root, &work, builder)
         })?;
@@ -169,10 +169,10 @@ impl ProvenBuild {
         }
     }
 
-    async fn send(&self, files: &[Found]) -> Result<(), Failure> {
+    async fn send(&self, files: &[BuiltFile]) -> Result<(), Failure> {
         let store = Store::of(&self.client, &self.order.terms.realm).await?;
-        for (file, path) in files {
-            store.put(file, path).await?;
+        for file in files {
+            store.put(&file.entry, &file.path).await?;
         }
         Ok(())
     }
@@ -199,8 +199,9 @@ fn reason_to_report(failure: Failure, folder: &Path) -> Result<Text, Failure> {
 /// Checks that this runner's build has the same files as the first build. The SBOM is not compared, because most SBOMs
 /// have a time or a random id.
 fn check_same(first: &CandidateManifest, this_build: &CandidateManifest) -> Result<(), Failure> {
-    let [first, this_build] =
-        [first, this_build].map(|it| Vec::from_iter(it.artifacts.iter().chain([&it.rollback_plan, &it.provenance])));
+    let [first, this_build] = [first, this_build].map(|manifest| {
+        Vec::from_iter(manifest.artifacts.iter().chain([&manifest.rollback_plan, &manifest.provenance]))
+    });
     let first_difference = (0..first.len().max(this_build.len())).find(|at| first.get(*at) != this_build.get(*at));
     match first_difference.and_then(|at| first.get(at).or(this_build.get(at))) {
         Some(file) => {

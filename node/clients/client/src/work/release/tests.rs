@@ -106,8 +106,8 @@ fn lists_each_file_once_and_names_an_unusable_one() {
         }
         build::collect(&read(brief).unwrap(), root.path())
     };
-    let (artifacts, _) = collect(("dist/.gitignore", "*"), BRIEF).unwrap();
-    assert_eq!(Vec::from_iter(artifacts.iter().map(|it| it.0.digest)), [Digest::of(b"app")]);
+    let artifacts = collect(("dist/.gitignore", "*"), BRIEF).unwrap().artifacts;
+    assert_eq!(Vec::from_iter(artifacts.iter().map(|it| it.entry.digest)), [Digest::of(b"app")]);
     let pointer = format!("version https://git-lfs.github.com/spec/v1\noid sha256:{}\nsize 5\n", Digest::ZERO);
     for (changed, brief, reason) in [
         (("dist/model", pointer.as_str()), BRIEF, "model is a pointer of Git LFS"),
@@ -131,7 +131,7 @@ fn a_provenance_claims_a_sandbox_only_for_an_isolated_build() {
         created_at: 0,
     };
     for (is_isolated, kind) in [(true, "runner-sandbox"), (false, "runner-unisolated")] {
-        let builder = build::Builder { id: String::new(), is_isolated };
+        let builder = build::BuilderIdentity { id: String::new(), is_isolated };
         let statement = build::provenance(&[], &order, Some("make"), &builder);
         assert_eq!(statement["predicate"]["buildDefinition"]["buildType"], format!("urn:redlatch:build:{kind}:v1"));
     }

@@ -13,7 +13,7 @@ use redlatch_types::limits::INTENT_TTL_MS_MAX;
 use redlatch_types::records::{ActionPayload, ActionProposal, AuthorityVariant, LandingContents};
 use redlatch_types::{IntentDigest, MissionNumber, Refusal};
 
-use super::{Start, resume_hint};
+use super::{DirectStart, resume_hint};
 use crate::client::Client;
 use crate::client::request::RequestIdentity;
 use crate::failure::{Failure, FailureCause, refused, unexpected_answer};
@@ -24,9 +24,9 @@ use crate::intent::request_end::freeze_failure;
 use crate::intent::watch::{self, CommitLeaf, CommitWait, Watch};
 use crate::progress::Progress;
 use crate::push;
-use crate::work::land::checks::Checked;
-use crate::work::land::evidence::Evidence;
-use crate::work::land::plan::{Caller, Plan};
+use crate::work::land::checks::PassedChecks;
+use crate::work::land::evidence::EvidenceFile;
+use crate::work::land::plan::{LandingCaller, LandingPlan};
 use crate::work::land::{COMMAND_TTL_MS, RETRY_PAUSE, REVIEW_TIME, WAIT, rebase};
 
 /// How often the receipts are sent again while waiting for a decision.
@@ -38,19 +38,24 @@ const BALLOT_TIME: Duration = Duration::from_secs(30);
 const PROPOSAL_PAUSE: Duration = Duration::from_secs(10);
 
 /// Gets one landing decided.
-pub(super) struct Proposer<'a> {
-    pub(super) caller: &'a Caller,
-    pub(super) plan: &'a Plan<'a>,
-    pub(super) start: Start,
-    pub(super) checked: Checked,
+pub(super) struct LandingProposer<'a> {
+    pub(super) caller: &'a LandingCaller,
+    pub(super) plan: &'a LandingPlan<'a>,
+    pub(super) start: DirectStart,
+    pub(super) passed_checks: PassedChecks,
 }
 
-impl<'a> Proposer<'a> {
+pub(super) struct CommittedIntent<'a> {
+    pub(super) watch: Watch<'a>,
+    pub(super) commit_leaf: CommitLeaf,
+}
+
+impl<'a> LandingProposer<'a> {
     /// Waits until an intent of the landing is committed. Proposes the landing again if an outage ends its ballot.
     ///
     /// # Errors
     /// [`Failure`] with the cause. The intent can then no longer commit, unless the failure is indeterminate.
-    pub(super) async fn commit(&self) -> Result<(Watch<'a>, CommitLeaf), Failure> {
+    pub(super) async fn commit(&self) -> Result<CommittedIntent<'a>, Failure> {
         match self.propose_until_commit().await {
             Err(failure) if self.is_scope_stale(&failure).await => {
                 Err(Cause::over(Refusal::StaleScope, "persons have changed a block of the repository")
@@ -74,17 +79,18 @@ impl<'a> Proposer<'a> {
         let repository = &self.plan.land.resource.repository;
         let at_start = self.caller.rules.constitution.block_versions(repository);
         self.caller.client.restart_deadline();
-        self.caller.client.in_force().await.is_ok_and(|it| it.constitution.block_versions(repository) > at_start)
+        self.caller.client.in_force().await.is_ok_and(|rules| rules.constitution.block_versions(repository) > at_start)
     }
 
-    async fn propose_until_commit(&self) -> Result<(Watch<'a>, CommitLeaf), Failure> {
+    async fn propose_until_commit(&self) -> Result<CommittedIntent<'a>, Failure> {
         let mut intent = match &self.start {
-            Start::Resume(intent) | Start::Found(intent, _) => *intent,
-            Start::Freeze(request, store_version) => self.freeze(request, *store_version).await?,
+            DirectStart::Resume(intent) => *intent,
+            DirectStart::Found(open) => open.intent,
+            DirectStart::Freeze { command, store_version } => self.freeze(command, *store_version).await?,
         };
         let started = Monotonic::now();
         let mut pause = Duration::ZERO;
-        let is_found = matches!(self.start, Start::Found(..));
+        let is_found = matches!(self.start, DirectStart::Found(..));
         loop {
             let mut watch = self.follow(intent, started).await?;
             let mut until = started.plus(self.commit_timeout(&watch));
@@ -95,7 +101,7 @@ impl<'a> Proposer<'a> {
                 waited = self.await_commit(&mut watch, until).await;
             }
             let (failure, prospect) = match waited {
-                Ok(CommitWait::Committed(commit_leaf)) => return Ok((watch, commit_leaf)),
+                Ok(CommitWait::Committed(commit_leaf)) => return Ok(CommittedIntent { watch, commit_leaf }),
                 Ok(CommitWait::Ended(failure)) => return Err(self.with_restart_hint(watch.objections.explain(failure))),
                 // Never withdraw an intent that this command has only found. The command that froze it may still wait.
                 Ok(CommitWait::TimedOut(_)) if is_found && watch.has_expired() => {
@@ -114,7 +120,7 @@ impl<'a> Proposer<'a> {
             let has_time = until.since(Monotonic::now()) > pause + BALLOT_TIME;
             let is_repeatable = prospect == Prospect::Interrupted && has_time;
             let store_version = match self.start {
-                Start::Freeze(_, store_version) if is_repeatable => store_version,
+                DirectStart::Freeze { store_version, .. } if is_repeatable => store_version,
                 _ => return Err(self.with_restart_hint(watch.objections.explain(failure))),
             };
             self.caller.client.report(Progress::ProposingAgain(failure.text));
@@ -177,7 +183,7 @@ impl<'a> Proposer<'a> {
 
     /// The failure if the time is up, and nothing is known to be in the way.
     fn no_commit(&self, watch: &Watch<'_>) -> Failure {
-        if watch.has_expired() && matches!(self.start, Start::Resume(_)) {
+        if watch.has_expired() && matches!(self.start, DirectStart::Resume(_)) {
             return refused(Refusal::Expired).hint("run redlatch land again");
         }
         let (text, hint) = if watch.is_for_persons() {
@@ -198,7 +204,7 @@ impl<'a> Proposer<'a> {
     /// If the command has resumed an intent, adds the hint to leave out `--intent` and `--event-id`. That intent has
     /// ended, so repeating the same command would fail again.
     fn with_restart_hint(&self, failure: Failure) -> Failure {
-        if !matches!(self.start, Start::Resume(_)) {
+        if !matches!(self.start, DirectStart::Resume(_)) {
             return failure;
         }
         let restart = "leave out --intent and --event-id, because this intent has ended";
@@ -216,7 +222,7 @@ impl<'a> Proposer<'a> {
         let grant = rules.grant(subject, &proposal.payload, now);
         if grant.is_some_and(|it| rules.allows_more(it, now)) {
             self.caller.client.reporter().detail("a grant reaches this landing, so --ask changes nothing");
-        } else if self.caller.variant(proposal) != Some(AuthorityVariant::Human) {
+        } else if self.caller.predict_authority(proposal) != Some(AuthorityVariant::Human) {
             proposal.applicable_grant_id = None;
             proposal.asks_persons = Some(true);
         }
@@ -225,8 +231,8 @@ impl<'a> Proposer<'a> {
     /// Lists what the landing adds to its base, for the intent. A new branch without a base is compared with the
     /// default branch, as the gate does.
     fn contents(&self) -> Result<LandingContents, Failure> {
-        let Plan { git, remote, format, land, commit, .. } = self.plan;
-        let mut base = ObjectId::of_bytes(&land.base_commit(self.checked.base.as_ref()).0).map(|(id, _)| id);
+        let LandingPlan { git, remote, format, land, commit, .. } = self.plan;
+        let mut base = ObjectId::of_bytes(&land.base_commit(self.passed_checks.base.as_ref()).0).map(|(id, _)| id);
         if base.is_none() {
             base = push::remote_head(git, remote, "HEAD", *format)?;
         }
@@ -242,7 +248,7 @@ impl<'a> Proposer<'a> {
         };
         let owner_rules = self.caller.rules.constitution.path_rules(&land.resource.repository);
         let contents =
-            git.list_owned(contents, &owner_rules, land.base_commit(self.checked.base.as_ref()), &land.new)?;
+            git.list_owned(contents, &owner_rules, land.base_commit(self.passed_checks.base.as_ref()), &land.new)?;
         // A partial clone may lack the files, so the changed lines can be missing. The journal then cannot compare them
         // with refused work. If the repository has any refused work, persons decide such a landing.
         Ok(contents.with_lines(git.changed_lines(&land.old, &land.new).ok().flatten().as_ref()))
@@ -250,7 +256,7 @@ impl<'a> Proposer<'a> {
 
     /// Builds the proposal, and submits it to the journal. Returns the digest of the frozen intent.
     async fn freeze(&self, request: &RequestIdentity, store_version: u64) -> Result<IntentDigest, Failure> {
-        let Caller { client, signer, rules } = self.caller;
+        let LandingCaller { client, signer, rules } = self.caller;
         let plan = self.plan;
         let payload = ActionPayload::Land(plan.land.clone());
         let executor = plan.arguments.executor.clone();
@@ -259,7 +265,7 @@ impl<'a> Proposer<'a> {
         proposal.expected_store_version = store_version;
         proposal.mission_id = plan.arguments.mission.map(MissionNumber::id);
         proposal.evidence = plan.evidence_digests();
-        proposal.base = self.checked.base.clone();
+        proposal.base = self.passed_checks.base.clone();
         proposal.waived_checks = plan.waived.clone();
         proposal.pull_request = plan.pull_request.clone();
         proposal.contents = Some(Box::new(self.contents()?));
@@ -275,8 +281,9 @@ impl<'a> Proposer<'a> {
         for rule in &owning {
             client.reporter().notice(crate::escape::line(&format!("persons decide: the owners of {rule}")));
         }
-        let is_for_persons = self.checked.is_for_persons || !owning.is_empty();
-        let variant = if is_for_persons { Some(AuthorityVariant::Human) } else { self.caller.variant(&proposal) };
+        let is_for_persons = self.passed_checks.is_for_persons || !owning.is_empty();
+        let variant =
+            if is_for_persons { Some(AuthorityVariant::Human) } else { self.caller.predict_authority(&proposal) };
         let lacks_receipts = plan.evidence.iter().all(|it| it.receipt.is_none());
         let has_grant = proposal.applicable_grant_id.is_some();
         if variant == Some(AuthorityVariant::Policy) && has_grant && lacks_receipts {
@@ -322,7 +329,7 @@ pub(super) fn accepted_intent(
 
 /// The message with the runners' gate receipts, which the leader needs if a policy decides. `None` if there are no
 /// receipts. Verifiers do not need this message: they fetch their evidence from the git gate.
-fn receipts(evidence: &[Evidence], intent: IntentDigest) -> Option<Support> {
+fn receipts(evidence: &[EvidenceFile], intent: IntentDigest) -> Option<Support> {
     let receipts = evidence.iter().filter_map(|it| it.receipt.clone());
     let receipts: Vec<Vec<u8>> = receipts.collect();
     (!receipts.is_empty()).then(|| Support::Receipts(v1::GateReceipts { intent_digest: intent.0.0.to_vec(), receipts }))
@@ -412,7 +419,7 @@ mod tests {
 
     #[test]
     fn sends_only_the_receipts_among_the_evidence() {
-        let evidence = |receipt: Option<&[u8]>| Evidence {
+        let evidence = |receipt: Option<&[u8]>| EvidenceFile {
             bytes: Vec::new(),
             digest: Digest::ZERO,
             receipt: receipt.map(<[u8]>::to_vec),

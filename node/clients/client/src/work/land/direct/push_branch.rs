@@ -1,7 +1,6 @@
-//! The last step of the direct route, on which this process does the landing without the git gate's service: it pushes
-//! the branch after COMMIT.
+//! The last step of a direct landing: pushes the branch after COMMIT.
 //!
-//! The git gate receives the push, *claims* the committed intent in the journal, and then lets the branch move.
+//! The git gate receives the push, claims the committed intent in the journal, and then lets the branch move.
 
 use std::time::Duration;
 
@@ -15,7 +14,7 @@ use crate::failure::Failure;
 use crate::intent::watch::{CommitLeaf, Watch};
 use crate::progress::Progress;
 use crate::push;
-use crate::work::land::plan::Plan;
+use crate::work::land::plan::LandingPlan;
 use crate::work::land::{RETRY_PAUSE, WAIT};
 
 /// Longest pause between two pushes.
@@ -23,7 +22,7 @@ const RETRY_PAUSE_MAX: Duration = Duration::from_secs(2);
 
 /// How long an outage may delay the push. The limit is `leaf.effect_time`, the time in which the gate must claim the
 /// intent. If persons have decided, the default is that whole time, so that an outage does not waste their approval.
-pub(super) fn push_wait(client: &Client, plan: &Plan<'_>, watch: &Watch<'_>, leaf: &CommitLeaf) -> Duration {
+pub(super) fn push_wait(client: &Client, plan: &LandingPlan<'_>, watch: &Watch<'_>, leaf: &CommitLeaf) -> Duration {
     let default = if watch.is_for_persons() { leaf.effect_time } else { WAIT };
     let wait = plan.wait.unwrap_or(default).max(client.deadline());
     wait.min(leaf.effect_time)
@@ -32,7 +31,7 @@ pub(super) fn push_wait(client: &Client, plan: &Plan<'_>, watch: &Watch<'_>, lea
 /// Pushes the branch after COMMIT. A repeated push leads to the same claim, so the push is retried through an outage.
 pub(super) async fn push_branch(
     client: &Client,
-    plan: &Plan<'_>,
+    plan: &LandingPlan<'_>,
     watch: &Watch<'_>,
     until: Monotonic,
 ) -> Result<(), Failure> {

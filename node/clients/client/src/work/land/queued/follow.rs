@@ -1,10 +1,9 @@
 //! Follows a landing request to its end, and reports its steps. `redlatch land` runs this after it has put the request
 //! into the queue.
 //!
-//! The git gate's service *carries* the request: it builds the commit, asks for checks, freezes an intent, and moves
-//! the branch. This module polls the queue, and reads the journal's leaves about the intent. It acts in only two cases.
-//! If the time runs out, it withdraws a request that this command has created. If the service has stopped, it takes
-//! over.
+//! The git gate's service builds the commit, asks for checks, freezes an intent, and moves the branch. This module
+//! polls the queue, and reads the journal's leaves about the intent. It acts in only two cases. If the time runs out,
+//! it withdraws a request that this command has created. If the service has stopped, it takes over.
 
 use std::time::Duration;
 
@@ -21,7 +20,7 @@ use redlatch_types::records::{
 };
 use redlatch_types::{Digest, IntentDigest, Refusal, TransactionId};
 
-use super::CARRIER_WAIT;
+use super::SERVICE_ABSENCE_MAX;
 use crate::client::Client;
 use crate::failure::{Failure, FailureCause, refused};
 use crate::git::ObjectId;
@@ -31,10 +30,10 @@ use crate::intent::watch::{CommitLeaf, CommitWait, Watch};
 use crate::progress::Progress;
 use crate::push;
 use crate::work::land::answer::{self, Addresses, Ending, RefMove};
-use crate::work::land::checks::{Collector, OUTAGE_WAIT};
-use crate::work::land::plan::{Caller, Plan};
+use crate::work::land::checks::{CheckCollector, OUTAGE_WAIT};
+use crate::work::land::plan::{LandingCaller, LandingPlan};
 use crate::work::land::{WAIT, rebase, relayed};
-use crate::work::queue::Listing;
+use crate::work::queue::QueueListing;
 
 /// The pause between two polls of the queue grows by this much for every other request in the queue. The reason is that
 /// each change of the queue wakes the commands of all those requests.
@@ -45,46 +44,45 @@ const POLL_INTERVAL: Duration = Duration::from_millis(200);
 const READ_TIME: Duration = Duration::from_secs(1);
 
 /// The current intent of the request. A request can have several intents, one after the other.
-struct Followed<'a> {
+struct WatchedIntent<'a> {
     watch: Watch<'a>,
     /// The last result of reading its leaves.
-    read: CommitWait,
+    progress: CommitWait,
 }
 
-/// Follows one request.
-pub(super) struct Follower<'a> {
-    caller: &'a Caller,
-    plan: &'a Plan<'a>,
+pub(super) struct RequestFollower<'a> {
+    caller: &'a LandingCaller,
+    plan: &'a LandingPlan<'a>,
     id: Digest,
-    checks: Collector<'a>,
+    checks: CheckCollector<'a>,
     /// The addresses that the final answer needs. They are looked up at the start, while the service begins its work.
     addresses: Addresses,
-    intent: Option<Followed<'a>>,
+    intent: Option<WatchedIntent<'a>>,
     /// The step at which the request was last seen, and when that step was first seen.
     step: Option<(Step, Monotonic)>,
     /// The last description of the request's state, such as "waits for check test".
     summary: String,
     /// Set while a check has no runner: the failure to report if no runner comes, and when the wait began.
-    unserved: Option<(Failure, Monotonic)>,
+    missing_runner: Option<(Failure, Monotonic)>,
     /// Set while the leader knows of no running service of the gate: when this was first seen.
-    uncarried_since: Option<Monotonic>,
+    service_absent_since: Option<Monotonic>,
     /// Set while the request's intent is committed: when this was first seen.
     committed_at: Option<Monotonic>,
 }
 
-impl<'a> Follower<'a> {
-    pub(super) fn new(caller: &'a Caller, plan: &'a Plan<'a>, id: Digest) -> Self {
-        Follower {
+impl<'a> RequestFollower<'a> {
+    pub(super) fn new(caller: &'a LandingCaller, plan: &'a LandingPlan<'a>, id: Digest) -> Self {
+        RequestFollower {
             caller,
             plan,
             id,
-            checks: Collector::new(caller, plan),
+            checks: CheckCollector::new(caller, plan),
             addresses: answer::addresses(&plan.git, plan.remote),
             intent: None,
             step: None,
             summary: String::new(),
-            unserved: None,
-            uncarried_since: None,
+            missing_runner: None,
+            service_absent_since: None,
             committed_at: None,
         }
     }
@@ -110,7 +108,7 @@ impl<'a> Follower<'a> {
                 Ok(listing) if listing.find(self.id).is_some() => {
                     answered_at = Monotonic::now();
                     self.observe(&listing).await;
-                    if self.is_abandoned() && self.take_over(&listing).await? {
+                    if self.has_service_stopped() && self.take_over(&listing).await? {
                         return Ok(Ending::ServiceStopped);
                     }
                     let other_requests = listing.entries.len() as u64 - 1;
@@ -141,29 +139,30 @@ impl<'a> Follower<'a> {
     }
 
     /// Updates the follower from a listing of the queue, and reports what has changed about the request.
-    async fn observe(&mut self, listing: &Listing) {
-        let Some(listed @ (entry, step)) = listing.find(self.id) else { return };
-        let is_carried = listing.is_carried_by(&entry.request.executor_subject_id);
-        self.uncarried_since = (!is_carried).then(|| self.uncarried_since.unwrap_or_else(Monotonic::now));
-        let summary = listing.describe(listed).summary;
+    async fn observe(&mut self, listing: &QueueListing) {
+        let Some((entry, step)) = listing.find(self.id) else { return };
+        let is_service_running = listing.is_service_running(&entry.request.executor_subject_id);
+        self.service_absent_since =
+            (!is_service_running).then(|| self.service_absent_since.unwrap_or_else(Monotonic::now));
+        let summary = listing.describe(entry, step).summary;
         if summary != self.summary {
             let reporter = self.caller.client.reporter();
-            if !is_carried || listing.error_of(self.id).is_some() || matches!(step, Step::Forge(1..)) {
+            if !is_service_running || listing.error_of(self.id).is_some() || matches!(step, Step::Forge(1..)) {
                 reporter.notice(format!("the request {summary}"));
             } else if matches!(step, Step::Behind(_) | Step::Reserved) {
                 reporter.detail(format!("the request {summary}"));
             }
         }
         self.summary = summary;
-        let is_new_step = self.step.as_ref().is_none_or(|(it, _)| it != step);
+        let is_new_step = self.step.as_ref().is_none_or(|(last, _)| last != step);
         if is_new_step {
             self.step = Some((step.clone(), Monotonic::now()));
         }
         if let Some(land) = entry.landing()
             && (is_new_step || matches!(step, Step::Checks(_)))
         {
-            let since = self.unserved.take().map_or_else(Monotonic::now, |(_, since)| since);
-            self.unserved = self.checks.observe(&land).await.map(|it| (it, since));
+            let since = self.missing_runner.take().map_or_else(Monotonic::now, |(_, since)| since);
+            self.missing_runner = self.checks.observe(&land).await.map(|failure| (failure, since));
         }
         self.committed_at = matches!(step, Step::Move(_)).then(|| self.committed_at.unwrap_or_else(Monotonic::now));
         if let Step::Persons(intent, _) | Step::Decision(intent) | Step::Move(intent) = step {
@@ -172,15 +171,15 @@ impl<'a> Follower<'a> {
     }
 
     /// Whether the gate's service has been absent for so long that it counts as stopped.
-    fn is_abandoned(&self) -> bool {
-        self.uncarried_since.is_some_and(|it| it.elapsed() >= CARRIER_WAIT)
+    fn has_service_stopped(&self) -> bool {
+        self.service_absent_since.is_some_and(|since| since.elapsed() >= SERVICE_ABSENCE_MAX)
     }
 
     /// Continues a request after the gate's service has stopped. If the intent is committed, this pushes the branch. If
     /// the request has no intent yet, and this process can do the same landing directly, this withdraws the request.
     ///
     /// Returns true if the request was withdrawn. The caller then starts a new attempt to land.
-    async fn take_over(&self, listing: &Listing) -> Result<bool, Failure> {
+    async fn take_over(&self, listing: &QueueListing) -> Result<bool, Failure> {
         let Some((entry, step)) = listing.find(self.id) else { return Ok(false) };
         if let Step::Move(intent) = step {
             self.push(entry, *intent);
@@ -199,7 +198,7 @@ impl<'a> Follower<'a> {
     /// Moves the ref in place of a service that has stopped. Errors are ignored, because the journal shows whether the
     /// ref has moved. On a forge this does nothing, because only the relay moves refs there.
     fn push(&self, entry: &QueuedRequest, intent: IntentDigest) {
-        let Plan { git, remote, .. } = self.plan;
+        let LandingPlan { git, remote, .. } = self.plan;
         if self.plan.is_relayed {
             return;
         }
@@ -222,30 +221,31 @@ impl<'a> Follower<'a> {
                 self.caller.client.report(Progress::Built(hex::encode(&land.old.0), hex::encode(&land.new.0)));
             }
             if watch.is_for_persons() && watch.record().approved_review().is_none() {
-                let canary_pause = self.grant().and_then(|it| self.caller.rules.canary_pause(it, world::now_unix_ms()));
+                let canary_pause =
+                    self.grant().and_then(|grant| self.caller.rules.canary_pause(grant, world::now_unix_ms()));
                 // The checks have reported the other notes.
                 let notes = watch.record().notes().into_iter();
-                let notes = notes.filter(|(_, it)| it.kind.is_warning() && !it.kind.is_of_one_receipt());
-                let notes = notes.map(|(name, it)| {
+                let notes = notes.filter(|(_, note)| note.kind.is_warning() && !note.kind.is_of_one_receipt());
+                let notes = notes.map(|(name, note)| {
                     let hint = format!("; if it needs no test: redlatch propose check {name} --exempt PATTERN");
-                    let hint = if it.kind == NoteKind::Untested { hint.as_str() } else { "" };
-                    crate::escape::line(&format!("{name}: {it}{hint}"))
+                    let hint = if note.kind == NoteKind::Untested { hint.as_str() } else { "" };
+                    crate::escape::line(&format!("{name}: {note}{hint}"))
                 });
                 for reason in canary_pause.into_iter().chain(watch.earlier_decline()).chain(notes) {
                     self.caller.client.reporter().notice(format!("persons decide: {reason}"));
                 }
                 self.caller.client.report(Progress::WaitingForPersons(watch.expires_at()));
             }
-            self.intent = Some(Followed { watch, read: CommitWait::TimedOut(None) });
+            self.intent = Some(WatchedIntent { watch, progress: CommitWait::TimedOut(None) });
         }
-        let Some(Followed { watch, read }) = &mut self.intent else { return };
-        if matches!(read, CommitWait::TimedOut(_)) {
+        let Some(WatchedIntent { watch, progress }) = &mut self.intent else { return };
+        if matches!(progress, CommitWait::TimedOut(_)) {
             let Ok(result) = watch.await_commit(Monotonic::now().plus(time)).await else { return };
             match result {
                 // A rejection is not final, because a new leader can still get the intent decided. So remember the
                 // cause, and keep reading until a leaf of the journal commits or ends the intent.
-                CommitWait::Rejected(cause) => *read = CommitWait::TimedOut(Some(cause)),
-                other => *read = other,
+                CommitWait::Rejected(cause) => *progress = CommitWait::TimedOut(Some(cause)),
+                other => *progress = other,
             }
         }
     }
@@ -265,7 +265,7 @@ impl<'a> Follower<'a> {
             _ if self.plan.is_durable => false,
             (Some(since), _) => since.elapsed() >= WAIT,
             (None, Some((Step::Decision(_), since))) => since.elapsed() >= WAIT + ballot_time,
-            (None, _) => self.unserved.as_ref().is_some_and(|(_, since)| since.elapsed() >= OUTAGE_WAIT),
+            (None, _) => self.missing_runner.as_ref().is_some_and(|(_, since)| since.elapsed() >= OUTAGE_WAIT),
         }
     }
 
@@ -273,7 +273,7 @@ impl<'a> Follower<'a> {
     fn not_in_time(&self) -> Failure {
         let unavailable =
             |text: &str, hint| Failure::new(ExitCode::Unavailable, format!("unavailable: {text}")).hint(hint);
-        let failure = match (&self.unserved, self.intent.as_ref().map(|it| &it.read), &self.step) {
+        let failure = match (&self.missing_runner, self.intent.as_ref().map(|it| &it.progress), &self.step) {
             (Some((no_runner, _)), ..) => no_runner.clone(),
             (_, Some(CommitWait::TimedOut(Some(cause))), _) => cause.failure(),
             (.., Some((Step::Persons(..), _))) => unavailable(
@@ -286,7 +286,7 @@ impl<'a> Follower<'a> {
             ),
         };
         match &self.intent {
-            Some(followed) => followed.watch.objections.explain(failure),
+            Some(watched) => watched.watch.objections.explain(failure),
             None => failure,
         }
     }
@@ -306,7 +306,7 @@ impl<'a> Follower<'a> {
     /// Withdraws the request. Returns false if it is too late, because the request has ended or is committed.
     async fn withdraw(&self, reason: &str) -> Result<bool, Failure> {
         let act = QueueAct::End(self.id, RequestEnd::Withdrawn, None, vec![Text::lossy(reason)]);
-        let Caller { client, signer, .. } = self.caller;
+        let LandingCaller { client, signer, .. } = self.caller;
         match client.act_on_queue(signer, &act).await.map_err(|it| self.still_open(&it.text))? {
             Ok(_) => Ok(true),
             Err(Refusal::UnknownIntent | Refusal::WrongState) => Ok(false),
@@ -321,12 +321,14 @@ impl<'a> Follower<'a> {
         if let Some(intent) = end.intent {
             self.read_intent(intent, if is_decided { WAIT } else { READ_TIME }).await;
         }
-        let mut followed = self.intent.take().filter(|it| Some(it.watch.intent()) == end.intent);
-        let cause = match &mut followed {
-            Some(Followed { watch, read: CommitWait::Committed(leaf) }) if is_decided && end.refusal.is_none() => {
+        let mut watched = self.intent.take().filter(|watched| Some(watched.watch.intent()) == end.intent);
+        let cause = match &mut watched {
+            Some(WatchedIntent { watch, progress: CommitWait::Committed(leaf) })
+                if is_decided && end.refusal.is_none() =>
+            {
                 return self.landed(watch, leaf).await;
             }
-            Some(followed) => followed.watch.fetch_cause().await.filter(|it| it.refusal() == end.refusal),
+            Some(watched) => watched.watch.fetch_cause().await.filter(|it| it.refusal() == end.refusal),
             None => None,
         };
         let failure = match (end.cause, end.refusal, cause) {
@@ -338,7 +340,7 @@ impl<'a> Follower<'a> {
             }
             (RequestEnd::CheckFailed, ..) => self.check_failure(end).await,
             (RequestEnd::Conflict, ..) => {
-                let Plan { arguments, remote, land, .. } = self.plan;
+                let LandingPlan { arguments, remote, land, .. } = self.plan;
                 end_failure(end).hint(conflict_hint(&arguments.source, remote, land.resource.reference.as_str()))
             }
             (RequestEnd::Refused, Some(refusal), _) if end.remarks.is_empty() => {
@@ -356,8 +358,8 @@ impl<'a> Follower<'a> {
             (RequestEnd::Refused, ..) => return Err(end_failure(end)),
             _ => end_failure(end),
         };
-        Err(match &followed {
-            Some(followed) => followed.watch.objections.explain_findings(failure),
+        Err(match &watched {
+            Some(watched) => watched.watch.objections.explain_findings(failure),
             None => failure,
         })
     }

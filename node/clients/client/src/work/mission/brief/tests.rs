@@ -33,15 +33,15 @@ fn a_missing_file_is_a_missing_brief() {
 }
 
 fn brief_of(toml: &str) -> Result<MissionBrief, Failure> {
-    brief_with(toml, Defaults::Proposed(&[]))
+    brief_with(toml, TermDefaults::Proposed(&[]))
 }
 
-pub(in crate::work::mission) fn brief_with(toml: &str, defaults: Defaults<'_>) -> Result<MissionBrief, Failure> {
+pub(in crate::work::mission) fn brief_with(toml: &str, defaults: TermDefaults<'_>) -> Result<MissionBrief, Failure> {
     let folder = tempfile::tempdir().expect("a folder");
     let path = folder.path().join("brief.toml");
     std::fs::write(&path, toml).expect("written");
     let subjects = [subject("agent", ActorKind::Agent), subject("runner", ActorKind::Runner)];
-    let caller = Caller { subject: &subjects[0], subjects: &subjects, places: subjects[0].scopes.clone() };
+    let caller = BriefContext { subject: &subjects[0], subjects: &subjects, places: subjects[0].scopes.clone() };
     read(&path)?.with_branches(|_| Ok("main".to_owned()))?.brief(&caller, defaults)
 }
 

@@ -1,6 +1,6 @@
 //! The folder into which `mission export` writes. It only grows, and each run continues where the last run stopped.
 //!
-//! The record of one mission takes three writes. The last one updates the *cursor*, which counts the complete records:
+//! The record of one mission takes three writes. The last one updates the count of complete records:
 //!
 //! ```text
 //!   m7.md ─▶ line in missions.jsonl ─▶ cursor.json
@@ -105,12 +105,12 @@ impl RecordFolder {
                 self.store_cursor()?;
             }
         }
-        let rest = rest(&mut lines, length, self.cursor.bytes.0, line);
-        let rest = rest.map_err(FileError::io("read", &path))?.ok_or_else(|| {
+        let unwritten = unwritten_part(&mut lines, length, self.cursor.bytes.0, line);
+        let unwritten = unwritten.map_err(FileError::io("read", &path))?.ok_or_else(|| {
             let text = format!("{} has other text than the exports wrote", path.display());
             Failure::new(ExitCode::Error, text).hint("move the file away: the next export then begins a new one")
         })?;
-        let written = lines.write_all(rest).and_then(|()| lines.sync_all());
+        let written = lines.write_all(unwritten).and_then(|()| lines.sync_all());
         written.map_err(FileError::io("write", &path))?;
         self.cursor.bytes.0 += line.len() as u64;
         Ok(())
@@ -124,7 +124,7 @@ impl RecordFolder {
 
 /// The part of `line` that must still be appended. The file has `length` bytes, of which the cursor has `counted` the
 /// first ones. Any further bytes must be the beginning of `line`. `None` if they are not, or if the file is too short.
-fn rest<'a>(lines: &mut File, length: u64, counted: u64, line: &'a str) -> io::Result<Option<&'a [u8]>> {
+fn unwritten_part<'a>(lines: &mut File, length: u64, counted: u64, line: &'a str) -> io::Result<Option<&'a [u8]>> {
     if length < counted {
         return Ok(None);
     }

@@ -36,7 +36,7 @@ pub(super) fn text(record: &MissionReport) -> String {
     format!(
         "# {}: {}\n\n{}\n## Steps and branches\n\n{}\n{terms}## Events\n\n{}",
         record.mission,
-        plain(&escape::prose(&record.goal)),
+        escape_markdown(&escape::prose(&record.goal)),
         table(&["FACT", "VALUE"], &facts),
         table(&CONTRACT_HEADINGS, &contracts),
         table(&EVENT_HEADINGS, &events),
@@ -46,7 +46,7 @@ pub(super) fn text(record: &MissionReport) -> String {
 fn table(headings: &[&str], rows: &[Vec<String>]) -> String {
     let headings: Vec<String> = headings.iter().map(|it| it.to_lowercase()).collect();
     let rule = vec!["---".to_owned(); headings.len()];
-    let cell = |(heading, text): (&String, &String)| plain(&escape::field(heading, text));
+    let cell = |(heading, text): (&String, &String)| escape_markdown(&escape::field(heading, text));
     let rows = rows.iter().map(|row| headings.iter().zip(row).map(cell).collect());
     let rows = [headings.clone(), rule].into_iter().chain(rows);
     let line = |row: Vec<String>| format!("| {} |\n", row.join(" | "));
@@ -55,7 +55,7 @@ fn table(headings: &[&str], rows: &[Vec<String>]) -> String {
 
 /// Escapes a text so that Markdown shows it literally. A URL is put into a code span instead. Otherwise a viewer would
 /// turn the URL into a link, with the escaping backslashes in its address.
-fn plain(mut text: &str) -> String {
+fn escape_markdown(mut text: &str) -> String {
     let mut shown = String::new();
     while let Some(first) = text.chars().next() {
         let url = leading_url(text);
@@ -80,7 +80,7 @@ fn leading_url(text: &str) -> &str {
         return "";
     }
     // These characters could end the code span, or the cell of a table.
-    let url = text.split(|it: char| it.is_whitespace() || "`|<>[]".contains(it)).next();
+    let url = text.split(|character: char| character.is_whitespace() || "`|<>[]".contains(character)).next();
     url.unwrap_or(text).trim_end_matches(['.', ',', ';', ':', ')'])
 }
 

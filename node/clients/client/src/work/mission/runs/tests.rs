@@ -1,13 +1,13 @@
 //! Tests of what people and agents read about a mission with runs.
 
-use redlatch_journal::mission::{OpenPanel, MissionPosition, WorkerRun};
+use redlatch_journal::mission::{MissionPosition, OpenPanel, WorkerRun};
 use redlatch_kit::id;
 use redlatch_types::records::{Contract, LongText, MissionBasis, MissionDecision, ReviewVerdict, RunEnd, RunOrder};
 use redlatch_types::{IntentDigest, MissionNumber};
 
 use super::super::facts::MissionFacts;
 use super::super::question::tests::mission;
-use super::super::question::{Reading, unsigned_answer};
+use super::super::question::{QuestionText, unsigned_answer};
 use super::super::show::{next_step, persons};
 use super::super::terms::tests::{brief, organism};
 use super::*;
@@ -48,7 +48,7 @@ fn ended(head: u64) -> MissionEventRecord {
 #[test]
 fn the_confirmation_shows_the_task_and_its_terms() {
     let facts = running("panel = ['zed', 'ada']\ndeadline = 90\npaths = ['src']");
-    let mut reading = Reading::new(&facts);
+    let mut reading = QuestionText::new(&facts);
     reading.push_scope(&facts).expect("a scope");
     let text = reading.to_text();
     for line in [
@@ -86,7 +86,7 @@ fn a_founder_reads_the_findings_and_only_the_cause_that_the_answer_signs() {
             amount: 40,
         };
         facts.state.branches.insert(1, branch);
-        let mut reading = Reading::new(&facts);
+        let mut reading = QuestionText::new(&facts);
         reading.push_current(&facts).map(|()| reading.to_text())
     };
     let text = question("attempts").expect("a question");
@@ -112,7 +112,7 @@ fn a_judge_answers_only_after_the_panel_and_reads_its_decision() {
     assert!(!is_asked(&facts));
     facts.state.work.progress.entry(PositionId::Step(1)).or_default().plan = Some(9);
     facts.events = vec![event(9, MissionChange::Run(Digest::ZERO, RunChange::Chosen(ReviewVerdict::Approve)))];
-    let mut reading = Reading::new(&facts);
+    let mut reading = QuestionText::new(&facts);
     reading.push_current(&facts).expect("a question");
     assert!(is_asked(&facts) && reading.to_text().contains("panel_chosen"));
 }
@@ -149,10 +149,10 @@ fn next_names_the_phase_and_its_party_and_no_act_of_the_worker_service() {
 fn a_note_has_the_end_of_the_run_and_then_the_report() {
     let (text, list) = (LongText::lossy("no"), vec![Text::lossy("a")]);
     let debrief = Debrief { outcome: text.clone(), deviations: list.clone(), ..Debrief::default() };
-    let failed = words(&RunChange::Ended(RunEnd::Lost, None), Some(&RunAct::Fail(RunEnd::Lost, debrief)));
+    let failed = describe_change(&RunChange::Ended(RunEnd::Lost, None), Some(&RunAct::Fail(RunEnd::Lost, debrief)));
     assert_eq!(failed, "lost: no; deviation: a");
     let answer = ReviewAnswer { verdict: ReviewVerdict::Change, summary: text, findings: list, release: None };
-    let chosen = words(&RunChange::Chosen(answer.verdict), Some(&RunAct::Choose(answer)));
+    let chosen = describe_change(&RunChange::Chosen(answer.verdict), Some(&RunAct::Choose(answer)));
     assert_eq!(chosen, "CHANGE: no; reason: a");
 }
 
