@@ -132,7 +132,7 @@ fn verifies_the_backup_and_the_receipts_of_an_organism_that_has_grown() {
 fn the_own_release_brief_has_every_gate_and_the_script_has_their_commands() {
     let script = std::fs::read_to_string(repository().join("deploy/release/gate.sh")).expect("readable");
     let brief = repository().join("deploy/release/brief.toml");
-    let gates = redlatch_client::release::gates_of(&brief).expect("a valid brief");
+    let gates = redlatch_client::release::tests_of(&brief).expect("a valid brief");
     let mut names = Vec::from_iter(gates.iter().filter_map(|it| it.name.as_str().split('-').next()));
     names.dedup();
     assert_eq!(names.join(" "), "g0 g1 g2 g3 g4 g5 g6 g7 g8 g9 rehearsal");

@@ -19,7 +19,7 @@ use redlatch_brain_graph::PermittedPaths;
 use redlatch_brain_memory::{Mission, Organism};
 use redlatch_brain_model::Block;
 use redlatch_client::in_force::InForce;
-use redlatch_client::mission::outline::Outline;
+use redlatch_client::mission::outline::{LiveOutlines, MissionOutline};
 use redlatch_client::{Client, ClientConfig, ExitCode, Failure};
 use redlatch_types::Name;
 use redlatch_types::records::{ActorKind, ClientIdentity, Constitution, GitRef, ServedFiles, Text};
@@ -38,7 +38,7 @@ pub struct Facts {
     pub repositories: BTreeMap<String, Served>,
     /// All subjects, also revoked ones.
     pub subjects: Vec<ClientIdentity>,
-    missions: Vec<Outline>,
+    missions: Vec<MissionOutline>,
 }
 
 /// A repository that the service serves.
@@ -87,13 +87,13 @@ impl Facts {
         let is_this_repository = |place: &Name| place.as_str() == repository;
         let missions = self.missions.iter().filter(|it| it.places.iter().any(is_this_repository));
         let missions = missions.map(|it| {
-            let carried = it.carry_forward.iter().filter(|(place, _)| is_this_repository(place));
+            let carried = it.carry_forward.iter().filter(|notes| is_this_repository(&notes.place));
             Mission {
                 id: it.number.id().to_string(),
                 agents: texts(&it.agents),
                 position: it.position.clone(),
                 ended_at: it.ended_at,
-                carry_forward: carried.map(|(_, notes)| notes.clone()).collect(),
+                carry_forward: carried.map(|notes| notes.text.clone()).collect(),
             }
         });
         let this_repository = self.repositories.get(repository);
@@ -133,7 +133,7 @@ pub struct Reader {
     /// The journal's history to which the ended missions belong.
     history: u64,
     /// The ended missions. The key numbers them from 1, in the order in which they have ended.
-    ended: BTreeMap<u64, Outline>,
+    ended: BTreeMap<u64, MissionOutline>,
 }
 
 impl Reader {
@@ -146,7 +146,7 @@ impl Reader {
         let position = client.signed_status().await?.record().tree_size;
         let rules =
             InForce { subjects: client.agreed_subjects("the same subjects").await?, ..agreed_rules(client).await? };
-        let (mut missions, ended_count) = client.live_outlines().await?;
+        let LiveOutlines { mut missions, ended_count } = client.live_outlines().await?;
         self.add_ended(client, ended_count).await;
         missions.extend(self.ended.values().rev().cloned());
         let own_name = &client.credentials().identity().name;
@@ -237,7 +237,7 @@ pub async fn journal_head(client: &Client, repository: &str, reference: &str) ->
 
 #[cfg(test)]
 mod tests {
-    use redlatch_client::mission::outline::approved_carry_forward;
+    use redlatch_client::mission::outline::{CarryForwardNotes, approved_carry_forward};
     use redlatch_kit::journal::{World, blocker, contract, digest};
     use redlatch_types::MissionNumber;
     use redlatch_types::event::Event;
@@ -312,13 +312,13 @@ mod tests {
     fn a_brain_gets_no_mission_or_carry_forward_of_another_repository() {
         let (rules, repository) = rules();
         let mut facts = facts(rules);
-        let ended = |places: &[&str], carried_in: &str| Outline {
+        let ended = |places: &[&str], carried_in: &str| MissionOutline {
             number: MissionNumber(1),
             agents: Vec::new(),
             places: places.iter().map(|it| name(it)).collect(),
             position: String::new(),
             ended_at: Some(1),
-            carry_forward: Some((name(carried_in), "notes".to_owned())),
+            carry_forward: Some(CarryForwardNotes { place: name(carried_in), text: "notes".to_owned() }),
         };
         facts.missions = vec![
             ended(&["other"], "other"),
@@ -339,7 +339,7 @@ mod tests {
             let mission = MissionNumber(1);
             let mut contract = contract(StepPhase::Work, ProofMethod::Judgement, "notes", "yes");
             contract.task = Some(LongText::lossy("mind the gap"));
-            let expected = is_carried.then(|| (contract.place.clone(), "mind the gap".to_owned()));
+            let expected = is_carried.then(|| CarryForwardNotes { place: contract.place.clone(), text: "mind the gap".to_owned() });
             let solved = |world: &mut World| {
                 world.claim_value(mission, digest("solved"));
                 let reading = world.readback(mission, &blocker("any").contract, digest("solved"));

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use clap::parser::ValueSource;
 use clap::{ArgMatches, FromArgMatches};
 use redlatch_client::intent::Freeze;
-use redlatch_client::mission::{New, parse_number};
+use redlatch_client::mission::{NewMission, parse_number};
 use redlatch_types::Digest;
 
 use crate::intent::IntentCommand;
@@ -94,7 +94,7 @@ fn digest_of_given(mut command: &clap::Command, mut matches: &ArgMatches) -> Dig
 async fn typed_digest(Arguments { common, command }: Arguments) -> Digest {
     let content = match command {
         Command::Intent { command: IntentCommand::Freeze(it) } => Freeze::from(it).content(),
-        Command::Mission { command: MissionSubcommand::New(it) } => New::from(it).content(),
+        Command::Mission { command: MissionSubcommand::New(it) } => NewMission::from(it).content(),
         Command::Mission { command } => {
             let (_, act) = command.act().expect("an act of the agent");
             act.content(parse_number("m7").expect("a mission"))

@@ -15,7 +15,7 @@ use std::path::PathBuf;
 use clap::{Args, Subcommand};
 use redlatch_base::exit::ExitCode;
 use redlatch_client::attest::DedicatedProcess;
-use redlatch_client::mission::{self, Act, parse_number};
+use redlatch_client::mission::{self, RequestedAct, parse_number};
 use redlatch_client::{Failure, verification};
 use redlatch_terminal::{Common, Done, output};
 use redlatch_types::records::BranchKind;
@@ -314,40 +314,40 @@ pub(crate) async fn run(command: MissionSubcommand, common: &Common) -> Done {
 
 impl MissionSubcommand {
     /// Converts a command of the mission's agent into its common options and its act. `None` for all other commands.
-    pub(crate) fn act(self) -> Option<(AgentAct, Act)> {
+    pub(crate) fn act(self) -> Option<(AgentAct, RequestedAct)> {
         Some(match self {
             MissionSubcommand::Claim(it) => {
-                let claim = mission::Claim {
+                let claim = mission::ClaimOptions {
                     commit: it.commit,
                     file: it.file,
                     absent: it.absent,
                     note: it.note,
                     used: it.used,
                 };
-                (it.act, Act::Claim(claim))
+                (it.act, RequestedAct::Claim(claim))
             }
             MissionSubcommand::Branch(it) => {
-                let branch = mission::Branch {
+                let branch = mission::BranchOptions {
                     cause: it.cause,
                     kind: it.kind,
                     parallel: it.parallel,
                     amount: it.amount,
                     contract: it.contract.into(),
                 };
-                (it.act, Act::Branch(Box::new(branch)))
+                (it.act, RequestedAct::Branch(Box::new(branch)))
             }
             MissionSubcommand::Resolve { act, branch, park } => {
-                (act, if park { Act::Park(branch) } else { Act::Enter(branch) })
+                (act, if park { RequestedAct::Park(branch) } else { RequestedAct::Enter(branch) })
             }
-            MissionSubcommand::Spend { act, amount, purpose } => (act, Act::Spend(amount, purpose)),
-            MissionSubcommand::Note { act, text } => (act, Act::Note(text)),
-            MissionSubcommand::CarryForward { act, notes } => (act, Act::CarryForward(notes)),
+            MissionSubcommand::Spend { act, amount, purpose } => (act, RequestedAct::Spend { amount, purpose }),
+            MissionSubcommand::Note { act, text } => (act, RequestedAct::Note(text)),
+            MissionSubcommand::CarryForward { act, notes } => (act, RequestedAct::CarryForward(notes)),
             MissionSubcommand::Delegate(it) => {
                 let part = mission::Delegation { work: it.work, paths: it.paths, to: it.to, attempts: it.attempts };
-                (it.act, Act::Delegate(part))
+                (it.act, RequestedAct::Delegate(part))
             }
-            MissionSubcommand::GiveUp { act, reason } => (act, Act::GiveUp(reason)),
-            MissionSubcommand::Assign { act, agent } => (act, Act::Assign(agent)),
+            MissionSubcommand::GiveUp { act, reason } => (act, RequestedAct::GiveUp(reason)),
+            MissionSubcommand::Assign { act, agent } => (act, RequestedAct::Assign(agent)),
             MissionSubcommand::Close(it) => {
                 let ending = it.ending()?;
                 (it.act, ending)
@@ -357,9 +357,9 @@ impl MissionSubcommand {
     }
 }
 
-impl From<New> for mission::New {
-    fn from(it: New) -> mission::New {
-        mission::New { file: it.file, renew: it.renew, event_id: it.event_id }
+impl From<New> for mission::NewMission {
+    fn from(it: New) -> mission::NewMission {
+        mission::NewMission { file: it.file, renew: it.renew, event_id: it.event_id }
     }
 }
 

@@ -17,7 +17,7 @@ use axum::routing::post;
 use redlatch_base::exit::ExitCode;
 use redlatch_client::approve::person::{Person, record};
 use redlatch_client::mission::facts::MissionFacts;
-use redlatch_client::mission::question::{self, Reading, current_branch};
+use redlatch_client::mission::question::{self, QuestionText, current_branch};
 use redlatch_client::{Client, Failure};
 use redlatch_journal::development::authenticator::SoftAssertion;
 use redlatch_types::records::{MissionAnswer, MissionDecision, MissionDisposition, Text};
@@ -56,8 +56,8 @@ pub(super) fn number(id: &str) -> Result<MissionNumber, Failure> {
 }
 
 /// The text that a person reads before answering: the current question, the mission's scope, and its cleanup.
-pub(super) fn read(mission: &MissionFacts) -> Result<Reading, Failure> {
-    let mut reading = Reading::new(mission);
+pub(super) fn read(mission: &MissionFacts) -> Result<QuestionText, Failure> {
+    let mut reading = QuestionText::new(mission);
     if mission.state.current_contract().is_some() {
         reading.push_current(mission)?;
     }

@@ -29,7 +29,7 @@ use redlatch_base::transport::{ExternalConnector, HttpService};
 use redlatch_base::world::{self, Monotonic};
 use redlatch_client::brain::model::garden::Garden;
 use redlatch_client::manifest::RepositoryGarden;
-use redlatch_client::mission::runs::stall_words;
+use redlatch_client::mission::runs::stall_texts;
 use redlatch_client::{Failure, escape};
 use redlatch_model::view;
 use redlatch_proto::v1;
@@ -368,7 +368,7 @@ fn mission_body(number: &str, mission: &ListedMission, origin: &str) -> Vec<u8> 
     };
     let agent = data.agent;
     let next = if data.next == "unready" { "repair a worker, or waive its readiness" } else { data.next };
-    let cause = mission.stall.map_or_else(String::new, |it| format!(", because {}", stall_words(it).0));
+    let cause = mission.stall.map_or_else(String::new, |it| format!(", because {}", stall_texts(it).cause));
     let sentence = addressed(data.persons, format!("mission {number} of {agent} waits for persons to {next}{cause}"));
     body("mission.waiting", chat_text(&sentence, &data.link), data)
 }

@@ -13,7 +13,7 @@ use redlatch_base::world::{self, Monotonic};
 use redlatch_client::answer::SavedJournal;
 use redlatch_client::approve::Approve;
 use redlatch_client::in_force::InForce;
-use redlatch_client::mission::{self, Act};
+use redlatch_client::mission::{self, RequestedAct};
 use redlatch_client::propose::grants::{Justification, Restoration};
 use redlatch_client::propose::{ProposedChange, ProposalOptions, propose_action};
 use redlatch_client::request::RequestContent;
@@ -124,7 +124,7 @@ impl People {
     /// Gives up a release that a RED has interrupted. Otherwise the release would keep the slot, and no other mission
     /// could work.
     pub(super) async fn end_release(&self) -> Result<(), Failure> {
-        let give_up = Act::GiveUp("a drill of redlatch chaos".to_owned());
+        let give_up = RequestedAct::GiveUp("a drill of redlatch chaos".to_owned());
         retry(async || {
             let live = self.releaser.missions().await?.missions;
             for release in live.iter().filter(|it| it.agent == effects::AGENT) {
@@ -208,7 +208,7 @@ impl People {
                 let file = self.brief.clone();
                 let renew = None;
                 let event_id = None;
-                self.missioner.propose_mission(&mission::New { file, renew, event_id }).await?;
+                self.missioner.propose_mission(&mission::NewMission { file, renew, event_id }).await?;
                 continue;
             };
             let number = mission::parse_number(&live.mission).map_err(failed)?;
@@ -220,11 +220,11 @@ impl People {
                 "confirm" => answer(&self.deputy, number, MissionDecision::Confirm).await?,
                 "judge" => answer(&self.deputy, number, MissionDecision::Approve).await?,
                 "complete" => {
-                    self.missioner.act_on_mission(number, &Act::Complete(Vec::new()), None).await?;
+                    self.missioner.act_on_mission(number, &RequestedAct::Complete(Vec::new()), None).await?;
                     log.write(|record| record.missions += 1);
                 }
                 // A fault has interrupted the mission's proposal. Cancel the draft, and propose a new mission.
-                "ready" => drop(self.missioner.act_on_mission(number, &Act::CancelDraft, None).await?),
+                "ready" => drop(self.missioner.act_on_mission(number, &RequestedAct::CancelDraft, None).await?),
                 _ => return Ok(()),
             }
         }
@@ -245,7 +245,7 @@ impl People {
 }
 
 async fn answer(person: &Client, mission: MissionNumber, decision: MissionDecision) -> Result<(), Failure> {
-    let answer = mission::Answer { mission, decision, reason: String::new() };
+    let answer = mission::PersonAnswer { mission, decision, reason: String::new() };
     person.answer_mission(&answer, |_| Ok(true)).await.map(drop)
 }
 

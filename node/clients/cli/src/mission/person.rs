@@ -6,7 +6,7 @@ use std::io;
 use clap::Args;
 use redlatch_base::exit::ExitCode;
 use redlatch_client::Failure;
-use redlatch_client::mission::{self, Act, Prompt, parse_number, question};
+use redlatch_client::mission::{self, RequestedAct, AnswerPrompt, parse_number, question};
 use redlatch_terminal::output::{self, note};
 use redlatch_terminal::{Common, Done, screen};
 use redlatch_types::MissionNumber;
@@ -87,11 +87,11 @@ impl Answer {
 impl Close {
     /// The agent's act, if these options complete the mission or cancel a draft. `None` if they are a person's decision
     /// to end the mission without success.
-    pub(super) fn ending(&self) -> Option<Act> {
+    pub(super) fn ending(&self) -> Option<RequestedAct> {
         match (self.outcome, self.draft) {
             _ if self.waive_cleanup => None,
-            (MissionDisposition::Complete, true) => Some(Act::CancelDraft),
-            (MissionDisposition::Complete, false) => Some(Act::Complete(self.notes.clone())),
+            (MissionDisposition::Complete, true) => Some(RequestedAct::CancelDraft),
+            (MissionDisposition::Complete, false) => Some(RequestedAct::Complete(self.notes.clone())),
             _ => None,
         }
     }
@@ -136,16 +136,16 @@ pub(super) async fn close(arguments: &Close, common: &Common) -> Done {
 
 /// Shows the question, and lets the person sign the answer.
 async fn decide(mission: MissionNumber, decision: MissionDecision, reason: &str, yes: bool, common: &Common) -> Done {
-    let (word, _) = question::words(&decision);
-    let confirm = |prompt: &Prompt<'_>| {
-        let reading = &prompt.reading;
+    let word = question::decision_words(&decision).verb;
+    let confirm = |prompt: &AnswerPrompt<'_>| {
+        let reading = &prompt.question;
         let columns = screen::columns(io::stderr());
         let framed = screen::frame(&reading.authors, &reading.free_texts(), columns);
         note((output::lines(&reading.facts) + &framed).trim_end());
         let question = format!("type `{word}` to {word} as {}", prompt.person);
         Ok(yes || screen::is_confirmed(&question, word)?)
     };
-    let request = mission::Answer { mission, decision, reason: reason.to_owned() };
+    let request = mission::PersonAnswer { mission, decision, reason: reason.to_owned() };
     let client = client_of_person(yes, common)?;
     common.print(&client.answer_mission(&request, confirm).await?, changed_text)
 }
@@ -181,7 +181,7 @@ mod tests {
     }
 
     /// What the agent does. `None` if a person ends the mission, or if the options contradict each other.
-    fn ending(options: &[&str]) -> Option<Act> {
+    fn ending(options: &[&str]) -> Option<RequestedAct> {
         let words = [&["mission", "close", "m7"][..], options].concat();
         match Command::try_parse_from(words) {
             Ok(Command::Close(it)) => it.ending(),
@@ -191,8 +191,8 @@ mod tests {
 
     #[test]
     fn an_agent_completes_a_mission_or_cancels_its_draft() {
-        assert_eq!(ending(&[]), Some(Act::Complete(Vec::new())));
-        assert_eq!(ending(&["--draft"]), Some(Act::CancelDraft));
+        assert_eq!(ending(&[]), Some(RequestedAct::Complete(Vec::new())));
+        assert_eq!(ending(&["--draft"]), Some(RequestedAct::CancelDraft));
         assert_eq!(ending(&["--outcome", "cancelled"]), None);
         assert_eq!(ending(&["--draft", "--outcome", "failed"]), None);
         assert_eq!(ending(&["--draft", "--note", "none"]), None);

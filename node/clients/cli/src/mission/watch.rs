@@ -4,7 +4,7 @@
 use redlatch_base::exit::ExitCode;
 use redlatch_client::answer::MissionUpdate;
 use redlatch_client::escape;
-use redlatch_client::mission::Watch;
+use redlatch_client::mission::MissionWatch;
 use redlatch_terminal::output::{self, Reader};
 use redlatch_terminal::{Common, Done};
 use redlatch_types::MissionNumber;
@@ -18,7 +18,7 @@ pub(super) async fn run(mission: Option<MissionNumber>, common: &Common) -> Done
     }
 }
 
-async fn print(mut watch: Watch, common: &Common) -> Done {
+async fn print(mut watch: MissionWatch, common: &Common) -> Done {
     let mut code = ExitCode::Ok;
     while let Some(mut update) = watch.next().await? {
         update.command = update.command.map(|it| common.repeat_dir_in(&it, &["mission", "approve", "red"]));

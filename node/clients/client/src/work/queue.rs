@@ -14,7 +14,7 @@ use redlatch_journal::IndexKey;
 use redlatch_link::nodes::CallError;
 use redlatch_proto::v1;
 use redlatch_proto::v1::leaf_at::At;
-use redlatch_types::event::{Accepted, Event};
+use redlatch_types::event::{Acceptance, Event};
 use redlatch_types::limits::REQUEST_REMARKS_MAX;
 use redlatch_types::records::{EndedRequest, LandingRequest, QueueAct, QueueChange, RequestEnd, Text};
 use redlatch_types::time::rfc3339;
@@ -240,7 +240,7 @@ impl Client {
         let client = self.for_call().await?;
         let (signer, in_force) = client.signer().await?;
         in_force.check_not_held()?;
-        match client.act_on_queue(&signer, &QueueAct::Front(id)).await? {
+        match client.act_on_queue(&signer, &QueueAct::Front { request_id: id }).await? {
             Ok(_) => self.landing_request(id).await,
             Err(refusal @ Refusal::UnknownIntent) => {
                 Err(refused(refusal).hint("redlatch queue show says how it has ended"))
@@ -271,7 +271,7 @@ impl Client {
         }
         let client = self.for_call().await?;
         let (signer, _) = client.signer().await?;
-        let refusal = match client.act_on_queue(&signer, &QueueAct::End(id, cause, None, remarks)).await? {
+        let refusal = match client.act_on_queue(&signer, &QueueAct::End { request_id: id, cause, refusal: None, remarks }).await? {
             Ok(_) => return self.landing_request(id).await,
             Err(refusal) => refusal,
         };
@@ -323,7 +323,7 @@ impl Client {
 
     /// A request and its agent, without a proof.
     pub(crate) async fn signed_request(&self, id: Digest) -> Result<RequestWithAgent, Failure> {
-        if let Ok(Event::Queue(event, Some(by))) = Event::from_canonical(&self.leaf(&IndexKey::Requested(id)).await?.1)
+        if let Ok(Event::Queue { record: event, origination: Some(by) }) = Event::from_canonical(&self.leaf(&IndexKey::Requested(id)).await?.1)
             && let QueueChange::Requested(request) = event.change
         {
             return Ok(RequestWithAgent { agent: request.agent(&by.subject_id).clone(), request: *request });
@@ -359,7 +359,7 @@ impl Client {
         match self.ask(async |time_left| self.nodes.leaf(at, time_left).await).await {
             Err(CallError::Absent(_)) => Ok(None),
             found => match Event::from_canonical(&found?.1) {
-                Ok(Event::Queue(event, _)) => Ok(event.end().cloned()),
+                Ok(Event::Queue { record: event, .. }) => Ok(event.end().cloned()),
                 _ => Err(unreadable()),
             },
         }
@@ -370,7 +370,7 @@ impl Client {
         &self,
         signer: &SubjectSigner,
         act: &QueueAct,
-    ) -> Result<Result<Accepted, Refusal>, Failure> {
+    ) -> Result<Result<Acceptance, Refusal>, Failure> {
         let request = RequestIdentity::unrepeatable();
         self.restart_deadline();
         Ok(self.submit_stamped(signer, &request, ACT_TTL_MS, |it| signer.queue(it, &request, act)).await?.accepted())

@@ -6,7 +6,7 @@
 
 use redlatch_client::answer::MissionWait;
 use redlatch_client::in_force::InForce;
-use redlatch_client::mission::facts::{fetch_goal, fetch_state};
+use redlatch_client::mission::facts::{LiveMissionState, fetch_goal, fetch_state};
 use redlatch_client::mission::runs::stall;
 use redlatch_client::mission::show::persons;
 use redlatch_client::mission::waiting;
@@ -63,7 +63,7 @@ impl ListedMission {
         if self.goal.is_empty() {
             self.goal = fetch_goal(client, number).await.unwrap_or_default();
         }
-        if let Ok(Some((summary, state))) = fetch_state(client, number).await {
+        if let Ok(Some(LiveMissionState { summary, state })) = fetch_state(client, number).await {
             self.persons = persons(&summary.next, &state, rules);
             self.stall = stall(&state);
             self.asked_at = state.asked_at;

@@ -52,11 +52,11 @@ pub(super) async fn live(State(context): Context, Path(id): Path<String>, uri: U
         if !is_page_current {
             let latest = context.common.client("approver")?.mission_timeline(number).await?;
             if latest.entries.len() as u64 > head {
-                let state = fetch_state(&context.common.client("approver")?, number).await?;
+                let state = fetch_state(&context.common.client("approver")?, number).await?.map(|it| it.state);
                 // The question is over if the mission has ended or asks a newer question. It also counts as over if the
                 // state is older than the timeline, because then a newer question cannot be ruled out.
                 let is_over =
-                    state.is_none_or(|(_, now)| now.question_event_number() > head || now.event_number < latest.entries.len() as u64);
+                    state.is_none_or(|now| now.question_event_number() > head || now.event_number < latest.entries.len() as u64);
                 let parts = html! {
                     (run::waiting(latest.report.waiting.as_ref())) (run::usage(latest.report.usage.as_ref()))
                     (byline(&latest.report)) (timeline::steps(&latest)) (timeline::events(&context, number, &latest))
@@ -252,7 +252,7 @@ fn prospect(next: &MissionNextStep, amount: u64, stall: Option<StallCause>, is_r
                 "confirm" if is_release => p { strong { "If confirmed: " } "the release gates and the review run. Each promotion needs a decision of its own." },
                 "confirm" => p { strong { "If confirmed: " } "the agent may work on exactly these steps." },
                 "judge" if amount > 0 => p { strong { "If yes: " } "the budget grows by " (amount) "." },
-                "judge" => p { strong { "If yes: " } (stall.map_or("the claim counts as proven, and the mission goes on", |it| runs::stall_words(it).1)) "." },
+                "judge" => p { strong { "If yes: " } (stall.map_or("the claim counts as proven, and the mission goes on", |it| runs::stall_texts(it).after_yes)) "." },
                 _ => {}
             }
             @if let Some(stall) = stall { p { strong { "If no: " } (runs::after_no(stall)) ". " strong { "If you end it under More: " } (AFTER_CLOSE) "." } }

@@ -9,7 +9,7 @@ use std::time::Duration;
 use redlatch_base::file::{self, Access, FileError};
 use redlatch_base::world::{self, Monotonic};
 use redlatch_client::answer::{MissionChanged, MissionRun, MissionNextStep};
-use redlatch_client::mission::{self, Act, Branch, Claim, ContractOptions, Delegation};
+use redlatch_client::mission::{self, RequestedAct, BranchOptions, ClaimOptions, ContractOptions, Delegation};
 use redlatch_client::{Client, ExitCode, Failure};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -254,7 +254,7 @@ pub(crate) async fn propose(door: Arc<Door>, request: Propose) -> Result<Reply<C
     let file = folder.path().join("brief");
     file::create_file(&file, request.brief.as_bytes(), Access::Private)?;
     let path = file.display().to_string();
-    let request = mission::New {
+    let request = mission::NewMission {
         file,
         renew: request.renew.as_ref().map(Mission::number),
         event_id: request.key.as_ref().map(Key::event_id),
@@ -321,20 +321,20 @@ pub(crate) struct Update {
 }
 
 impl Update {
-    /// Converts the arguments to the client library's `Act`. Fails if an argument that the action needs is missing.
-    fn act(self) -> Result<Act, Failure> {
+    /// Converts the arguments to the client library's `RequestedAct`. Fails if an argument that the action needs is missing.
+    fn act(self) -> Result<RequestedAct, Failure> {
         let missing = |name| usage(format!("this action needs `{name}`"));
         let branch = self.branch.map(|it| it.value()).ok_or_else(|| missing("branch"));
         let amount = self.amount.map(|it| it.value());
         let note = self.note;
         Ok(match self.action {
-            Action::Claim => Act::Claim(Claim {
+            Action::Claim => RequestedAct::Claim(ClaimOptions {
                 commit: self.commit.map(|it| it.0),
                 absent: self.absent,
                 note: note.unwrap_or_default(),
-                ..Claim::default()
+                ..ClaimOptions::default()
             }),
-            Action::Branch => Act::Branch(Box::new(Branch {
+            Action::Branch => RequestedAct::Branch(Box::new(BranchOptions {
                 cause: parse("cause", &self.cause.ok_or_else(|| missing("cause"))?)?,
                 kind: parse("kind", self.kind.as_deref().unwrap_or("issue"))?,
                 parallel: false,
@@ -347,20 +347,20 @@ impl Update {
                     ..ContractOptions::default()
                 },
             })),
-            Action::Enter => Act::Enter(branch?),
-            Action::Park => Act::Park(branch?),
-            Action::Spend => Act::Spend(amount.ok_or_else(|| missing("amount"))?, note.ok_or_else(|| missing("note"))?),
-            Action::Complete => Act::Complete(note.into_iter().collect()),
-            Action::Note => Act::Note(note.ok_or_else(|| missing("note"))?),
-            Action::CarryForward => Act::CarryForward(vec![note.ok_or_else(|| missing("note"))?]),
-            Action::Delegate => Act::Delegate(Delegation {
+            Action::Enter => RequestedAct::Enter(branch?),
+            Action::Park => RequestedAct::Park(branch?),
+            Action::Spend => RequestedAct::Spend { amount: amount.ok_or_else(|| missing("amount"))?, purpose: note.ok_or_else(|| missing("note"))? },
+            Action::Complete => RequestedAct::Complete(note.into_iter().collect()),
+            Action::Note => RequestedAct::Note(note.ok_or_else(|| missing("note"))?),
+            Action::CarryForward => RequestedAct::CarryForward(vec![note.ok_or_else(|| missing("note"))?]),
+            Action::Delegate => RequestedAct::Delegate(Delegation {
                 work: note.ok_or_else(|| missing("note"))?,
                 paths: self.paths.ok_or_else(|| missing("paths"))?,
                 to: self.to.map(|it| parse("to", &it)).transpose()?,
                 attempts: None,
             }),
-            Action::Cancel => Act::CancelDraft,
-            Action::GiveUp => Act::GiveUp(note.ok_or_else(|| missing("note"))?),
+            Action::Cancel => RequestedAct::CancelDraft,
+            Action::GiveUp => RequestedAct::GiveUp(note.ok_or_else(|| missing("note"))?),
         })
     }
 }

@@ -18,7 +18,7 @@ use redlatch_base::platform;
 use redlatch_base::world::Monotonic;
 use redlatch_client::brain::Brain;
 use redlatch_client::duty::{Assignment, Change, Checkout, Packet};
-use redlatch_client::mission::Act;
+use redlatch_client::mission::RequestedAct;
 use redlatch_client::{Failure, escape};
 use redlatch_types::records::{Contract, Debrief, LongText, RunAct, RunEnd, RunPhase, WorkTerms};
 use redlatch_types::{Bytes, Digest};
@@ -187,14 +187,14 @@ impl Execution<'_> {
         if permit.shortage().is_some() {
             if let Some(log) = debrief.log {
                 self.assignment
-                    .act(&Act::Note(format!("redlatch check log {log}")))
+                    .act(&RequestedAct::Note(format!("redlatch check log {log}")))
                     .await
                     .ignore("the note only informs, and the attempt ends anyway");
             }
             if let Err(failure) = self.keep(&output).await {
                 tracing::warn!(%failure, "cannot keep an unfinished change");
                 self.assignment
-                    .act(&Act::Note(format!("the unfinished change is lost: {}", failure.text)))
+                    .act(&RequestedAct::Note(format!("the unfinished change is lost: {}", failure.text)))
                     .await
                     .ignore("the note only informs, and the attempt ends anyway");
             }
@@ -237,8 +237,8 @@ impl Execution<'_> {
         if let Some(delegation) = WorkReply::read(&output.reply).fill(debrief) {
             let log = debrief.log.map(|it| format!("redlatch check log {it}"));
             let notes: Vec<String> = debrief.notes.iter().map(ToString::to_string).chain(log).collect();
-            self.assignment.act(&Act::Note(notes.join("; "))).await?;
-            self.assignment.act(&Act::Delegate(delegation)).await?;
+            self.assignment.act(&RequestedAct::Note(notes.join("; "))).await?;
+            self.assignment.act(&RequestedAct::Delegate(delegation)).await?;
             return Ok(None);
         }
         if output.patch.is_empty() {

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use redlatch_base::exit::ExitCode;
 use redlatch_base::world;
-use redlatch_types::event::Accepted;
+use redlatch_types::event::Acceptance;
 use redlatch_types::limits::{REQUEST_TTL_MS_MAX, REQUESTS_OPEN_PER_SUBJECT_MAX};
 use redlatch_types::records::{ActionPayload, AuthorityVariant, LandingMethod, LandingRequest, QueueAct};
 use redlatch_types::{Bytes, Digest, MissionNumber, Refusal, SubjectId};
@@ -109,11 +109,11 @@ pub(super) async fn submit(
         _ => failure,
     });
     match submitted?.accepted() {
-        Ok(Accepted::Queued(id)) if queue_before.find(id).is_some() => {
+        Ok(Acceptance::Queued { request_id: id }) if queue_before.find(id).is_some() => {
             announce_repeat(client, id).await;
             Ok(SubmittedRequest { id, is_new: false })
         }
-        Ok(Accepted::Queued(id)) => Ok(SubmittedRequest { id, is_new: true }),
+        Ok(Acceptance::Queued { request_id: id }) => Ok(SubmittedRequest { id, is_new: true }),
         Ok(other) => Err(unexpected_answer(&other)),
         Err(refusal) => Err(request_failure(refusal, plan)),
     }

@@ -148,8 +148,8 @@ pub(super) async fn outcome(
         let at = At::IndexKey(IndexKey::Effect(transaction).to_bytes());
         let leaf = client.ask(async |within| client.nodes.leaf(at, within).await).await.ok();
         match leaf.and_then(|(position, bytes)| Some((position, Event::from_canonical(&bytes).ok()?))) {
-            Some((_, Event::EffectWithheld(..))) => return Err(refused(Refusal::RedLatched)),
-            Some((_, Event::EffectReported(_, OutcomeKind::Failed, _, report))) => {
+            Some((_, Event::EffectWithheld { .. })) => return Err(refused(Refusal::RedLatched)),
+            Some((_, Event::EffectReported { outcome: OutcomeKind::Failed, envelope: report, .. })) => {
                 let detail = EffectOutcome::from_canonical(&report.body.0).map(|it| it.detail).unwrap_or_default();
                 let text = format!(
                     "refused: the relay has not moved {}: {}",
@@ -160,7 +160,7 @@ pub(super) async fn outcome(
                     Failure::new(ExitCode::Refused, text).hint("remove that cause, and run redlatch land again")
                 );
             }
-            Some((position, Event::EffectReported(_, outcome, ..) | Event::EffectResolved(_, outcome, _))) => {
+            Some((position, Event::EffectReported { outcome, .. } | Event::EffectResolved { outcome, .. })) => {
                 client.report(Progress::Step(position, Step::EffectReported(outcome)));
                 return Ok((position, outcome));
             }

@@ -8,7 +8,7 @@ use redlatch_journal::IndexKey;
 use redlatch_link::nodes::{CallError, SubmitOutcome};
 use redlatch_model::view::VOID_STAGE;
 use redlatch_proto::v1;
-use redlatch_types::event::{Accepted, Event};
+use redlatch_types::event::{Acceptance, Event};
 use redlatch_types::records::{AuthorityVariant, GitRef, Intent, LandPayload};
 use redlatch_types::{Canonical, Digest, EventId, IntentDigest, Refusal};
 
@@ -42,7 +42,7 @@ pub(super) async fn open_intent(caller: &LandingCaller, plan: &LandingPlan<'_>) 
             Err(CallError::Absent(_)) => continue,
             found => found?.1,
         };
-        if let Ok(Event::Frozen(_, _, intent, _)) = Event::from_canonical(&leaf)
+        if let Ok(Event::Frozen { intent, .. }) = Event::from_canonical(&leaf)
             && intent.digest() == digest
             && stored_digest(&leaf)?.0 == plan.request_digest
             && has_terms_of(&intent, plan)
@@ -62,7 +62,7 @@ pub(super) async fn has_own_build(caller: &LandingCaller, arguments: &Land, comm
     }
     for (digest, _) in own_intents(caller).await.into_iter().filter(|(_, it)| it.stage != VOID_STAGE) {
         let leaf = caller.client.leaf(&IndexKey::Frozen(digest)).await.map(|(_, it)| Event::from_canonical(&it));
-        let Ok(Ok(Event::Frozen(_, _, intent, _))) = leaf else { continue };
+        let Ok(Ok(Event::Frozen { intent, .. })) = leaf else { continue };
         let is_same_change = match &intent.pull_request {
             Some(link) => arguments.pull_request == Some(link.number),
             None => intent.contents.and_then(|it| it.rebased_from).is_some_and(|it| it.0 == commit.bytes()),
@@ -121,11 +121,11 @@ pub(super) async fn earlier(
 ) -> Result<Option<EarlierLanding>, Failure> {
     let accepted = first_outcome.map(|it| it.accepted().map_err(refused)).transpose()?;
     Ok(Some(match (accepted, named_intent) {
-        (Some(Accepted::Queued(id)), _) => {
+        (Some(Acceptance::Queued { request_id: id }), _) => {
             let request = client.signed_request(id).await?.request;
             EarlierLanding { origin: LandingOrigin::Request(id), land: request.land }
         }
-        (Some(Accepted::Frozen(intent)), _) | (None, Some(intent)) => {
+        (Some(Acceptance::Frozen(intent)), _) | (None, Some(intent)) => {
             frozen_landing(client, intent, branch, commit).await?
         }
         (Some(other), _) => return Err(unexpected_answer(&other)),
@@ -152,7 +152,7 @@ async fn frozen_landing(
         Err(other) => return Err(other.into()),
     };
     let frozen = match Event::from_canonical(&leaf) {
-        Ok(Event::Frozen(_, _, frozen, _)) if frozen.digest() == intent => frozen,
+        Ok(Event::Frozen { intent: frozen, .. }) if frozen.digest() == intent => frozen,
         _ => {
             let text = format!("cannot read intent {intent} in the journal");
             return Err(

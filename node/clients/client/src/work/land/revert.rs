@@ -34,7 +34,7 @@ impl Client {
         let client = &self.for_call().await?;
         let (signer, in_force) = client.signer().await?;
         let landing = match Event::from_canonical(&client.leaf(&IndexKey::Frozen(intent)).await?.1) {
-            Ok(Event::Frozen(_, _, frozen, _)) if frozen.digest() == intent => frozen.payload.land().cloned(),
+            Ok(Event::Frozen { intent: frozen, .. }) if frozen.digest() == intent => frozen.payload.land().cloned(),
             _ => None,
         };
         let landing = landing.ok_or_else(|| Failure::usage(format!("intent {intent} is no landing")))?;

@@ -6,7 +6,7 @@
 use redlatch_journal::IndexKey;
 use redlatch_journal::mission::Mission;
 use redlatch_types::event::Event;
-use redlatch_types::records::{Cleanup, MissionChange};
+use redlatch_types::records::{PendingCleanup, MissionChange};
 use redlatch_types::{Canonical, MissionNumber};
 
 use super::hints::join;
@@ -14,7 +14,7 @@ use crate::client::Client;
 use crate::failure::Failure;
 
 /// Lists the reset steps and the workers of a cleanup, in words.
-pub(super) fn describe_cleanup(cleanup: &Cleanup) -> String {
+pub(super) fn describe_cleanup(cleanup: &PendingCleanup) -> String {
     let steps = cleanup.steps.iter().map(|index| format!("reset step {}", index.saturating_add(1)));
     join(&Vec::from_iter(
         steps.chain(cleanup.workers.iter().map(|worker| format!("the checkouts and processes of {worker}"))),
@@ -36,7 +36,7 @@ pub(super) fn position(number: MissionNumber, state: &Mission) -> Option<String>
 /// waived the cleanup, or if the mission resets nothing.
 pub(super) fn note(change: &MissionChange, reason: String) -> String {
     let note = match change {
-        MissionChange::Closing(outcome, _) => {
+        MissionChange::Closing { disposition: outcome, .. } => {
             format!("ends as {outcome} after its cleanup. {reason}").trim_end().to_owned()
         }
         MissionChange::Closed(packet) if let Some(cleanup) = &packet.waived => {
@@ -62,7 +62,7 @@ pub(super) async fn result(client: &Client, number: MissionNumber, event_number:
     };
     let (result, awaited) = match change_in(&leaf) {
         Some(MissionChange::Closed(packet)) => return Ok(packet.disposition.word()),
-        Some(MissionChange::BranchOpened(..)) => ("asked", "if a founder agrees, because a blocking branch is open"),
+        Some(MissionChange::BranchOpened { .. }) => ("asked", "if a founder agrees, because a blocking branch is open"),
         _ => ("closing", "after its cleanup, unless a founder uses mission close --waive-cleanup"),
     };
     client.reporter().notice(format!("{id} ends only {awaited}: see redlatch mission next {id}", id = number.id()));
@@ -72,7 +72,7 @@ pub(super) async fn result(client: &Client, number: MissionNumber, event_number:
 /// The change in the leaf of a mission's event.
 pub(super) fn change_in(leaf: &[u8]) -> Option<MissionChange> {
     match Event::from_canonical(leaf) {
-        Ok(Event::Mission(event)) => Some(event.change),
+        Ok(Event::Mission { record: event }) => Some(event.change),
         _ => None,
     }
 }

@@ -12,7 +12,7 @@ mod markdown;
 
 use std::path::Path;
 
-use redlatch_types::event::Accepted;
+use redlatch_types::event::Acceptance;
 use redlatch_types::records::{ActorKind, MissionAct};
 use redlatch_types::{MissionNumber, Refusal};
 
@@ -77,10 +77,10 @@ async fn confirm(client: &Client, signer: SubjectSigner, records: u64) -> Result
             return Ok(recorded);
         }
         // This act is about no single mission, so the mission number is 0, and the old count is the event number.
-        let act = |_| MissionAct::Record(records);
+        let act = |_| MissionAct::Record { count: records };
         let submitted = sender.send(&sender.request, MissionNumber(0), recorded, act);
         match submitted.await?.accepted() {
-            Ok(Accepted::MissionsRecorded(count)) => return Ok(count),
+            Ok(Acceptance::MissionsRecorded { count }) => return Ok(count),
             Ok(other) => return Err(unexpected_answer(&other)),
             // Another export has confirmed more records meanwhile.
             Err(Refusal::StaleHead) => {}

@@ -120,7 +120,7 @@ impl MissionFacts {
     pub async fn fetch(client: &Client, number: MissionNumber) -> Result<MissionFacts, Failure> {
         let LiveMissionState { summary, state } = fetch_live_state(client, number).await?;
         let mut events = fetch_events(client, number).await?;
-        if events.last().is_none_or(|it| it.head < state.event_number) {
+        if events.last().is_none_or(|it| it.event_number < state.event_number) {
             let text = "a node does not have all events of the mission yet";
             return Err(Failure::new(ExitCode::Unavailable, text).hint("run the command again"));
         }
@@ -132,8 +132,8 @@ impl MissionFacts {
             // A person is about to decide from the findings, and the state has no digest of them. So fetch their events
             // again, with receipts.
             let event_numbers = runs::finding_event_numbers(&state, &events);
-            for event in events.iter_mut().filter(|it| event_numbers.contains(&it.head)) {
-                *event = fetch_proven(client, number, event.head).await?;
+            for event in events.iter_mut().filter(|it| event_numbers.contains(&it.event_number)) {
+                *event = fetch_proven(client, number, event.event_number).await?;
             }
         }
         Ok(MissionFacts {
@@ -181,7 +181,7 @@ impl MissionFacts {
             return Ok(contract);
         };
         let opened = self.events.iter().find(|it| opens(it, branch));
-        let event_number = opened.ok_or_else(|| text_mismatch("branch"))?.head;
+        let event_number = opened.ok_or_else(|| text_mismatch("branch"))?.event_number;
         let event = fetch_proven(client, self.number, event_number).await?;
         if branch_contract(slice::from_ref(&event), branch) == contract {
             Ok(contract)
@@ -237,7 +237,7 @@ impl MissionFacts {
             return Ok(false);
         }
         let opened = self.events.iter().find(|it| it.change == MissionChange::Opened);
-        let Some(MissionEventRecord { head: event_number, .. }) = opened else {
+        let Some(MissionEventRecord { event_number: event_number, .. }) = opened else {
             return Ok(false);
         };
         Ok(fetch_proven(client, self.number, *event_number).await?.change == MissionChange::Opened)
@@ -248,7 +248,7 @@ impl MissionFacts {
         self.state.path.last()?.failure?;
         let contract = self.state.current_contract()?.digest;
         let failures = self.events.iter().filter_map(|event| match &event.basis {
-            MissionBasis::Reading(reading) if reading.contract.digest() == contract => failure_in(reading),
+            MissionBasis::Evidence(reading) if reading.contract.digest() == contract => failure_in(reading),
             _ => None,
         });
         let failures: Vec<String> = failures.collect();
@@ -258,7 +258,7 @@ impl MissionFacts {
     /// The events with the panel's decision and the last findings about the current work.
     pub(super) fn findings(&self) -> impl Iterator<Item = &MissionEventRecord> {
         let event_numbers = runs::finding_event_numbers(&self.state, &self.events);
-        self.events.iter().filter(move |it| event_numbers.contains(&it.head))
+        self.events.iter().filter(move |it| event_numbers.contains(&it.event_number))
     }
 
     /// State time of the last act of an agent.
@@ -285,7 +285,7 @@ impl MissionFacts {
 /// Describes the result of the evidence in `basis`, if that evidence has the digest `proof`. Otherwise `None`.
 fn describe_evidence(basis: &MissionBasis, proof: Digest) -> Option<String> {
     let (result, at) = match basis {
-        MissionBasis::Reading(reading) => match &reading.evidence {
+        MissionBasis::Evidence(reading) => match &reading.evidence {
             RunnerEvidence::Receipt(signed) if signed.digest() == proof => {
                 let receipt = GateReceipt::from_canonical(&signed.body.0).ok()?;
                 let verdict = receipt.verdict_and_findings.verdict.to_string();
@@ -363,7 +363,7 @@ pub(super) async fn fetch_received(
     events: &[MissionEventRecord],
 ) -> Result<Option<String>, Failure> {
     let in_packet = events.iter().find_map(|event| match &event.change {
-        MissionChange::Run(_, RunChange::Started(packet) | RunChange::PanelOpened(packet)) => {
+        MissionChange::Run { change: RunChange::Started(packet) | RunChange::PanelOpened(packet), .. } => {
             packet.sources.iter().copied().find(|(mission, _)| *mission != event.mission)
         }
         _ => None,
@@ -432,12 +432,12 @@ pub(super) async fn fetch_ended(client: &Client, end_number: u64) -> Result<Vec<
     let at = |key: IndexKey| At::IndexKey(key.to_bytes());
     let (last, _) = client.proven_event(at(IndexKey::MissionEnd(end_number))).await?;
     let last = match last {
-        Event::Mission(event) if has_end_number(&event, end_number) => *event,
+        Event::Mission { record: event } if has_end_number(&event, end_number) => *event,
         other => return Err(unexpected_leaf(&other)),
     };
     let mut events = Vec::new();
-    for first in (1..last.head).step_by(EVENTS_PER_READ) {
-        let event_numbers = (first..last.head).take(EVENTS_PER_READ);
+    for first in (1..last.event_number).step_by(EVENTS_PER_READ) {
+        let event_numbers = (first..last.event_number).take(EVENTS_PER_READ);
         let receipts = client.ask(async |time_left| {
             let keys = event_numbers.clone().map(|event_number| IndexKey::Mission(last.mission, event_number));
             join_all(keys.map(|key| client.nodes.receipt(at(key), time_left))).await
@@ -458,7 +458,7 @@ fn has_end_number(event: &MissionEventRecord, end_number: u64) -> bool {
 /// Unwraps an event, and checks that it is really the event `event_number` of this mission.
 fn expect_mission_event(event: Event, number: MissionNumber, event_number: u64) -> Result<MissionEventRecord, Failure> {
     match event {
-        Event::Mission(event) if (event.mission, event.head) == (number, event_number) => Ok(*event),
+        Event::Mission { record: event } if (event.mission, event.event_number) == (number, event_number) => Ok(*event),
         other => Err(unexpected_leaf(&other)),
     }
 }
@@ -488,7 +488,7 @@ pub(crate) fn branch_contract(events: &[MissionEventRecord], branch: u64) -> Opt
 
 /// Whether the event opens this branch.
 fn opens(event: &MissionEventRecord, branch: u64) -> bool {
-    matches!(&event.change, MissionChange::BranchOpened(opened, _) if opened.number == branch)
+    matches!(&event.change, MissionChange::BranchOpened { branch: opened, .. } if opened.number == branch)
 }
 
 fn unreadable(fault: &NotCanonical) -> Failure {

@@ -254,7 +254,7 @@ fn hint_for_act(
             "only the journal opens a branch of the kind undone: choose another --kind".to_owned()
         }
         (Refusal::Unauthorized, _) => format!("{} is the agent of {id}", state.agent),
-        (Refusal::BudgetExceeded, MissionAct::Spend(..)) => format!(
+        (Refusal::BudgetExceeded, MissionAct::Spend { .. }) => format!(
             "{} is left. Ask a person for more: redlatch mission branch {id} --cause budget --kind spending \
              --amount N --judge TARGET --claim TEXT",
             state.budget.saturating_sub(state.spent)
@@ -279,7 +279,7 @@ fn hint_for_act(
 fn hint_for_wrong_state(act: &MissionAct, summary: &v1::LiveMission, state: &Mission) -> String {
     let id = MissionNumber(summary.mission).id();
     match act {
-        MissionAct::Spend(0, _) => "the amount must be greater than 0".to_owned(),
+        MissionAct::Spend { amount: 0, .. } => "the amount must be greater than 0".to_owned(),
         MissionAct::Assign(agent) => format!("{agent} is the agent of {id} already"),
         _ if state.closing.is_some() => position(summary, state),
         MissionAct::Ready(_) => {
@@ -289,7 +289,7 @@ fn hint_for_wrong_state(act: &MissionAct, summary: &v1::LiveMission, state: &Mis
             "{id} is confirmed, so only a person can end it: redlatch mission close {id} --outcome cancelled \
              --reason TEXT"
         ),
-        MissionAct::Enter(branch) | MissionAct::Park(branch) => {
+        MissionAct::Enter { branch } | MissionAct::Park { branch } => {
             if state.branches.contains_key(branch) {
                 format!(
                     "branch {branch} interrupts the work already: prove it as redlatch mission next {id} says, or a \
@@ -299,7 +299,7 @@ fn hint_for_wrong_state(act: &MissionAct, summary: &v1::LiveMission, state: &Mis
                 format!("{id} has no open branch {branch}: redlatch mission show {id} lists the branches")
             }
         }
-        MissionAct::Complete(_) | MissionAct::GiveUp(_) if summary.has_slot => {
+        MissionAct::Complete { .. } | MissionAct::GiveUp(_) if summary.has_slot => {
             hint_for_open_effect(MissionNumber(summary.mission))
         }
         _ => position(summary, state),
@@ -463,15 +463,15 @@ mod tests {
     fn a_hint_fits_the_refused_act() {
         let used: Vec<Name> = vec!["example.org".parse().expect("a name")];
         let claim = StepClaim { value: Digest::ZERO, note: LongText::default(), used };
-        let spend = |amount| MissionAct::Spend(amount, Text::default());
+        let spend = |amount| MissionAct::Spend { amount, purpose: Text::default() };
         for (act, refusal, expected) in [
             (spend(9), Refusal::BudgetExceeded, "--kind spending --amount N"),
             (spend(0), Refusal::WrongState, "greater than 0"),
             (spend(9), Refusal::WrongState, "m7 is at step 1 and waits for `judge`"),
             (MissionAct::Claim(claim), Refusal::Unauthorized, "not example.org"),
-            (MissionAct::Complete(Vec::new()), Refusal::Frozen, "propose reset"),
-            (MissionAct::Complete(Vec::new()), Refusal::SentinelRequired, "proof test"),
-            (MissionAct::Enter(1), Refusal::LimitExceeded, "interrupt each other, and the limit is 8"),
+            (MissionAct::Complete { carry_forward: Vec::new() }, Refusal::Frozen, "propose reset"),
+            (MissionAct::Complete { carry_forward: Vec::new() }, Refusal::SentinelRequired, "proof test"),
+            (MissionAct::Enter { branch: 1 }, Refusal::LimitExceeded, "interrupt each other, and the limit is 8"),
         ] {
             let hint = hint(&act, refusal);
             assert!(hint.contains(expected), "{hint}");

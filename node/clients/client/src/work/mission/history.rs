@@ -57,17 +57,17 @@ impl MissionHistory {
 
     fn add(&mut self, change: &MissionChange) {
         match change {
-            MissionChange::BranchOpened(branch, _) => {
+            MissionChange::BranchOpened { branch, .. } => {
                 let opened = (**branch).clone();
                 self.branches.insert(branch.number, (opened, BranchState::Open));
                 if branch.is_blocking {
                     self.enter(branch.number);
                 }
             }
-            MissionChange::BranchEntered(branch, _) => self.enter(*branch),
-            MissionChange::BranchUnblocked(branch) => self.set_state(*branch, BranchState::Open),
-            MissionChange::BranchParked(branch) => self.set_state(*branch, BranchState::Parked),
-            MissionChange::Proven(_) => {
+            MissionChange::BranchEntered { branch, .. } => self.enter(*branch),
+            MissionChange::BranchUnblocked { branch } => self.set_state(*branch, BranchState::Open),
+            MissionChange::BranchParked { branch } => self.set_state(*branch, BranchState::Parked),
+            MissionChange::Proven { .. } => {
                 if let Some(current) = self.path.last_mut() {
                     current.is_proven = true;
                 }
@@ -79,8 +79,8 @@ impl MissionHistory {
                     self.enter(branch.number);
                 }
             }
-            MissionChange::Closing(..) => self.path.clear(),
-            MissionChange::Advanced(_) => self.leave(),
+            MissionChange::Closing { .. } => self.path.clear(),
+            MissionChange::Advanced { .. } => self.leave(),
             _ => {}
         }
     }
@@ -116,13 +116,13 @@ impl MissionHistory {
 /// since, for example with a new claim.
 pub(crate) fn last_decline(events: &[MissionEventRecord]) -> Option<String> {
     let moves_on = |event: &&MissionEventRecord| match &event.change {
-        MissionChange::Readied(..)
+        MissionChange::Readied { .. }
         | MissionChange::Opened
-        | MissionChange::Closing(..)
-        | MissionChange::Claimed(..)
-        | MissionChange::Advanced(_)
-        | MissionChange::BranchEntered(..) => true,
-        MissionChange::BranchOpened(branch, _) => branch.is_blocking,
+        | MissionChange::Closing { .. }
+        | MissionChange::Claimed { .. }
+        | MissionChange::Advanced { .. }
+        | MissionChange::BranchEntered { .. } => true,
+        MissionChange::BranchOpened { branch, .. } => branch.is_blocking,
         _ => false,
     };
     let mut since = events.iter().rev().take_while(|it| !moves_on(it));
@@ -135,7 +135,7 @@ pub(crate) fn last_decline(events: &[MissionEventRecord]) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use redlatch_types::records::{
-        BranchKind, FrozenContract, MissionAnswer, MissionDecision, ProofMethod, StepPhase, Text,
+        BranchKind, ContractSummary, MissionAnswer, MissionDecision, ProofMethod, StepPhase, Text,
     };
     use redlatch_types::{Digest, MissionNumber};
 
@@ -147,7 +147,7 @@ mod tests {
             kind: BranchKind::Spending,
             is_blocking,
             cause: "budget".parse().expect("a name"),
-            contract: FrozenContract {
+            contract: ContractSummary {
                 digest: Digest::ZERO,
                 phase: StepPhase::Work,
                 method: ProofMethod::Judgement,
@@ -156,14 +156,14 @@ mod tests {
             },
             amount,
         };
-        MissionChange::BranchOpened(Box::new(branch), Digest::ZERO)
+        MissionChange::BranchOpened { branch: Box::new(branch), tips: Digest::ZERO }
     }
 
     fn events(changes: Vec<MissionChange>) -> Vec<MissionEventRecord> {
         let changes = changes.into_iter().zip(1..);
         let event = |(change, head)| MissionEventRecord {
             mission: MissionNumber(7),
-            head,
+            event_number: head,
             change,
             basis: MissionBasis::Journal,
         };
@@ -177,15 +177,15 @@ mod tests {
             &events(vec![
                 MissionChange::Opened,
                 opened(1, true, 50),
-                MissionChange::Proven(Digest::ZERO),
-                MissionChange::Advanced(false),
+                MissionChange::Proven { evidence: Digest::ZERO },
+                MissionChange::Advanced { restarts: false },
                 opened(2, true, 30),
-                MissionChange::Proven(Digest::ZERO),
+                MissionChange::Proven { evidence: Digest::ZERO },
                 MissionChange::Distrusted("alice".parse().expect("a name")),
-                MissionChange::BranchUnblocked(2),
-                MissionChange::Advanced(false),
+                MissionChange::BranchUnblocked { branch: 2 },
+                MissionChange::Advanced { restarts: false },
                 opened(3, false, 20),
-                MissionChange::BranchParked(3),
+                MissionChange::BranchParked { branch: 3 },
                 opened(4, true, 10),
             ]),
         );
@@ -200,8 +200,8 @@ mod tests {
         let mut events = events(vec![
             MissionChange::Opened,
             MissionChange::Declined("alice".parse().expect("a name")),
-            MissionChange::Spent(1),
-            MissionChange::Claimed(Digest::ZERO, Vec::new()),
+            MissionChange::Spent { amount: 1 },
+            MissionChange::Claimed { value: Digest::ZERO, used: Vec::new() },
         ]);
         events[1].basis = MissionBasis::Answer(Box::new(MissionAnswer::unsigned(
             MissionNumber(7),

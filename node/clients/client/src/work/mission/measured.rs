@@ -16,9 +16,9 @@ pub(super) fn of_mission(usage: &ModelUsage, events: &[MissionEventRecord]) -> O
     let mut cost = None::<u64>;
     let mut unsettled = BTreeMap::new();
     for event in events {
-        if let MissionChange::Run(_, RunChange::Reserved(service, meter)) = &event.change {
+        if let MissionChange::Run { change: RunChange::Reserved { service, usage: meter }, .. } = &event.change {
             unsettled.insert((service, meter.program), meter.cost);
-        } else if let MissionChange::Run(_, RunChange::Settled(service, meter)) = &event.change {
+        } else if let MissionChange::Run { change: RunChange::Settled { service, usage: meter }, .. } = &event.change {
             unsettled.remove(&(service, meter.program));
             cost = Some(cost.unwrap_or(0).saturating_add(meter.cost));
         }
@@ -86,9 +86,9 @@ mod tests {
         let mut usage = ModelUsage { input_tokens: 20, output_tokens: 1, ..ModelUsage::default() };
         usage.traffic.refused.insert(id("a.example/8443"));
         let meter = |program, cost| ProgramUsage { program: Digest([program; 32]), cost, usage: usage.clone() };
-        let reserved = |program, cost| RunChange::Reserved(id("zed"), meter(program, cost));
-        let changes = [reserved(1, 5), reserved(1, 8), reserved(2, 9), RunChange::Settled(id("zed"), meter(2, 3))];
-        let events = changes.map(|it| event(1, MissionChange::Run(Digest::ZERO, it)));
+        let reserved = |program, cost| RunChange::Reserved { service: id("zed"), usage: meter(program, cost) };
+        let changes = [reserved(1, 5), reserved(1, 8), reserved(2, 9), RunChange::Settled { service: id("zed"), usage: meter(2, 3) }];
+        let events = changes.map(|it| event(1, MissionChange::Run { id: Digest::ZERO, change: it }));
         assert_eq!(of_mission(&usage, &events), Some(usage_answer(&usage, 3, 8)));
         assert_eq!(of_mission(&ModelUsage::default(), &[]), None);
 

@@ -49,7 +49,7 @@ use redlatch_journal::IndexKey;
 use redlatch_journal::mission::Mission;
 use redlatch_link::nodes::SubmitOutcome;
 use redlatch_types::command::RawCommand;
-use redlatch_types::event::{Accepted, Event, Reply};
+use redlatch_types::event::{Acceptance, Event, Reply};
 use redlatch_types::records::{
     Contract, MissionAct, MissionBasis, MissionBranch, MissionCommand, ProofMethod, StepClaim, StepPhase,
     candidate_digest,
@@ -125,10 +125,10 @@ impl<'a> CommandSender<'a> {
         let signer = &self.signer;
         // The state time is not known yet, so check the limits with the largest value.
         let act = build(u64::MAX);
-        limits::check_command(&MissionCommand { mission, head: event_number, act })?;
+        limits::check_command(&MissionCommand { mission, event_number: event_number, act })?;
         let command = |stamp: &Stamp| {
             let act = build(stamp.state_time);
-            signer.mission(stamp, request, &MissionCommand { mission, head: event_number, act })
+            signer.mission(stamp, request, &MissionCommand { mission, event_number: event_number, act })
         };
         let submitted = client.submit_stamped(signer, request, COMMAND_TTL_MS, command);
         submitted.await
@@ -245,13 +245,13 @@ async fn build_act(
         }
         RequestedAct::Note(note) if note.trim().is_empty() => return Err(Failure::usage("the note is empty")),
         RequestedAct::Note(note) => MissionAct::Note(text("the note", note)?),
-        RequestedAct::Park(branch) => MissionAct::Park(*branch),
-        RequestedAct::Enter(branch) => MissionAct::Enter(*branch),
-        RequestedAct::Spend { amount, purpose } => MissionAct::Spend(*amount, text("--for", purpose)?),
+        RequestedAct::Park(branch) => MissionAct::Park { branch: *branch },
+        RequestedAct::Enter(branch) => MissionAct::Enter { branch: *branch },
+        RequestedAct::Spend { amount, purpose } => MissionAct::Spend { amount: *amount, purpose: text("--for", purpose)? },
         RequestedAct::Assign(agent) => MissionAct::Assign(agent.clone()),
         RequestedAct::Complete(notes) => {
             let notes = notes.iter().map(|it| text("--note", it));
-            MissionAct::Complete(notes.collect::<Result<_, _>>()?)
+            MissionAct::Complete { carry_forward: notes.collect::<Result<_, _>>()? }
         }
         RequestedAct::CancelDraft => MissionAct::Cancel,
         RequestedAct::GiveUp(reason) => MissionAct::GiveUp(text("--reason", reason)?),
@@ -277,7 +277,7 @@ fn requested_branch(
     signer: &SubjectSigner,
     rules: &InForce,
 ) -> Result<MissionBranch, Failure> {
-    if options.kind.is_of_runs() {
+    if options.kind.is_about_runs() {
         return Err(Failure::usage(format!("this command opens no branch of the kind {}", options.kind))
             .hint("choose another --kind, or use redlatch mission delegate or carry-forward"));
     }
@@ -414,7 +414,7 @@ struct AcceptedEvent {
 /// Takes the mission and the number of the new event from the journal's reply. A refusal becomes a failure.
 fn accepted(submitted: SubmitOutcome) -> Result<AcceptedEvent, Failure> {
     match submitted.accepted().map_err(refused)? {
-        Accepted::Mission(mission, event_number) => Ok(AcceptedEvent { mission, event_number }),
+        Acceptance::Mission { mission, event_number } => Ok(AcceptedEvent { mission, event_number }),
         other => Err(unexpected_answer(&other)),
     }
 }
@@ -447,7 +447,7 @@ pub(crate) async fn submit_once(
 ) -> Result<u64, Failure> {
     let submitted = client.submit(command).await?;
     let refusal = match submitted.accepted() {
-        Ok(Accepted::Mission(_, event_number)) => return Ok(event_number),
+        Ok(Acceptance::Mission { event_number, .. }) => return Ok(event_number),
         Ok(other) => return Err(unexpected_answer(&other)),
         Err(refusal) => refusal,
     };
@@ -469,11 +469,11 @@ pub(crate) async fn submit_once(
 
 /// Whether the leaf records exactly this command.
 fn is_recorded(leaf: &[u8], command: &RawCommand) -> bool {
-    let Ok(Event::Mission(event)) = Event::from_canonical(leaf) else {
+    let Ok(Event::Mission { record: event }) = Event::from_canonical(leaf) else {
         return false;
     };
     match (&event.basis, command) {
-        (MissionBasis::Reading(recorded), RawCommand::VerifyMission(sent)) => recorded == sent,
+        (MissionBasis::Evidence(recorded), RawCommand::VerifyMission(sent)) => recorded == sent,
         (MissionBasis::Answer(recorded), RawCommand::AnswerMission(sent)) => recorded == sent,
         _ => false,
     }

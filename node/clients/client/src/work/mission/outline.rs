@@ -102,21 +102,21 @@ impl Client {
 /// event that decides or changes the mission's position is a person's yes.
 pub fn approved_carry_forward(events: &[MissionEventRecord]) -> Option<CarryForwardNotes> {
     let opened = events.iter().rposition(|event| match &event.change {
-        MissionChange::BranchOpened(branch, _) => branch.kind == BranchKind::CarryForward,
+        MissionChange::BranchOpened { branch, .. } => branch.kind == BranchKind::CarryForward,
         _ => false,
     })?;
     let keeps_position = |event: &&MissionEventRecord| match &event.change {
-        MissionChange::BranchOpened(branch, _) => !branch.is_blocking,
-        MissionChange::Proven(_)
+        MissionChange::BranchOpened { branch, .. } => !branch.is_blocking,
+        MissionChange::Proven { .. }
         | MissionChange::Declined(_)
-        | MissionChange::Advanced(_)
-        | MissionChange::BranchEntered(..)
-        | MissionChange::BranchParked(_)
-        | MissionChange::BranchUnblocked(_)
+        | MissionChange::Advanced { .. }
+        | MissionChange::BranchEntered { .. }
+        | MissionChange::BranchParked { .. }
+        | MissionChange::BranchUnblocked { .. }
         | MissionChange::ProofVoided(_)
         | MissionChange::Distrusted(_)
-        | MissionChange::Closing(..)
-        | MissionChange::Repeated(..) => false,
+        | MissionChange::Closing { .. }
+        | MissionChange::Repeated { .. } => false,
         _ => true,
     };
     let position_events = Vec::from_iter(events[opened + 1..].iter().filter(|it| !keeps_position(it)));
@@ -124,7 +124,7 @@ pub fn approved_carry_forward(events: &[MissionEventRecord]) -> Option<CarryForw
     // If a stop has voided an answer, a `Distrusted` event directly follows that answer in the list. Skip each such
     // pair.
     let next = position_events.chunks(2).find(|pair| !pair.iter().any(is_distrust))?.first()?;
-    let is_approved = matches!((&next.change, &next.basis), (MissionChange::Proven(_), MissionBasis::Answer(_)));
+    let is_approved = matches!((&next.change, &next.basis), (MissionChange::Proven { .. }, MissionBasis::Answer(_)));
     if !is_approved {
         return None;
     }

@@ -80,7 +80,7 @@ fn question_text(mission: &MissionFacts, decision: &MissionDecision) -> Result<Q
         }
         // Before the mission opens, the question is whether to confirm it.
         MissionDecision::Decline if mission.state.path.is_empty() => shown.push_scope(mission)?,
-        MissionDecision::Approve | MissionDecision::Decline | MissionDecision::Unblock(_) => {
+        MissionDecision::Approve | MissionDecision::Decline | MissionDecision::Unblock { .. } => {
             shown.push_current(mission)?;
         }
         MissionDecision::Close(outcome) | MissionDecision::WaiveCleanup(outcome) => {

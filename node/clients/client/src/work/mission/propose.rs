@@ -292,7 +292,7 @@ fn check_readiness(readiness: &MissionReadiness, budget: u64) -> Result<(), Fail
     // The largest numbers give the longest encoding.
     limits::check_command(&MissionCommand {
         mission: MissionNumber(u64::MAX),
-        head: u64::MAX,
+        event_number: u64::MAX,
         act: ready(readiness, u64::MAX),
     })
 }

@@ -11,7 +11,7 @@
 use redlatch_journal::summary::manifest_terms;
 use redlatch_types::command::RawCommand;
 use redlatch_types::records::{
-    Contract, LongText, MissionAnswer, MissionBasis, MissionDecision, MissionScope, ProofMethod, Stall, StepPhase, Text,
+    Contract, LongText, MissionAnswer, MissionBasis, MissionDecision, MissionScope, ProofMethod, StallCause, StepPhase, Text,
 };
 use redlatch_types::time::rfc3339;
 use redlatch_types::{Digest, Refusal};
@@ -152,7 +152,7 @@ impl QuestionText {
             let author = match &event.basis {
                 MissionBasis::Command(origin) => origin.subject_id.as_str(),
                 MissionBasis::Answer(_) => "a founder",
-                MissionBasis::Reading(_) => "a runner",
+                MissionBasis::Evidence(_) => "a runner",
                 MissionBasis::Journal => "the journal",
             };
             self.push_text(&format!("{} by {author}, note", event.change.word()), show::event_note(event));
@@ -184,7 +184,7 @@ impl QuestionText {
     }
 
     /// Adds why the journal has called a founder, and what each possible answer does.
-    fn push_stall(&mut self, mission: &MissionFacts, stall: Stall) {
+    fn push_stall(&mut self, mission: &MissionFacts, stall: StallCause) {
         let runs::StallTexts { cause, after_yes } = runs::stall_texts(stall);
         let state = &mission.state;
         self.facts.push(("you are called because", cause.to_owned()));
@@ -193,7 +193,7 @@ impl QuestionText {
             let total = state.budget.saturating_add(amount);
             self.facts.push(("budget after a yes", format!("it grows by {amount}, to {total}")));
         }
-        if stall == Stall::Cleanup {
+        if stall == StallCause::Cleanup {
             self.facts.push((UNCLEANED_HOSTS, join(state.work.uncleaned.values())));
         }
         let waiver = if state.closing.is_some() { " --waive-cleanup" } else { "" };
@@ -271,7 +271,7 @@ pub fn decision_words(decision: &MissionDecision) -> DecisionWords {
         MissionDecision::Confirm => ("confirm", "confirmed"),
         MissionDecision::Approve => ("approve", "approved"),
         MissionDecision::Decline => ("decline", "declined"),
-        MissionDecision::Unblock(_) => ("unblock", "unblocked"),
+        MissionDecision::Unblock { .. } => ("unblock", "unblocked"),
         MissionDecision::WaiveReadiness => ("waive", "waived"),
         MissionDecision::Close(outcome) => ("close", outcome.word()),
         MissionDecision::WaiveCleanup(outcome) => ("waive", outcome.word()),
@@ -285,7 +285,7 @@ fn needs_reason(decision: &MissionDecision) -> bool {
         MissionDecision::Confirm | MissionDecision::Approve => false,
         MissionDecision::WaiveReadiness
         | MissionDecision::Decline
-        | MissionDecision::Unblock(_)
+        | MissionDecision::Unblock { .. }
         | MissionDecision::Close(_)
         | MissionDecision::WaiveCleanup(_) => true,
     }
@@ -344,7 +344,7 @@ fn is_asked(mission: &MissionFacts, decision: &MissionDecision) -> bool {
         MissionDecision::Approve => is_judged,
         MissionDecision::Decline => is_judged || !is_open,
         // Only the current branch can be unblocked, because the question's text describes only that branch.
-        MissionDecision::Unblock(branch) => current_branch(mission) == Some(*branch),
+        MissionDecision::Unblock { branch } => current_branch(mission) == Some(*branch),
         MissionDecision::Close(_) | MissionDecision::WaiveCleanup(_) => true,
     }
 }
@@ -362,7 +362,7 @@ pub async fn result(
     // These answers may end the mission only after its cleanup, so only their event tells the result.
     let may_wait = match decision {
         MissionDecision::Close(_) => mission.state.open_cleanup().is_some(),
-        MissionDecision::Approve => runs::stall(&mission.state) == Some(Stall::GiveUp),
+        MissionDecision::Approve => runs::stall(&mission.state) == Some(StallCause::GiveUp),
         _ => false,
     };
     if may_wait {
@@ -377,7 +377,7 @@ pub async fn result(
 /// [`Failure`] if the journal refuses the answer, or if there is no reply in time.
 pub async fn submit(client: &Client, answer: MissionAnswer) -> Result<u64, Failure> {
     let mission = answer.mission;
-    let event_number = answer.head;
+    let event_number = answer.event_number;
     let command = RawCommand::AnswerMission(Box::new(answer));
     submit_once(client, &command, mission, event_number).await
 }
@@ -432,7 +432,7 @@ pub(super) mod tests {
             event_number: 2,
             scope: MissionScope {
                 scope_digest: brief.digest(),
-                steps: brief.steps.iter().map(Contract::frozen).collect(),
+                steps: brief.steps.iter().map(Contract::summary).collect(),
                 first_agent: brief.agent.clone(),
                 contacts: Vec::new(),
                 budget: 0,
@@ -565,8 +565,8 @@ pub(super) mod tests {
         assert_eq!(scope(&mission), Err(ExitCode::Error), "no event has it");
         mission.events = vec![MissionEventRecord {
             mission: mission.number,
-            head: 3,
-            change: MissionChange::Proven(answer.assertion.digest()),
+            event_number: 3,
+            change: MissionChange::Proven { evidence: answer.assertion.digest() },
             basis: MissionBasis::Answer(Box::new(answer)),
         }];
         let text = scope(&mission).expect("it is proven");
@@ -583,7 +583,7 @@ pub(super) mod tests {
                 kind,
                 is_blocking: true,
                 cause: "offer".parse().expect("a name"),
-                contract: brief().steps[0].frozen(),
+                contract: brief().steps[0].summary(),
                 amount: 0,
             };
             mission.state.branches.insert(1, branch);

@@ -7,7 +7,7 @@ use redlatch_journal::mission::{Mission, PanelStage, PositionId, PositionProgres
 use redlatch_types::endpoint::as_typed;
 use redlatch_types::records::{
     BranchKind, Debrief, GateReceipt, MissionAct, MissionChange, MissionEventRecord, OpenBranch, ReviewAnswer, RunAct,
-    RunChange, RunPhase, Stall, StepTerms, Text,
+    RunChange, RunPhase, StallCause, StepTerms, Text,
 };
 use redlatch_types::{Canonical, Digest, SubjectId};
 
@@ -67,19 +67,19 @@ pub(super) fn terms(terms: &StepTerms) -> Vec<(&'static str, String)> {
 ///
 /// The branch's cause names the stall, but a founder's answer signs only the digest of the contract. So the cause is
 /// believed only if it matches that digest.
-pub(super) fn stall_of(branch: &OpenBranch) -> Option<Stall> {
-    let stall: Stall = branch.cause.as_str().parse().ok()?;
+pub(super) fn stall_of(branch: &OpenBranch) -> Option<StallCause> {
+    let stall: StallCause = branch.cause.as_str().parse().ok()?;
     (branch.kind == BranchKind::Stalled && stall.digest() == branch.contract.digest).then_some(stall)
 }
 
 /// The stall about which the journal asks a founder now. `None` if the mission is not stalled.
-pub fn stall(state: &Mission) -> Option<Stall> {
+pub fn stall(state: &Mission) -> Option<StallCause> {
     stall_of(state.branches.get(&state.path.last()?.branch?)?)
 }
 
 /// What a founder's no does.
-pub fn after_no(stall: Stall) -> &'static str {
-    if stall == Stall::GiveUp { "the work returns to the blocking branch" } else { AFTER_NO }
+pub fn after_no(stall: StallCause) -> &'static str {
+    if stall == StallCause::GiveUp { "the work returns to the blocking branch" } else { AFTER_NO }
 }
 
 /// What a founder reads about a stall.
@@ -91,34 +91,34 @@ pub struct StallTexts {
 }
 
 /// Explains a stall.
-pub fn stall_texts(stall: Stall) -> StallTexts {
+pub fn stall_texts(stall: StallCause) -> StallTexts {
     let again = "the work goes on, with all its attempts and its whole time again";
     let (cause, after_yes) = match stall {
-        Stall::Attempts => ("the last attempt has failed", again),
-        Stall::Rejected => ("a reviewer has answered REJECT, or a panel has not approved", again),
-        Stall::Budget => (
+        StallCause::Attempts => ("the last attempt has failed", again),
+        StallCause::Rejected => ("a reviewer has answered REJECT, or a panel has not approved", again),
+        StallCause::Budget => (
             "the budget does not cover another attempt",
             "the budget grows by the cost of all attempts, and the work goes on",
         ),
-        Stall::OverBudget => (
+        StallCause::OverBudget => (
             "the budget, or a service's limit in tokens, does not cover the next call to a provider",
             "the budget grows if it was short, each limit in tokens starts again, and the work goes on",
         ),
-        Stall::NoVerdict => ("the reviewers or the panel have failed in all their tries", again),
-        Stall::GiveUp => (
+        StallCause::NoVerdict => ("the reviewers or the panel have failed in all their tries", again),
+        StallCause::GiveUp => (
             "the agent wants to give up while a blocking branch is open",
             "the mission ends as failed, after its cleanup",
         ),
-        Stall::Deadline => ("the deadline has passed", again),
-        Stall::Unanswered => ("checks, review, panel or landing have not ended in time", again),
-        Stall::Terms => (
+        StallCause::Deadline => ("the deadline has passed", again),
+        StallCause::Unanswered => ("checks, review, panel or landing have not ended in time", again),
+        StallCause::Terms => (
             "a confirmed check is removed, or all confirmed workers or reviewers are",
             "the work goes on if persons have restored them; otherwise you are called again",
         ),
-        Stall::FailedStep => {
+        StallCause::FailedStep => {
             ("a step after the work does not hold", "a runner verifies the step again; no worker repairs it")
         }
-        Stall::Cleanup => (
+        StallCause::Cleanup => (
             "a worker has not reported that its checkout and processes are gone",
             "you state that they are gone, and the mission can end",
         ),
@@ -164,16 +164,16 @@ pub(super) fn finding_event_numbers(state: &Mission, events: &[MissionEventRecor
             .work
             .preparation
             .as_ref()
-            .map(|preparation| MissionChange::Run(preparation.id, RunChange::Unready(worker)));
-        event_numbers.extend(events.iter().rfind(|event| Some(&event.change) == failure.as_ref()).map(|it| it.head));
+            .map(|preparation| MissionChange::Run { id: preparation.id, change: RunChange::Unready(worker) });
+        event_numbers.extend(events.iter().rfind(|event| Some(&event.change) == failure.as_ref()).map(|it| it.event_number));
     }
-    if stall(state) == Some(Stall::GiveUp) {
+    if stall(state) == Some(StallCause::GiveUp) {
         let asked = events.iter().rfind(|event| matches!(act(event), Some(MissionAct::GiveUp(_))));
-        event_numbers.extend(asked.map(|it| it.head));
+        event_numbers.extend(asked.map(|it| it.event_number));
     }
-    if stall(state) == Some(Stall::FailedStep) {
-        let failed = events.iter().rfind(|event| matches!(event.change, MissionChange::Failed(_)));
-        event_numbers.extend(failed.map(|it| it.head));
+    if stall(state) == Some(StallCause::FailedStep) {
+        let failed = events.iter().rfind(|event| matches!(event.change, MissionChange::Failed { .. }));
+        event_numbers.extend(failed.map(|it| it.event_number));
     }
     event_numbers
 }
@@ -209,9 +209,9 @@ pub(super) fn last(events: &[MissionEventRecord]) -> Option<MissionRun> {
     for event in events.iter().rev() {
         match &event.change {
             MissionChange::Landed(_) => phase = RunPhase::Landed,
-            MissionChange::Run(_, RunChange::Ended(..)) => phase = RunPhase::Archived,
-            MissionChange::Run(_, RunChange::Delivered(delivered)) => commit = Some(hex::encode(&delivered.0)),
-            MissionChange::Run(id, RunChange::Dispatched(order)) => {
+            MissionChange::Run { change: RunChange::Ended { .. }, .. } => phase = RunPhase::Archived,
+            MissionChange::Run { change: RunChange::Delivered { commit: delivered }, .. } => commit = Some(hex::encode(&delivered.0)),
+            MissionChange::Run { id, change: RunChange::Dispatched(order) } => {
                 return Some(MissionRun {
                     phase: phase.to_string(),
                     attempt: Decimal(order.attempt),
@@ -242,7 +242,7 @@ pub(super) fn awaited_members(state: &Mission) -> Option<Vec<SubjectId>> {
 /// What an event of a run or panel says. `None` for all other events.
 pub(crate) fn note(event: &MissionEventRecord) -> Option<String> {
     match &event.change {
-        MissionChange::Run(_, change) => Some(describe_change(change, run_act(event).as_ref())),
+        MissionChange::Run { change, .. } => Some(describe_change(change, run_act(event).as_ref())),
         _ => None,
     }
 }
@@ -250,22 +250,22 @@ pub(crate) fn note(event: &MissionEventRecord) -> Option<String> {
 /// Digest of the stored log that an event of a run names.
 pub(super) fn log(event: &MissionEventRecord) -> Option<Digest> {
     match (&event.change, run_act(event)) {
-        (_, Some(RunAct::Deliver(_, debrief) | RunAct::Fail(_, debrief))) => debrief.log,
-        (MissionChange::Run(_, change), _) => failed_check(change).map(|it| it.verdict_and_findings.log_digest),
+        (_, Some(RunAct::Deliver { debrief, .. } | RunAct::Fail { debrief, .. })) => debrief.log,
+        (MissionChange::Run { change, .. }, _) => failed_check(change).map(|it| it.verdict_and_findings.log_digest),
         _ => None,
     }
 }
 
 fn run_act(event: &MissionEventRecord) -> Option<RunAct> {
     match act(event)? {
-        MissionAct::Run(_, act) => Some(*act),
+        MissionAct::Run { act, .. } => Some(*act),
         _ => None,
     }
 }
 
 /// The receipt of the check that has ended a run.
 fn failed_check(change: &RunChange) -> Option<GateReceipt> {
-    let RunChange::Ended(_, Some(signed)) = change else {
+    let RunChange::Ended { failed_check: Some(signed), .. } = change else {
         return None;
     };
     GateReceipt::from_canonical(&signed.body.0).ok()
@@ -278,13 +278,13 @@ fn describe_change(change: &RunChange, act: Option<&RunAct>) -> String {
             format!("attempt {} goes to {}, and reserves {}", order.attempt, order.worker, order.cost)
         }
         RunChange::Started(packet) => format!("base {}", hex::encode(&packet.base.0)),
-        RunChange::Delivered(commit) => format!("commit {}", hex::encode(&commit.0)),
-        RunChange::Checked(_) => "all checks have passed".to_owned(),
-        RunChange::Ended(end, _) => end.to_string(),
-        RunChange::Reserved(_, meter) => format!("its program may spend {}", meter.cost),
-        RunChange::Settled(_, meter) => super::measured::of_program(meter),
-        RunChange::OverBudget(service, 0) => format!("{service} has reached its `tokens_max`"),
-        RunChange::OverBudget(service, needed) => {
+        RunChange::Delivered { commit } => format!("commit {}", hex::encode(&commit.0)),
+        RunChange::Checked { .. } => "all checks have passed".to_owned(),
+        RunChange::Ended { end, .. } => end.to_string(),
+        RunChange::Reserved { usage: meter, .. } => format!("its program may spend {}", meter.cost),
+        RunChange::Settled { usage: meter, .. } => super::measured::of_program(meter),
+        RunChange::OverBudget { service, needed: 0 } => format!("{service} has reached its `tokens_max`"),
+        RunChange::OverBudget { service, needed } => {
             format!("the program of {service} needs {needed}, including its next call")
         }
         RunChange::Unready(worker) => format!("{worker} is not ready"),
@@ -292,8 +292,8 @@ fn describe_change(change: &RunChange, act: Option<&RunAct>) -> String {
         _ => String::new(),
     };
     let report = match act {
-        Some(RunAct::Deliver(_, debrief) | RunAct::Fail(_, debrief)) => describe_debrief(debrief),
-        Some(RunAct::Review(.., answer) | RunAct::Reveal(answer, _)) => describe_answer(answer, "finding"),
+        Some(RunAct::Deliver { debrief, .. } | RunAct::Fail { debrief, .. }) => describe_debrief(debrief),
+        Some(RunAct::Review { answer, .. } | RunAct::Reveal { answer, .. }) => describe_answer(answer, "finding"),
         Some(RunAct::Choose(answer)) => describe_answer(answer, "reason"),
         Some(RunAct::NoVerdict(reason) | RunAct::Unready(reason)) => reason.to_string(),
         Some(RunAct::TakeOver(silent)) => format!("{silent} has missed its heartbeats"),

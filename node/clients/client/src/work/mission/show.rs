@@ -11,7 +11,7 @@ use redlatch_model::view::shorten;
 use redlatch_proto::v1;
 use redlatch_types::records::{
     ActionClass, Contract, GitRef, MissionAct, MissionBasis, MissionBrief, MissionChange, MissionEventRecord,
-    OpenBranch, ProofMethod, RunPhase, RunnerEvidence, Stall, StepPhase,
+    OpenBranch, ProofMethod, RunPhase, RunnerEvidence, StallCause, StepPhase,
 };
 use redlatch_types::time::rfc3339;
 use redlatch_types::{Digest, MissionNumber, Name, SubjectId};
@@ -361,7 +361,7 @@ fn branch_answer(branch: &OpenBranch, state: BranchState, contract: Option<&Cont
         state: String::new(),
         phase: branch.contract.phase.to_string(),
         claim: match runs::stall_of(branch) {
-            Some(Stall::GiveUp) => format!("the mission may end as failed: {cause}"),
+            Some(StallCause::GiveUp) => format!("the mission may end as failed: {cause}"),
             _ => format!("the work may go on, although {cause}"),
         },
         method: branch.contract.method.to_string(),
@@ -535,13 +535,13 @@ fn author(event: &MissionEventRecord, rules: &InForce) -> String {
     match (&event.basis, &event.change) {
         (MissionBasis::Journal, _) => "journal".to_owned(),
         (MissionBasis::Command(origin), _) => origin.subject_id.to_string(),
-        (_, MissionChange::Confirmed(person, _) | MissionChange::Declined(person)) => person.to_string(),
+        (_, MissionChange::Confirmed { person, .. } | MissionChange::Declined(person)) => person.to_string(),
         (MissionBasis::Answer(answer), _) => {
             let id = answer.assertion.key_id;
             let key = rules.human_keys.iter().find(|it| it.id() == id);
             key.map_or_else(|| format!("key {id}"), |it| it.subject_id.to_string())
         }
-        (MissionBasis::Reading(runner_report), _) => {
+        (MissionBasis::Evidence(runner_report), _) => {
             let (RunnerEvidence::Receipt(signed) | RunnerEvidence::Readback(signed) | RunnerEvidence::Failure(signed)) =
                 &runner_report.evidence;
             let key = signed.key;
@@ -555,19 +555,19 @@ fn author(event: &MissionEventRecord, rules: &InForce) -> String {
 pub(super) fn event_note(event: &MissionEventRecord) -> String {
     let note = match (&event.basis, &event.change) {
         (MissionBasis::Answer(answer), _) => answer.reason.to_string(),
-        (MissionBasis::Reading(runner_report), _) => runner_remark(runner_report).unwrap_or_default(),
+        (MissionBasis::Evidence(runner_report), _) => runner_remark(runner_report).unwrap_or_default(),
         (_, MissionChange::Landed(intent) | MissionChange::ProofVoided(intent)) => {
             format!("intent {intent}")
         }
-        (_, MissionChange::Repeated(step, _)) => {
+        (_, MissionChange::Repeated { step, .. }) => {
             format!("step {} must pass on the landed commit", step + 1)
         }
         (_, MissionChange::Distrusted(party)) => {
             format!("a stop has voided the unused word of {party}")
         }
-        (_, MissionChange::Run(..)) => runs::note(event).unwrap_or_default(),
+        (_, MissionChange::Run { .. }) => runs::note(event).unwrap_or_default(),
         (_, MissionChange::Assigned(agent)) => agent.to_string(),
-        (MissionBasis::Journal, MissionChange::BranchOpened(branch, _)) => {
+        (MissionBasis::Journal, MissionChange::BranchOpened { branch, .. }) => {
             runs::stall_of(branch).map_or("", |it| runs::stall_texts(it).cause).to_owned()
         }
         _ => act(event).map_or_else(String::new, |act| note(&act)),
@@ -582,7 +582,7 @@ pub(super) fn event_note(event: &MissionEventRecord) -> String {
 
 pub(super) fn event(event: &MissionEventRecord, rules: &InForce) -> MissionEvent {
     MissionEvent {
-        head: Decimal(event.head),
+        head: Decimal(event.event_number),
         change: event.change.word().to_owned(),
         by: author(event, rules),
         note: event_note(event),
@@ -592,11 +592,11 @@ pub(super) fn event(event: &MissionEventRecord, rules: &InForce) -> MissionEvent
 /// The branch that an event is about.
 fn branch_of(change: &MissionChange) -> Option<u64> {
     match change {
-        MissionChange::BranchOpened(branch, _) => Some(branch.number),
-        MissionChange::BranchJoined(branch)
-        | MissionChange::BranchEntered(branch, _)
-        | MissionChange::BranchParked(branch)
-        | MissionChange::BranchUnblocked(branch) => Some(*branch),
+        MissionChange::BranchOpened { branch, .. } => Some(branch.number),
+        MissionChange::BranchJoined { branch }
+        | MissionChange::BranchEntered { branch, .. }
+        | MissionChange::BranchParked { branch }
+        | MissionChange::BranchUnblocked { branch } => Some(*branch),
         _ => None,
     }
 }
@@ -618,19 +618,19 @@ fn note(act: &MissionAct) -> String {
             None => branch.contract.claim.to_string(),
         },
         MissionAct::Note(note) => note.to_string(),
-        MissionAct::Spend(amount, what) => format!("{amount}: {what}"),
+        MissionAct::Spend { amount, purpose: what } => format!("{amount}: {what}"),
         MissionAct::Assign(agent) => agent.to_string(),
         MissionAct::GiveUp(reason) => reason.to_string(),
-        MissionAct::Complete(notes) => {
+        MissionAct::Complete { carry_forward: notes } => {
             let notes: Vec<&str> = notes.iter().map(|it| it.as_str()).collect();
             notes.join("; ")
         }
         MissionAct::Ready(_)
-        | MissionAct::Enter(_)
-        | MissionAct::Park(_)
+        | MissionAct::Enter { .. }
+        | MissionAct::Park { .. }
         | MissionAct::Cancel
-        | MissionAct::Run(..)
-        | MissionAct::Record(_) => String::new(),
+        | MissionAct::Run { .. }
+        | MissionAct::Record { .. } => String::new(),
     }
 }
 
@@ -678,7 +678,7 @@ pub fn event_rows(answer: &MissionReport, chars_max: usize) -> Vec<Vec<String>> 
             .iter()
             .any(|start| event.change.starts_with(start));
         let note = shorten(event.note.clone(), if is_whole { usize::MAX } else { chars_max });
-        vec![event.head.to_string(), event.change.clone(), event.by.clone(), note]
+        vec![event.event_number.to_string(), event.change.clone(), event.by.clone(), note]
     };
     answer.events.iter().filter(|it| !it.is_reservation()).map(row).collect()
 }

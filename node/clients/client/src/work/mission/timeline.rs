@@ -88,8 +88,8 @@ impl Client {
                         intent: Box::new(fetch_intent(client, *intent).await?),
                     })
                 }
-                (_, MissionBasis::Reading(reading)) => runner_evidence(reading, &events[..index], &entries),
-                (MissionChange::Run(..), _) => run_evidence(event, &events[..index], &brief),
+                (_, MissionBasis::Evidence(reading)) => runner_evidence(reading, &events[..index], &entries),
+                (MissionChange::Run { .. }, _) => run_evidence(event, &events[..index], &brief),
                 _ => None,
             };
             entries.push(TimelineEntry { change: event.change.clone(), step: step(event, &brief, &proofs), evidence });
@@ -107,14 +107,14 @@ fn run_evidence(
 ) -> Option<EventEvidence> {
     let digest = runs::log(event)?;
     let packet = earlier.iter().rev().find_map(|event| match &event.change {
-        MissionChange::Run(_, RunChange::Started(packet)) => Some(packet),
+        MissionChange::Run { change: RunChange::Started(packet), .. } => Some(packet),
         _ => None,
     })?;
     let branches = earlier.iter().filter_map(|event| match &event.change {
-        MissionChange::BranchOpened(branch, _) => Some(branch.contract.clone()),
+        MissionChange::BranchOpened { branch, .. } => Some(branch.contract.clone()),
         _ => None,
     });
-    let mut contracts = brief.steps.iter().map(Contract::frozen).chain(branches);
+    let mut contracts = brief.steps.iter().map(Contract::summary).chain(branches);
     let work = contracts.find(|contract| contract.digest == packet.contract_digest)?.terms.work?;
     Some(EventEvidence::Log { repository: work.branch.repository, base: hex::encode(&packet.base.0), digest })
 }
@@ -161,7 +161,7 @@ fn step(event: &MissionEventRecord, brief: &MissionBrief, proofs: &[Option<Diges
     if let MissionChange::Landed(intent) = &event.change {
         return Some(proofs.iter().position(|it| *it == Some(intent.0))? + 1);
     }
-    let MissionBasis::Reading(reading) = &event.basis else {
+    let MissionBasis::Evidence(reading) = &event.basis else {
         return None;
     };
     let mut equal = (1..).zip(&brief.steps).filter(|(_, it)| **it == reading.contract);

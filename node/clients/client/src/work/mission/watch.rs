@@ -135,7 +135,7 @@ impl MissionWatch {
         if live.as_ref().is_none_or(|live| live.summary.head > self.last_fetched_event) {
             let rules = client.in_force().await?;
             for event in fetch_events_after(client, self.mission, self.last_fetched_event).await? {
-                self.last_fetched_event = event.head;
+                self.last_fetched_event = event.event_number;
                 self.push(|update| update.event = Some(show::event(&event, &rules)));
                 if let MissionChange::Closed(packet) = &event.change {
                     self.push(|update| update.outcome = Some(packet.disposition.to_string()));

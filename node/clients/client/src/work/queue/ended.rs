@@ -32,7 +32,7 @@ impl Client {
         let Ok(client) = self.for_call().await else { return Vec::new() };
         let size = client.signed_status().await.map_or(0, |it| it.record().tree_size);
         let ends = client.search_leaves(size.saturating_sub(PAGE_LEAVES)..size, |event| match event {
-            Event::Queue(record, _) => Some((record.request_id, record.end()?.clone())),
+            Event::Queue { record, .. } => Some((record.request_id, record.end()?.clone())),
             _ => None,
         });
         let mut entries = Vec::new();
@@ -47,7 +47,7 @@ impl Client {
         // The commit that was built last is in the request's last intent, or else in the job of the failed check.
         let built = match end.intent.filter(|_| end.cause != RequestEnd::CheckFailed) {
             Some(intent) => match Event::from_canonical(&self.leaf(&IndexKey::Frozen(intent)).await?.1) {
-                Ok(Event::Frozen(_, _, intent, _)) => intent.payload.land().cloned(),
+                Ok(Event::Frozen { intent, .. }) => intent.payload.land().cloned(),
                 _ => None,
             },
             None => self.failed_build(id, end).await,
@@ -87,7 +87,7 @@ impl Client {
         let candidate = receipt_in(&end.receipt.as_ref()?.to_canonical())?.release_candidate_digest;
         let (position, _) = self.leaf(&IndexKey::RequestEnded(id)).await.ok()?;
         let build = self.search_back(position, |event| match event {
-            Event::CheckRequested(job, _) => {
+            Event::CheckRequested { job, .. } => {
                 Some(&job.request.land).filter(|it| it.candidate_digest() == candidate).cloned()
             }
             _ => None,

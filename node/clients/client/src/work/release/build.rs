@@ -270,8 +270,8 @@ fn describe_file(path: PathBuf) -> Result<BuiltFile, Failure> {
 
 /// Checks that a text is allowed in a manifest as a version or a file name. `what` names the text in the error.
 pub(super) fn manifest_text(what: &str, text: &str) -> Result<Text, Failure> {
-    let accepted = Text::new(text).ok().filter(CandidateManifest::accepts_word);
-    accepted.ok_or_else(|| Failure::usage(format!("{what} {text:?}: {}", BadRelease::Word)))
+    let accepted = Text::new(text).ok().filter(CandidateManifest::accepts_name);
+    accepted.ok_or_else(|| Failure::usage(format!("{what} {text:?}: {}", BadRelease::UnsafeName)))
 }
 
 /// The in-toto statement, with a predicate of SLSA provenance v1. Without a command, it claims no build.

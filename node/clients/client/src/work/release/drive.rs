@@ -9,7 +9,7 @@ use std::time::Duration;
 use redlatch_base::Ignore;
 use redlatch_base::exit::ExitCode;
 use redlatch_base::world::{self, Monotonic};
-use redlatch_types::event::Accepted;
+use redlatch_types::event::Acceptance;
 use redlatch_types::records::{ActionPayload, CandidateManifest, Mode, ReleaseChannel, ResourceRef, SwapPayload, Text};
 use redlatch_types::{Bytes, IntentDigest, MissionNumber, Refusal};
 
@@ -197,7 +197,7 @@ impl ReleaseDriver<'_> {
             intent::submit(client, &signer, proposal, &RequestIdentity::unrepeatable(), ProposalOptions::default().ttl)
                 .await?;
         match submitted.accepted() {
-            Ok(Accepted::Frozen(intent)) => Ok(intent),
+            Ok(Acceptance::Frozen(intent)) => Ok(intent),
             Ok(other) => Err(unexpected_answer(&other)),
             Err(refusal) => Err(refused(refusal).hint(self.repeat_or_end())),
         }

@@ -148,7 +148,7 @@ fn verify_folder(folder: &Path, policy: &Policy, channel: ReleaseChannel) -> Res
         leaves.insert(verified.index, (name, event));
     }
     let drafted = leaves.values().find_map(|(_, event)| match event {
-        Event::Mission(event) => {
+        Event::Mission { record: event } => {
             let manifest = brief_in(event).ok()?.manifest()?.clone();
             describes(folder, &manifest).then_some((event.mission, manifest))
         }

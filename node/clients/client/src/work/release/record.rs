@@ -54,30 +54,30 @@ impl ReleaseRecord {
     pub(super) fn add(&mut self, position: u64, event: &Event) -> Result<(), Refusal> {
         let mismatch = Refusal::CandidateMismatch;
         let kind = match event {
-            Event::Evidence(act, origin) => {
+            Event::Evidence { act, origination: origin } => {
                 let signer = &origin.subject_id;
                 self.candidate.check(signer, act)?;
                 self.candidate.record(signer, act);
-                if let EvidenceAct::Gate(_, receipt) = &**act {
+                if let EvidenceAct::Gate { receipt, .. } = &**act {
                     self.findings.insert(receipt.gate_id.clone(), receipt.verdict_and_findings.clone());
-                } else if let EvidenceAct::Review(_, _, answer) = &**act {
+                } else if let EvidenceAct::Review { review: answer, .. } = &**act {
                     self.reviews.push((signer.clone(), answer.clone()));
                 }
                 act.word()
             }
-            Event::Frozen(digest, _, intent, _) => {
+            Event::Frozen { digest, intent, .. } => {
                 self.proposed.insert(*digest, self.channel_of(intent).ok_or(mismatch)?);
                 self.has_rule = intent.measured.as_ref().is_some_and(|it| it.has_rule);
                 "intent"
             }
-            Event::Mission(record) if record.mission == self.candidate.mission => match record.change {
+            Event::Mission { record } if record.mission == self.candidate.mission => match record.change {
                 MissionChange::Landed(intent) => {
                     let channel = *self.proposed.get(&intent).ok_or(Refusal::UnknownIntent)?;
                     self.candidate.promoted.insert(channel, intent);
                     channel.word()
                 }
                 // The first event of the mission has the brief, which contains the manifest.
-                _ if record.head == 1 => {
+                _ if record.event_number == 1 => {
                     if let MissionBasis::Command(origin) = &record.basis {
                         self.proposer = Some(origin.subject_id.clone());
                     }
@@ -225,9 +225,9 @@ pub(super) async fn fetch(
     keys.push(IndexKey::Mission(mission, 1));
     for event in events {
         match event.change {
-            MissionChange::Readied(..) | MissionChange::Declined(_) => state = "draft",
+            MissionChange::Readied { .. } | MissionChange::Declined(_) => state = "draft",
             // `true` marks the confirmation that puts the mission into the queue.
-            MissionChange::Confirmed(_, true) => state = "queued",
+            MissionChange::Confirmed { is_last: true, .. } => state = "queued",
             MissionChange::Distrusted(_) if state == "queued" => state = "draft",
             MissionChange::Opened => state = "open",
             MissionChange::Closed(packet) => state = packet.disposition.word(),
@@ -237,7 +237,7 @@ pub(super) async fn fetch(
                     None => is_done_promotion(client, intent).await?,
                 };
                 if is_valid_promotion {
-                    keys.extend([IndexKey::Frozen(intent), IndexKey::Mission(mission, event.head)]);
+                    keys.extend([IndexKey::Frozen(intent), IndexKey::Mission(mission, event.event_number)]);
                 }
             }
             _ => {}

@@ -68,7 +68,7 @@ impl Client {
         }
         for (key, act) in acts {
             let (event, _) = client.proven_event(At::IndexKey(key.to_bytes())).await?;
-            if !matches!(event, Event::Evidence(recorded, _) if *recorded == act) {
+            if !matches!(event, Event::Evidence { act: recorded, .. } if *recorded == act) {
                 return Err(unproven("the order to build, or its first build"));
             }
         }
@@ -132,7 +132,7 @@ impl ProvenBuild {
                     workspace.push(log, None, (signer, scope))
                 })
                 .await?;
-                EvidenceAct::FailBuild(self.order.digest(), reason, found.log_digest)
+                EvidenceAct::FailBuild { order_digest: self.order.digest(), reason, log_digest: found.log_digest }
             }
         };
         client.deliver_evidence(&act).await?;

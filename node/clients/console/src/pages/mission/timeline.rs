@@ -3,7 +3,7 @@
 
 use maud::{Html, html};
 use redlatch_client::mission::show::position;
-use redlatch_client::mission::timeline::{Evidence, Timeline};
+use redlatch_client::mission::timeline::{EventEvidence, Timeline};
 use redlatch_types::MissionNumber;
 use redlatch_types::records::{GateVerdict, MissionChange, RELEASES};
 
@@ -76,20 +76,20 @@ pub(super) fn events(context: &ConsoleContext, number: MissionNumber, timeline: 
     }
 }
 
-fn evidence(evidence: &Evidence) -> Html {
+fn evidence(evidence: &EventEvidence) -> Html {
     match evidence {
-        Evidence::Landing(digest, intent) => html! {
+        EventEvidence::Landing { digest, intent } => html! {
             @if let Some(land) = intent.payload.land() {
                 a href={ "/intents/" (digest) } { "commit " (short_id(hex::encode(&land.new.0))) } " on " (branch(land.resource.reference.as_str()))
             } @else {
                 a href={ "/intents/" (digest) } { "promotion" } " to " code { (plain(intent.payload.resource())) }
             }
         },
-        Evidence::Log { repository, base, digest } => change::log(repository, base, digest, html! { "Stored" }),
-        Evidence::Readback(it) => {
+        EventEvidence::Log { repository, base, digest } => change::log(repository, base, digest, html! { "Stored" }),
+        EventEvidence::Readback(it) => {
             html! { "read " (quoted(it.result.as_str())) " from " code { (plain(&it.resolved_target)) } }
         }
-        Evidence::Command { repository, commit, receipt } => {
+        EventEvidence::Command { repository, commit, receipt } => {
             let found = &receipt.verdict_and_findings;
             // Show findings only for a command that has not passed. Leave out the finding that ends with the log's
             // digest, because it only says how to get the log.
@@ -113,7 +113,7 @@ fn evidence(evidence: &Evidence) -> Html {
 /// Each landing, and whether a stop has voided it.
 pub(super) fn landings(timeline: &Timeline) -> impl Iterator<Item = (Range, bool)> {
     timeline.entries.iter().filter_map(|entry| {
-        let Some(Evidence::Landing(digest, intent)) = &entry.evidence else {
+        let Some(EventEvidence::Landing { digest, intent }) = &entry.evidence else {
             return None;
         };
         let is_voided = timeline.entries.iter().any(|it| it.change == MissionChange::ProofVoided(*digest));

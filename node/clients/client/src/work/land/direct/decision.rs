@@ -8,7 +8,7 @@ use redlatch_base::world::{self, Monotonic};
 use redlatch_link::nodes::SubmitOutcome;
 use redlatch_proto::v1;
 use redlatch_proto::v1::support_request::Support;
-use redlatch_types::event::Accepted;
+use redlatch_types::event::Acceptance;
 use redlatch_types::limits::INTENT_TTL_MS_MAX;
 use redlatch_types::records::{ActionPayload, ActionProposal, AuthorityVariant, LandingContents};
 use redlatch_types::{IntentDigest, MissionNumber, Refusal};
@@ -322,7 +322,7 @@ pub(super) fn accepted_intent(
     explain: impl FnOnce(Refusal) -> Failure,
 ) -> Result<IntentDigest, Failure> {
     match submitted.accepted().map_err(explain)? {
-        Accepted::Frozen(digest) => Ok(digest),
+        Acceptance::Frozen(digest) => Ok(digest),
         other => Err(unexpected_answer(&other)),
     }
 }

@@ -76,16 +76,16 @@ async fn leaf(client: &Client, key: IndexKey) -> Result<(u64, Vec<u8>), CallErro
 /// Whether the event says that the branch was moved. The gate reports that, or persons resolve it if the gate could not
 /// tell.
 fn is_done(last: &Event) -> bool {
-    matches!(last, Event::EffectReported(_, OutcomeKind::Done, ..) | Event::EffectResolved(_, OutcomeKind::Done, _))
+    matches!(last, Event::EffectReported { outcome: OutcomeKind::Done, .. } | Event::EffectResolved { outcome: OutcomeKind::Done, .. })
 }
 
 /// Whether the last event about the effect shows that a gate let the push through.
 fn is_let_through(last: Option<&Event>) -> bool {
     match last {
-        Some(Event::EffectClaimed(..)) => true,
+        Some(Event::EffectClaimed { .. }) => true,
         // After the outcome `Failed`, the gate had not moved the ref. So a push that git accepted later has bypassed
         // the gate.
-        Some(Event::EffectReported(_, outcome, ..) | Event::EffectResolved(_, outcome, _)) => {
+        Some(Event::EffectReported { outcome, .. } | Event::EffectResolved { outcome, .. }) => {
             *outcome != OutcomeKind::Failed
         }
         _ => false,
@@ -121,7 +121,7 @@ mod tests {
     fn believes_persons_who_resolved_an_unknown_outcome() {
         let resolved = |outcome| {
             let transaction = TransactionId(Digest::ZERO);
-            Event::EffectResolved(transaction, outcome, Bytes::default())
+            Event::EffectResolved { transaction_id: transaction, outcome, observed_head: Bytes::default() }
         };
         let done = resolved(OutcomeKind::Done);
         assert!(is_done(&done) && is_let_through(Some(&done)));

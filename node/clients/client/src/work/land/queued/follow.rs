@@ -225,7 +225,7 @@ impl<'a> RequestFollower<'a> {
                     self.grant().and_then(|grant| self.caller.rules.canary_pause(grant, world::now_unix_ms()));
                 // The checks have reported the other notes.
                 let notes = watch.record().notes().into_iter();
-                let notes = notes.filter(|(_, note)| note.kind.is_warning() && !note.kind.is_of_one_receipt());
+                let notes = notes.filter(|(_, note)| note.kind.is_warning() && !note.kind.is_from_receipt());
                 let notes = notes.map(|(name, note)| {
                     let hint = format!("; if it needs no test: redlatch propose check {name} --exempt PATTERN");
                     let hint = if note.kind == NoteKind::Untested { hint.as_str() } else { "" };
@@ -305,7 +305,7 @@ impl<'a> RequestFollower<'a> {
 
     /// Withdraws the request. Returns false if it is too late, because the request has ended or is committed.
     async fn withdraw(&self, reason: &str) -> Result<bool, Failure> {
-        let act = QueueAct::End(self.id, RequestEnd::Withdrawn, None, vec![Text::lossy(reason)]);
+        let act = QueueAct::End { request_id: self.id, cause: RequestEnd::Withdrawn, refusal: None, remarks: vec![Text::lossy(reason)] };
         let LandingCaller { client, signer, .. } = self.caller;
         match client.act_on_queue(signer, &act).await.map_err(|it| self.still_open(&it.text))? {
             Ok(_) => Ok(true),

@@ -17,7 +17,7 @@ pub(in crate::work::mission) fn running(keys: &str) -> MissionFacts {
     let mut facts = MissionFacts { brief: brief(keys), ..mission(true) };
     facts.summary.next = "run".to_owned();
     let state = &mut facts.state;
-    state.scope.steps = facts.brief.steps.iter().map(Contract::frozen).collect();
+    state.scope.steps = facts.brief.steps.iter().map(Contract::summary).collect();
     state.scope.places = facts.brief.places.clone();
     (state.proofs, state.readiness) = (vec![None; facts.brief.steps.len()], None);
     (state.agent, state.work.principal) = (id("zed"), Some(id("agent")));
@@ -38,11 +38,11 @@ pub(in crate::work::mission) fn running(keys: &str) -> MissionFacts {
 }
 
 pub(in crate::work::mission) fn event(head: u64, change: MissionChange) -> MissionEventRecord {
-    MissionEventRecord { mission: MissionNumber(7), head, change, basis: MissionBasis::Journal }
+    MissionEventRecord { mission: MissionNumber(7), event_number: head, change, basis: MissionBasis::Journal }
 }
 
 fn ended(head: u64) -> MissionEventRecord {
-    event(head, MissionChange::Run(Digest::ZERO, RunChange::Ended(RunEnd::BaseMoved, None)))
+    event(head, MissionChange::Run { id: Digest::ZERO, change: RunChange::Ended { end: RunEnd::BaseMoved, failed_check: None } })
 }
 
 #[test]
@@ -70,8 +70,8 @@ fn the_confirmation_shows_the_task_and_its_terms() {
 #[test]
 fn a_founder_reads_the_findings_and_only_the_cause_that_the_answer_signs() {
     let mut facts = running("");
-    let mut contract = facts.brief.steps[1].frozen();
-    contract.digest = Stall::Attempts.digest();
+    let mut contract = facts.brief.steps[1].summary();
+    contract.digest = StallCause::Attempts.digest();
     let position = MissionPosition { branch: Some(1), ..facts.state.path[0].clone() };
     facts.state.path.push(position);
     facts.state.work.progress.entry(PositionId::Step(0)).or_default().findings = vec![5, 6, 7, 8, 9];
@@ -111,7 +111,7 @@ fn a_judge_answers_only_after_the_panel_and_reads_its_decision() {
     let is_asked = |it: &MissionFacts| unsigned_answer(it, MissionDecision::Approve, Text::default()).is_ok();
     assert!(!is_asked(&facts));
     facts.state.work.progress.entry(PositionId::Step(1)).or_default().plan = Some(9);
-    facts.events = vec![event(9, MissionChange::Run(Digest::ZERO, RunChange::Chosen(ReviewVerdict::Approve)))];
+    facts.events = vec![event(9, MissionChange::Run { id: Digest::ZERO, change: RunChange::Chosen(ReviewVerdict::Approve) })];
     let mut reading = QuestionText::new(&facts);
     reading.push_current(&facts).expect("a question");
     assert!(is_asked(&facts) && reading.to_text().contains("panel_chosen"));
@@ -149,7 +149,7 @@ fn next_names_the_phase_and_its_party_and_no_act_of_the_worker_service() {
 fn a_note_has_the_end_of_the_run_and_then_the_report() {
     let (text, list) = (LongText::lossy("no"), vec![Text::lossy("a")]);
     let debrief = Debrief { outcome: text.clone(), deviations: list.clone(), ..Debrief::default() };
-    let failed = describe_change(&RunChange::Ended(RunEnd::Lost, None), Some(&RunAct::Fail(RunEnd::Lost, debrief)));
+    let failed = describe_change(&RunChange::Ended { end: RunEnd::Lost, failed_check: None }, Some(&RunAct::Fail { end: RunEnd::Lost, debrief }));
     assert_eq!(failed, "lost: no; deviation: a");
     let answer = ReviewAnswer { verdict: ReviewVerdict::Change, summary: text, findings: list, release: None };
     let chosen = describe_change(&RunChange::Chosen(answer.verdict), Some(&RunAct::Choose(answer)));
@@ -160,7 +160,7 @@ fn a_note_has_the_end_of_the_run_and_then_the_report() {
 fn a_later_landing_does_not_count_for_a_run_that_has_ended() {
     let dispatch = RunChange::Dispatched(RunOrder { worker: id("zed"), attempt: 1, cost: 0 });
     let mut events = vec![
-        event(1, MissionChange::Run(Digest::ZERO, dispatch)),
+        event(1, MissionChange::Run { id: Digest::ZERO, change: dispatch }),
         event(3, MissionChange::Landed(IntentDigest(Digest::ZERO))),
     ];
     assert_eq!(last(&events).expect("a run").phase, "landed");

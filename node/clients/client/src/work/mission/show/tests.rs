@@ -26,7 +26,7 @@ fn names_the_branch_that_an_undone_landing_has_opened() {
         kind: BranchKind::Undone,
         is_blocking: true,
         cause: "undone".parse().expect("a name"),
-        contract: facts.brief.steps[0].frozen(),
+        contract: facts.brief.steps[0].summary(),
         amount: 0,
     };
     facts.state.branches.insert(2, branch);
