@@ -31,27 +31,29 @@ use redlatch_types::{Envelope, Name, NodeId, Refusal, RosterEpoch};
 use tokio::sync::{Notify, watch};
 
 use crate::alarm::{Alarm, FatalCause};
-use crate::apply::base::Beginning;
+use crate::apply::base::JournalStart;
 use crate::apply::bumps::BumpCounts;
 use crate::apply::machine::{AppliedPosition, StateMachine};
-use crate::archive::folder::Offload;
-use crate::heads::cosign::{CosignHold, Cosigner};
-use crate::heads::{CosignedHead, Fork, HeadKeys};
-use crate::leader::forwarded::Forwarded;
+use crate::archive::folder::{ArchiveFolderState, open_archive};
+use crate::heads::cosign::{Cosigner, WithholdReason};
+use crate::heads::{JournalFork, MajorityTreeHead, TreeHeadKeys};
+use crate::leader::forwarded::ForwardedCommands;
 use crate::leader::leader_complaints::{GrievanceCounts, LeaderComplaints};
-use crate::leader::proposal_queues::{Class, Committed, Proposal, ProposeError, ProposerLimits, QueueLengths, Queues};
+use crate::leader::proposal_queues::{
+    CommandClass, CommittedCommand, Proposal, ProposalQueues, ProposeError, ProposerLimits, QueueLengths,
+};
 use crate::log::config::openraft_config;
 use crate::log::log_store::LogStore;
-use crate::members::membership::Step;
+use crate::members::membership::MembershipStep;
 use crate::members::rejoined::RejoinRecord;
-use crate::members::standing::Standing;
-use crate::peer::links::Links;
+use crate::members::standing::RosterStatus;
+use crate::peer::links::PeerConnections;
 use crate::peer::memory::PeerMemory;
 use crate::planted::Hostile;
-use crate::rpc::network::Network;
+use crate::rpc::network::PeerNetworkFactory;
 use crate::rpc::server::PeerService;
-use crate::shared::{Raft, RejoinedNodes, Shared, WallClock};
-use crate::tasks::depose::{self, Unlatched};
+use crate::shared::{Raft, RejoinedNodes, SharedNode, WallClock};
+use crate::tasks::depose::{self, UnlatchedReds};
 use crate::tasks::read_point::{self, ReadPoint, ReadPointError};
 use crate::tasks::{forward, handover, hello, history};
 use background::{is_this_node, spawn_tasks};
@@ -60,9 +62,10 @@ mod background;
 mod begin;
 mod leaves;
 
-pub use crate::members::rejoined::cut_log_mark;
+pub use crate::members::rejoined::data_loss_record;
 pub use crate::start_error::StartError;
 pub use begin::BeginError;
+pub use leaves::RootWithProof;
 
 /// The configuration of a node.
 #[derive(Debug)]
@@ -99,7 +102,7 @@ pub struct RaftNodeConfig<E> {
 /// A node that has read its disk and answers `Hello`, but does not run Raft yet.
 #[derive(Debug)]
 pub struct OpenedNode<E: Engine> {
-    shared: Arc<Shared<E>>,
+    shared: Arc<SharedNode<E>>,
     genesis: Envelope,
     limits: ProposerLimits,
     may_rejoin: bool,
@@ -109,9 +112,9 @@ pub struct OpenedNode<E: Engine> {
 
 /// A running node. Clones share it.
 pub struct RaftNode<E: Engine> {
-    shared: Arc<Shared<E>>,
+    shared: Arc<SharedNode<E>>,
     raft: Raft<E>,
-    queues: Arc<Queues>,
+    queues: Arc<ProposalQueues>,
 }
 
 impl<E: Engine> std::fmt::Debug for RaftNode<E> {
@@ -150,12 +153,12 @@ pub struct RaftMetrics {
     pub incarnation: u64,
     /// Its role.
     pub role: RaftRole,
-    /// The node's standing in the applied roster.
-    pub standing: Standing,
+    /// The node's status in the applied roster.
+    pub roster_status: RosterStatus,
     /// Epoch of that roster.
     pub roster_epoch: RosterEpoch,
     /// The membership's next step towards the roster. `None` unless this node leads.
-    pub step: Option<Step>,
+    pub step: Option<MembershipStep>,
     /// Nodes of the roster without a configured address.
     pub unreachable: Vec<NodeId>,
     /// Its term.
@@ -170,11 +173,11 @@ pub struct RaftMetrics {
     pub snapshot_index: Option<u64>,
     /// Index up to which the log is purged.
     pub purged_index: Option<u64>,
-    /// Size of the highest head with a majority.
+    /// Size of the highest tree head with a majority.
     pub cosigned_size: u64,
-    /// Size of the highest head that the witnesses have cosigned too.
+    /// Size of the highest tree head that the witnesses have cosigned too.
     pub witnessed_size: u64,
-    /// Size of the highest head that this boot has signed.
+    /// Size of the highest tree head that this boot has signed.
     pub signed_size: u64,
     /// Number of waiting commands.
     pub queues: QueueLengths,
@@ -194,11 +197,11 @@ pub struct RaftMetrics {
 
 /// Why there is no receipt.
 #[derive(Debug, thiserror::Error)]
-pub enum ReceiptWait {
-    /// No majority has signed a head that covers the leaf.
+pub enum ReceiptWaitError {
+    /// No majority has signed a tree head that covers the leaf.
     #[error("no majority has cosigned a head above that leaf yet")]
     NotYet,
-    /// A majority of nodes has cosigned a head, but too few witnesses have.
+    /// A majority of nodes has cosigned a tree head, but too few witnesses have.
     #[error("{}: too few witnesses have cosigned a head above that leaf yet", Refusal::WitnessesMissing.code())]
     WitnessesMissing,
     /// The store has failed.
@@ -218,26 +221,27 @@ impl<E: Engine> RaftNode<E> {
         let own_id = config.node_id.0;
         let name = &config.name;
         let engine = config.engine;
-        let beginning = Beginning::open(&engine, genesis.record())?;
-        let origin = *beginning.trust.policy().origin();
-        let history = beginning.history();
+        let journal_start = JournalStart::open(&engine, genesis.record())?;
+        let origin = *journal_start.trust.policy().origin();
+        let history = journal_start.history();
         let cosigner_name = origin.cosigner_name(name.as_str())?;
-        let roster_keys = HeadKeys::new(origin, beginning.trust.roster())?;
+        let roster_keys = TreeHeadKeys::new(origin, journal_start.trust.roster())?;
         let log_store = LogStore::open(engine.clone())?;
-        let (offload, archive) = Offload::open(engine.clone(), config.archive)?;
+        let archive = open_archive(engine.clone(), config.archive.as_ref());
+        let archive_folder = ArchiveFolderState::new(&archive, config.archive)?;
         let rejoined = Arc::new(RejoinRecord::open(engine)?);
         let cosigner =
             Arc::new(Cosigner::open(own_id, config.keys.clone(), roster_keys, cosigner_name, archive.clone())?);
         let machine =
-            StateMachine::open(&log_store, (config.node_id, beginning), Arc::clone(&cosigner), Arc::clone(&rejoined))
+            StateMachine::open(&log_store, config.node_id, journal_start, Arc::clone(&cosigner), Arc::clone(&rejoined))
                 .await?;
         let roster = machine.roster();
         if !is_this_node(&roster, config.node_id, name, &config.keys) {
             return Err(StartError::WrongKeys);
         }
-        let links = Links::new(own_id, organism, &roster, config.peers, config.dialer, history)?;
-        let memory = PeerMemory::open(own_id, log_store.clone()).await?;
-        let shared = Arc::new(Shared {
+        let connections = PeerConnections::new(own_id, organism, &roster, config.peers, config.dialer, history)?;
+        let peer_memory = PeerMemory::open(own_id, log_store.clone()).await?;
+        let shared = Arc::new(SharedNode {
             own_id,
             name: config.name,
             organism,
@@ -246,22 +250,22 @@ impl<E: Engine> RaftNode<E> {
             timing: config.timing,
             log_store,
             archive,
-            offload,
-            memory,
+            archive_folder,
+            peer_memory,
             machine,
             cosigner,
-            links,
+            connections,
             rejoined,
             rejoined_nodes: RejoinedNodes::default(),
-            learned: watch::Sender::new(None),
+            learned_roster: watch::Sender::new(None),
             unknown_leader: Notify::new(),
-            step: Mutex::new(None),
+            membership_step: Mutex::new(None),
             is_handing_over: AtomicBool::new(false),
             has_followed: AtomicBool::new(false),
             successor: Mutex::new(None),
             read_point_peers: Mutex::default(),
             fitness: OnceLock::new(),
-            forwarded: Forwarded::default(),
+            forwarded: ForwardedCommands::default(),
             complaints: LeaderComplaints::new(own_id, config.timing),
             role_changes: watch::Sender::new(()),
             alarm: Alarm::new("node"),
@@ -286,10 +290,10 @@ impl<E: Engine> RaftNode<E> {
     /// [`ProposeError`]. The command may have taken effect only if the error is `Indeterminate`.
     pub async fn propose(
         &self,
-        class: Class,
+        class: CommandClass,
         command: impl Into<Proposal>,
         deadline: Duration,
-    ) -> Result<Committed, ProposeError> {
+    ) -> Result<CommittedCommand, ProposeError> {
         let command = command.into();
         if self.shared.alarm.cause().is_some() {
             return Err(ProposeError::Unavailable);
@@ -297,10 +301,10 @@ impl<E: Engine> RaftNode<E> {
         if !self.leads() {
             return Err(ProposeError::NotLeader { leader: self.leader() });
         }
-        if Hostile::leaves_out(self.shared.own_id, class == Class::Red, &command.bytes) {
+        if Hostile::leaves_out(self.shared.own_id, class == CommandClass::Red, &command.bytes) {
             return Err(ProposeError::Unavailable);
         }
-        let mut ticket = self.queues.admit(class, command)?;
+        let mut ticket = self.queues.enqueue(class, command)?;
         match world::timeout(deadline, ticket.outcome()).await {
             Ok(outcome) => outcome,
             Err(_) => Err(ticket.give_up()),
@@ -330,7 +334,7 @@ impl<E: Engine> RaftNode<E> {
         read_point::reach(&self.shared, deadline).await
     }
 
-    /// The receipt of a leaf: its proof under the highest head with the required signers. `None` if
+    /// The receipt of a leaf: its proof under the highest tree head with the required signers. `None` if
     /// that head does not cover the leaf yet.
     pub fn receipt(&self, position: u64, required_signers: RequiredSigners) -> Result<Option<Receipt>, StorageFault> {
         self.shared.cosigner.receipt(position, required_signers)
@@ -339,17 +343,17 @@ impl<E: Engine> RaftNode<E> {
     /// Waits at most `deadline` for the receipt of a leaf.
     ///
     /// # Errors
-    /// [`ReceiptWait`] if there is no receipt in time.
+    /// [`ReceiptWaitError`] if there is no receipt in time.
     pub async fn wait_receipt(
         &self,
         position: u64,
         required_signers: RequiredSigners,
         deadline: Duration,
-    ) -> Result<Receipt, ReceiptWait> {
+    ) -> Result<Receipt, ReceiptWaitError> {
         let cosigner = &self.shared.cosigner;
-        let mut heads = match required_signers {
+        let mut tree_heads = match required_signers {
             RequiredSigners::Nodes => {
-                cosigner.needs_head(position.saturating_add(1));
+                cosigner.needs_tree_head(position.saturating_add(1));
                 cosigner.watch_cosigned()
             }
             RequiredSigners::Quorum => {
@@ -359,35 +363,35 @@ impl<E: Engine> RaftNode<E> {
         };
         let waited = world::timeout(deadline, async {
             loop {
-                heads.borrow_and_update();
+                tree_heads.borrow_and_update();
                 if let Some(receipt) = self.receipt(position, required_signers)? {
                     return Ok(receipt);
                 }
-                if heads.changed().await.is_err() {
-                    return Err(ReceiptWait::NotYet);
+                if tree_heads.changed().await.is_err() {
+                    return Err(ReceiptWaitError::NotYet);
                 }
             }
         });
         waited.await.unwrap_or_else(|_| {
-            let cosigned = self.cosigned().is_some_and(|head| head.size > position);
+            let cosigned = self.cosigned().is_some_and(|tree_head| tree_head.size > position);
             Err(match required_signers {
-                RequiredSigners::Quorum if cosigned => ReceiptWait::WitnessesMissing,
-                RequiredSigners::Quorum | RequiredSigners::Nodes => ReceiptWait::NotYet,
+                RequiredSigners::Quorum if cosigned => ReceiptWaitError::WitnessesMissing,
+                RequiredSigners::Quorum | RequiredSigners::Nodes => ReceiptWaitError::NotYet,
             })
         })
     }
 
-    /// The highest head with a majority.
-    pub fn cosigned(&self) -> Option<CosignedHead> {
+    /// The highest tree head with a majority.
+    pub fn cosigned(&self) -> Option<MajorityTreeHead> {
         self.shared.cosigner.cosigned()
     }
 
-    /// The highest head that enough witnesses have cosigned too.
-    pub fn witnessed(&self) -> Option<CosignedHead> {
+    /// The highest tree head that enough witnesses have cosigned too.
+    pub fn witnessed(&self) -> Option<MajorityTreeHead> {
         self.shared.cosigner.witnessed()
     }
 
-    /// Follows the size of the highest head with a majority.
+    /// Follows the size of the highest tree head with a majority.
     pub fn watch_cosigned(&self) -> watch::Receiver<u64> {
         self.shared.cosigner.watch_cosigned()
     }
@@ -397,13 +401,13 @@ impl<E: Engine> RaftNode<E> {
         &self.shared.cosigner
     }
 
-    /// Sets whether the cosigner withholds its signature from heads with new events that permit something.
-    pub async fn hold_cosigning(&self, hold: CosignHold) -> Result<(), StorageFault> {
-        self.shared.machine.hold(hold).await
+    /// Sets whether the cosigner withholds its signature from tree heads with new events that permit something.
+    pub async fn set_withhold_reason(&self, reason: WithholdReason) -> Result<(), StorageFault> {
+        self.shared.machine.set_withhold_reason(reason).await
     }
 
     /// The evidence, if this node has seen two histories. The node is then degraded and cosigns nothing more.
-    pub fn fork(&self) -> Option<Fork> {
+    pub fn fork(&self) -> Option<JournalFork> {
         self.shared.cosigner.fork()
     }
 
@@ -412,7 +416,7 @@ impl<E: Engine> RaftNode<E> {
         self.raft.metrics().borrow_watched().current_leader.map(NodeId)
     }
 
-    /// Whether this node believes that it leads. It may be wrong, so batches carry the term.
+    /// Whether this node believes that it leads. It may be wrong, so batches name the term.
     pub fn leads(&self) -> bool {
         self.raft.metrics().borrow_watched().state == ServerState::Leader
     }
@@ -429,39 +433,39 @@ impl<E: Engine> RaftNode<E> {
 
     /// Metrics for operators.
     pub fn metrics(&self) -> RaftMetrics {
-        // Clone the metrics, to release their read lock at once. `standing` takes that lock again, and would deadlock
-        // if openraft had begun to wait for the write lock in between.
+        // Clone the metrics, to release their read lock at once. `roster_status` takes that lock again, and would
+        // deadlock if openraft had begun to wait for the write lock in between.
         let metrics = self.raft.metrics().borrow_watched().clone();
         RaftMetrics {
             node_id: self.node_id(),
-            incarnation: self.shared.memory.incarnation(),
+            incarnation: self.shared.peer_memory.incarnation(),
             role: role_of(metrics.state),
-            standing: self.standing(),
+            roster_status: self.roster_status(),
             roster_epoch: self.shared.machine.roster().roster_epoch,
-            step: self.shared.step(),
-            unreachable: self.shared.links.missing(&self.shared.machine.roster()),
+            step: self.shared.membership_step(),
+            unreachable: self.shared.connections.missing(&self.shared.machine.roster()),
             term: metrics.current_term,
             leader: metrics.current_leader.map(NodeId),
             last_log_index: metrics.last_log_index,
             applied_position: self.applied_position(),
             snapshot_index: metrics.snapshot.map(|id| id.index),
             purged_index: metrics.purged.map(|id| id.index),
-            cosigned_size: self.cosigned().map_or(0, |head| head.size),
+            cosigned_size: self.cosigned().map_or(0, |tree_head| tree_head.size),
             witnessed_size: *self.shared.cosigner.watch_witnessed().borrow(),
             signed_size: *self.shared.cosigner.watch_signed().borrow(),
             queues: self.queues.lengths(),
             majority_ack_age_ms: metrics.last_quorum_acked.and_then(|at| at.elapsed().as_millis().try_into().ok()),
             leaves_missing: self.shared.machine.gap().map_or(0, |gap| gap.to - gap.from),
             leaves_moved: self.shared.archive.moved().unwrap_or(0),
-            archive_problem: self.shared.offload.problem(),
+            archive_problem: self.shared.archive_folder.problem(),
             epoch_bumps: self.shared.machine.epoch_bumps(),
             grievances: self.shared.complaints.counts(),
         }
     }
 
-    /// The node's standing in the applied roster.
-    pub fn standing(&self) -> Standing {
-        self.shared.standing()
+    /// The node's status in the applied roster.
+    pub fn roster_status(&self) -> RosterStatus {
+        self.shared.roster_status()
     }
 
     /// Receipts of all roster changes, in order, each signed by the previous roster.
@@ -486,7 +490,7 @@ impl<E: Engine> RaftNode<E> {
 
     /// Deposes a leader that keeps a RED or a clock tick out of the journal. Runs until openraft stops.
     /// `unlatched` returns the REDs that this node holds and the given state has not latched.
-    pub async fn watch_leader(&self, unlatched: impl Fn(&State) -> Option<Unlatched>) {
+    pub async fn watch_leader(&self, unlatched: impl Fn(&State) -> Option<UnlatchedReds>) {
         depose::watch_leader(Arc::clone(&self.shared), self.raft.clone(), unlatched).await;
     }
 
@@ -507,12 +511,14 @@ impl<E: Engine> RaftNode<E> {
     /// Whether this node leads, openraft's membership equals the roster, and `node` has nearly the whole log.
     pub fn is_ready_with(&self, node: NodeId) -> bool {
         let mut caught_up = handover::caught_up(&self.shared, &self.raft).chain([self.shared.own_id]);
-        self.leads() && self.shared.step() == Some(Step::Followed) && caught_up.any(|it| it == node.0)
+        self.leads()
+            && self.shared.membership_step() == Some(MembershipStep::MatchesRoster)
+            && caught_up.any(|it| it == node.0)
     }
 
     /// Asks all nodes. Returns those that answer, and have the whole journal.
-    pub async fn whole_nodes(&self) -> BTreeSet<NodeId> {
-        history::whole_nodes(&self.shared).await
+    pub async fn nodes_with_whole_journal(&self) -> BTreeSet<NodeId> {
+        history::nodes_with_whole_journal(&self.shared).await
     }
 
     /// Waits for a reason to end the process with an error.
@@ -557,15 +563,15 @@ impl<E: Engine> OpenedNode<E> {
         let Self { shared, genesis, limits, may_rejoin, kind, routines } = self;
         let floor = hello::check_own_disk(&shared, may_rejoin)
             .await
-            .map_err(|hello::RolledBack { peer, row }| StartError::RolledBack { peer: NodeId(peer), row })?;
+            .map_err(|hello::DiskRolledBack { peer, row }| StartError::RolledBack { peer: NodeId(peer), row })?;
         if let Some(floor) = floor {
             // The disk has lost data, and the node rejoins. Raise its vote above all that it may have promised.
             let mut batch = WriteBatch::new();
             shared.rejoined.begin(&mut batch);
-            shared.memory.raise(&floor, batch).await?;
+            shared.peer_memory.raise(&floor, batch).await?;
         }
         let config = openraft_config(shared.timing).map_err(|error| StartError::Timing(error.to_string()))?;
-        let network = Network::new(Arc::clone(&shared));
+        let network = PeerNetworkFactory::new(Arc::clone(&shared));
         let log_store = shared.log_store.clone();
         let machine = shared.machine.clone();
         let raft = Raft::new(shared.own_id, config, network, log_store, machine).await.map_err(|error| {
@@ -574,7 +580,7 @@ impl<E: Engine> OpenedNode<E> {
         })?;
         begin::at_start(&shared, &raft, kind).await?;
         // These cells are empty, because `start` consumes the only `OpenedNode`.
-        let queues = Arc::new(Queues::new(limits));
+        let queues = Arc::new(ProposalQueues::new(limits));
         shared.queues.set(Arc::clone(&queues)).ignore("only the first value counts");
         shared.raft.set(raft.clone()).ignore("only the first value counts");
         spawn_tasks(&shared, &raft, &queues, genesis, routines);

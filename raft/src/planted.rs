@@ -1,7 +1,7 @@
 //! Planted bugs: checks of this crate that a simulated run can switch off. They prove that the
 //! simulation notices a missing check. A real node never switches them off.
 //!
-//! A simulated run can also make a node *hostile*: as leader it then leaves out REDs, or holds the journal's clock
+//! A simulated run can also make a leader leave out REDs, or hold the journal's clock
 //! back. Such runs test that the other nodes depose it.
 
 use redlatch_types::Canonical;
@@ -22,11 +22,11 @@ redlatch_types::planted_bugs! {
         ShortLogElected,
         /// The hashes of an inclusion proof are in the wrong order.
         ProofReversed,
-        /// A node cosigns a head with a positive marker while it holds a RED.
+        /// A node cosigns a tree head with a positive marker while it holds a RED.
         CosignedUnderRed,
         /// Every tick counts, even if state time does not move.
         AnyTickCounts,
-        /// A snapshot is accepted although only its sender has signed the head.
+        /// A snapshot is accepted although only its sender has signed the tree head.
         SnapshotOfOne,
         /// A node accepts a membership that no roster asks for.
         AnyMembership,

@@ -1,8 +1,7 @@
 //! The state that all tasks of one node share. It also checks the identity of calling peers.
 //!
-//! Three lists of nodes appear here. The *applied roster* is that of this node's journal. The *known roster* may be
-//! newer, if peers have proven later changes. The *membership* is openraft's own list, which follows the applied roster
-//! in *steps*, one node at a time.
+//! The roster of this node's journal decides whose votes and signatures count. Peers may have proven a newer one
+//! (`known_roster`), which decides who may call. openraft's membership follows the former, one node at a time.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -28,17 +27,17 @@ use tonic::{Request, Status};
 use crate::alarm::{Alarm, FatalCause};
 use crate::apply::machine::StateMachine;
 use crate::archive::Archive;
-use crate::archive::folder::Offload;
+use crate::archive::folder::ArchiveFolderState;
 use crate::heads::cosign::Cosigner;
-use crate::leader::forwarded::Forwarded;
+use crate::leader::forwarded::ForwardedCommands;
 use crate::leader::leader_complaints::LeaderComplaints;
-use crate::leader::proposal_queues::Queues;
+use crate::leader::proposal_queues::ProposalQueues;
 use crate::log::config::{self, Membership, Vote};
 use crate::log::log_store::LogStore;
-use crate::members::membership::{Seats, Step, is_in_every_majority};
+use crate::members::membership::{MembershipStep, Seats, is_in_every_majority};
 use crate::members::rejoined::{DiskCoveredSince, RejoinRecord};
-use crate::members::standing::Standing;
-use crate::peer::links::Links;
+use crate::members::standing::RosterStatus;
+use crate::peer::links::PeerConnections;
 use crate::peer::memory::PeerMemory;
 use crate::peer::wire;
 
@@ -77,8 +76,16 @@ impl fmt::Debug for WallClock {
 /// Finds out whether this node could do a leader's work now.
 pub(crate) type FitnessProbe = Box<dyn Fn() -> BoxFuture<'static, bool> + Send + Sync>;
 
+/// The node to which this node has handed the lead.
+#[derive(Clone, Copy)]
+pub(crate) struct ChosenSuccessor {
+    pub(crate) node: u64,
+    /// This node's vote as leader at that time.
+    pub(crate) own_vote: Vote,
+}
+
 /// The parts of one node.
-pub struct Shared<E: Engine> {
+pub struct SharedNode<E: Engine> {
     pub(crate) own_id: u64,
     /// The node's name in the roster and in its certificate.
     pub(crate) name: Name,
@@ -89,34 +96,33 @@ pub struct Shared<E: Engine> {
     pub(crate) log_store: LogStore<E>,
     /// All leaves, also those that have left the store.
     pub(crate) archive: Archive<E>,
-    pub(crate) offload: Offload,
+    pub(crate) archive_folder: ArchiveFolderState,
     /// The peer table: what this node remembers of each node's disk.
-    pub(crate) memory: PeerMemory<E>,
+    pub(crate) peer_memory: PeerMemory<E>,
     pub(crate) machine: StateMachine<E>,
     pub(crate) cosigner: Arc<Cosigner<E>>,
-    pub(crate) links: Links,
+    pub(crate) connections: PeerConnections,
     /// Whether the roster refers to this node's current disk.
     pub(crate) rejoined: Arc<RejoinRecord<E>>,
     /// Nodes that rejoined with a new disk, while this leader remembers the old one.
     pub(crate) rejoined_nodes: RejoinedNodes,
     /// The newest roster that peers have proven to this node, ahead of its own journal. It only
     /// decides which nodes may call. Votes and signatures count by the applied roster.
-    pub(crate) learned: watch::Sender<Option<TrustedRoster>>,
+    pub(crate) learned_roster: watch::Sender<Option<TrustedRoster>>,
     /// Notified when an unknown node calls as the leader.
     pub(crate) unknown_leader: Notify,
     /// The membership's next step, while this node leads.
-    pub(crate) step: Mutex<Option<Step>>,
+    pub(crate) membership_step: Mutex<Option<MembershipStep>>,
     pub(crate) is_handing_over: AtomicBool,
     /// Whether this process has acknowledged an entry to a leader.
     pub(crate) has_followed: AtomicBool,
-    /// The node to which this node has last handed the lead, and this node's own vote as leader at that time.
-    pub(crate) successor: Mutex<Option<(u64, Vote)>>,
+    pub(crate) successor: Mutex<Option<ChosenSuccessor>>,
     /// The peers that have confirmed the last read point. Empty after a failure.
     pub(crate) read_point_peers: Mutex<Vec<u64>>,
     /// Set by `RaftNode::hand_over_when_unfit`. Without a probe, this node always reports that it is not fit to lead.
     pub(crate) fitness: OnceLock<FitnessProbe>,
     /// REDs that peers have forwarded.
-    pub(crate) forwarded: Forwarded,
+    pub(crate) forwarded: ForwardedCommands,
     /// The complaints of this node and its peers about leaders.
     pub(crate) complaints: LeaderComplaints,
     /// Changes with this node's role, term, leader or membership.
@@ -131,7 +137,7 @@ pub struct Shared<E: Engine> {
     /// Set once the peers have confirmed that this disk has lost no data.
     pub(crate) raft: OnceLock<Raft<E>>,
     /// The queues of waiting commands. Set together with `raft`.
-    pub(crate) queues: OnceLock<Arc<Queues>>,
+    pub(crate) queues: OnceLock<Arc<ProposalQueues>>,
 }
 
 /// Nodes that have rejoined while this node leads. The leader sends them nothing until openraft has
@@ -161,13 +167,13 @@ impl RejoinedNodes {
     }
 }
 
-impl<E: Engine> fmt::Debug for Shared<E> {
+impl<E: Engine> fmt::Debug for SharedNode<E> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "Shared({})", self.own_id)
     }
 }
 
-impl<E: Engine> Shared<E> {
+impl<E: Engine> SharedNode<E> {
     /// openraft, once it runs.
     pub(crate) fn raft(&self) -> Result<&Raft<E>, Status> {
         if self.alarm.cause().is_some() {
@@ -181,7 +187,7 @@ impl<E: Engine> Shared<E> {
     pub(crate) fn merge_rows(&self, rows: Vec<v1::PeerRow>) -> Result<(), Status> {
         let table = wire::rows_in(rows)?;
         let roster_nodes: BTreeSet<u64> = Seats::of(&self.known_roster()).all();
-        self.memory.merge_rows(&table, &roster_nodes).map_err(|remembered| {
+        self.peer_memory.merge_rows(&table, &roster_nodes).map_err(|remembered| {
             self.alarm.raise(FatalCause::RolledBack(remembered.row));
             Status::unavailable("rolled_back")
         })
@@ -200,7 +206,7 @@ impl<E: Engine> Shared<E> {
         }
     }
 
-    /// Returns the length of a leader's *lease*. For this long after a message of its leader, a follower gives no vote.
+    /// For this long after a message of its leader, a follower gives no vote.
     pub(crate) fn lease(&self) -> Duration {
         Duration::from_millis(self.timing.election_ms_max)
     }
@@ -226,30 +232,32 @@ impl<E: Engine> Shared<E> {
     /// proves.
     pub(crate) fn known_roster(&self) -> Arc<Roster> {
         let applied = self.machine.roster();
-        let learned = self.learned.borrow();
+        let learned = self.learned_roster.borrow();
         let newer =
             learned.as_ref().map(TrustedRoster::roster).filter(|learned| learned.roster_epoch > applied.roster_epoch);
         newer.map_or(applied, |newer| Arc::new(newer.clone()))
     }
 
-    /// Updates `learned` from a peer's *links*, which are the receipts of roster changes. Only valid links count. If
+    /// Updates `learned_roster` from a peer's chain of rosters. Only valid links count. If
     /// they lead to a later history of the journal, this node's journal has ended, and the process stops.
     pub(crate) fn learn_rosters(&self, links: &[Vec<u8>]) {
         let links = links.iter().filter_map(|link| Receipt::parse(link).ok());
         let own_history = self.cosigner.origin().history;
         let mut latest_history = own_history;
-        self.learned.send_modify(|learned| {
+        self.learned_roster.send_modify(|learned| {
             let trust = learned.take().or_else(|| self.machine.trust());
-            *learned = trust.map(|trust| {
-                links.fold(trust, |trust, link| {
-                    let next = trust.follow(&link, RequiredSigners::Nodes);
-                    // Skip a link that does not follow, for example because it is known already.
-                    let next = next.unwrap_or_else(|_| trust.clone());
-                    let history = next.policy().origin().history;
-                    latest_history = latest_history.max(history);
-                    if history == own_history { next } else { trust }
-                })
-            });
+            let Some(mut trust) = trust else { return };
+            for link in links {
+                let next = trust.follow(&link, RequiredSigners::Nodes);
+                // Skip a link that does not follow, for example because it is known already.
+                let next = next.unwrap_or_else(|_| trust.clone());
+                let history = next.policy().origin().history;
+                latest_history = latest_history.max(history);
+                if history == own_history {
+                    trust = next;
+                }
+            }
+            *learned = Some(trust);
         });
         if latest_history > own_history {
             let cause = FatalCause::HistoryReplaced(latest_history);
@@ -257,19 +265,19 @@ impl<E: Engine> Shared<E> {
         }
     }
 
-    /// Returns the node's standing in the applied roster.
+    /// Returns the node's status in the applied roster.
     ///
     /// A promoted node is reported as a voter only once openraft's membership has followed. That matters because
     /// operators take the report as the sign that they may stop another voter.
-    pub(crate) fn standing(&self) -> Standing {
+    pub(crate) fn roster_status(&self) -> RosterStatus {
         let roster = self.machine.roster();
         let seat = roster.node(NodeId(self.own_id)).map(|node| node.seat);
-        let votes = self.machine.counts() && is_in_every_majority(&self.membership(), self.own_id);
+        let votes = self.machine.counts_for_majority() && is_in_every_majority(&self.membership(), self.own_id);
         match seat {
-            None => Standing::Outside,
-            Some(_) if votes => Standing::Voter,
-            Some(_) if self.rejoined.since() != DiskCoveredSince::Always => Standing::Returning,
-            Some(_) => Standing::Learner,
+            None => RosterStatus::Outside,
+            Some(_) if votes => RosterStatus::Voter,
+            Some(_) if self.rejoined.since() != DiskCoveredSince::Always => RosterStatus::Returning,
+            Some(_) => RosterStatus::Learner,
         }
     }
 
@@ -301,13 +309,13 @@ impl<E: Engine> Shared<E> {
     }
 
     /// The membership's next step. `None` unless this node leads.
-    pub(crate) fn step(&self) -> Option<Step> {
-        *self.step.lock().unwrap_or_else(PoisonError::into_inner)
+    pub(crate) fn membership_step(&self) -> Option<MembershipStep> {
+        *self.membership_step.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Publishes the next step for the metrics, and logs it if it is new.
-    pub(crate) fn publish_step(&self, step: Option<Step>) {
-        let mut published = self.step.lock().unwrap_or_else(PoisonError::into_inner);
+    pub(crate) fn publish_step(&self, step: Option<MembershipStep>) {
+        let mut published = self.membership_step.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(step) = step.filter(|step| *published != Some(*step)) {
             tracing::info!(%step, "membership");
         }
@@ -333,25 +341,25 @@ impl<E: Engine> Shared<E> {
     /// that the roster has under the claimed number.
     pub(crate) fn sender<T>(&self, request: &Request<T>, claimed: u64) -> Result<u64, Status> {
         // The history comes first, because the new roster may not name a node of the old history.
-        self.links.check_call(request.metadata())?;
+        self.connections.check_call(request.metadata())?;
         self.check_node_identity(&transport::caller(request)?, claimed)?;
         Ok(claimed)
     }
 
-    /// Like [`Shared::check_node_identity`], for a caller that claims to lead. An unknown leader may have
+    /// Like [`SharedNode::check_node_identity`], for a caller that claims to lead. An unknown leader may have
     /// joined while this node was away, so this node then asks for newer rosters.
     pub(crate) fn check_leader_identity(&self, caller: &PeerIdentity, claimed: u64) -> Result<(), Status> {
         self.check_node_identity(caller, claimed).inspect_err(|_| self.unknown_leader.notify_one())
     }
 
     /// Checks that the certificate identity `caller` belongs to the node with the number `claimed`. Unlike
-    /// [`Shared::sender`], this does not check the call's metadata.
+    /// [`SharedNode::sender`], this does not check the call's metadata.
     pub(crate) fn check_node_identity(&self, caller: &PeerIdentity, claimed: u64) -> Result<(), Status> {
         let roster = self.known_roster();
         // A removed node stays known until openraft no longer uses it.
         let name = match roster.node(NodeId(claimed)) {
             Some(node) => Some(node.name.clone()),
-            None => self.links.name(claimed),
+            None => self.connections.name(claimed),
         };
         let is_claimed_node = name.is_some_and(|name| {
             caller.role == Role::Node

@@ -1,7 +1,6 @@
 //! Compares the running builds of a node and of the verifiers with the roster's lists of approved builds.
 //!
-//! A *build* is the digest of an executable. The kernel's boot policy says whether an unlisted build only raises an
-//! alarm, or is *refused*.
+//! The kernel's boot policy says whether an executable with an unlisted digest is refused, or only raises an alarm.
 
 use std::collections::BTreeMap;
 
@@ -16,7 +15,8 @@ use redlatch_types::{Digest, NodeId, VerifierId};
 /// that each verifier has reported. A build id that cannot be parsed counts as not listed.
 pub fn unlisted(
     authority: &Authority,
-    (node, node_build): (NodeId, &str),
+    node: NodeId,
+    node_build: &str,
     verifiers: &BTreeMap<VerifierId, String>,
 ) -> Vec<v1::UnlistedBuild> {
     let Some(governance) = authority.governance.as_ref() else { return Vec::new() };
@@ -27,10 +27,10 @@ pub fn unlisted(
     let roster = &governance.roster;
     let this_node = roster
         .node(node)
-        .and_then(|seat| compare(policy, "node", seat.name.as_str(), node_build, |it| roster.builds.of_node(it)));
+        .and_then(|seat| compare(policy, "node", seat.name.as_str(), node_build, |build| roster.builds.of_node(build)));
     let of_verifiers = roster.verifiers.iter().filter_map(|seat| {
         let id = &seat.verifier_id;
-        compare(policy, "verifier", id.as_str(), verifiers.get(id)?, |it| roster.builds.of_verifier(seat, it))
+        compare(policy, "verifier", id.as_str(), verifiers.get(id)?, |build| roster.builds.of_verifier(seat, build))
     });
     this_node.into_iter().chain(of_verifiers).collect()
 }
@@ -38,7 +38,10 @@ pub fn unlisted(
 /// Whether the boot policy refuses this build of a node.
 pub fn refuses_node(authority: &Authority, build: &str) -> bool {
     let build = build.parse().unwrap_or(Digest::ZERO);
-    authority.governance.as_ref().is_some_and(|it| BootPolicy::of(&it.kernel).refuses(it.roster.builds.of_node(&build)))
+    authority
+        .governance
+        .as_ref()
+        .is_some_and(|governance| BootPolicy::of(&governance.kernel).refuses(governance.roster.builds.of_node(&build)))
 }
 
 /// Returns the status that this build of a node may sign.
@@ -64,7 +67,7 @@ fn compare(
 ) -> Option<v1::UnlistedBuild> {
     let build = reported.parse::<Digest>().ok();
     let is_certain = match listing(&build.unwrap_or(Digest::ZERO)) {
-        it if policy.refuses(it) => true,
+        listing if policy.refuses(listing) => true,
         Listing::NoList | Listing::Listed => return None,
         Listing::Unlisted => true,
         Listing::Unknown => false,

@@ -1,9 +1,9 @@
-//! Says when the journal needs a *tick*, the command that moves state time. The leader ticks by these rules, and the
+//! Says when the journal needs a tick to move state time. The leader ticks by these rules, and the
 //! other nodes use the same rules to notice a leader that fails to tick.
 //!
-//! A *deadline* is a time at which the rules begin to judge the same state differently, for example because an intent
-//! expires. If you add a rule that compares state time with a stored time, add its deadline here. Otherwise the rule
-//! takes effect only with the next command or test pulse.
+//! The rules judge the same state differently after a deadline, for example because an intent expires. If you add a
+//! rule that compares state time with a stored time, add its deadline here. Otherwise the rule takes effect only with
+//! the next command or test pulse.
 
 use redlatch_journal::Authority;
 use redlatch_journal::authority::{EffectStage, Governance, Grant, IntentStage, TransactionStage};
@@ -33,16 +33,16 @@ pub fn is_tick_due(authority: &Authority, now_ms: u64) -> bool {
         of_actions(authority).chain(of_work(authority)).chain(of_stop_path(authority)).chain(of_rules(governance));
     // Time alone also changes two values of a grant: its count for today, and whether it is running out. A tick is due
     // if either value at `now_ms` differs from the value at state time.
-    let budget = |it: &Grant, now| (it.committed_today(now), it.grant.is_running_out(it.committed, now));
+    let budget = |grant: &Grant, now| (grant.committed_today(now), grant.grant.is_running_out(grant.committed, now));
     awaits_commit(authority)
-        || deadlines.any(|it| state_time < it && it <= now_ms)
-        || governance.grants.values().any(|it| budget(it, state_time) != budget(it, now_ms.max(state_time)))
+        || deadlines.any(|deadline| state_time < deadline && deadline <= now_ms)
+        || governance.grants.values().any(|grant| budget(grant, state_time) != budget(grant, now_ms.max(state_time)))
 }
 
 /// Whether any intent is decided or prepared, but not committed yet.
 fn awaits_commit(authority: &Authority) -> bool {
     authority.prepared_transactions().next().is_some()
-        || authority.unfinished_intents().any(|(_, it)| matches!(it.stage, IntentStage::Authorized(_)))
+        || authority.unfinished_intents().any(|(_, live)| matches!(live.stage, IntentStage::Authorized(_)))
 }
 
 /// The deadlines of intents, effects and challenges. An effect has up to two: the deadline of its marker, and the end
@@ -50,7 +50,7 @@ fn awaits_commit(authority: &Authority) -> bool {
 fn of_actions(authority: &Authority) -> impl Iterator<Item = u64> {
     let intents = authority.unfinished_intents().map(|(_, it)| &it.intent);
     let window_end = |since: u64| Some(since.saturating_add(COMPENSATION_WINDOW_MS));
-    let effects = authority.transactions.values().flat_map(move |it| match &it.stage {
+    let effects = authority.transactions.values().flat_map(move |transaction| match &transaction.stage {
         TransactionStage::Prepared => [None, None],
         TransactionStage::Committed(marker, effect) => match effect {
             EffectStage::Unclaimed => [Some(marker.effect_deadline), window_end(marker.effect_deadline)],
@@ -62,7 +62,7 @@ fn of_actions(authority: &Authority) -> impl Iterator<Item = u64> {
         },
     });
     intents
-        .flat_map(|it| [it.expires_at, it.payload.activates_at()])
+        .flat_map(|intent| [intent.expires_at, intent.payload.activates_at()])
         .chain(effects.flatten())
         .chain(authority.challenges.values().map(|it| it.expires_at))
 }
@@ -71,7 +71,7 @@ fn of_actions(authority: &Authority) -> impl Iterator<Item = u64> {
 fn of_work(authority: &Authority) -> impl Iterator<Item = u64> {
     let requests = authority.queue.iter().map(|it| it.request.expires_at);
     requests
-        .chain(authority.checks.values().map(|it| it.requested_at.saturating_add(CHECK_TTL_MS)))
+        .chain(authority.checks.values().map(|job| job.requested_at.saturating_add(CHECK_TTL_MS)))
         .chain(authority.evidence.measurings.values().map(|it| it.expires_at))
         .chain(authority.evidence.seals.values().map(|(_, expires_at)| *expires_at))
         .chain(authority.mission_deadlines())
@@ -81,12 +81,12 @@ fn of_work(authority: &Authority) -> impl Iterator<Item = u64> {
 fn of_stop_path(authority: &Authority) -> impl Iterator<Item = u64> {
     let attempts = authority.pending_latches().filter_map(|it| it.attempt.as_ref());
     let unproven_at = authority.stop_path_proven_at.saturating_add(PROOF_TEST_AGE_MS_MAX + 1);
-    attempts.map(|it| it.stored_at.saturating_add(SAFETY_ATTEMPT_TTL_MS)).chain([unproven_at])
+    attempts.map(|attempt| attempt.stored_at.saturating_add(SAFETY_ATTEMPT_TTL_MS)).chain([unproven_at])
 }
 
 /// The times at which admissions, grants, canaries and the constitution end.
 fn of_rules(governance: &Governance) -> impl Iterator<Item = u64> {
-    let admissions = governance.subjects.values().filter_map(|it| Some(it.admission.as_ref()?.expires_at));
+    let admissions = governance.subjects.values().filter_map(|subject| Some(subject.admission.as_ref()?.expires_at));
     admissions
         .chain(governance.grants.values().map(|it| it.grant.expires_at))
         .chain(governance.grants.values().filter_map(|it| it.canary?.ends_at))

@@ -1,8 +1,8 @@
 //! Answers the questions of executors (git gates and effectors) from a node's state, and those of people who ask about
 //! repositories.
 //!
-//! A git gate stores candidates and evidence under their digests. A digest is *needed* while the journal may still use
-//! it, and the gate asks which digests it can delete.
+//! A git gate stores candidates and evidence under their digests. It asks which of them it can delete, because the
+//! journal will not use them again.
 
 use std::collections::BTreeSet;
 use std::ops::Bound;
@@ -20,30 +20,45 @@ const LISTED_MAX: usize = 64;
 /// Most heads in one page, and most digests in one question.
 pub const REFS_MAX: usize = 4_096;
 
-/// What the gate of a repository has to do: the effects that it must carry out or report, and the stored digests that
+/// A committed effect that a gate can claim or has claimed.
+struct UnreportedEffect<'a> {
+    intent: &'a Intent,
+    marker: &'a CommitMarker,
+    is_claimed: bool,
+}
+
+#[derive(Default)]
+struct RefPage {
+    heads: Vec<v1::RefHead>,
+    /// The `after` for the next page. Empty unless this page is full.
+    next: Vec<u8>,
+}
+
+/// What the gate of a repository has to do: the effects that it must perform or report, and the stored digests that
 /// are no longer needed. The answer also has a page of the journal's heads, if the request asks for them.
 pub fn work(authority: &Authority, repository: &Name, request: &v1::GateWorkRequest) -> v1::GateWorkResponse {
     let epoch = authority.governance.as_ref().map(|it| it.epoch.autonomy_epoch);
     let list_open = |is_wanted: fn(&Intent) -> bool| {
-        let of_realm = open_effects(authority)
-            .filter(|(it, ..)| is_wanted(it) && it.payload.resource().realm() == repository.as_str());
+        let of_realm = open_effects(authority).filter(|UnreportedEffect { intent, .. }| {
+            is_wanted(intent) && intent.payload.resource().realm() == repository.as_str()
+        });
         let mut effects: Vec<_> = of_realm.collect();
         // An unclaimed effect from an earlier epoch, for example from before a stop, can never be claimed. Sort such
         // effects last, so that they do not keep later effects out of the limited list.
-        effects.sort_by_key(|(intent, marker, is_claimed)| {
+        effects.sort_by_key(|UnreportedEffect { intent, marker, is_claimed }| {
             let is_left_over = !is_claimed && Some(intent.autonomy_epoch) != epoch;
             (is_left_over, marker.marker)
         });
         let listed = effects.into_iter().take(LISTED_MAX);
         listed
-            .map(|(_, marker, is_claimed)| v1::OpenLanding {
+            .map(|UnreportedEffect { marker, is_claimed, .. }| v1::OpenLanding {
                 intent_digest: marker.intent_digest.0.0.to_vec(),
                 is_claimed,
             })
             .collect()
     };
-    let (heads, next_heads) =
-        if request.with_heads { heads(authority, repository, &request.heads_after) } else { Default::default() };
+    let RefPage { heads, next: next_heads } =
+        if request.with_heads { heads(authority, repository, &request.heads_after) } else { RefPage::default() };
     let needed = if request.stored.is_empty() { BTreeSet::new() } else { needed(authority, repository) };
     let is_unneeded =
         |stored: &&Vec<u8>| <[u8; 32]>::try_from(&stored[..]).is_ok_and(|bytes| !needed.contains(&Digest(bytes)));
@@ -51,7 +66,7 @@ pub fn work(authority: &Authority, repository: &Name, request: &v1::GateWorkRequ
         .governance
         .as_ref()
         .filter(|it| it.feature_level >= FORGE_LEVEL)
-        .map(|it| it.constitution.protection_of(repository));
+        .map(|governance| governance.constitution.protection_of(repository));
     v1::GateWorkResponse {
         landings: list_open(|it| it.payload.land().is_some()),
         calls: list_open(|it| it.payload.call().is_some()),
@@ -67,7 +82,7 @@ pub fn work(authority: &Authority, repository: &Name, request: &v1::GateWorkRequ
 /// The open requests of a repository, or of all repositories if the name is empty. Each element is the canonical
 /// encoding of an entry and its next step. The list of a build's ancestors is left out.
 pub fn queue(authority: &Authority, repository: &str) -> Vec<Vec<u8>> {
-    let planned = authority.queue_plan(|it| repository.is_empty() || it.repository.as_str() == repository);
+    let planned = authority.queue_plan(|request| repository.is_empty() || request.repository.as_str() == repository);
     let encoded = planned.into_iter().map(|(entry, step)| {
         let mut entry = entry.clone();
         if let Some(BuildResult::Commit(_, contents, _)) = entry.built.as_mut().map(|it| &mut it.build.result) {
@@ -85,8 +100,8 @@ fn needed_by_requests(authority: &Authority) -> Vec<Digest> {
         let built = entry.landing();
         let earlier_reviewed = entry.earlier_review.iter().map(|it| &it.land);
         needed.extend(earlier_reviewed.chain(&built).chain([&entry.request.land]).map(|it| it.candidate_digest()));
-        let jobs = authority.checks.values().filter(|it| Some(&it.request.land) == built.as_ref());
-        needed.extend(jobs.filter_map(|it| Some(it.result.as_ref()?.receipt.evidence_digest())));
+        let jobs = authority.checks.values().filter(|job| Some(&job.request.land) == built.as_ref());
+        needed.extend(jobs.filter_map(|job| Some(job.result.as_ref()?.receipt.evidence_digest())));
         needed.extend(&entry.request.evidence);
         needed.extend(entry.requested().message_digest());
     }
@@ -94,13 +109,16 @@ fn needed_by_requests(authority: &Authority) -> Vec<Digest> {
 }
 
 /// Returns one page of the repository's heads, beginning after the resource id `after`. Refs that the gate may be
-/// moving are left out. The second value is the `after` for the next page, and is empty unless this page is full.
-fn heads(authority: &Authority, repository: &Name, after: &[u8]) -> (Vec<v1::RefHead>, Vec<u8>) {
+/// moving are left out.
+fn heads(authority: &Authority, repository: &Name, after: &[u8]) -> RefPage {
     let after = after.try_into().map(|it| ResourceId(Digest(it)));
     let start = after.map_or(Bound::Unbounded, Bound::Excluded);
     let resources = authority.resources.range((start, Bound::Unbounded));
     let heads = resources.filter_map(|(id, state)| {
-        let branch = state.resource.git_ref().filter(|it| it.repository == *repository && !authority.is_moving(it))?;
+        let branch = state
+            .resource
+            .git_ref()
+            .filter(|branch| branch.repository == *repository && !authority.is_moving(branch))?;
         let head = v1::RefHead {
             reference: branch.reference.to_string(),
             head: state.head.clone()?.0,
@@ -110,12 +128,10 @@ fn heads(authority: &Authority, repository: &Name, after: &[u8]) -> (Vec<v1::Ref
     });
     let (ids, heads): (Vec<&ResourceId>, _) = heads.take(REFS_MAX).unzip();
     let last = ids.get(REFS_MAX - 1);
-    (heads, last.map_or(Vec::new(), |it| it.0.0.to_vec()))
+    RefPage { heads, next: last.map_or(Vec::new(), |id| id.0.0.to_vec()) }
 }
 
-/// The committed effects that a gate can claim or has claimed. Yields the intent, its marker, and whether the effect is
-/// claimed.
-fn open_effects(authority: &Authority) -> impl Iterator<Item = (&Intent, &CommitMarker, bool)> {
+fn open_effects(authority: &Authority) -> impl Iterator<Item = UnreportedEffect<'_>> {
     authority.unfinished_intents().filter_map(|(_, live)| {
         let IntentStage::InTransaction(id) = &live.stage else {
             return None;
@@ -126,18 +142,19 @@ fn open_effects(authority: &Authority) -> impl Iterator<Item = (&Intent, &Commit
         };
         let is_claimed = matches!(effect, EffectStage::Claimed(..));
         let is_claimable = *effect == EffectStage::Unclaimed && authority.clock.state_time < marker.effect_deadline;
-        (is_claimed || is_claimable).then_some((&live.intent, &**marker, is_claimed))
+        (is_claimed || is_claimable).then_some(UnreportedEffect { intent: &live.intent, marker, is_claimed })
     })
 }
 
-/// The digests of the candidates and the evidence that an open intent, a recent landing or refusal, a check or a mission
-/// needs.
+/// The digests of the candidates and the evidence that an open intent, a recent landing or refusal, a check or a
+/// mission needs.
 fn needed(authority: &Authority, repository: &Name) -> BTreeSet<Digest> {
     let intents = authority.unfinished_intents().map(|(_, it)| &it.intent);
-    let of_intents = intents.flat_map(|it| it.evidence.iter().copied().chain(it.candidate_digest));
+    let of_intents = intents.flat_map(|intent| intent.evidence.iter().copied().chain(intent.candidate_digest));
     let checks = authority.checks.values().filter(|it| authority.open_check(it).is_some());
     let missions = authority.missions.iter().flat_map(|it| it.live.values());
-    let delivered = missions.clone().filter_map(|it| Some(it.work.run.as_ref()?.landing()?.candidate_digest()));
+    let delivered =
+        missions.clone().filter_map(|mission| Some(mission.work.run.as_ref()?.landing()?.candidate_digest()));
     let claims = missions.flat_map(|it| &it.path).filter_map(|it| Some(it.claim.as_ref()?.value));
     of_intents
         .chain(needed_by_landings(authority, repository))
@@ -157,7 +174,7 @@ fn needed(authority: &Authority, repository: &Name) -> BTreeSet<Digest> {
 fn needed_by_landings<'a>(authority: &'a Authority, repository: &'a Name) -> impl Iterator<Item = Digest> {
     let landings = authority.intents.values().filter_map(move |live| {
         let land = live.intent.payload.land();
-        let land = land.filter(|it| it.resource.repository == *repository)?;
+        let land = land.filter(|land| land.resource.repository == *repository)?;
         let IntentStage::InTransaction(id) = &live.stage else {
             return None;
         };
@@ -176,8 +193,9 @@ fn needed_by_landings<'a>(authority: &'a Authority, repository: &'a Name) -> imp
 
 /// The landings that a gate has claimed and not reported, the earliest first, for people.
 pub fn unsettled(authority: &Authority) -> Vec<String> {
-    let claimed = open_effects(authority)
-        .filter_map(|(it, marker, is_claimed)| is_claimed.then_some((it.payload.land()?, marker)));
+    let claimed = open_effects(authority).filter_map(|UnreportedEffect { intent, marker, is_claimed }| {
+        is_claimed.then_some((intent.payload.land()?, marker))
+    });
     let mut claimed = Vec::from_iter(claimed);
     claimed.sort_by_key(|(_, marker)| marker.marker);
     let texts = claimed.into_iter().map(|(land, marker)| {
@@ -185,7 +203,7 @@ pub fn unsettled(authority: &Authority) -> Vec<String> {
             "{} of {} may still move to {}: intent {}",
             land.resource.reference,
             land.resource.repository,
-            commit(&land.new),
+            describe_commit(&land.new),
             marker.intent_digest
         )
     });
@@ -231,12 +249,15 @@ pub fn drifts(authority: &Authority) -> Vec<v1::Drift> {
             text,
             moved: None,
         };
-        let moves = report.moved.iter().filter(|it| authority.head_of(&it.resource) == Some(&it.old));
-        let mut drifts = Vec::from_iter(moves.map(|it| {
-            let reference = it.resource.reference.to_string();
-            let text =
-                format!("{reference} has moved without its gate, from {} to {}", commit(&it.old), commit(&it.new));
-            let moved = v1::MovedRef { reference, recorded_head: it.old.0.clone(), head: it.new.0.clone() };
+        let moves = report.moved.iter().filter(|moved| authority.head_of(&moved.resource) == Some(&moved.old));
+        let mut drifts = Vec::from_iter(moves.map(|change| {
+            let reference = change.resource.reference.to_string();
+            let text = format!(
+                "{reference} has moved without its gate, from {} to {}",
+                describe_commit(&change.old),
+                describe_commit(&change.new)
+            );
+            let moved = v1::MovedRef { reference, recorded_head: change.old.0.clone(), head: change.new.0.clone() };
             v1::Drift { moved: Some(moved), ..drift("moved", text) }
         }));
         if drifts.len() > moves_per_repository {
@@ -256,6 +277,6 @@ pub fn drifts(authority: &Authority) -> Vec<v1::Drift> {
     drifts
 }
 
-fn commit(id: &Bytes) -> String {
+fn describe_commit(id: &Bytes) -> String {
     if id.0.is_empty() { "nothing".to_owned() } else { id.0.iter().map(|it| format!("{it:02x}")).collect() }
 }

@@ -39,9 +39,9 @@ pub struct ArchiveSettings {
 /// The three keys of a node.
 #[derive(Clone)]
 pub struct NodeSigningKeys {
-    /// Signs heads as the log.
+    /// Signs tree heads as the log.
     pub log: Arc<SigningKey>,
-    /// Cosigns heads.
+    /// Cosigns tree heads.
     pub cosigner: Arc<SigningKey>,
     /// Signs statuses and clock readings.
     pub record: Arc<SigningKey>,

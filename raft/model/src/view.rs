@@ -1,10 +1,7 @@
 //! Answers the questions of clients and executors about intents, effects and stops, from a node's applied state.
 //!
-//! An intent is *free* only if no known stop covers it. If the state no longer contains the intent,
-//! every stop counts as covering it.
-//!
-//! A stop passes through three forms. It is a *pending RED* while the node knows of it but the journal does not. It is
-//! a *latch* while the journal carries it out, and then a *ground*, which freezes its scope until persons reset it.
+//! A stop counts from the moment at which the node knows its RED, then as a latch in the journal, and then until
+//! persons reset it. If the state no longer contains an intent, every stop counts as covering it.
 
 use std::collections::BTreeSet;
 
@@ -62,7 +59,7 @@ pub fn status(
     pending_reds: &[RedScope],
 ) -> Option<NodeStatement> {
     let governance = authority.governance.as_ref()?;
-    let (effect, marker) = effect(authority, query.intent);
+    let EffectStatus { effect, marker } = effect_status(authority, query.intent);
     Some(NodeStatement {
         node_id,
         nonce: query.nonce,
@@ -105,10 +102,10 @@ fn scope(
         Some(live) => authority.has_open_rollback(&live.intent.payload.resource()),
         None => authority.rollbacks.values().any(|it| !it.is_done()),
     };
-    let frozen = governance.epoch.issuance_frozen
+    let is_stopped = governance.epoch.issuance_frozen
         || waits_for_rollback
-        || authority.grounds.values().any(|ground| meets(reach.as_ref(), &ground.scopes));
-    if frozen { ScopeState::Frozen } else { ScopeState::Free }
+        || authority.grounds.values().any(|stop| meets(reach.as_ref(), &stop.scopes));
+    if is_stopped { ScopeState::Frozen } else { ScopeState::Free }
 }
 
 /// Whether one of the scopes covers the intent. Without a live intent, whether there is any scope.
@@ -141,14 +138,19 @@ pub fn has_target(authority: &Authority, scope: &RedScope) -> bool {
     }
 }
 
-/// The state of the intent's effect, and the number of its commit marker. The number is 0 if there is no marker.
-fn effect(authority: &Authority, digest: Option<IntentDigest>) -> (EffectState, MarkerNumber) {
+struct EffectStatus {
+    effect: EffectState,
+    /// 0 if there is no commit marker.
+    marker: MarkerNumber,
+}
+
+fn effect_status(authority: &Authority, digest: Option<IntentDigest>) -> EffectStatus {
     let no_marker = MarkerNumber(0);
     let Some(digest) = digest else {
-        return (EffectState::NotAsked, no_marker);
+        return EffectStatus { effect: EffectState::NotAsked, marker: no_marker };
     };
     let intent = authority.intents.get(&digest);
-    let transaction = intent.and_then(|it| match &it.stage {
+    let transaction = intent.and_then(|live| match &live.stage {
         IntentStage::InTransaction(id) => authority.transactions.get(id),
         IntentStage::Frozen | IntentStage::Authorized(_) => None,
     });
@@ -165,13 +167,15 @@ fn effect(authority: &Authority, digest: Option<IntentDigest>) -> (EffectState, 
                 | EffectStage::Withheld(_)
                 | EffectStage::RolledBack(_) => EffectState::NotOutstanding,
             };
-            (state, marker.marker)
+            EffectStatus { effect: state, marker: marker.marker }
         }
-        Some(TransactionStage::Prepared) | None => (EffectState::NotOutstanding, no_marker),
+        Some(TransactionStage::Prepared) | None => {
+            EffectStatus { effect: EffectState::NotOutstanding, marker: no_marker }
+        }
     }
 }
 
-/// All latches and freezes, one per line, for people.
+/// All latches and stops, one per line, for people.
 pub fn describe_stops(authority: &Authority) -> Vec<String> {
     let mut lines: Vec<String> = authority
         .latches
@@ -186,12 +190,12 @@ pub fn describe_stops(authority: &Authority) -> Vec<String> {
             format!("latch {} ({state}): {scopes}", latch.receipt.latch_epoch)
         })
         .collect();
-    lines.extend(authority.grounds.values().map(|ground| {
-        let scopes = describe_scopes(&ground.scopes);
-        format!("freeze {} by {}: {scopes}", ground.number, ground.cause)
+    lines.extend(authority.grounds.values().map(|stop| {
+        let scopes = describe_scopes(&stop.scopes);
+        format!("freeze {} by {}: {scopes}", stop.number, stop.cause)
     }));
-    let frozen = authority.governance.as_ref().is_some_and(|governance| governance.epoch.issuance_frozen);
-    if frozen {
+    let is_all_stopped = authority.governance.as_ref().is_some_and(|governance| governance.epoch.issuance_frozen);
+    if is_all_stopped {
         lines.push("issuance is frozen everywhere".to_owned());
     }
     lines
@@ -210,23 +214,24 @@ pub fn latch_of_stop(line: &str) -> Option<u64> {
 pub fn describe_rollbacks(authority: &Authority) -> Vec<v1::Rollback> {
     let (done, open): (Vec<_>, Vec<_>) = latest_first(authority).partition(|it| it.is_done());
     let rollbacks = open.into_iter().chain(done).take(ROLLBACKS_MAX);
-    let rollbacks = rollbacks.map(|it| v1::Rollback {
-        latch: it.order.latch_epoch.0,
-        resource: it.order.resource.to_string(),
-        state: it.answer.map_or("ordered", |answer| answer.word()).to_owned(),
-        intent_digest: it.order.intent_digest.0.0.to_vec(),
+    let rollbacks = rollbacks.map(|rollback| v1::Rollback {
+        latch: rollback.order.latch_epoch.0,
+        resource: rollback.order.resource.to_string(),
+        state: rollback.answer.map_or("ordered", |answer| answer.word()).to_owned(),
+        intent_digest: rollback.order.intent_digest.0.0.to_vec(),
     });
     rollbacks.collect()
 }
 
 /// The effects that `executor` must still undo, the latest first.
 pub fn rollbacks_of(authority: &Authority, executor: &SubjectId) -> Vec<v1::OpenRollback> {
-    let open = latest_first(authority).filter(|it| it.order.executor_subject_id == *executor && !it.is_done());
+    let open = latest_first(authority)
+        .filter(|rollback| rollback.order.executor_subject_id == *executor && !rollback.is_done());
     // Orders without an answer come first, so that failed ones do not push them out of the list.
     let (unanswered, answered): (Vec<_>, Vec<_>) = open.partition(|it| it.answer.is_none());
-    let rollbacks = unanswered.into_iter().chain(answered).take(ROLLBACKS_MAX).map(|it| v1::OpenRollback {
-        order: it.order.to_canonical(),
-        answer: it.answer.map_or("", |answer| answer.word()).to_owned(),
+    let rollbacks = unanswered.into_iter().chain(answered).take(ROLLBACKS_MAX).map(|rollback| v1::OpenRollback {
+        order: rollback.order.to_canonical(),
+        answer: rollback.answer.map_or("", |answer| answer.word()).to_owned(),
     });
     rollbacks.collect()
 }
@@ -255,7 +260,7 @@ pub fn live_stage(authority: &Authority, intent: &IntentDigest) -> Option<&'stat
 pub fn void_reason<'a>(
     intent: &Intent,
     epoch: &EpochRecord,
-    mut grounds: impl Iterator<Item = &'a Ground>,
+    mut stops: impl Iterator<Item = &'a Ground>,
     store_version: u64,
 ) -> Option<Refusal> {
     // The intent is newer than `epoch`. So the arguments come from a node that is behind, and prove nothing.
@@ -263,14 +268,14 @@ pub fn void_reason<'a>(
         return None;
     }
     let is_reset = matches!(intent.payload, ActionPayload::ResetFrozen(_));
-    let stops = |it: &Ground| !intent.action.is_operational() || Reach::of_intent(intent).meets(&it.scopes);
-    if !is_reset && (epoch.issuance_frozen || grounds.any(stops)) {
+    let covers_intent = |stop: &Ground| !intent.action.is_operational() || Reach::of_intent(intent).meets(&stop.scopes);
+    if !is_reset && (epoch.issuance_frozen || stops.any(covers_intent)) {
         return Some(Refusal::Frozen);
     }
     if intent.autonomy_epoch < epoch.autonomy_epoch {
         return Some(Refusal::EpochFenced);
     }
-    let writes = |it: &Effect| matches!(it, Effect::RuntimeStoreWrite | Effect::SourceFilesystemWrite);
+    let writes = |effect: &Effect| matches!(effect, Effect::RuntimeStoreWrite | Effect::SourceFilesystemWrite);
     let is_stale = intent.expected_store_version < store_version && !intent.is_review();
     (is_stale && intent.effects.iter().any(writes)).then_some(Refusal::StaleHead)
 }
@@ -279,7 +284,7 @@ pub fn void_reason<'a>(
 pub fn is_void(authority: &Authority, live: &TrackedIntent) -> bool {
     let resource = authority.resources.get(&live.intent.payload.resource().id());
     let version = resource.map_or(0, |it| it.store_version);
-    // A review that was carried into the current epoch is not void just because its own epoch has ended.
+    // A review that was taken over into the current epoch is not void just because its own epoch has ended.
     let is_kept_review = authority.keeps_review(&live.intent);
     let reason = |governance: &Governance| {
         let reason = void_reason(&live.intent, &governance.epoch, authority.grounds.values(), version);
@@ -320,14 +325,15 @@ pub fn intents_page(
     kept_approvers: impl Fn(&IntentDigest) -> BTreeSet<SubjectId>,
 ) -> v1::IntentsResponse {
     let mut latest: Vec<(&IntentDigest, &TrackedIntent)> = authority.intents.iter().collect();
-    latest.retain(|&(digest, live)| !is_finished(authority, live) && freeze_order(&(digest, live))[..] > *after);
+    latest.retain(|&(digest, live)| !is_finished(authority, live) && freeze_order(digest, live)[..] > *after);
+    let sort_key = |&(digest, live): &(&IntentDigest, &TrackedIntent)| freeze_order(digest, live);
     // There may be many thousands, so sort only those that are shown.
     if latest.len() > INTENTS_MAX {
-        latest.select_nth_unstable_by_key(INTENTS_MAX, freeze_order);
+        latest.select_nth_unstable_by_key(INTENTS_MAX, sort_key);
         latest.truncate(INTENTS_MAX);
     }
-    latest.sort_unstable_by_key(freeze_order);
-    let last = latest.get(INTENTS_MAX - 1).map(freeze_order);
+    latest.sort_unstable_by_key(sort_key);
+    let last = latest.get(INTENTS_MAX - 1).map(sort_key);
     let approvers = |digest: &IntentDigest| {
         if authority.records_approvals() {
             persons(authority.approvals_of(*digest).map(|(person, _)| person))
@@ -345,7 +351,7 @@ fn persons<'a>(persons: impl IntoIterator<Item = &'a SubjectId>) -> Vec<String> 
 }
 
 /// A sort key that puts the most recently frozen intent first. It also serves as the cursor between pages.
-fn freeze_order((digest, live): &(&IntentDigest, &TrackedIntent)) -> [u8; 40] {
+fn freeze_order(digest: &IntentDigest, live: &TrackedIntent) -> [u8; 40] {
     let mut key = [0; 40];
     // Inverted bits reverse the order.
     key[..8].copy_from_slice(&(!live.frozen_at).to_be_bytes());
@@ -391,7 +397,7 @@ pub fn shorten(text: String, chars_max: usize) -> String {
 }
 
 fn describe_scopes(scopes: &[RedScope]) -> String {
-    let words: Vec<String> = scopes
+    let texts: Vec<String> = scopes
         .iter()
         .map(|scope| match scope {
             RedScope::Intent(digest) => format!("intent {digest}"),
@@ -402,13 +408,13 @@ fn describe_scopes(scopes: &[RedScope]) -> String {
             RedScope::Repository(name) => format!("repository {name}"),
         })
         .collect();
-    words.join(", ")
+    texts.join(", ")
 }
 
 /// Rules and parties in force. `None` before genesis.
 pub fn in_force(authority: &Authority) -> Option<v1::GovernanceResponse> {
     let governance = authority.governance.as_ref()?;
-    let grounds = authority.grounds.values();
+    let stops = authority.grounds.values();
     let grants = governance.grants.values();
     let keys = governance.human_keys.values();
     let repositories = governance.repositories.clone().into_iter();
@@ -428,18 +434,18 @@ pub fn in_force(authority: &Authority) -> Option<v1::GovernanceResponse> {
         epoch: governance.epoch.to_canonical(),
         subjects: governance.subjects.values().map(Canonical::to_canonical).collect(),
         grants: grants
-            .map(|it| v1::GrantInForce {
-                grant: it.grant.to_canonical(),
-                committed: it.committed,
-                canary: it
+            .map(|tracked| v1::GrantInForce {
+                grant: tracked.grant.to_canonical(),
+                committed: tracked.committed,
+                canary: tracked
                     .canary
                     .filter(|canary| !canary.has_ended(authority.clock.state_time))
                     .map(|canary| canary.to_canonical()),
-                committed_today: it.committed_today(authority.clock.state_time),
+                committed_today: tracked.committed_today(authority.clock.state_time),
             })
             .collect(),
         human_keys: keys.map(|it| it.key.to_canonical()).collect(),
-        grounds: grounds.map(Canonical::to_canonical).collect(),
+        grounds: stops.map(Canonical::to_canonical).collect(),
         feature_level: governance.feature_level,
         root_acts: governance.root_acts,
         outbox_root: authority.outbox.root.map(|root| root.0.to_vec()),
@@ -453,12 +459,12 @@ pub fn in_force(authority: &Authority) -> Option<v1::GovernanceResponse> {
 /// [`NotCanonical`] if the request has no readable action.
 pub fn evidence(authority: &Authority, request: &v1::EvidenceRequest) -> Result<v1::EvidenceResponse, NotCanonical> {
     let payload = request.payload.as_deref().map(ActionPayload::from_canonical).transpose()?;
-    let cohorts = Vec::from_iter(payload.iter().flat_map(|it| authority.cohorts_for(it, request.by_persons)));
-    let missing = payload.and_then(|it| authority.evidence_for(&it, request.by_persons).err());
-    let measurings = cohorts.iter().filter_map(|it| authority.evidence.measurings.get(&it.digest()));
+    let cohorts = Vec::from_iter(payload.iter().flat_map(|payload| authority.cohorts_for(payload, request.by_persons)));
+    let missing = payload.and_then(|payload| authority.evidence_for(&payload, request.by_persons).err());
+    let measurings = cohorts.iter().filter_map(|cohort| authority.evidence.measurings.get(&cohort.digest()));
     let candidates = authority.evidence.candidates.values().filter(|_| request.with_candidates);
     let builds = authority.evidence.builds.values().filter(|_| request.with_candidates);
-    let modes = Mode::ALL.iter().filter(|it| request.with_modes && **it > Mode::HumanGated);
+    let modes = Mode::ALL.iter().filter(|mode| request.with_modes && **mode > Mode::HumanGated);
     Ok(v1::EvidenceResponse {
         cohorts: cohorts.iter().map(Canonical::to_canonical).collect(),
         measurings: measurings.map(Canonical::to_canonical).collect(),
@@ -484,13 +490,13 @@ fn mode_evidence(authority: &Authority, mode: Mode) -> v1::ModeEvidence {
 pub fn grants_running_out(authority: &Authority) -> usize {
     let grants = authority.governance.iter().flat_map(|it| it.grants.values());
     let now = authority.clock.state_time;
-    grants.filter(|it| it.grant.is_running_out(it.committed, now)).count()
+    grants.filter(|tracked| tracked.grant.is_running_out(tracked.committed, now)).count()
 }
 
 /// Number of persons who must approve a human decision.
 pub fn persons_required(authority: &Authority) -> u64 {
     let governance = authority.governance.as_ref();
-    governance.map_or(u64::MAX, |it| it.constitution.human_approvals_required.max(1))
+    governance.map_or(u64::MAX, |governance| governance.constitution.human_approvals_required.max(1))
 }
 
 /// Whether something live can expire. Below feature level 10, state time must then move on without client commands.

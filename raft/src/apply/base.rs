@@ -6,9 +6,9 @@
 //! | `Meta` | `seeding` | digest of the act | first |
 //! | `Meta` | `base` | state after the act, digest of the act, framed | last, replaces `seeding` |
 //!
-//! The *base state* is the state after that act. The Raft log of a new history starts empty, and its first entry
-//! applies to the base state. A store with the key `seeding` is incomplete. A node refuses to open such a store,
-//! because the node would otherwise mistake it for a journal that has not begun.
+//! The Raft log of a new history starts empty, and its first entry applies to the state in `base`. A store with the key
+//! `seeding` is incomplete. A node refuses to open such a store, because the node would otherwise mistake it for a
+//! journal that has not begun.
 
 use minicbor::bytes::ByteVec;
 use minicbor::{Decode, Encode};
@@ -22,7 +22,7 @@ use redlatch_types::records::Genesis;
 use redlatch_types::{Canonical, Digest, Envelope};
 
 use crate::archive::Archive;
-use crate::heads::cosign::{HeadKind, UnsignedHead};
+use crate::heads::cosign::{TreeHeadKind, UnsignedTreeHead};
 use crate::peer::history::HistoryGuard;
 use crate::planted::Bug;
 use crate::start_error::StartError;
@@ -45,7 +45,7 @@ struct BaseRecord {
 
 /// Where the journal of a store begins.
 #[derive(Debug)]
-pub(crate) struct Beginning {
+pub(crate) struct JournalStart {
     /// Trust in the first roster of this history.
     pub(crate) trust: TrustedRoster,
     /// The state before the first entry of the log.
@@ -54,29 +54,29 @@ pub(crate) struct Beginning {
     act: Option<Digest>,
 }
 
-impl Beginning {
-    /// The beginning with the genesis.
-    pub(crate) fn of_genesis(trust: TrustedRoster) -> Beginning {
-        Beginning { trust, state: State::new(), act: None }
+impl JournalStart {
+    /// The start of the first history.
+    pub(crate) fn of_genesis(trust: TrustedRoster) -> JournalStart {
+        JournalStart { trust, state: State::new(), act: None }
     }
 
-    /// Reads the beginning of a store.
+    /// Reads where the journal of this store begins.
     ///
     /// # Errors
     /// [`StartError::HalfRestored`] if the store is incomplete. Any fault of the store. `Corrupt`
     /// if the base record does not belong to the stored leaves or to this organism.
-    pub(crate) fn open<E: Engine>(engine: &E, genesis: &Genesis) -> Result<Beginning, StartError> {
+    pub(crate) fn open<E: Engine>(engine: &E, genesis: &Genesis) -> Result<JournalStart, StartError> {
         let is_incomplete = engine.get(Family::Meta, SEEDING_KEY)?.is_some();
         if is_incomplete && !Bug::HalfRestoredOpens.planted() {
             return Err(StartError::HalfRestored);
         }
-        let Some((state, act)) = stored(engine)? else {
-            return Ok(Beginning::of_genesis(TrustedRoster::of_genesis(genesis)?));
+        let Some(BaseState { state, act }) = stored(engine)? else {
+            return Ok(JournalStart::of_genesis(TrustedRoster::of_genesis(genesis)?));
         };
         let governance = state.authority.governance.as_ref();
-        let governance = governance.filter(|it| it.organism_id == genesis.organism_id());
+        let governance = governance.filter(|governance| governance.organism_id == genesis.organism_id());
         let governance = governance.ok_or_else(|| corrupt(engine, "it belongs to another organism"))?;
-        Ok(Beginning { trust: trust_in(genesis, governance)?, act: Some(act), state })
+        Ok(JournalStart { trust: trust_in(genesis, governance)?, act: Some(act), state })
     }
 
     /// The guard that identifies this history in calls between nodes.
@@ -85,26 +85,32 @@ impl Beginning {
     }
 
     /// The tree head right after the act that began this history, for the node to sign. `None` in the first history.
-    pub(crate) fn head(&self) -> Option<UnsignedHead> {
-        let head = self.act.map(|_| self.state.head())?;
-        Some(UnsignedHead {
-            size: head.size,
-            root: head.root,
-            state_time_ms: head.state_time_ms,
+    pub(crate) fn tree_head(&self) -> Option<UnsignedTreeHead> {
+        let tree_head = self.act.map(|_| self.state.head())?;
+        Some(UnsignedTreeHead {
+            size: tree_head.size,
+            root: tree_head.root,
+            state_time_ms: tree_head.state_time_ms,
             has_signing_time: self.state.authority.records_approvals(),
-            // The head of an act of the root is never withheld, just like the head of a stop.
-            kind: HeadKind::Stop,
+            // The tree head of an act of the root is never withheld, just like the head of a stop.
+            kind: TreeHeadKind::Stop,
         })
     }
 }
 
-/// The state with which the log of a restored store begins, and the digest of the act that began
-/// this history. `None` if the journal began with the genesis.
+/// The state with which the log of a restored store begins.
+pub(crate) struct BaseState {
+    state: State,
+    /// Digest of the act that began this history.
+    pub(crate) act: Digest,
+}
+
+/// Reads the base record. `None` if the journal began with the genesis.
 ///
 /// # Errors
 /// Any fault of the store. `Corrupt` if the record is damaged, or if its state is not the one after
 /// the stored leaves.
-pub(crate) fn stored<E: Engine>(engine: &E) -> Result<Option<(State, Digest)>, StorageFault> {
+pub(crate) fn stored<E: Engine>(engine: &E) -> Result<Option<BaseState>, StorageFault> {
     let Some(stored) = engine.get(Family::Meta, BASE_KEY)? else {
         return Ok(None);
     };
@@ -119,7 +125,7 @@ pub(crate) fn stored<E: Engine>(engine: &E) -> Result<Option<(State, Digest)>, S
     if last_leaf < archive.moved()? {
         // The leaf has moved to the archive folder. Skip the comparison below, because a node must be able to start
         // without that folder.
-        return Ok(Some((state, record.act)));
+        return Ok(Some(BaseState { state, act: record.act }));
     }
     // The last leaf of the act is a `StateRoot`, which must have the digest of the stored state.
     let root = archive.leaf(last_leaf)?;
@@ -128,7 +134,7 @@ pub(crate) fn stored<E: Engine>(engine: &E) -> Result<Option<(State, Digest)>, S
         Some(Event::StateRoot(root))
             if root.size.saturating_add(1) == size && root.authority_digest == state.digest() =>
         {
-            Ok(Some((state, record.act)))
+            Ok(Some(BaseState { state, act: record.act }))
         }
         _ => Err(corrupt(engine, "its state is not the one after the leaves")),
     }

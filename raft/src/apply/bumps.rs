@@ -24,7 +24,7 @@ impl BumpCause {
 
     /// The cause as a metric label.
     #[must_use]
-    pub const fn word(self) -> &'static str {
+    pub const fn label(self) -> &'static str {
         match self {
             BumpCause::Stop => "stop",
             BumpCause::Reset => "reset",
@@ -40,11 +40,11 @@ pub type BumpCounts = [u64; BumpCause::ALL.len()];
 
 /// One counter for each cause, in the order of `BumpCause::ALL`.
 #[derive(Debug, Default)]
-pub(crate) struct Bumps([AtomicU64; BumpCause::ALL.len()]);
+pub(crate) struct BumpCounters([AtomicU64; BumpCause::ALL.len()]);
 
-impl Bumps {
+impl BumpCounters {
     /// Counts the raises among the events of one entry.
-    pub(crate) fn take<'a>(&self, events: impl IntoIterator<Item = &'a Event>) {
+    pub(crate) fn count_in<'a>(&self, events: impl IntoIterator<Item = &'a Event>) {
         for cause in causes(events) {
             self.0[cause as usize].fetch_add(1, Ordering::Relaxed);
         }
@@ -56,7 +56,7 @@ impl Bumps {
 }
 
 /// Returns the cause of each raise among the events of one entry. The event `EpochPublished` does not state its cause,
-/// but follows the causing event in the same entry. An act of the root that freezes everything raises the epoch without
+/// but follows the causing event in the same entry. An act of the root that stops everything raises the epoch without
 /// a separate event.
 fn causes<'a>(events: impl IntoIterator<Item = &'a Event>) -> Vec<BumpCause> {
     let mut latest_cause = BumpCause::Change;
@@ -67,7 +67,7 @@ fn causes<'a>(events: impl IntoIterator<Item = &'a Event>) -> Vec<BumpCause> {
             Event::Activated(..) => latest_cause = BumpCause::Change,
             Event::GroundsReset(_) => latest_cause = BumpCause::Reset,
             Event::EpochPublished(_) => causes.push(latest_cause),
-            // `Some` is the ground of an act that freezes everything.
+            // The act has a stop, which covers everything.
             Event::RootActed(_, Some(_), _) => causes.push(BumpCause::RootAct),
             _ => {}
         }

@@ -13,10 +13,6 @@
 //! From time to time the journal writes a StateRoot leaf, with the digest of the whole state. Only
 //! such a state can become a snapshot, and only after a majority has signed a tree head with that
 //! leaf. This file judges no command and waits for no peer.
-//!
-//! The *cosigner* signs this node's tree heads, and collects the signatures of the other nodes. A roster *step* is a
-//! change of the roster that still waits for the signatures of the previous roster. With them it becomes a *link* in
-//! the chain of rosters. A *gap* is a range of leaves that the node lacks, because it has installed a snapshot.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
 
@@ -31,14 +27,14 @@ use redlatch_types::event::Event;
 use redlatch_types::records::Roster;
 use tokio::sync::watch;
 
-use crate::apply::base::Beginning;
-use crate::apply::bumps::{BumpCounts, Bumps};
-use crate::apply::record::{APPLIED_KEY, AppliedRecord, GAP_KEY, Gap};
-use crate::apply::snapshot::{self, BadSnapshot, Proven};
+use crate::apply::base::JournalStart;
+use crate::apply::bumps::{BumpCounters, BumpCounts};
+use crate::apply::record::{APPLIED_KEY, AppliedRecord, GAP_KEY, LeafGap};
+use crate::apply::snapshot::{self, BadSnapshot, VerifiedSnapshot};
 use crate::archive::{self, Archive};
-use crate::heads::cosign::{CosignHold, Cosigner, HeadKind, LAST_SIGNED_KEY, UnsignedHead};
-use crate::heads::{HeadKeys, RosterStep, chain};
-use crate::log::admission::{Admissions, Admitted};
+use crate::heads::cosign::{Cosigner, TreeHeadKind, UnsignedTreeHead, WithholdReason, put_last_signed};
+use crate::heads::{TreeHeadKeys, chain};
+use crate::log::admission::{AdmittedBatch, EarlyAdmissions};
 use crate::log::applied::AppliedEntry;
 use crate::log::config::{
     Entry, EntryOutcome, LogId, Membership, Snapshot, SnapshotMeta, StorageError, StoredMembership, TypeConfig,
@@ -90,36 +86,43 @@ struct Bookkeeping {
     pending_snapshot: Option<PendingSnapshot>,
     /// The missing leaves, as recorded on disk. Change this only while holding the lock under which the matching write
     /// is issued.
-    gap: Option<Gap>,
+    gap: Option<LeafGap>,
     /// The last log id in the newest snapshot that this process has received from a peer and written.
     received: Option<LogId>,
+}
+
+/// Raft's membership after the last applied entry.
+pub(crate) struct AppliedMembership {
+    /// Index of that entry.
+    pub(crate) index: Option<u64>,
+    pub(crate) membership: Membership,
 }
 
 /// The state machine. Clones share one state.
 #[derive(Debug)]
 pub struct StateMachine<E> {
-    inner: Arc<Inner<E>>,
+    inner: Arc<MachineParts<E>>,
 }
 
 #[derive(Debug)]
-struct Inner<E> {
+struct MachineParts<E> {
     own_id: NodeId,
     engine: E,
     log_store: LogStore<E>,
-    admissions: Arc<Admissions>,
+    admissions: Arc<EarlyAdmissions>,
     state: RwLock<State>,
     bookkeeping: Mutex<Bookkeeping>,
     applied_position: watch::Sender<AppliedPosition>,
     /// Trust in the first roster of this history: that of the genesis file, or of the act that began
     /// the history. It is used until the genesis is applied.
-    first: TrustedRoster,
+    first_trust: TrustedRoster,
     /// The roster in force: the applied one, or that of the genesis file before genesis is applied.
     roster: watch::Sender<Arc<Roster>>,
     cosigner: Arc<Cosigner<E>>,
     rejoined: Arc<RejoinRecord<E>>,
     /// Number of leaves that the stored snapshot covers. 0 if there is no snapshot.
     snapshot_size: watch::Sender<u64>,
-    bumps: Bumps,
+    bumps: BumpCounters,
 }
 
 impl<E> Clone for StateMachine<E> {
@@ -135,13 +138,14 @@ impl<E: Engine> StateMachine<E> {
     /// Any fault of the store. `Corrupt` if snapshot, log and leaves contradict each other.
     pub(crate) async fn open(
         log_store: &LogStore<E>,
-        (own_id, mut beginning): (NodeId, Beginning),
+        own_id: NodeId,
+        mut journal_start: JournalStart,
         cosigner: Arc<Cosigner<E>>,
         rejoined: Arc<RejoinRecord<E>>,
     ) -> Result<Self, StorageFault> {
         let engine = log_store.engine().clone();
-        let mut rebuilt = RebuiltState::start(&engine, &cosigner, &mut beginning)?;
-        let first_trust = beginning.trust;
+        let mut rebuilt = RebuiltState::start(&engine, &cosigner, &mut journal_start)?;
+        let first_trust = journal_start.trust;
         let snapshot_size = if rebuilt.last.is_some() { rebuilt.state.log.frontier.size() } else { 0 };
         if !Bug::StartFromSnapshot.planted() {
             rebuilt.catch_up(&engine, log_store).await?;
@@ -149,19 +153,19 @@ impl<E: Engine> StateMachine<E> {
         if Bug::OutcomesForgotten.planted() {
             rebuilt.state.authority.idempotency.clear();
         }
-        let RebuiltState { state, last, membership, head, pending_snapshot } = rebuilt;
+        let RebuiltState { state, last, membership, tree_head, pending_snapshot } = rebuilt;
         let applied_position = position_at(&state, last);
-        let gap = Gap::stored(&engine)?;
+        let gap = LeafGap::stored(&engine)?;
         let roster = applied_roster(&state).unwrap_or_else(|| first_trust.roster().clone());
-        set_signers(&engine, &cosigner, &roster, None)?;
-        for step in chain::pending(&engine, cosigner.origin())? {
-            cosigner.expect_step(step);
+        set_signers(&engine, &cosigner, &roster)?;
+        for change in chain::pending(&engine, cosigner.origin())? {
+            cosigner.expect_roster_change(change);
         }
         if let Some(pending_snapshot) = &pending_snapshot {
             cosigner.keep_collecting(pending_snapshot.size);
         }
         let machine = Self {
-            inner: Arc::new(Inner {
+            inner: Arc::new(MachineParts {
                 own_id,
                 engine,
                 log_store: log_store.clone(),
@@ -169,35 +173,34 @@ impl<E: Engine> StateMachine<E> {
                 state: RwLock::new(state),
                 bookkeeping: Mutex::new(Bookkeeping { membership, pending_snapshot, gap, received: None }),
                 applied_position: watch::Sender::new(applied_position),
-                first: first_trust,
+                first_trust,
                 roster: watch::Sender::new(Arc::new(roster)),
                 cosigner,
                 rejoined,
                 snapshot_size: watch::Sender::new(snapshot_size),
-                bumps: Bumps::default(),
+                bumps: BumpCounters::default(),
             }),
         };
-        if head.is_some() && applied_position.entry.is_none() {
-            // A head without any applied entry belongs to the act that began this history. Readers outside the cluster
-            // wait until the witnesses have signed it.
+        if tree_head.is_some() && applied_position.entry.is_none() {
+            // A tree head without any applied entry belongs to the act that began this history. Readers outside the
+            // cluster wait until the witnesses have signed it.
             machine.inner.cosigner.needs_witnesses(applied_position.size);
         }
-        let head = head.filter(|_| machine.counts());
-        machine.sign_again(applied_position.size, head).await?;
+        let tree_head = tree_head.filter(|_| machine.counts_for_majority());
+        machine.sign_again(applied_position.size, tree_head).await?;
         Ok(machine)
     }
 
-    /// Signs the last head again, for peers that have not received it. The caller passes a `head` only if this node has
-    /// a vote.
-    async fn sign_again(&self, size: u64, head: Option<UnsignedHead>) -> Result<(), StorageFault> {
-        let has_vote = true;
-        let signed = head.and_then(|head| self.inner.cosigner.try_sign(head, has_vote));
-        if let Some((_, record)) = &signed {
+    /// Signs the last tree head again, for peers that have not received it. The caller passes a `tree_head` only if
+    /// this node has a vote.
+    async fn sign_again(&self, size: u64, tree_head: Option<UnsignedTreeHead>) -> Result<(), StorageFault> {
+        let signed = tree_head.and_then(|tree_head| self.inner.cosigner.try_sign(tree_head));
+        if let Some(signed) = &signed {
             let mut batch = WriteBatch::new();
-            batch.put(Family::Meta, LAST_SIGNED_KEY, record.clone());
+            put_last_signed(&mut batch, signed);
             self.inner.engine.write(batch, Durability::Buffered).await?;
         }
-        self.inner.cosigner.announce(size, signed.map(|(head, _)| head));
+        self.inner.cosigner.announce(size, signed);
         Ok(())
     }
 
@@ -239,7 +242,7 @@ impl<E: Engine> StateMachine<E> {
 
     /// Whether the votes and signatures of this node count towards a majority. It must be a voter
     /// of the roster in force, and that roster must refer to this node's current disk.
-    pub fn counts(&self) -> bool {
+    pub fn counts_for_majority(&self) -> bool {
         self.roster_covers_disk() && is_voter(&self.roster(), self.inner.own_id)
     }
 
@@ -251,7 +254,7 @@ impl<E: Engine> StateMachine<E> {
     }
 
     /// Verifies a received snapshot, starting from the roster in force.
-    pub(crate) fn verify_snapshot(&self, meta: &SnapshotMeta, bytes: &[u8]) -> Result<Proven, BadSnapshot> {
+    pub(crate) fn verify_snapshot(&self, meta: &SnapshotMeta, bytes: &[u8]) -> Result<VerifiedSnapshot, BadSnapshot> {
         let trust = self.trust().ok_or(BadSnapshot::OtherJournal)?;
         snapshot::verify(meta, bytes, &trust)
     }
@@ -263,23 +266,23 @@ impl<E: Engine> StateMachine<E> {
             Some((governance.roster.clone(), governance.root_in_force()))
         });
         match applied {
-            None => Some(self.inner.first.clone()),
+            None => Some(self.inner.first_trust.clone()),
             Some((roster, root)) => TrustedRoster::of_roster(self.inner.cosigner.origin(), roster, root).ok(),
         }
     }
 
-    /// Stores the pending snapshot if a majority has signed its head. Returns whether it did.
+    /// Stores the pending snapshot if a majority has signed its tree head. Returns whether it did.
     pub(crate) async fn store_pending_snapshot(&self) -> Result<bool, StorageFault> {
-        if self.inner.cosigner.waits_for_steps() {
+        if self.inner.cosigner.has_unproven_roster_change() {
             // A new node could not verify a snapshot with an incomplete chain of rosters.
             return Ok(false);
         }
         let pending_size = self.bookkeeping().pending_snapshot.as_ref().map(|pending_snapshot| pending_snapshot.size);
-        let Some(head) = pending_size.and_then(|size| self.inner.cosigner.cosigned_at(size)) else {
+        let Some(tree_head) = pending_size.and_then(|size| self.inner.cosigner.cosigned_at(size)) else {
             return Ok(false);
         };
         let pending_snapshot =
-            self.bookkeeping().pending_snapshot.take_if(|pending_snapshot| pending_snapshot.size == head.size);
+            self.bookkeeping().pending_snapshot.take_if(|pending_snapshot| pending_snapshot.size == tree_head.size);
         let Some(PendingSnapshot { size, meta, state, leaf }) = pending_snapshot else {
             return Ok(false);
         };
@@ -288,7 +291,7 @@ impl<E: Engine> StateMachine<E> {
             return Ok(false);
         };
         let links = chain::links(&self.inner.engine)?;
-        let bytes = snapshot::encode(state, leaf, hashes, &links, &head);
+        let bytes = snapshot::encode(state, leaf, hashes, &links, &tree_head);
         let mut batch = WriteBatch::new();
         snapshot::put(&mut batch, &meta, &bytes);
         let written = {
@@ -304,33 +307,32 @@ impl<E: Engine> StateMachine<E> {
         Ok(true)
     }
 
-    /// Sets the reason why the cosigner withholds its signature from new heads, or ends that hold. When the hold ends,
-    /// the cosigner signs the latest withheld head, and this function stores and announces that head.
-    pub(crate) async fn hold(&self, hold: CosignHold) -> Result<(), StorageFault> {
-        let Some((head, record)) = self.inner.cosigner.hold(hold) else {
+    /// Sets why the cosigner withholds its signature from new tree heads. Once there is no reason, this stores and
+    /// announces the latest withheld one.
+    pub(crate) async fn set_withhold_reason(&self, reason: WithholdReason) -> Result<(), StorageFault> {
+        let Some(tree_head) = self.inner.cosigner.set_withhold_reason(reason) else {
             return Ok(());
         };
         let mut batch = WriteBatch::new();
-        batch.put(Family::Meta, LAST_SIGNED_KEY, record);
+        put_last_signed(&mut batch, &tree_head);
         self.inner.engine.write(batch, Durability::Buffered).await?;
-        self.inner.cosigner.announce(self.applied_position().size, Some(head));
+        self.inner.cosigner.announce(self.applied_position().size, Some(tree_head));
         Ok(())
     }
 
-    /// The index of the last applied entry, and the membership there.
-    pub(crate) fn membership(&self) -> (Option<u64>, Membership) {
-        let applied = self.applied_position().entry.map(|entry| entry.index);
-        (applied, self.bookkeeping().membership.membership().clone())
+    pub(crate) fn applied_membership(&self) -> AppliedMembership {
+        let index = self.applied_position().entry.map(|entry| entry.index);
+        AppliedMembership { index, membership: self.bookkeeping().membership.membership().clone() }
     }
 
     /// Leaves below an installed snapshot that this node still lacks.
-    pub(crate) fn gap(&self) -> Option<Gap> {
+    pub(crate) fn gap(&self) -> Option<LeafGap> {
         self.bookkeeping().gap
     }
 
     /// Removes the record of `gap`, because its leaves are written and proven. Does nothing if a
     /// newer snapshot has changed the gap.
-    pub(crate) async fn close_gap(&self, gap: Gap) -> Result<(), StorageFault> {
+    pub(crate) async fn close_gap(&self, gap: LeafGap) -> Result<(), StorageFault> {
         let written = {
             let mut bookkeeping = self.bookkeeping();
             if bookkeeping.gap != Some(gap) {
@@ -360,7 +362,7 @@ impl<E: Engine> StateMachine<E> {
                         self.apply_without_commands(log_id, None).await?;
                         Ok(EntryOutcome::Void)
                     }
-                    Some(Admitted { entry, commands }) => {
+                    Some(AdmittedBatch { entry, commands }) => {
                         let roster_before = self.roster();
                         let applied = self.state().apply_admitted(entry, &commands);
                         self.store_results(entry, log_id, applied, &roster_before).await
@@ -414,33 +416,39 @@ impl<E: Engine> StateMachine<E> {
     ) -> Result<EntryOutcome, StorageFault> {
         let newer_roster = self.newer_roster(roster_before);
         let roster_after = newer_roster.as_ref().unwrap_or(roster_before);
-        // A removed node signs the head of its own removal, and no later one.
+        // A removed node signs the tree head of its own removal, and no later one.
         let is_signer = is_voter(roster_before, self.inner.own_id) || is_voter(roster_after, self.inner.own_id);
         let has_vote = is_signer && self.inner.rejoined.roster_covers_disk(Some(log_id.index));
         let cosigner = &self.inner.cosigner;
-        let head = self.read(|state| head_of(&applied, state));
-        let signed = head.and_then(|head| cosigner.try_sign(head, has_vote));
+        let tree_head = self.read(|state| tree_head_of(&applied, state));
+        if tree_head.is_some() && !has_vote {
+            cosigner.lose_vote();
+        }
+        let signed = tree_head.filter(|_| has_vote).and_then(|tree_head| cosigner.try_sign(tree_head));
         let pending_snapshot = self.pending_snapshot(log_id, &applied, roster_after);
-        let steps = chain::steps(&applied, roster_before, cosigner.origin())
+        let changes = chain::changes_in(&applied, roster_before, cosigner.origin())
             .map_err(|error| corrupt(&self.inner.engine, "roster", &error.to_string()))?;
         let needs_witnesses = applied.events().any(Event::needs_witnesses);
-        self.inner.bumps.take(applied.events());
+        self.inner.bumps.count_in(applied.events());
         let Applied { outcomes, first_leaf, leaves, nodes, index, .. } = applied;
         let size = first_leaf + leaves.len() as u64;
         let mut batch = WriteBatch::new();
         let index = index.into_iter().map(|(key, position)| (key.to_bytes(), position));
         archive::put(&mut batch, first_leaf, leaves, &nodes, index);
         self.put_applied(&mut batch, log_id);
-        if let Some((_, record)) = &signed {
-            batch.put(Family::Meta, LAST_SIGNED_KEY, record.clone());
+        if let Some(signed) = &signed {
+            put_last_signed(&mut batch, signed);
         }
-        for (step, roster) in &steps {
-            chain::put_pending(&mut batch, step, roster);
+        for change in &changes {
+            chain::put_pending(&mut batch, change);
         }
         self.inner.engine.write(batch, Durability::Buffered).await?;
 
         if let Some(roster) = newer_roster {
-            set_signers(&self.inner.engine, cosigner, &roster, steps)?;
+            set_signers(&self.inner.engine, cosigner, &roster)?;
+            for change in changes {
+                cosigner.expect_roster_change(change.pending);
+            }
             self.inner.roster.send_replace(Arc::new(roster));
         }
         if let Some(pending_snapshot) = pending_snapshot {
@@ -451,7 +459,7 @@ impl<E: Engine> StateMachine<E> {
             self.read(|state| AppliedPosition { entry: Some(entry), ..position_at(state, Some(log_id)) });
         self.publish_position(applied_position);
         let cosigner = &self.inner.cosigner;
-        cosigner.announce(size, signed.map(|(head, _)| head));
+        cosigner.announce(size, signed);
         if needs_witnesses {
             cosigner.expect_witnesses(size, entry.leader);
         }
@@ -487,7 +495,7 @@ impl<E: Engine> StateMachine<E> {
             // Ignore a delayed, older snapshot, because the applied state never goes back.
             return Ok(());
         }
-        let Proven { state, head, links } = self
+        let VerifiedSnapshot { state, tree_head, links } = self
             .verify_snapshot(meta, &bytes)
             .map_err(|bad| corrupt(&self.inner.engine, "received snapshot", &bad.to_string()))?;
         let applied_size = self.applied_position().size;
@@ -503,7 +511,7 @@ impl<E: Engine> StateMachine<E> {
         let written = {
             let mut bookkeeping = self.bookkeeping();
             let from = bookkeeping.gap.map_or(applied_size, |gap| gap.from.min(applied_size));
-            let gap = Gap { from, to: head.size };
+            let gap = LeafGap { from, to: tree_head.size };
             batch.put(Family::Meta, GAP_KEY, gap.to_bytes());
             bookkeeping.gap = Some(gap);
             bookkeeping.membership = meta.last_membership.clone();
@@ -519,13 +527,13 @@ impl<E: Engine> StateMachine<E> {
         let roster = applied_roster(&state);
         *self.state() = state;
         if let Some(roster) = roster {
-            // The snapshot's links prove the rosters after the last applied roster, so there is no new step to expect.
-            // Earlier steps stay pending.
-            set_signers(&self.inner.engine, &self.inner.cosigner, &roster, None)?;
+            // The snapshot's links prove the rosters after the last applied roster, so no new change needs a proof.
+            // Earlier changes stay pending.
+            set_signers(&self.inner.engine, &self.inner.cosigner, &roster)?;
             self.inner.roster.send_replace(Arc::new(roster));
         }
         self.publish_position(applied_position);
-        self.inner.cosigner.start_from(head);
+        self.inner.cosigner.start_from(tree_head);
         self.inner.cosigner.announce(applied_position.size, None);
         self.inner.snapshot_size.send_replace(applied_position.size);
         Ok(())
@@ -549,20 +557,12 @@ fn is_voter(roster: &Roster, own_id: NodeId) -> bool {
     roster.voters().any(|node| node.node_id == own_id)
 }
 
-/// Makes the cosigner count majorities of this roster, and collect the proofs of `steps`. Callers without a new step
-/// pass `None`. The journal accepts no roster with an invalid key, so an error here means that the store is damaged.
-fn set_signers<E: Engine>(
-    engine: &E,
-    cosigner: &Cosigner<E>,
-    roster: &Roster,
-    steps: impl IntoIterator<Item = (RosterStep, Roster)>,
-) -> Result<(), StorageFault> {
+/// Makes the cosigner count majorities of this roster. The journal accepts no roster with an invalid key, so an error
+/// here means that the store is damaged.
+fn set_signers<E: Engine>(engine: &E, cosigner: &Cosigner<E>, roster: &Roster) -> Result<(), StorageFault> {
     let keys =
-        HeadKeys::new(cosigner.origin(), roster).map_err(|error| corrupt(engine, "roster", &error.to_string()))?;
+        TreeHeadKeys::new(cosigner.origin(), roster).map_err(|error| corrupt(engine, "roster", &error.to_string()))?;
     cosigner.follow(keys);
-    for (step, _) in steps {
-        cosigner.expect_step(step);
-    }
     Ok(())
 }
 
@@ -581,14 +581,14 @@ fn position_at(state: &State, last: Option<LogId>) -> AppliedPosition {
 }
 
 /// The tree head that nodes must sign after an entry. `None` if the entry needs no signed head.
-fn head_of(applied: &Applied, state: &State) -> Option<UnsignedHead> {
-    let head = applied.head?;
-    Some(UnsignedHead {
-        size: head.size,
-        root: head.root,
-        state_time_ms: head.state_time_ms,
+fn tree_head_of(applied: &Applied, state: &State) -> Option<UnsignedTreeHead> {
+    let tree_head = applied.head?;
+    Some(UnsignedTreeHead {
+        size: tree_head.size,
+        root: tree_head.root,
+        state_time_ms: tree_head.state_time_ms,
         has_signing_time: state.authority.records_approvals(),
-        kind: HeadKind::of(applied.events()),
+        kind: TreeHeadKind::of(applied.events()),
     })
 }
 
@@ -629,7 +629,7 @@ impl<E: Engine> RaftStateMachine<TypeConfig> for StateMachine<E> {
     }
 
     async fn get_current_snapshot(&mut self) -> Result<Option<Snapshot>, StorageError> {
-        Ok(snapshot::load(&self.inner.engine)?.map(|(meta, snapshot)| Snapshot { meta, snapshot }))
+        Ok(snapshot::load(&self.inner.engine)?)
     }
 }
 

@@ -1,6 +1,5 @@
-//! Two small records that the state machine keeps in the store's key space `Meta`, and reads again after a restart.
-//! One is the last applied entry. The other is the *gap*: the leaves that the node has skipped by installing a
-//! snapshot, and must still fetch from its peers.
+//! Two small records in the store's key space `Meta`, which the state machine reads after a restart: the last applied
+//! entry, and the leaves that the node must still fetch after installing a snapshot.
 
 use redlatch_store::{Engine, Family, StorageFault, framed, unframed};
 
@@ -9,7 +8,7 @@ use crate::log::entry::{decode_membership, encode_membership};
 
 /// Key of [`AppliedRecord`].
 pub(crate) const APPLIED_KEY: &[u8] = b"sm/applied";
-/// Key of [`Gap`].
+/// Key of [`LeafGap`].
 pub(crate) const GAP_KEY: &[u8] = b"sm/gap";
 
 /// The last applied entry with the membership in force after it.
@@ -35,10 +34,10 @@ impl AppliedRecord {
     }
 
     pub(crate) fn stored<E: Engine>(engine: &E) -> Result<Option<Self>, StorageFault> {
-        read(engine, APPLIED_KEY, "last applied", |bytes| {
-            let (log_id, rest) = take_log_id(bytes)?;
-            let (flag, rest) = rest.split_first()?;
-            let (membership_log_id, rest) = take_log_id(rest)?;
+        read(engine, APPLIED_KEY, "last applied", |mut rest| {
+            let log_id = take_log_id(&mut rest)?;
+            let flag = rest.split_off_first()?;
+            let membership_log_id = take_log_id(&mut rest)?;
             let membership = decode_membership(rest).ok()?;
             let membership_log_id = (*flag == 1).then_some(membership_log_id);
             Some(Self { log_id, membership: StoredMembership::new(membership_log_id, membership) })
@@ -48,14 +47,14 @@ impl AppliedRecord {
 
 /// Leaves of `[from, to)` that a snapshot covers and this node still lacks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Gap {
+pub(crate) struct LeafGap {
     /// First missing leaf.
     pub(crate) from: u64,
     /// End of the missing leaves: the size of the proven tree.
     pub(crate) to: u64,
 }
 
-impl Gap {
+impl LeafGap {
     pub(crate) fn to_bytes(self) -> Vec<u8> {
         let mut out = self.from.to_be_bytes().to_vec();
         out.extend_from_slice(&self.to.to_be_bytes());
@@ -97,10 +96,11 @@ fn push_log_id(log_id: &LogId, out: &mut Vec<u8>) {
     out.extend_from_slice(&log_id.index.to_be_bytes());
 }
 
-fn take_log_id(bytes: &[u8]) -> Option<(LogId, &[u8])> {
+fn take_log_id(bytes: &mut &[u8]) -> Option<LogId> {
     let (term, rest) = bytes.split_first_chunk::<8>()?;
     let (index, rest) = rest.split_first_chunk::<8>()?;
     let term = u64::from_be_bytes(*term);
     let index = u64::from_be_bytes(*index);
-    Some((LogId::new_term_index(term, index), rest))
+    *bytes = rest;
+    Some(LogId::new_term_index(term, index))
 }

@@ -22,7 +22,7 @@ use redlatch_types::receipt::Receipt;
 use redlatch_types::{Canonical, Digest, RosterEpoch, merkle};
 
 use crate::heads::chain;
-use crate::heads::{CosignedHead, HeadKeys};
+use crate::heads::{MajorityTreeHead, TreeHeadKeys};
 use crate::log::config::{LogId, Snapshot, SnapshotMeta, StoredMembership, Vote};
 use crate::log::entry::{decode_membership, encode_membership};
 use crate::members::membership::Seats;
@@ -45,10 +45,9 @@ const PART_PREFIX: &[u8] = b"part/";
 /// The first key after all parts: `0` follows `/` in ASCII.
 const PARTS_END: &[u8] = b"part0";
 
-/// The content of a snapshot.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
-struct Content {
+struct SnapshotContent {
     /// Canonical bytes of the state.
     #[n(0)]
     state: ByteVec,
@@ -58,13 +57,13 @@ struct Content {
     /// The leaf's inclusion proof.
     #[n(2)]
     hashes: Vec<Digest>,
-    /// The cosigned head.
+    /// The cosigned tree head.
     #[n(3)]
-    head: String,
-    /// The time of that head, in milliseconds.
+    tree_head: String,
+    /// The time of that tree head, in milliseconds.
     #[n(4)]
     time_ms: u64,
-    /// The *links*: receipts of all changes of the roster since the genesis, in order.
+    /// The receipts of all changes of the roster since the genesis, in order.
     #[n(5)]
     links: Vec<String>,
 }
@@ -75,13 +74,13 @@ pub enum BadSnapshot {
     /// It is not canonical.
     #[error("the snapshot is not canonical")]
     NotCanonical,
-    /// The head belongs to another journal.
+    /// The tree head belongs to another journal.
     #[error("the snapshot belongs to another journal")]
     OtherJournal,
     /// A change of the roster is not proven by the previous roster.
     #[error("the snapshot does not prove its changes of the roster")]
     BadChain,
-    /// Fewer than a majority of the roster's voters have cosigned the head.
+    /// Fewer than a majority of the roster's voters have cosigned the tree head.
     #[error("the snapshot's head is cosigned by {found} nodes, {needed} are needed")]
     NotCosigned {
         /// Number of valid cosignatures by voters.
@@ -89,7 +88,7 @@ pub enum BadSnapshot {
         /// Number of voters in a majority.
         needed: usize,
     },
-    /// The last leaf under the head is not the given StateRoot.
+    /// The last leaf under the tree head is not the given StateRoot.
     #[error("the snapshot's leaf is not the state root under its head")]
     NotTheLeaf,
     /// The state does not match the leaf.
@@ -103,38 +102,45 @@ pub enum BadSnapshot {
     OtherMembership,
 }
 
-/// A proven snapshot. Only [`verify`] creates one.
+/// Only [`verify`] creates this.
 #[derive(Debug)]
-pub struct Proven {
+pub struct VerifiedSnapshot {
     /// The state.
     pub state: State,
-    /// The head that proves it.
-    pub head: CosignedHead,
-    /// The links from the trusted roster to the roster that proves the head, each with the epoch that it leads to.
+    /// The tree head that proves it.
+    pub tree_head: MajorityTreeHead,
+    /// The links from the trusted roster to the roster that proves the tree head, each with the epoch that it leads to.
     pub links: Vec<(RosterEpoch, Receipt)>,
 }
 
 /// Encodes a snapshot.
 #[must_use]
-pub fn encode(state: Vec<u8>, leaf: Vec<u8>, hashes: Vec<Digest>, links: &[Receipt], head: &CosignedHead) -> Vec<u8> {
-    Content {
+pub fn encode(
+    state: Vec<u8>,
+    leaf: Vec<u8>,
+    hashes: Vec<Digest>,
+    links: &[Receipt],
+    tree_head: &MajorityTreeHead,
+) -> Vec<u8> {
+    SnapshotContent {
         state: state.into(),
         leaf: leaf.into(),
         hashes,
         links: links.iter().map(ToString::to_string).collect(),
-        head: head.note.to_string(),
-        time_ms: head.time_ms,
+        tree_head: tree_head.note.to_string(),
+        time_ms: tree_head.time_ms,
     }
     .to_canonical()
 }
 
 /// Verifies a snapshot, starting from a trusted roster. This may be the roster in force or an
 /// earlier one.
-pub fn verify(meta: &SnapshotMeta, bytes: &[u8], trust: &TrustedRoster) -> Result<Proven, BadSnapshot> {
-    let content = Content::from_canonical(bytes).map_err(|_| BadSnapshot::NotCanonical)?;
-    let (trust, links) = follow_links(trust, &content.links)?;
-    let keys = HeadKeys::new(*trust.policy().origin(), trust.roster()).map_err(|_| BadSnapshot::OtherJournal)?;
-    let note = Note::parse(&content.head).map_err(|_| BadSnapshot::NotCanonical)?;
+pub fn verify(meta: &SnapshotMeta, bytes: &[u8], trust: &TrustedRoster) -> Result<VerifiedSnapshot, BadSnapshot> {
+    let content = SnapshotContent::from_canonical(bytes).map_err(|_| BadSnapshot::NotCanonical)?;
+    let mut trust = trust.clone();
+    let links = follow_links(&mut trust, &content.links)?;
+    let keys = TreeHeadKeys::new(*trust.policy().origin(), trust.roster()).map_err(|_| BadSnapshot::OtherJournal)?;
+    let note = Note::parse(&content.tree_head).map_err(|_| BadSnapshot::NotCanonical)?;
     let checkpoint = Checkpoint::parse(note.text()).map_err(|_| BadSnapshot::NotCanonical)?;
     if checkpoint.origin != keys.origin {
         return Err(BadSnapshot::OtherJournal);
@@ -159,33 +165,28 @@ pub fn verify(meta: &SnapshotMeta, bytes: &[u8], trust: &TrustedRoster) -> Resul
     if !roster.is_some_and(|roster| Seats::of(roster).equals(membership)) {
         return Err(BadSnapshot::OtherMembership);
     }
-    let head = CosignedHead { size: checkpoint.size, root: checkpoint.root, time_ms: content.time_ms, note };
-    Ok(Proven { state, head, links })
+    let tree_head = MajorityTreeHead { size: checkpoint.size, root: checkpoint.root, time_ms: content.time_ms, note };
+    Ok(VerifiedSnapshot { state, tree_head, links })
 }
 
-/// Verifies the links that come after the trusted roster, and skips earlier ones. Returns the last roster, and the
-/// verified links with their epochs.
-fn follow_links(
-    trust: &TrustedRoster,
-    links: &[String],
-) -> Result<(TrustedRoster, Vec<(RosterEpoch, Receipt)>), BadSnapshot> {
-    let mut trust = trust.clone();
+/// Moves `trust` along the links that come after it, and skips earlier ones. Returns the verified links by epoch.
+fn follow_links(trust: &mut TrustedRoster, links: &[String]) -> Result<Vec<(RosterEpoch, Receipt)>, BadSnapshot> {
     let mut followed = Vec::new();
     for link in links {
         let link = Receipt::parse(link.as_bytes()).map_err(|_| BadSnapshot::NotCanonical)?;
         let event = Event::from_canonical(&link.leaf).map_err(|_| BadSnapshot::BadChain)?;
         let epoch = chain::roster_of(&event).ok_or(BadSnapshot::BadChain)?.roster_epoch;
         if epoch > trust.roster().roster_epoch {
-            trust = trust.follow(&link, RequiredSigners::Nodes).map_err(|_| BadSnapshot::BadChain)?;
+            *trust = trust.follow(&link, RequiredSigners::Nodes).map_err(|_| BadSnapshot::BadChain)?;
             followed.push((epoch, link));
         }
     }
-    Ok((trust, followed))
+    Ok(followed)
 }
 
 /// Decodes the snapshot's leaf. Returns `None` unless it is a StateRoot, and the inclusion proof shows that it is the
 /// last leaf of the checkpoint's tree.
-fn state_root(content: &Content, checkpoint: &Checkpoint) -> Option<StateRoot> {
+fn state_root(content: &SnapshotContent, checkpoint: &Checkpoint) -> Option<StateRoot> {
     let Ok(Event::StateRoot(root)) = Event::from_canonical(&content.leaf) else {
         return None;
     };
@@ -205,7 +206,7 @@ pub fn id_of(log_id: Option<&LogId>) -> String {
     log_id.map_or_else(|| String::from("none"), |id| format!("{}-{}", id.leader_id.term, id.index))
 }
 
-/// Cuts a snapshot into parts for the wire. The first part carries the header.
+/// Cuts a snapshot into parts for the wire. The first part has the header.
 pub(crate) fn parts(own_id: u64, vote: &Vote, snapshot: Snapshot) -> Vec<v1::SnapshotPart> {
     let Snapshot { meta, snapshot: bytes } = snapshot;
     let mut membership = Vec::new();
@@ -255,7 +256,7 @@ pub(crate) fn put(batch: &mut WriteBatch, meta: &SnapshotMeta, bytes: &[u8]) {
 ///
 /// # Errors
 /// Any fault of the store. `Corrupt` if the snapshot is damaged.
-pub(crate) fn load<E: Engine>(engine: &E) -> Result<Option<(SnapshotMeta, Vec<u8>)>, StorageFault> {
+pub(crate) fn load<E: Engine>(engine: &E) -> Result<Option<Snapshot>, StorageFault> {
     let corrupt = |detail: &str| corrupt(engine, detail);
     let Some(header) = stored_header(engine)? else {
         return Ok(None);
@@ -273,7 +274,7 @@ pub(crate) fn load<E: Engine>(engine: &E) -> Result<Option<(SnapshotMeta, Vec<u8
     let last_log_id = header.last.map(id);
     let meta =
         SnapshotMeta { last_log_id, last_membership: StoredMembership::new(header.membership_at.map(id), membership) };
-    Ok(Some((meta, bytes)))
+    Ok(Some(Snapshot { meta, snapshot: bytes }))
 }
 
 /// Length of the stored snapshot in bytes.

@@ -1,7 +1,6 @@
-//! The settings and the health of a node's archive folder.
+//! The settings and the health of the folder into which a node moves its oldest leaves.
 //!
-//! A node can *offload* its oldest leaves: it moves them from the store into a folder of static files. The task in
-//! `tasks/offload.rs` does that, and reports here if the folder cannot be used. The node's status shows the problem.
+//! The task in `tasks/offload.rs` reports here if the folder cannot be used. The node's status shows the problem.
 
 use redlatch_model::settings::ArchiveSettings;
 use redlatch_store::{Engine, StorageFault};
@@ -12,26 +11,27 @@ use super::Archive;
 
 /// The archive folder as operators see it.
 #[derive(Debug)]
-pub(crate) struct Offload {
+pub(crate) struct ArchiveFolderState {
     /// `None` if no folder is configured.
     pub(crate) settings: Option<ArchiveSettings>,
     problem: watch::Sender<Option<String>>,
 }
 
-impl Offload {
-    /// Returns the folder's settings and health, and an archive that reads from both the store and the folder.
-    pub(crate) fn open<E: Engine>(
-        engine: E,
+/// Returns an archive that reads from both the store and the configured folder.
+pub(crate) fn open_archive<E: Engine>(engine: E, settings: Option<&ArchiveSettings>) -> Archive<E> {
+    Archive::with_folder(engine, settings.map(|settings| TileFolder::new(&settings.folder)))
+}
+
+impl ArchiveFolderState {
+    pub(crate) fn new<E: Engine>(
+        archive: &Archive<E>,
         settings: Option<ArchiveSettings>,
-    ) -> Result<(Offload, Archive<E>), StorageFault> {
-        let folder = settings.as_ref().map(|it| TileFolder::new(&it.folder));
-        let archive = Archive::with_folder(engine, folder);
+    ) -> Result<Self, StorageFault> {
         let moved = archive.moved()?;
         let lacks_needed_folder = settings.is_none() && moved > 0;
         let problem = lacks_needed_folder
             .then(|| format!("the oldest {moved} leaves are in a folder, but `archive.folder` is not set"));
-        let offload = Offload { settings, problem: watch::Sender::new(problem) };
-        Ok((offload, archive))
+        Ok(Self { settings, problem: watch::Sender::new(problem) })
     }
 
     /// Why this node cannot use its folder. `None` if the folder works, or the node needs no folder.

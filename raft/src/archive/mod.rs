@@ -1,7 +1,4 @@
-//! The journal on disk: leaves, tree nodes and index, and the proofs that are made from them.
-//!
-//! In this file a *node* is a node of the Merkle tree. A *family* is a key space of the store, and a *framed* value has
-//! a checksum in front.
+//! The journal on disk: its leaves, the nodes of its Merkle tree, its index, and the proofs that are made from them.
 //!
 //! | family | key | value |
 //! |---|---|---|
@@ -10,12 +7,12 @@
 //! | `Index` | bytes of the index key | position, u64 big-endian |
 //! | `Meta` | `archive/moved` | how many leaves are only in the folder: u64 big-endian, framed |
 //!
-//! The oldest leaves may be in a folder of static files instead. `offload` moves them there, in *bundles* of
+//! The oldest leaves may be in a folder of static files instead. `offload` moves them there, in bundles of
 //! 256 leaves. The store keeps the root of each bundle and all nodes above. So this module can check
 //! everything that it reads from the folder, and proofs of later leaves need no file.
 //!
 //! Apart from that, this module checks nothing. The reader of a proof verifies it against a signed
-//! head. `machine` and `exchange` write these rows as part of their batches. `folder` holds the
+//! tree head. `machine` and `exchange` write these rows as part of their batches. `folder` holds the
 //! settings of the folder.
 
 pub(crate) mod folder;
@@ -197,7 +194,7 @@ impl<E: Engine> Archive<E> {
     /// Returns the leaf positions that the index has under the keys in `[from, to)`, for at most `limit` keys.
     pub fn find_between(&self, from: &[u8], to: &[u8], limit: usize) -> Result<Vec<u64>, StorageFault> {
         let rows = self.engine.scan(Family::Index, from, to, limit)?;
-        rows.into_iter().map(|(_, it)| self.position(it)).collect()
+        rows.into_iter().map(|(_, value)| self.position(value)).collect()
     }
 
     fn position(&self, value: Vec<u8>) -> Result<u64, StorageFault> {
@@ -213,22 +210,21 @@ impl<E: Engine> Archive<E> {
     /// Root of the first `size` leaves. `None` if a node is missing.
     pub fn root_at(&self, size: u64) -> Result<Option<Digest>, StorageFault> {
         let mut fault = None;
-        let root = root_at(size, &mut |node| self.node(node, &mut fault));
+        let root = root_at(size, &mut |node| self.node_or_fault(node, &mut fault));
         fault.map_or(Ok(root), Err)
     }
 
-    /// Returns the *frontier* of the first `size` leaves: the roots of the complete subtrees, which suffice to append
-    /// more leaves. `None` if a node is missing.
+    /// Returns the roots of the complete subtrees of the first `size` leaves. `None` if a node is missing.
     pub(crate) fn frontier(&self, size: u64) -> Result<Option<Frontier>, StorageFault> {
         let mut fault = None;
-        let frontier = Frontier::restore(size, &mut |node| self.node(node, &mut fault));
+        let frontier = Frontier::restore(size, &mut |node| self.node_or_fault(node, &mut fault));
         fault.map_or(Ok(frontier), Err)
     }
 
     /// Inclusion proof of a leaf in the tree of the first `size` leaves.
     pub fn inclusion(&self, size: u64, position: u64) -> Result<Option<Vec<Digest>>, StorageFault> {
         let mut fault = None;
-        let mut proof = tree::inclusion_proof(size, position, &mut |node| self.node(node, &mut fault));
+        let mut proof = tree::inclusion_proof(size, position, &mut |node| self.node_or_fault(node, &mut fault));
         if Bug::ProofReversed.planted() {
             proof.iter_mut().for_each(|hashes| hashes.reverse());
         }
@@ -238,7 +234,7 @@ impl<E: Engine> Archive<E> {
     /// Consistency proof between two sizes of this journal.
     pub fn consistency(&self, old: u64, new: u64) -> Result<Option<Vec<Digest>>, StorageFault> {
         let mut fault = None;
-        let proof = tree::consistency_proof(old, new, &mut |node| self.node(node, &mut fault));
+        let proof = tree::consistency_proof(old, new, &mut |node| self.node_or_fault(node, &mut fault));
         fault.map_or(Ok(proof), Err)
     }
 
@@ -262,7 +258,7 @@ impl<E: Engine> Archive<E> {
     }
 
     /// Like `node_hash`, for callbacks that cannot return an error. Stores the first error in `fault`.
-    fn node(&self, node: NodeIndex, fault: &mut Option<StorageFault>) -> Option<Digest> {
+    fn node_or_fault(&self, node: NodeIndex, fault: &mut Option<StorageFault>) -> Option<Digest> {
         self.node_hash(node).unwrap_or_else(|error| {
             fault.get_or_insert(error);
             None
@@ -328,18 +324,28 @@ pub(crate) fn put(
     }
 }
 
+/// The rows of a family with keys in `[first, end)`.
+pub(crate) struct RowRange {
+    pub(crate) family: Family,
+    pub(crate) first: Vec<u8>,
+    pub(crate) end: Vec<u8>,
+}
+
 /// The rows that the store no longer needs once the folder has the leaves `[from, to)`: the leaves,
 /// and their nodes below the roots of bundles. Both ends are multiples of [`TILE_WIDTH`].
-/// Each tuple is a range of rows: the family, the first key, and the key after the last row.
-pub(crate) fn moved_rows(from: u64, to: u64) -> Vec<(Family, Vec<u8>, Vec<u8>)> {
+pub(crate) fn moved_rows(from: u64, to: u64) -> Vec<RowRange> {
     let node = |level: u8, position: u64| {
         let index = position >> level;
         node_key(&NodeIndex { level, index }).to_vec()
     };
-    let nodes = (0..BUNDLE_LEVEL).map(|level| (Family::Nodes, node(level, from), node(level, to)));
+    let nodes = (0..BUNDLE_LEVEL).map(|level| RowRange {
+        family: Family::Nodes,
+        first: node(level, from),
+        end: node(level, to),
+    });
     let first = leaf_key(from).to_vec();
     let end = leaf_key(to).to_vec();
-    let leaves = (Family::Leaves, first, end);
+    let leaves = RowRange { family: Family::Leaves, first, end };
     std::iter::once(leaves).chain(nodes).collect()
 }
 
@@ -347,7 +353,7 @@ pub(crate) fn moved_rows(from: u64, to: u64) -> Vec<(Family, Vec<u8>, Vec<u8>)> 
 /// It also sets the store's format, so that earlier releases, which do not know the folder, refuse the store.
 pub(crate) fn move_out(from: u64, to: u64) -> WriteBatch {
     let mut batch = WriteBatch::new();
-    for (family, first, end) in moved_rows(from, to) {
+    for RowRange { family, first, end } in moved_rows(from, to) {
         batch.delete_range(family, first, end);
     }
     batch.put(Family::Meta, MOVED_KEY, framed(&to.to_be_bytes()));

@@ -1,5 +1,5 @@
 //! The chain of rosters on this node's disk. It proves the roster in force to a reader that knows
-//! only an earlier one. A link of the chain is a receipt: it proves that a majority of one roster
+//! only an earlier one. A *link* of the chain is a receipt: it proves that a majority of one roster
 //! signed the change to the next.
 //!
 //! | family | key | value, framed | written |
@@ -7,7 +7,7 @@
 //! | `Meta` | `chain/pending/` epoch u64 | position u64, size u64, previous roster | with the entry |
 //! | `Meta` | `chain/link/` epoch u64 | receipt of the change, signed by the previous roster | synced, once proven |
 //!
-//! A *step* is a change of the roster. It is pending until a majority of the previous roster has
+//! A change is pending until a majority of the previous roster has
 //! signed a tree head that covers its leaf. `redlatch_types::chain` verifies the links.
 //!
 //! A recovery is an act of the root that begins a new history. A reader can verify its link from any earlier roster.
@@ -24,7 +24,7 @@ use redlatch_types::receipt::{Receipt, verify_for};
 use redlatch_types::records::Roster;
 use redlatch_types::{Canonical, RosterEpoch};
 
-use crate::heads::{HeadKeys, RosterStep};
+use crate::heads::{PendingRosterChange, TreeHeadKeys};
 
 // Each `_END` is the first key after its prefix: `0` follows `/` in ASCII.
 const PENDING_PREFIX: &[u8] = b"chain/pending/";
@@ -44,13 +44,23 @@ pub(crate) fn roster_of(event: &Event) -> Option<&Roster> {
     }
 }
 
-/// Returns the roster steps of an applied entry, each with the roster whose nodes must sign it. `before` is the roster
-/// in force before the entry.
+/// A change of the roster in an entry that was just applied.
+pub(crate) struct AppliedRosterChange {
+    pub(crate) pending: PendingRosterChange,
+    /// The roster whose nodes must sign the change.
+    signing_roster: Roster,
+}
+
+/// Returns the changes of the roster in an applied entry. `before` is the roster in force before the entry.
 ///
 /// # Errors
-/// [`KeyError`] if that roster holds a key that cannot verify.
-pub(crate) fn steps(applied: &Applied, before: &Roster, origin: Origin) -> Result<Vec<(RosterStep, Roster)>, KeyError> {
-    let mut steps = Vec::new();
+/// [`KeyError`] if a signing roster holds a key that cannot verify.
+pub(crate) fn changes_in(
+    applied: &Applied,
+    before: &Roster,
+    origin: Origin,
+) -> Result<Vec<AppliedRosterChange>, KeyError> {
+    let mut changes = Vec::new();
     let mut before = before;
     let size = applied.first_leaf + applied.leaves.len() as u64;
     for (position, event) in (applied.first_leaf..).zip(applied.events()) {
@@ -59,17 +69,17 @@ pub(crate) fn steps(applied: &Applied, before: &Roster, origin: Origin) -> Resul
             // suffice, and the previous nodes may all be gone.
             let is_root_act = matches!(event, Event::RootActed(..));
             let signing_roster = if is_root_act { after } else { before };
-            let step = RosterStep {
+            let pending = PendingRosterChange {
                 epoch: after.roster_epoch,
                 position,
                 size,
-                before: HeadKeys::new(origin, signing_roster)?,
+                previous_keys: TreeHeadKeys::new(origin, signing_roster)?,
             };
-            steps.push((step, signing_roster.clone()));
+            changes.push(AppliedRosterChange { pending, signing_roster: signing_roster.clone() });
             before = after;
         }
     }
-    Ok(steps)
+    Ok(changes)
 }
 
 /// Verifies `link` from `trust`, and returns the roster that the link leads to. `None` if the link is invalid.
@@ -115,46 +125,46 @@ fn key(prefix: &[u8], epoch: RosterEpoch) -> Vec<u8> {
     [prefix, &epoch.0.to_be_bytes()].concat()
 }
 
-/// Stores a step that waits for its proof.
-pub(crate) fn put_pending(batch: &mut WriteBatch, step: &RosterStep, before: &Roster) {
-    let mut value = step.position.to_be_bytes().to_vec();
-    value.extend_from_slice(&step.size.to_be_bytes());
-    value.extend_from_slice(&before.to_canonical());
-    batch.put(Family::Meta, key(PENDING_PREFIX, step.epoch), framed(&value));
+/// Stores a change that waits for its proof.
+pub(crate) fn put_pending(batch: &mut WriteBatch, change: &AppliedRosterChange) {
+    let mut value = change.pending.position.to_be_bytes().to_vec();
+    value.extend_from_slice(&change.pending.size.to_be_bytes());
+    value.extend_from_slice(&change.signing_roster.to_canonical());
+    batch.put(Family::Meta, key(PENDING_PREFIX, change.pending.epoch), framed(&value));
 }
 
-/// Stores the proof of a step, which is then no longer pending.
+/// Stores the proof of a change, which is then no longer pending.
 pub(crate) fn put_link(batch: &mut WriteBatch, epoch: RosterEpoch, link: &Receipt) {
     let value = link.to_string();
     batch.put(Family::Meta, key(LINK_PREFIX, epoch), framed(value.as_bytes()));
     batch.delete(Family::Meta, key(PENDING_PREFIX, epoch));
 }
 
-/// The steps that wait for their proof, in order.
+/// The changes that wait for their proof, in order.
 ///
 /// # Errors
 /// Any fault of the store. `Corrupt` if a record is damaged.
-pub(crate) fn pending<E: Engine>(engine: &E, origin: Origin) -> Result<Vec<RosterStep>, StorageFault> {
+pub(crate) fn pending<E: Engine>(engine: &E, origin: Origin) -> Result<Vec<PendingRosterChange>, StorageFault> {
     let rows = engine.scan(Family::Meta, PENDING_PREFIX, PENDING_END, LINKS_MAX)?;
     let read = |(key, value): &(Vec<u8>, Vec<u8>)| {
         let what = "pending roster step";
         let bytes = unframed(what, value)?;
-        let step = (|| {
+        let change = (|| {
             let epoch = key.strip_prefix(PENDING_PREFIX)?.try_into().ok()?;
             let (position, rest) = bytes.split_first_chunk::<8>()?;
             let (size, rest) = rest.split_first_chunk::<8>()?;
             let before = Roster::from_canonical(rest).ok()?;
-            Some(RosterStep {
+            Some(PendingRosterChange {
                 epoch: RosterEpoch(u64::from_be_bytes(epoch)),
                 position: u64::from_be_bytes(*position),
                 size: u64::from_be_bytes(*size),
-                before: HeadKeys::new(origin, &before).ok()?,
+                previous_keys: TreeHeadKeys::new(origin, &before).ok()?,
             })
         })();
-        step.ok_or_else(|| malformed(what))
+        change.ok_or_else(|| malformed(what))
     };
-    let steps: Result<Vec<_>, _> = rows.iter().map(read).collect();
-    steps.map_err(|fault| engine.record_fault(fault))
+    let changes: Result<Vec<_>, _> = rows.iter().map(read).collect();
+    changes.map_err(|fault| engine.record_fault(fault))
 }
 
 /// Returns the stored links, in order. If a link is missing, the following links prove nothing. They are left out, up
@@ -175,7 +185,7 @@ pub(crate) fn links_from<E: Engine>(engine: &E, first: RosterEpoch) -> Result<Ve
     for (key, value) in &rows {
         let what = "roster link";
         let epoch = key.strip_prefix(LINK_PREFIX).and_then(|it| it.try_into().ok());
-        let epoch = epoch.map(|it| RosterEpoch(u64::from_be_bytes(it)));
+        let epoch = epoch.map(|bytes| RosterEpoch(u64::from_be_bytes(bytes)));
         let link = unframed(what, value)
             .and_then(|bytes| Receipt::parse(bytes).map_err(|_| malformed(what)))
             .map_err(|fault| engine.record_fault(fault))?;

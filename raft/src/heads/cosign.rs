@@ -1,15 +1,12 @@
-//! Signs a tree head after each entry, collects the heads of peers, and creates receipts.
+//! Signs a tree head after each entry, collects the tree heads of peers, and creates receipts. The state machine calls
+//! the cosigner after each entry, and `tasks/exchange.rs` talks to the peers.
 //!
-//! The journal is a Merkle tree, and a head is its size and root. A head is cosigned once a
-//! majority of nodes has signed it. A receipt proves that a leaf is in the tree of a cosigned head.
-//! The state machine calls the cosigner after each entry, and `tasks/exchange.rs` exchanges heads with the peers.
+//! A node signs tree heads in ascending order. After a restart it signs only once its tree contains the last signed one
+//! again. If a node sees two different roots for one size, it signs nothing more. No command waits for the signatures
+//! of other nodes.
 //!
-//! A node signs heads in ascending order. After a restart it signs only once its tree contains the
-//! last signed head again. If a node sees a *fork*, that is two different roots for one size, it signs nothing more.
-//! No command waits for the signatures of other nodes.
-//!
-//! A *positive marker* is an event that permits something. During a *hold* (see [`CosignHold`] for the reasons), the
-//! node withholds its signature from heads with new positive markers. It never withholds the head of a stop.
+//! While it has a [`WithholdReason`], the node signs no tree head with a new marker that permits something. It never
+//! withholds the tree head of a stop.
 
 use std::collections::VecDeque;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -17,7 +14,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use redlatch_base::Ignore;
 use redlatch_base::world;
 use redlatch_model::settings::NodeSigningKeys;
-use redlatch_store::{Engine, Family, StorageFault, framed, unframed};
+use redlatch_store::{Engine, Family, StorageFault, WriteBatch, framed, unframed};
 use redlatch_types::checkpoint::{Checkpoint, Origin};
 use redlatch_types::event::Event;
 use redlatch_types::note::{KeyName, SignatureLine};
@@ -28,86 +25,89 @@ use redlatch_types::{Digest, RosterEpoch};
 use tokio::sync::{Notify, watch};
 
 use crate::archive::Archive;
-use crate::heads::{CosignedHead, Fork, HeadCollector, HeadKeys, OwnTree, RosterStep, SignedHead};
+use crate::heads::{
+    JournalFork, MajorityTreeHead, OwnTree, PendingRosterChange, ProvenRosterChange, SignedTreeHead, TreeHeadCollector,
+    TreeHeadKeys,
+};
 use crate::planted::Bug;
-use deferred::Deferred;
-use witnessed::Witnessed;
+use deferred::SigningQueue;
+pub use witnessed::ForkEvidence;
+use witnessed::WitnessedTreeHeads;
 
 mod deferred;
 mod witnessed;
 
-/// Key in `Meta` of the last head that this node has signed: size u64, root.
-pub(crate) const LAST_SIGNED_KEY: &[u8] = b"cosign/last";
+/// Key in `Meta` of the last tree head that this node has signed: size u64, root.
+const LAST_SIGNED_KEY: &[u8] = b"cosign/last";
 
-/// How many of its own signed heads this node keeps, for peers that lag.
+/// How many of its own signed tree heads this node keeps, for peers that lag.
 const RECENT_MAX: usize = 32;
 
-/// Why this node signs no head with a new positive marker.
+/// Why this node signs no tree head with a new positive marker.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum CosignHold {
+pub enum WithholdReason {
     /// The node withholds nothing.
     #[default]
     None,
-    /// The node has received a valid RED (a signed order to stop), and its journal has not latched
-    /// it.
+    /// The node has received a valid RED, and its journal has not latched it.
     RedHeld,
     /// The node's clock differs from state time by more than 2 s.
     ClockUnfit,
 }
 
-/// The kind of an entry. It decides whether the entry's head may be withheld.
+/// The kind of an entry. It decides whether the entry's tree head may be withheld.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum HeadKind {
+pub enum TreeHeadKind {
     /// Neither a marker nor part of a stop.
     Neutral,
     /// The entry has a positive marker.
     Positive,
     /// The entry has a latch, another step of a stop, an act of the root or a changed roster. Its
-    /// head is always signed.
+    /// tree head is always signed.
     Stop,
 }
 
-impl HeadKind {
+impl TreeHeadKind {
     /// The kind of an entry with these events.
-    pub(crate) fn of<'a>(events: impl IntoIterator<Item = &'a Event>) -> HeadKind {
+    pub(crate) fn of<'a>(events: impl IntoIterator<Item = &'a Event>) -> TreeHeadKind {
         let is_always_signed = |event: &Event| match event {
             // An amendment also publishes an epoch, but it permits something. Only the epoch of a
             // stop counts.
             Event::EpochPublished(epoch) => epoch.safety_state == SafetyState::Stopped,
-            // Readers need this head to learn of the nodes that sign the later heads.
+            // Readers need this tree head to learn of the nodes that sign the later heads.
             Event::RosterChanged(_) => true,
             event => event.is_stop(),
         };
-        let mut kind = HeadKind::Neutral;
+        let mut kind = TreeHeadKind::Neutral;
         for event in events {
             if is_always_signed(event) {
-                return HeadKind::Stop;
+                return TreeHeadKind::Stop;
             }
             if event.is_positive_marker() {
-                kind = HeadKind::Positive;
+                kind = TreeHeadKind::Positive;
             }
         }
         kind
     }
 }
 
-/// The head of an entry that may be signed.
+/// The tree head of an entry that may be signed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct UnsignedHead {
+pub struct UnsignedTreeHead {
     /// Number of leaves after the entry.
     pub size: u64,
     /// Root of the tree.
     pub root: Digest,
     /// State time after the entry, milliseconds.
     pub state_time_ms: u64,
-    /// Whether the cosignature carries the time of signing (c2sp.org/tlog-cosignature). Otherwise it
-    /// carries state time, because sentinels of earlier releases use the cosignature's time as the time of a GREEN.
+    /// Whether the cosignature has the time of signing (c2sp.org/tlog-cosignature). Otherwise it
+    /// has state time, because sentinels of earlier releases use the cosignature's time as the time of a GREEN.
     pub has_signing_time: bool,
     /// The entry's kind.
-    pub kind: HeadKind,
+    pub kind: TreeHeadKind,
 }
 
-impl UnsignedHead {
+impl UnsignedTreeHead {
     /// Returns the time for a cosignature that is made now. It is never earlier than state time. State time never runs
     /// ahead of every honest clock, so a clock that is behind state time is taken to be wrong.
     fn cosignature_time_ms(&self) -> u64 {
@@ -115,54 +115,60 @@ impl UnsignedHead {
     }
 }
 
-#[derive(Debug)]
-struct Inner {
-    collector: HeadCollector,
-    /// Size and root of the last head that this node has signed with this disk, also before a restart.
-    last_signed: Option<(u64, Digest)>,
-    /// Whether the tree is known to contain `last_signed`. This is checked again after each restart.
-    tree_has_last_signed: bool,
-    hold: CosignHold,
-    /// The latest head that was withheld. Later heads are withheld too, until the hold ends or a
-    /// stop follows.
-    withheld: Option<UnsignedHead>,
-    /// The evidence of the first fork that this node has seen.
-    fork: Option<Box<Fork>>,
-    /// The last heads that this node has signed, in ascending order.
-    recent: VecDeque<SignedHead>,
-    /// Number of leaves on disk.
-    written: u64,
-    witnessed: Witnessed,
-    /// The heads that wait to be signed, if the keys are in a hardware token.
-    deferred: Deferred,
+/// The last tree head that this node has signed with this disk, also before a restart.
+#[derive(Clone, Copy, Debug)]
+struct LastSigned {
+    size: u64,
+    root: Digest,
 }
 
-/// Signs and collects heads.
+#[derive(Debug)]
+struct CosignerState {
+    collector: TreeHeadCollector,
+    last_signed: Option<LastSigned>,
+    /// Whether the tree is known to contain `last_signed`. This is checked again after each restart.
+    tree_has_last_signed: bool,
+    withhold_reason: WithholdReason,
+    /// The latest tree head that was withheld. Later heads are withheld too, until the reason ends or a
+    /// stop follows.
+    withheld: Option<UnsignedTreeHead>,
+    /// The evidence of the first fork that this node has seen.
+    fork: Option<Box<JournalFork>>,
+    /// The last tree heads that this node has signed, in ascending order.
+    recent: VecDeque<SignedTreeHead>,
+    /// Number of leaves on disk.
+    written_size: u64,
+    witnessed: WitnessedTreeHeads,
+    /// The tree heads that wait to be signed, if the keys are in a hardware token.
+    signing_queue: SigningQueue,
+}
+
+/// Signs and collects tree heads.
 #[derive(Debug)]
 pub struct Cosigner<E> {
     own_id: u64,
     keys: NodeSigningKeys,
     archive: Archive<E>,
-    inner: Mutex<Inner>,
-    /// Size of the highest head that a majority has cosigned.
+    state: Mutex<CosignerState>,
+    /// Size of the highest tree head that a majority has cosigned.
     cosigned: watch::Sender<u64>,
-    /// Size of the highest head that this node has signed.
+    /// Size of the highest tree head that this node has signed.
     signed: watch::Sender<u64>,
-    /// Size of the highest head that the witnesses have cosigned.
+    /// Size of the highest tree head that the witnesses have cosigned.
     witnessed: watch::Sender<u64>,
-    /// Size of the highest witnessed head that this node itself got from the witnesses.
+    /// Size of the highest witnessed tree head that this node itself got from the witnesses.
     own_witnessed: watch::Sender<u64>,
-    /// Receipts wait for a cosigned head of at least this size.
-    head_demand: watch::Sender<u64>,
+    /// Receipts wait for a cosigned tree head of at least this size.
+    tree_head_demand: watch::Sender<u64>,
     /// Receipts of leaves below this size need the signatures of witnesses.
     witness_demand: watch::Sender<u64>,
-    /// Notified when a deferred head may have become signable.
-    deferred_changed: Notify,
+    /// Notified when a queued tree head may have become signable.
+    signing_queue_changed: Notify,
     origin: Origin,
     cosigner_name: KeyName,
 }
 
-/// The tree on disk, for comparisons with peers' heads.
+/// The tree on disk, for comparisons with peers' tree heads.
 struct WrittenTree<'a, E> {
     archive: &'a Archive<E>,
     size: u64,
@@ -181,14 +187,15 @@ impl<E: Engine> OwnTree for WrittenTree<'_, E> {
 }
 
 impl<E: Engine> Cosigner<E> {
-    /// Creates the cosigner, and reads the last signed head from the store. `roster_keys` verify the heads of peers.
+    /// Creates the cosigner, and reads the last signed tree head from the store. `roster_keys` verify the heads of
+    /// peers.
     ///
     /// # Errors
     /// Any fault of the store. `Corrupt` if the record is damaged.
     pub fn open(
         own_id: u64,
         keys: NodeSigningKeys,
-        roster_keys: HeadKeys,
+        roster_keys: TreeHeadKeys,
         cosigner_name: KeyName,
         archive: Archive<E>,
     ) -> Result<Self, StorageFault> {
@@ -196,70 +203,73 @@ impl<E: Engine> Cosigner<E> {
         let engine = archive.engine();
         let last_signed = match engine.get(Family::Meta, LAST_SIGNED_KEY)? {
             None => None,
-            Some(stored) => Some(decode_last(&stored).map_err(|fault| engine.record_fault(fault))?),
+            Some(stored) => Some(decode_last_signed(&stored).map_err(|fault| engine.record_fault(fault))?),
         };
-        let inner = Inner {
-            collector: HeadCollector::new(roster_keys),
+        let state = CosignerState {
+            collector: TreeHeadCollector::new(roster_keys),
             tree_has_last_signed: last_signed.is_none(),
             last_signed,
-            hold: CosignHold::None,
+            withhold_reason: WithholdReason::None,
             withheld: None,
             fork: None,
             recent: VecDeque::new(),
-            written: 0,
-            witnessed: Witnessed::default(),
-            deferred: Deferred::default(),
+            written_size: 0,
+            witnessed: WitnessedTreeHeads::default(),
+            signing_queue: SigningQueue::default(),
         };
         Ok(Self {
             own_id,
             keys,
             archive,
-            inner: Mutex::new(inner),
+            state: Mutex::new(state),
             cosigned: watch::Sender::new(0),
             signed: watch::Sender::new(0),
             witnessed: watch::Sender::new(0),
             own_witnessed: watch::Sender::new(0),
-            head_demand: watch::Sender::new(0),
+            tree_head_demand: watch::Sender::new(0),
             witness_demand: watch::Sender::new(0),
-            deferred_changed: Notify::new(),
+            signing_queue_changed: Notify::new(),
             origin,
             cosigner_name,
         })
     }
 
-    /// Signs the head of an entry that is not written yet, if this node may sign it.
+    /// Signs the tree head of an entry that is not written yet, if this node may sign it.
     ///
-    /// Returns the signed head, and the record to store under `LAST_SIGNED_KEY`. The caller writes the record in the
-    /// entry's batch and then calls [`Cosigner::announce`], which makes the head public.
+    /// The caller writes the result in the entry's batch (`put_last_signed`), and then calls [`Cosigner::announce`],
+    /// which makes it public.
     ///
-    /// Returns `None` if the head is not signed now. A node without a vote signs nothing, and forgets the head that it
-    /// withheld. If the keys are in a hardware token, the head is only queued.
-    pub fn try_sign(&self, unsigned: UnsignedHead, has_vote: bool) -> Option<(SignedHead, Vec<u8>)> {
-        let mut inner = self.lock();
-        if !has_vote {
-            inner.deferred.lose_vote();
-            inner.withheld = None;
+    /// Returns `None` if the head is not signed now. If the keys are in a hardware token, the head is only queued. A
+    /// node without a vote must call [`Cosigner::lose_vote`] instead.
+    pub fn try_sign(&self, unsigned: UnsignedTreeHead) -> Option<SignedTreeHead> {
+        let mut state = self.lock();
+        if state.fork.is_some() || !self.contains_last_signed(&mut state, &unsigned) {
             return None;
         }
-        if inner.fork.is_some() || !self.contains_last_signed(&mut inner, &unsigned) {
+        let must_withhold = state.withhold_reason != WithholdReason::None
+            && unsigned.kind == TreeHeadKind::Positive
+            && !Bug::CosignedUnderRed.planted();
+        // A later tree head covers the marker of a withheld head too, so it is withheld as well.
+        if unsigned.kind != TreeHeadKind::Stop && (must_withhold || state.withheld.is_some()) {
+            state.withheld = Some(unsigned);
             return None;
         }
-        let on_hold =
-            inner.hold != CosignHold::None && unsigned.kind == HeadKind::Positive && !Bug::CosignedUnderRed.planted();
-        // A later head covers the marker of a withheld head too, so it is withheld as well.
-        if unsigned.kind != HeadKind::Stop && (on_hold || inner.withheld.is_some()) {
-            inner.withheld = Some(unsigned);
-            return None;
-        }
-        inner.withheld = None;
-        self.sign(&mut inner, &unsigned)
+        state.withheld = None;
+        self.sign(&mut state, &unsigned)
     }
 
-    /// Whether the tree contains the last head that this node signed before its restart. Returns `false` while the tree
-    /// is smaller than that head. If the tree has a different root at that size, this records a fork.
-    fn contains_last_signed(&self, inner: &mut Inner, unsigned: &UnsignedHead) -> bool {
-        let Some((size, root)) = inner.last_signed.filter(|_| !inner.tree_has_last_signed) else {
-            // This node has never signed a head, or the tree has passed this check already.
+    /// Forgets the withheld tree head, and the waiting ones that only a voter may sign.
+    pub fn lose_vote(&self) {
+        let mut state = self.lock();
+        state.signing_queue.lose_vote();
+        state.withheld = None;
+    }
+
+    /// Whether the tree contains the last tree head that this node signed before its restart. Returns `false` while the
+    /// tree is smaller than that head. If the tree has a different root at that size, this records a fork.
+    fn contains_last_signed(&self, state: &mut CosignerState, unsigned: &UnsignedTreeHead) -> bool {
+        let Some(LastSigned { size, root }) = state.last_signed.filter(|_| !state.tree_has_last_signed) else {
+            // This node has never signed a tree head, or the tree has passed this check already.
             return true;
         };
         let current_root = match size.cmp(&unsigned.size) {
@@ -270,37 +280,37 @@ impl<E: Engine> Cosigner<E> {
         match current_root {
             None => false,
             Some(found) if found == root => {
-                inner.tree_has_last_signed = true;
+                state.tree_has_last_signed = true;
                 true
             }
             Some(found) => {
                 tracing::error!(size, signed = %root, %found, "this node has signed another journal before");
-                if let Some(head) = self.create_head(&UnsignedHead { size, root: found, ..*unsigned }) {
-                    inner.fork = Some(Box::new(Fork { expected: root, found: Box::new(head) }));
+                if let Some(tree_head) = self.create_tree_head(&UnsignedTreeHead { size, root: found, ..*unsigned }) {
+                    state.fork = Some(Box::new(JournalFork { expected: root, found: Box::new(tree_head) }));
                 }
                 false
             }
         }
     }
 
-    /// Signs a head, or queues it for the hardware token. The result is as for `try_sign`.
-    fn sign(&self, inner: &mut Inner, unsigned: &UnsignedHead) -> Option<(SignedHead, Vec<u8>)> {
-        // Heads are never signed backwards. Signing the same head again gives the same signature.
-        if inner.last_signed.is_some_and(|(size, _)| unsigned.size < size) {
+    /// Signs a tree head, or queues it for the hardware token. The result is as for `try_sign`.
+    fn sign(&self, state: &mut CosignerState, unsigned: &UnsignedTreeHead) -> Option<SignedTreeHead> {
+        // Tree heads are never signed backwards. Signing the same head again gives the same signature.
+        if state.last_signed.is_some_and(|last| unsigned.size < last.size) {
             return None;
         }
-        if self.defers() {
-            inner.last_signed = Some((unsigned.size, unsigned.root));
-            inner.defer(*unsigned);
+        if self.signs_in_background() {
+            state.last_signed = Some(LastSigned { size: unsigned.size, root: unsigned.root });
+            state.queue_for_signing(*unsigned);
             return None;
         }
-        let head = self.create_head(unsigned)?;
-        inner.last_signed = Some((unsigned.size, unsigned.root));
-        Some((head, encode_last(unsigned.size, &unsigned.root)))
+        let tree_head = self.create_tree_head(unsigned)?;
+        state.last_signed = Some(LastSigned { size: unsigned.size, root: unsigned.root });
+        Some(tree_head)
     }
 
     /// Signs with the log key and with the cosigner key. `None` if the time is invalid, or a token fails.
-    fn create_head(&self, unsigned: &UnsignedHead) -> Option<SignedHead> {
+    fn create_tree_head(&self, unsigned: &UnsignedTreeHead) -> Option<SignedTreeHead> {
         let text = Checkpoint { origin: self.origin, size: unsigned.size, root: unsigned.root }.to_string();
         let time_ms = unsigned.cosignature_time_ms();
         let log_signature = SignatureLine::by_log(self.origin.log_name(), &self.keys.log, &text);
@@ -309,7 +319,7 @@ impl<E: Engine> Cosigner<E> {
         if log_signature.lacks_signature() || cosignature.lacks_signature() {
             return None;
         }
-        Some(SignedHead {
+        Some(SignedTreeHead {
             node: self.own_id,
             size: unsigned.size,
             root: unsigned.root,
@@ -319,113 +329,112 @@ impl<E: Engine> Cosigner<E> {
         })
     }
 
-    /// Tells the cosigner that `written` leaves are on disk. Publishes this node's head, if it has
+    /// Tells the cosigner that `written_size` leaves are on disk. Publishes this node's tree head, if it has
     /// signed one, and looks for new majorities.
-    pub fn announce(&self, written: u64, head: Option<SignedHead>) {
-        let mut inner = self.lock();
-        inner.written = inner.written.max(written);
-        self.deferred_changed.notify_one();
-        if let Some(head) = head {
-            let size = head.size;
-            if inner.recent.len() == RECENT_MAX {
-                inner.recent.pop_front();
+    pub fn announce(&self, written_size: u64, tree_head: Option<SignedTreeHead>) {
+        let mut state = self.lock();
+        state.written_size = state.written_size.max(written_size);
+        self.signing_queue_changed.notify_one();
+        if let Some(tree_head) = tree_head {
+            let size = tree_head.size;
+            if state.recent.len() == RECENT_MAX {
+                state.recent.pop_front();
             }
-            inner.recent.push_back(head.clone());
-            self.record(&mut inner, head);
+            state.recent.push_back(tree_head.clone());
+            self.record(&mut state, tree_head);
             self.signed.send_replace(size);
         }
-        self.find_majorities(&mut inner);
+        self.find_majorities(&mut state);
     }
 
-    /// Asks the peers for their heads now, because a receipt waits for a head of at least `size`.
+    /// Asks the peers for their tree heads now, because a receipt waits for a head of at least `size`.
     /// Without this call, nodes send their heads only at intervals, several in one message.
-    pub(crate) fn needs_head(&self, size: u64) {
-        self.head_demand.send_if_modified(|demand| {
+    pub(crate) fn needs_tree_head(&self, size: u64) {
+        self.tree_head_demand.send_if_modified(|demand| {
             let later = size > *demand;
             *demand = size.max(*demand);
             later
         });
     }
 
-    /// Follows the size of the head for which receipts wait.
-    pub(crate) fn watch_head_demand(&self) -> watch::Receiver<u64> {
-        self.head_demand.subscribe()
+    /// Follows the size of the tree head for which receipts wait.
+    pub(crate) fn watch_tree_head_demand(&self) -> watch::Receiver<u64> {
+        self.tree_head_demand.subscribe()
     }
 
-    /// Whether a receipt waits for a head that no majority has cosigned yet.
-    pub(crate) fn is_head_awaited(&self) -> bool {
-        *self.head_demand.borrow() > *self.cosigned.borrow()
+    /// Whether a receipt waits for a tree head that no majority has cosigned yet.
+    pub(crate) fn is_tree_head_awaited(&self) -> bool {
+        *self.tree_head_demand.borrow() > *self.cosigned.borrow()
     }
 
-    /// Returns once some receipt needs a head that no majority has cosigned yet.
-    pub(crate) async fn head_awaited(&self) {
-        let mut demand = self.watch_head_demand();
+    /// Returns once some receipt needs a tree head that no majority has cosigned yet.
+    pub(crate) async fn tree_head_awaited(&self) {
+        let mut demand = self.watch_tree_head_demand();
         demand
             .wait_for(|demand| *demand > *self.cosigned.borrow())
             .await
             .ignore("the sender lives as long as this cosigner, so this cannot fail");
     }
 
-    /// Records signed heads from peers, and looks for new majorities. Heads with invalid signatures are ignored.
-    pub fn receive(&self, heads: Vec<SignedHead>) {
+    /// Records signed tree heads from peers, and looks for new majorities. Heads with invalid signatures are ignored.
+    pub fn receive(&self, tree_heads: Vec<SignedTreeHead>) {
         let (keys, unverified) = {
-            let inner = self.lock();
-            let tree = self.written_tree(&inner);
-            let collector = &inner.collector;
-            let useful = collector.useful_heads(heads, self.own_id, &tree);
+            let state = self.lock();
+            let tree = self.written_tree(&state);
+            let collector = &state.collector;
+            let useful = collector.useful_tree_heads(tree_heads, self.own_id, &tree);
             (collector.keys().clone(), useful)
         };
         // Check signatures without the lock, because apply needs it.
-        let valid = unverified.into_iter().filter(|head| keys.verify(head).is_ok());
+        let valid = unverified.into_iter().filter(|tree_head| keys.verify(tree_head).is_ok());
         let valid: Vec<_> = valid.collect();
-        let mut inner = self.lock();
-        for head in valid {
-            self.record(&mut inner, head);
+        let mut state = self.lock();
+        for tree_head in valid {
+            self.record(&mut state, tree_head);
         }
-        // Do this even without a new head. The roster may have changed, and known heads may now
+        // Do this even without a new tree head. The roster may have changed, and known heads may now
         // have a majority.
-        self.find_majorities(&mut inner);
+        self.find_majorities(&mut state);
     }
 
-    fn record(&self, inner: &mut Inner, head: SignedHead) {
-        let tree = self.written_tree(inner);
-        if let Err(fork) = inner.collector.record(head, &tree) {
-            degrade(inner, fork);
+    fn record(&self, state: &mut CosignerState, tree_head: SignedTreeHead) {
+        let tree = self.written_tree(state);
+        if let Err(fork) = state.collector.record(tree_head, &tree) {
+            record_fork(state, fork);
         }
     }
 
-    fn find_majorities(&self, inner: &mut Inner) {
-        let tree = self.written_tree(inner);
-        match inner.collector.find_majorities(&tree) {
-            Err(fork) => degrade(inner, fork),
+    fn find_majorities(&self, state: &mut CosignerState) {
+        let tree = self.written_tree(state);
+        match state.collector.find_majorities(&tree) {
+            Err(fork) => record_fork(state, fork),
             Ok(false) => {}
             Ok(true) => {
-                let size = inner.collector.cosigned().map_or(0, |head| head.size);
+                let size = state.collector.cosigned().map_or(0, |tree_head| tree_head.size);
                 self.cosigned.send_replace(size);
             }
         }
-        self.check_witnessed_ahead(inner);
+        self.check_witnessed_ahead(state);
     }
 
     /// Counts majorities with the keys of another roster from now on.
-    pub fn follow(&self, keys: HeadKeys) {
+    pub fn follow(&self, keys: TreeHeadKeys) {
         self.lock().collector.follow(keys);
     }
 
-    /// Starts to collect the signatures that prove a change of the roster (a *step*). They come from the previous
-    /// roster.
-    pub fn expect_step(&self, step: RosterStep) {
-        self.lock().collector.expect_step(step);
+    /// Starts to collect the signatures with which the previous roster proves this change.
+    pub fn expect_roster_change(&self, change: PendingRosterChange) {
+        self.lock().collector.expect_roster_change(change);
     }
 
-    /// Whether a roster step still waits for its proof.
-    pub fn waits_for_steps(&self) -> bool {
-        !self.lock().collector.steps().is_empty()
+    /// Whether a change of the roster still waits for its proof.
+    pub fn has_unproven_roster_change(&self) -> bool {
+        !self.lock().collector.pending_changes().is_empty()
     }
 
-    /// Forgets the steps up to `epoch`, because something else has proven them.
-    pub fn forget_steps(&self, epoch: RosterEpoch) {
-        self.lock().collector.forget_steps(epoch);
+    /// Forgets the changes up to `epoch`, because something else has proven them.
+    pub fn forget_roster_changes(&self, epoch: RosterEpoch) {
+        self.lock().collector.forget_roster_changes(epoch);
     }
 
     /// The journal's origin.
@@ -433,155 +442,156 @@ impl<E: Engine> Cosigner<E> {
         self.origin
     }
 
-    /// The roster changes that a majority of the previous roster has signed since the last call,
-    /// each with its receipt. A change is left out if its leaf or proof is missing on this disk.
-    /// In that case an installed snapshot has skipped the leaf, and that snapshot has proven the change.
-    pub fn proven_steps(&self) -> Result<Vec<(RosterStep, Receipt)>, StorageFault> {
+    /// Returns the receipts of the roster changes that the previous roster has proven since the last call, by epoch. A
+    /// change is left out if its leaf or proof is missing on this disk. In that case an installed snapshot has skipped
+    /// the leaf, and that snapshot has proven the change.
+    pub fn take_proven_links(&self) -> Result<Vec<(RosterEpoch, Receipt)>, StorageFault> {
         let proven = {
-            let mut inner = self.lock();
-            let tree = self.written_tree(&inner);
-            inner.collector.proven_steps(&tree)
+            let mut state = self.lock();
+            let tree = self.written_tree(&state);
+            state.collector.take_proven_changes(&tree)
         };
         let mut receipts = Vec::with_capacity(proven.len());
-        for (step, head) in proven {
-            if let Some(receipt) = self.receipt_under(step.position, &head)? {
-                receipts.push((step, receipt));
+        for ProvenRosterChange { change, tree_head } in proven {
+            if let Some(receipt) = self.receipt_under(change.position, &tree_head)? {
+                receipts.push((change.epoch, receipt));
             }
         }
         Ok(receipts)
     }
 
-    /// Accepts the head of a verified snapshot as cosigned.
-    pub fn start_from(&self, head: CosignedHead) {
-        let mut inner = self.lock();
-        inner.collector.start_from(head);
-        let size = inner.collector.cosigned().map_or(0, |head| head.size);
+    /// Accepts the tree head of a verified snapshot as cosigned.
+    pub fn start_from(&self, tree_head: MajorityTreeHead) {
+        let mut state = self.lock();
+        state.collector.start_from(tree_head);
+        let size = state.collector.cosigned().map_or(0, |tree_head| tree_head.size);
         self.cosigned.send_replace(size);
     }
 
-    /// Returns this node's recently signed heads of at least `size`, in ascending order. If all its heads are smaller,
-    /// returns only the last one.
-    pub fn recent(&self, size: u64) -> Vec<SignedHead> {
-        let inner = self.lock();
-        let heads: Vec<_> = inner.recent.iter().filter(|head| head.size >= size).cloned().collect();
-        match (heads.is_empty(), inner.recent.back()) {
+    /// Returns this node's recently signed tree heads of at least `size`, in ascending order. If all its heads are
+    /// smaller, returns only the last one.
+    pub fn recent(&self, size: u64) -> Vec<SignedTreeHead> {
+        let state = self.lock();
+        let tree_heads: Vec<_> = state.recent.iter().filter(|tree_head| tree_head.size >= size).cloned().collect();
+        match (tree_heads.is_empty(), state.recent.back()) {
             (true, Some(last)) => vec![last.clone()],
-            _ => heads,
+            _ => tree_heads,
         }
     }
 
-    /// Follows the size of the highest head that this node has signed.
+    /// Follows the size of the highest tree head that this node has signed.
     pub fn watch_signed(&self) -> watch::Receiver<u64> {
         self.signed.subscribe()
     }
 
-    /// Follows the size of the highest head that a majority has cosigned.
+    /// Follows the size of the highest tree head that a majority has cosigned.
     pub fn watch_cosigned(&self) -> watch::Receiver<u64> {
         self.cosigned.subscribe()
     }
 
-    /// The highest head that a majority has cosigned.
-    pub fn cosigned(&self) -> Option<CosignedHead> {
+    /// The highest tree head that a majority has cosigned.
+    pub fn cosigned(&self) -> Option<MajorityTreeHead> {
         self.lock().collector.cosigned().cloned()
     }
 
-    /// The head of exactly `size`, if a majority has cosigned it.
-    pub fn cosigned_at(&self, size: u64) -> Option<CosignedHead> {
-        let inner = self.lock();
-        let tree = self.written_tree(&inner);
-        inner.collector.cosigned_at(size, &tree)
+    /// The tree head of exactly `size`, if a majority has cosigned it.
+    pub fn cosigned_at(&self, size: u64) -> Option<MajorityTreeHead> {
+        let state = self.lock();
+        let tree = self.written_tree(&state);
+        state.collector.cosigned_at(size, &tree)
     }
 
-    /// Keeps collecting cosignatures for the head of `size`, even if a higher head gets its
+    /// Keeps collecting cosignatures for the tree head of `size`, even if a higher head gets its
     /// majority first.
     pub fn keep_collecting(&self, size: u64) {
         self.lock().collector.keep_collecting(size);
-        // Exchange heads now. Before the next regular exchange, this node could sign more than `RECENT_MAX` further
-        // heads, and so forget this one.
-        self.needs_head(size);
+        // Exchange tree heads now. Before the next regular exchange, this node could sign more than `RECENT_MAX`
+        // further heads, and so forget this one.
+        self.needs_tree_head(size);
     }
 
-    /// The keys with which heads are verified.
-    pub fn keys(&self) -> HeadKeys {
+    /// The keys with which tree heads are verified.
+    pub fn keys(&self) -> TreeHeadKeys {
         self.lock().collector.keys().clone()
     }
 
     /// The evidence, if this node has seen two histories.
-    pub fn fork(&self) -> Option<Fork> {
+    pub fn fork(&self) -> Option<JournalFork> {
         self.lock().fork.as_deref().cloned()
     }
 
-    /// Sets the hold. When the hold ends, this signs the latest withheld head, and returns the head and its record.
-    /// The caller must write the record before it calls [`Cosigner::announce`].
-    pub fn hold(&self, hold: CosignHold) -> Option<(SignedHead, Vec<u8>)> {
-        let mut inner = self.lock();
-        inner.hold = hold;
-        self.deferred_changed.notify_one();
-        if hold != CosignHold::None || inner.fork.is_some() {
+    /// Once there is no reason to withhold, this signs and returns the latest withheld tree head. The caller must write
+    /// it before it calls [`Cosigner::announce`].
+    pub fn set_withhold_reason(&self, reason: WithholdReason) -> Option<SignedTreeHead> {
+        let mut state = self.lock();
+        state.withhold_reason = reason;
+        self.signing_queue_changed.notify_one();
+        if reason != WithholdReason::None || state.fork.is_some() {
             return None;
         }
-        // A withheld head covers a positive marker, even if its own entry has none.
-        let unsigned = UnsignedHead { kind: HeadKind::Positive, ..inner.withheld.take()? };
-        self.sign(&mut inner, &unsigned)
+        // A withheld tree head covers a positive marker, even if its own entry has none.
+        let unsigned = UnsignedTreeHead { kind: TreeHeadKind::Positive, ..state.withheld.take()? };
+        self.sign(&mut state, &unsigned)
     }
 
-    /// The receipt of a leaf under the highest head with the required signers. `None` if that head
+    /// The receipt of a leaf under the highest tree head with the required signers. `None` if that head
     /// does not cover the leaf yet, or if a part of the tree is still being fetched.
     pub fn receipt(&self, position: u64, required_signers: RequiredSigners) -> Result<Option<Receipt>, StorageFault> {
-        let head = match required_signers {
+        let tree_head = match required_signers {
             RequiredSigners::Nodes => self.cosigned(),
             RequiredSigners::Quorum => self.witnessed(),
         };
-        match head.filter(|head| head.size > position) {
-            Some(head) => self.receipt_under(position, &head),
+        match tree_head.filter(|tree_head| tree_head.size > position) {
+            Some(tree_head) => self.receipt_under(position, &tree_head),
             None => Ok(None),
         }
     }
 
-    /// Returns the receipt of a leaf in the tree of `head`. `None` if the leaf or a part of its proof is missing on
-    /// disk.
-    fn receipt_under(&self, position: u64, head: &CosignedHead) -> Result<Option<Receipt>, StorageFault> {
+    /// Returns the receipt of a leaf in the tree of `tree_head`. `None` if the leaf or a part of its proof is missing
+    /// on disk.
+    fn receipt_under(&self, position: u64, tree_head: &MajorityTreeHead) -> Result<Option<Receipt>, StorageFault> {
         let leaf = self.archive.leaf(position)?;
-        let hashes = self.archive.inclusion(head.size, position)?;
+        let hashes = self.archive.inclusion(tree_head.size, position)?;
         Ok(match (leaf, hashes) {
             (Some(leaf), Some(hashes)) => {
-                Some(Receipt { leaf, proof: TlogProof { index: position, hashes, head: head.note.clone() } })
+                Some(Receipt { leaf, proof: TlogProof { index: position, hashes, head: tree_head.note.clone() } })
             }
             _ => None,
         })
     }
 
-    fn written_tree(&self, inner: &Inner) -> WrittenTree<'_, E> {
-        WrittenTree { archive: &self.archive, size: inner.written }
+    fn written_tree(&self, state: &CosignerState) -> WrittenTree<'_, E> {
+        WrittenTree { archive: &self.archive, size: state.written_size }
     }
 
-    fn lock(&self) -> MutexGuard<'_, Inner> {
+    fn lock(&self) -> MutexGuard<'_, CosignerState> {
         // A panic cannot leave these values half changed.
-        self.inner.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-/// Records the first fork. From then on the node is *degraded*: it signs no more heads.
-fn degrade(inner: &mut Inner, fork: Box<Fork>) {
-    if inner.fork.is_none() {
+/// Records the first fork. From then on the node signs nothing.
+fn record_fork(state: &mut CosignerState, fork: Box<JournalFork>) {
+    if state.fork.is_none() {
         tracing::error!(%fork, "degraded: this node cosigns nothing more");
-        inner.fork = Some(fork);
+        state.fork = Some(fork);
     }
 }
 
-fn encode_last(size: u64, root: &Digest) -> Vec<u8> {
-    let mut bytes = size.to_be_bytes().to_vec();
-    bytes.extend_from_slice(&root.0);
-    framed(&bytes)
+/// Records in `batch` that this node has signed `tree_head`.
+pub(crate) fn put_last_signed(batch: &mut WriteBatch, tree_head: &SignedTreeHead) {
+    let mut bytes = tree_head.size.to_be_bytes().to_vec();
+    bytes.extend_from_slice(&tree_head.root.0);
+    batch.put(Family::Meta, LAST_SIGNED_KEY, framed(&bytes));
 }
 
-fn decode_last(stored: &[u8]) -> Result<(u64, Digest), StorageFault> {
+fn decode_last_signed(stored: &[u8]) -> Result<LastSigned, StorageFault> {
     let what = "last cosigned head";
     let bytes = unframed(what, stored)?;
     let corrupt = || StorageFault::Corrupt { what: what.into(), detail: "not 40 bytes".into() };
     let (size, root) = bytes.split_first_chunk::<8>().ok_or_else(corrupt)?;
     let root = root.try_into().map_err(|_| corrupt())?;
-    Ok((u64::from_be_bytes(*size), Digest(root)))
+    Ok(LastSigned { size: u64::from_be_bytes(*size), root: Digest(root) })
 }
 
 #[cfg(test)]

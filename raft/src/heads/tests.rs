@@ -35,15 +35,15 @@ fn witness_key(n: u8) -> VerifierKey {
     VerifierKey::new(name, Algorithm::Cosignature, key.public_key()).expect("a key")
 }
 
-fn keys() -> HeadKeys {
+fn keys() -> TreeHeadKeys {
     let voter = |node| {
         let log = log_key(node).public_key();
         let cosigner = cosigner_key(node).public_key();
         let log = VerifierKey::new(origin().log_name(), Algorithm::Ed25519, log).expect("a key");
         let cosigner = VerifierKey::new(cosigner_name(node), Algorithm::Cosignature, cosigner).expect("a key");
-        (node, (log, cosigner))
+        (node, NodeVerifierKeys { log, cosigner })
     };
-    HeadKeys {
+    TreeHeadKeys {
         origin: origin(),
         nodes: (1..=4).map(voter).collect(),
         voters: (1..=3).collect(),
@@ -51,13 +51,13 @@ fn keys() -> HeadKeys {
     }
 }
 
-fn keys_of(voters: &[u64]) -> HeadKeys {
-    HeadKeys { voters: voters.iter().copied().collect(), ..keys() }
+fn keys_of(voters: &[u64]) -> TreeHeadKeys {
+    TreeHeadKeys { voters: voters.iter().copied().collect(), ..keys() }
 }
 
-fn head(node: u64, size: u64, root: Digest) -> SignedHead {
+fn head(node: u64, size: u64, root: Digest) -> SignedTreeHead {
     let text = keys().text(size, &root);
-    SignedHead {
+    SignedTreeHead {
         node,
         size,
         root,
@@ -89,8 +89,8 @@ impl OwnTree for InventedTree {
     }
 }
 
-fn collector() -> HeadCollector {
-    HeadCollector::new(keys())
+fn collector() -> TreeHeadCollector {
+    TreeHeadCollector::new(keys())
 }
 
 #[test]
@@ -98,16 +98,16 @@ fn a_head_needs_both_signatures_of_a_voter() {
     let keys = keys();
     let good = head(2, 5, root(5));
     assert_eq!(keys.verify(&good), Ok(()));
-    assert_eq!(keys.verify(&SignedHead { node: 9, ..good.clone() }), Err(BadHead::NotANode));
+    assert_eq!(keys.verify(&SignedTreeHead { node: 9, ..good.clone() }), Err(BadTreeHead::NotANode));
     for bad in [
-        SignedHead { node: 3, ..good.clone() },
-        SignedHead { size: 6, ..good.clone() },
-        SignedHead { root: root(6), ..good.clone() },
-        SignedHead { time_ms: 99_000, ..good.clone() },
-        SignedHead { log_signature: head(3, 5, root(5)).log_signature, ..good.clone() },
-        SignedHead { cosignature: head(3, 5, root(5)).cosignature, ..good.clone() },
+        SignedTreeHead { node: 3, ..good.clone() },
+        SignedTreeHead { size: 6, ..good.clone() },
+        SignedTreeHead { root: root(6), ..good.clone() },
+        SignedTreeHead { time_ms: 99_000, ..good.clone() },
+        SignedTreeHead { log_signature: head(3, 5, root(5)).log_signature, ..good.clone() },
+        SignedTreeHead { cosignature: head(3, 5, root(5)).cosignature, ..good.clone() },
     ] {
-        assert_eq!(keys.verify(&bad), Err(BadHead::Signature), "{bad:?}");
+        assert_eq!(keys.verify(&bad), Err(BadTreeHead::Signature), "{bad:?}");
     }
 }
 
@@ -171,11 +171,11 @@ fn bounds_the_heads_of_one_node_beyond_the_own_tree() {
     for size in 10..10 + 3 * AHEAD_PER_NODE_MAX as u64 {
         collector.record(head(2, size, root(size)), &InventedTree(5)).expect("the head must not contradict another");
     }
-    let kept = collector.heads.values().flat_map(BTreeMap::values).filter(|signers| signers.contains_key(&2));
+    let kept = collector.tree_heads.values().flat_map(BTreeMap::values).filter(|signers| signers.contains_key(&2));
     assert_eq!(kept.count(), AHEAD_PER_NODE_MAX);
 }
 
-fn record_heads(collector: &mut HeadCollector, size: u64, nodes: &[u64], tree: &InventedTree) {
+fn record_heads(collector: &mut TreeHeadCollector, size: u64, nodes: &[u64], tree: &InventedTree) {
     for node in nodes {
         collector.record(head(*node, size, root(size)), tree).expect("the head must not contradict another");
     }
@@ -200,7 +200,7 @@ fn a_head_has_the_log_signature_of_every_signer() {
     let mut without_first = keys_of(&[2, 3]);
     without_first.nodes.remove(&1);
     let note = &collector.cosigned().expect("a majority has signed").note;
-    assert_eq!(without_first.head_in(note).map(|it| it.node), Ok(2));
+    assert_eq!(without_first.tree_head_in(note).map(|it| it.node), Ok(2));
 }
 
 #[test]
@@ -225,23 +225,28 @@ fn drops_a_head_without_a_majority_of_the_new_roster() {
 fn a_majority_of_the_previous_roster_proves_the_next_one() {
     let (mut collector, tree) = (collector(), InventedTree(9));
     collector.follow(keys_of(&[2, 3, 4]));
-    collector.expect_step(RosterStep { epoch: RosterEpoch(2), position: 5, size: 7, before: keys_of(&[1, 2, 3, 4]) });
+    collector.expect_roster_change(PendingRosterChange {
+        epoch: RosterEpoch(2),
+        position: 5,
+        size: 7,
+        previous_keys: keys_of(&[1, 2, 3, 4]),
+    });
     record_heads(&mut collector, 7, &[2, 3], &tree);
     assert_eq!(collector.find_majorities(&tree), Ok(true), "two of three are a majority");
-    assert!(collector.proven_steps(&tree).is_empty(), "two of the four previous voters are no majority");
+    assert!(collector.take_proven_changes(&tree).is_empty(), "two of the four previous voters are no majority");
     // A head below the leaf proves nothing. The head of the entry is kept until the last node signs
     // it.
     record_heads(&mut collector, 6, &[1, 2, 3, 4], &tree);
     record_heads(&mut collector, 9, &[2, 3], &tree);
     assert_eq!(collector.find_majorities(&tree), Ok(true));
-    assert!(collector.proven_steps(&tree).is_empty());
+    assert!(collector.take_proven_changes(&tree).is_empty());
     record_heads(&mut collector, 7, &[1], &tree);
-    let proven = collector.proven_steps(&tree);
+    let proven = collector.take_proven_changes(&tree);
     assert_eq!(proven.len(), 1);
-    let (step, head) = &proven[0];
-    assert_eq!((step.epoch, head.size), (RosterEpoch(2), 7));
-    assert_eq!(step.before.cosigners(&head.note), 3);
-    assert!(collector.steps().is_empty());
+    let ProvenRosterChange { change, tree_head: head } = &proven[0];
+    assert_eq!((change.epoch, head.size), (RosterEpoch(2), 7));
+    assert_eq!(change.previous_keys.cosigners(&head.note), 3);
+    assert!(collector.pending_changes().is_empty());
 }
 
 #[test]
@@ -249,11 +254,11 @@ fn recognizes_only_identical_heads() {
     let (mut collector, tree) = (collector(), InventedTree(5));
     record_heads(&mut collector, 5, &[1], &tree);
     let own_head = head(1, 5, root(5));
-    assert!(collector.has_head(&own_head));
+    assert!(collector.has_tree_head(&own_head));
     let mut forged = own_head.clone();
     forged.cosignature.signature[8] ^= 1;
     for other in [forged, head(2, 5, root(5)), head(1, 6, root(6))] {
-        assert!(!collector.has_head(&other));
+        assert!(!collector.has_tree_head(&other));
     }
 }
 
@@ -286,7 +291,7 @@ fn a_witnessed_head_needs_a_majority_and_three_different_witnesses() {
     };
     let too_few = [note_by(&[1], &[1, 2, 3, 4]), note_by(&[1, 2, 3], &[1, 2]), note_by(&[1, 2, 3], &[1, 1, 1, 2])];
     for note in too_few {
-        assert_eq!(keys().witnessed(&note), Err(BadHead::Signature));
+        assert_eq!(keys().witnessed(&note), Err(BadTreeHead::Signature));
     }
     // One invalid line of a known key would make the whole receipt invalid, so it is dropped.
     let good = note_by(&[1, 2], &[1, 2, 4]);
@@ -302,11 +307,11 @@ fn a_witnessed_head_needs_a_majority_and_three_different_witnesses() {
     };
     assert_eq!(lines(&verified.note), lines(&good));
     // A head that a witness shows is compared with the tree like any node's head.
-    let node_head = keys().head_in(&note_by(&[1, 2], &[3]));
+    let node_head = keys().tree_head_in(&note_by(&[1, 2], &[3]));
     let mut own_head = head(1, 5, root(5));
     own_head.time_ms = 7_000;
     assert_eq!(node_head, Ok(own_head));
-    assert_eq!(keys().head_in(&note_by(&[2], &[])), Err(BadHead::NotANode));
+    assert_eq!(keys().tree_head_in(&note_by(&[2], &[])), Err(BadTreeHead::NotANode));
 }
 
 /// A tree that counts how often its roots are read.
@@ -326,8 +331,8 @@ impl OwnTree for CountingTree {
 }
 
 /// An unsigned head. The collector does not verify signatures.
-fn unsigned_head(node: u64, size: u64) -> SignedHead {
-    SignedHead { node, size, root: root(size), ..head(1, 1, root(1)) }
+fn unsigned_head(node: u64, size: u64) -> SignedTreeHead {
+    SignedTreeHead { node, size, root: root(size), ..head(1, 1, root(1)) }
 }
 
 #[test]
@@ -350,13 +355,13 @@ fn bounds_the_heads_without_a_majority() {
     let count = SIZES_MAX as u64 + 10;
     collector.keep_collecting(1);
     for size in 1..=count {
-        let head = SignedHead { size, root: root(size), ..template.clone() };
+        let head = SignedTreeHead { size, root: root(size), ..template.clone() };
         let recorded = collector.record(head, &InventedTree(count));
         recorded.expect("the head must not contradict another");
     }
-    assert_eq!(collector.heads.len(), SIZES_MAX);
+    assert_eq!(collector.tree_heads.len(), SIZES_MAX);
     assert_eq!(collector.own_roots.len(), SIZES_MAX);
-    let lowest: Vec<u64> = collector.heads.keys().take(2).copied().collect();
+    let lowest: Vec<u64> = collector.tree_heads.keys().take(2).copied().collect();
     assert_eq!(lowest, [1, 12], "a requested head is kept");
 }
 
@@ -372,5 +377,5 @@ fn below_a_majority_checks_only_heads_that_are_needed_or_contradict_the_tree() {
     let useful = [head(3, 4, root(4)), head(3, 5, root(6)), head(3, 8, root(8))];
     let mut received = vec![head(3, 3, root(3)), head(3, 6, root(6))];
     received.extend(useful.clone());
-    assert_eq!(collector.useful_heads(received, 1, &tree), useful);
+    assert_eq!(collector.useful_tree_heads(received, 1, &tree), useful);
 }

@@ -1,4 +1,4 @@
-//! Queue of REDs (signed orders to stop) that peers have forwarded to this node.
+//! Queue of REDs that peers have forwarded to this node.
 //!
 //! The server for peers adds each forwarded command unchecked. The node takes the commands from here, and checks them
 //! like any other command. A follower that offers its leader a missing clock tick uses the same queue.
@@ -11,14 +11,13 @@ use tokio::sync::Notify;
 /// The most forwarded commands that may wait. Further commands are refused, and the peers must send them again.
 const WAITING_MAX: usize = 64;
 
-/// Commands that peers have forwarded.
 #[derive(Debug, Default)]
-pub(crate) struct Forwarded {
+pub(crate) struct ForwardedCommands {
     waiting: Mutex<VecDeque<Vec<u8>>>,
     arrived: Notify,
 }
 
-impl Forwarded {
+impl ForwardedCommands {
     /// Adds a command. Returns `false` if there is no room.
     pub(crate) fn push(&self, command: Vec<u8>) -> bool {
         let mut waiting = self.lock();
@@ -54,7 +53,7 @@ mod tests {
 
     #[test]
     fn keeps_forwarded_reds_in_order_up_to_a_limit() {
-        let forwarded = Forwarded::default();
+        let forwarded = ForwardedCommands::default();
         for number in 0..=WAITING_MAX {
             let room = forwarded.push(vec![u8::try_from(number).unwrap()]);
             assert_eq!(room, number < WAITING_MAX);

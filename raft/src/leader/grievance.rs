@@ -1,16 +1,14 @@
 //! Decides when a node deposes its leader. Pure: the caller passes what the node sees and the time,
-//! and carries out the returned effects. `tasks/depose.rs` does so several times a second.
+//! and performs the returned actions. `tasks/depose.rs` does so several times a second.
 //!
 //! ```text
 //!   missing command ─▶ Offer ─▶ 4 election timeouts ─▶ StopAnswering, SendComplaint ─▶ a majority does ─▶ Campaign
 //!                        └─ journaled, or another leader: start again                    └─ else: answer again
 //! ```
 //!
-//! A leader is deposed only for a command that it leaves out of the journal, and only by a
-//! majority. The command is a RED (a signed order to stop) or a tick, which moves the journal's
-//! clock. Each node of this majority holds the missing command itself, has *offered* (sent) it to this leader, and is
-//! caught up. Such a node makes a *complaint*, which records call a *grievance*: it tells its peers, and ignores the
-//! leader for a moment. The complaint's *cause* identifies the missing command.
+//! A leader is deposed only for a command that it leaves out of the journal, and only by a majority. The command is a
+//! RED or a clock tick. Each node of this majority has the missing command itself, has sent it to this leader, and is
+//! caught up. Such a node complains: it sends its peers a `Grievance` record, and ignores the leader for a moment.
 //!
 //! So one node can neither depose a leader nor persuade others to do so. If it is the only one that complains, it
 //! starts no election. After each complaint a node pauses, longer each time. So a command that no leader can put into
@@ -22,6 +20,8 @@ use std::time::Duration;
 use redlatch_base::world::Monotonic;
 use redlatch_model::settings::Timing;
 use redlatch_types::records::GrievanceCause;
+
+use crate::peer::peers::LogPosition;
 
 /// Longest pause between two complaints of a node.
 pub(crate) const COMPLAINT_PAUSE_MAX: Duration = Duration::from_secs(60);
@@ -44,8 +44,7 @@ pub(crate) struct LeaderObservation {
     pub(crate) leader_term: Option<LeaderTerm>,
     /// Commands that this node holds and its applied journal lacks.
     pub(crate) missing_commands: BTreeSet<GrievanceCause>,
-    /// Term and index of the last entry in the node's log.
-    pub(crate) log: (u64, u64),
+    pub(crate) log_end: LogPosition,
     /// Whether the node has applied everything that a majority has.
     pub(crate) caught_up: bool,
     /// The voters.
@@ -54,26 +53,26 @@ pub(crate) struct LeaderObservation {
 
 /// What the caller must do.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Effect {
+pub(crate) enum WatchdogAction {
     /// Offer the leader the missing commands, and confirm it with [`LeaderWatchdog::offered`].
-    Offer(LeaderTerm, BTreeSet<GrievanceCause>),
+    Offer { leader_term: LeaderTerm, causes: BTreeSet<GrievanceCause> },
     /// Accept nothing from this leader until the given time.
-    StopAnswering(LeaderTerm, GrievanceCause, Monotonic),
+    StopAnswering { leader_term: LeaderTerm, cause: GrievanceCause, until: Monotonic },
     /// Send the complaint with its evidence to the peers. This is repeated until the complaint
     /// ends, because messages can be lost.
-    SendComplaint(LeaderTerm, GrievanceCause),
+    SendComplaint { leader_term: LeaderTerm, cause: GrievanceCause },
     /// Start an election, because a majority complains.
-    Campaign(LeaderTerm, GrievanceCause),
+    Campaign { leader_term: LeaderTerm, cause: GrievanceCause },
 }
 
-impl Effect {
-    /// Whether the effect still applies while this node follows `leader_term`. An effect never
-    /// carries over to the next leader, because that leader has not left out anything yet.
+impl WatchdogAction {
+    /// Whether the action still applies while this node follows `leader_term`. It never applies to the next leader,
+    /// because that leader has not left out anything yet.
     pub(crate) fn is_due(&self, leader_term: Option<LeaderTerm>) -> bool {
-        let (Effect::Offer(target, _)
-        | Effect::StopAnswering(target, ..)
-        | Effect::SendComplaint(target, _)
-        | Effect::Campaign(target, _)) = self;
+        let (WatchdogAction::Offer { leader_term: target, .. }
+        | WatchdogAction::StopAnswering { leader_term: target, .. }
+        | WatchdogAction::SendComplaint { leader_term: target, .. }
+        | WatchdogAction::Campaign { leader_term: target, .. }) = self;
         leader_term == Some(*target)
     }
 }
@@ -83,8 +82,8 @@ impl Effect {
 pub(crate) struct Complaint {
     pub(crate) leader_term: LeaderTerm,
     pub(crate) cause: GrievanceCause,
-    /// Term and index of the last entry in the complaining node's log.
-    pub(crate) log: (u64, u64),
+    /// The last entry in the complaining node's log.
+    pub(crate) log_end: LogPosition,
     /// When this node made the complaint, or first received it from the peer.
     pub(crate) at: Monotonic,
 }
@@ -93,7 +92,7 @@ pub(crate) struct Complaint {
 #[derive(Debug)]
 pub(crate) struct LeaderWatchdog {
     own_id: u64,
-    times: Times,
+    timing: ComplaintTiming,
     /// The leader that this node followed last.
     leader_term: Option<LeaderTerm>,
     /// The commands that this leader was offered, and since when.
@@ -110,7 +109,7 @@ pub(crate) struct LeaderWatchdog {
 
 /// Durations that follow from the election timing.
 #[derive(Clone, Copy, Debug)]
-struct Times {
+struct ComplaintTiming {
     heartbeat: Duration,
     /// For this long after its last answer to a leader, a follower elects no other node.
     lease: Duration,
@@ -119,10 +118,10 @@ struct Times {
     journal_wait: Duration,
 }
 
-impl Times {
+impl ComplaintTiming {
     /// How long a complaint lasts, and the complaining node ignores the leader: until the leader's current lease has
     /// run out, and for one more lease.
-    fn silence(&self) -> Duration {
+    fn complaint_duration(&self) -> Duration {
         self.lease * 2
     }
 }
@@ -132,7 +131,7 @@ impl LeaderWatchdog {
         let lease = Duration::from_millis(timing.election_ms_max);
         LeaderWatchdog {
             own_id,
-            times: Times {
+            timing: ComplaintTiming {
                 heartbeat: Duration::from_millis(timing.heartbeat_ms),
                 lease,
                 journal_wait: lease * JOURNAL_WAIT_ELECTIONS,
@@ -161,33 +160,33 @@ impl LeaderWatchdog {
     /// counts as a new one only after `journal_wait`, because the peer pauses at least that long.
     pub(crate) fn record_peer_complaint(&mut self, peer: u64, mut complaint: Complaint) {
         let previous = self.peer_complaints.get(&peer);
-        let repeated = previous.filter(|it| {
-            let is_same = (it.leader_term, it.cause) == (complaint.leader_term, complaint.cause);
-            is_same && complaint.at.since(it.at) < self.times.journal_wait
+        let repeated = previous.filter(|earlier| {
+            let is_same = (earlier.leader_term, earlier.cause) == (complaint.leader_term, complaint.cause);
+            is_same && complaint.at.since(earlier.at) < self.timing.journal_wait
         });
         complaint.at = repeated.map_or(complaint.at, |it| it.at);
         self.peer_complaints.insert(peer, complaint);
     }
 
     /// Checks the situation and returns what to do.
-    pub(crate) fn check(&mut self, now: Monotonic, observation: &LeaderObservation) -> Vec<Effect> {
-        if self.last_complaint.is_some_and(|it| !observation.missing_commands.contains(&it.cause)) {
+    pub(crate) fn check(&mut self, now: Monotonic, observation: &LeaderObservation) -> Vec<WatchdogAction> {
+        if self.last_complaint.is_some_and(|complaint| !observation.missing_commands.contains(&complaint.cause)) {
             // The journal has the command now, so the pauses start short again.
             self.pause = Duration::ZERO;
         }
         if let Some(leader_term) = observation.leader_term.filter(|it| self.leader_term != Some(*it)) {
             self.follow_leader(leader_term);
         }
-        self.offered.retain(|it, _| observation.missing_commands.contains(it));
+        self.offered.retain(|cause, _| observation.missing_commands.contains(cause));
         let Some(leader_term) = observation.leader_term.filter(|_| observation.voters.contains(&self.own_id)) else {
             // Only a voter that follows a leader complains.
             return Vec::new();
         };
-        let mut effects = Vec::new();
+        let mut actions = Vec::new();
         let is_not_offered = |cause: &&GrievanceCause| !self.offered.contains_key(cause);
         let not_offered: BTreeSet<_> = observation.missing_commands.iter().filter(is_not_offered).copied().collect();
         if !not_offered.is_empty() {
-            effects.push(Effect::Offer(leader_term, not_offered));
+            actions.push(WatchdogAction::Offer { leader_term, causes: not_offered });
         }
         let current = self.current_complaint(now, leader_term, observation);
         let new = match current {
@@ -195,17 +194,17 @@ impl LeaderWatchdog {
             None => self.complain(now, leader_term, observation),
         };
         if let Some(complaint) = new {
-            let until = now.plus(self.times.silence());
-            effects.push(Effect::StopAnswering(leader_term, complaint.cause, until));
+            let until = now.plus(self.timing.complaint_duration());
+            actions.push(WatchdogAction::StopAnswering { leader_term, cause: complaint.cause, until });
         }
         if let Some(complaint) = current.or(new) {
-            effects.push(Effect::SendComplaint(leader_term, complaint.cause));
+            actions.push(WatchdogAction::SendComplaint { leader_term, cause: complaint.cause });
             if !self.campaigned && self.may_campaign(now, leader_term, &observation.voters) {
                 self.campaigned = true;
-                effects.push(Effect::Campaign(leader_term, complaint.cause));
+                actions.push(WatchdogAction::Campaign { leader_term, cause: complaint.cause });
             }
         }
-        effects
+        actions
     }
 
     /// Follows a leader in a new term.
@@ -214,7 +213,7 @@ impl LeaderWatchdog {
     /// getting itself re-elected. The leader gets half a lease more for these offers, because the election took time.
     fn follow_leader(&mut self, leader_term: LeaderTerm) {
         if self.leader_term.is_some_and(|it| it.leader == leader_term.leader) {
-            let extra_time = self.times.lease / 2;
+            let extra_time = self.timing.lease / 2;
             self.offered.values_mut().for_each(|at| *at = at.plus(extra_time));
         } else {
             self.offered.clear();
@@ -229,8 +228,10 @@ impl LeaderWatchdog {
         leader_term: LeaderTerm,
         observation: &LeaderObservation,
     ) -> Option<Complaint> {
-        self.last_complaint.filter(|it| {
-            it.leader_term == leader_term && self.is_active(it, now) && observation.missing_commands.contains(&it.cause)
+        self.last_complaint.filter(|complaint| {
+            complaint.leader_term == leader_term
+                && self.is_active(complaint, now)
+                && observation.missing_commands.contains(&complaint.cause)
         })
     }
 
@@ -242,8 +243,9 @@ impl LeaderWatchdog {
         observation: &LeaderObservation,
     ) -> Option<Complaint> {
         let cause = self.due_cause(now, leader_term).filter(|_| observation.caught_up)?;
-        self.last_complaint = Some(Complaint { leader_term, cause, log: observation.log, at: now });
-        self.pause = (self.pause * 2).clamp(self.times.journal_wait, COMPLAINT_PAUSE_MAX.max(self.times.journal_wait));
+        self.last_complaint = Some(Complaint { leader_term, cause, log_end: observation.log_end, at: now });
+        self.pause =
+            (self.pause * 2).clamp(self.timing.journal_wait, COMPLAINT_PAUSE_MAX.max(self.timing.journal_wait));
         self.campaigned = false;
         self.last_complaint
     }
@@ -256,15 +258,17 @@ impl LeaderWatchdog {
     fn due_cause(&self, now: Monotonic, leader_term: LeaderTerm) -> Option<GrievanceCause> {
         let since_last_complaint = self.last_complaint.map(|it| now.since(it.at));
         let has_paused =
-            |pause: Duration| since_last_complaint.is_none_or(|since| since >= pause.max(self.times.journal_wait));
-        let is_overdue = |at: Monotonic| now.since(at) >= self.times.journal_wait;
+            |pause: Duration| since_last_complaint.is_none_or(|since| since >= pause.max(self.timing.journal_wait));
+        let is_overdue = |at: Monotonic| now.since(at) >= self.timing.journal_wait;
         let overdue = self.offered.iter().filter(|(_, at)| is_overdue(**at));
         if has_paused(self.pause) {
             return overdue.min_by_key(|(_, at)| **at).map(|(cause, _)| *cause);
         }
         let has_peer_complaint = |cause: &GrievanceCause| {
             let mut complaints = self.peer_complaints.values();
-            complaints.any(|it| it.leader_term == leader_term && it.cause == *cause && self.is_active(it, now))
+            complaints.any(|complaint| {
+                complaint.leader_term == leader_term && complaint.cause == *cause && self.is_active(complaint, now)
+            })
         };
         let mut overdue = overdue.map(|(cause, _)| *cause);
         overdue.find(has_peer_complaint).filter(|_| has_paused(self.pause / 2))
@@ -279,16 +283,16 @@ impl LeaderWatchdog {
         let Some(last_complaint) = self.last_complaint else {
             return false;
         };
-        let own_rank = (last_complaint.log, self.own_id);
-        let peer_complaints = self.peer_complaints.iter().map(|(peer, it)| (*peer, *it));
-        let complaints = peer_complaints
-            .chain([(self.own_id, last_complaint)])
-            .filter(|(node, it)| voters.contains(node) && it.leader_term == leader_term && self.is_active(it, now));
+        let own_rank = (last_complaint.log_end, self.own_id);
+        let peer_complaints = self.peer_complaints.iter().map(|(peer, complaint)| (*peer, *complaint));
+        let complaints = peer_complaints.chain([(self.own_id, last_complaint)]).filter(|(node, complaint)| {
+            voters.contains(node) && complaint.leader_term == leader_term && self.is_active(complaint, now)
+        });
         let mut complaint_times = Vec::new();
         let mut nodes_ahead: u32 = 0;
         for (node, complaint) in complaints {
             complaint_times.push(complaint.at);
-            if (complaint.log, node) > own_rank {
+            if (complaint.log_end, node) > own_rank {
                 nodes_ahead += 1;
             }
         }
@@ -299,12 +303,12 @@ impl LeaderWatchdog {
         };
         // Add one heartbeat, because a message just before the complaint may still have been
         // answered. Add two more heartbeats for each node that campaigns before this one.
-        let wait = self.times.lease + self.times.heartbeat * (1 + 2 * nodes_ahead);
+        let wait = self.timing.lease + self.timing.heartbeat * (1 + 2 * nodes_ahead);
         now.since(*majority_since) >= wait
     }
 
     fn is_active(&self, complaint: &Complaint, now: Monotonic) -> bool {
-        now.since(complaint.at) < self.times.silence()
+        now.since(complaint.at) < self.timing.complaint_duration()
     }
 }
 

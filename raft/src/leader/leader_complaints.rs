@@ -1,9 +1,8 @@
-//! The complaints of this node and its peers about leaders. A node complains if the leader keeps a
-//! RED (a signed order to stop) or a clock tick out of the journal. The complaints decide which
-//! leader this node ignores, which candidates get its vote, and whether it may campaign.
+//! The complaints of this node and its peers about leaders. They decide which leader this node ignores, which
+//! candidates get its vote, and whether it may campaign.
 //!
 //! `grievance.rs` has the rules. This file keeps their state behind a lock, because both `tasks/depose.rs` and the Raft
-//! calls need it. The time in which a node ignores a leader is called its *silence*.
+//! calls need it.
 
 use std::collections::BTreeSet;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -13,7 +12,7 @@ use redlatch_base::world::Monotonic;
 use redlatch_model::settings::Timing;
 use redlatch_types::records::GrievanceCause;
 
-use crate::leader::grievance::{Complaint, Effect, LeaderObservation, LeaderTerm, LeaderWatchdog};
+use crate::leader::grievance::{Complaint, LeaderObservation, LeaderTerm, LeaderWatchdog, WatchdogAction};
 
 /// How often this node has stopped answering a leader since its start.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -27,15 +26,20 @@ pub struct GrievanceCounts {
 /// The complaints of this node and its peers about leaders.
 #[derive(Debug)]
 pub(crate) struct LeaderComplaints {
-    inner: Mutex<Inner>,
+    state: Mutex<ComplaintState>,
     lease: Duration,
 }
 
+#[derive(Clone, Copy, Debug)]
+struct IgnoredLeader {
+    leader_term: LeaderTerm,
+    until: Monotonic,
+}
+
 #[derive(Debug)]
-struct Inner {
+struct ComplaintState {
     watchdog: LeaderWatchdog,
-    /// The leader that this node ignores, and until when.
-    silence: Option<(LeaderTerm, Monotonic)>,
+    ignored: Option<IgnoredLeader>,
     /// Until this time, an election timeout does not make this node campaign. While the node ignores the leader, it
     /// would wrongly conclude that there is no leader.
     no_campaign_until: Option<Monotonic>,
@@ -44,29 +48,29 @@ struct Inner {
 
 impl LeaderComplaints {
     pub(crate) fn new(own_id: u64, timing: Timing) -> LeaderComplaints {
-        let inner = Inner {
+        let state = ComplaintState {
             watchdog: LeaderWatchdog::new(own_id, timing),
-            silence: None,
+            ignored: None,
             no_campaign_until: None,
             counts: GrievanceCounts::default(),
         };
-        LeaderComplaints { inner: Mutex::new(inner), lease: Duration::from_millis(timing.election_ms_max) }
+        LeaderComplaints { state: Mutex::new(state), lease: Duration::from_millis(timing.election_ms_max) }
     }
 
     /// Whether this node accepts messages from this leader.
     pub(crate) fn accepts_leader(&self, leader: u64, term: u64) -> bool {
         let leader_term = LeaderTerm { leader, term };
-        let silence = self.lock().silence;
-        silence.is_none_or(|(ignored_leader, until)| ignored_leader != leader_term || Monotonic::now() >= until)
+        let ignored = self.lock().ignored;
+        ignored.is_none_or(|ignored| ignored.leader_term != leader_term || Monotonic::now() >= ignored.until)
     }
 
     /// Whether this node may vote for a candidate. A leader that it ignores gets no vote until one
-    /// lease after the silence. By then the others have elected another leader. Without this rule, a leader
+    /// lease after the complaint. By then the others have elected another leader. Without this rule, a leader
     /// could end every complaint by getting itself re-elected.
     pub(crate) fn accepts_candidate(&self, candidate: u64) -> bool {
-        let silence = self.lock().silence;
-        silence.is_none_or(|(ignored_leader, until)| {
-            ignored_leader.leader != candidate || Monotonic::now() >= until.plus(self.lease)
+        let ignored = self.lock().ignored;
+        ignored.is_none_or(|ignored| {
+            ignored.leader_term.leader != candidate || Monotonic::now() >= ignored.until.plus(self.lease)
         })
     }
 
@@ -80,33 +84,32 @@ impl LeaderComplaints {
         self.lock().counts
     }
 
-    /// Whether this node ignores a leader now.
-    pub(crate) fn is_silent(&self) -> bool {
-        let silence = self.lock().silence;
-        silence.is_some_and(|(_, until)| Monotonic::now() < until)
+    pub(crate) fn ignores_a_leader(&self) -> bool {
+        let ignored = self.lock().ignored;
+        ignored.is_some_and(|ignored| Monotonic::now() < ignored.until)
     }
 
-    /// Begins a silence: ignores this leader until the given time, and counts the complaint.
+    /// Ignores this leader until the given time, and counts the complaint.
     pub(crate) fn stop_answering(&self, leader_term: LeaderTerm, cause: GrievanceCause, until: Monotonic) {
-        let mut inner = self.lock();
+        let mut state = self.lock();
         match cause {
-            GrievanceCause::RedKept(_) => inner.counts.red_kept += 1,
-            GrievanceCause::TimeKept(_) => inner.counts.time_kept += 1,
+            GrievanceCause::RedKept(_) => state.counts.red_kept += 1,
+            GrievanceCause::TimeKept(_) => state.counts.time_kept += 1,
         }
-        inner.silence = Some((leader_term, until));
-        // After the silence the leader needs a moment until its messages arrive again.
-        inner.no_campaign_until = Some(until.plus(self.lease));
+        state.ignored = Some(IgnoredLeader { leader_term, until });
+        // After the complaint the leader needs a moment until its messages arrive again.
+        state.no_campaign_until = Some(until.plus(self.lease));
     }
 
     /// Decides what this node does about the leader now.
-    pub(crate) fn check(&self, observation: &LeaderObservation) -> Vec<Effect> {
+    pub(crate) fn check(&self, observation: &LeaderObservation) -> Vec<WatchdogAction> {
         self.lock().watchdog.check(Monotonic::now(), observation)
     }
 
     /// Records that the leader was offered the commands that it left out.
     pub(crate) fn offered(&self, leader_term: LeaderTerm, causes: &BTreeSet<GrievanceCause>) {
-        let mut inner = self.lock();
-        inner.watchdog.offered(Monotonic::now(), leader_term, causes);
+        let mut state = self.lock();
+        state.watchdog.offered(Monotonic::now(), leader_term, causes);
     }
 
     /// Records a peer's complaint.
@@ -119,9 +122,9 @@ impl LeaderComplaints {
         self.lock().no_campaign_until = None;
     }
 
-    fn lock(&self) -> MutexGuard<'_, Inner> {
+    fn lock(&self) -> MutexGuard<'_, ComplaintState> {
         // The values are plain, so they stay usable after a panic elsewhere.
-        self.inner.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -155,7 +158,7 @@ mod tests {
     #[test]
     fn a_node_that_ignores_its_leader_does_not_campaign() {
         assert!(LeaderComplaints::new(2, Timing::default()).may_campaign());
-        // One lease longer than the silence, because the leader's messages must arrive again first.
+        // One lease longer than the complaint, because the leader's messages must arrive again first.
         assert!(!silent_until(Monotonic::now(), HOUR).may_campaign());
     }
 

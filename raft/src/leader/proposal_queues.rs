@@ -1,7 +1,5 @@
-//! The queues of the proposer, which is the leader's task that writes commands into the Raft log
-//! (`propose`). Each class of commands has a queue, and each batch takes REDs first, which are
-//! signed orders to stop. A tick is a command that moves state time, the journal's own clock. It
-//! holds clock readings of a majority. If the last tick is too old, a new one goes before the
+//! The queues of commands that wait until the leader writes them into the Raft log (`tasks/propose.rs`). Each class of
+//! commands has a queue, and each batch takes REDs first. If the last clock tick is too old, a new one goes before the
 //! client commands.
 //!
 //! ```text
@@ -9,18 +7,16 @@
 //!                                       tick (readings of a majority) ──┘
 //! ```
 //!
-//! A RED gets an entry without client commands, because those would delay it: every node checks
-//! and applies a whole entry at once. An entry is *running* from its hand-over to openraft until its outcome is known.
-//! Usually only one entry runs. REDs may start a second entry, so a RED does not wait until the running entry ends.
+//! A RED gets an entry without client commands, because those would delay it: every node checks and applies a whole
+//! entry at once. Usually only one entry is in flight. REDs may start a second one, so they do not wait for the first.
 //!
-//! Each entry costs as much processor time as several commands. So while many clients send, the next
-//! entry waits a moment for a *group*: as many commands as half the number of busy clients. The other half of the
-//! clients prepares its commands while that entry is written. With up to three clients, no entry waits for a group.
+//! Each entry costs as much processor time as several commands. So while many clients send, the next entry waits a
+//! moment for the commands of half the busy clients. The other half prepares its commands while that entry is written.
+//! With up to three clients, no entry waits.
 //!
-//! A proposed command belongs to the queue and not to the caller's future. So it continues if the
-//! client disconnects. The queues never refuse a RED for lack of room, and a RED waits neither for a tick nor for
-//! client commands. Each batch names its term, and nodes skip it in any other term. This module
-//! does not know what the commands mean.
+//! A proposed command belongs to the queue and not to the caller's future. So it continues if the client disconnects.
+//! The queues never refuse a RED for lack of room, and a RED waits neither for a tick nor for client commands. Each
+//! batch names its term, and nodes skip it in any other term. This module does not know what the commands mean.
 
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -35,18 +31,18 @@ use redlatch_journal::{Command, EntryId, Outcome};
 
 use crate::log::applied::AppliedEntry;
 
-/// The most entries that run in openraft at once. REDs may use one more. So at most one entry of other commands is
+/// The most entries in flight. REDs may use one more. So at most one entry of other commands is
 /// ahead of a RED.
 const IN_FLIGHT_MAX: usize = 1;
 
 /// Most client commands in one entry. A RED waits for the entry before it, and each command prolongs
 /// that entry by some 30 microseconds. A lower limit would slow down all commands, because each
-/// entry also costs fsyncs, messages and a signed head.
+/// entry also costs fsyncs, messages and a signed tree head.
 const CLIENT_COMMANDS_MAX: usize = 64;
 
 /// The class of a command. It determines the order in a batch, and whether a full queue refuses the command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum Class {
+pub enum CommandClass {
     /// REDs. They come first, and their queue has no limit.
     Red,
     /// Later commands of a stop, and acknowledgements.
@@ -73,7 +69,7 @@ impl Default for ProposerLimits {
 
 /// The outcome of a command that is committed on a majority and applied on this node.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Committed {
+pub struct CommittedCommand {
     /// Events and reply.
     pub outcome: Outcome,
     /// The entry that holds the command.
@@ -112,8 +108,7 @@ pub struct Proposal {
 }
 
 impl Proposal {
-    /// Creates a proposal for a command that this process has already *admitted*: it has decoded the command and
-    /// checked its signatures. This node does not repeat that work.
+    /// Creates a proposal for a command that this process has already decoded and whose signatures it has checked.
     #[must_use]
     pub fn admitted(bytes: Vec<u8>, command: Command) -> Self {
         Self { bytes, admitted: Some(command) }
@@ -130,7 +125,7 @@ impl From<Vec<u8>> for Proposal {
 #[derive(Debug)]
 pub(crate) struct WaitingCommand {
     command: Proposal,
-    reply: oneshot::Sender<Result<Committed, ProposeError>>,
+    reply: oneshot::Sender<Result<CommittedCommand, ProposeError>>,
     /// Set by the proposer when it takes the command, or by the caller when it gives up. Whichever
     /// sets it first has decided whether the command is proposed.
     claimed: Arc<AtomicBool>,
@@ -142,21 +137,21 @@ impl WaitingCommand {
         !self.claimed.swap(true, Ordering::AcqRel)
     }
 
-    pub(crate) fn answer(self, result: Result<Committed, ProposeError>) {
+    pub(crate) fn answer(self, result: Result<CommittedCommand, ProposeError>) {
         self.reply.send(result).ignore("the caller may have disconnected; the command stays in the journal");
     }
 }
 
 /// The caller's handle for a command.
 #[derive(Debug)]
-pub(crate) struct Ticket {
-    answer: oneshot::Receiver<Result<Committed, ProposeError>>,
+pub(crate) struct ProposalTicket {
+    answer: oneshot::Receiver<Result<CommittedCommand, ProposeError>>,
     claimed: Arc<AtomicBool>,
 }
 
-impl Ticket {
+impl ProposalTicket {
     /// Waits for the outcome.
-    pub(crate) async fn outcome(&mut self) -> Result<Committed, ProposeError> {
+    pub(crate) async fn outcome(&mut self) -> Result<CommittedCommand, ProposeError> {
         // The proposer may have written the command before it ended.
         (&mut self.answer).await.unwrap_or(Err(ProposeError::Indeterminate))
     }
@@ -170,25 +165,25 @@ impl Ticket {
 
 /// The queues. Callers fill them, and the proposer's task empties them.
 #[derive(Debug)]
-pub(crate) struct Queues {
+pub(crate) struct ProposalQueues {
     limits: ProposerLimits,
-    inner: Mutex<Inner>,
+    state: Mutex<QueueState>,
     pub(crate) filled: Notify,
 }
 
 #[derive(Debug, Default)]
-struct Inner {
+struct QueueState {
     red: VecDeque<WaitingCommand>,
     safety: VecDeque<WaitingCommand>,
     client: VecDeque<WaitingCommand>,
     client_bytes: usize,
-    /// Number of client commands in the running entry.
-    client_running: usize,
-    /// An estimate of how many clients are sending: the most client commands that were recently waiting or running at
+    /// Number of client commands in the entry in flight.
+    client_in_flight: usize,
+    /// An estimate of how many clients are sending: the most client commands that were recently waiting or in flight at
     /// once.
     busy_clients: usize,
     /// Number of client commands that the next entry waits for.
-    group: usize,
+    wanted_commands: usize,
 }
 
 /// Number of waiting commands.
@@ -220,52 +215,56 @@ pub(crate) enum FreeEntry {
     ForRed,
 }
 
-impl Queues {
+impl ProposalQueues {
     pub(crate) fn new(limits: ProposerLimits) -> Self {
-        Self { limits, inner: Mutex::default(), filled: Notify::new() }
+        Self { limits, state: Mutex::default(), filled: Notify::new() }
     }
 
     /// Puts a command into its queue.
-    pub(crate) fn admit(&self, class: Class, command: impl Into<Proposal>) -> Result<Ticket, ProposeError> {
+    pub(crate) fn enqueue(
+        &self,
+        class: CommandClass,
+        command: impl Into<Proposal>,
+    ) -> Result<ProposalTicket, ProposeError> {
         let command = command.into();
         let bytes = command.bytes.len();
         let too_long = match class {
-            // One command can carry many REDs, so it may be as long as an entry.
-            Class::Red => bytes > BATCH_BYTES_MAX,
-            Class::Safety | Class::Client => bytes > COMMAND_BYTES_MAX,
+            // One command can contain many REDs, so it may be as long as an entry.
+            CommandClass::Red => bytes > BATCH_BYTES_MAX,
+            CommandClass::Safety | CommandClass::Client => bytes > COMMAND_BYTES_MAX,
         };
         if too_long {
             return Err(ProposeError::LimitExceeded);
         }
-        let mut inner = self.lock();
-        if class == Class::Client {
-            let full = inner.client.len() >= self.limits.client_commands_max
-                || inner.client_bytes + bytes > self.limits.client_bytes_max;
+        let mut state = self.lock();
+        if class == CommandClass::Client {
+            let full = state.client.len() >= self.limits.client_commands_max
+                || state.client_bytes + bytes > self.limits.client_bytes_max;
             if full {
                 return Err(ProposeError::LimitExceeded);
             }
-            inner.client_bytes += bytes;
+            state.client_bytes += bytes;
         }
         let (reply, answer) = oneshot::channel();
         let claimed = Arc::new(AtomicBool::new(false));
         let waiting = WaitingCommand { command, reply, claimed: Arc::clone(&claimed) };
-        inner.queue(class).push_back(waiting);
-        // The proposer acts only on the first client command, and on the last one of a group.
-        let queued = inner.client.len();
-        let wakes_proposer = class != Class::Client || queued == 1 || queued == inner.group;
-        drop(inner);
+        state.queue(class).push_back(waiting);
+        // The proposer acts only on the first client command, and on the one that fills the batch.
+        let queued = state.client.len();
+        let wakes_proposer = class != CommandClass::Client || queued == 1 || queued == state.wanted_commands;
+        drop(state);
         if wakes_proposer {
             self.filled.notify_one();
         }
-        Ok(Ticket { answer, claimed })
+        Ok(ProposalTicket { answer, claimed })
     }
 
-    /// Returns what another entry may hold while `running` entries are in openraft. `None` if no entry may start now.
-    pub(crate) fn free_entry(&self, running: usize) -> Option<FreeEntry> {
-        if running < IN_FLIGHT_MAX {
+    /// Returns what another entry may hold while `in_flight` entries are in openraft. `None` if no entry may start now.
+    pub(crate) fn free_entry(&self, in_flight: usize) -> Option<FreeEntry> {
+        if in_flight < IN_FLIGHT_MAX {
             return Some(FreeEntry::ForAll);
         }
-        let red_waits = running == IN_FLIGHT_MAX && self.lengths().red > 0;
+        let red_waits = in_flight == IN_FLIGHT_MAX && self.lengths().red > 0;
         red_waits.then_some(FreeEntry::ForRed)
     }
 
@@ -273,69 +272,68 @@ impl Queues {
     /// tick and client commands follow.
     ///
     /// `tick_bytes` is the length of the tick command, or 0 if no tick is ready. It counts towards the batch's limits.
-    pub(crate) fn next(&self, clients: ClientCommands, tick_bytes: usize) -> Segments {
-        let mut inner = self.lock();
-        let mut room = Room { commands: BATCH_COMMANDS_MAX, bytes: BATCH_BYTES_MAX };
-        let red = take_fitting(&mut inner.red, &mut room);
-        let safety = take_fitting(&mut inner.safety, &mut room);
+    pub(crate) fn next(&self, clients: ClientCommands, tick_bytes: usize) -> BatchParts {
+        let mut state = self.lock();
+        let mut room = RoomLeft { commands: BATCH_COMMANDS_MAX, bytes: BATCH_BYTES_MAX };
+        let red = take_fitting(&mut state.red, &mut room);
+        let safety = take_fitting(&mut state.safety, &mut room);
         let has_red = !red.is_empty();
         let tick = !has_red && tick_bytes > 0 && room.reserve(tick_bytes);
         let mut client = Vec::new();
-        // If a tick is ready, client commands go only together with it. Otherwise they go once their group is complete.
-        let are_clients_due = tick || (tick_bytes == 0 && inner.client.len() >= inner.group);
+        // If a tick is ready, client commands go only together with it. Otherwise they go once there are enough.
+        let are_clients_due = tick || (tick_bytes == 0 && state.client.len() >= state.wanted_commands);
         if !has_red && clients == ClientCommands::Include && are_clients_due {
             room.commands = room.commands.min(CLIENT_COMMANDS_MAX);
-            let before = queued_bytes(&inner.client);
-            client = take_fitting(&mut inner.client, &mut room);
+            let before = queued_bytes(&state.client);
+            client = take_fitting(&mut state.client, &mut room);
             // This also subtracts the commands whose callers have given up.
-            let after = queued_bytes(&inner.client);
-            inner.client_bytes -= before - after;
-            inner.client_running = client.len();
-            inner.group = 0;
+            let after = queued_bytes(&state.client);
+            state.client_bytes -= before - after;
+            state.client_in_flight = client.len();
+            state.wanted_commands = 0;
         }
-        Segments { red, safety, tick, client }
+        BatchParts { red, safety, tick, client }
     }
 
-    /// Takes note that an entry has ended. Returns whether client commands now wait for their group.
-    /// If so, the proposer must call [`Queues::give_up_group`] after a timeout.
-    pub(crate) fn begin_group(&self) -> bool {
-        let mut inner = self.lock();
-        let finished_commands = std::mem::take(&mut inner.client_running);
+    /// Takes note that an entry has ended. Returns whether client commands now wait for more.
+    /// If so, the proposer must call [`ProposalQueues::stop_filling_batch`] after a timeout.
+    pub(crate) fn start_filling_batch(&self) -> bool {
+        let mut state = self.lock();
+        let finished_commands = std::mem::take(&mut state.client_in_flight);
         if finished_commands == 0 {
             return false;
         }
         // The estimate of busy clients rises at once, but falls here only by one for each entry.
-        let lowered_estimate = inner.busy_clients.saturating_sub(1);
-        let busy = lowered_estimate.max(finished_commands + inner.client.len());
-        inner.busy_clients = busy.min(2 * CLIENT_COMMANDS_MAX);
-        inner.group = inner.busy_clients / 2;
-        inner.group > 1
+        let lowered_estimate = state.busy_clients.saturating_sub(1);
+        let busy = lowered_estimate.max(finished_commands + state.client.len());
+        state.busy_clients = busy.min(2 * CLIENT_COMMANDS_MAX);
+        state.wanted_commands = state.busy_clients / 2;
+        state.wanted_commands > 1
     }
 
-    /// Stops waiting for the group, so that the next entry can take the waiting commands. If the group was incomplete,
-    /// this halves the estimate of busy clients, and so the next group is smaller.
-    pub(crate) fn give_up_group(&self) {
-        let mut inner = self.lock();
-        if std::mem::take(&mut inner.group) > inner.client.len() {
-            inner.busy_clients /= 2;
+    /// Lets the next entry take the waiting commands. If they are too few, this halves the estimate of busy clients.
+    pub(crate) fn stop_filling_batch(&self) {
+        let mut state = self.lock();
+        if std::mem::take(&mut state.wanted_commands) > state.client.len() {
+            state.busy_clients /= 2;
         }
     }
 
     /// Number of waiting commands.
     pub(crate) fn lengths(&self) -> QueueLengths {
-        let inner = self.lock();
-        QueueLengths { red: inner.red.len(), safety: inner.safety.len(), client: inner.client.len() }
+        let state = self.lock();
+        QueueLengths { red: state.red.len(), safety: state.safety.len(), client: state.client.len() }
     }
 
     /// Answers all waiting commands of `classes` with `error`. None of them was proposed.
-    pub(crate) fn refuse(&self, classes: &[Class], error: ProposeError) {
+    pub(crate) fn refuse(&self, classes: &[CommandClass], error: ProposeError) {
         let mut refused = Vec::new();
         {
-            let mut inner = self.lock();
+            let mut state = self.lock();
             for class in classes {
-                refused.extend(inner.queue(*class).drain(..));
-                if *class == Class::Client {
-                    inner.client_bytes = 0;
+                refused.extend(state.queue(*class).drain(..));
+                if *class == CommandClass::Client {
+                    state.client_bytes = 0;
                 }
             }
         }
@@ -344,24 +342,32 @@ impl Queues {
         }
     }
 
-    fn lock(&self) -> MutexGuard<'_, Inner> {
-        self.inner.lock().unwrap_or_else(PoisonError::into_inner)
+    fn lock(&self) -> MutexGuard<'_, QueueState> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-impl Inner {
-    fn queue(&mut self, class: Class) -> &mut VecDeque<WaitingCommand> {
+impl QueueState {
+    fn queue(&mut self, class: CommandClass) -> &mut VecDeque<WaitingCommand> {
         match class {
-            Class::Red => &mut self.red,
-            Class::Safety => &mut self.safety,
-            Class::Client => &mut self.client,
+            CommandClass::Red => &mut self.red,
+            CommandClass::Safety => &mut self.safety,
+            CommandClass::Client => &mut self.client,
         }
     }
 }
 
+/// The commands of one entry, in order.
+pub(crate) struct PreparedBatch {
+    pub(crate) commands: Vec<Proposal>,
+    /// The caller that waits for each command. `None` for commands of the leader itself.
+    pub(crate) callers: Vec<Option<WaitingCommand>>,
+    pub(crate) has_tick: bool,
+}
+
 /// The parts of one batch.
 #[derive(Debug)]
-pub(crate) struct Segments {
+pub(crate) struct BatchParts {
     red: Vec<WaitingCommand>,
     safety: Vec<WaitingCommand>,
     /// Whether the tick fits into the batch.
@@ -369,28 +375,27 @@ pub(crate) struct Segments {
     client: Vec<WaitingCommand>,
 }
 
-impl Segments {
+impl BatchParts {
     pub(crate) fn is_empty(&self) -> bool {
         !self.tick && self.red.is_empty() && self.safety.is_empty() && self.client.is_empty()
     }
 
-    /// The commands in order, each with its waiting caller. The tick has no caller.
-    pub(crate) fn ordered(self, tick: Option<Vec<u8>>) -> (Vec<Proposal>, Vec<Option<WaitingCommand>>) {
+    pub(crate) fn ordered(self, tick: Option<Vec<u8>>) -> PreparedBatch {
         let with_caller = |mut waiting: WaitingCommand| (std::mem::take(&mut waiting.command), Some(waiting));
         let tick = tick.filter(|_| self.tick).map(|tick| (tick.into(), None));
         let before_tick = self.red.into_iter().chain(self.safety).map(with_caller);
         let after_tick = self.client.into_iter().map(with_caller);
-        before_tick.chain(tick).chain(after_tick).unzip()
+        let (commands, callers) = before_tick.chain(tick).chain(after_tick).unzip();
+        PreparedBatch { commands, callers, has_tick: self.tick }
     }
 }
 
-/// The room that is left in a batch.
-struct Room {
+struct RoomLeft {
     commands: usize,
     bytes: usize,
 }
 
-impl Room {
+impl RoomLeft {
     /// Reserves room for one command. Returns `false` if it does not fit.
     fn reserve(&mut self, bytes: usize) -> bool {
         if self.commands == 0 || self.bytes < bytes {
@@ -414,7 +419,7 @@ fn queued_bytes(queue: &VecDeque<WaitingCommand>) -> usize {
 
 /// Removes commands from the front of a queue, as long as they fit into the batch. Commands whose
 /// callers have given up take no room.
-fn take_fitting(queue: &mut VecDeque<WaitingCommand>, room: &mut Room) -> Vec<WaitingCommand> {
+fn take_fitting(queue: &mut VecDeque<WaitingCommand>, room: &mut RoomLeft) -> Vec<WaitingCommand> {
     let mut taken = Vec::new();
     while let Some(front) = queue.front() {
         let bytes = front.command.bytes.len();
@@ -434,7 +439,7 @@ pub(crate) fn answer(waiting: Vec<Option<WaitingCommand>>, applied: AppliedEntry
     let results = applied.outcomes.into_iter().zip(applied.positions);
     for (waiter, (outcome, positions)) in waiting.into_iter().zip(results) {
         if let Some(waiter) = waiter {
-            waiter.answer(Ok(Committed { outcome, entry: applied.entry, positions }));
+            waiter.answer(Ok(CommittedCommand { outcome, entry: applied.entry, positions }));
         }
     }
 }

@@ -1,5 +1,4 @@
-//! Checks whether the leader lets state time move. State time is the journal's clock, and a tick is
-//! the command that moves it, with clock readings of a majority. `tasks/depose.rs` calls this pure code regularly, and
+//! Checks whether the leader's ticks move state time. `tasks/depose.rs` calls this pure code regularly, and
 //! complains about the leader if a tick is missing.
 //!
 //! A tick alone proves nothing, because the leader chooses which readings it contains, and those
@@ -8,7 +7,7 @@
 //! for a node whose clock is ahead of all others. Such a node must not complain about an honest
 //! leader.
 //!
-//! At higher feature levels the leader ticks *on demand*, that is only when needed. At lower levels it ticks regularly
+//! At higher feature levels the leader ticks only when needed. At lower levels it ticks regularly
 //! while anything can expire.
 
 use std::time::Duration;
@@ -27,8 +26,8 @@ pub const STATE_TIME_STALL_MAX: Duration = Duration::from_secs(15);
 /// How long after a deadline the leader may take for its tick.
 const DEADLINE_GRACE_MS: u64 = 5_000;
 /// If ticks have disagreed with this node's clock for this long, and no majority has deposed the leader, then this
-/// node's clock is the wrong one. The node then stops applying the strict rule of `counts`.
-const LOSS_FORGIVEN_AFTER: Duration = Duration::from_secs(60);
+/// node's clock is the wrong one. The node then stops applying the strict rule of `tick_counts`.
+const STRICT_RULE_ENDS_AFTER: Duration = Duration::from_secs(60);
 
 /// Remembers the last tick that counted, to tell when the next one is overdue.
 #[derive(Clone, Copy, Debug)]
@@ -54,7 +53,7 @@ impl StateTimeMonitor {
         let stalled = self.check(now, wall_ms, authority.clock, on_demand);
         // A lasting disagreement makes a tick due, because this node's clock counts as unfit until a new tick agrees
         // with it.
-        let is_skewed = self.skewed_since.is_some_and(|it| now.since(it) >= STATE_TIME_STALL_MAX);
+        let is_skewed = self.skewed_since.is_some_and(|since| now.since(since) >= STATE_TIME_STALL_MAX);
         stalled.filter(|_| {
             if on_demand {
                 is_skewed || is_tick_due(authority, wall_ms.saturating_sub(DEADLINE_GRACE_MS))
@@ -70,8 +69,9 @@ impl StateTimeMonitor {
         if clock.tick != self.clock.tick {
             let is_skewed = wall_ms.abs_diff(clock.state_time) > CLOCK_SKEW_MS_MAX;
             self.skewed_since = is_skewed.then_some(self.skewed_since.unwrap_or(now));
-            let is_strict = on_demand && self.skewed_since.is_none_or(|it| now.since(it) < LOSS_FORGIVEN_AFTER);
-            if self.counts(now.since(self.at), wall_ms, clock.state_time, is_strict) {
+            let is_strict =
+                on_demand && self.skewed_since.is_none_or(|since| now.since(since) < STRICT_RULE_ENDS_AFTER);
+            if self.tick_counts(now.since(self.at), wall_ms, clock.state_time, is_strict) {
                 self.clock = clock;
                 self.at = now;
             }
@@ -80,16 +80,16 @@ impl StateTimeMonitor {
     }
 
     /// Whether a tick that moves state time to `state_time` counts. `elapsed` is the time since the last tick that
-    /// counted. The *loss* is the part of `elapsed` that state time has not moved.
+    /// counted.
     ///
-    /// With `is_strict`, the loss is also limited to `STATE_TIME_STALL_MAX`. Ticks on demand can be far apart, and half
-    /// of a long idle time would be too little progress.
-    fn counts(&self, elapsed: Duration, wall_ms: u64, state_time: u64, is_strict: bool) -> bool {
+    /// With `is_strict`, state time may lag behind `elapsed` by at most `STATE_TIME_STALL_MAX`. Ticks on demand can be
+    /// far apart, and half of a long idle time would be too little progress.
+    fn tick_counts(&self, elapsed: Duration, wall_ms: u64, state_time: u64, is_strict: bool) -> bool {
         let is_near = wall_ms.saturating_sub(state_time) <= CLOCK_SKEW_MS_MAX;
         let progress = Duration::from_millis(state_time.saturating_sub(self.clock.state_time));
         // State time may lose at most what it has moved, so it must move at least half as far as this node's clock.
-        let loss_max = if is_strict { progress.min(STATE_TIME_STALL_MAX) } else { progress };
-        is_near || progress + loss_max >= elapsed || Bug::AnyTickCounts.planted()
+        let lag_max = if is_strict { progress.min(STATE_TIME_STALL_MAX) } else { progress };
+        is_near || progress + lag_max >= elapsed || Bug::AnyTickCounts.planted()
     }
 }
 

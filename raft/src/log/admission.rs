@@ -1,5 +1,5 @@
-//! Decodes the commands of an entry and checks their signatures while the entry is being written.
-//! This is called admission. Applying the entry later needs only the result.
+//! *Admits* the commands of an entry while the entry is being written: decodes them and checks their signatures
+//! (`redlatch_journal::admit`). Applying the entry later needs only the result.
 //!
 //! ```text
 //!   append ─┬─▶ fsync ─▶ majority ─▶ apply ──▶ take ◀──────────────┐ usually finished before
@@ -36,25 +36,28 @@ const SHORT_BYTES_MAX: usize = 2 << 10;
 
 /// A batch with every signature checked.
 #[derive(Debug)]
-pub(crate) struct Admitted {
+pub(crate) struct AdmittedBatch {
     /// The entry that holds the batch.
     pub(crate) entry: EntryId,
     /// The result of each command, in order.
     pub(crate) commands: Vec<Result<Command, Refusal>>,
 }
 
-/// The result of a batch that is being admitted.
-type PendingAdmission = oneshot::Receiver<Option<Admitted>>;
+#[derive(Debug)]
+struct PendingAdmission {
+    log_id: LogId,
+    result: oneshot::Receiver<Option<AdmittedBatch>>,
+}
 
 /// Batches that are being admitted, by log index.
 #[derive(Debug, Default)]
-pub(crate) struct Admissions {
+pub(crate) struct EarlyAdmissions {
     /// Whether entries are admitted early. This is off until a state machine exists that takes the results.
     enabled: AtomicBool,
-    running: Mutex<BTreeMap<u64, (LogId, PendingAdmission)>>,
+    running: Mutex<BTreeMap<u64, PendingAdmission>>,
 }
 
-impl Admissions {
+impl EarlyAdmissions {
     /// Starts early admission. The state machine calls this when it opens.
     pub(crate) fn enable(&self) {
         self.enabled.store(true, Ordering::Relaxed);
@@ -78,18 +81,18 @@ impl Admissions {
                 if !has_room {
                     continue;
                 }
-                running.insert(entry.log_id.index, (entry.log_id, result));
+                running.insert(entry.log_id.index, PendingAdmission { log_id: entry.log_id, result });
             }
             if is_quick(batch) {
                 sender
-                    .send(admitted(batch, &entry.log_id))
+                    .send(admit_batch(batch, &entry.log_id))
                     .ignore("the receiver is in `running`, or a later entry has replaced it");
                 continue;
             }
             let batch = batch.clone();
             let log_id = entry.log_id;
             world::spawn(async move {
-                let admitted = world::blocking(move || admitted(&batch, &log_id)).await;
+                let admitted = world::blocking(move || admit_batch(&batch, &log_id)).await;
                 sender.send(admitted).ignore("if the entry was truncated, no task waits for the result");
             });
         }
@@ -99,7 +102,7 @@ impl Admissions {
     ///
     /// Returns `None` if the batch is malformed, or was built in another term. The reason for the second case is that a
     /// deposed leader's batch must not take effect late.
-    pub(crate) async fn take(&self, log_id: LogId, batch: &Batch) -> Option<Admitted> {
+    pub(crate) async fn take(&self, log_id: LogId, batch: &Batch) -> Option<AdmittedBatch> {
         let early = {
             let mut running = self.running();
             let later = running.split_off(&log_id.index.saturating_add(1));
@@ -109,20 +112,20 @@ impl Admissions {
             early
         };
         // Compare the log ids, because the early result may belong to a truncated entry with the same index.
-        if let Some((admitted_id, result)) = early
-            && admitted_id == log_id
-            && let Ok(admitted) = result.await
+        if let Some(early) = early
+            && early.log_id == log_id
+            && let Ok(admitted) = early.result.await
         {
             return admitted;
         }
         if is_quick(batch) {
-            return admitted(batch, &log_id);
+            return admit_batch(batch, &log_id);
         }
         let batch = batch.clone();
-        world::blocking(move || admitted(&batch, &log_id)).await
+        world::blocking(move || admit_batch(&batch, &log_id)).await
     }
 
-    fn running(&self) -> MutexGuard<'_, BTreeMap<u64, (LogId, PendingAdmission)>> {
+    fn running(&self) -> MutexGuard<'_, BTreeMap<u64, PendingAdmission>> {
         self.running.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -140,7 +143,7 @@ fn is_quick(batch: &Batch) -> bool {
 
 /// Decodes a batch and checks every signature in it. `None` if the batch is malformed or was built
 /// in another term than its entry.
-pub(crate) fn admitted(batch: &Batch, log_id: &LogId) -> Option<Admitted> {
+pub(crate) fn admit_batch(batch: &Batch, log_id: &LogId) -> Option<AdmittedBatch> {
     let content = batch.decode().ok()?;
     if content.term != log_id.leader_id.term {
         return None;
@@ -148,7 +151,7 @@ pub(crate) fn admitted(batch: &Batch, log_id: &LogId) -> Option<Admitted> {
     // Reuse the results for the commands that this process has admitted already.
     let mut earlier_results = batch.take_admitted().into_iter();
     let mut admit_once = |bytes: &[u8]| earlier_results.next().flatten().map_or_else(|| admit(bytes), Ok);
-    Some(Admitted {
+    Some(AdmittedBatch {
         entry: EntryId { term: content.term, leader: content.leader, index: log_id.index },
         commands: content.commands.into_iter().map(&mut admit_once).collect(),
     })
@@ -178,8 +181,8 @@ mod tests {
         }
     }
 
-    fn enabled() -> Admissions {
-        let admissions = Admissions::default();
+    fn enabled() -> EarlyAdmissions {
+        let admissions = EarlyAdmissions::default();
         admissions.enable();
         admissions
     }
@@ -192,7 +195,7 @@ mod tests {
     async fn early_admission_gives_the_same_result_as_late_admission() {
         let admissions = enabled();
         let first = entry(3, 7, vec![checkpoint(), vec![0xff]]);
-        let late = admitted(batch(&first), &first.log_id).expect("the batch must be admitted");
+        let late = admit_batch(batch(&first), &first.log_id).expect("the batch must be admitted");
         admissions.begin(std::slice::from_ref(&first));
         let early = admissions.take(first.log_id, batch(&first)).await;
         let early = early.expect("the batch must be admitted");
@@ -252,7 +255,7 @@ mod tests {
     fn does_not_admit_a_batch_of_another_term() {
         let wrong = entry(3, 7, vec![checkpoint()]);
         let log_id = LogId::new_term_index(4, 7);
-        assert!(admitted(batch(&wrong), &log_id).is_none());
-        assert!(admitted(&Batch::from_log(vec![9]), &log_id).is_none());
+        assert!(admit_batch(batch(&wrong), &log_id).is_none());
+        assert!(admit_batch(&Batch::from_log(vec![9]), &log_id).is_none());
     }
 }

@@ -20,18 +20,18 @@ pub const BYTES_MAX: usize = redlatch_types::limits::BATCH_BYTES_MAX;
 const VERSION: u8 = 1;
 const HEADER_LEN: usize = 1 + 8 + 8 + 2;
 
-/// A batch in the form that openraft carries: its encoded bytes. They are never decoded and encoded
+/// A batch in the form that openraft passes on: its encoded bytes. They are never decoded and encoded
 /// again on the way.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Batch {
-    /// Shared, because openraft, the log and the admission each hold the batch for a while.
+    /// SharedNode, because openraft, the log and the admission each hold the batch for a while.
     #[serde(serialize_with = "serialize_bytes", deserialize_with = "deserialize_bytes")]
     bytes: Arc<Vec<u8>>,
     /// Set once the batch has been handed to the log. If openraft refuses a batch before that, the
     /// write certainly did not happen. Afterwards the result is indeterminate.
     #[serde(skip)]
     logged: Arc<AtomicBool>,
-    /// For each command, its *admitted* form (decoded, with checked signatures), if this process has computed that
+    /// For each command, the result of `redlatch_journal::admit`, if this process has computed that
     /// already. The list is empty except on the leader that built the batch.
     #[serde(skip)]
     admitted: Arc<Mutex<Vec<Option<Command>>>>,
@@ -144,7 +144,7 @@ impl Batch {
 
     /// The flag that [`Batch::bytes_for_log`] sets. All clones of this batch share it.
     #[must_use]
-    pub fn logged_mark(&self) -> Arc<AtomicBool> {
+    pub fn logged_flag(&self) -> Arc<AtomicBool> {
         Arc::clone(&self.logged)
     }
 
@@ -184,9 +184,9 @@ impl Batch {
 }
 
 fn take<const N: usize>(rest: &mut &[u8]) -> Result<[u8; N], NotABatch> {
-    let (head, tail) = rest.split_first_chunk::<N>().ok_or(NotABatch("ends early"))?;
+    let (first, tail) = rest.split_first_chunk::<N>().ok_or(NotABatch("ends early"))?;
     *rest = tail;
-    Ok(*head)
+    Ok(*first)
 }
 
 #[cfg(test)]
@@ -234,11 +234,11 @@ mod tests {
     #[test]
     fn encoding_for_the_log_marks_all_clones_as_logged() {
         let batch = Batch::new(&content(vec![vec![1]])).expect("small");
-        let mark = batch.logged_mark();
+        let logged = batch.logged_flag();
         let moved = batch.clone();
-        assert!(!mark.load(Ordering::Acquire));
+        assert!(!logged.load(Ordering::Acquire));
         #[expect(clippy::let_underscore_must_use, reason = "only its effect on the batch is tested")]
         let _ = moved.bytes_for_log();
-        assert!(mark.load(Ordering::Acquire));
+        assert!(logged.load(Ordering::Acquire));
     }
 }

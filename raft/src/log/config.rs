@@ -80,7 +80,7 @@ pub fn openraft_config(timing: Timing) -> Result<Arc<openraft::Config>, Box<open
         election_timeout_max: timing.election_ms_max,
         max_payload_entries: ENTRIES_PER_APPEND_MAX,
         // `machine` takes snapshots, and openraft never does. A snapshot must be exactly at a
-        // StateRoot leaf whose head a majority has cosigned. openraft's snapshots carry no proof.
+        // StateRoot leaf whose tree head a majority has cosigned. openraft's snapshots carry no proof.
         snapshot_policy: openraft::SnapshotPolicy::Never,
         max_in_snapshot_log_to_keep: ENTRIES_KEPT_BEHIND_SNAPSHOT,
         // In the pre-vote, `network` checks that this node may lead.

@@ -3,9 +3,8 @@
 //! Layout, big-endian: term u64, index u64, kind u8, then the payload. Kind 0 is blank and has no
 //! payload. Kind 1 is a batch: its bytes up to the end. The log store adds checksums and keys.
 //!
-//! Kind 2 is a membership: the number of *configurations* as u8, each configuration, and then the set of all nodes.
-//! A configuration is a set of voters, and there are two while the voters change. Each set is encoded as a u8 count and
-//! ascending ids u64.
+//! Kind 2 is a membership: the number of voter sets as u8 (two while the voters change), each voter set, and then the
+//! set of all nodes. Each set is encoded as a u8 count and ascending ids u64.
 
 use std::collections::BTreeSet;
 
@@ -68,9 +67,9 @@ pub fn decode(bytes: &[u8]) -> Result<Entry, NotAnEntry> {
 
 /// Encodes a membership. The record of the last applied entry and snapshots use the same layout.
 pub fn encode_membership(membership: &Membership, out: &mut Vec<u8>) {
-    let configurations = membership.get_joint_config();
-    push_count(configurations.len(), out);
-    for voters in configurations {
+    let voter_sets = membership.get_joint_config();
+    push_count(voter_sets.len(), out);
+    for voters in voter_sets {
         push_ids(voters.iter().copied(), voters.len(), out);
     }
     let nodes: BTreeSet<u64> = membership.nodes().map(|(id, _)| *id).collect();
@@ -84,15 +83,15 @@ pub fn encode_membership(membership: &Membership, out: &mut Vec<u8>) {
 pub fn decode_membership(bytes: &[u8]) -> Result<Membership, NotAnEntry> {
     let mut rest = bytes;
     let [count] = take::<1>(&mut rest)?;
-    let mut configurations = Vec::with_capacity(usize::from(count));
+    let mut voter_sets = Vec::with_capacity(usize::from(count));
     for _ in 0..count {
-        configurations.push(take_ids(&mut rest)?);
+        voter_sets.push(take_ids(&mut rest)?);
     }
     let nodes = take_ids(&mut rest)?;
     if !rest.is_empty() {
         return Err(NotAnEntry("too long"));
     }
-    Membership::new(configurations, nodes).map_err(|_| NotAnEntry("a voter is not in the list of nodes"))
+    Membership::new(voter_sets, nodes).map_err(|_| NotAnEntry("a voter is not in the list of nodes"))
 }
 
 fn push_count(count: usize, out: &mut Vec<u8>) {
@@ -121,9 +120,9 @@ fn take_ids(rest: &mut &[u8]) -> Result<BTreeSet<u64>, NotAnEntry> {
 }
 
 fn take<const N: usize>(rest: &mut &[u8]) -> Result<[u8; N], NotAnEntry> {
-    let (head, tail) = rest.split_first_chunk::<N>().ok_or(NotAnEntry("ends early"))?;
+    let (first, tail) = rest.split_first_chunk::<N>().ok_or(NotAnEntry("ends early"))?;
     *rest = tail;
-    Ok(*head)
+    Ok(*first)
 }
 
 #[cfg(test)]
@@ -168,8 +167,8 @@ mod tests {
 
     fn memberships() -> impl Strategy<Value = Membership> {
         let ids = || proptest::collection::btree_set(1_u64..=9, 0..=9);
-        let configurations = proptest::collection::vec(ids(), 0..=2);
-        (configurations, ids()).prop_map(|(voters, learners)| Membership::new_with_defaults(voters, learners))
+        let voter_sets = proptest::collection::vec(ids(), 0..=2);
+        (voter_sets, ids()).prop_map(|(voters, learners)| Membership::new_with_defaults(voters, learners))
     }
 
     fn entries() -> impl Strategy<Value = Entry> {

@@ -10,8 +10,6 @@
 //! fsync. openraft counts and acknowledges this node's copy only after the fsync. It may apply a
 //! committed entry earlier, so `machine` waits for [`LogStore::synced`].
 //!
-//! To *purge* is to delete the start of the log, which a snapshot covers. The *purge point* is the last purged entry.
-//!
 //! This module does not detect a disk that has lost data. For that, each node keeps a table of what its peers have
 //! acknowledged (`peers`). Changed rows of that table are written together with the next append, so they cost no fsync
 //! of their own.
@@ -32,7 +30,7 @@ use openraft::{EntryPayload, LogIdOptionExt, OptionalSend, RaftLogReader};
 use redlatch_base::world::{self, Monotonic};
 use redlatch_store::{Durability, Engine, Family, Row, StorageFault, WriteBatch, framed, unframed};
 
-use crate::log::admission::Admissions;
+use crate::log::admission::EarlyAdmissions;
 use crate::log::config::{Entry, LeaderId, LogId, Membership, NO_CANDIDATE, StorageError, TypeConfig, Vote};
 use crate::log::entry;
 use crate::log::recent_entries::RecentEntries;
@@ -53,10 +51,10 @@ const READ_ROWS: usize = 4;
 
 /// The synced vote and log end of this node. No crash can lose them.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Durable {
+pub struct DurableLog {
     /// The vote.
     pub vote: Option<Vote>,
-    /// The last log id. If the log is empty, the purge point.
+    /// The last log id. If the log is empty, the last purged one.
     pub last: Option<LogId>,
 }
 
@@ -70,18 +68,18 @@ pub struct LogStore<E> {
 struct SharedLog<E> {
     engine: E,
     /// The early signature checks of entries. Each append starts them, and the state machine takes the results.
-    admissions: Arc<Admissions>,
+    admissions: Arc<EarlyAdmissions>,
     cached: Mutex<CachedLogState>,
 }
 
 #[derive(Debug)]
 struct CachedLogState {
-    durable: Durable,
+    durable: DurableLog,
     /// The last log id. Its fsync may still run.
     last: Option<LogId>,
     /// Appends whose fsync still runs, oldest first.
     running: VecDeque<RunningAppend>,
-    /// The purge point.
+    /// The last entry that was deleted because a snapshot covers it.
     purged: Option<LogId>,
     /// The newest entries, so that most reads need no disk.
     recent: RecentEntries,
@@ -112,7 +110,7 @@ impl<E: Engine> LogStore<E> {
     /// Reads the vote and both ends of the log.
     ///
     /// # Errors
-    /// `Corrupt` if a record is damaged, or if the log does not begin after the purge point. Also
+    /// `Corrupt` if a record is damaged, or if the log does not follow the last purged entry. Also
     /// any other fault of the engine.
     pub fn open(engine: E) -> Result<Self, StorageFault> {
         let cached = CachedLogState::read(&engine).map_err(|fault| engine.record_fault(fault))?;
@@ -126,13 +124,13 @@ impl<E: Engine> LogStore<E> {
 
     /// Turns on the signature checks that run while entries are written, and returns the handle from which the state
     /// machine takes their results.
-    pub(crate) fn admissions(&self) -> Arc<Admissions> {
+    pub(crate) fn admissions(&self) -> Arc<EarlyAdmissions> {
         self.shared.admissions.enable();
         Arc::clone(&self.shared.admissions)
     }
 
     /// The synced vote and last entry.
-    pub fn durable(&self) -> Durable {
+    pub fn durable(&self) -> DurableLog {
         let mut cached = self.cached();
         cached.note_finished_appends();
         cached.durable
@@ -291,7 +289,7 @@ impl<E: Engine> LogStore<E> {
         self.write_synced(batch).await
     }
 
-    /// Purges the log: deletes the entries up to and including `upto`, and stores the new purge point.
+    /// Purges the log: deletes the entries up to and including `upto`, and stores that log id.
     async fn remove_upto(&self, upto: LogId) -> Result<(), StorageFault> {
         self.finish_appends().await?;
         let mut batch = WriteBatch::new();
@@ -369,7 +367,7 @@ impl CachedLogState {
         }
         let last = last.map(|entry| entry.log_id).or(purged);
         Ok(Self {
-            durable: Durable { vote, last },
+            durable: DurableLog { vote, last },
             last,
             running: VecDeque::new(),
             purged,
@@ -397,8 +395,8 @@ impl<E: Engine> RaftLogReader<TypeConfig> for LogStore<E> {
         &mut self,
         range: RB,
     ) -> Result<Vec<Entry>, StorageError> {
-        let (from, to) = bounds(&range);
-        Ok(self.read(from, to, usize::MAX)?)
+        let range = half_open(&range);
+        Ok(self.read(range.start, range.end, usize::MAX)?)
     }
 
     async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> Result<Vec<Entry>, StorageError> {
@@ -468,7 +466,7 @@ fn log_key(index: u64) -> [u8; 8] {
     index.to_be_bytes()
 }
 
-fn bounds(range: &impl RangeBounds<u64>) -> (u64, u64) {
+fn half_open(range: &impl RangeBounds<u64>) -> Range<u64> {
     let from = match range.start_bound() {
         Bound::Included(first) => *first,
         Bound::Excluded(before) => before.saturating_add(1),
@@ -479,7 +477,7 @@ fn bounds(range: &impl RangeBounds<u64>) -> (u64, u64) {
         Bound::Excluded(end) => *end,
         Bound::Unbounded => u64::MAX,
     };
-    (from, to)
+    from..to
 }
 
 fn decode_entry(row: &Row) -> Result<Entry, StorageFault> {

@@ -54,13 +54,15 @@ impl RecentEntries {
             return None;
         }
         let mut bytes = 0;
-        let kept = self.entries.iter().skip(skipped);
-        let wanted = kept.take_while(|entry| {
-            let fits = entry.log_id.index < to && bytes < bytes_max;
+        let mut wanted = Vec::new();
+        for entry in self.entries.iter().skip(skipped) {
+            if entry.log_id.index >= to || bytes >= bytes_max {
+                break;
+            }
             bytes += byte_len(entry);
-            fits
-        });
-        Some(wanted.cloned().collect())
+            wanted.push(entry.clone());
+        }
+        Some(wanted)
     }
 }
 

@@ -4,11 +4,10 @@
 //! own membership then follows the roster, one node at a time:
 //!
 //! ```text
-//!   roster event applied ─▶ next ─▶ add learner ─▶ caught up ─▶ joint ─▶ uniform ─▶ … ─▶ followed
+//!   roster event applied ─▶ next ─▶ add learner ─▶ caught up ─▶ joint ─▶ uniform ─▶ … ─▶ equal
 //! ```
 //!
-//! A voter is added or removed in two entries. The first begins a *joint step*, in which Raft needs majorities of both
-//! the old and the new voters. The second ends it, and leaves one (*uniform*) set of voters.
+//! A voter is added or removed by Raft's joint consensus: one entry begins the joint step, and another ends it.
 //!
 //! A follower checks each membership entry of the leader against its own applied roster. The entry
 //! must leave the voters unchanged, begin a joint step towards the roster, or end the joint step in
@@ -129,19 +128,19 @@ fn nodes(membership: &Membership) -> BTreeSet<u64> {
 /// The next step of openraft's membership towards the roster, or what that step waits for. The
 /// leader makes the step, also if an earlier leader began it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Step {
+pub enum MembershipStep {
     /// The membership equals the roster.
     #[default]
-    Followed,
+    MatchesRoster,
     /// A joint step is in progress and must end.
-    Close,
+    EndJointStep,
     /// The node has left the roster, or has rejoined with another disk. openraft must forget its
     /// log.
-    Drop(NodeId),
+    DropLearner(NodeId),
     /// The node is in the roster and not in the membership yet.
     AddLearner(NodeId),
     /// The node becomes a voter once it has caught up.
-    Await(NodeId),
+    AwaitCatchUp(NodeId),
     /// The node has caught up and becomes a voter.
     Promote(NodeId),
     /// The node stops voting.
@@ -150,7 +149,7 @@ pub enum Step {
     HandOver,
 }
 
-impl Step {
+impl MembershipStep {
     /// Returns the membership that this step writes after `now`. It is computed here, because openraft would change a
     /// single voter without a joint step, and [`Seats::permits`] refuses that.
     pub(crate) fn membership_after(self, now: &Membership) -> Membership {
@@ -158,29 +157,31 @@ impl Step {
         let mut learners = BTreeSet::from_iter(now.non_write_voter_ids());
         let voters = voter_sets.last().cloned().unwrap_or_default();
         match self {
-            Step::Followed | Step::Await(_) | Step::HandOver => {}
+            MembershipStep::MatchesRoster | MembershipStep::AwaitCatchUp(_) | MembershipStep::HandOver => {}
             // A node that stops voting leaves the membership. If it comes back, it is a new learner.
-            Step::Close => voter_sets = vec![voters],
-            Step::Drop(node) => _ = learners.remove(&node.0),
-            Step::AddLearner(node) => _ = learners.insert(node.0),
+            MembershipStep::EndJointStep => voter_sets = vec![voters],
+            MembershipStep::DropLearner(node) => _ = learners.remove(&node.0),
+            MembershipStep::AddLearner(node) => _ = learners.insert(node.0),
             // The symmetric difference adds a promoted node, and removes a retired one.
-            Step::Promote(node) | Step::Retire(node) => voter_sets.push(&voters ^ &BTreeSet::from([node.0])),
+            MembershipStep::Promote(node) | MembershipStep::Retire(node) => {
+                voter_sets.push(&voters ^ &BTreeSet::from([node.0]))
+            }
         }
         Membership::new_with_defaults(voter_sets, learners)
     }
 }
 
-impl fmt::Display for Step {
+impl fmt::Display for MembershipStep {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Step::Followed => f.write_str("the membership is the roster"),
-            Step::Close => f.write_str("the joint step must end"),
-            Step::Drop(node) => write!(f, "node {node} leaves the membership"),
-            Step::AddLearner(node) => write!(f, "node {node} joins as a learner"),
-            Step::Await(node) => write!(f, "node {node} must catch up before it becomes a voter"),
-            Step::Promote(node) => write!(f, "node {node} becomes a voter"),
-            Step::Retire(node) => write!(f, "node {node} stops voting"),
-            Step::HandOver => f.write_str("this leader has left the roster, so another node must lead"),
+            MembershipStep::MatchesRoster => f.write_str("the membership is the roster"),
+            MembershipStep::EndJointStep => f.write_str("the joint step must end"),
+            MembershipStep::DropLearner(node) => write!(f, "node {node} leaves the membership"),
+            MembershipStep::AddLearner(node) => write!(f, "node {node} joins as a learner"),
+            MembershipStep::AwaitCatchUp(node) => write!(f, "node {node} must catch up before it becomes a voter"),
+            MembershipStep::Promote(node) => write!(f, "node {node} becomes a voter"),
+            MembershipStep::Retire(node) => write!(f, "node {node} stops voting"),
+            MembershipStep::HandOver => f.write_str("this leader has left the roster, so another node must lead"),
         }
     }
 }
@@ -212,38 +213,38 @@ impl MembershipView<'_> {
     /// Then a new voter that has caught up is promoted. Last, a voter that leaves is retired, but a replaced voter
     /// stays until its replacement has caught up.
     #[must_use]
-    pub fn next(&self) -> Step {
+    pub fn next(&self) -> MembershipStep {
         let roster_nodes = self.seats.all();
         let mut remaining_voters = self.membership.voter_ids().filter(|it| self.seats.voters.contains(it));
         if !roster_nodes.contains(&self.own_id) && remaining_voters.any(|it| self.fully_caught_up.contains(&it)) {
-            return Step::HandOver;
+            return MembershipStep::HandOver;
         }
         let voters = match self.membership.get_joint_config().as_slice() {
             [voters] => voters,
             // Before the first entry there is nothing to change.
-            [] => return Step::Followed,
-            _ => return Step::Close,
+            [] => return MembershipStep::MatchesRoster,
+            _ => return MembershipStep::EndJointStep,
         };
         let member_nodes = nodes(self.membership);
         let learners = || member_nodes.difference(voters);
         if let Some(node) = learners().find(|node| !roster_nodes.contains(node) || self.rejoined_nodes.contains(node)) {
-            return Step::Drop(NodeId(*node));
+            return MembershipStep::DropLearner(NodeId(*node));
         }
         if let Some(node) = roster_nodes.difference(&member_nodes).next() {
-            return Step::AddLearner(NodeId(*node));
+            return MembershipStep::AddLearner(NodeId(*node));
         }
         let mut joining = self.seats.voters.difference(voters);
         let first_joining = joining.clone().next();
         if let Some(node) = joining.find(|node| self.caught_up.contains(node)) {
-            return Step::Promote(NodeId(*node));
+            return MembershipStep::Promote(NodeId(*node));
         }
         let leaving = voters.difference(&self.seats.voters).next();
         // While a new voter catches up, do not let the number of voters fall below that of the roster.
         let awaits_replacement = first_joining.is_some() && voters.len() <= self.seats.voters.len();
         match (leaving, first_joining) {
-            (Some(node), _) if !awaits_replacement => Step::Retire(NodeId(*node)),
-            (_, Some(node)) => Step::Await(NodeId(*node)),
-            _ => Step::Followed,
+            (Some(node), _) if !awaits_replacement => MembershipStep::Retire(NodeId(*node)),
+            (_, Some(node)) => MembershipStep::AwaitCatchUp(NodeId(*node)),
+            _ => MembershipStep::MatchesRoster,
         }
     }
 }

@@ -3,7 +3,7 @@
 //! | module | holds |
 //! |---|---|
 //! | `membership` | the steps that move openraft's membership towards the roster |
-//! | `standing` | this node's place in the roster |
+//! | `standing` | whether this node is a voter, a learner or outside |
 //! | `rejoined` | whether the roster refers to this node's current disk |
 
 pub mod membership;

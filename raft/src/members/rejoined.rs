@@ -1,8 +1,7 @@
 //! Records on disk whether this node has rejoined with a new disk, and in which entry. Rosters from
 //! earlier entries refer to the lost disk, so they give this node no vote.
 //!
-//! A node whose disk has lost data *returns* as a learner: it asks the leader to put a `Rejoin` command into the
-//! journal (`tasks/rejoin.rs`). A roster *covers* the disk if it is in force at that entry or later.
+//! A node whose disk has lost data comes back as a learner, by a `Rejoin` command (`tasks/rejoin.rs`).
 
 use std::sync::{Mutex, PoisonError};
 
@@ -11,13 +10,13 @@ use redlatch_store::{Durability, Engine, Family, StorageFault, WriteBatch, frame
 const REJOIN_KEY: &[u8] = b"peer/rejoin";
 /// The record's value while the `Rejoin` is not in the journal yet. Afterwards the value is the index of its entry.
 const NOT_JOURNALED: u64 = u64::MAX;
-/// The record's value after a damaged write-ahead log was cut, until the return begins. Earlier builds refuse this
+/// The record's value after a damaged write-ahead log was cut, until the rejoin begins. Earlier builds refuse this
 /// value, so they cannot vote with such a store either.
 const LOG_CUT: &[u8] = b"cut";
 
-/// Returns the write that marks a store whose damaged log is cut, or that leaves quarantine. Such a store may have lost
-/// a vote or an acknowledged entry, even if no peer remembers them. So a node with this mark comes back as a learner.
-pub fn cut_log_mark() -> WriteBatch {
+/// Returns the write for a store whose damaged log is cut, or that leaves quarantine. Such a store may have lost
+/// a vote or an acknowledged entry, even if no peer remembers them. So a node with this record comes back as a learner.
+pub fn data_loss_record() -> WriteBatch {
     let mut batch = WriteBatch::new();
     batch.put(Family::Meta, REJOIN_KEY, framed(LOG_CUT));
     batch
@@ -58,7 +57,7 @@ impl<E: Engine> RejoinRecord<E> {
         Ok(Self { engine, since: Mutex::new(since), was_log_cut })
     }
 
-    /// Whether the store had the [`cut_log_mark`] at this boot. [`Self::begin`] replaces the mark.
+    /// Whether the store had the [`data_loss_record`] at this boot. [`Self::begin`] replaces that record.
     pub(crate) fn was_log_cut(&self) -> bool {
         self.was_log_cut
     }
@@ -79,8 +78,8 @@ impl<E: Engine> RejoinRecord<E> {
         }
     }
 
-    /// Starts a return, and puts the record into `batch`. The caller writes that batch together with the node's raised
-    /// vote and boot number (its *incarnation*).
+    /// Starts a rejoin, and puts the record into `batch`. The caller writes that batch together with the node's raised
+    /// vote and boot number.
     pub(crate) fn begin(&self, batch: &mut WriteBatch) {
         self.set(DiskCoveredSince::Unknown);
         batch.put(Family::Meta, REJOIN_KEY, encode(NOT_JOURNALED));
@@ -124,7 +123,7 @@ mod tests {
     #[test]
     fn no_roster_covers_a_disk_whose_log_was_cut() {
         let disk = SimDisk::new();
-        let engine = disk.open_cutting(&cut_log_mark()).expect("opens");
+        let engine = disk.open_cutting(&data_loss_record()).expect("opens");
         let intact = RejoinRecord::open(engine).expect("readable");
         assert!(!intact.was_log_cut() && intact.roster_covers_disk(None));
         let mut batch = WriteBatch::new();
@@ -132,7 +131,7 @@ mod tests {
         block_on(intact.engine.write(batch, Durability::Buffered)).expect("written");
         assert!(disk.damage());
         assert!(disk.open().is_err_and(|fault| fault.is_damaged_log()));
-        disk.open_cutting(&cut_log_mark()).expect("opens");
+        disk.open_cutting(&data_loss_record()).expect("opens");
         disk.power_loss(0);
         let cut = RejoinRecord::open(disk.open().expect("opens")).expect("readable");
         assert!(cut.was_log_cut() && !cut.roster_covers_disk(Some(1_000)));

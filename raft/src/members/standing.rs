@@ -3,9 +3,9 @@
 
 use std::fmt;
 
-/// A node's standing in the roster that it has applied.
+/// What a node is in the roster that it has applied.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Standing {
+pub enum RosterStatus {
     /// A voter. It votes, cosigns and counts towards majorities.
     Voter,
     /// A learner. It receives the journal, and has no vote.
@@ -16,32 +16,32 @@ pub enum Standing {
     Outside,
 }
 
-impl Standing {
-    /// The standing as one word.
+impl RosterStatus {
+    /// The name in a node's status.
     #[must_use]
-    pub fn word(self) -> &'static str {
+    pub fn name(self) -> &'static str {
         match self {
-            Standing::Voter => "voter",
-            Standing::Learner => "learner",
-            Standing::Returning => "returning",
-            Standing::Outside => "outside",
+            RosterStatus::Voter => "voter",
+            RosterStatus::Learner => "learner",
+            RosterStatus::Returning => "returning",
+            RosterStatus::Outside => "outside",
         }
     }
 
     /// Whether the node votes, cosigns and counts towards majorities.
     #[must_use]
-    pub fn counts(self) -> bool {
-        self == Standing::Voter
+    pub fn is_voter(self) -> bool {
+        self == RosterStatus::Voter
     }
 }
 
-impl fmt::Display for Standing {
+impl fmt::Display for RosterStatus {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            Standing::Voter => "voter",
-            Standing::Learner => "learner: it counts for nothing until it is promoted",
-            Standing::Returning => "returning with another disk: it counts for nothing until it is promoted",
-            Standing::Outside => "outside the roster: it was removed, or has not joined yet",
+            RosterStatus::Voter => "voter",
+            RosterStatus::Learner => "learner: it counts for nothing until it is promoted",
+            RosterStatus::Returning => "returning with another disk: it counts for nothing until it is promoted",
+            RosterStatus::Outside => "outside the roster: it was removed, or has not joined yet",
         })
     }
 }

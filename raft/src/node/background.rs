@@ -16,13 +16,13 @@ use redlatch_types::records::Roster;
 use redlatch_types::{Envelope, Name, NodeId};
 
 use crate::alarm::FatalCause;
-use crate::leader::proposal_queues::Queues;
-use crate::shared::{Raft, Shared};
+use crate::leader::proposal_queues::ProposalQueues;
+use crate::shared::{Raft, SharedNode};
 use crate::tasks::propose::Proposer;
 use crate::tasks::{exchange, hello, history, offload, rejoin};
 
 /// Starts a task whose panic ends the process, so that no loop dies unseen.
-fn spawn<E: Engine>(shared: &Shared<E>, task: impl Future<Output = ()> + Send + 'static) {
+fn spawn<E: Engine>(shared: &SharedNode<E>, task: impl Future<Output = ()> + Send + 'static) {
     let alarm = shared.alarm.clone();
     world::spawn(AssertUnwindSafe(task.boxed()).catch_unwind().map(move |ended| {
         if let Err(panic) = ended {
@@ -33,25 +33,25 @@ fn spawn<E: Engine>(shared: &Shared<E>, task: impl Future<Output = ()> + Send + 
 }
 
 pub(super) fn spawn_tasks<E: Engine>(
-    shared: &Arc<Shared<E>>,
+    shared: &Arc<SharedNode<E>>,
     raft: &Raft<E>,
-    queues: &Arc<Queues>,
+    queues: &Arc<ProposalQueues>,
     genesis: Envelope,
     routines: Routines,
 ) {
-    for session in shared.links.sessions() {
-        spawn(shared, exchange::offer_heads(Arc::clone(shared), session));
+    for session in shared.connections.sessions() {
+        spawn(shared, exchange::offer_tree_heads(Arc::clone(shared), session));
     }
     spawn(shared, follow_roster(Arc::clone(shared), raft.clone()));
     spawn(shared, hello::learn_unknown_leaders(Arc::clone(shared)));
     spawn(shared, rejoin::request_rejoin(Arc::clone(shared)));
-    if shared.cosigner.defers() {
-        spawn(shared, exchange::sign_deferred_heads(Arc::clone(shared)));
+    if shared.cosigner.signs_in_background() {
+        spawn(shared, exchange::sign_queued_tree_heads(Arc::clone(shared)));
     }
     spawn(shared, exchange::store_snapshots(Arc::clone(shared)));
     spawn(shared, history::fetch_missing_leaves(Arc::clone(shared), routines.clone()));
     spawn(shared, exchange::witness_links(Arc::clone(shared)));
-    if let Some(settings) = shared.offload.settings.clone() {
+    if let Some(settings) = shared.archive_folder.settings.clone() {
         let genesis = genesis.clone();
         spawn(shared, offload::run(Arc::clone(shared), settings, genesis, routines));
     }
@@ -63,9 +63,9 @@ pub(super) fn spawn_tasks<E: Engine>(
 
 /// Connects to the nodes of each new roster. Disconnects from removed nodes once openraft no longer
 /// uses them. Stops this node if the roster gives its number to another node.
-async fn follow_roster<E: Engine>(shared: Arc<Shared<E>>, raft: Raft<E>) {
+async fn follow_roster<E: Engine>(shared: Arc<SharedNode<E>>, raft: Raft<E>) {
     let mut rosters = shared.machine.watch_roster();
-    let mut learned = shared.learned.subscribe();
+    let mut learned = shared.learned_roster.subscribe();
     let mut role_changes = shared.role_changes.subscribe();
     while raft.metrics().borrow_watched().running_state.is_ok() {
         learned.mark_unchanged();
@@ -74,11 +74,11 @@ async fn follow_roster<E: Engine>(shared: Arc<Shared<E>>, raft: Raft<E>) {
         if !is_this_node(&roster, NodeId(shared.own_id), &shared.name, &shared.keys) {
             return shared.alarm.raise(FatalCause::NotThisNode);
         }
-        let (new_sessions, failed) = shared.links.follow(&shared.known_roster(), &still_used);
-        for session in new_sessions {
-            spawn(&shared, exchange::offer_heads(Arc::clone(&shared), session));
+        let update = shared.connections.follow(&shared.known_roster(), &still_used);
+        for session in update.new_sessions {
+            spawn(&shared, exchange::offer_tree_heads(Arc::clone(&shared), session));
         }
-        for error in failed {
+        for error in update.errors {
             tracing::warn!(%error, "this node cannot connect to a node of the roster");
         }
         let changed = tokio::select! {
@@ -92,14 +92,14 @@ async fn follow_roster<E: Engine>(shared: Arc<Shared<E>>, raft: Raft<E>) {
     }
 }
 
-async fn watch_storage<E: Engine>(shared: Arc<Shared<E>>) {
+async fn watch_storage<E: Engine>(shared: Arc<SharedNode<E>>) {
     let fault = shared.log_store.engine().failed().await;
     shared.alarm.raise(FatalCause::Storage(fault));
 }
 
 /// Publishes changes of the role. Raises the alarm, which ends the process, when openraft stops by itself. Stops
 /// openraft when the alarm is raised.
-async fn watch_consensus<E: Engine>(shared: Arc<Shared<E>>, raft: Raft<E>) {
+async fn watch_consensus<E: Engine>(shared: Arc<SharedNode<E>>, raft: Raft<E>) {
     let mut metrics = raft.metrics();
     let stopped = async {
         let mut published = None;
@@ -109,7 +109,8 @@ async fn watch_consensus<E: Engine>(shared: Arc<Shared<E>>, raft: Raft<E>) {
                 let role = (now.state, now.current_term, now.current_leader, *now.membership_config.log_id());
                 (role, now.running_state.clone())
             };
-            shared.role_changes.send_if_modified(|()| published.replace(role) != Some(role));
+            let is_new_role = published.replace(role) != Some(role);
+            shared.role_changes.send_if_modified(|()| is_new_role);
             match running_state {
                 Ok(()) => {}
                 // openraft also reports `Stopped` after a panic, so a stop is normal only if it was requested.

@@ -1,8 +1,8 @@
-//! Writes the first entry of the Raft log, and so *begins* the journal. A development organism begins by itself. A
+//! Begins the journal by writing the first entry of the Raft log. A development organism begins by itself. A
 //! production organism begins only when [`RaftNode::begin`] is called on a node. Its other nodes get the log from
 //! there. A new history of the journal begins by itself on all restored nodes.
 //!
-//! An empty disk can also be a wiped one. So in production it takes part only after *every* other
+//! An empty disk can also be a wiped one. So in production it takes part only after every other
 //! voter has confirmed that it remembers nothing of this disk. As a result, two wiped nodes of three never begin
 //! a second journal, and they elect no leader that lacks entries. The same holds for a disk that was
 //! restored from a backup, because it may have been restored before.
@@ -17,7 +17,7 @@ use redlatch_types::records::OrganismKind;
 
 use super::{RaftNode, StartError};
 use crate::planted::Bug;
-use crate::shared::{Raft, Shared};
+use crate::shared::{Raft, SharedNode};
 use crate::tasks::hello;
 
 /// How many times `begin` checks whether the first entry is on disk, before it gives up.
@@ -73,7 +73,7 @@ impl<E: Engine> RaftNode<E> {
         if self.has_begun() {
             return Ok(());
         }
-        if !self.shared.machine.counts() {
+        if !self.shared.machine.counts_for_majority() {
             return Err(BeginError::ReceivesOnly);
         }
         if !self.shared.is_disk_confirmed() {
@@ -99,7 +99,7 @@ impl<E: Engine> RaftNode<E> {
 /// Prepares a node with an empty log when it starts. A development node writes the first entry at once. Other nodes
 /// first have their disk confirmed, and a restored node then writes the first entry.
 pub(super) async fn at_start<E: Engine>(
-    shared: &Arc<Shared<E>>,
+    shared: &Arc<SharedNode<E>>,
     raft: &Raft<E>,
     kind: OrganismKind,
 ) -> Result<(), StartError> {
@@ -116,8 +116,8 @@ pub(super) async fn at_start<E: Engine>(
 
 /// Lets a voter with an empty log take part only after every other voter has confirmed the disk.
 /// If `raft` is given, the node then writes the first entry.
-fn confirm_if_empty<E: Engine>(shared: &Arc<Shared<E>>, raft: Option<Raft<E>>) {
-    if !shared.machine.counts() || shared.log_store.durable().last.is_some() {
+fn confirm_if_empty<E: Engine>(shared: &Arc<SharedNode<E>>, raft: Option<Raft<E>>) {
+    if !shared.machine.counts_for_majority() || shared.log_store.durable().last.is_some() {
         return;
     }
     let mut others = shared.seats().voters;
@@ -139,10 +139,10 @@ fn confirm_if_empty<E: Engine>(shared: &Arc<Shared<E>>, raft: Option<Raft<E>>) {
 /// Writes the first entry of an empty log: the voters of the first roster. All nodes would write the
 /// same entry, so any of them may do it. A node that joins or comes back gets its log from the
 /// others.
-async fn initialize<E: Engine>(shared: &Shared<E>, raft: &Raft<E>) -> Result<(), StartError> {
+async fn initialize<E: Engine>(shared: &SharedNode<E>, raft: &Raft<E>) -> Result<(), StartError> {
     let seats = shared.seats();
     let consensus_error = |error: &dyn std::fmt::Display| StartError::Consensus(error.to_string());
-    if !shared.machine.counts() || raft.is_initialized().await.map_err(|error| consensus_error(&error))? {
+    if !shared.machine.counts_for_majority() || raft.is_initialized().await.map_err(|error| consensus_error(&error))? {
         return Ok(());
     }
     raft.initialize(seats.voters).await.map_err(|error| consensus_error(&error))

@@ -1,12 +1,21 @@
 //! What a node reads from its disk: leaves, proofs, and the space that is left.
 
-use redlatch_store::{Engine, StorageFault, Usage};
+use redlatch_store::{Engine, StorageFault, VolumeUsage};
 use redlatch_types::Digest;
 
 use super::RaftNode;
 
 /// Most bytes that one call of [`RaftNode::leaves`] reads.
 const LEAVES_BYTES_MAX: usize = 4 << 20;
+
+/// The root of an earlier tree, and the proof that a later tree begins with that tree.
+#[derive(Debug)]
+pub struct RootWithProof {
+    /// Root of the earlier tree.
+    pub old_root: Digest,
+    /// The consistency proof.
+    pub hashes: Vec<Digest>,
+}
 
 impl<E: Engine> RaftNode<E> {
     /// Returns the leaf at `position`. `None` if this node does not have it.
@@ -34,20 +43,20 @@ impl<E: Engine> RaftNode<E> {
         self.shared.archive.find_between(from, to, limit)
     }
 
-    /// The root of the first `old` leaves, and the proof that they are the beginning of the first
-    /// `new` leaves. `None` if the journal is shorter, or if leaves are still being fetched.
-    pub fn consistency_proof(&self, old: u64, new: u64) -> Result<Option<(Digest, Vec<Digest>)>, StorageFault> {
+    /// Proves that the first `new` leaves begin with the first `old` leaves. `None` if the journal is shorter, or if
+    /// leaves are still being fetched.
+    pub fn consistency_proof(&self, old: u64, new: u64) -> Result<Option<RootWithProof>, StorageFault> {
         let archive = &self.shared.archive;
         let root = archive.root_at(old)?;
         let proof = archive.consistency(old, new)?;
-        Ok(root.zip(proof))
+        Ok(root.zip(proof).map(|(old_root, hashes)| RootWithProof { old_root, hashes }))
     }
 
     /// Space on the store's volume. `None` if the engine has no volume.
     ///
     /// # Errors
     /// `Io` if the file system does not answer.
-    pub fn disk_usage(&self) -> Result<Option<Usage>, StorageFault> {
+    pub fn disk_usage(&self) -> Result<Option<VolumeUsage>, StorageFault> {
         self.shared.log_store.engine().usage()
     }
 }

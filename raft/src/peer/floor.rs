@@ -1,16 +1,13 @@
-//! Computes the *floor*: the vote and incarnation with which a node returns after its disk has lost data.
-//! The *incarnation* counts the boots of a disk. Both values are above everything that the node may have used before.
-//!
-//! `tasks/hello.rs` computes the floor at the start, from the peers' tables. A table has one row for each node, with
-//! that node's highest known vote and incarnation.
+//! Computes the vote and the boot number with which a node returns after its disk has lost data. Both are above
+//! everything that the node may have used before, as far as the peers' tables show it. `tasks/hello.rs` calls this.
 
-use crate::peer::peers::{PeerTable, VoteMark};
+use crate::peer::peers::{PeerTable, StoredVote};
 
 /// Vote and incarnation for a node that comes back.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct PromiseFloor {
     /// A vote for no candidate, in a term above the terms of all rows.
-    pub(crate) vote: VoteMark,
+    pub(crate) vote: StoredVote,
     /// Above every remembered boot of this node.
     pub(crate) incarnation: u64,
 }
@@ -26,7 +23,7 @@ pub(crate) fn floor<'a>(own_id: u64, tables: impl Iterator<Item = &'a PeerTable>
         }
     }
     PromiseFloor {
-        vote: VoteMark { term: term.saturating_add(1), node: None, committed: false },
+        vote: StoredVote { term: term.saturating_add(1), node: None, committed: false },
         incarnation: incarnation.saturating_add(1),
     }
 }
@@ -34,24 +31,24 @@ pub(crate) fn floor<'a>(own_id: u64, tables: impl Iterator<Item = &'a PeerTable>
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::peer::peers::{LogMark, PeerRow};
+    use crate::peer::peers::{LogPosition, PeerRow};
 
     fn row(node: u64, incarnation: u64, term: u64) -> PeerRow {
         PeerRow {
             node,
             incarnation,
-            vote: VoteMark { term, node: Some(node), committed: true },
-            log: Some(LogMark { term, index: 5 }),
+            vote: StoredVote { term, node: Some(node), committed: true },
+            log: Some(LogPosition { term, index: 5 }),
         }
     }
 
     #[test]
     fn the_floor_exceeds_every_remembered_vote_and_boot() {
         let mut one = PeerTable::default();
-        one.merge_rows(&row(2, 7, 4));
-        one.merge_rows(&row(1, 90, 9));
+        one.merge_row(&row(2, 7, 4));
+        one.merge_row(&row(1, 90, 9));
         let mut other = PeerTable::default();
-        other.merge_rows(&row(2, 3, 6));
+        other.merge_row(&row(2, 3, 6));
         let floor = floor(2, [&one, &other].into_iter());
         assert_eq!(floor.incarnation, 8);
         assert_eq!((floor.vote.term, floor.vote.node), (10, None));

@@ -45,7 +45,7 @@ impl HistoryGuard {
     }
 
     /// Adds this node's history to the metadata of a call or an answer.
-    pub(crate) fn mark(&self, metadata: &mut MetadataMap) {
+    pub(crate) fn add_to(&self, metadata: &mut MetadataMap) {
         if let Some(value) = &self.own_value {
             metadata.insert(HISTORY_KEY, value.clone());
         }
@@ -67,7 +67,7 @@ impl HistoryGuard {
         } else {
             format!("history {found} of the journal there, and history {own} here")
         });
-        self.mark(status.metadata_mut());
+        self.add_to(status.metadata_mut());
         Err(status)
     }
 
@@ -113,7 +113,7 @@ mod tests {
     /// Whether `node` accepts an answer of `peer`.
     fn accepts(node: &HistoryGuard, peer: &HistoryGuard) -> bool {
         let mut answer = Response::new(());
-        peer.mark(answer.metadata_mut());
+        peer.add_to(answer.metadata_mut());
         node.check_answer(Ok(answer)).is_ok()
     }
 

@@ -1,4 +1,4 @@
-//! Connections (*links*) to the other nodes. Each peer has two: `control` for short calls, and `bulk` for large
+//! Connections to the other nodes. Each peer has two: `control` for short calls, and `bulk` for large
 //! transfers. So large transfers never delay heartbeats and votes. Every answer has a deadline, because a blocked
 //! connection reports no error by itself.
 
@@ -20,7 +20,7 @@ use tonic::{Request, Response, Status};
 use crate::peer::history::HistoryGuard;
 
 /// A client for one peer.
-pub type Client = redlatch_base::client_type!(v1::peer_client::PeerClient);
+pub type PeerRpcClient = redlatch_base::client_type!(v1::peer_client::PeerClient);
 
 /// Most bytes of one message between nodes. It has room for an append of
 /// `APPEND_BYTES_MAX` and one more entry of 1 MiB.
@@ -69,18 +69,17 @@ pub fn check_peers(
     Ok(())
 }
 
-/// Links to the nodes of the roster, and to removed nodes that openraft still uses. An address comes
+/// Connections to the nodes of the roster, and to removed nodes that openraft still uses. An address comes
 /// from this node's configuration, or else from the peer's admission in the journal. A peer is identified by its pinned
 /// key, and not by its address.
 #[derive(Debug)]
-pub struct Links {
+pub struct PeerConnections {
     own_id: u64,
     organism: OrganismId,
     addresses: BTreeMap<String, String>,
     dialer: Dialer,
-    peers: RwLock<BTreeMap<u64, PeerLinks>>,
-    /// The number that the next session gets.
-    sessions: AtomicU64,
+    peers: RwLock<BTreeMap<u64, PeerChannels>>,
+    next_session_number: AtomicU64,
     /// The history of this node's journal. Peers must have the same one.
     pub(crate) history: HistoryGuard,
 }
@@ -88,25 +87,32 @@ pub struct Links {
 /// The time from connecting to a peer until the peer is dropped. A peer that comes back gets a new
 /// session.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Session {
+pub struct PeerSession {
     /// The peer.
     pub(crate) peer: u64,
     number: u64,
 }
 
+/// The result of following a new roster.
+pub(crate) struct ConnectionUpdate {
+    pub(crate) new_sessions: Vec<PeerSession>,
+    /// Why some nodes cannot be called.
+    pub(crate) errors: Vec<PeerAddressError>,
+}
+
 #[derive(Debug)]
-struct PeerLinks {
-    session: Session,
+struct PeerChannels {
+    session: PeerSession,
     /// The name in the peer's certificate.
     name: Name,
     address: String,
-    /// For heartbeats, votes, clock readings, heads and read points.
+    /// For heartbeats, votes, clock readings, tree heads and read points.
     control: Link,
     /// For entries, snapshots and leaves.
     bulk: Link,
 }
 
-impl Links {
+impl PeerConnections {
     /// Prepares connections to all other nodes of the roster. They are opened at the first call.
     pub(crate) fn new(
         own_id: u64,
@@ -115,17 +121,17 @@ impl Links {
         addresses: BTreeMap<String, String>,
         dialer: Dialer,
         history: HistoryGuard,
-    ) -> Result<Links, PeerAddressError> {
-        let links = Links {
+    ) -> Result<PeerConnections, PeerAddressError> {
+        let connections = PeerConnections {
             own_id,
             organism,
             addresses,
             dialer,
             peers: RwLock::default(),
-            sessions: AtomicU64::new(0),
+            next_session_number: AtomicU64::new(0),
             history,
         };
-        let directory = links.dialer.directory();
+        let directory = connections.dialer.directory();
         directory.learn_roster(roster);
         let latest_roster = directory.roster();
         for node in roster.nodes.iter().filter(|node| node.node_id.0 != own_id) {
@@ -133,18 +139,17 @@ impl Links {
             // empty disk begins with that roster however old it is.
             let may_have_left = roster.roster_epoch == RosterEpoch(1)
                 || latest_roster.as_ref().is_some_and(|it| it.node(node.node_id).is_none());
-            match links.dial(node) {
-                Ok(link) => _ = links.write().insert(node.node_id.0, link),
+            match connections.dial(node) {
+                Ok(channels) => _ = connections.write().insert(node.node_id.0, channels),
                 Err(PeerAddressError::Missing(_)) if may_have_left => {}
                 Err(error) => return Err(error),
             }
         }
-        Ok(links)
+        Ok(connections)
     }
 
-    /// Adds links to the nodes of a new roster, and drops the links to nodes that are neither in the roster nor in
-    /// `still_used`. Returns the new sessions, and why some nodes cannot be called.
-    pub(crate) fn follow(&self, roster: &Roster, still_used: &BTreeSet<u64>) -> (Vec<Session>, Vec<PeerAddressError>) {
+    /// Connects to the nodes of a new roster, and disconnects from nodes that are neither in it nor in `still_used`.
+    pub(crate) fn follow(&self, roster: &Roster, still_used: &BTreeSet<u64>) -> ConnectionUpdate {
         self.dialer.directory().learn_roster(roster);
         let addresses = self.addresses();
         let mut new_sessions = Vec::new();
@@ -152,25 +157,27 @@ impl Links {
         for node in roster.nodes.iter().filter(|node| node.node_id.0 != self.own_id) {
             let id = node.node_id.0;
             let address = addresses.get(node.name.as_str());
-            let is_current = |it: &PeerLinks| it.name == node.name && address.is_none_or(|now| *now == it.address);
+            let is_current = |connection: &PeerChannels| {
+                connection.name == node.name && address.is_none_or(|now| *now == connection.address)
+            };
             let is_connected = self.read().get(&id).is_some_and(is_current);
             if is_connected {
                 continue;
             }
             match self.dial(node) {
-                Ok(link) => {
-                    new_sessions.push(link.session);
-                    self.write().insert(id, link);
+                Ok(channels) => {
+                    new_sessions.push(channels.session);
+                    self.write().insert(id, channels);
                 }
                 Err(error) => errors.push(error),
             }
         }
         self.write().retain(|id, _| roster.node(NodeId(*id)).is_some() || still_used.contains(id));
-        (new_sessions, errors)
+        ConnectionUpdate { new_sessions, errors }
     }
 
     /// Returns the name and a client of every node with a known address, whether it is in the roster or not.
-    pub(crate) fn configured_nodes(&self) -> Vec<(String, Client)> {
+    pub(crate) fn configured_nodes(&self) -> Vec<(String, PeerRpcClient)> {
         let dial = |(name, address): (&String, &String)| {
             let identity = PeerIdentity::new(self.organism, Role::Node, name.as_str()).ok()?;
             let link = self.dialer.channel(address, &identity).ok()?;
@@ -188,7 +195,7 @@ impl Links {
         self.directory().addresses(Service::Peer, &self.addresses)
     }
 
-    fn dial(&self, node: &RosterNode) -> Result<PeerLinks, PeerAddressError> {
+    fn dial(&self, node: &RosterNode) -> Result<PeerChannels, PeerAddressError> {
         let id = node.node_id;
         let addresses = self.addresses();
         let address = addresses.get(node.name.as_str());
@@ -199,56 +206,56 @@ impl Links {
             let channel = self.dialer.channel(address, &identity);
             channel.map_err(|source| PeerAddressError::Unusable { node: id, source })
         };
-        let session = Session { peer: id.0, number: self.sessions.fetch_add(1, Ordering::Relaxed) };
-        Ok(PeerLinks { session, name: node.name.clone(), address: address.clone(), control: link()?, bulk: link()? })
+        let session = PeerSession { peer: id.0, number: self.next_session_number.fetch_add(1, Ordering::Relaxed) };
+        Ok(PeerChannels { session, name: node.name.clone(), address: address.clone(), control: link()?, bulk: link()? })
     }
 
-    /// Peers with a link, in ascending order.
+    /// Peers with a connection, in ascending order.
     pub fn peers(&self) -> Vec<u64> {
         self.read().keys().copied().collect()
     }
 
     /// The current sessions.
-    pub(crate) fn sessions(&self) -> Vec<Session> {
-        self.read().values().map(|links| links.session).collect()
+    pub(crate) fn sessions(&self) -> Vec<PeerSession> {
+        self.read().values().map(|channels| channels.session).collect()
     }
 
     /// Whether the peer of this session has not been dropped since.
-    pub(crate) fn is_current(&self, session: Session) -> bool {
+    pub(crate) fn is_current(&self, session: PeerSession) -> bool {
         self.session(session.peer) == Some(session)
     }
 
-    /// Nodes of the roster without a link.
+    /// Nodes of the roster without a connection.
     pub(crate) fn missing(&self, roster: &Roster) -> Vec<NodeId> {
         let peers = self.read();
         let others = roster.nodes.iter().map(|node| node.node_id);
         others.filter(|node| node.0 != self.own_id && !peers.contains_key(&node.0)).collect()
     }
 
-    /// The name of a peer with a link.
+    /// The name of a peer with a connection.
     pub(crate) fn name(&self, peer: u64) -> Option<Name> {
-        self.read().get(&peer).map(|links| links.name.clone())
+        self.read().get(&peer).map(|channels| channels.name.clone())
     }
 
     /// A client for short calls.
     ///
     /// # Errors
-    /// `NOT_FOUND` if there is no link to the peer.
-    pub fn control(&self, peer: u64) -> Result<Client, Status> {
-        self.read().get(&peer).map(|links| client(&links.control)).ok_or_else(no_link)
+    /// `NOT_FOUND` if there is no connection to the peer.
+    pub fn control(&self, peer: u64) -> Result<PeerRpcClient, Status> {
+        self.read().get(&peer).map(|channels| client(&channels.control)).ok_or_else(no_connection)
     }
 
     /// The current session with a peer.
-    pub(crate) fn session(&self, peer: u64) -> Option<Session> {
-        self.read().get(&peer).map(|links| links.session)
+    pub(crate) fn session(&self, peer: u64) -> Option<PeerSession> {
+        self.read().get(&peer).map(|channels| channels.session)
     }
 
     /// A client for long transfers.
     ///
     /// # Errors
-    /// `NOT_FOUND` if there is no link to the peer.
-    pub fn bulk(&self, peer: u64) -> Result<Client, Status> {
-        self.read().get(&peer).map(|links| client(&links.bulk)).ok_or_else(no_link)
+    /// `NOT_FOUND` if there is no connection to the peer.
+    pub fn bulk(&self, peer: u64) -> Result<PeerRpcClient, Status> {
+        self.read().get(&peer).map(|channels| client(&channels.bulk)).ok_or_else(no_connection)
     }
 
     /// Makes one call to a peer and waits at most `deadline` for its answer. The peer must have the
@@ -267,14 +274,14 @@ impl Links {
         F: Future<Output = Result<Response<T>, Status>>,
     {
         let mut request = Request::new(message);
-        self.mark_call(peer, request.metadata_mut());
+        self.add_call_metadata(peer, request.metadata_mut());
         let answer = answer_to(deadline, request, call).await;
         self.history.check_answer(answer).map(Response::into_inner)
     }
 
     /// Adds this node's history and the number of the called peer to a call's metadata.
-    pub(crate) fn mark_call(&self, peer: u64, metadata: &mut MetadataMap) {
-        self.history.mark(metadata);
+    pub(crate) fn add_call_metadata(&self, peer: u64, metadata: &mut MetadataMap) {
+        self.history.add_to(metadata);
         metadata.insert(CALLEE_KEY, peer.into());
     }
 
@@ -282,28 +289,28 @@ impl Links {
     /// of a lost node, but it has another number. If it answered for both numbers, Raft would count its disk twice.
     pub(crate) fn check_call(&self, metadata: &MetadataMap) -> Result<(), Status> {
         self.history.check(metadata)?;
-        let callee = metadata.get(CALLEE_KEY).map(|it| it.to_str().unwrap_or_default().parse::<u64>());
+        let callee = metadata.get(CALLEE_KEY).map(|value| value.to_str().unwrap_or_default().parse::<u64>());
         if callee.is_some_and(|it| it != Ok(self.own_id)) {
             return Err(Status::not_found("the call is for a node with another number"));
         }
         Ok(())
     }
 
-    fn read(&self) -> RwLockReadGuard<'_, BTreeMap<u64, PeerLinks>> {
+    fn read(&self) -> RwLockReadGuard<'_, BTreeMap<u64, PeerChannels>> {
         // The map changes by whole values, so it stays usable after a panic elsewhere.
         self.peers.read().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn write(&self) -> RwLockWriteGuard<'_, BTreeMap<u64, PeerLinks>> {
+    fn write(&self) -> RwLockWriteGuard<'_, BTreeMap<u64, PeerChannels>> {
         self.peers.write().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-fn no_link() -> Status {
+fn no_connection() -> Status {
     Status::not_found("no link to that node")
 }
 
-fn client(link: &Link) -> Client {
+fn client(link: &Link) -> PeerRpcClient {
     v1::peer_client::PeerClient::with_interceptor(link.channel(), link.interceptor())
         .max_decoding_message_size(MESSAGE_BYTES_MAX)
         .max_encoding_message_size(MESSAGE_BYTES_MAX)
@@ -354,38 +361,44 @@ mod tests {
         Roster { nodes, ..redlatch_kit::development_genesis().roster }
     }
 
-    fn links() -> Links {
+    fn connections() -> PeerConnections {
         let organism = OrganismId(Digest::ZERO);
         let identity = PeerIdentity::new(organism, Role::Node, "n1").expect("a name");
         let dialer = Dialer::new(Credentials::simulated(identity));
         let addresses = (1..=3).map(|id| (format!("n{id}"), format!("10.0.0.{id}:1")));
-        let links =
-            Links::new(1, organism, &roster(&[1, 2, 3]), addresses.collect(), dialer, HistoryGuard::new(0, None));
-        links.expect("addresses")
+        let connections = PeerConnections::new(
+            1,
+            organism,
+            &roster(&[1, 2, 3]),
+            addresses.collect(),
+            dialer,
+            HistoryGuard::new(0, None),
+        );
+        connections.expect("addresses")
     }
 
     #[test]
     fn refuses_a_call_for_another_number() {
-        let links = links();
+        let connections = connections();
         let mut metadata = MetadataMap::new();
-        assert!(links.check_call(&metadata).is_ok(), "a call that names no number");
+        assert!(connections.check_call(&metadata).is_ok(), "a call that names no number");
         for callee in [1, 4] {
-            links.mark_call(callee, &mut metadata);
-            assert_eq!(links.check_call(&metadata).is_ok(), callee == 1);
+            connections.add_call_metadata(callee, &mut metadata);
+            assert_eq!(connections.check_call(&metadata).is_ok(), callee == 1);
         }
     }
 
     #[test]
     fn a_returning_peer_gets_a_new_session() {
-        let links = links();
-        let first: Vec<Session> = links.sessions();
-        assert!(first.len() == 2 && first.iter().all(|it| links.is_current(*it)));
+        let connections = connections();
+        let first: Vec<PeerSession> = connections.sessions();
+        assert!(first.len() == 2 && first.iter().all(|it| connections.is_current(*it)));
         let none = BTreeSet::new();
-        assert_eq!(links.follow(&roster(&[1, 2]), &none).0, []);
-        assert_eq!([true, false], [links.is_current(first[0]), links.is_current(first[1])]);
-        let (new, errors) = links.follow(&roster(&[1, 2, 3]), &none);
+        assert_eq!(connections.follow(&roster(&[1, 2]), &none).new_sessions, []);
+        assert_eq!([true, false], [connections.is_current(first[0]), connections.is_current(first[1])]);
+        let ConnectionUpdate { new_sessions: new, errors } = connections.follow(&roster(&[1, 2, 3]), &none);
         assert!(errors.is_empty() && new.len() == 1 && new[0] != first[1]);
-        // The task of the old session ends, even if the peer has a new link.
-        assert!(links.is_current(new[0]) && !links.is_current(first[1]));
+        // The task of the old session ends, even if the peer has a new connection.
+        assert!(connections.is_current(new[0]) && !connections.is_current(first[1]));
     }
 }

@@ -1,8 +1,8 @@
 //! The peer table of a running node: what the nodes remember of each other's disks. If a disk loses
 //! data, the tables of the peers show it. [`crate::peer::peers`] has the rules.
 //!
-//! A *promise* is a vote or an acknowledged entry, which a node must never forget. The *incarnation* counts the boots
-//! of a disk. The table has one row for each node, with that node's incarnation and highest promises.
+//! A *promise* is a vote or an acknowledged entry, which a node must never forget. The table has one row for each node,
+//! with the number of its boots and its highest promises.
 //!
 //! The node merges the table of every answer into its own, and sends its own with every answer. The
 //! table is written together with the next append of the log, so it costs no fsync.
@@ -16,7 +16,7 @@ use crate::log::config::{LogId, Vote};
 use crate::log::log_store::LogStore;
 use crate::peer::floor::PromiseFloor;
 use crate::peer::peers::{DiskState, PeerRow, PeerTable};
-use crate::peer::wire::{log_mark, vote_mark, vote_of};
+use crate::peer::wire::{log_position, stored_vote, vote_of};
 
 const PEER_TABLE_KEY: &[u8] = b"peer/table";
 const INCARNATION_KEY: &[u8] = b"peer/incarnation";
@@ -65,8 +65,8 @@ impl<E: Engine> PeerMemory<E> {
         let durable = log_store.durable();
         let disk = DiskState {
             incarnation,
-            vote: durable.vote.as_ref().map(vote_mark).unwrap_or_default(),
-            last_log: durable.last.as_ref().map(log_mark),
+            vote: durable.vote.as_ref().map(stored_vote).unwrap_or_default(),
+            last_log: durable.last.as_ref().map(log_position),
         };
         Ok(Self { own_id, disk: Mutex::new(disk), log_store, table: Mutex::new(table) })
     }
@@ -111,7 +111,7 @@ impl<E: Engine> PeerMemory<E> {
             if row.node == self.own_id {
                 self.check_own(row, &table)?;
             } else if known_nodes.contains(&row.node) {
-                changed |= table.merge_rows(row);
+                changed |= table.merge_row(row);
             }
         }
         if changed {
@@ -126,11 +126,11 @@ impl<E: Engine> PeerMemory<E> {
         let row = PeerRow {
             node: self.own_id,
             incarnation: self.incarnation(),
-            vote: vote_mark(vote),
-            log: acknowledged.map(log_mark),
+            vote: stored_vote(vote),
+            log: acknowledged.map(log_position),
         };
         let mut table = self.lock();
-        if table.merge_rows(&row) {
+        if table.merge_row(&row) {
             self.write_with_next_append(&table);
         }
     }

@@ -4,7 +4,7 @@
 //! pure: it uses no I/O, no openraft and no clock.
 //!
 //! A row contains only what its node had made durable: the highest vote, and the last entry that
-//! the node had acknowledged *under that vote*. Raft truncates an acknowledged entry only under a
+//! the node had acknowledged under that vote. Raft truncates an acknowledged entry only under a
 //! higher vote. So rows compare the vote before the log. A shorter log under a higher vote is a
 //! normal truncation. A shorter log under the same vote means that the disk has lost data. Entries
 //! that were never acknowledged are not in a row, so a crash between truncation and append does not
@@ -14,9 +14,9 @@ use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
-/// A vote in a row.
+/// A vote, without openraft's types.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
-pub struct VoteMark {
+pub struct StoredVote {
     /// Term.
     pub term: u64,
     /// The candidate that got the vote. `None` in the initial vote, and after a rejoin.
@@ -25,9 +25,9 @@ pub struct VoteMark {
     pub committed: bool,
 }
 
-/// A log id in a row.
+/// A log id, without openraft's types.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct LogMark {
+pub struct LogPosition {
     /// Term.
     pub term: u64,
     /// Index.
@@ -42,10 +42,10 @@ enum VoteOrder {
     Conflicting,
 }
 
-impl VoteMark {
+impl StoredVote {
     /// Compares two votes by term. Within one term, a committed vote is above an uncommitted vote, whatever their
     /// candidates are. Among the rest, a vote for a candidate is above a vote for no candidate.
-    fn compare(&self, other: &VoteMark) -> VoteOrder {
+    fn compare(&self, other: &StoredVote) -> VoteOrder {
         let rank = (self.term, self.committed).cmp(&(other.term, other.committed));
         if rank != Ordering::Equal {
             return VoteOrder::Ordered(rank);
@@ -67,9 +67,9 @@ pub struct PeerRow {
     /// Number of times that its disk has been booted.
     pub incarnation: u64,
     /// The highest vote that the node has synced.
-    pub vote: VoteMark,
+    pub vote: StoredVote,
     /// The last entry that the node has acknowledged under that vote.
-    pub log: Option<LogMark>,
+    pub log: Option<LogPosition>,
 }
 
 impl PeerRow {
@@ -118,9 +118,9 @@ pub struct DiskState {
     /// The number of this boot. It is already synced.
     pub incarnation: u64,
     /// The stored vote.
-    pub vote: VoteMark,
+    pub vote: StoredVote,
     /// The last entry of the log.
-    pub last_log: Option<LogMark>,
+    pub last_log: Option<LogPosition>,
 }
 
 /// What a node may do after its peers have answered.
@@ -192,14 +192,14 @@ impl PeerTable {
 
     /// Merges one row into the table. Returns whether anything was new. A full table accepts no new
     /// node.
-    pub fn merge_rows(&mut self, row: &PeerRow) -> bool {
+    pub fn merge_row(&mut self, row: &PeerRow) -> bool {
         if self.0.len() >= ROWS_MAX && !self.0.contains_key(&row.node) {
             return false;
         }
         let stored_row = self.0.entry(row.node).or_insert(PeerRow {
             node: row.node,
             incarnation: 0,
-            vote: VoteMark::default(),
+            vote: StoredVote::default(),
             log: None,
         });
         let before = *stored_row;
@@ -257,11 +257,11 @@ fn row_from(bytes: &[u8]) -> Option<PeerRow> {
         |at: usize| -> Option<u64> { bytes.get(at..)?.first_chunk::<8>().map(|chunk| u64::from_be_bytes(*chunk)) };
     let flag = |at: usize| bytes.get(at).map(|byte| *byte == 1);
     let candidate = number(25)?;
-    let log = LogMark { term: number(35)?, index: number(43)? };
+    let log = LogPosition { term: number(35)?, index: number(43)? };
     Some(PeerRow {
         node: number(0)?,
         incarnation: number(8)?,
-        vote: VoteMark { term: number(16)?, node: flag(24)?.then_some(candidate), committed: flag(33)? },
+        vote: StoredVote { term: number(16)?, node: flag(24)?.then_some(candidate), committed: flag(33)? },
         log: flag(34)?.then_some(log),
     })
 }

@@ -6,9 +6,9 @@ use openraft::raft::{AppendError, AppendResult};
 use redlatch_proto::v1;
 use redlatch_types::Digest;
 
-use crate::heads::SignedHead;
+use crate::heads::SignedTreeHead;
 use crate::log::config::{LeaderId, LogId, NO_CANDIDATE, TypeConfig, Vote};
-use crate::peer::peers::{LogMark, PeerRow, PeerTable, VoteMark};
+use crate::peer::peers::{LogPosition, PeerRow, PeerTable, StoredVote};
 
 /// A part of a message is missing or malformed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -23,37 +23,37 @@ impl From<Malformed> for tonic::Status {
 
 /// Converts a vote for a row.
 #[must_use]
-pub fn vote_mark(vote: &Vote) -> VoteMark {
+pub fn stored_vote(vote: &Vote) -> StoredVote {
     let node = Some(vote.leader_id.voted_for).filter(|it| *it != NO_CANDIDATE);
-    VoteMark { term: vote.leader_id.term, node, committed: vote.committed }
+    StoredVote { term: vote.leader_id.term, node, committed: vote.committed }
 }
 
 /// Converts a log id for a row.
 #[must_use]
-pub fn log_mark(log_id: &LogId) -> LogMark {
-    LogMark { term: log_id.leader_id.term, index: log_id.index }
+pub fn log_position(log_id: &LogId) -> LogPosition {
+    LogPosition { term: log_id.leader_id.term, index: log_id.index }
 }
 
 /// Converts a row's vote for openraft.
 #[must_use]
-pub fn vote_of(mark: &VoteMark) -> Vote {
+pub fn vote_of(stored: &StoredVote) -> Vote {
     Vote {
-        leader_id: LeaderId { term: mark.term, voted_for: mark.node.unwrap_or(NO_CANDIDATE) },
-        committed: mark.committed,
+        leader_id: LeaderId { term: stored.term, voted_for: stored.node.unwrap_or(NO_CANDIDATE) },
+        committed: stored.committed,
     }
 }
 
 pub(crate) fn vote_out(vote: &Vote) -> v1::RaftVote {
-    mark_out(&vote_mark(vote))
+    stored_vote_out(&stored_vote(vote))
 }
 
-fn mark_out(mark: &VoteMark) -> v1::RaftVote {
-    v1::RaftVote { term: mark.term, node: mark.node, committed: mark.committed }
+fn stored_vote_out(stored: &StoredVote) -> v1::RaftVote {
+    v1::RaftVote { term: stored.term, node: stored.node, committed: stored.committed }
 }
 
 pub(crate) fn vote_in(vote: Option<v1::RaftVote>) -> Result<Vote, Malformed> {
     let vote = vote.ok_or(Malformed("no vote"))?;
-    Ok(vote_of(&VoteMark { term: vote.term, node: vote.node, committed: vote.committed }))
+    Ok(vote_of(&StoredVote { term: vote.term, node: vote.node, committed: vote.committed }))
 }
 
 /// Reads the vote in a peer's answer. `own` is the vote that this node has sent in its request.
@@ -79,7 +79,7 @@ pub(crate) fn rows_out(table: &PeerTable) -> Vec<v1::PeerRow> {
     let row = |row: &PeerRow| v1::PeerRow {
         node: row.node,
         incarnation: row.incarnation,
-        vote: Some(mark_out(&row.vote)),
+        vote: Some(stored_vote_out(&row.vote)),
         log_id: row.log.map(|log| v1::RaftLogId { term: log.term, index: log.index }),
     };
     table.rows().map(row).collect()
@@ -91,11 +91,11 @@ pub(crate) fn rows_in(rows: Vec<v1::PeerRow>) -> Result<PeerTable, Malformed> {
     }
     let mut table = PeerTable::default();
     for row in rows {
-        table.merge_rows(&PeerRow {
+        table.merge_row(&PeerRow {
             node: row.node,
             incarnation: row.incarnation,
-            vote: vote_mark(&vote_in(row.vote)?),
-            log: row.log_id.map(|log| LogMark { term: log.term, index: log.index }),
+            vote: stored_vote(&vote_in(row.vote)?),
+            log: row.log_id.map(|log| LogPosition { term: log.term, index: log.index }),
         });
     }
     Ok(table)
@@ -112,27 +112,27 @@ pub(crate) fn append_result_out(result: &AppendResult<TypeConfig>, last: Option<
     }
 }
 
-pub(crate) fn head_out(head: &SignedHead) -> v1::SignedHead {
+pub(crate) fn tree_head_out(tree_head: &SignedTreeHead) -> v1::SignedHead {
     v1::SignedHead {
-        node: head.node,
-        size: head.size,
-        root: head.root.0.to_vec(),
-        time_ms: head.time_ms,
-        log_signature: head.log_signature.to_string(),
-        cosignature: head.cosignature.to_string(),
+        node: tree_head.node,
+        size: tree_head.size,
+        root: tree_head.root.0.to_vec(),
+        time_ms: tree_head.time_ms,
+        log_signature: tree_head.log_signature.to_string(),
+        cosignature: tree_head.cosignature.to_string(),
     }
 }
 
-pub(crate) fn head_in(head: v1::SignedHead) -> Result<SignedHead, Malformed> {
-    let root = head.root.try_into().map_err(|_| Malformed("root is not 32 bytes"))?;
+pub(crate) fn tree_head_in(tree_head: v1::SignedHead) -> Result<SignedTreeHead, Malformed> {
+    let root = tree_head.root.try_into().map_err(|_| Malformed("root is not 32 bytes"))?;
     let line = |text: &str| text.parse().map_err(|_| Malformed("signature line"));
-    Ok(SignedHead {
-        node: head.node,
-        size: head.size,
+    Ok(SignedTreeHead {
+        node: tree_head.node,
+        size: tree_head.size,
         root: Digest(root),
-        time_ms: head.time_ms,
-        log_signature: line(&head.log_signature)?,
-        cosignature: line(&head.cosignature)?,
+        time_ms: tree_head.time_ms,
+        log_signature: line(&tree_head.log_signature)?,
+        cosignature: line(&tree_head.cosignature)?,
     })
 }
 
@@ -144,17 +144,17 @@ mod tests {
     fn votes_log_ids_and_rows_survive_the_wire() {
         for vote in [Vote::new(2, NO_CANDIDATE), Vote::new(3, 2), Vote::new_committed(9, 1)] {
             assert_eq!(vote_in(Some(vote_out(&vote))), Ok(vote));
-            assert_eq!(vote_of(&vote_mark(&vote)), vote);
+            assert_eq!(vote_of(&stored_vote(&vote)), vote);
         }
         let log_id = LogId::new_term_index(4, 17);
         assert_eq!(log_id_in(log_id_out(&log_id)), log_id);
 
         let mut table = PeerTable::default();
-        table.merge_rows(&PeerRow {
+        table.merge_row(&PeerRow {
             node: 2,
             incarnation: 7,
-            vote: VoteMark { term: 3, node: Some(1), committed: true },
-            log: Some(LogMark { term: 3, index: 8 }),
+            vote: StoredVote { term: 3, node: Some(1), committed: true },
+            log: Some(LogPosition { term: 3, index: 8 }),
         });
         assert_eq!(rows_in(rows_out(&table)), Ok(table));
     }

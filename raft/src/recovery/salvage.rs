@@ -17,9 +17,9 @@ use redlatch_store::{Engine, Family, StorageFault};
 use redlatch_types::Digest;
 
 use crate::apply::base;
-use crate::apply::record::{AppliedRecord, Gap};
+use crate::apply::record::{AppliedRecord, LeafGap};
 use crate::archive::Archive;
-use crate::log::admission::{Admitted, admitted};
+use crate::log::admission::{AdmittedBatch, admit_batch};
 use crate::log::log_store::LogStore;
 
 /// The store of a node that does not run.
@@ -49,12 +49,12 @@ impl<E: Engine> StoppedStore<E> {
     /// Returns the number of leaves that the node had applied. If it still lacked leaves after a snapshot, only those
     /// before the first missing leaf count.
     pub fn size(&self) -> Result<u64, StorageFault> {
-        if let Some(gap) = Gap::stored(&self.engine)? {
+        if let Some(gap) = LeafGap::stored(&self.engine)? {
             return Ok(gap.from);
         }
         let last = self.engine.last(Family::Leaves)?;
         let position = last.and_then(|(key, _)| <[u8; 8]>::try_from(key).ok());
-        Ok(position.map_or(0, |it| u64::from_be_bytes(it).saturating_add(1)))
+        Ok(position.map_or(0, |key| u64::from_be_bytes(key).saturating_add(1)))
     }
 
     /// Digest of the act that began the history of this store. `None` in the first history, and if
@@ -63,7 +63,7 @@ impl<E: Engine> StoppedStore<E> {
         if !self.has_log()? {
             return Ok(None);
         }
-        Ok(base::stored(&self.engine)?.map(|(_, act)| act))
+        Ok(base::stored(&self.engine)?.map(|base| base.act))
     }
 
     /// Whether the log has an entry. The log of a restored store is empty until its history begins.
@@ -83,7 +83,7 @@ impl<E: Engine> StoppedStore<E> {
     /// # Errors
     /// Any fault of the store. `Corrupt` if an entry is missing.
     pub async fn log_end(&self, mut state: State) -> Result<Option<LogEnd>, StorageFault> {
-        if Gap::stored(&self.engine)?.is_some() {
+        if LeafGap::stored(&self.engine)?.is_some() {
             return Ok(None);
         }
         let mut log = LogStore::open(self.engine.clone())?;
@@ -105,7 +105,7 @@ impl<E: Engine> StoppedStore<E> {
                 let EntryPayload::Normal(batch) = &entry.payload else {
                     continue;
                 };
-                if let Some(Admitted { entry, commands }) = admitted(batch, &entry.log_id) {
+                if let Some(AdmittedBatch { entry, commands }) = admit_batch(batch, &entry.log_id) {
                     leaves.extend(state.apply_admitted(entry, &commands).leaves);
                 }
             }
@@ -214,7 +214,7 @@ mod tests {
     fn a_node_that_lacks_leaves_shows_only_those_before_them() {
         let world = World::new();
         let (engine, size) = store(&world, world.entries.len());
-        let gap = Gap { from: 1, to: size as u64 };
+        let gap = LeafGap { from: 1, to: size as u64 };
         let mut batch = WriteBatch::new();
         batch.put(Family::Meta, GAP_KEY, gap.to_bytes());
         block_on(engine.write(batch, Durability::Synced)).expect("written");

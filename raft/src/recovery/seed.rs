@@ -7,7 +7,7 @@
 //! ```
 //!
 //! Each leaf of the backup is checked: its signatures must be valid, and the journal's rules must give the same leaf
-//! again. The *links* are the receipts of the changes of the roster. The *base record* holds the state after the act.
+//! again.
 //!
 //! The result depends only on the leaves, the links and the act. So all nodes begin with equal
 //! stores, and no node has to trust another one. If the process ends early, no node opens the store
@@ -106,7 +106,7 @@ impl ProcessError for SeedError {
 
 /// A complete store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Seeded {
+pub struct SeededStore {
     /// Leaves of the backup that the new history keeps.
     pub leaves: u64,
     /// Number of the new history.
@@ -128,7 +128,7 @@ pub fn seed<E: Engine>(
     links: &[Receipt],
     act: &Envelope,
     progress: &mut dyn FnMut(u64),
-) -> Result<Seeded, SeedError> {
+) -> Result<SeededStore, SeedError> {
     seed_in_batches(engine, leaves, links, act, progress, BATCH_BYTES)
 }
 
@@ -139,7 +139,7 @@ fn seed_in_batches<E: Engine>(
     act: &Envelope,
     progress: &mut dyn FnMut(u64),
     batch_bytes: usize,
-) -> Result<Seeded, SeedError> {
+) -> Result<SeededStore, SeedError> {
     let act = act.open::<RootAct>();
     let act = act.map_err(|_| SeedError::NotARecovery)?;
     let recovery = act.record().recovery.as_ref();
@@ -159,7 +159,7 @@ fn seed_in_batches<E: Engine>(
     for leaf in leaves.take(count) {
         let leaf = leaf?;
         bytes += leaf.len();
-        kept.take(leaf, &mut batch)?;
+        kept.add(leaf, &mut batch)?;
         if bytes >= batch_bytes {
             let full = std::mem::take(&mut batch);
             block_on(engine.write(full, Durability::Buffered))?;
@@ -170,10 +170,8 @@ fn seed_in_batches<E: Engine>(
     if !batch.is_empty() {
         block_on(engine.write(batch, Durability::Buffered))?;
     }
-    let (genesis, state) = kept.finish(recovery)?;
-    let (batch, digest) = final_batch(state, &genesis, links, &act)?;
-    block_on(engine.write(batch, Durability::Synced))?;
-    Ok(Seeded { leaves: recovery.kept.size, history: recovery.history, digest })
+    let digest = complete_store(engine, kept.finish(recovery)?, links, &act)?;
+    Ok(SeededStore { leaves: recovery.kept.size, history: recovery.history, digest })
 }
 
 /// Whether nothing but the format was ever written.
@@ -189,6 +187,12 @@ fn is_new<E: Engine>(engine: &E) -> Result<bool, StorageFault> {
     Ok(true)
 }
 
+struct ReplayedBackup {
+    genesis: Box<Genesis>,
+    /// The state after the last kept leaf.
+    state: State,
+}
+
 /// The leaves of the backup so far.
 #[derive(Default)]
 struct BackupLeaves {
@@ -202,7 +206,7 @@ impl BackupLeaves {
     }
 
     /// Checks the next leaf, and adds it to `batch` with its tree nodes and index rows.
-    fn take(&mut self, leaf: Vec<u8>, batch: &mut WriteBatch) -> Result<(), SeedError> {
+    fn add(&mut self, leaf: Vec<u8>, batch: &mut WriteBatch) -> Result<(), SeedError> {
         let position = self.size();
         let bad = |why| SeedError::BadLeaf { position, why };
         let checked = CheckedLeaf::of(&leaf).map_err(bad)?;
@@ -216,8 +220,7 @@ impl BackupLeaves {
         Ok(())
     }
 
-    /// The genesis, and the state after the last leaf.
-    fn finish(self, recovery: &JournalRecovery) -> Result<(Box<Genesis>, State), SeedError> {
+    fn finish(self, recovery: &JournalRecovery) -> Result<ReplayedBackup, SeedError> {
         let found = self.size();
         let kept = recovery.kept.size;
         let missing = SeedError::LeavesMissing { found, kept };
@@ -227,42 +230,44 @@ impl BackupLeaves {
         };
         let state = self.replay.finish();
         let state = state.map_err(|why| SeedError::BadLeaf { position: found, why })?;
-        Ok((genesis, state))
+        Ok(ReplayedBackup { genesis, state })
     }
 }
 
-/// Returns the batch that completes the store, and the digest of the state after the act. The batch has the first
-/// leaves of the new history, the chain of rosters, and the base record.
-fn final_batch(
-    mut state: State,
-    genesis: &Genesis,
+/// Writes the first leaves of the new history, the chain of rosters, and the base record in one batch. Returns the
+/// digest of the state after the act.
+fn complete_store<E: Engine>(
+    engine: &E,
+    backup: ReplayedBackup,
     links: &[Receipt],
     act: &Signed<RootAct>,
-) -> Result<(WriteBatch, Digest), SeedError> {
+) -> Result<Digest, SeedError> {
+    let ReplayedBackup { genesis, mut state } = backup;
     let governance = state.authority.governance.as_ref();
     let last_roster = governance.map_or(RosterEpoch(1), |it| it.roster.roster_epoch);
     let applied = state.begin_history(act).map_err(SeedError::Refused)?;
     let governance = state.authority.governance.as_ref();
     let governance = governance.ok_or(SeedError::Refused(Refusal::WrongState))?;
-    let trust = base::trust_in(genesis, governance)?;
+    let trust = base::trust_in(&genesis, governance)?;
 
     let mut batch = WriteBatch::new();
-    let genesis_trust = TrustedRoster::of_genesis(genesis)?;
+    let genesis_trust = TrustedRoster::of_genesis(&genesis)?;
     // Take links only up to the last kept roster. The backup may also have links whose leaves are lost.
     let links = chain::links_after(genesis_trust, last_roster, links.to_vec());
     for (epoch, link) in &links {
         chain::put_link(&mut batch, *epoch, link);
     }
     let origin = *trust.policy().origin();
-    for (step, roster) in chain::steps(&applied, &act.record().roster, origin)? {
-        chain::put_pending(&mut batch, &step, &roster);
+    for change in chain::changes_in(&applied, &act.record().roster, origin)? {
+        chain::put_pending(&mut batch, &change);
     }
     let Applied { first_leaf, leaves, nodes, index, authority, .. } = applied;
     let index = index.into_iter();
     let index = index.map(|(key, position)| (key.to_bytes(), position));
     archive::put(&mut batch, first_leaf, leaves, &nodes, index);
     base::put_base(&mut batch, state.to_bytes_with(&authority), act.envelope());
-    Ok((batch, Digest::of(&authority)))
+    block_on(engine.write(batch, Durability::Synced))?;
+    Ok(Digest::of(&authority))
 }
 
 #[cfg(test)]

@@ -4,7 +4,7 @@
 //! |---|---|
 //! | `network` | openraft's outgoing calls |
 //! | `server` | the answers to every call of `peer.proto` |
-//! | `append_stream` | the stream that carries a leader's appends to one follower |
+//! | `append_stream` | the stream of a leader's appends to one follower |
 
 pub(crate) mod append_stream;
 pub mod network;

@@ -1,8 +1,7 @@
 //! openraft's outgoing calls to the peers.
 //!
-//! A node without a leader first asks its peers whether they would vote for it (the *pre-vote*). It campaigns only if a
-//! majority says yes. The node does not even ask while it has no vote itself, while it hands the lead over, or while it
-//! ignores its leader because of a complaint.
+//! A node without a leader campaigns only if it wins a pre-vote. The node does not even ask while it has no vote
+//! itself, while it hands the lead over, or while it ignores its leader because of a complaint.
 
 use std::fmt;
 use std::sync::{Arc, PoisonError};
@@ -29,7 +28,7 @@ use crate::log::config::{LogId, NO_CANDIDATE, Snapshot, TypeConfig, Vote};
 use crate::peer::wire;
 use crate::planted::Bug;
 use crate::rpc::append_stream::{AppendPath, Traffic, time_for};
-use crate::shared::Shared;
+use crate::shared::{ChosenSuccessor, SharedNode};
 
 /// How long the transfer of a snapshot may take in addition to the time for its bytes.
 const SNAPSHOT_ALLOWANCE: Duration = Duration::from_secs(20);
@@ -38,13 +37,13 @@ type CallResult<T> = Result<T, RPCError<TypeConfig>>;
 
 /// Creates the networks of the peers.
 #[derive(Debug)]
-pub struct Network<E: Engine> {
-    shared: Arc<Shared<E>>,
+pub struct PeerNetworkFactory<E: Engine> {
+    shared: Arc<SharedNode<E>>,
 }
 
-impl<E: Engine> Network<E> {
+impl<E: Engine> PeerNetworkFactory<E> {
     /// The network of this node.
-    pub(crate) fn new(shared: Arc<Shared<E>>) -> Self {
+    pub(crate) fn new(shared: Arc<SharedNode<E>>) -> Self {
         Self { shared }
     }
 
@@ -54,7 +53,7 @@ impl<E: Engine> Network<E> {
     }
 }
 
-impl<E: Engine> RaftNetworkFactory<TypeConfig> for Network<E> {
+impl<E: Engine> RaftNetworkFactory<TypeConfig> for PeerNetworkFactory<E> {
     type Network = PeerNetwork<E>;
 
     async fn new_client(&mut self, target: u64, _: &EmptyNode) -> PeerNetwork<E> {
@@ -68,7 +67,7 @@ impl<E: Engine> RaftNetworkFactory<TypeConfig> for Network<E> {
 
 /// Calls to one peer.
 pub struct PeerNetwork<E: Engine> {
-    shared: Arc<Shared<E>>,
+    shared: Arc<SharedNode<E>>,
     target: u64,
     appends: AppendPath<E>,
 }
@@ -87,8 +86,8 @@ impl<E: Engine> PeerNetwork<E> {
             vote: Some(wire::vote_out(&rpc.vote)),
             last_log_id: rpc.last_log_id.as_ref().map(wire::log_id_out),
         };
-        let mut client = shared.links.control(*target)?;
-        let answer = shared.links.call(*target, shared.lease(), message, |request| client.vote(request)).await?;
+        let mut client = shared.connections.control(*target)?;
+        let answer = shared.connections.call(*target, shared.lease(), message, |request| client.vote(request)).await?;
         shared.merge_rows(answer.rows)?;
         let vote = wire::answered_vote_in(answer.vote, &rpc.vote)?;
         Ok(VoteResponse::new(vote, answer.last_log_id.map(wire::log_id_in), answer.granted))
@@ -97,8 +96,8 @@ impl<E: Engine> PeerNetwork<E> {
     async fn ask_for_pre_vote(&self, last_log_id: Option<&LogId>) -> Result<bool, Status> {
         let Self { shared, target, .. } = self;
         let message = v1::PreVoteRequest { sender: shared.own_id, last_log_id: last_log_id.map(wire::log_id_out) };
-        let mut client = shared.links.control(*target)?;
-        Ok(shared.links.call(*target, shared.lease(), message, |request| client.pre_vote(request)).await?.granted)
+        let mut client = shared.connections.control(*target)?;
+        Ok(shared.connections.call(*target, shared.lease(), message, |request| client.pre_vote(request)).await?.granted)
     }
 
     /// Tells the peer that this leader gives the lead to a successor.
@@ -107,11 +106,12 @@ impl<E: Engine> PeerNetwork<E> {
         let sender = shared.own_id;
         let successor = *rpc.to_node_id();
         let vote = rpc.from_leader();
-        *shared.successor.lock().unwrap_or_else(PoisonError::into_inner) = Some((successor, *vote));
+        *shared.successor.lock().unwrap_or_else(PoisonError::into_inner) =
+            Some(ChosenSuccessor { node: successor, own_vote: *vote });
         let last_log_id = rpc.last_log_id().map(wire::log_id_out);
         let message = v1::HandOverRequest { sender, vote: Some(wire::vote_out(vote)), successor, last_log_id };
-        let mut client = shared.links.control(*target)?;
-        shared.links.call(*target, shared.lease(), message, |request| client.hand_over(request)).await.map(drop)
+        let mut client = shared.connections.control(*target)?;
+        shared.connections.call(*target, shared.lease(), message, |request| client.hand_over(request)).await.map(drop)
     }
 }
 
@@ -171,14 +171,14 @@ impl<E: Engine> NetSnapshot<TypeConfig> for PeerNetwork<E> {
         self.shared.check_known_disk(self.target).map_err(|status| snapshot_failed(&status))?;
         let deadline = SNAPSHOT_ALLOWANCE + time_for(snapshot.snapshot.len());
         let parts = snapshot::parts(self.shared.own_id, &vote, snapshot);
-        let mut client = self.shared.links.bulk(self.target).map_err(|status| snapshot_failed(&status))?;
+        let mut client = self.shared.connections.bulk(self.target).map_err(|status| snapshot_failed(&status))?;
         // The simulated transport keeps reading a request stream after its call was dropped. So the
         // stream must end together with the call.
         let (stream_guard, call_ended) = tokio::sync::oneshot::channel::<()>();
         let parts = futures::stream::iter(parts).take_until(call_ended);
-        let links = &self.shared.links;
+        let connections = &self.shared.connections;
         let transfer =
-            links.call(self.target, deadline, parts, |request| async move { client.snapshot(request).await });
+            connections.call(self.target, deadline, parts, |request| async move { client.snapshot(request).await });
         let answer = tokio::select! {
             biased;
             closed = cancel => Err(StreamingError::Closed(closed)),

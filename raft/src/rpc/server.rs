@@ -6,8 +6,8 @@
 //! `Hello` asks what this node remembers of another node's disk. It is answered even before Raft
 //! runs here. Most other calls need Raft.
 //!
-//! A vote and an acknowledged entry are *promises*. This node records them in its row of the peer table before it sends
-//! them. Many messages carry the *rows* of that table, so peers notice if this disk later forgets a promise.
+//! This node records each vote and acknowledged entry in its row of the peer table before it sends them. Many messages
+//! include that table, so peers notice if this disk later forgets them.
 
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, PoisonError};
@@ -32,16 +32,17 @@ use redlatch_types::records::{ClockReading, Rejoin};
 use redlatch_types::{Canonical, Envelope, NodeId, RosterEpoch, Scope, TickNumber};
 use tonic::{Request, Response, Status, Streaming};
 
+use crate::apply::machine::AppliedMembership;
 use crate::apply::snapshot::{self, SNAPSHOT_BYTES_MAX};
 use crate::heads::chain;
-use crate::leader::proposal_queues::Class;
+use crate::leader::proposal_queues::CommandClass;
 use crate::log::config::{Entry, LogId, Snapshot, TypeConfig, Vote};
 use crate::log::entry;
 use crate::members::rejoined::DiskCoveredSince;
 use crate::peer::links::MESSAGE_BYTES_MAX;
 use crate::peer::wire;
 use crate::planted::{Bug, Hostile};
-use crate::shared::{Raft, Shared};
+use crate::shared::{Raft, SharedNode};
 use crate::tasks::exchange;
 
 /// Time limit between two parts of a snapshot.
@@ -63,7 +64,7 @@ const LINKS_MAX: usize = 1_024;
 /// Answers peers.
 #[derive(Clone, Debug)]
 pub struct PeerService<E: Engine> {
-    shared: Arc<Shared<E>>,
+    shared: Arc<SharedNode<E>>,
     /// Resolves when the node begins to stop. That ends the streams that peers keep open.
     stopped: futures::future::Shared<BoxFuture<'static, ()>>,
 }
@@ -71,7 +72,7 @@ pub struct PeerService<E: Engine> {
 impl<E: Engine> PeerService<E> {
     /// The service of a node, with its limits. `stopped` resolves when the node begins to stop.
     pub(crate) fn server(
-        shared: Arc<Shared<E>>,
+        shared: Arc<SharedNode<E>>,
         stopped: impl Future<Output = ()> + Send + 'static,
     ) -> server_type!(PeerServer<Self>) {
         let stopped = stopped.boxed().shared();
@@ -83,7 +84,7 @@ impl<E: Engine> PeerService<E> {
     /// Wraps `message` in a response whose metadata states the history of this node's journal.
     fn answer<T>(&self, message: T) -> Response<T> {
         let mut answer = Response::new(message);
-        self.shared.links.history.mark(answer.metadata_mut());
+        self.shared.connections.history.add_to(answer.metadata_mut());
         answer
     }
 
@@ -108,7 +109,7 @@ impl<E: Engine> PeerService<E> {
         let rpc = AppendEntriesRequest { vote, prev_log_id, entries, leader_commit };
         let last = rpc.last_log_id();
         let result = wire::append_result_out(&self.append_accepted(rpc).await?, last);
-        Ok(v1::AppendResponse { result: Some(result), rows: wire::rows_out(&self.shared.memory.table()) })
+        Ok(v1::AppendResponse { result: Some(result), rows: wire::rows_out(&self.shared.peer_memory.table()) })
     }
 
     /// Passes the entries to openraft, up to the first membership that the roster forbids. Records what openraft
@@ -131,11 +132,11 @@ impl<E: Engine> PeerService<E> {
                 // Normally openraft has waited for the fsync already. This wait covers the case that a faulty leader
                 // has sent a wrong previous entry.
                 self.shared.log_store.synced(acknowledged.map_or(0, |it| it.index)).await.map_err(storage_failed)?;
-                self.shared.memory.promise(&vote, acknowledged.as_ref());
+                self.shared.peer_memory.promise(&vote, acknowledged.as_ref());
                 self.shared.has_followed.fetch_or(acknowledged.is_some(), Ordering::Relaxed);
             }
-            Err(AppendError::Conflict { .. }) => self.shared.memory.promise(&vote, None),
-            Err(AppendError::HigherVote(higher)) => self.shared.memory.promise(higher, None),
+            Err(AppendError::Conflict { .. }) => self.shared.peer_memory.promise(&vote, None),
+            Err(AppendError::HigherVote(higher)) => self.shared.peer_memory.promise(higher, None),
         }
         if accepts_none && result.is_ok() {
             world::sleep(EMPTY_APPEND_PAUSE).await;
@@ -153,7 +154,7 @@ impl<E: Engine> PeerService<E> {
         if !entries.iter().any(is_membership) {
             return Ok(entries.len());
         }
-        let (applied, mut before) = self.shared.machine.membership();
+        let AppliedMembership { index: applied, membership: mut before } = self.shared.machine.applied_membership();
         let is_new_membership = |entry: &Entry| is_membership(entry) && Some(entry.log_id.index) > applied;
         if !entries.iter().any(is_new_membership) {
             return Ok(entries.len());
@@ -222,7 +223,7 @@ impl<E: Engine> PeerService<E> {
     /// `ShortLogElected` can the result be higher.
     fn log_end_of_candidate(&self, claimed: Option<v1::RaftLogId>) -> Option<LogId> {
         let applied = self.shared.machine.applied_position().entry.filter(|_| Bug::ShortLogElected.planted());
-        claimed.map(wire::log_id_in).max(applied.map(|it| LogId::new_term_index(it.term, u64::MAX)))
+        claimed.map(wire::log_id_in).max(applied.map(|entry| LogId::new_term_index(entry.term, u64::MAX)))
     }
 
     /// Receives the parts of a snapshot and checks their total length.
@@ -264,7 +265,7 @@ impl<E: Engine> Peer for PeerService<E> {
         &self,
         request: Request<Streaming<v1::AppendRequest>>,
     ) -> Result<Response<Self::AppendsStream>, Status> {
-        self.shared.links.check_call(request.metadata())?;
+        self.shared.connections.check_call(request.metadata())?;
         let caller = transport::caller(&request)?;
         // The stream outlives this method. It holds the permit, so that it still counts towards the caller's limit.
         let permit = transport::call_permit(&request);
@@ -288,7 +289,7 @@ impl<E: Engine> Peer for PeerService<E> {
         let last_log_id = self.log_end_of_candidate(message.last_log_id);
         // During its own lease, a leader votes only for the successor that it has chosen.
         let successor = *self.shared.successor.lock().unwrap_or_else(PoisonError::into_inner);
-        let leadership_transfer_from = successor.filter(|(node, _)| *node == sender).map(|(_, vote)| vote);
+        let leadership_transfer_from = successor.filter(|chosen| chosen.node == sender).map(|chosen| chosen.own_vote);
         let rpc = VoteRequest { vote, last_log_id, leadership_transfer_from };
         let mut response = self.decide_vote(sender, rpc).await?;
         let same_term = response.vote.leader_id.term == vote.leader_id.term;
@@ -296,12 +297,12 @@ impl<E: Engine> Peer for PeerService<E> {
             response.vote = vote;
             response.vote_granted = true;
         }
-        self.shared.memory.promise(&response.vote, None);
+        self.shared.peer_memory.promise(&response.vote, None);
         Ok(self.answer(v1::VoteResponse {
             vote: Some(wire::vote_out(&response.vote)),
             granted: response.vote_granted,
             last_log_id: response.last_log_id.as_ref().map(wire::log_id_out),
-            rows: wire::rows_out(&self.shared.memory.table()),
+            rows: wire::rows_out(&self.shared.peer_memory.table()),
         }))
     }
 
@@ -340,7 +341,7 @@ impl<E: Engine> Peer for PeerService<E> {
         &self,
         request: Request<Streaming<v1::SnapshotPart>>,
     ) -> Result<Response<v1::SnapshotResponse>, Status> {
-        self.shared.links.check_call(request.metadata())?;
+        self.shared.connections.check_call(request.metadata())?;
         // The sender's number is in the header, so the full check comes after reading it.
         let caller = transport::caller(&request)?;
         let mut parts = request.into_inner();
@@ -361,7 +362,7 @@ impl<E: Engine> Peer for PeerService<E> {
         }
         let snapshot = Snapshot { meta, snapshot: bytes };
         let response = raft.install_full_snapshot(vote, snapshot).await.map_err(consensus_stopped)?;
-        self.shared.memory.promise(&response.vote, None);
+        self.shared.peer_memory.promise(&response.vote, None);
         let vote = Some(wire::vote_out(&response.vote));
         Ok(self.answer(v1::SnapshotResponse { vote }))
     }
@@ -372,9 +373,10 @@ impl<E: Engine> Peer for PeerService<E> {
             // This node has lost its data, and with it what it knew of other disks. So its answer would prove nothing.
             return Err(Status::failed_precondition("this node has lost its disk"));
         }
-        let (organism_epoch, roster_epoch) = self.shared.epochs();
+        let organism_epoch = self.shared.organism_epoch();
+        let roster_epoch = self.shared.machine.roster().roster_epoch;
         Ok(self.answer(v1::HelloResponse {
-            rows: wire::rows_out(&self.shared.memory.table()),
+            rows: wire::rows_out(&self.shared.peer_memory.table()),
             roster_epoch: roster_epoch.0,
             organism_epoch,
         }))
@@ -416,18 +418,18 @@ impl<E: Engine> Peer for PeerService<E> {
         if message.heads.len() > exchange::HEADS_MAX {
             return Err(Status::resource_exhausted("too many heads"));
         }
-        let heads = message.heads.into_iter().map(wire::head_in).collect::<Result<Vec<_>, _>>()?;
-        if heads.iter().any(|head| head.node != sender) {
+        let heads = message.heads.into_iter().map(wire::tree_head_in).collect::<Result<Vec<_>, _>>()?;
+        if heads.iter().any(|tree_head| tree_head.node != sender) {
             return Err(Status::permission_denied("a head is not the sender's"));
         }
-        let first_size = heads.first().map_or(u64::MAX, |head| head.size);
-        let last_size = heads.last().map_or(0, |head| head.size);
+        let first_size = heads.first().map_or(u64::MAX, |tree_head| tree_head.size);
+        let last_size = heads.last().map_or(0, |tree_head| tree_head.size);
         self.shared.cosigner.receive(heads);
         if message.awaited {
             exchange::sign_awaited(&self.shared, last_size).await;
         }
         exchange::witnessed_in(&self.shared, &message.witnessed);
-        let heads = self.shared.cosigner.recent(first_size).iter().map(wire::head_out).collect();
+        let heads = self.shared.cosigner.recent(first_size).iter().map(wire::tree_head_out).collect();
         let whole_size = Some(crate::tasks::history::whole_size(&self.shared));
         Ok(self.answer(v1::HeadsResponse { heads, witnessed: exchange::witnessed_out(&self.shared), whole_size }))
     }
@@ -476,7 +478,7 @@ impl<E: Engine> Peer for PeerService<E> {
         // A node that may have forgotten entries must not confirm a read point. So refuse until the peers have
         // confirmed this disk, and after a rejoin until the node is a voter again.
         self.shared.raft()?;
-        if !self.shared.machine.counts() || !self.shared.is_disk_confirmed() {
+        if !self.shared.machine.counts_for_majority() || !self.shared.is_disk_confirmed() {
             return Err(Status::failed_precondition("this node does not count"));
         }
         let durable = self.shared.log_store.durable();
@@ -488,7 +490,7 @@ impl<E: Engine> Peer for PeerService<E> {
     }
 }
 
-impl<E: Engine> Shared<E> {
+impl<E: Engine> SharedNode<E> {
     /// Returns openraft, if this node may accept entries and snapshots from a leader.
     ///
     /// A node with a new disk may not until its `Rejoin` is journaled, because the leader still remembers the log of
@@ -521,13 +523,11 @@ impl<E: Engine> Shared<E> {
         is_member && self.machine.roster_covers_disk() && self.is_disk_confirmed()
     }
 
-    /// The epochs of organism and roster.
-    fn epochs(&self) -> (u64, RosterEpoch) {
-        let organism = self.machine.read(|state| {
+    fn organism_epoch(&self) -> u64 {
+        self.machine.read(|state| {
             let governance = state.authority.governance.as_ref();
             governance.map_or(1, |governance| governance.organism_epoch)
-        });
-        (organism, self.machine.roster().roster_epoch)
+        })
     }
 
     /// Journals the `Rejoin` command of `sender`, if this node leads. Returns the entry's index.
@@ -544,7 +544,7 @@ impl<E: Engine> Shared<E> {
         let queues = self.queues.get().filter(|_| leads);
         let queues = queues.ok_or_else(|| Status::unavailable("this node does not lead"))?;
         let mut ticket =
-            queues.admit(Class::Client, command).map_err(|error| Status::unavailable(error.to_string()))?;
+            queues.enqueue(CommandClass::Client, command).map_err(|error| Status::unavailable(error.to_string()))?;
         let committed = match world::timeout(REJOIN_DEADLINE, ticket.outcome()).await {
             Ok(outcome) => outcome,
             Err(_) => Err(ticket.give_up()),
@@ -562,13 +562,12 @@ impl<E: Engine> Shared<E> {
         }
     }
 
-    /// Returns a signed reading of this node's clock, for the tick after `previous_tick`. A tick is the command that
-    /// moves the journal's clock.
+    /// Returns a signed reading of this node's clock, for the tick after `previous_tick`.
     ///
     /// Returns `None` if this node does not count as a voter or cannot sign, if it has another roster, or if it has
     /// already applied a later tick.
     pub(crate) async fn clock_reading(&self, roster_epoch: RosterEpoch, previous_tick: TickNumber) -> Option<Envelope> {
-        if !self.machine.counts() {
+        if !self.machine.counts_for_majority() {
             return None;
         }
         let (scope, epoch, tick) = self.machine.read(|state| {

@@ -1,12 +1,8 @@
-//! Watches the leader, and deposes it if it keeps a RED or a clock tick out of the journal. A RED
-//! is a signed order to stop, and it takes effect in the journal when an entry latches it.
+//! Watches the leader, and deposes it if it keeps a RED or a clock tick out of the journal.
 //!
-//! [`crate::leader::grievance`] decides what to do, and this file does it. The node first *offers* (sends) the leader
-//! the missing commands. If they stay missing, it stops answering the leader, and sends a complaint to the peers. If a
-//! majority complains, it campaigns. Records and metrics call a complaint a grievance.
-//!
-//! The caller says which REDs this node holds. A tick moves state time, the journal's clock. This file checks by itself
-//! whether state time moves.
+//! [`crate::leader::grievance`] decides what to do, and this file does it. The node first sends the leader the missing
+//! commands. If they stay missing, it stops answering the leader, and complains to the peers. If a majority complains,
+//! it campaigns. The caller says which REDs this node has. This file checks by itself whether state time moves.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -23,9 +19,11 @@ use redlatch_types::records::{Grievance, GrievanceCause};
 use redlatch_types::{Canonical, Digest, Envelope, NodeId, Scope};
 use tonic::Status;
 
-use crate::leader::grievance::{Complaint, Effect, LeaderObservation, LeaderTerm};
+use crate::leader::grievance::{Complaint, LeaderObservation, LeaderTerm, WatchdogAction};
 use crate::leader::state_time_monitor::StateTimeMonitor;
-use crate::shared::{Raft, Shared};
+use crate::peer::peers::LogPosition;
+use crate::peer::wire;
+use crate::shared::{Raft, SharedNode};
 use crate::tasks::propose;
 use crate::tasks::read_point;
 
@@ -40,7 +38,7 @@ const PEER_CALL_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// REDs that this node holds and its journal has not latched.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Unlatched {
+pub struct UnlatchedReds {
     /// Digests of the signed REDs.
     pub reds: BTreeSet<Digest>,
     /// The command that latches them.
@@ -50,9 +48,9 @@ pub struct Unlatched {
 /// Checks the leader until openraft stops. `unlatched` returns the REDs that this node holds and
 /// the given state has not latched.
 pub(crate) async fn watch_leader<E: Engine>(
-    shared: Arc<Shared<E>>,
+    shared: Arc<SharedNode<E>>,
     raft: Raft<E>,
-    unlatched: impl Fn(&State) -> Option<Unlatched>,
+    unlatched: impl Fn(&State) -> Option<UnlatchedReds>,
 ) {
     let mut monitor = LeaderMonitor {
         shared,
@@ -69,7 +67,7 @@ pub(crate) async fn watch_leader<E: Engine>(
 }
 
 struct LeaderMonitor<E: Engine, H> {
-    shared: Arc<Shared<E>>,
+    shared: Arc<SharedNode<E>>,
     raft: Raft<E>,
     unlatched: H,
     /// Tells whether state time moves.
@@ -80,14 +78,14 @@ struct LeaderMonitor<E: Engine, H> {
     tick_command: Option<Vec<u8>>,
 }
 
-impl<E: Engine, H: Fn(&State) -> Option<Unlatched>> LeaderMonitor<E, H> {
-    /// Observes the leader once, and carries out the effects that the rules return.
+impl<E: Engine, H: Fn(&State) -> Option<UnlatchedReds>> LeaderMonitor<E, H> {
+    /// Observes the leader once, and performs the actions that the rules return.
     async fn check(&mut self) {
         let mut missing_commands = self.missing_commands();
         let mut caught_up = false;
         // A command may be missing only because this node lags. So catch up with a majority first, unless this node is
         // ignoring its leader already.
-        if !missing_commands.is_empty() && self.leader_term().is_some() && !self.shared.complaints.is_silent() {
+        if !missing_commands.is_empty() && self.leader_term().is_some() && !self.shared.complaints.ignores_a_leader() {
             let reached = read_point::reach(&self.shared, READ_POINT_DEADLINE).await;
             caught_up = reached.is_ok();
             // The missing commands may have arrived meanwhile.
@@ -96,13 +94,13 @@ impl<E: Engine, H: Fn(&State) -> Option<Unlatched>> LeaderMonitor<E, H> {
         let observation = LeaderObservation {
             leader_term: self.leader_term(),
             missing_commands,
-            log: self.shared.log_end(),
+            log_end: self.shared.log_end(),
             caught_up,
             voters: self.shared.seats().voters,
         };
-        for effect in self.shared.complaints.check(&observation) {
-            if effect.is_due(self.leader_term()) {
-                self.carry_out(effect).await;
+        for action in self.shared.complaints.check(&observation) {
+            if action.is_due(self.leader_term()) {
+                self.perform(action).await;
             }
         }
     }
@@ -126,7 +124,7 @@ impl<E: Engine, H: Fn(&State) -> Option<Unlatched>> LeaderMonitor<E, H> {
             (stalled_tick, (self.unlatched)(state))
         });
         let (reds, latch_command) = match unlatched {
-            Some(Unlatched { reds, command }) => (reds, Some(command)),
+            Some(UnlatchedReds { reds, command }) => (reds, Some(command)),
             None => (BTreeSet::new(), None),
         };
         self.latch_command = latch_command;
@@ -134,16 +132,16 @@ impl<E: Engine, H: Fn(&State) -> Option<Unlatched>> LeaderMonitor<E, H> {
         reds.into_iter().map(GrievanceCause::RedKept).chain(tick).collect()
     }
 
-    async fn carry_out(&mut self, effect: Effect) {
-        match effect {
-            Effect::Offer(leader_term, causes) => self.offer(leader_term, causes).await,
-            Effect::StopAnswering(leader_term, cause, until) => {
+    async fn perform(&mut self, action: WatchdogAction) {
+        match action {
+            WatchdogAction::Offer { leader_term, causes } => self.offer(leader_term, causes).await,
+            WatchdogAction::StopAnswering { leader_term, cause, until } => {
                 let LeaderTerm { leader, term } = leader_term;
                 tracing::warn!(leader, term, why = %cause, "complaint: this node ignores the leader for a while");
                 self.shared.complaints.stop_answering(leader_term, cause, until);
             }
-            Effect::SendComplaint(leader_term, cause) => self.send_complaint(leader_term, cause),
-            Effect::Campaign(leader_term, cause) => {
+            WatchdogAction::SendComplaint { leader_term, cause } => self.send_complaint(leader_term, cause),
+            WatchdogAction::Campaign { leader_term, cause } => {
                 let LeaderTerm { leader, term } = leader_term;
                 tracing::warn!(leader, term, why = %cause, "a majority complains: deposing the leader");
                 self.shared.complaints.allow_campaign();
@@ -160,7 +158,7 @@ impl<E: Engine, H: Fn(&State) -> Option<Unlatched>> LeaderMonitor<E, H> {
     /// Sends the missing commands to the leader.
     async fn offer(&mut self, leader_term: LeaderTerm, causes: BTreeSet<GrievanceCause>) {
         let (reds, tick): (BTreeSet<_>, BTreeSet<_>) =
-            causes.into_iter().partition(|it| matches!(it, GrievanceCause::RedKept(_)));
+            causes.into_iter().partition(|cause| matches!(cause, GrievanceCause::RedKept(_)));
         // REDs go first, because a tick needs signed clock readings, and those may have to wait for hardware tokens.
         for (causes, is_tick) in [(reds, false), (tick, true)] {
             if causes.is_empty() {
@@ -182,7 +180,7 @@ impl<E: Engine, H: Fn(&State) -> Option<Unlatched>> LeaderMonitor<E, H> {
         }
     }
 
-    /// Sends the complaint to every peer, without waiting for answers. Its *evidence* is the missing command.
+    /// Sends the complaint to every peer, without waiting for answers. It includes the missing command.
     fn send_complaint(&self, leader_term: LeaderTerm, cause: GrievanceCause) {
         let evidence = match cause {
             GrievanceCause::RedKept(_) => &self.latch_command,
@@ -192,20 +190,20 @@ impl<E: Engine, H: Fn(&State) -> Option<Unlatched>> LeaderMonitor<E, H> {
         let (Some(grievance), Some(evidence)) = (grievance, evidence) else {
             return;
         };
-        for peer in self.shared.links.peers() {
+        for peer in self.shared.connections.peers() {
             let message = v1::GrieveRequest {
                 sender: self.shared.own_id,
                 grievance: grievance.to_canonical(),
                 evidence: evidence.clone(),
             };
-            let Ok(mut client) = self.shared.links.control(peer) else {
+            let Ok(mut client) = self.shared.connections.control(peer) else {
                 continue;
             };
             let shared = Arc::clone(&self.shared);
             world::spawn(async move {
-                let links = &shared.links;
-                let sent =
-                    links.call(peer, PEER_CALL_TIMEOUT, message, |request| async move { client.grieve(request).await });
+                let connections = &shared.connections;
+                let sent = connections
+                    .call(peer, PEER_CALL_TIMEOUT, message, |request| async move { client.grieve(request).await });
                 if let Err(status) = sent.await {
                     tracing::debug!(peer, %status, "the complaint did not reach a peer");
                 }
@@ -214,20 +212,20 @@ impl<E: Engine, H: Fn(&State) -> Option<Unlatched>> LeaderMonitor<E, H> {
     }
 }
 
-async fn send_offer<E: Engine>(shared: &Shared<E>, leader: u64, command: Vec<u8>) -> Result<(), Status> {
-    let links = &shared.links;
-    let mut client = links.control(leader)?;
+async fn send_offer<E: Engine>(shared: &SharedNode<E>, leader: u64, command: Vec<u8>) -> Result<(), Status> {
+    let connections = &shared.connections;
+    let mut client = connections.control(leader)?;
     let sender = shared.own_id;
     let message = v1::RedsRequest { sender, command };
-    let answer = links.call(leader, PEER_CALL_TIMEOUT, message, |request| async move { client.reds(request).await });
+    let answer =
+        connections.call(leader, PEER_CALL_TIMEOUT, message, |request| async move { client.reds(request).await });
     answer.await.map(|_| ())
 }
 
-impl<E: Engine> Shared<E> {
-    /// Term and index of the last entry in the log.
-    fn log_end(&self) -> (u64, u64) {
-        let last = self.log_store.durable().last;
-        last.map_or((0, 0), |last| (last.leader_id.term, last.index))
+impl<E: Engine> SharedNode<E> {
+    /// The last durable entry of the log.
+    fn log_end(&self) -> LogPosition {
+        self.log_store.durable().last.as_ref().map(wire::log_position).unwrap_or_default()
     }
 
     /// This node's signed complaint about a leader. `None` before the genesis is applied, or if this node's hardware
@@ -237,7 +235,7 @@ impl<E: Engine> Shared<E> {
             let governance = state.authority.governance.as_ref()?;
             Some(Scope { organism_id: governance.organism_id, organism_epoch: governance.organism_epoch })
         })?;
-        let (log_term, log_index) = self.log_end();
+        let LogPosition { term: log_term, index: log_index } = self.log_end();
         let grievance = Grievance {
             node_id: NodeId(self.own_id),
             leader: NodeId(leader_term.leader),
@@ -266,7 +264,7 @@ impl<E: Engine> Shared<E> {
         let complaint = Complaint {
             leader_term: LeaderTerm { leader: record.leader.0, term: record.term },
             cause: record.cause,
-            log: (record.log_term, record.log_index),
+            log_end: LogPosition { term: record.log_term, index: record.log_index },
             at: Monotonic::now(),
         };
         self.complaints.record_peer_complaint(sender, complaint);

@@ -5,7 +5,7 @@
 //!   the leader is not fit ─▶ a follower is fit ─▶ the leader is still not fit ─▶ that follower campaigns
 //! ```
 //!
-//! A node is *fit* if it could do a leader's work. `redlatch-node` supplies the test for that. If no
+//! `redlatch-node` supplies the test of whether a node is fit to do a leader's work. If no
 //! follower is fit, the leader stays. So an outage that every node sees causes no election.
 
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -23,7 +23,7 @@ use tonic::Status;
 
 use crate::members::membership::CAUGHT_UP_ENTRIES;
 use crate::planted::Bug;
-use crate::shared::{Raft, Shared};
+use crate::shared::{Raft, SharedNode};
 
 /// How often a leader checks whether it is fit.
 const PROBE_INTERVAL: Duration = Duration::from_secs(2);
@@ -33,14 +33,14 @@ const FITNESS_DEADLINE: Duration = Duration::from_secs(3);
 const HANDOVER_LEASES: u32 = 3;
 
 /// Hands over whenever this node leads and is not fit, but a follower is. Runs until openraft stops.
-pub(crate) async fn when_unfit<E: Engine>(shared: &Shared<E>, raft: &Raft<E>) {
+pub(crate) async fn when_unfit<E: Engine>(shared: &SharedNode<E>, raft: &Raft<E>) {
     let leads = || raft.metrics().borrow_watched().state == ServerState::Leader;
     while raft.metrics().borrow_watched().running_state.is_ok() {
         world::sleep(PROBE_INTERVAL).await;
         if !leads() || shared.is_fit().await || Bug::UnfitLeaderStays.planted() {
             continue;
         }
-        let Some((successor, is_fit)) = best_follower(shared, raft).await else { continue };
+        let Some(PossibleSuccessor { node: successor, is_fit }) = best_follower(shared, raft).await else { continue };
         if !is_fit {
             continue;
         }
@@ -53,9 +53,9 @@ pub(crate) async fn when_unfit<E: Engine>(shared: &Shared<E>, raft: &Raft<E>) {
 }
 
 /// Gives the lead to a voter before this node stops. So the other nodes need not wait for an election timeout.
-pub(crate) async fn before_stop<E: Engine>(shared: &Shared<E>, raft: &Raft<E>) {
+pub(crate) async fn before_stop<E: Engine>(shared: &SharedNode<E>, raft: &Raft<E>) {
     let handing_over = async {
-        if let Some((successor, _)) = best_follower(shared, raft).await {
+        if let Some(PossibleSuccessor { node: successor, .. }) = best_follower(shared, raft).await {
             tracing::info!(successor, "this leader stops: handing over");
             hand_over(shared, raft, successor).await;
         }
@@ -65,7 +65,7 @@ pub(crate) async fn before_stop<E: Engine>(shared: &Shared<E>, raft: &Raft<E>) {
 }
 
 /// The other nodes that have nearly the whole log. Empty unless this node leads.
-pub(crate) fn caught_up<E: Engine>(shared: &Shared<E>, raft: &Raft<E>) -> impl Iterator<Item = u64> + use<E> {
+pub(crate) fn caught_up<E: Engine>(shared: &SharedNode<E>, raft: &Raft<E>) -> impl Iterator<Item = u64> + use<E> {
     let metrics = raft.metrics().borrow_watched().clone();
     let last = metrics.last_log_index.unwrap_or_default();
     let own_id = shared.own_id;
@@ -75,8 +75,13 @@ pub(crate) fn caught_up<E: Engine>(shared: &Shared<E>, raft: &Raft<E>) -> impl I
     })
 }
 
-/// Returns a voter that has caught up and answers, and whether that voter is fit. A fit voter is preferred.
-async fn best_follower<E: Engine>(shared: &Shared<E>, raft: &Raft<E>) -> Option<(u64, bool)> {
+struct PossibleSuccessor {
+    node: u64,
+    is_fit: bool,
+}
+
+/// Returns a voter that has caught up and answers. A fit voter is preferred.
+async fn best_follower<E: Engine>(shared: &SharedNode<E>, raft: &Raft<E>) -> Option<PossibleSuccessor> {
     let voters = shared.seats().voters;
     let mut calls = FuturesUnordered::new();
     for peer in caught_up(shared, raft).filter(|it| voters.contains(it)) {
@@ -85,25 +90,26 @@ async fn best_follower<E: Engine>(shared: &Shared<E>, raft: &Raft<E>) -> Option<
     let mut unfit = None;
     while let Some((peer, answer)) = calls.next().await {
         match answer {
-            Ok(true) => return Some((peer, true)),
-            Ok(false) => unfit = Some((peer, false)),
+            Ok(true) => return Some(PossibleSuccessor { node: peer, is_fit: true }),
+            Ok(false) => unfit = Some(PossibleSuccessor { node: peer, is_fit: false }),
             Err(_) => {}
         }
     }
     unfit
 }
 
-async fn ask_fitness<E: Engine>(shared: &Shared<E>, peer: u64) -> Result<bool, Status> {
-    let links = &shared.links;
+async fn ask_fitness<E: Engine>(shared: &SharedNode<E>, peer: u64) -> Result<bool, Status> {
+    let connections = &shared.connections;
     let sender = shared.own_id;
-    let mut client = links.control(peer)?;
+    let mut client = connections.control(peer)?;
     let message = v1::FitnessRequest { sender };
-    let answer = links.call(peer, FITNESS_DEADLINE, message, |request| async move { client.fitness(request).await });
+    let answer =
+        connections.call(peer, FITNESS_DEADLINE, message, |request| async move { client.fitness(request).await });
     Ok(answer.await?.is_fit)
 }
 
 /// Gives the lead to the remaining voter with the longest log, because this node has left the roster.
-pub(crate) async fn after_removal<E: Engine>(shared: &Shared<E>, raft: &Raft<E>) {
+pub(crate) async fn after_removal<E: Engine>(shared: &SharedNode<E>, raft: &Raft<E>) {
     let log_ends = raft.metrics().borrow_watched().replication.clone().unwrap_or_default();
     let voters = shared.seats().voters;
     let remaining = raft.voter_ids().filter(|it| voters.contains(it));
@@ -114,11 +120,11 @@ pub(crate) async fn after_removal<E: Engine>(shared: &Shared<E>, raft: &Raft<E>)
 
 /// Transfers the lead, and waits until another node has it. After the time limit this node may
 /// campaign again.
-async fn hand_over<E: Engine>(shared: &Shared<E>, raft: &Raft<E>, successor: u64) {
+async fn hand_over<E: Engine>(shared: &SharedNode<E>, raft: &Raft<E>, successor: u64) {
     let _guard = HandoverGuard::new(&shared.is_handing_over);
     if raft.trigger().transfer_leader(successor).await.is_ok() {
         let mut metrics = raft.metrics();
-        let replaced = metrics.wait_until(|it| it.current_leader.is_some_and(|leader| leader != shared.own_id));
+        let replaced = metrics.wait_until(|now| now.current_leader.is_some_and(|leader| leader != shared.own_id));
         world::timeout(HANDOVER_LEASES * shared.lease(), replaced).await.ignore("the caller goes on after the timeout");
     }
 }

@@ -2,8 +2,8 @@
 //! disk (`Hello`), until a majority, this node included, has answered. If a peer remembers more
 //! than the disk holds, the disk has lost data. [`crate::peer::peers::judge_hello`] decides that.
 //!
-//! A node whose disk has lost data may *rejoin*, if its configuration allows that. It then starts from a *floor*: a
-//! vote and a boot number (*incarnation*) above all that the peers remember.
+//! A node whose disk has lost data may rejoin, if its configuration allows that. It then starts with a vote and a boot
+//! number above all that the peers remember ([`PromiseFloor`]).
 //!
 //! This file also fetches the chain of rosters, when the node meets peers that its own roster does not have.
 
@@ -25,17 +25,17 @@ use crate::peer::floor::{self, PromiseFloor};
 use crate::peer::links::call;
 use crate::peer::peers::{DiskState, HelloVerdict, PeerRow, PeerTable, judge_hello};
 use crate::peer::wire;
-use crate::shared::Shared;
+use crate::shared::SharedNode;
 
 const ANSWER_TIMEOUT: Duration = Duration::from_millis(800);
-const ROUND_PAUSE: Duration = Duration::from_millis(200);
+const RETRY_PAUSE: Duration = Duration::from_millis(200);
 /// Pause between two requests for the chain of rosters. Each call of an unknown leader triggers a request, and a
 /// removed node may keep calling for a long time.
 const ROSTER_REQUEST_PAUSE: Duration = Duration::from_secs(1);
 
 /// A peer remembers more of this node than its disk holds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct RolledBack {
+pub(crate) struct DiskRolledBack {
     /// The peer.
     pub(crate) peer: u64,
     /// The peer's row about this node.
@@ -63,7 +63,7 @@ impl DiskCheck {
         &self,
         answers: &BTreeMap<u64, PeerTable>,
         voters: &BTreeSet<u64>,
-    ) -> Option<Result<Option<PromiseFloor>, RolledBack>> {
+    ) -> Option<Result<Option<PromiseFloor>, DiskRolledBack>> {
         let rejoins = self.may_rejoin || self.must_rejoin;
         match judge_hello(self.own_id, &self.disk, answers, voters) {
             HelloVerdict::Start if !self.must_rejoin => Some(Ok(None)),
@@ -73,13 +73,13 @@ impl DiskCheck {
                 floor.vote.term = floor.vote.term.max(self.disk.vote.term.saturating_add(1));
                 Some(Ok(Some(floor)))
             }
-            HelloVerdict::RolledBack { peer, row } => Some(Err(RolledBack { peer, row })),
+            HelloVerdict::RolledBack { peer, row } => Some(Err(DiskRolledBack { peer, row })),
             HelloVerdict::Start | HelloVerdict::Wait => None,
         }
     }
 }
 
-/// Asks the peers about this disk until a majority has answered. Answers stay valid between rounds, because peers do
+/// Asks the peers about this disk until a majority has answered. Answers stay valid between retries, because peers do
 /// not forget. Returns `None` if the disk has lost nothing.
 ///
 /// With `may_rejoin`, a node whose disk has lost data may come back. The result is then a vote and an incarnation above
@@ -91,14 +91,14 @@ impl DiskCheck {
 /// A disk whose damaged log was cut also counts as lost. It rejoins even without `may_rejoin`, because the cut itself
 /// has already needed that setting.
 pub(crate) async fn check_own_disk<E: Engine>(
-    shared: &Shared<E>,
+    shared: &SharedNode<E>,
     may_rejoin: bool,
-) -> Result<Option<PromiseFloor>, RolledBack> {
+) -> Result<Option<PromiseFloor>, DiskRolledBack> {
     let mut voters = shared.seats().voters;
     let mut answers = BTreeMap::new();
     // The table that an earlier boot left on this disk counts as this node's answer.
-    answers.insert(shared.own_id, shared.memory.table());
-    let disk = shared.memory.disk();
+    answers.insert(shared.own_id, shared.peer_memory.table());
+    let disk = shared.peer_memory.disk();
     let check = DiskCheck::new(shared.own_id, disk, &shared.rejoined, may_rejoin);
     loop {
         if let Some(outcome) = check.judge(&answers, &voters) {
@@ -108,12 +108,12 @@ pub(crate) async fn check_own_disk<E: Engine>(
             // No further peer has answered. All nodes that this disk knows may have been removed, so follow the chain
             // of rosters to the current nodes.
             fetch_rosters(shared).await;
-            let (_, errors) = shared.links.follow(&shared.known_roster(), &BTreeSet::new());
-            for error in errors {
+            let update = shared.connections.follow(&shared.known_roster(), &BTreeSet::new());
+            for error in update.errors {
                 tracing::warn!(%error, "this node cannot connect to a node of the roster");
             }
             voters = Seats::of(&shared.known_roster()).voters;
-            world::sleep(ROUND_PAUSE).await;
+            world::sleep(RETRY_PAUSE).await;
         }
     }
 }
@@ -122,8 +122,8 @@ pub(crate) async fn check_own_disk<E: Engine>(
 /// disk. A majority is not enough: if two of three disks were wiped, only the third node remembers.
 ///
 /// Until all voters have answered, this node neither votes nor accepts entries, and it cannot begin a journal.
-pub(crate) async fn confirm_empty_disk<E: Engine>(shared: &Shared<E>) {
-    let disk = shared.memory.disk();
+pub(crate) async fn confirm_empty_disk<E: Engine>(shared: &SharedNode<E>) {
+    let disk = shared.peer_memory.disk();
     let mut answers = BTreeMap::new();
     loop {
         ask_remaining(shared, &mut answers).await;
@@ -138,7 +138,7 @@ pub(crate) async fn confirm_empty_disk<E: Engine>(shared: &Shared<E>) {
         if shared.is_disk_confirmed() {
             return;
         }
-        world::sleep(ROUND_PAUSE).await;
+        world::sleep(RETRY_PAUSE).await;
     }
 }
 
@@ -151,8 +151,8 @@ fn floor_above_others(own_id: u64, answers: &BTreeMap<u64, PeerTable>, voters: &
 }
 
 /// Asks all configured nodes for the chain of rosters, and follows it as far as it is valid.
-async fn fetch_rosters<E: Engine>(shared: &Shared<E>) {
-    for (name, mut client) in shared.links.configured_nodes() {
+async fn fetch_rosters<E: Engine>(shared: &SharedNode<E>) {
+    for (name, mut client) in shared.connections.configured_nodes() {
         let message = v1::ChainRequest { sender: shared.own_id };
         let answer = call(ANSWER_TIMEOUT, message, |request| async move { client.chain(request).await });
         match answer.await {
@@ -165,13 +165,13 @@ async fn fetch_rosters<E: Engine>(shared: &Shared<E>) {
 /// Learns of new leaders. A node that was away does not know a leader that joined meanwhile. When
 /// an unknown leader calls, this task asks for the chain of rosters. It also asks when a peer names
 /// a later history of the journal.
-pub(crate) async fn learn_unknown_leaders<E: Engine>(shared: Arc<Shared<E>>) {
+pub(crate) async fn learn_unknown_leaders<E: Engine>(shared: Arc<SharedNode<E>>) {
     loop {
         tokio::select! {
                     biased;
                     () = shared.unknown_leader.notified() => {}
-        () = shared.links.directory().unknown_node_called() => {}
-                    () = shared.links.history.later_history_named() => {}
+        () = shared.connections.directory().unknown_node_called() => {}
+                    () = shared.connections.history.later_history_named() => {}
                 }
         fetch_rosters(&shared).await;
         world::sleep(ROSTER_REQUEST_PAUSE).await;
@@ -179,8 +179,9 @@ pub(crate) async fn learn_unknown_leaders<E: Engine>(shared: Arc<Shared<E>>) {
 }
 
 /// Asks the voters that have not answered yet. Returns whether any of them has answered now.
-async fn ask_remaining<E: Engine>(shared: &Shared<E>, answers: &mut BTreeMap<u64, PeerTable>) -> bool {
-    let unanswered: Vec<u64> = shared.links.peers().into_iter().filter(|peer| !answers.contains_key(peer)).collect();
+async fn ask_remaining<E: Engine>(shared: &SharedNode<E>, answers: &mut BTreeMap<u64, PeerTable>) -> bool {
+    let unanswered: Vec<u64> =
+        shared.connections.peers().into_iter().filter(|peer| !answers.contains_key(peer)).collect();
     let mut calls: FuturesUnordered<_> =
         unanswered.into_iter().map(|peer| say_hello(shared, peer).map(move |answer| (peer, answer))).collect();
     let before = answers.len();
@@ -195,11 +196,11 @@ async fn ask_remaining<E: Engine>(shared: &Shared<E>, answers: &mut BTreeMap<u64
     answers.len() > before
 }
 
-async fn say_hello<E: Engine>(shared: &Shared<E>, peer: u64) -> Result<PeerTable, Status> {
-    let links = &shared.links;
-    let mut client = links.control(peer)?;
-    let message = v1::HelloRequest { sender: shared.own_id, incarnation: shared.memory.incarnation() };
-    let answer = links.call(peer, ANSWER_TIMEOUT, message, |request| async move { client.hello(request).await });
+async fn say_hello<E: Engine>(shared: &SharedNode<E>, peer: u64) -> Result<PeerTable, Status> {
+    let connections = &shared.connections;
+    let mut client = connections.control(peer)?;
+    let message = v1::HelloRequest { sender: shared.own_id, incarnation: shared.peer_memory.incarnation() };
+    let answer = connections.call(peer, ANSWER_TIMEOUT, message, |request| async move { client.hello(request).await });
     Ok(wire::rows_in(answer.await?.rows)?)
 }
 
@@ -209,19 +210,19 @@ mod tests {
     use redlatch_store::{Durability, SimDisk, WriteBatch};
 
     use super::*;
-    use crate::members::rejoined::cut_log_mark;
-    use crate::peer::peers::{LogMark, VoteMark};
+    use crate::members::rejoined::data_loss_record;
+    use crate::peer::peers::{LogPosition, StoredVote};
 
     /// The term of the vote on the disk of node 1.
     const TERM: u64 = 7;
-    const LOG: Option<LogMark> = Some(LogMark { term: 7, index: 40 });
+    const LOG: Option<LogPosition> = Some(LogPosition { term: 7, index: 40 });
 
     /// The check of node 1, whose store holds `stored`.
-    fn check(stored: WriteBatch, last_log: Option<LogMark>, may_rejoin: bool) -> DiskCheck {
+    fn check(stored: WriteBatch, last_log: Option<LogPosition>, may_rejoin: bool) -> DiskCheck {
         let engine = SimDisk::new().open().expect("opens");
         block_on(engine.write(stored, Durability::Buffered)).expect("writes");
         let disk =
-            DiskState { incarnation: 3, vote: VoteMark { term: TERM, node: Some(2), committed: true }, last_log };
+            DiskState { incarnation: 3, vote: StoredVote { term: TERM, node: Some(2), committed: true }, last_log };
         let rejoined = RejoinRecord::open(engine).expect("opens");
         DiskCheck::new(1, disk, &rejoined, may_rejoin)
     }
@@ -247,7 +248,7 @@ mod tests {
     #[test]
     fn a_cut_log_raises_the_vote_even_if_no_peer_remembers_more() {
         for may_rejoin in [false, true] {
-            let check = check(cut_log_mark(), LOG, may_rejoin);
+            let check = check(data_loss_record(), LOG, may_rejoin);
             assert_eq!(floor_term(&check, &[1, 2]), None, "its own answer does not count");
             assert_eq!(floor_term(&check, &[1, 2, 3]), Some(Some(TERM + 1)));
         }

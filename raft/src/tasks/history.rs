@@ -1,6 +1,6 @@
 //! Gives every node the whole journal.
 //!
-//! A node that installs a snapshot skips the leaves below it. That range is its *gap*, and it fetches those leaves from
+//! A node that installs a snapshot skips the leaves below it, and fetches them from
 //! its peers. They are right if they lead to the root of the applied state. The snapshot has proven that state once, so
 //! it does not matter who has signed the snapshot, or who has left since.
 
@@ -20,9 +20,9 @@ use redlatch_types::{Canonical, Digest, NodeId, merkle};
 use tonic::Status;
 
 use crate::alarm::FatalCause;
-use crate::apply::record::Gap;
+use crate::apply::record::LeafGap;
 use crate::archive::{self, Archive};
-use crate::shared::Shared;
+use crate::shared::SharedNode;
 
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(1);
 const RETRY_PAUSE: Duration = Duration::from_millis(300);
@@ -33,31 +33,32 @@ const LEAVES_PER_FETCH_MIN: u64 = 64;
 const CATCH_UP: Plan = Plan { patience: Duration::ZERO, ..Plan::new("history", "") };
 
 /// The number of leaves that this node has, or 0 while it has a gap.
-pub(crate) fn whole_size<E: Engine>(shared: &Shared<E>) -> u64 {
+pub(crate) fn whole_size<E: Engine>(shared: &SharedNode<E>) -> u64 {
     // Read the size first: a snapshot records its gap before it raises the size.
     let size = shared.machine.applied_position().size;
     if shared.machine.gap().is_some() { 0 } else { size }
 }
 
 /// Asks every peer. Returns the nodes, this one included, that answer and have the whole journal.
-pub(crate) async fn whole_nodes<E: Engine>(shared: &Shared<E>) -> BTreeSet<NodeId> {
+pub(crate) async fn nodes_with_whole_journal<E: Engine>(shared: &SharedNode<E>) -> BTreeSet<NodeId> {
     // A peer below this node's snapshot may need that snapshot, and then has a gap.
     let needed = (*shared.machine.watch_snapshot_size().borrow()).max(1);
     let ask = async |peer| {
-        let links = &shared.links;
-        let mut client = links.control(peer).ok()?;
+        let connections = &shared.connections;
+        let mut client = connections.control(peer).ok()?;
         let message = v1::HeadsRequest { sender: shared.own_id, ..v1::HeadsRequest::default() };
-        let answer = links.call(peer, ANSWER_TIMEOUT, message, |request| async move { client.heads(request).await });
+        let answer =
+            connections.call(peer, ANSWER_TIMEOUT, message, |request| async move { client.heads(request).await });
         // During an upgrade, a peer may not say how much it has.
         answer.await.ok()?.whole_size.is_none_or(|it| it >= needed).then_some(peer)
     };
-    let peers = join_all(shared.links.peers().into_iter().map(ask)).await;
+    let peers = join_all(shared.connections.peers().into_iter().map(ask)).await;
     let own = (whole_size(shared) >= needed).then_some(shared.own_id);
     peers.into_iter().flatten().chain(own).map(NodeId).collect()
 }
 
 /// Fills each gap. Runs until the process ends.
-pub(crate) async fn fetch_missing_leaves<E: Engine>(shared: Arc<Shared<E>>, routines: Routines) {
+pub(crate) async fn fetch_missing_leaves<E: Engine>(shared: Arc<SharedNode<E>>, routines: Routines) {
     let mut snapshots = shared.machine.watch_snapshot_size();
     loop {
         if shared.machine.gap().is_some()
@@ -82,7 +83,7 @@ enum FillError {
 }
 
 /// How far a download is. It outlasts a lost connection and a newer snapshot.
-struct Download {
+struct LeafDownload {
     frontier: Frontier,
     /// Falls after a failure, so that a slow link also gets its leaves in time.
     leaves_per_fetch: u64,
@@ -90,32 +91,36 @@ struct Download {
 
 /// Fetches from one peer after another until the node has no gap. The leaves are written at once, but the gap on disk
 /// is closed only when the root matches.
-async fn fill_gap<E: Engine>(shared: &Shared<E>, routine: &Routine) -> Result<(), StorageFault> {
+async fn fill_gap<E: Engine>(shared: &SharedNode<E>, routine: &Routine) -> Result<(), StorageFault> {
     let archive = Archive::new(shared.log_store.engine().clone());
-    let mut kept = None;
+    let mut partial_download = None;
     let mut turn = 0;
     let mut cause = String::new();
     while let Some(gap) = shared.machine.gap() {
         routine.note(Err(format!("lacks {} old leaves of the journal{cause}", gap.to - gap.from)));
-        let download = match &mut kept {
+        let download = match &mut partial_download {
             Some(download) => download,
-            None => kept.insert(Download {
+            None => partial_download.insert(LeafDownload {
                 frontier: frontier_at(&archive, gap.from)?,
                 leaves_per_fetch: LEAVES_PER_FETCH_MAX,
             }),
         };
-        let peers = Vec::from_iter(shared.links.peers());
-        let step = match peers.get(turn % peers.len().max(1)) {
-            _ if download.frontier.size() >= gap.to => close(shared, &archive, &download.frontier, gap).await,
+        let peers = Vec::from_iter(shared.connections.peers());
+        let result = match peers.get(turn % peers.len().max(1)) {
+            _ if download.frontier.size() >= gap.to => {
+                verify_and_close_gap(shared, &archive, &download.frontier, gap).await
+            }
             Some(peer) => fetch_some(shared, &archive, download, *peer, gap.to).await,
             None => Err(FillError::Unanswered("this node has no peers".to_owned())),
         };
-        match step {
+        match result {
             Ok(()) => cause.clear(),
             Err(FillError::Storage(fault)) => return Err(fault),
             Err(error) => {
                 cause = format!(": {error}");
-                kept.take_if(|_| matches!(error, FillError::OtherTree));
+                if matches!(error, FillError::OtherTree) {
+                    partial_download = None;
+                }
                 turn += 1;
                 world::sleep(RETRY_PAUSE).await;
             }
@@ -125,9 +130,9 @@ async fn fill_gap<E: Engine>(shared: &Shared<E>, routine: &Routine) -> Result<()
 }
 
 async fn fetch_some<E: Engine>(
-    shared: &Shared<E>,
+    shared: &SharedNode<E>,
     archive: &Archive<E>,
-    download: &mut Download,
+    download: &mut LeafDownload,
     peer: u64,
     end: u64,
 ) -> Result<(), FillError> {
@@ -145,11 +150,11 @@ async fn fetch_some<E: Engine>(
 }
 
 /// Closes the gap if its leaves, followed by those that this node has applied since, give the applied root.
-async fn close<E: Engine>(
-    shared: &Shared<E>,
+async fn verify_and_close_gap<E: Engine>(
+    shared: &SharedNode<E>,
     archive: &Archive<E>,
     fetched: &Frontier,
-    gap: Gap,
+    gap: LeafGap,
 ) -> Result<(), FillError> {
     let applied = shared.machine.read(|state| state.log.frontier.clone());
     let mut frontier = fetched.clone();
@@ -168,16 +173,22 @@ async fn close<E: Engine>(
         return Err(FillError::OtherTree);
     }
     shared.machine.close_gap(gap).await?;
-    // The tree is complete again. Check the heads that could not be compared with it before.
+    // The tree is complete again. Check the tree heads that could not be compared with it before.
     shared.cosigner.announce(shared.machine.applied_position().size, None);
     Ok(())
 }
 
-async fn fetch_leaves<E: Engine>(shared: &Shared<E>, peer: u64, from: u64, to: u64) -> Result<Vec<Vec<u8>>, Status> {
-    let links = &shared.links;
-    let mut client = links.bulk(peer)?;
+async fn fetch_leaves<E: Engine>(
+    shared: &SharedNode<E>,
+    peer: u64,
+    from: u64,
+    to: u64,
+) -> Result<Vec<Vec<u8>>, Status> {
+    let connections = &shared.connections;
+    let mut client = connections.bulk(peer)?;
     let message = v1::LeavesRequest { sender: shared.own_id, from, to };
-    let answer = links.call(peer, LEAVES_DEADLINE, message, |request| async move { client.leaves(request).await });
+    let answer =
+        connections.call(peer, LEAVES_DEADLINE, message, |request| async move { client.leaves(request).await });
     let answer = answer.await?;
     let requested = usize::try_from(to - from).unwrap_or(usize::MAX);
     if answer.leaves.len() > requested {
@@ -186,7 +197,7 @@ async fn fetch_leaves<E: Engine>(shared: &Shared<E>, peer: u64, from: u64, to: u
     Ok(answer.leaves)
 }
 
-/// Returns the *frontier* of this node's first `size` leaves: the subtree roots that suffice to append more leaves.
+/// Returns the subtree roots of this node's first `size` leaves.
 fn frontier_at<E: Engine>(archive: &Archive<E>, size: u64) -> Result<Frontier, StorageFault> {
     let missing = || StorageFault::Corrupt {
         what: "journal".into(),

@@ -7,9 +7,8 @@
 //!     └── delete the leaves ◀── read back, and compare with the store's tree
 //! ```
 //!
-//! A *tile* is one file of the folder, with leaves or with hashes of the tree. A *bundle* is a tile of up to 256
-//! leaves. The folder's *checkpoint* is the signed head up to which its files are complete. The task works in *passes*:
-//! each pass checks the folder, writes new files, and then deletes old leaves from the store.
+//! `redlatch_tiles` describes the files. Each pass of the task checks the folder, writes new files, and then deletes
+//! old leaves from the store.
 //!
 //! | crash | what the next pass finds |
 //! |---|---|
@@ -35,11 +34,11 @@ use redlatch_types::receipt::Receipt;
 use redlatch_types::tree::NodeIndex;
 use redlatch_types::{Digest, Envelope};
 
-use crate::archive::{self, Archive, BUNDLE_LEVEL};
-use crate::heads::CosignedHead;
+use crate::archive::{self, Archive, BUNDLE_LEVEL, RowRange};
+use crate::heads::MajorityTreeHead;
 use crate::heads::chain;
 use crate::planted::Bug;
-use crate::shared::Shared;
+use crate::shared::SharedNode;
 
 /// How often the folder is checked while there is nothing to move.
 const CHECK_INTERVAL: Duration = Duration::from_secs(60);
@@ -71,7 +70,7 @@ enum OffloadError {
 
 /// Moves old leaves until the process ends.
 pub(crate) async fn run<E: Engine>(
-    shared: Arc<Shared<E>>,
+    shared: Arc<SharedNode<E>>,
     settings: ArchiveSettings,
     genesis: Envelope,
     routines: Routines,
@@ -80,7 +79,7 @@ pub(crate) async fn run<E: Engine>(
     let plan =
         Plan { silence_max: Some(Duration::from_secs(24 * 3_600)), ..Plan::new("archive", "use its archive folder") };
     let routine = routines.add(plan, "");
-    let copier = Arc::new(Copier {
+    let copier = Arc::new(LeafCopier {
         archive: shared.archive.clone(),
         folder: TileFolder::new(&settings.folder),
         genesis,
@@ -91,14 +90,14 @@ pub(crate) async fn run<E: Engine>(
     loop {
         let snapshot_size = *snapshots.borrow_and_update();
         let move_below = snapshot_size.saturating_sub(settings.keep_leaves);
-        let passed = pass(&shared, &copier, (snapshot_size, move_below), &mut next_bundle_to_check).await;
-        let pause = match passed {
+        let result = run_pass(&shared, &copier, snapshot_size, move_below, &mut next_bundle_to_check).await;
+        let pause = match result {
             Ok(()) => CHECK_INTERVAL,
             Err(_) => RETRY_PAUSE,
         };
-        let problem = passed.err().map(|error| exit::chain(&error));
+        let problem = result.err().map(|error| exit::chain(&error));
         routine.note(problem.as_ref().map_or(Ok(()), Err));
-        shared.offload.report(problem);
+        shared.archive_folder.report(problem);
         world::sleep(PASS_PAUSE).await;
         let waited = world::timeout(pause, snapshots.changed()).await;
         if matches!(waited, Ok(Err(_))) {
@@ -108,10 +107,11 @@ pub(crate) async fn run<E: Engine>(
 }
 
 /// Checks the folder, brings it up to the stored snapshot, and moves the leaves below `move_below`.
-async fn pass<E: Engine>(
-    shared: &Shared<E>,
-    copier: &Arc<Copier<E>>,
-    (snapshot_size, move_below): (u64, u64),
+async fn run_pass<E: Engine>(
+    shared: &SharedNode<E>,
+    copier: &Arc<LeafCopier<E>>,
+    snapshot_size: u64,
+    move_below: u64,
     next_bundle_to_check: &mut u64,
 ) -> Result<(), OffloadError> {
     let applied = shared.machine.applied_position().size;
@@ -124,59 +124,67 @@ async fn pass<E: Engine>(
         // This node does not have all of those leaves yet, so it cannot compare them with its own.
         return Ok(());
     };
-    if shared.machine.gap().is_some() || shared.cosigner.waits_for_steps() {
+    if shared.machine.gap().is_some() || shared.cosigner.has_unproven_roster_change() {
         // The files need every leaf, and the receipt of every change of the roster.
         return Ok(());
     }
     // Write new files only once the snapshot is at least one bundle ahead of the folder.
     if covered + TILE_WIDTH <= snapshot_size
-        && let Some(head) = newest_head(shared, snapshot_size..=applied)
+        && let Some(tree_head) = newest_tree_head(shared, snapshot_size..=applied)
     {
-        let size = head.size;
-        copy(shared, copier, covered, head).await?;
+        let size = tree_head.size;
+        copy(shared, copier, covered, tree_head).await?;
         covered = size;
     }
     let move_below = move_below.min(covered);
     move_out(shared, copier, move_below - move_below % TILE_WIDTH).await
 }
 
-/// Returns the head for the folder's next checkpoint. Its size must be in `sizes`, and it must match this node's tree.
-/// A head that witnesses have signed is preferred to a head that only nodes have signed.
-fn newest_head<E: Engine>(shared: &Shared<E>, sizes: std::ops::RangeInclusive<u64>) -> Option<CosignedHead> {
-    let heads = [shared.cosigner.witnessed(), shared.cosigner.cosigned()];
-    heads.into_iter().flatten().find(|head| {
-        let own_root = || shared.archive.root_at(head.size).ok().flatten();
-        sizes.contains(&head.size) && own_root() == Some(head.root)
+/// Returns the tree head for the folder's next checkpoint. Its size must be in `sizes`, and it must match this node's
+/// tree. A head that witnesses have signed is preferred to a head that only nodes have signed.
+fn newest_tree_head<E: Engine>(
+    shared: &SharedNode<E>,
+    sizes: std::ops::RangeInclusive<u64>,
+) -> Option<MajorityTreeHead> {
+    let tree_heads = [shared.cosigner.witnessed(), shared.cosigner.cosigned()];
+    tree_heads.into_iter().flatten().find(|tree_head| {
+        let own_root = || shared.archive.root_at(tree_head.size).ok().flatten();
+        sizes.contains(&tree_head.size) && own_root() == Some(tree_head.root)
     })
 }
 
-/// Writes the files that extend the folder from `before` leaves to `head.size` leaves, and then publishes `head`.
+/// Writes the files that extend the folder from `before` leaves to `tree_head.size` leaves, and then publishes
+/// `tree_head`.
 async fn copy<E: Engine>(
-    shared: &Shared<E>,
-    copier: &Arc<Copier<E>>,
+    shared: &SharedNode<E>,
+    copier: &Arc<LeafCopier<E>>,
     before: u64,
-    head: CosignedHead,
+    tree_head: MajorityTreeHead,
 ) -> Result<(), OffloadError> {
-    let bundles = tiles::bundles(before, head.size);
-    let tiles: Vec<Tile> = bundles.chain(tiles::hash_tiles(before, head.size)).collect();
+    let bundles = tiles::bundles(before, tree_head.size);
+    let tiles: Vec<Tile> = bundles.chain(tiles::hash_tiles(before, tree_head.size)).collect();
     for part in tiles.chunks(FILES_PER_STEP) {
         let part = part.to_vec();
-        let store = move |copier: &Copier<E>| part.into_iter().try_for_each(|it| copier.store(it));
+        let store = move |copier: &LeafCopier<E>| part.into_iter().try_for_each(|it| copier.store(it));
         run_blocking(copier, store).await?;
         world::sleep(STEP_PAUSE).await;
     }
     let mut links = chain::links(shared.log_store.engine())?;
-    links.retain(|link| link.proof.index < head.size);
-    run_blocking(copier, move |copier| copier.publish(before, &head, &links)).await
+    links.retain(|link| link.proof.index < tree_head.size);
+    run_blocking(copier, move |copier| copier.publish(before, &tree_head, &links)).await
 }
 
 /// Deletes the leaves below `move_below` from the store, once the folder has them.
-async fn move_out<E: Engine>(shared: &Shared<E>, copier: &Arc<Copier<E>>, move_below: u64) -> Result<(), OffloadError> {
+async fn move_out<E: Engine>(
+    shared: &SharedNode<E>,
+    copier: &Arc<LeafCopier<E>>,
+    move_below: u64,
+) -> Result<(), OffloadError> {
     let mut moved = shared.archive.moved()?;
     while moved < move_below {
         let end = move_below.min(moved + LEAVES_PER_MOVE);
         for bundle in moved / TILE_WIDTH..end / TILE_WIDTH {
-            run_blocking(copier, move |copier| copier.secure(bundle)).await?;
+            run_blocking(copier, move |copier| copier.ensure_bundle(bundle)).await?;
         }
         let deletion = archive::move_out(moved, end);
         let engine = shared.log_store.engine();
@@ -191,15 +199,15 @@ async fn move_out<E: Engine>(shared: &Shared<E>, copier: &Arc<Copier<E>>, move_b
 /// Runs one piece of disk work on a blocking thread. A pass is split into such pieces, so that a stopping node waits
 /// for one piece at most.
 async fn run_blocking<E: Engine, T: Send + 'static>(
-    copier: &Arc<Copier<E>>,
-    work: impl FnOnce(&Copier<E>) -> T + Send + 'static,
+    copier: &Arc<LeafCopier<E>>,
+    work: impl FnOnce(&LeafCopier<E>) -> T + Send + 'static,
 ) -> T {
     let copier = Arc::clone(copier);
     world::blocking(move || work(&copier)).await
 }
 
 /// Copies leaves from the store to the folder.
-struct Copier<E> {
+struct LeafCopier<E> {
     archive: Archive<E>,
     folder: TileFolder,
     genesis: Envelope,
@@ -207,7 +215,7 @@ struct Copier<E> {
     history: u64,
 }
 
-impl<E: Engine> Copier<E> {
+impl<E: Engine> LeafCopier<E> {
     /// Makes sure that the folder belongs to this node and has this journal. Returns how many leaves
     /// its checkpoint covers. `None` if this node does not have that many leaves now.
     fn claim(&self, owner: &str, applied: u64) -> Result<Option<u64>, OffloadError> {
@@ -223,17 +231,17 @@ impl<E: Engine> Copier<E> {
             return Ok(Some(0));
         };
         let other_journal = || OffloadError::OtherJournal { path: path() };
-        let head = Checkpoint::parse(checkpoint.text()).map_err(|_| other_journal())?;
-        if head.size > applied {
+        let tree_head = Checkpoint::parse(checkpoint.text()).map_err(|_| other_journal())?;
+        if tree_head.size > applied {
             // The folder is ahead of this node. Usually the node only has to catch up. But a restored node has every
             // leaf that its history keeps. So if the folder is from an earlier history, its further leaves are lost
             // ones.
-            let is_earlier_history = head.origin.history < self.history;
+            let is_earlier_history = tree_head.origin.history < self.history;
             return if is_earlier_history { Err(other_journal()) } else { Ok(None) };
         }
-        match self.archive.root_at(head.size)? {
-            Some(root) if root != head.root => Err(other_journal()),
-            root => Ok(root.map(|_| head.size)),
+        match self.archive.root_at(tree_head.size)? {
+            Some(root) if root != tree_head.root => Err(other_journal()),
+            root => Ok(root.map(|_| tree_head.size)),
         }
     }
 
@@ -280,16 +288,16 @@ impl<E: Engine> Copier<E> {
         (tile.first()..tile.first() + tile.width).map(hash).collect()
     }
 
-    /// Publishes a head whose files are all there.
-    fn publish(&self, before: u64, head: &CosignedHead, links: &[Receipt]) -> Result<(), OffloadError> {
+    /// Publishes a tree head whose files are all there.
+    fn publish(&self, before: u64, tree_head: &MajorityTreeHead, links: &[Receipt]) -> Result<(), OffloadError> {
         self.folder.store_rosters(links)?;
         self.folder.store_genesis(&self.genesis)?;
-        self.folder.store_checkpoint(&head.note)?;
-        Ok(self.folder.remove_outdated(before, head.size)?)
+        self.folder.store_checkpoint(&tree_head.note)?;
+        Ok(self.folder.remove_outdated(before, tree_head.size)?)
     }
 
     /// Makes sure that the folder has a full bundle. Writes it again if it was lost or damaged.
-    fn secure(&self, index: u64) -> Result<(), OffloadError> {
+    fn ensure_bundle(&self, index: u64) -> Result<(), OffloadError> {
         if Bug::MovedUnread.planted() || self.archive.check_bundle(index).is_ok() {
             return Ok(());
         }
@@ -302,7 +310,7 @@ impl<E: Engine> Copier<E> {
 
     /// Frees the disk space of the leaves `[from, to)`, which were deleted from the store.
     fn reclaim(&self, from: u64, to: u64) -> Result<(), OffloadError> {
-        for (family, first, end) in archive::moved_rows(from, to) {
+        for RowRange { family, first, end } in archive::moved_rows(from, to) {
             self.archive.engine().reclaim(family, &first, &end)?;
         }
         Ok(())

@@ -2,8 +2,7 @@
 //! [`crate::leader::proposal_queues`] has its queues. Between two batches the task also changes openraft's
 //! membership, one step at a time, until it equals the roster of the journal.
 //!
-//! State time is the journal's own clock. A tick is a command that moves it, with clock readings of
-//! a majority. If the last tick is too old, client commands wait for a new tick.
+//! If the last tick of state time is too old, client commands wait for a new one, with clock readings of a majority.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -16,7 +15,6 @@ use openraft::ServerState;
 use openraft::async_runtime::WatchReceiver;
 use openraft::errors::{ClientWriteError, RaftError};
 use redlatch_base::world;
-use redlatch_journal::State;
 use redlatch_proto::v1;
 use redlatch_store::Engine;
 use redlatch_types::command::RawCommand;
@@ -26,13 +24,13 @@ use redlatch_types::{Canonical, Envelope, NodeId, RosterEpoch, Signed, TickNumbe
 use tonic::Status;
 
 use crate::leader::proposal_queues::{
-    self, Class, ClientCommands, FreeEntry, Proposal, ProposeError, Queues, WaitingCommand,
+    self, ClientCommands, CommandClass, FreeEntry, PreparedBatch, ProposalQueues, ProposeError, WaitingCommand,
 };
 use crate::log::batch::{Batch, BatchContent};
 use crate::log::config::EntryOutcome;
-use crate::members::membership::Step;
+use crate::members::membership::MembershipStep;
 use crate::planted::Hostile;
-use crate::shared::{Raft, Shared};
+use crate::shared::{Raft, SharedNode};
 
 mod change;
 
@@ -48,17 +46,8 @@ const LEADERSHIP_CHECK_INTERVAL: Duration = Duration::from_millis(500);
 /// The pause keeps callers from retrying in a tight loop.
 const NO_LEADER_PAUSE: Duration = Duration::from_millis(50);
 
-/// After an entry, client commands may wait for further commands, to share the next entry as a *group*. This is the
-/// longest such wait.
-const GROUP_TIMEOUT: Duration = Duration::from_millis(8);
-
-/// The commands of one entry.
-struct PreparedBatch {
-    commands: Vec<Proposal>,
-    /// The caller that waits for each command. `None` for commands of the leader itself.
-    callers: Vec<Option<WaitingCommand>>,
-    has_tick: bool,
-}
+/// Longest time that client commands wait for further commands, to share the next entry with them.
+const BATCH_FILL_TIMEOUT: Duration = Duration::from_millis(8);
 
 /// The result of one written entry.
 struct FinishedWrite {
@@ -91,9 +80,9 @@ enum LastTick {
 
 /// The proposer's task.
 pub(crate) struct Proposer<E: Engine> {
-    shared: Arc<Shared<E>>,
+    shared: Arc<SharedNode<E>>,
     raft: Raft<E>,
-    queues: Arc<Queues>,
+    queues: Arc<ProposalQueues>,
     genesis: Envelope,
     /// The term that this node leads. Set once the first entry of the term is applied.
     term: Option<u64>,
@@ -105,12 +94,17 @@ pub(crate) struct Proposer<E: Engine> {
     ready_tick: Option<Vec<u8>>,
     /// A running step of the membership.
     change: Option<BoxFuture<'static, ()>>,
-    /// Resolves when client commands have waited long enough for their group.
-    group_timeout: Option<BoxFuture<'static, ()>>,
+    /// Resolves when client commands have waited long enough for further ones.
+    batch_fill_timeout: Option<BoxFuture<'static, ()>>,
 }
 
 impl<E: Engine> Proposer<E> {
-    pub(crate) fn new(shared: Arc<Shared<E>>, raft: Raft<E>, queues: Arc<Queues>, genesis: Envelope) -> Self {
+    pub(crate) fn new(
+        shared: Arc<SharedNode<E>>,
+        raft: Raft<E>,
+        queues: Arc<ProposalQueues>,
+        genesis: Envelope,
+    ) -> Self {
         Self {
             shared,
             raft,
@@ -122,7 +116,7 @@ impl<E: Engine> Proposer<E> {
             tick_collection: None,
             ready_tick: None,
             change: None,
-            group_timeout: None,
+            batch_fill_timeout: None,
         }
     }
 
@@ -143,13 +137,13 @@ impl<E: Engine> Proposer<E> {
             let queues = Arc::clone(&self.queues);
             // openraft's metrics change several times for each entry. Wake up for them only while the membership
             // differs from the roster.
-            let has_step = self.shared.step().is_some_and(|step| step != Step::Followed);
+            let has_step = self.shared.membership_step().is_some_and(|step| step != MembershipStep::MatchesRoster);
             tokio::select! {
                 biased;
                 Some(written) = self.writes.next() => self.finish_write(written),
                 tick = wait_for(&mut self.tick_collection) => self.receive_tick(tick),
                 () = wait_for(&mut self.change) => self.change = None,
-                () = wait_for(&mut self.group_timeout) => self.give_up_group(),
+                () = wait_for(&mut self.batch_fill_timeout) => self.stop_filling_batch(),
                 _ = role_changes.changed() => {}
                 changed = metrics.changed(), if has_step => if changed.is_err() { break },
                 () = queues.filled.notified() => {}
@@ -157,7 +151,7 @@ impl<E: Engine> Proposer<E> {
                 () = world::sleep(world::poll_pause(LEADERSHIP_CHECK_INTERVAL)) => {}
             }
         }
-        self.queues.refuse(&[Class::Red, Class::Safety, Class::Client], ProposeError::Unavailable);
+        self.queues.refuse(&[CommandClass::Red, CommandClass::Safety, CommandClass::Client], ProposeError::Unavailable);
         while let Some(written) = self.writes.next().await {
             self.finish_write(written);
         }
@@ -186,7 +180,7 @@ impl<E: Engine> Proposer<E> {
         }
         if !leads {
             let leader = leader.filter(|leader| *leader != self.shared.own_id).map(NodeId);
-            let all = [Class::Red, Class::Safety, Class::Client];
+            let all = [CommandClass::Red, CommandClass::Safety, CommandClass::Client];
             self.queues.refuse(&all, ProposeError::NotLeader { leader });
         }
     }
@@ -205,7 +199,7 @@ impl<E: Engine> Proposer<E> {
         }
         let step = change::next_step(&self.shared, &self.raft);
         self.shared.publish_step(Some(step));
-        if matches!(step, Step::Followed | Step::Await(_)) {
+        if matches!(step, MembershipStep::MatchesRoster | MembershipStep::AwaitCatchUp(_)) {
             return WriteMode::Open;
         }
         if !self.writes.is_empty() {
@@ -245,15 +239,12 @@ impl<E: Engine> Proposer<E> {
                 }
                 FreeEntry::ForRed => (ClientCommands::Wait, 0),
             };
-            let segments = self.queues.next(clients, tick_bytes);
-            if segments.is_empty() {
+            let parts = self.queues.next(clients, tick_bytes);
+            if parts.is_empty() {
                 return;
             }
-            let has_tick = segments.tick;
-            let tick = if has_tick { self.ready_tick.take() } else { None };
-            let (commands, callers) = segments.ordered(tick);
-            let batch = PreparedBatch { commands, callers, has_tick };
-            self.start_write(term, batch);
+            let tick = if parts.tick { self.ready_tick.take() } else { None };
+            self.start_write(term, parts.ordered(tick));
         }
     }
 
@@ -273,9 +264,9 @@ impl<E: Engine> Proposer<E> {
         ClientCommands::Wait
     }
 
-    fn give_up_group(&mut self) {
-        self.group_timeout = None;
-        self.queues.give_up_group();
+    fn stop_filling_batch(&mut self) {
+        self.batch_fill_timeout = None;
+        self.queues.stop_filling_batch();
     }
 
     /// Keeps the collected tick for the next batch. `tick` is `None` if no majority has given its clock reading.
@@ -285,7 +276,7 @@ impl<E: Engine> Proposer<E> {
             Some(tick) => self.ready_tick = Some(tick),
             // Without the clocks of a majority no client command can be judged. The waiting commands were never
             // proposed, so their callers can safely retry.
-            None => self.queues.refuse(&[Class::Client], ProposeError::Unavailable),
+            None => self.queues.refuse(&[CommandClass::Client], ProposeError::Unavailable),
         }
     }
 
@@ -296,7 +287,7 @@ impl<E: Engine> Proposer<E> {
             // applied after it.
             self.last_tick = LastTick::WrittenAt(world::Monotonic::now());
         }
-        let (commands, admitted) = commands.into_iter().map(|it| (it.bytes, it.admitted)).unzip();
+        let (commands, admitted) = commands.into_iter().map(|proposal| (proposal.bytes, proposal.admitted)).unzip();
         let content = BatchContent { term, leader: self.shared.own_id, commands };
         let raft = self.raft.clone();
         let write = async move {
@@ -313,8 +304,8 @@ impl<E: Engine> Proposer<E> {
     /// tick.
     fn finish_write(&mut self, written: FinishedWrite) {
         let FinishedWrite { callers, has_tick, outcome } = written;
-        if self.queues.begin_group() {
-            self.group_timeout = Some(world::sleep(GROUP_TIMEOUT).boxed());
+        if self.queues.start_filling_batch() {
+            self.batch_fill_timeout = Some(world::sleep(BATCH_FILL_TIMEOUT).boxed());
         }
         let error = match outcome {
             WriteOutcome::Applied(applied) => {
@@ -350,7 +341,7 @@ async fn wait_for<T>(running: &mut Option<BoxFuture<'static, T>>) -> T {
 /// Writes one batch and waits for its outcome. A refusal is certain only if the batch was never
 /// handed to the log. Otherwise other nodes may still commit it.
 async fn write_batch<E: Engine>(raft: &Raft<E>, batch: Batch) -> WriteOutcome {
-    let logged: Arc<AtomicBool> = batch.logged_mark();
+    let logged: Arc<AtomicBool> = batch.logged_flag();
     match raft.client_write(batch).await.map(|response| response.data) {
         Ok(EntryOutcome::Applied(applied)) => WriteOutcome::Applied(applied),
         // Every node skips this entry.
@@ -368,7 +359,7 @@ async fn write_batch<E: Engine>(raft: &Raft<E>, batch: Batch) -> WriteOutcome {
 
 /// Collects clock readings of a majority for a tick command. Tries several times, because a
 /// follower that is one entry behind can sign a moment later. `None` if too few nodes answer.
-async fn collect_tick<E: Engine>(shared: Arc<Shared<E>>) -> Option<Vec<u8>> {
+async fn collect_tick<E: Engine>(shared: Arc<SharedNode<E>>) -> Option<Vec<u8>> {
     for _ in 0..READING_ATTEMPTS {
         if let Some(tick) = try_collect_tick(&shared).await {
             return Some(tick);
@@ -382,14 +373,17 @@ async fn collect_tick<E: Engine>(shared: Arc<Shared<E>>) -> Option<Vec<u8>> {
 ///
 /// If these readings disagree, the tick also gets all other readings that arrive. Without them, one stopped clock could
 /// hold state time back.
-pub(crate) async fn try_collect_tick<E: Engine>(shared: &Shared<E>) -> Option<Vec<u8>> {
+pub(crate) async fn try_collect_tick<E: Engine>(shared: &SharedNode<E>) -> Option<Vec<u8>> {
     let seats = shared.seats();
-    let (epoch, previous) = shared.machine.read(epoch_and_tick)?;
+    let (epoch, previous) = shared.machine.read(|state| {
+        let governance = state.authority.governance.as_ref()?;
+        Some((governance.roster.roster_epoch, state.authority.clock.tick))
+    })?;
     let own_reading = world::timeout(READING_DEADLINE, shared.clock_reading(epoch, previous)).await.ok().flatten();
     let own_reading = own_reading.and_then(|it| it.open::<ClockReading>().ok());
     let mut readings: Vec<Signed<ClockReading>> = own_reading.into_iter().collect();
     let mut calls: FuturesUnordered<_> = shared
-        .links
+        .connections
         .peers()
         .into_iter()
         .filter(|peer| seats.voters.contains(peer))
@@ -416,21 +410,17 @@ fn clocks_agree(readings: &[Signed<ClockReading>]) -> bool {
     latest - earliest <= CLOCK_SKEW_MS_MAX
 }
 
-fn epoch_and_tick(state: &State) -> Option<(RosterEpoch, TickNumber)> {
-    let governance = state.authority.governance.as_ref()?;
-    Some((governance.roster.roster_epoch, state.authority.clock.tick))
-}
-
 async fn fetch_reading<E: Engine>(
-    shared: &Shared<E>,
+    shared: &SharedNode<E>,
     peer: u64,
     epoch: RosterEpoch,
     previous: TickNumber,
 ) -> Result<Signed<ClockReading>, Status> {
-    let links = &shared.links;
-    let mut client = links.control(peer)?;
+    let connections = &shared.connections;
+    let mut client = connections.control(peer)?;
     let message = v1::ReadingRequest { sender: shared.own_id, roster_epoch: epoch.0, previous_tick: previous.0 };
-    let answer = links.call(peer, READING_DEADLINE, message, |request| async move { client.reading(request).await });
+    let answer =
+        connections.call(peer, READING_DEADLINE, message, |request| async move { client.reading(request).await });
     let answer = answer.await?;
     let envelope = Envelope::from_canonical(&answer.reading)
         .map_err(|_| Status::invalid_argument("the clock reading is not canonical"))?;
@@ -440,7 +430,7 @@ async fn fetch_reading<E: Engine>(
 /// Checks that `peer` has signed the reading for this tick. An invalid reading must be left out, because it would make
 /// the journal refuse the whole tick.
 fn check_reading<E: Engine>(
-    shared: &Shared<E>,
+    shared: &SharedNode<E>,
     peer: u64,
     previous: TickNumber,
     envelope: &Envelope,

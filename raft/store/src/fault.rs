@@ -1,5 +1,4 @@
-//! Faults of a store, and the fuse that makes the first fault final. An engine *blows* its fuse at the first fault, and
-//! then refuses every call.
+//! Faults of a store, and the record that makes the first fault final.
 
 use std::future::Future;
 use std::sync::{Mutex, PoisonError};
@@ -112,21 +111,21 @@ impl From<StorageFault> for std::io::Error {
     }
 }
 
-/// Keeps the first fault and refuses every later call. Without the fuse, a second fsync could report
+/// Keeps the first fault and refuses every later call. Otherwise a second fsync could report
 /// success, although the kernel has dropped the data of a failed fsync.
 #[derive(Debug, Default)]
-pub struct Fuse {
-    state: Mutex<FuseState>,
+pub struct FirstFault {
+    state: Mutex<FirstFaultState>,
 }
 
 #[derive(Debug, Default)]
-struct FuseState {
+struct FirstFaultState {
     first: Option<StorageFault>,
     waiting: Vec<oneshot::Sender<StorageFault>>,
 }
 
-impl Fuse {
-    /// A fuse without a fault.
+impl FirstFault {
+    /// Starts without a fault.
     pub fn new() -> Self {
         Self::default()
     }
@@ -141,7 +140,7 @@ impl Fuse {
 
     /// Records `fault` if it is the first one, and wakes the waiting tasks. Returns the fault, so
     /// that the caller can return it.
-    pub fn blow(&self, fault: StorageFault) -> StorageFault {
+    pub fn record(&self, fault: StorageFault) -> StorageFault {
         let mut state = self.lock();
         if state.first.is_none() {
             state.first = Some(fault.first().clone());
@@ -154,7 +153,7 @@ impl Fuse {
     }
 
     /// Waits for the first fault. Never resolves if the store is dropped without one.
-    pub fn blown(&self) -> impl Future<Output = StorageFault> + Send + use<> {
+    pub fn wait(&self) -> impl Future<Output = StorageFault> + Send + use<> {
         let (tx, rx) = oneshot::channel();
         let mut state = self.lock();
         match &state.first {
@@ -175,7 +174,7 @@ impl Fuse {
         }
     }
 
-    fn lock(&self) -> std::sync::MutexGuard<'_, FuseState> {
+    fn lock(&self) -> std::sync::MutexGuard<'_, FirstFaultState> {
         // The state is plain, so a panic elsewhere cannot leave it half changed.
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -194,21 +193,21 @@ mod tests {
 
     #[test]
     fn keeps_only_the_first_fault() {
-        let fuse = Fuse::new();
-        assert_eq!(fuse.check(), Ok(()));
-        fuse.blow(fault("first"));
-        fuse.blow(fault("second"));
-        let stopped = fuse.check().expect_err("the fuse must refuse calls after a fault");
+        let first_fault = FirstFault::new();
+        assert_eq!(first_fault.check(), Ok(()));
+        first_fault.record(fault("first"));
+        first_fault.record(fault("second"));
+        let stopped = first_fault.check().expect_err("the fuse must refuse calls after a fault");
         assert_eq!(stopped.first(), &fault("first"));
-        assert_eq!(block_on(fuse.blown()), fault("first"));
+        assert_eq!(block_on(first_fault.wait()), fault("first"));
     }
 
     #[test]
     fn wakes_waiting_tasks_at_the_first_fault() {
-        let fuse = Fuse::new();
-        let mut waiter = Box::pin(fuse.blown());
+        let first_fault = FirstFault::new();
+        let mut waiter = Box::pin(first_fault.wait());
         assert_eq!((&mut waiter).now_or_never(), None);
-        fuse.blow(fault("first"));
+        first_fault.record(fault("first"));
         assert_eq!(block_on(waiter), fault("first"));
     }
 }

@@ -1,4 +1,4 @@
-//! A checksum for single records: eight bytes of SHA-256 before the value. A *framed* value has this checksum.
+//! A checksum for single records: eight bytes of SHA-256 before the value.
 //!
 //! RocksDB checks its own blocks and log records. This checksum also detects damage in memory, and values that are cut
 //! short. It detects accidents, not forgeries.

@@ -5,9 +5,9 @@
 //!   log_store, machine, cosign
 //!        |  get, scan, last            |  write(batch, Synced | Buffered)
 //!        v                             v
-//!   +---------------------------------------------+     first fault     +------+
-//!   |  Engine: Meta Log Leaves Nodes Index Snapshot|------------------->| Fuse |--> process exits
-//!   +---------------------------------------------+                     +------+
+//!   +---------------------------------------------+     first fault
+//!   |  Engine: Meta Log Leaves Nodes Index Snapshot|-------------------> process exits
+//!   +---------------------------------------------+
 //!        |                                   |
 //!     RocksEngine (real disk)         SimEngine on a SimDisk (tests, simulation)
 //! ```
@@ -21,8 +21,8 @@
 //! 4. The first failed write or sync is final. The engine does not retry it, and every later call
 //!    fails. The caller must end the process. The next process may open the store again.
 //! 5. `open` refuses a damaged write-ahead log. Only `open_cutting` drops the damaged record and all
-//!    later ones. It then stores a *mark*, a batch of the caller that records the loss.
-//!    After a cut, no process can open the store without finding that mark.
+//!    later ones. It then stores the caller's record of the loss.
+//!    After a cut, no process can open the store without finding that record.
 //!
 //! This crate does not know what is stored: `redlatch-raft` defines the layouts. It never
 //! repairs, resumes or falls back by itself.
@@ -42,12 +42,12 @@ mod suite;
 use std::future::Future;
 
 pub use batch::{Op, WriteBatch};
-pub use fault::{Fuse, StorageFault};
+pub use fault::{FirstFault, StorageFault};
 pub use format::{FORMAT, FORMAT_KEY, FORMAT_MIN_READABLE, FormatRecord};
 pub use frame::{framed, unframed};
 #[cfg(not(madsim))]
 pub use rocks::{BALLAST_BYTES, DB_FOLDER, RocksEngine, RocksOptions, StoreLock};
-pub use sim::{FailedWrite, Image, SimDisk, SimEngine, SyncDelay};
+pub use sim::{FailedWrite, SimDisk, SimDiskImage, SimEngine, SyncDelay};
 
 /// A separate, ordered key space. All families share one write-ahead log. So one batch can change
 /// several families and stays atomic.
@@ -105,7 +105,7 @@ pub type Row = (Vec<u8>, Vec<u8>);
 
 /// Space on the store's volume, in bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Usage {
+pub struct VolumeUsage {
     /// Space that the files of the store take.
     pub used: u64,
     /// Space that this process can still use.
@@ -149,7 +149,7 @@ pub trait Engine: Clone + Send + Sync + 'static {
     ///
     /// # Errors
     /// `Io` if the file system does not answer. The store stays usable.
-    fn usage(&self) -> Result<Option<Usage>, StorageFault> {
+    fn usage(&self) -> Result<Option<VolumeUsage>, StorageFault> {
         Ok(None)
     }
 

@@ -9,15 +9,12 @@
 //!   <dir>/ballast   reserved space, so that a node can stop cleanly on a full volume
 //!   <dir>/stopped   why the last process stopped, if the disk was the reason
 //!   <dir>/db/       RocksDB
-//!   <dir>/db/cut    exists from before a damaged log is cut until the caller's mark is durable
+//!   <dir>/db/cut    exists from before a damaged WAL is cut off until the loss is recorded durably
 //! ```
 //!
 //! The caller writes to the page cache, which takes microseconds. Only the disk thread waits for the disk. Writes go on
 //! during an fsync, and those that arrive meanwhile share the next fsync. This engine does not compress, and does not
 //! let RocksDB resume after a background error.
-//!
-//! In this file, *the log* is the write-ahead log. To *cut* it is to drop a damaged record and all later records.
-//! The *mark* is a batch that the caller wants stored after a cut, so that later processes know of the loss.
 
 use std::fmt;
 use std::fs::{self, File, TryLockError};
@@ -38,15 +35,15 @@ use rocksdb::{
 use tokio::sync::oneshot;
 
 use super::format::{self, FORMAT_KEY};
-use super::{Durability, Engine, Family, FormatRecord, Fuse, Op, Row, StorageFault, Usage, WriteBatch};
+use super::{Durability, Engine, Family, FirstFault, FormatRecord, Op, Row, StorageFault, VolumeUsage, WriteBatch};
 
 /// The folder with RocksDB's files, in the data folder.
 pub const DB_FOLDER: &str = "db";
 
-/// While this file exists in [`DB_FOLDER`], the log counts as damaged. It is there so that it moves with that folder.
+/// While this file exists in [`DB_FOLDER`], the WAL counts as damaged. It is there so that it moves with that folder.
 const CUT_FILE: &str = "cut";
 
-/// The normal recovery mode. It drops half a record at the end of the log, and refuses any other damage. A process that
+/// The normal recovery mode. It drops half a record at the end of the WAL, and refuses any other damage. A process that
 /// is killed during a write leaves such a record, which was never acknowledged. With the stricter mode
 /// `AbsoluteConsistency`, the store would not open after a kill.
 const REFUSE_DAMAGE: DBRecoveryMode = DBRecoveryMode::TolerateCorruptedTailRecords;
@@ -60,7 +57,7 @@ pub const BALLAST_BYTES: u64 = 64 << 20;
 /// How often an idle store checks for background errors.
 const BACKGROUND_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Most bytes in the write-ahead log. Every open replays the log, so this limits how long an open takes.
+/// Most bytes in the write-ahead log. Every open replays the WAL, so this limits how long an open takes.
 const WAL_BYTES_MAX: u64 = 128 << 20;
 
 /// Most bytes in the memtables of all families together. RocksDB then flushes the oldest memtable.
@@ -109,7 +106,7 @@ impl StoreLock {
 }
 
 struct OpenStore {
-    store: Arc<Store>,
+    store: Arc<RocksStore>,
     /// The queue of callers that wait for the next fsync. `None` in a read-only store, and while the store closes.
     waiting: Option<Sender<SyncReply>>,
     syncer: Option<JoinHandle<()>>,
@@ -117,13 +114,13 @@ struct OpenStore {
     _lock: Option<File>,
 }
 
-struct Store {
+struct RocksStore {
     db: DB,
-    fuse: Fuse,
+    first_fault: FirstFault,
     dir: PathBuf,
     /// Whether nothing in `dir` may change, not even because of a fault.
     is_read_only: bool,
-    /// Whether the log was damaged at the open. The store shows the batches before the damage.
+    /// Whether the WAL was damaged at the open. The store shows the batches before the damage.
     had_damaged_log: bool,
 }
 
@@ -136,42 +133,42 @@ impl fmt::Debug for RocksEngine {
 }
 
 impl RocksEngine {
-    /// Opens the store in `dir`, or creates one. Blocks while RocksDB replays its log.
+    /// Opens the store in `dir`, or creates one. Blocks while RocksDB replays its WAL.
     ///
     /// # Errors
     /// `Locked` if another process has opened it. `Full` if the ballast does not fit. `Corrupt` if
-    /// the log or a file is damaged. Also `Io` and the faults of the format record.
+    /// the WAL or a file is damaged. Also `Io` and the faults of the format record.
     pub fn open(dir: &Path, options: RocksOptions) -> Result<Self, StorageFault> {
         Self::open_with(dir, options, None)
     }
 
-    /// Like [`RocksEngine::open`], but cuts a damaged log before the damage, and then stores `mark`
-    /// durably. Acknowledged batches may be lost then. A store without damage gets no mark.
+    /// Like [`RocksEngine::open`], but drops a damaged record of the WAL and all later ones, and then stores
+    /// `loss_record` durably. Acknowledged batches may be lost then. A store without damage gets no such record.
     ///
     /// # Errors
     /// As [`RocksEngine::open`], except for [`StorageFault::damaged_log`].
-    pub fn open_cutting(dir: &Path, options: RocksOptions, mark: &WriteBatch) -> Result<Self, StorageFault> {
-        Self::open_with(dir, options, Some(mark))
+    pub fn open_cutting(dir: &Path, options: RocksOptions, loss_record: &WriteBatch) -> Result<Self, StorageFault> {
+        Self::open_with(dir, options, Some(loss_record))
     }
 
-    fn open_with(dir: &Path, options: RocksOptions, mark: Option<&WriteBatch>) -> Result<Self, StorageFault> {
+    fn open_with(dir: &Path, options: RocksOptions, loss_record: Option<&WriteBatch>) -> Result<Self, StorageFault> {
         let lock = lock(dir)?;
-        // From here on, `mark` is set only if the log was cut.
-        let (db, mark) = match open_undamaged(dir) {
-            Err(fault) if fault.is_damaged_log() && mark.is_some() => (cut_log(dir)?, mark),
+        // From here on, `loss_record` is set only if the WAL was cut.
+        let (db, loss_record) = match open_undamaged(dir) {
+            Err(fault) if fault.is_damaged_log() && loss_record.is_some() => (cut_log(dir)?, loss_record),
             opened => (opened?, None),
         };
-        let store = Arc::new(Store {
+        let store = Arc::new(RocksStore {
             db,
-            fuse: Fuse::new(),
+            first_fault: FirstFault::new(),
             dir: dir.to_owned(),
             is_read_only: false,
-            had_damaged_log: mark.is_some(),
+            had_damaged_log: loss_record.is_some(),
         });
         ensure_ballast(dir, options.ballast_bytes)?;
         store.ensure_format()?;
-        if let Some(mark) = mark {
-            store.finish_cut(mark)?;
+        if let Some(loss_record) = loss_record {
+            store.finish_cut(loss_record)?;
         }
         report_last_stop(dir);
         let (waiting, queue) = mpsc::channel();
@@ -188,26 +185,26 @@ impl RocksEngine {
     }
 
     /// Opens the store of a stopped node for reading. Changes nothing in `dir`, and refuses every
-    /// write. Reads a damaged log up to the damage: see [`RocksEngine::had_damaged_log`].
+    /// write. Reads a damaged WAL up to the damage: see [`RocksEngine::had_damaged_log`].
     ///
     /// # Errors
     /// `Locked` if a process has opened the store. `Io` if there is no store in `dir`. Also `Corrupt`
     /// and the faults of the format record.
     pub fn open_read_only(dir: &Path) -> Result<Self, StorageFault> {
         let lock = match File::open(dir.join("lock")) {
-            Ok(lock) => Some(hold(lock, dir)?),
+            Ok(lock) => Some(lock_file(lock, dir)?),
             // A store that was moved aside has no lock file, and no process can have opened it.
             Err(error) if error.kind() == io::ErrorKind::NotFound => None,
             Err(error) => return Err(io_fault("opening the data directory", &error)),
         };
-        let store = match Store::open_for_reading(dir, REFUSE_DAMAGE) {
-            Err(StorageFault::Corrupt { .. }) => Store::open_for_reading(dir, CUT_AT_DAMAGE)?,
+        let store = match RocksStore::open_for_reading(dir, REFUSE_DAMAGE) {
+            Err(StorageFault::Corrupt { .. }) => RocksStore::open_for_reading(dir, CUT_AT_DAMAGE)?,
             opened => opened?,
         };
         Ok(Self { open: Arc::new(OpenStore { store: Arc::new(store), waiting: None, syncer: None, _lock: lock }) })
     }
 
-    /// Whether the log was damaged at the open. The store may then lack acknowledged batches.
+    /// Whether the WAL was damaged at the open. The store may then lack acknowledged batches.
     pub fn had_damaged_log(&self) -> bool {
         self.open.store.had_damaged_log
     }
@@ -226,7 +223,7 @@ impl Drop for OpenStore {
 
 impl Engine for RocksEngine {
     fn get(&self, family: Family, key: &[u8]) -> Result<Option<Vec<u8>>, StorageFault> {
-        self.open.store.guarded(|store| {
+        self.open.store.unless_failed(|store| {
             let found = store.db.get_pinned_cf(store.handle(family)?, key);
             Ok(found.map_err(|error| rocks_fault("reading", &error))?.map(|value| value.to_vec()))
         })
@@ -234,9 +231,9 @@ impl Engine for RocksEngine {
 
     fn scan(&self, family: Family, from: &[u8], to: &[u8], limit: usize) -> Result<Vec<Row>, StorageFault> {
         if from >= to {
-            return self.open.store.fuse.check().map(|()| Vec::new());
+            return self.open.store.first_fault.check().map(|()| Vec::new());
         }
-        self.open.store.guarded(|store| {
+        self.open.store.unless_failed(|store| {
             let mut options = ReadOptions::default();
             options.set_iterate_upper_bound(to);
             let start = IteratorMode::From(from, Direction::Forward);
@@ -245,7 +242,7 @@ impl Engine for RocksEngine {
     }
 
     fn last(&self, family: Family) -> Result<Option<Row>, StorageFault> {
-        self.open.store.guarded(|store| {
+        self.open.store.unless_failed(|store| {
             let from_end = store.db.iterator_cf(store.handle(family)?, IteratorMode::End);
             Ok(rows(from_end.take(1))?.pop())
         })
@@ -278,7 +275,7 @@ impl Engine for RocksEngine {
     }
 
     fn reclaim(&self, family: Family, from: &[u8], to: &[u8]) -> Result<(), StorageFault> {
-        self.open.store.guarded(|store| {
+        self.open.store.unless_failed(|store| {
             let mut options = CompactOptions::default();
             // Other families must be able to compact meanwhile, or their writes would have to wait.
             options.set_exclusive_manual_compaction(false);
@@ -288,10 +285,10 @@ impl Engine for RocksEngine {
         })
     }
 
-    fn usage(&self) -> Result<Option<Usage>, StorageFault> {
+    fn usage(&self) -> Result<Option<VolumeUsage>, StorageFault> {
         let dir = &self.open.store.dir;
         let checked = |bytes: io::Result<u64>| bytes.map_err(|error| io_fault("asking for free space", &error));
-        Ok(Some(Usage {
+        Ok(Some(VolumeUsage {
             used: checked(bytes_in(dir))? + checked(bytes_in(&dir.join(DB_FOLDER)))?,
             free: checked(free_bytes(dir))?,
         }))
@@ -302,22 +299,22 @@ impl Engine for RocksEngine {
     }
 
     fn failed(&self) -> impl Future<Output = StorageFault> + Send + 'static {
-        self.open.store.fuse.blown()
+        self.open.store.first_fault.wait()
     }
 }
 
-impl Store {
+impl RocksStore {
     /// Opens RocksDB without a change of its files, and checks the format.
-    fn open_for_reading(dir: &Path, recovery: DBRecoveryMode) -> Result<Store, StorageFault> {
+    fn open_for_reading(dir: &Path, recovery: DBRecoveryMode) -> Result<RocksStore, StorageFault> {
         let mut options = db_options(recovery);
         options.create_if_missing(false);
         options.create_missing_column_families(false);
         let path = dir.join(DB_FOLDER);
         let found = DB::list_cf(&options, &path);
         let opened = found.and_then(|found| DB::open_cf_descriptors_read_only(&options, &path, families(found), false));
-        let store = Store {
+        let store = RocksStore {
             db: opened.map_err(|error| rocks_fault("opening", &error))?,
-            fuse: Fuse::new(),
+            first_fault: FirstFault::new(),
             dir: dir.to_owned(),
             is_read_only: true,
             had_damaged_log: recovery == CUT_AT_DAMAGE || is_being_cut(dir)?,
@@ -326,9 +323,9 @@ impl Store {
         Ok(store)
     }
 
-    /// Syncs the mark, and only then removes [`CUT_FILE`].
-    fn finish_cut(&self, mark: &WriteBatch) -> Result<(), StorageFault> {
-        self.write(mark)?;
+    /// Syncs `loss_record`, and only then removes [`CUT_FILE`].
+    fn finish_cut(&self, loss_record: &WriteBatch) -> Result<(), StorageFault> {
+        self.write(loss_record)?;
         self.sync()?;
         let folder = self.dir.join(DB_FOLDER);
         fs::remove_file(folder.join(CUT_FILE))
@@ -351,7 +348,7 @@ impl Store {
                 }
                 Err(RecvTimeoutError::Timeout) => {
                     #[expect(clippy::let_underscore_must_use, reason = "the fuse keeps the fault for the next call")]
-                    let _ = self.guarded(Store::check_background);
+                    let _ = self.unless_failed(RocksStore::check_background);
                 }
                 Err(RecvTimeoutError::Disconnected) => return,
             }
@@ -360,7 +357,7 @@ impl Store {
 
     /// Writes a batch to the write-ahead log and the memtables, without an fsync.
     fn write(&self, batch: &WriteBatch) -> Result<(), StorageFault> {
-        self.guarded(|store| {
+        self.unless_failed(|store| {
             let mut converted = rocksdb::WriteBatch::default();
             store.add(batch, &mut converted)?;
             let written = store.db.write_opt(converted, &WriteOptions::default());
@@ -370,7 +367,7 @@ impl Store {
 
     /// Makes everything durable that is written so far. Writes go on meanwhile.
     fn sync(&self) -> Result<(), StorageFault> {
-        self.guarded(|store| {
+        self.unless_failed(|store| {
             let synced = store.db.flush_wal(true);
             synced.map_err(|error| rocks_fault("syncing", &error))?;
             store.check_background()
@@ -407,15 +404,15 @@ impl Store {
     }
 
     /// Runs one call unless the store has failed. A failing call stops the store.
-    fn guarded<T>(&self, call: impl FnOnce(&Store) -> Result<T, StorageFault>) -> Result<T, StorageFault> {
-        self.fuse.check()?;
+    fn unless_failed<T>(&self, call: impl FnOnce(&RocksStore) -> Result<T, StorageFault>) -> Result<T, StorageFault> {
+        self.first_fault.check()?;
         call(self).map_err(|fault| self.fail(fault))
     }
 
     /// Handles the first fault: frees the ballast if the disk is full, writes the reason for the
     /// operator, and stops the store.
     fn fail(&self, fault: StorageFault) -> StorageFault {
-        if self.fuse.check().is_ok() && !self.is_read_only {
+        if self.first_fault.check().is_ok() && !self.is_read_only {
             if matches!(fault.first(), StorageFault::Full { .. }) {
                 // If the removal fails, the only harm is that the file `stopped` may not fit.
                 #[expect(clippy::let_underscore_must_use, reason = "at worst `stopped` does not fit")]
@@ -424,7 +421,7 @@ impl Store {
             #[expect(clippy::let_underscore_must_use, reason = "the log has the fault too")]
             let _ = fs::write(self.dir.join("stopped"), format!("{}\n", fault.first()));
         }
-        self.fuse.blow(fault)
+        self.first_fault.record(fault)
     }
 
     /// Checks the format record of a store that is not new.
@@ -487,11 +484,11 @@ fn lock(dir: &Path) -> Result<File, StorageFault> {
         File::open(parent).and_then(|parent| parent.sync_all()).map_err(|error| failed(&error))?;
     }
     let file = File::create(dir.join("lock")).map_err(|error| failed(&error))?;
-    hold(file, dir)
+    lock_file(file, dir)
 }
 
 /// Locks the open lock file of `dir`.
-fn hold(file: File, dir: &Path) -> Result<File, StorageFault> {
+fn lock_file(file: File, dir: &Path) -> Result<File, StorageFault> {
     match file.try_lock() {
         Ok(()) => Ok(file),
         Err(TryLockError::WouldBlock) => Err(StorageFault::Locked { path: dir.display().to_string() }),
@@ -510,14 +507,14 @@ fn open_undamaged(dir: &Path) -> Result<DB, StorageFault> {
         return Err(StorageFault::damaged_log("its cut was interrupted"));
     }
     open_db(dir, REFUSE_DAMAGE).map_err(|fault| match fault {
-        StorageFault::Corrupt { detail, .. } if Store::open_for_reading(dir, CUT_AT_DAMAGE).is_ok() => {
+        StorageFault::Corrupt { detail, .. } if RocksStore::open_for_reading(dir, CUT_AT_DAMAGE).is_ok() => {
             StorageFault::damaged_log(detail)
         }
         fault => fault,
     })
 }
 
-/// Opens RocksDB in the mode that cuts the log, and RocksDB then deletes the damaged log file. [`CUT_FILE`] is made
+/// Opens RocksDB in the mode that cuts the WAL, and RocksDB then deletes the damaged log file. [`CUT_FILE`] is made
 /// durable first, because afterwards nothing else would reveal the loss.
 fn cut_log(dir: &Path) -> Result<DB, StorageFault> {
     let folder = dir.join(DB_FOLDER);

@@ -13,7 +13,7 @@
 //! ```
 //!
 //! The disk outlives the node. [`SimDisk`] is the disk, and [`SimEngine`] is one process that has
-//! opened it. The *log* is the engine's write-ahead log, and a *family* is one of its key spaces.
+//! opened it.
 //!
 //! Failing reads and flipped bits in synced data are not simulated. The tests of the real engine
 //! cover those faults by damaging files.
@@ -27,7 +27,7 @@ use std::time::Duration;
 use tokio::sync::oneshot;
 
 use super::format::{self, FORMAT_KEY};
-use super::{Durability, Engine, Family, FormatRecord, Fuse, Op, Row, StorageFault, WriteBatch};
+use super::{Durability, Engine, Family, FirstFault, FormatRecord, Op, Row, StorageFault, WriteBatch};
 
 /// Returns how long the next fsync takes. In the simulator, the closure uses the node's own random
 /// source. Outside the simulator the duration is ignored.
@@ -44,12 +44,12 @@ pub enum FailedWrite {
 
 /// The durable content of a disk. `SimDisk::rollback` sets a disk back to this content.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Image(Families);
+pub struct SimDiskImage(Families);
 
 /// A simulated disk. Clones share it.
 #[derive(Clone)]
 pub struct SimDisk {
-    disk: Arc<Mutex<Disk>>,
+    disk: Arc<Mutex<SimDiskState>>,
 }
 
 /// The rows of all families, and the total size of their keys and values.
@@ -59,7 +59,7 @@ struct Families {
     bytes: u64,
 }
 
-struct Disk {
+struct SimDiskState {
     /// What a reader sees: `durable` with all pending batches applied.
     visible: Families,
     durable: Families,
@@ -83,8 +83,9 @@ struct Disk {
     budget: Option<u64>,
     /// How many of the next fsyncs fail.
     sync_failures: u32,
-    /// How many of the next writes fail, and what each of them leaves on the disk.
-    write_failures: (u32, FailedWrite),
+    /// How many of the next writes fail.
+    write_failures: u32,
+    failed_write: FailedWrite,
     delay: SyncDelay,
     /// `Some` while a test blocks fsyncs. Each sender releases one waiting fsync.
     blocked_syncs: Option<Vec<oneshot::Sender<()>>>,
@@ -157,7 +158,7 @@ impl SimDisk {
     /// An empty disk without limits or faults, on which fsyncs end at once.
     pub fn new() -> Self {
         Self {
-            disk: Arc::new(Mutex::new(Disk {
+            disk: Arc::new(Mutex::new(SimDiskState {
                 visible: Families::default(),
                 durable: Families::default(),
                 pending: VecDeque::new(),
@@ -169,7 +170,8 @@ impl SimDisk {
                 open: Weak::new(),
                 budget: None,
                 sync_failures: 0,
-                write_failures: (0, FailedWrite::Absent),
+                write_failures: 0,
+                failed_write: FailedWrite::Absent,
                 delay: Box::new(|| Duration::ZERO),
                 blocked_syncs: None,
                 syncs: 0,
@@ -189,21 +191,21 @@ impl SimDisk {
     }
 
     /// Like [`SimDisk::open`], but also opens a damaged log, by cutting off its damaged end. It then stores
-    /// the batch `mark` durably, so that the caller can tell later that the log was cut. On a disk
-    /// without damage, `mark` is not stored.
+    /// `loss_record` durably, so that the caller can tell later that the log was cut. On a disk
+    /// without damage, it is not stored.
     ///
     /// # Errors
     /// As [`SimDisk::open`], except for a damaged log.
-    pub fn open_cutting(&self, mark: &WriteBatch) -> Result<SimEngine, StorageFault> {
-        self.open_with(Some(mark))
+    pub fn open_cutting(&self, loss_record: &WriteBatch) -> Result<SimEngine, StorageFault> {
+        self.open_with(Some(loss_record))
     }
 
-    fn open_with(&self, mark: Option<&WriteBatch>) -> Result<SimEngine, StorageFault> {
+    fn open_with(&self, loss_record: Option<&WriteBatch>) -> Result<SimEngine, StorageFault> {
         let mut disk = self.lock();
         if disk.open.strong_count() > 0 {
             return Err(StorageFault::Locked { path: "simulated disk".into() });
         }
-        if disk.damaged && mark.is_none() {
+        if disk.damaged && loss_record.is_none() {
             let detail = "a record does not fit its checksum";
             return Err(StorageFault::damaged_log(detail));
         }
@@ -220,15 +222,20 @@ impl SimDisk {
             format::judge(meta.get(FORMAT_KEY).map(Vec::as_slice))?;
         }
         if disk.damaged
-            && let Some(mark) = mark
+            && let Some(loss_record) = loss_record
         {
-            disk.visible.apply(mark);
-            disk.durable.apply(mark);
+            disk.visible.apply(loss_record);
+            disk.durable.apply(loss_record);
             disk.damaged = false;
         }
         let process = Arc::new(());
         disk.open = Arc::downgrade(&process);
-        Ok(SimEngine { disk: self.clone(), boot: disk.boot, fuse: Arc::new(Fuse::new()), _process: process })
+        Ok(SimEngine {
+            disk: self.clone(),
+            boot: disk.boot,
+            first_fault: Arc::new(FirstFault::new()),
+            _process: process,
+        })
     }
 
     /// Kills the process (SIGKILL), while the operating system keeps running. Unsynced batches
@@ -275,8 +282,8 @@ impl SimDisk {
     }
 
     /// The data that would survive a power loss.
-    pub fn image(&self) -> Image {
-        Image(self.lock().durable.clone())
+    pub fn image(&self) -> SimDiskImage {
+        SimDiskImage(self.lock().durable.clone())
     }
 
     /// A new disk with this one's durable content, like a copied data directory.
@@ -287,7 +294,7 @@ impl SimDisk {
     }
 
     /// Sets the disk back to an earlier image and ends the process.
-    pub fn rollback(&self, image: &Image) {
+    pub fn rollback(&self, image: &SimDiskImage) {
         let mut disk = self.lock();
         disk.durable = image.0.clone();
         disk.damaged = false;
@@ -306,7 +313,9 @@ impl SimDisk {
 
     /// Makes the next `count` writes fail. `left_on_disk` says whether their bytes reach the file anyway.
     pub fn fail_writes(&self, count: u32, left_on_disk: FailedWrite) {
-        self.lock().write_failures = (count, left_on_disk);
+        let mut disk = self.lock();
+        disk.write_failures = count;
+        disk.failed_write = left_on_disk;
     }
 
     /// Limits the disk to `bytes` of keys and values. `None` removes the limit.
@@ -325,15 +334,15 @@ impl SimDisk {
     }
 
     /// Blocks all fsyncs until [`SimDisk::release_syncs`], like a disk that hangs.
-    pub fn hold_syncs(&self) {
+    pub fn block_syncs(&self) {
         self.lock().blocked_syncs.get_or_insert_default();
     }
 
     /// Lets blocked fsyncs continue, in the order in which they began.
     pub fn release_syncs(&self) {
-        for gate in self.lock().blocked_syncs.take().into_iter().flatten() {
+        for release in self.lock().blocked_syncs.take().into_iter().flatten() {
             #[expect(clippy::let_underscore_must_use, reason = "the waiting write may have been dropped")]
-            let _ = gate.send(());
+            let _ = release.send(());
         }
     }
 }
@@ -344,12 +353,11 @@ impl SimDisk {
     pub(super) fn append_batch(&self, boot: u64, batch: WriteBatch) -> Result<(), StorageFault> {
         let mut disk = self.lock();
         disk.check_boot(boot, "writing")?;
-        let (failures, left_on_disk) = &mut disk.write_failures;
-        let failing = *failures > 0;
+        let failing = disk.write_failures > 0;
         if failing {
-            *failures -= 1;
+            disk.write_failures -= 1;
         }
-        if !failing || *left_on_disk == FailedWrite::Present {
+        if !failing || disk.failed_write == FailedWrite::Present {
             disk.check_budget(&batch)?;
             disk.visible.apply(&batch);
             disk.pending.push_back(batch);
@@ -360,13 +368,13 @@ impl SimDisk {
 
     /// Runs one fsync of the write-ahead log. The fsync lasts as long as the disk's `SyncDelay` says.
     pub(super) async fn sync(&self, boot: u64) -> Result<(), StorageFault> {
-        let (upto, delay, gate) = self.lock().begin_sync(boot)?;
-        if let Some(gate) = gate {
+        let RunningSync { upto, delay, release } = self.lock().begin_sync(boot)?;
+        if let Some(release) = release {
             #[expect(
                 clippy::let_underscore_must_use,
                 reason = "dropping the sender also ends this wait; that happens when the process ends"
             )]
-            let _ = gate.await;
+            let _ = release.await;
         }
         pause(delay).await;
         self.lock().end_sync(boot, upto)
@@ -378,13 +386,21 @@ impl SimDisk {
         Ok(read(&disk.visible))
     }
 
-    fn lock(&self) -> MutexGuard<'_, Disk> {
+    fn lock(&self) -> MutexGuard<'_, SimDiskState> {
         // A test that panics should show its own message, not that of a poisoned lock.
         self.disk.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-impl Disk {
+struct RunningSync {
+    /// Number of batches that the fsync covers.
+    upto: u64,
+    delay: Duration,
+    /// `Some` if a test blocks fsyncs.
+    release: Option<oneshot::Receiver<()>>,
+}
+
+impl SimDiskState {
     fn check_boot(&self, boot: u64, during: &'static str) -> Result<(), StorageFault> {
         if self.boot == boot { Ok(()) } else { Err(io(during, "the process that opened the disk is gone")) }
     }
@@ -399,16 +415,14 @@ impl Disk {
         }
     }
 
-    /// Begins an fsync. Returns the number of batches that it covers, its duration, and a receiver to wait on if a
-    /// test blocks fsyncs.
-    fn begin_sync(&mut self, boot: u64) -> Result<(u64, Duration, Option<oneshot::Receiver<()>>), StorageFault> {
+    fn begin_sync(&mut self, boot: u64) -> Result<RunningSync, StorageFault> {
         self.check_boot(boot, "syncing")?;
-        let gate = self.blocked_syncs.as_mut().map(|blocked_syncs| {
-            let (sender, gate) = oneshot::channel();
+        let release = self.blocked_syncs.as_mut().map(|blocked_syncs| {
+            let (sender, release) = oneshot::channel();
             blocked_syncs.push(sender);
-            gate
+            release
         });
-        Ok((self.written, (self.delay)(), gate))
+        Ok(RunningSync { upto: self.written, delay: (self.delay)(), release })
     }
 
     /// Ends an fsync that covers the first `upto` batches. Batches that a failed fsync has lost do not become durable.
@@ -477,8 +491,7 @@ async fn pause(_: Duration) {}
 pub struct SimEngine {
     disk: SimDisk,
     boot: u64,
-    /// Keeps the first fault ("blows"), and then makes every later call fail.
-    fuse: Arc<Fuse>,
+    first_fault: Arc<FirstFault>,
     /// The disk is locked while a clone of this exists.
     _process: Arc<()>,
 }
@@ -501,8 +514,8 @@ impl SimEngine {
     }
 
     fn read<T>(&self, read: impl FnOnce(&Families) -> T) -> Result<T, StorageFault> {
-        self.fuse.check()?;
-        self.disk.read(self.boot, read).map_err(|fault| self.fuse.blow(fault))
+        self.first_fault.check()?;
+        self.disk.read(self.boot, read).map_err(|fault| self.first_fault.record(fault))
     }
 }
 
@@ -532,26 +545,26 @@ impl Engine for SimEngine {
     ) -> impl Future<Output = Result<(), StorageFault>> + Send + 'static {
         // The batch is appended before the future is polled, so writes keep the order of their calls.
         let appended = self
-            .fuse
+            .first_fault
             .check()
-            .and_then(|()| self.disk.append_batch(self.boot, batch).map_err(|fault| self.fuse.blow(fault)));
+            .and_then(|()| self.disk.append_batch(self.boot, batch).map_err(|fault| self.first_fault.record(fault)));
         let this = self.clone();
         async move {
             appended?;
             if durability == Durability::Synced {
-                this.disk.sync(this.boot).await.map_err(|fault| this.fuse.blow(fault))?;
+                this.disk.sync(this.boot).await.map_err(|fault| this.first_fault.record(fault))?;
             }
             // Another write may have failed meanwhile. Nothing is acknowledged after a fault.
-            this.fuse.check()
+            this.first_fault.check()
         }
     }
 
     fn record_fault(&self, fault: StorageFault) -> StorageFault {
-        self.fuse.blow(fault)
+        self.first_fault.record(fault)
     }
 
     fn failed(&self) -> impl Future<Output = StorageFault> + Send + 'static {
-        self.fuse.blown()
+        self.first_fault.wait()
     }
 }
 
@@ -572,7 +585,7 @@ mod tests {
     fn an_fsync_covers_only_earlier_writes() {
         let disk = SimDisk::new();
         let engine = disk.open().expect("the disk must open");
-        disk.hold_syncs();
+        disk.block_syncs();
         let mut first = Box::pin(write(&engine, "a", Durability::Synced));
         assert_eq!((&mut first).now_or_never(), None);
         block_on(write(&engine, "b", Durability::Buffered)).expect("buffered");

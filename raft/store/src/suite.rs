@@ -13,15 +13,15 @@ use super::*;
 
 mod mutants;
 
-/// The store under test. A check can open it repeatedly, as successive processes would.
-trait Rig {
+/// A check can open the store repeatedly, as successive processes would.
+trait StoreUnderTest {
     type Engine: Engine + std::fmt::Debug;
     fn open(&self) -> Result<Self::Engine, StorageFault>;
     /// The simulated disk under the engine. `None` for the real engine.
     fn disk(&self) -> Option<&SimDisk>;
 }
 
-impl Rig for SimDisk {
+impl StoreUnderTest for SimDisk {
     type Engine = SimEngine;
     fn open(&self) -> Result<SimEngine, StorageFault> {
         SimDisk::open(self)
@@ -32,12 +32,12 @@ impl Rig for SimDisk {
 }
 
 /// The result of a check. The error says which expectation was not met.
-type Verdict = Result<(), String>;
+type PromiseResult = Result<(), String>;
 
 /// The name and function of a check. The variant says which kind of disk the check needs.
-enum Check<R> {
-    AnyDisk(&'static str, fn(&R) -> Verdict),
-    SimulatedDisk(&'static str, fn(&R, &SimDisk) -> Verdict),
+enum PromiseCheck<R> {
+    AnyDisk { name: &'static str, run: fn(&R) -> PromiseResult },
+    SimulatedDisk { name: &'static str, run: fn(&R, &SimDisk) -> PromiseResult },
 }
 
 macro_rules! ensure {
@@ -48,45 +48,45 @@ macro_rules! ensure {
     };
 }
 
-fn checks<R: Rig>() -> Vec<Check<R>> {
-    use Check::{AnyDisk, SimulatedDisk};
+fn checks<R: StoreUnderTest>() -> Vec<PromiseCheck<R>> {
+    use PromiseCheck::{AnyDisk, SimulatedDisk};
     vec![
-        AnyDisk("reads_show_what_was_written", reads_show_what_was_written),
-        AnyDisk("ranges_are_half_open", ranges_are_half_open),
-        AnyDisk("families_are_separate", families_are_separate),
-        AnyDisk("a_batch_takes_effect_in_order", a_batch_takes_effect_in_order),
-        AnyDisk("calls_keep_their_order", calls_keep_their_order),
-        AnyDisk("a_new_process_sees_everything", a_new_process_sees_everything),
-        AnyDisk("one_process_at_a_time", one_process_at_a_time),
-        AnyDisk("the_format_is_checked_first", the_format_is_checked_first),
-        AnyDisk("a_reported_fault_is_final", a_reported_fault_is_final),
-        SimulatedDisk("synced_survives_power_loss", synced_survives_power_loss),
-        SimulatedDisk("synced_covers_earlier_buffered", synced_covers_earlier_buffered),
-        SimulatedDisk("acknowledged_only_after_sync", acknowledged_only_after_sync),
-        SimulatedDisk("power_loss_keeps_a_prefix", power_loss_keeps_a_prefix),
-        SimulatedDisk("a_batch_is_whole", a_batch_is_whole),
-        SimulatedDisk("opening_makes_data_durable", opening_makes_data_durable),
-        SimulatedDisk("a_failed_sync_is_final", a_failed_sync_is_final),
-        SimulatedDisk("a_failed_write_is_final", a_failed_write_is_final),
-        SimulatedDisk("a_full_disk_is_final", a_full_disk_is_final),
-        SimulatedDisk("a_damaged_log_is_refused", a_damaged_log_is_refused),
+        AnyDisk { name: "reads_show_what_was_written", run: reads_show_what_was_written },
+        AnyDisk { name: "ranges_are_half_open", run: ranges_are_half_open },
+        AnyDisk { name: "families_are_separate", run: families_are_separate },
+        AnyDisk { name: "a_batch_takes_effect_in_order", run: a_batch_takes_effect_in_order },
+        AnyDisk { name: "calls_keep_their_order", run: calls_keep_their_order },
+        AnyDisk { name: "a_new_process_sees_everything", run: a_new_process_sees_everything },
+        AnyDisk { name: "one_process_at_a_time", run: one_process_at_a_time },
+        AnyDisk { name: "the_format_is_checked_first", run: the_format_is_checked_first },
+        AnyDisk { name: "a_reported_fault_is_final", run: a_reported_fault_is_final },
+        SimulatedDisk { name: "synced_survives_power_loss", run: synced_survives_power_loss },
+        SimulatedDisk { name: "synced_covers_earlier_buffered", run: synced_covers_earlier_buffered },
+        SimulatedDisk { name: "acknowledged_only_after_sync", run: acknowledged_only_after_sync },
+        SimulatedDisk { name: "power_loss_keeps_a_prefix", run: power_loss_keeps_a_prefix },
+        SimulatedDisk { name: "a_batch_is_whole", run: a_batch_is_whole },
+        SimulatedDisk { name: "opening_makes_data_durable", run: opening_makes_data_durable },
+        SimulatedDisk { name: "a_failed_sync_is_final", run: a_failed_sync_is_final },
+        SimulatedDisk { name: "a_failed_write_is_final", run: a_failed_write_is_final },
+        SimulatedDisk { name: "a_full_disk_is_final", run: a_full_disk_is_final },
+        SimulatedDisk { name: "a_damaged_log_is_refused", run: a_damaged_log_is_refused },
     ]
 }
 
 /// Runs every check that the disk allows, each on a new store. Returns the name and the message of each
 /// failed check.
-fn failures<R: Rig>(new: impl Fn() -> R) -> Vec<(&'static str, String)> {
+fn failures<R: StoreUnderTest>(new: impl Fn() -> R) -> Vec<(&'static str, String)> {
     let mut failures = Vec::new();
     for check in checks::<R>() {
-        let rig = new();
-        let (name, verdict) = match check {
-            Check::AnyDisk(name, run) => (name, run(&rig)),
-            Check::SimulatedDisk(name, run) => match rig.disk() {
-                Some(disk) => (name, run(&rig, disk)),
+        let store = new();
+        let (name, result) = match check {
+            PromiseCheck::AnyDisk { name, run } => (name, run(&store)),
+            PromiseCheck::SimulatedDisk { name, run } => match store.disk() {
+                Some(disk) => (name, run(&store, disk)),
                 None => continue,
             },
         };
-        failures.extend(verdict.err().map(|why| (name, why)));
+        failures.extend(result.err().map(|why| (name, why)));
     }
     failures
 }
@@ -100,7 +100,7 @@ fn the_simulated_engine_keeps_every_promise() {
 #[test]
 fn the_real_engine_keeps_every_promise() {
     struct Directory(tempfile::TempDir);
-    impl Rig for Directory {
+    impl StoreUnderTest for Directory {
         type Engine = RocksEngine;
         fn open(&self) -> Result<RocksEngine, StorageFault> {
             RocksEngine::open(self.0.path(), RocksOptions { ballast_bytes: 1 << 16 })
@@ -140,8 +140,8 @@ fn keys(engine: &impl Engine, family: Family, from: &str, to: &str) -> Result<Ve
 use Durability::{Buffered, Synced};
 use Family::{Index, Leaves, Log, Meta, Nodes};
 
-fn reads_show_what_was_written<R: Rig>(rig: &R) -> Verdict {
-    let engine = rig.open().map_err(unexpected)?;
+fn reads_show_what_was_written<R: StoreUnderTest>(store: &R) -> PromiseResult {
+    let engine = store.open().map_err(unexpected)?;
     for (key, value) in [("b", "1"), ("a", "2"), ("c", "3"), ("b", "4")] {
         put(&engine, Log, key, value, Buffered).map_err(unexpected)?;
     }
@@ -158,8 +158,8 @@ fn reads_show_what_was_written<R: Rig>(rig: &R) -> Verdict {
     Ok(())
 }
 
-fn ranges_are_half_open<R: Rig>(rig: &R) -> Verdict {
-    let engine = rig.open().map_err(unexpected)?;
+fn ranges_are_half_open<R: StoreUnderTest>(store: &R) -> PromiseResult {
+    let engine = store.open().map_err(unexpected)?;
     for key in ["a", "b", "c", "d"] {
         put(&engine, Log, key, "", Buffered).map_err(unexpected)?;
     }
@@ -173,8 +173,8 @@ fn ranges_are_half_open<R: Rig>(rig: &R) -> Verdict {
     Ok(())
 }
 
-fn families_are_separate<R: Rig>(rig: &R) -> Verdict {
-    let engine = rig.open().map_err(unexpected)?;
+fn families_are_separate<R: StoreUnderTest>(store: &R) -> PromiseResult {
+    let engine = store.open().map_err(unexpected)?;
     for family in Family::ALL {
         put(&engine, family, "key", family.name(), Buffered).map_err(unexpected)?;
     }
@@ -185,8 +185,8 @@ fn families_are_separate<R: Rig>(rig: &R) -> Verdict {
     Ok(())
 }
 
-fn a_batch_takes_effect_in_order<R: Rig>(rig: &R) -> Verdict {
-    let engine = rig.open().map_err(unexpected)?;
+fn a_batch_takes_effect_in_order<R: StoreUnderTest>(store: &R) -> PromiseResult {
+    let engine = store.open().map_err(unexpected)?;
     let mut batch = WriteBatch::new();
     batch.put(Log, "a", "early");
     batch.put(Log, "b", "early");
@@ -201,8 +201,8 @@ fn a_batch_takes_effect_in_order<R: Rig>(rig: &R) -> Verdict {
     Ok(())
 }
 
-fn calls_keep_their_order<R: Rig>(rig: &R) -> Verdict {
-    let engine = rig.open().map_err(unexpected)?;
+fn calls_keep_their_order<R: StoreUnderTest>(store: &R) -> PromiseResult {
+    let engine = store.open().map_err(unexpected)?;
     let write = |value: usize, durability| {
         let mut batch = WriteBatch::new();
         batch.put(Meta, "value", value.to_string());
@@ -221,49 +221,49 @@ fn calls_keep_their_order<R: Rig>(rig: &R) -> Verdict {
     Ok(())
 }
 
-fn a_new_process_sees_everything<R: Rig>(rig: &R) -> Verdict {
-    let engine = rig.open().map_err(unexpected)?;
+fn a_new_process_sees_everything<R: StoreUnderTest>(store: &R) -> PromiseResult {
+    let engine = store.open().map_err(unexpected)?;
     put(&engine, Log, "synced", "", Synced).map_err(unexpected)?;
     put(&engine, Nodes, "buffered", "", Buffered).map_err(unexpected)?;
     drop(engine);
-    let engine = rig.open().map_err(unexpected)?;
+    let engine = store.open().map_err(unexpected)?;
     ensure!(has(&engine, Log, "synced")?, "the synced key must exist");
     ensure!(has(&engine, Nodes, "buffered")?, "the buffered key must exist, because no power was lost");
     Ok(())
 }
 
-fn one_process_at_a_time<R: Rig>(rig: &R) -> Verdict {
-    let engine = rig.open().map_err(unexpected)?;
+fn one_process_at_a_time<R: StoreUnderTest>(store: &R) -> PromiseResult {
+    let engine = store.open().map_err(unexpected)?;
     let clone = engine.clone();
     drop(engine);
-    let second = rig.open();
+    let second = store.open();
     ensure!(matches!(second, Err(StorageFault::Locked { .. })), "a second open must fail: {second:?}");
     drop(clone);
-    rig.open().map(drop).map_err(unexpected)
+    store.open().map(drop).map_err(unexpected)
 }
 
-fn the_format_is_checked_first<R: Rig>(rig: &R) -> Verdict {
-    let engine = rig.open().map_err(unexpected)?;
+fn the_format_is_checked_first<R: StoreUnderTest>(store: &R) -> PromiseResult {
+    let engine = store.open().map_err(unexpected)?;
     let later = FormatRecord { format: FORMAT + 1, reader_min: FORMAT + 1 };
     let mut batch = WriteBatch::new();
     batch.put(Meta, FORMAT_KEY, later.to_bytes());
     block_on(engine.write(batch, Synced)).map_err(unexpected)?;
     drop(engine);
-    let refused = rig.open().map(drop);
+    let refused = store.open().map(drop);
     let expected = StorageFault::NewerFormat { needed: FORMAT + 1, readable: FORMAT };
     ensure!(refused == Err(expected), "the store of a later release must be refused: {refused:?}");
     Ok(())
 }
 
-fn a_reported_fault_is_final<R: Rig>(rig: &R) -> Verdict {
-    let engine = rig.open().map_err(unexpected)?;
+fn a_reported_fault_is_final<R: StoreUnderTest>(store: &R) -> PromiseResult {
+    let engine = store.open().map_err(unexpected)?;
     put(&engine, Log, "a", "", Synced).map_err(unexpected)?;
     engine.record_fault(StorageFault::Corrupt { what: "entry 7".into(), detail: "test".into() });
     refuses_every_call(&engine)
 }
 
 /// Checks that an engine has stopped after a fault: all reads and writes fail, and `failed` resolves.
-fn refuses_every_call(engine: &impl Engine) -> Verdict {
+fn refuses_every_call(engine: &impl Engine) -> PromiseResult {
     let is_stopped = |result: Result<(), StorageFault>| matches!(result, Err(StorageFault::Stopped { .. }));
     for durability in [Buffered, Synced] {
         let written = put(engine, Log, "later", "", durability);
@@ -276,66 +276,66 @@ fn refuses_every_call(engine: &impl Engine) -> Verdict {
     Ok(())
 }
 
-fn synced_survives_power_loss<R: Rig>(rig: &R, disk: &SimDisk) -> Verdict {
-    for round in 0..5 {
-        let engine = rig.open().map_err(unexpected)?;
-        put(&engine, Log, &round.to_string(), "", Synced).map_err(unexpected)?;
+fn synced_survives_power_loss<R: StoreUnderTest>(store: &R, disk: &SimDisk) -> PromiseResult {
+    for number in 0..5 {
+        let engine = store.open().map_err(unexpected)?;
+        put(&engine, Log, &number.to_string(), "", Synced).map_err(unexpected)?;
         put(&engine, Log, "unsynced", "", Buffered).map_err(unexpected)?;
         disk.power_loss(0);
     }
-    let engine = rig.open().map_err(unexpected)?;
+    let engine = store.open().map_err(unexpected)?;
     ensure!(keys(&engine, Log, "0", "9")? == ["0", "1", "2", "3", "4"], "only the synced keys must exist");
     Ok(())
 }
 
-fn synced_covers_earlier_buffered<R: Rig>(rig: &R, disk: &SimDisk) -> Verdict {
-    let engine = rig.open().map_err(unexpected)?;
+fn synced_covers_earlier_buffered<R: StoreUnderTest>(store: &R, disk: &SimDisk) -> PromiseResult {
+    let engine = store.open().map_err(unexpected)?;
     put(&engine, Leaves, "leaf", "", Buffered).map_err(unexpected)?;
     put(&engine, Nodes, "node", "", Buffered).map_err(unexpected)?;
     put(&engine, Log, "entry", "", Synced).map_err(unexpected)?;
     disk.power_loss(0);
-    let engine = rig.open().map_err(unexpected)?;
+    let engine = store.open().map_err(unexpected)?;
     ensure!(has(&engine, Leaves, "leaf")?, "the later fsync must cover the leaf");
     ensure!(has(&engine, Nodes, "node")?, "the later fsync must cover the node");
     Ok(())
 }
 
-fn acknowledged_only_after_sync<R: Rig>(rig: &R, disk: &SimDisk) -> Verdict {
-    let engine = rig.open().map_err(unexpected)?;
+fn acknowledged_only_after_sync<R: StoreUnderTest>(store: &R, disk: &SimDisk) -> PromiseResult {
+    let engine = store.open().map_err(unexpected)?;
     let write = |key: &str| {
         let mut batch = WriteBatch::new();
         batch.put(Log, key, "");
         engine.write(batch, Synced)
     };
-    disk.hold_syncs();
+    disk.block_syncs();
     let mut blocked = Box::pin(write("a"));
     ensure!((&mut blocked).now_or_never().is_none(), "a synced write must wait for its fsync");
     disk.release_syncs();
     block_on(blocked).map_err(unexpected)?;
-    disk.hold_syncs();
+    disk.block_syncs();
     let mut blocked = Box::pin(write("b"));
     ensure!((&mut blocked).now_or_never().is_none(), "a synced write must wait for its fsync");
     disk.power_loss(0);
     ensure!(block_on(blocked).is_err(), "a write must fail if the power is lost before its fsync ends");
     disk.release_syncs();
-    let engine = rig.open().map_err(unexpected)?;
+    let engine = store.open().map_err(unexpected)?;
     ensure!(has(&engine, Log, "a")?, "a was acknowledged, so it must exist");
     ensure!(!has(&engine, Log, "b")?, "no fsync covered b, so it must be gone");
     Ok(())
 }
 
-fn power_loss_keeps_a_prefix<R: Rig>(rig: &R, disk: &SimDisk) -> Verdict {
-    drop(rig.open().map_err(unexpected)?);
+fn power_loss_keeps_a_prefix<R: StoreUnderTest>(store: &R, disk: &SimDisk) -> PromiseResult {
+    drop(store.open().map_err(unexpected)?);
     let before = disk.image();
     let all = ["a", "b", "c", "d", "e", "f"];
     for keep in 0..=all.len() {
-        let engine = rig.open().map_err(unexpected)?;
+        let engine = store.open().map_err(unexpected)?;
         for (at, key) in all.iter().enumerate() {
             let family = [Log, Log, Leaves][at % 3];
             put(&engine, family, key, "", Buffered).map_err(unexpected)?;
         }
         disk.power_loss(keep);
-        let engine = rig.open().map_err(unexpected)?;
+        let engine = store.open().map_err(unexpected)?;
         let mut kept = [keys(&engine, Log, "a", "z")?, keys(&engine, Leaves, "a", "z")?].concat();
         kept.sort();
         ensure!(
@@ -347,18 +347,18 @@ fn power_loss_keeps_a_prefix<R: Rig>(rig: &R, disk: &SimDisk) -> Verdict {
     Ok(())
 }
 
-fn a_batch_is_whole<R: Rig>(rig: &R, disk: &SimDisk) -> Verdict {
-    drop(rig.open().map_err(unexpected)?);
+fn a_batch_is_whole<R: StoreUnderTest>(store: &R, disk: &SimDisk) -> PromiseResult {
+    drop(store.open().map_err(unexpected)?);
     let before = disk.image();
     for keep in 0..4 {
-        let engine = rig.open().map_err(unexpected)?;
+        let engine = store.open().map_err(unexpected)?;
         let mut batch = WriteBatch::new();
         for family in [Leaves, Nodes, Index, Meta] {
             batch.put(family, "entry 120", "applied");
         }
         block_on(engine.write(batch, Buffered)).map_err(unexpected)?;
         disk.power_loss(keep);
-        let engine = rig.open().map_err(unexpected)?;
+        let engine = store.open().map_err(unexpected)?;
         let mut found = 0;
         for family in [Leaves, Nodes, Index, Meta] {
             found += usize::from(has(&engine, family, "entry 120")?);
@@ -369,35 +369,35 @@ fn a_batch_is_whole<R: Rig>(rig: &R, disk: &SimDisk) -> Verdict {
     Ok(())
 }
 
-fn opening_makes_data_durable<R: Rig>(rig: &R, disk: &SimDisk) -> Verdict {
-    let engine = rig.open().map_err(unexpected)?;
+fn opening_makes_data_durable<R: StoreUnderTest>(store: &R, disk: &SimDisk) -> PromiseResult {
+    let engine = store.open().map_err(unexpected)?;
     put(&engine, Log, "a", "", Buffered).map_err(unexpected)?;
     disk.kill();
-    let engine = rig.open().map_err(unexpected)?;
+    let engine = store.open().map_err(unexpected)?;
     ensure!(has(&engine, Log, "a")?, "a killed process must lose no data");
     disk.power_loss(0);
-    let engine = rig.open().map_err(unexpected)?;
+    let engine = store.open().map_err(unexpected)?;
     ensure!(has(&engine, Log, "a")?, "data that an open has shown must survive");
     Ok(())
 }
 
-fn a_failed_sync_is_final<R: Rig>(rig: &R, disk: &SimDisk) -> Verdict {
-    let engine = rig.open().map_err(unexpected)?;
+fn a_failed_sync_is_final<R: StoreUnderTest>(store: &R, disk: &SimDisk) -> PromiseResult {
+    let engine = store.open().map_err(unexpected)?;
     put(&engine, Log, "a", "", Synced).map_err(unexpected)?;
     disk.fail_syncs(1);
     let failed = put(&engine, Log, "b", "", Synced);
     ensure!(matches!(failed, Err(StorageFault::Io { .. })), "the failing sync must return its error: {failed:?}");
     refuses_every_call(&engine)?;
     disk.kill();
-    let engine = rig.open().map_err(unexpected)?;
+    let engine = store.open().map_err(unexpected)?;
     ensure!(has(&engine, Log, "a")?, "data from before the fault must exist");
     ensure!(!has(&engine, Log, "b")?, "the data of the failed sync must be gone");
     Ok(())
 }
 
-fn a_failed_write_is_final<R: Rig>(rig: &R, disk: &SimDisk) -> Verdict {
+fn a_failed_write_is_final<R: StoreUnderTest>(store: &R, disk: &SimDisk) -> PromiseResult {
     for left in [FailedWrite::Absent, FailedWrite::Present] {
-        let engine = rig.open().map_err(unexpected)?;
+        let engine = store.open().map_err(unexpected)?;
         disk.fail_writes(1, left);
         let failed = put(&engine, Log, "b", "", Buffered);
         ensure!(matches!(failed, Err(StorageFault::Io { .. })), "the failing write must return its error: {failed:?}");
@@ -407,26 +407,26 @@ fn a_failed_write_is_final<R: Rig>(rig: &R, disk: &SimDisk) -> Verdict {
     Ok(())
 }
 
-fn a_damaged_log_is_refused<R: Rig>(rig: &R, disk: &SimDisk) -> Verdict {
-    let engine = rig.open().map_err(unexpected)?;
+fn a_damaged_log_is_refused<R: StoreUnderTest>(store: &R, disk: &SimDisk) -> PromiseResult {
+    let engine = store.open().map_err(unexpected)?;
     put(&engine, Log, "a", "", Synced).map_err(unexpected)?;
     ensure!(!disk.damage(), "synced data must not be damaged");
-    let engine = rig.open().map_err(unexpected)?;
+    let engine = store.open().map_err(unexpected)?;
     let before = disk.image();
     put(&engine, Log, "b", "", Buffered).map_err(unexpected)?;
     ensure!(disk.damage(), "unsynced data must be damaged");
     for _ in 0..2 {
-        let refused = rig.open().map(drop);
+        let refused = store.open().map(drop);
         ensure!(matches!(refused, Err(StorageFault::Corrupt { .. })), "a damaged log must be refused: {refused:?}");
     }
     disk.rollback(&before);
-    let engine = rig.open().map_err(unexpected)?;
+    let engine = store.open().map_err(unexpected)?;
     ensure!(has(&engine, Log, "a")?, "an undamaged disk must open");
     Ok(())
 }
 
-fn a_full_disk_is_final<R: Rig>(rig: &R, disk: &SimDisk) -> Verdict {
-    let engine = rig.open().map_err(unexpected)?;
+fn a_full_disk_is_final<R: StoreUnderTest>(store: &R, disk: &SimDisk) -> PromiseResult {
+    let engine = store.open().map_err(unexpected)?;
     put(&engine, Log, "a", "", Synced).map_err(unexpected)?;
     disk.set_budget(Some(disk.used() + 8));
     let full = put(&engine, Log, "b", "too long for what is left", Synced);
@@ -434,7 +434,7 @@ fn a_full_disk_is_final<R: Rig>(rig: &R, disk: &SimDisk) -> Verdict {
     refuses_every_call(&engine)?;
     drop(engine);
     disk.set_budget(None);
-    let engine = rig.open().map_err(unexpected)?;
+    let engine = store.open().map_err(unexpected)?;
     ensure!(has(&engine, Log, "a")?, "data from before the full disk must exist");
     ensure!(!has(&engine, Log, "b")?, "the failed write must leave nothing");
     put(&engine, Log, "b", "fits again", Synced).map_err(unexpected)

@@ -1,9 +1,8 @@
 //! `redlatch-tiles`: a folder with the journal as static files. It is a backup, an export for
 //! auditors, and what a web server can serve.
 //!
-//! A *tile* is one file with up to 256 consecutive hashes or leaves of the journal's Merkle tree. A tile
-//! of leaves is also called a *bundle*. The last tile of a row is *partial* until it is full.
-//! The *survivors* are the nodes that remain after a majority was lost.
+//! A *tile* is one file with up to 256 consecutive hashes or leaves of the journal's Merkle tree. As in C2SP's
+//! tlog-tiles, a tile of leaves is a bundle, and the last tile of a row may be partial.
 //!
 //! ```text
 //!   a node's archive, `snapshot save` ──▶ TileFolder ──▶ restore, recovery, auditors
@@ -16,7 +15,7 @@
 //! | `genesis` | the signed genesis |
 //! | `rosters` | receipts of all changes of the roster |
 //! | `act` | the act of the root that began the present history. Absent in the first history |
-//! | `recovery/leaves` | leaves after the checkpoint that survivors had, and the position of the first |
+//! | `recovery/leaves` | later leaves from the nodes that outlived a lost majority, and the position of the first |
 //! | `owner` | the node that writes the folder, if it is a node's archive |
 //!
 //! A writer stores the checkpoint last and then removes outdated partial tiles. So the folder is
@@ -120,6 +119,13 @@ impl ProcessError for TileFolderError {
     }
 }
 
+struct TileFile {
+    /// The tile that the file stores. It may be the full one, although a partial one was requested.
+    tile: Tile,
+    bytes: Vec<u8>,
+    path: PathBuf,
+}
+
 /// A folder with a journal.
 #[derive(Clone, Debug)]
 pub struct TileFolder {
@@ -193,8 +199,8 @@ impl TileFolder {
     }
 
     /// Replaces the signed tree head. Everything that it covers must be in the folder.
-    pub fn store_checkpoint(&self, head: &Note) -> Result<(), TileFolderError> {
-        self.store(CHECKPOINT, head.to_string().as_bytes())
+    pub fn store_checkpoint(&self, tree_head: &Note) -> Result<(), TileFolderError> {
+        self.store(CHECKPOINT, tree_head.to_string().as_bytes())
     }
 
     /// The signed genesis.
@@ -254,7 +260,7 @@ impl TileFolder {
         }
     }
 
-    /// Returns the survivors' leaves from position `from` on, in order. These leaves may lack the
+    /// Returns the leaves of `recovery/leaves` from position `from` on, in order. These leaves may lack the
     /// signatures of nodes and witnesses.
     ///
     /// The journal in the folder may have grown since the leaves were stored, so those before `from` are
@@ -270,7 +276,7 @@ impl TileFolder {
         Ok(later.map(|(_, leaf)| leaf.0).collect())
     }
 
-    /// Replaces the stored leaves of the survivors. `first` is the position of the first of `leaves`.
+    /// Replaces `recovery/leaves`. `first` is the position of the first of `leaves`.
     pub fn store_survivors(&self, first: u64, leaves: &[Vec<u8>]) -> Result<(), TileFolderError> {
         let leaves = leaves.iter().cloned().map(Bytes).collect();
         self.store(SURVIVORS, &SurvivingLeaves { first, leaves }.to_canonical())
@@ -282,7 +288,7 @@ impl TileFolder {
     /// # Errors
     /// [`TileFolderError`] if the tile is missing or damaged.
     pub fn hashes(&self, tile: Tile) -> Result<Vec<Digest>, TileFolderError> {
-        let (found, bytes, path) = self.read_tile(tile)?;
+        let TileFile { tile: found, bytes, path } = self.read_tile(tile)?;
         let hashes = found.read_hashes(&bytes);
         let mut hashes = hashes.map_err(|why| TileFolderError::Tile { path, why })?;
         hashes.truncate(width(tile));
@@ -295,7 +301,7 @@ impl TileFolder {
     /// # Errors
     /// [`TileFolderError`] if the bundle is missing or damaged.
     pub fn leaves(&self, bundle: Tile) -> Result<Vec<Vec<u8>>, TileFolderError> {
-        let (found, bytes, path) = self.read_tile(bundle)?;
+        let TileFile { tile: found, bytes, path } = self.read_tile(bundle)?;
         let leaves = found.read_leaves(&bytes);
         let leaves = leaves.map_err(|why| TileFolderError::Tile { path, why })?;
         let leaves = leaves.into_iter().take(width(bundle));
@@ -357,12 +363,11 @@ impl TileFolder {
         }
     }
 
-    /// Reads the first existing file among the tile's `candidates`. Returns the tile that this file stores,
-    /// which may be the full one, and the file's bytes and path.
-    fn read_tile(&self, tile: Tile) -> Result<(Tile, Vec<u8>, PathBuf), TileFolderError> {
+    /// Reads the first of the tile's `candidates` that exists.
+    fn read_tile(&self, tile: Tile) -> Result<TileFile, TileFolderError> {
         for (candidate, path) in self.candidates(tile) {
             if let Some(bytes) = file::read_if_exists(&path)? {
-                return Ok((candidate, bytes, path));
+                return Ok(TileFile { tile: candidate, bytes, path });
             }
         }
         let path = self.path.join(tile.to_string());

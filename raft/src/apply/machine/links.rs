@@ -1,8 +1,7 @@
-//! Stores the chain of rosters. Each link of the chain is a receipt: it proves that a majority of
-//! one roster signed the change to the next roster. Such a change is also called a *step*.
+//! Stores the links of the chain of rosters (see [`crate::heads::chain`]), for the tasks in `tasks/exchange.rs`.
 //!
-//! Background tasks in `tasks/exchange.rs` call these methods. A node stores a link once enough nodes have signed it,
-//! or takes the link from a peer. Later it replaces the link by one that witnesses have signed too.
+//! A node stores a link once enough nodes have signed it, or takes the link from a peer. Later it replaces the link by
+//! one that witnesses have signed too.
 
 use redlatch_store::{Durability, Engine, StorageFault, WriteBatch};
 use redlatch_types::chain::{TrustedRoster, replaces_parties};
@@ -33,13 +32,13 @@ impl<E: Engine> StateMachine<E> {
     /// Stores a link for each roster change that a majority of the previous roster has signed since
     /// the last call.
     pub(crate) async fn store_proven_links(&self) -> Result<(), StorageFault> {
-        let proven = self.inner.cosigner.proven_steps()?;
+        let proven = self.inner.cosigner.take_proven_links()?;
         if proven.is_empty() {
             return Ok(());
         }
         let mut batch = WriteBatch::new();
-        for (step, receipt) in &proven {
-            chain::put_link(&mut batch, step.epoch, receipt);
+        for (epoch, link) in &proven {
+            chain::put_link(&mut batch, *epoch, link);
         }
         self.inner.engine.write(batch, Durability::Synced).await
     }
@@ -58,8 +57,10 @@ impl<E: Engine> StateMachine<E> {
                 // Witnesses have already signed the stored link.
                 Some(next) => next,
                 None => {
-                    if let Some((link, next)) = self.witnessed_link(link.proof.index, &trust)? {
-                        chain::put_link(&mut batch, next.roster().roster_epoch, &link);
+                    if let Some(witnessed) = self.inner.cosigner.receipt(link.proof.index, RequiredSigners::Quorum)?
+                        && let Some(next) = chain::follow(&trust, &witnessed, RequiredSigners::Quorum)
+                    {
+                        chain::put_link(&mut batch, next.roster().roster_epoch, &witnessed);
                         next
                     } else if links[finished + 1..].iter().any(replaces_parties)
                         && let Some(next) = chain::follow(&trust, link, RequiredSigners::Nodes)
@@ -81,35 +82,20 @@ impl<E: Engine> StateMachine<E> {
         Ok(())
     }
 
-    /// The witnessed link for the roster change at this leaf position, and the trust after it.
-    /// `None` if too few witnesses have signed yet.
-    fn witnessed_link(
-        &self,
-        position: u64,
-        trust: &TrustedRoster,
-    ) -> Result<Option<(Receipt, TrustedRoster)>, StorageFault> {
-        let cosigner = &self.inner.cosigner;
-        let receipt = cosigner.receipt(position, RequiredSigners::Quorum)?;
-        Ok(receipt.and_then(|receipt| {
-            let next = chain::follow(trust, &receipt, RequiredSigners::Quorum)?;
-            Some((receipt, next))
-        }))
-    }
-
     /// Trust in the first roster of this history.
     pub(crate) fn first_roster(&self) -> &TrustedRoster {
-        &self.inner.first
+        &self.inner.first_trust
     }
 
     /// The stored links of this history.
     fn links(&self) -> Result<Vec<Receipt>, StorageFault> {
-        let first_epoch = self.inner.first.roster().roster_epoch;
+        let first_epoch = self.inner.first_trust.roster().roster_epoch;
         chain::links_from(&self.inner.engine, first_epoch)
     }
 
     /// Stores those links of a peer that continue this node's chain.
     pub(crate) async fn store_peer_links(&self, links: Vec<Receipt>) -> Result<(), StorageFault> {
-        let mut trust = self.inner.first.clone();
+        let mut trust = self.inner.first_trust.clone();
         let own_links = self.links()?;
         for link in &own_links {
             let next = chain::follow(&trust, link, RequiredSigners::Nodes);
@@ -133,7 +119,7 @@ impl<E: Engine> StateMachine<E> {
             chain::put_link(&mut batch, *epoch, link);
         }
         self.inner.engine.write(batch, Durability::Synced).await?;
-        self.inner.cosigner.forget_steps(last_new_epoch);
+        self.inner.cosigner.forget_roster_changes(last_new_epoch);
         Ok(())
     }
 }

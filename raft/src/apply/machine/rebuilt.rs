@@ -5,14 +5,14 @@ use openraft::{EntryPayload, RaftLogReader};
 use redlatch_journal::{Applied, State};
 use redlatch_store::{Engine, StorageFault};
 
-use super::{PendingSnapshot, applied_roster, corrupt, head_of};
-use crate::apply::base::Beginning;
+use super::{PendingSnapshot, applied_roster, corrupt, tree_head_of};
+use crate::apply::base::JournalStart;
 use crate::apply::record::AppliedRecord;
 use crate::apply::snapshot;
 use crate::archive::Archive;
-use crate::heads::cosign::{Cosigner, HeadKind, UnsignedHead};
-use crate::log::admission::{Admitted, admitted};
-use crate::log::config::{Entry, LogId, SnapshotMeta, StoredMembership};
+use crate::heads::cosign::{Cosigner, TreeHeadKind, UnsignedTreeHead};
+use crate::log::admission::{AdmittedBatch, admit_batch};
+use crate::log::config::{Entry, LogId, Snapshot, SnapshotMeta, StoredMembership};
 use crate::log::log_store::LogStore;
 use crate::members::membership::Seats;
 
@@ -26,8 +26,8 @@ pub(super) struct RebuiltState {
     pub(super) last: Option<LogId>,
     pub(super) membership: StoredMembership,
     /// The latest tree head. The node signs it again after the rebuild.
-    pub(super) head: Option<UnsignedHead>,
-    /// The latest state that can become a snapshot, once a majority has signed its head.
+    pub(super) tree_head: Option<UnsignedTreeHead>,
+    /// The latest state that can become a snapshot, once a majority has signed its tree head.
     pub(super) pending_snapshot: Option<PendingSnapshot>,
 }
 
@@ -36,32 +36,32 @@ impl RebuiltState {
     pub(super) fn start<E: Engine>(
         engine: &E,
         cosigner: &Cosigner<E>,
-        beginning: &mut Beginning,
+        journal_start: &mut JournalStart,
     ) -> Result<Self, StorageFault> {
-        let Some((meta, bytes)) = snapshot::load(engine)? else {
+        let Some(Snapshot { meta, snapshot: bytes }) = snapshot::load(engine)? else {
             return Ok(Self {
-                head: beginning.head(),
-                state: std::mem::take(&mut beginning.state),
+                tree_head: journal_start.tree_head(),
+                state: std::mem::take(&mut journal_start.state),
                 last: None,
                 membership: StoredMembership::default(),
                 pending_snapshot: None,
             });
         };
-        let proven = snapshot::verify(&meta, &bytes, &beginning.trust)
+        let verified = snapshot::verify(&meta, &bytes, &journal_start.trust)
             .map_err(|error| corrupt(engine, "snapshot", &error.to_string()))?;
-        cosigner.start_from(proven.head.clone());
-        let head = UnsignedHead {
-            size: proven.head.size,
-            root: proven.head.root,
-            state_time_ms: proven.state.authority.clock.state_time,
-            has_signing_time: proven.state.authority.records_approvals(),
-            kind: HeadKind::Neutral,
+        cosigner.start_from(verified.tree_head.clone());
+        let tree_head = UnsignedTreeHead {
+            size: verified.tree_head.size,
+            root: verified.tree_head.root,
+            state_time_ms: verified.state.authority.clock.state_time,
+            has_signing_time: verified.state.authority.records_approvals(),
+            kind: TreeHeadKind::Neutral,
         };
         Ok(Self {
-            state: proven.state,
+            state: verified.state,
             last: meta.last_log_id,
             membership: meta.last_membership,
-            head: Some(head),
+            tree_head: Some(tree_head),
             pending_snapshot: None,
         })
     }
@@ -114,18 +114,18 @@ impl RebuiltState {
                 self.membership = StoredMembership::new(Some(log_id), membership.clone());
             }
             EntryPayload::Normal(batch) => {
-                let Some(admitted) = admitted(batch, &log_id) else {
+                let Some(admitted) = admit_batch(batch, &log_id) else {
                     // The entry is void, so it did not change the state the first time either.
                     return Ok(());
                 };
-                let Admitted { entry, commands } = admitted;
+                let AdmittedBatch { entry, commands } = admitted;
                 let applied = self.state.apply_admitted(entry, &commands);
                 for (position, leaf) in (applied.first_leaf..).zip(&applied.leaves) {
                     if archive.leaf(position)?.as_ref() != Some(leaf) {
                         return Err(corrupt(engine, "journal", "a stored leaf differs from the applied event"));
                     }
                 }
-                self.head = head_of(&applied, &self.state).or(self.head);
+                self.tree_head = tree_head_of(&applied, &self.state).or(self.tree_head);
                 self.pending_snapshot = self.pending_snapshot_of(log_id, &applied).or(self.pending_snapshot.take());
             }
         }

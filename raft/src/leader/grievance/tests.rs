@@ -7,7 +7,7 @@ use redlatch_types::{Digest, TickNumber};
 use super::*;
 
 const LEADER_TERM: LeaderTerm = LeaderTerm { leader: 1, term: 5 };
-const LOG: (u64, u64) = (5, 100);
+const LOG: LogPosition = LogPosition { term: 5, index: 100 };
 /// Four election timeouts of the default timing.
 const JOURNAL_WAIT_MS: u64 = 4_000;
 const SILENCE_MS: u64 = 2_000;
@@ -17,8 +17,8 @@ fn red(number: u8) -> GrievanceCause {
 }
 
 fn complaint(leader_term: LeaderTerm, cause: GrievanceCause, at: Monotonic) -> Complaint {
-    let log = LOG;
-    Complaint { leader_term, cause, log, at }
+    let log_end = LOG;
+    Complaint { leader_term, cause, log_end, at }
 }
 
 /// Node 2, what it knows, and the time at which the test began.
@@ -38,12 +38,13 @@ impl Case {
             observation: LeaderObservation {
                 leader_term: Some(LEADER_TERM),
                 missing_commands: BTreeSet::from([red(1)]),
-                log: LOG,
+                log_end: LOG,
                 caught_up: true,
                 voters: BTreeSet::from([1, 2, 3]),
             },
         };
-        let offer = Effect::Offer(LEADER_TERM, case.observation.missing_commands.clone());
+        let offer =
+            WatchdogAction::Offer { leader_term: LEADER_TERM, causes: case.observation.missing_commands.clone() };
         assert_eq!(case.check(0), [offer]);
         case.offered(0);
         case
@@ -53,7 +54,7 @@ impl Case {
         self.started.plus(Duration::from_millis(ms))
     }
 
-    fn check(&mut self, ms: u64) -> Vec<Effect> {
+    fn check(&mut self, ms: u64) -> Vec<WatchdogAction> {
         self.watchdog.check(self.at(ms), &self.observation)
     }
 
@@ -73,13 +74,13 @@ impl Case {
     }
 
     fn complains(&mut self, ms: u64) -> bool {
-        let effects = self.check(ms);
-        effects.iter().any(|it| matches!(it, Effect::StopAnswering(..)))
+        let actions = self.check(ms);
+        actions.iter().any(|it| matches!(it, WatchdogAction::StopAnswering { .. }))
     }
 
     fn campaigns(&mut self, ms: u64) -> bool {
-        let effects = self.check(ms);
-        effects.iter().any(|it| matches!(it, Effect::Campaign(..)))
+        let actions = self.check(ms);
+        actions.iter().any(|it| matches!(it, WatchdogAction::Campaign { .. }))
     }
 }
 
@@ -88,9 +89,12 @@ fn ignores_a_leader_that_keeps_a_red_and_tells_the_peers() {
     let mut case = Case::new();
     assert_eq!(case.check(JOURNAL_WAIT_MS - 1), []);
     let until = case.at(JOURNAL_WAIT_MS + SILENCE_MS);
-    let effects = case.check(JOURNAL_WAIT_MS);
-    let tell = Effect::SendComplaint(LEADER_TERM, red(1));
-    assert_eq!(effects, [Effect::StopAnswering(LEADER_TERM, red(1), until), tell.clone()]);
+    let actions = case.check(JOURNAL_WAIT_MS);
+    let tell = WatchdogAction::SendComplaint { leader_term: LEADER_TERM, cause: red(1) };
+    assert_eq!(
+        actions,
+        [WatchdogAction::StopAnswering { leader_term: LEADER_TERM, cause: red(1), until }, tell.clone()]
+    );
     assert_eq!(case.check(JOURNAL_WAIT_MS + 200), [tell]);
     assert_eq!(case.check(JOURNAL_WAIT_MS + SILENCE_MS), []);
 }
@@ -98,14 +102,14 @@ fn ignores_a_leader_that_keeps_a_red_and_tells_the_peers() {
 #[test]
 fn a_complaint_affects_only_its_own_leader() {
     let cause = red(1);
-    let effects = [
-        Effect::Offer(LEADER_TERM, BTreeSet::from([cause])),
-        Effect::StopAnswering(LEADER_TERM, cause, Monotonic::now()),
-        Effect::SendComplaint(LEADER_TERM, cause),
-        Effect::Campaign(LEADER_TERM, cause),
+    let actions = [
+        WatchdogAction::Offer { leader_term: LEADER_TERM, causes: BTreeSet::from([cause]) },
+        WatchdogAction::StopAnswering { leader_term: LEADER_TERM, cause, until: Monotonic::now() },
+        WatchdogAction::SendComplaint { leader_term: LEADER_TERM, cause },
+        WatchdogAction::Campaign { leader_term: LEADER_TERM, cause },
     ];
     let (other, again) = (LeaderTerm { leader: 3, term: 6 }, LeaderTerm { term: 6, ..LEADER_TERM });
-    for effect in effects {
+    for effect in actions {
         assert!(effect.is_due(Some(LEADER_TERM)), "{effect:?}");
         for next in [None, Some(other), Some(again)] {
             assert!(!effect.is_due(next), "{effect:?} under {next:?}");
@@ -143,7 +147,7 @@ fn a_node_that_is_behind_does_not_complain() {
 fn does_not_complain_before_the_command_was_offered() {
     let mut case = Case::new();
     case.observation.missing_commands = BTreeSet::from([red(2)]);
-    let offer = Effect::Offer(LEADER_TERM, case.observation.missing_commands.clone());
+    let offer = WatchdogAction::Offer { leader_term: LEADER_TERM, causes: case.observation.missing_commands.clone() };
     assert_eq!(case.check(JOURNAL_WAIT_MS), std::slice::from_ref(&offer));
     assert_eq!(case.check(3 * JOURNAL_WAIT_MS), [offer]);
 }
@@ -153,7 +157,7 @@ fn offers_to_one_leader_do_not_count_for_another() {
     let mut case = Case::new();
     let leader_term = LeaderTerm { leader: 3, term: 6 };
     case.observation.leader_term = Some(leader_term);
-    let offer = Effect::Offer(leader_term, case.observation.missing_commands.clone());
+    let offer = WatchdogAction::Offer { leader_term, causes: case.observation.missing_commands.clone() };
     assert_eq!(case.check(JOURNAL_WAIT_MS), [offer]);
 }
 
@@ -206,11 +210,11 @@ fn a_late_complaint_does_not_complete_a_majority() {
 
 #[test]
 fn the_longest_log_campaigns_first() {
-    for (log, wait_ms) in [((5, 99), 1_200), ((5, 101), 1_600), ((6, 1), 1_600)] {
+    for (term, index, wait_ms) in [(5, 99, 1_200), (5, 101, 1_600), (6, 1, 1_600)] {
         let mut case = Case::new();
         case.complains(JOURNAL_WAIT_MS);
         let received = complaint(LEADER_TERM, red(1), case.at(JOURNAL_WAIT_MS));
-        case.watchdog.record_peer_complaint(3, Complaint { log, ..received });
+        case.watchdog.record_peer_complaint(3, Complaint { log_end: LogPosition { term, index }, ..received });
         assert!(!case.campaigns(JOURNAL_WAIT_MS + wait_ms - 1));
         assert!(case.campaigns(JOURNAL_WAIT_MS + wait_ms));
     }
@@ -295,7 +299,7 @@ impl Cluster {
     }
 
     /// `since` returns when a node began to hold the RED.
-    fn step(&mut self, ms: u64, since: impl Fn(u64) -> Option<u64>) {
+    fn membership_step(&mut self, ms: u64, since: impl Fn(u64) -> Option<u64>) {
         let now = self.started.plus(Duration::from_millis(ms));
         let voters: BTreeSet<u64> = self.nodes.keys().copied().collect();
         for id in voters.clone() {
@@ -303,30 +307,30 @@ impl Cluster {
             let observation = LeaderObservation {
                 leader_term: Some(self.leader_term).filter(|it| it.leader != id),
                 missing_commands: holds.then_some(red(1)).into_iter().collect(),
-                log: LOG,
+                log_end: LOG,
                 caught_up: true,
                 voters: voters.clone(),
             };
-            let effects = self.nodes.get_mut(&id).expect("a node").check(now, &observation);
-            effects.into_iter().for_each(|it| self.carry_out(ms, id, it));
+            let actions = self.nodes.get_mut(&id).expect("a node").check(now, &observation);
+            actions.into_iter().for_each(|it| self.perform(ms, id, it));
         }
     }
 
-    fn carry_out(&mut self, ms: u64, id: u64, effect: Effect) {
+    fn perform(&mut self, ms: u64, id: u64, effect: WatchdogAction) {
         let now = self.started.plus(Duration::from_millis(ms));
         match effect {
-            Effect::Offer(leader_term, causes) => {
+            WatchdogAction::Offer { leader_term, causes } => {
                 let node = self.nodes.get_mut(&id).expect("a node");
                 node.offered(now, leader_term, &causes);
             }
-            Effect::StopAnswering(leader_term, _, until) => {
+            WatchdogAction::StopAnswering { leader_term, until, .. } => {
                 self.silent.insert(id, (leader_term, until));
             }
-            Effect::SendComplaint(leader_term, cause) => {
+            WatchdogAction::SendComplaint { leader_term, cause } => {
                 let peers = self.nodes.iter_mut().filter(|(peer, _)| **peer != id);
                 peers.for_each(|(_, peer)| peer.record_peer_complaint(id, complaint(leader_term, cause, now)));
             }
-            Effect::Campaign(leader_term, _) if leader_term == self.leader_term => {
+            WatchdogAction::Campaign { leader_term, .. } if leader_term == self.leader_term => {
                 let ignores_leader =
                     |(ignored, until): &&(LeaderTerm, Monotonic)| *ignored == leader_term && *until > now;
                 let complaining = self.silent.values().filter(ignores_leader).count();
@@ -335,7 +339,7 @@ impl Cluster {
                 self.leader_term = LeaderTerm { leader: id, term };
                 self.deposed.push(ms);
             }
-            Effect::Campaign(..) => {}
+            WatchdogAction::Campaign { .. } => {}
         }
     }
 }

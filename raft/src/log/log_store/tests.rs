@@ -58,7 +58,7 @@ fn an_acknowledged_append_survives_power_loss() {
     disk.power_loss(0);
     let mut store = start(&disk);
     assert_eq!(log_ids(&mut store), ids(1, 1..=3));
-    let durable = Durable { vote: Some(Vote::new(2, 3)), last: Some(id(1, 3)) };
+    let durable = DurableLog { vote: Some(Vote::new(2, 3)), last: Some(id(1, 3)) };
     assert_eq!(store.durable(), durable);
 }
 
@@ -67,7 +67,7 @@ fn only_synced_entries_count_as_durable() {
     let disk = SimDisk::new();
     let mut store = start(&disk);
     block_on(append(&mut store, entries(1, 1..=1))).expect("the write must succeed");
-    disk.hold_syncs();
+    disk.block_syncs();
     store.append_entries(&entries(1, 2..=2)).expect("openraft must not wait");
     assert_eq!(log_ids(&mut store), ids(1, 1..=2), "followers get the entry");
     assert_eq!(store.durable().last, Some(id(1, 1)));
@@ -89,7 +89,7 @@ fn only_synced_entries_count_as_durable() {
 fn an_fsync_makes_all_earlier_appends_durable() {
     let disk = SimDisk::new();
     let mut store = start(&disk);
-    disk.hold_syncs();
+    disk.block_syncs();
     for index in 1..=3 {
         store.append_entries(&entries(1, index..=index)).expect("not waiting");
     }

@@ -107,44 +107,44 @@ fn does_not_check_applied_entries_again() {
 
 #[test]
 fn finds_the_next_step() {
-    use Step as S;
+    use MembershipStep as S;
     let id = NodeId;
-    type Row<'a> = (&'a [&'a [u64]], &'a [u64], (&'a [u64], &'a [u64]), &'a [u64], &'a [u64], Step);
+    type Row<'a> = (&'a [&'a [u64]], &'a [u64], (&'a [u64], &'a [u64]), &'a [u64], &'a [u64], MembershipStep);
     // Columns: membership and its learners; roster with voters and learners; nodes that caught up;
     // nodes with a new disk.
     let rows: [Row<'_>; 21] = [
-        (&[], &[], (&[1, 2, 3], &[]), &[], &[], S::Followed),
-        (&[&[1, 2, 3]], &[], (&[1, 2, 3], &[]), &[], &[], S::Followed),
+        (&[], &[], (&[1, 2, 3], &[]), &[], &[], S::MatchesRoster),
+        (&[&[1, 2, 3]], &[], (&[1, 2, 3], &[]), &[], &[], S::MatchesRoster),
         // Join, then Promote once the node has caught up.
         (&[&[1, 2, 3]], &[], (&[1, 2, 3], &[4]), &[], &[], S::AddLearner(id(4))),
-        (&[&[1, 2, 3]], &[4], (&[1, 2, 3], &[4]), &[4], &[], S::Followed),
-        (&[&[1, 2, 3]], &[4], (&[1, 2, 3, 4], &[]), &[], &[], S::Await(id(4))),
+        (&[&[1, 2, 3]], &[4], (&[1, 2, 3], &[4]), &[4], &[], S::MatchesRoster),
+        (&[&[1, 2, 3]], &[4], (&[1, 2, 3, 4], &[]), &[], &[], S::AwaitCatchUp(id(4))),
         (&[&[1, 2, 3]], &[4], (&[1, 2, 3, 4], &[]), &[4], &[], S::Promote(id(4))),
         // A node was promoted before it received anything.
         (&[&[1, 2, 3]], &[], (&[1, 2, 3, 4], &[]), &[4], &[], S::AddLearner(id(4))),
         // Any leader that finds a joint step ends it, under any roster.
-        (&[&[1, 2, 3], &[1, 2, 3, 4]], &[], (&[1, 2, 3], &[]), &[], &[], S::Close),
+        (&[&[1, 2, 3], &[1, 2, 3, 4]], &[], (&[1, 2, 3], &[]), &[], &[], S::EndJointStep),
         // Removal: a voter leaves by a joint step, a learner at once.
         (&[&[1, 2, 3, 4]], &[], (&[2, 3, 4], &[]), &[], &[], S::Retire(id(1))),
-        (&[&[1, 2, 3]], &[4], (&[1, 2, 3], &[]), &[4], &[], S::Drop(id(4))),
+        (&[&[1, 2, 3]], &[4], (&[1, 2, 3], &[]), &[4], &[], S::DropLearner(id(4))),
         // A node that rejoined stops voting, leaves the membership, and starts anew.
         (&[&[1, 2, 3]], &[], (&[1, 3], &[2]), &[2], &[2], S::Retire(id(2))),
         (&[&[1, 3]], &[], (&[1, 3], &[2]), &[], &[], S::AddLearner(id(2))),
         // A learner with a new disk also starts anew.
-        (&[&[1, 2, 3]], &[4], (&[1, 2, 3], &[4]), &[4], &[4], S::Drop(id(4))),
+        (&[&[1, 2, 3]], &[4], (&[1, 2, 3], &[4]), &[4], &[4], S::DropLearner(id(4))),
         // The membership is several rosters behind. A replaced node stays until its replacement is
         // ready.
-        (&[&[1, 2, 3]], &[4], (&[2, 3, 4], &[]), &[], &[], S::Await(id(4))),
+        (&[&[1, 2, 3]], &[4], (&[2, 3, 4], &[]), &[], &[], S::AwaitCatchUp(id(4))),
         (&[&[1, 2, 3]], &[4], (&[2, 3, 4], &[]), &[4], &[], S::Promote(id(4))),
         (&[&[1, 2, 3, 4]], &[5], (&[2, 3, 5], &[]), &[], &[], S::Retire(id(1))),
         // The leader, node 2, is replaced. Its replacement would accept nothing from it.
         (&[&[1, 2, 3]], &[4], (&[1, 3, 4], &[]), &[3], &[], S::HandOver),
-        (&[&[1, 2, 3]], &[4], (&[1, 3, 4], &[]), &[], &[], S::Await(id(4))),
+        (&[&[1, 2, 3]], &[4], (&[1, 3, 4], &[]), &[], &[], S::AwaitCatchUp(id(4))),
         // The leader is removed. A voter that restarts would accept nothing from it either.
         (&[&[1, 2, 3, 4]], &[], (&[1, 3, 4], &[]), &[3], &[], S::HandOver),
         (&[&[1, 2, 3, 4], &[1, 3, 4]], &[], (&[1, 3, 4], &[]), &[3], &[], S::HandOver),
         // Removed nodes go first, because they may prevent a purge of the log.
-        (&[&[1, 2, 3]], &[4, 9], (&[1, 2, 3, 4], &[]), &[4], &[], S::Drop(id(9))),
+        (&[&[1, 2, 3]], &[4, 9], (&[1, 2, 3, 4], &[]), &[4], &[], S::DropLearner(id(9))),
     ];
     for (number, (configurations, learners, (voters, waiting), caught_up, rejoined_nodes, step)) in
         rows.into_iter().enumerate()
@@ -189,10 +189,10 @@ proptest! {
                 rejoined_nodes: &BTreeSet::new(),
             };
             let step = view.next();
-            if step == Step::Followed {
+            if step == MembershipStep::MatchesRoster {
                 break;
             }
-            if step == Step::HandOver {
+            if step == MembershipStep::HandOver {
                 let mut fully_caught_up = roster.voters.intersection(&first);
                 own_id = *fully_caught_up.next().expect("one of them stays");
             }

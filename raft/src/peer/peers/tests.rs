@@ -3,19 +3,19 @@
 use super::*;
 use proptest::prelude::*;
 
-fn vote(term: u64, node: u64) -> VoteMark {
-    VoteMark { term, node: Some(node), committed: false }
+fn vote(term: u64, node: u64) -> StoredVote {
+    StoredVote { term, node: Some(node), committed: false }
 }
 
-fn committed_vote(term: u64, node: u64) -> VoteMark {
-    VoteMark { term, node: Some(node), committed: true }
+fn committed_vote(term: u64, node: u64) -> StoredVote {
+    StoredVote { term, node: Some(node), committed: true }
 }
 
-fn log(term: u64, index: u64) -> Option<LogMark> {
-    Some(LogMark { term, index })
+fn log(term: u64, index: u64) -> Option<LogPosition> {
+    Some(LogPosition { term, index })
 }
 
-fn row(incarnation: u64, vote: VoteMark, log: Option<LogMark>) -> PeerRow {
+fn row(incarnation: u64, vote: StoredVote, log: Option<LogPosition>) -> PeerRow {
     PeerRow { node: 2, incarnation, vote, log }
 }
 
@@ -27,7 +27,7 @@ fn voters() -> BTreeSet<u64> {
 fn judge(disk: DiskState, row: Option<PeerRow>) -> HelloVerdict {
     let mut table = PeerTable::default();
     if let Some(row) = row {
-        table.merge_rows(&row);
+        table.merge_row(&row);
     }
     judge_hello(2, &disk, &BTreeMap::from([(1, table)]), &voters())
 }
@@ -100,7 +100,7 @@ fn a_single_peer_can_stop_a_rolled_back_node() {
     let disk = DiskState { incarnation: 2, vote: committed_vote(7, 1), last_log: log(7, 200) };
     let mut table = PeerTable::default();
     let remembered_row = row(1, committed_vote(7, 1), log(7, 201));
-    table.merge_rows(&remembered_row);
+    table.merge_row(&remembered_row);
     let five_voters = BTreeSet::from([1, 2, 3, 4, 5]);
     assert_eq!(
         judge_hello(2, &disk, &BTreeMap::from([(4, table)]), &five_voters),
@@ -111,14 +111,14 @@ fn a_single_peer_can_stop_a_rolled_back_node() {
 #[test]
 fn a_peer_table_keeps_the_highest_vote_and_log() {
     let mut table = PeerTable::default();
-    assert!(table.merge_rows(&row(3, committed_vote(7, 1), log(7, 230))));
-    assert!(!table.merge_rows(&row(3, committed_vote(7, 1), log(7, 230))));
-    assert!(!table.merge_rows(&row(2, committed_vote(7, 1), log(7, 100))));
-    assert!(!table.merge_rows(&row(3, vote(7, 2), log(9, 999))));
-    assert!(table.merge_rows(&row(4, committed_vote(7, 1), None)));
+    assert!(table.merge_row(&row(3, committed_vote(7, 1), log(7, 230))));
+    assert!(!table.merge_row(&row(3, committed_vote(7, 1), log(7, 230))));
+    assert!(!table.merge_row(&row(2, committed_vote(7, 1), log(7, 100))));
+    assert!(!table.merge_row(&row(3, vote(7, 2), log(9, 999))));
+    assert!(table.merge_row(&row(4, committed_vote(7, 1), None)));
     assert_eq!(table.row(2), Some(&row(4, committed_vote(7, 1), log(7, 230))));
     // A higher vote replaces the log, even by a shorter one.
-    assert!(table.merge_rows(&row(4, committed_vote(8, 3), log(7, 180))));
+    assert!(table.merge_row(&row(4, committed_vote(8, 3), log(7, 180))));
     assert_eq!(table.row(2), Some(&row(4, committed_vote(8, 3), log(7, 180))));
 }
 
@@ -134,8 +134,8 @@ fn any_row() -> impl Strategy<Value = PeerRow> {
         .prop_map(|(node, incarnation, term, candidate, committed, log)| PeerRow {
             node,
             incarnation,
-            vote: VoteMark { term, node: candidate, committed },
-            log: log.map(|(term, index)| LogMark { term, index }),
+            vote: StoredVote { term, node: candidate, committed },
+            log: log.map(|(term, index)| LogPosition { term, index }),
         })
 }
 
@@ -144,12 +144,12 @@ proptest! {
     fn a_merged_row_stops_every_disk_that_forgot_it(rows in proptest::collection::vec(any_row(), 1..8)) {
         let mut table = PeerTable::default();
         for row in &rows {
-            table.merge_rows(row);
+            table.merge_row(row);
         }
         prop_assert_eq!(PeerTable::from_bytes(&table.to_bytes()), Ok(table.clone()));
         let forgotten = DiskState { incarnation: u64::MAX, ..DiskState::default() };
         for row in rows {
-            let is_remembered = row.vote != VoteMark::default() || row.log.is_some();
+            let is_remembered = row.vote != StoredVote::default() || row.log.is_some();
             let answers = BTreeMap::from([(9, table.clone())]);
             let verdict = judge_hello(row.node, &forgotten, &answers, &BTreeSet::from([9]));
             prop_assert!(!is_remembered || verdict != HelloVerdict::Start);

@@ -6,7 +6,7 @@ use redlatch_store::{FailedWrite, SimDisk};
 use redlatch_types::checkpoint::Stage;
 
 use super::*;
-use crate::apply::base::Beginning;
+use crate::apply::base::JournalStart;
 use crate::planted::Bug;
 use crate::start_error::StartError;
 use redlatch_kit::{MAIN, NO_COMMIT, World, development_genesis, growth_act, one_server_genesis, recovery_act};
@@ -17,15 +17,15 @@ fn restore(
     leaves: &[Vec<u8>],
     act: &Envelope,
     progress: &mut dyn FnMut(u64),
-) -> Result<Seeded, SeedError> {
+) -> Result<SeededStore, SeedError> {
     let engine = disk.open().expect("the disk must open");
     let leaves = leaves.iter().cloned().map(Ok);
     seed_in_batches(&engine, leaves, &[], act, progress, 1)
 }
 
 /// What a node finds when it opens the disk.
-fn open(disk: &SimDisk) -> Result<Beginning, StartError> {
-    Beginning::open(&disk.open()?, &development_genesis())
+fn open(disk: &SimDisk) -> Result<JournalStart, StartError> {
+    JournalStart::open(&disk.open()?, &development_genesis())
 }
 
 #[test]
@@ -45,10 +45,10 @@ fn all_nodes_begin_with_equal_stores() {
     world.state.begin_history(&act).expect("the act must follow");
     assert_eq!(first.history, 1);
     assert_eq!(first.digest, world.state.digest());
-    let beginning = open(&one).expect("the store must be complete");
-    assert_eq!(beginning.state, world.state);
-    assert_eq!(beginning.trust.policy().origin().history, 1);
-    assert!(beginning.head().is_some());
+    let journal_start = open(&one).expect("the store must be complete");
+    assert_eq!(journal_start.state, world.state);
+    assert_eq!(journal_start.trust.policy().origin().history, 1);
+    assert!(journal_start.tree_head().is_some());
 }
 
 #[test]
@@ -64,8 +64,8 @@ fn a_second_recovery_keeps_the_first_one() {
     let disk = SimDisk::new();
     let seeded = restore(&disk, &world.leaves, act.envelope(), &mut |_| {});
     assert_eq!(seeded.map(|it| it.history).ok(), Some(2));
-    let beginning = open(&disk).expect("the store must be complete");
-    assert_eq!(beginning.trust.policy().origin().history, 2);
+    let journal_start = open(&disk).expect("the store must be complete");
+    assert_eq!(journal_start.trust.policy().origin().history, 2);
 }
 
 #[test]
@@ -74,8 +74,8 @@ fn a_restored_node_signs_which_leaves_come_from_one_server() {
     let stage_after = |world: &World, act: &Envelope| {
         let disk = SimDisk::new();
         restore(&disk, &world.leaves, act, &mut |_| {}).expect("the leaves must be kept");
-        let beginning = Beginning::open(&disk.open().expect("the disk must open"), &genesis);
-        beginning.expect("the store must be complete").trust.policy().origin().stage
+        let journal_start = JournalStart::open(&disk.open().expect("the disk must open"), &genesis);
+        journal_start.expect("the store must be complete").trust.policy().origin().stage
     };
     let mut world = World::founded_by(&genesis);
     assert_eq!(stage_after(&world, recovery_act(&world, |_| {}).envelope()), Stage::OneServer);
@@ -103,8 +103,8 @@ fn a_restored_node_starts_after_its_first_leaves_have_left_the_store() {
     let moved = archive::move_out(0, TILE_WIDTH);
     block_on(engine.write(moved, Durability::Synced)).expect("written");
     drop(engine);
-    let beginning = open(&disk).expect("the node must start without its archive folder");
-    assert_eq!(beginning.trust.policy().origin().history, 1);
+    let journal_start = open(&disk).expect("the node must start without its archive folder");
+    assert_eq!(journal_start.trust.policy().origin().history, 1);
 }
 
 /// Each write of a restore fails once, and then the power fails. The store is then new, incomplete

@@ -22,14 +22,14 @@ fn leaf(position: u64) -> Vec<u8> {
 
 /// A journal of [`SIZE`] leaves, and a folder for it that does not exist yet.
 struct Rig {
-    place: TempDir,
+    parent: TempDir,
     disk: SimDisk,
-    copier: Copier<SimEngine>,
+    copier: LeafCopier<SimEngine>,
 }
 
 impl Rig {
     fn new() -> Rig {
-        let place = tempfile::tempdir().expect("a folder");
+        let parent = tempfile::tempdir().expect("a folder");
         let disk = SimDisk::new();
         let engine = disk.open().expect("opens");
         let (mut frontier, mut nodes) = (Frontier::new(), Vec::new());
@@ -39,8 +39,8 @@ impl Rig {
         let mut batch = WriteBatch::new();
         archive::put(&mut batch, 0, (0..SIZE).map(leaf), &nodes, []);
         block_on(engine.write(batch, Durability::Synced)).expect("written");
-        let copier = copier(engine, place.path());
-        Rig { place, disk, copier }
+        let copier = copier(engine, parent.path());
+        Rig { parent, disk, copier }
     }
 
     /// Writes all files of the journal.
@@ -57,7 +57,7 @@ impl Rig {
     /// Moves the leaves of the first two bundles.
     fn move_out(&self) {
         for bundle in 0..MOVED / TILE_WIDTH {
-            self.copier.secure(bundle).expect("the folder has it");
+            self.copier.ensure_bundle(bundle).expect("the folder has it");
         }
         let deletion = archive::move_out(0, MOVED);
         let written = self.engine().write(deletion, Durability::Synced);
@@ -69,14 +69,14 @@ impl Rig {
     }
 
     fn file(&self, tile: &str) -> PathBuf {
-        self.place.path().join("archive").join(tile)
+        self.parent.path().join("archive").join(tile)
     }
 }
 
-fn copier(engine: SimEngine, place: &std::path::Path) -> Copier<SimEngine> {
-    let folder = TileFolder::new(&place.join("archive"));
+fn copier(engine: SimEngine, parent: &std::path::Path) -> LeafCopier<SimEngine> {
+    let folder = TileFolder::new(&parent.join("archive"));
     let scope = Scope { organism_id: OrganismId(Digest::ZERO), organism_epoch: 1 };
-    Copier {
+    LeafCopier {
         archive: Archive::with_folder(engine, Some(folder.clone())),
         folder,
         genesis: Envelope { scope, key: PublicKey([1; 32]), body: Bytes(vec![1]), signature: Signature([2; 64]) },
@@ -84,12 +84,12 @@ fn copier(engine: SimEngine, place: &std::path::Path) -> Copier<SimEngine> {
     }
 }
 
-fn head(size: u64, root: Digest) -> CosignedHead {
+fn head(size: u64, root: Digest) -> MajorityTreeHead {
     let origin = Origin { stage: Stage::Development, organism: OrganismId(Digest::ZERO), history: 0 };
     let text = Checkpoint { origin, size, root }.to_string();
     let key = SigningKey::from_seed([7; 32]);
     let line = SignatureLine::by_log(origin.log_name(), &key, &text);
-    CosignedHead { size, root, time_ms: 0, note: Note::new(text, line).expect("a checkpoint") }
+    MajorityTreeHead { size, root, time_ms: 0, note: Note::new(text, line).expect("a checkpoint") }
 }
 
 type Proofs = (Option<Digest>, Option<Vec<Digest>>, Option<Vec<Digest>>);
@@ -158,14 +158,14 @@ fn the_folder_has_the_act_that_began_the_history() {
 fn a_power_loss_leaves_each_leaf_in_the_store_or_in_the_folder() {
     let rig = Rig::new();
     rig.copy();
-    rig.copier.secure(0).expect("the folder has it");
+    rig.copier.ensure_bundle(0).expect("the folder has it");
     // The deletion is written, and lost before it is synced.
     let deletion = archive::move_out(0, TILE_WIDTH);
     block_on(rig.engine().write(deletion, Durability::Buffered)).expect("written");
     rig.disk.power_loss(0);
-    let Rig { place, disk, copier: old } = rig;
+    let Rig { parent, disk, copier: old } = rig;
     drop(old);
-    let copier = copier(disk.open().expect("opens"), place.path());
+    let copier = copier(disk.open().expect("opens"), parent.path());
     assert_eq!(copier.archive.moved(), Ok(0));
     assert_eq!(copier.archive.leaf(0), Ok(Some(leaf(0))));
     // The next pass finds complete files and continues.
@@ -240,7 +240,7 @@ fn refuses_a_folder_of_another_node_or_journal_and_an_unmounted_one() {
 
     rig.copy();
     rig.move_out();
-    std::fs::rename(rig.file(""), rig.place.path().join("unmounted")).expect("renamed");
+    std::fs::rename(rig.file(""), rig.parent.path().join("unmounted")).expect("renamed");
     let gone = copier.claim("n1", SIZE);
     assert!(matches!(gone, Err(OffloadError::Gone { moved: MOVED, .. })));
     assert!(!rig.file("").exists(), "nothing is written there");

@@ -1,5 +1,5 @@
-//! Finds and makes one step of openraft's membership towards the roster. A *step* changes one node, for example by
-//! adding a learner or promoting it. The leader's proposer calls this between two batches.
+//! Finds and makes one step of openraft's membership towards the roster. The leader's proposer calls this between two
+//! batches.
 //!
 //! [`MembershipView::next`] decides which step is next, from the current membership. So any leader
 //! can continue after an interrupted step.
@@ -13,15 +13,15 @@ use openraft::{EntryPayload, Precondition};
 use redlatch_base::world;
 use redlatch_store::Engine;
 
-use crate::members::membership::{CAUGHT_UP_ENTRIES, MembershipView, Step};
-use crate::shared::{Raft, Shared};
+use crate::members::membership::{CAUGHT_UP_ENTRIES, MembershipStep, MembershipView};
+use crate::shared::{Raft, SharedNode};
 use crate::tasks::handover;
 
 /// Pause after openraft has refused a step, so that the proposer does not retry in a tight loop.
 const MEMBERSHIP_RETRY_PAUSE: Duration = Duration::from_millis(500);
 
 /// Returns the next step, from the applied roster and from how much of the log each follower has.
-pub(super) fn next_step<E: Engine>(shared: &Shared<E>, raft: &Raft<E>) -> Step {
+pub(super) fn next_step<E: Engine>(shared: &SharedNode<E>, raft: &Raft<E>) -> MembershipStep {
     let metrics = raft.metrics().borrow_watched().clone();
     let membership = metrics.membership_config.membership();
     let last_index = metrics.last_log_index.unwrap_or_default();
@@ -53,8 +53,8 @@ pub(super) fn next_step<E: Engine>(shared: &Shared<E>, raft: &Raft<E>) -> Step {
 }
 
 /// Makes a step and waits until openraft has applied it.
-pub(super) async fn make_step<E: Engine>(shared: Arc<Shared<E>>, raft: Raft<E>, step: Step) {
-    if step == Step::HandOver {
+pub(super) async fn make_step<E: Engine>(shared: Arc<SharedNode<E>>, raft: Raft<E>, step: MembershipStep) {
+    if step == MembershipStep::HandOver {
         return handover::after_removal(&shared, &raft).await;
     }
     let current = Arc::clone(&raft.metrics().borrow_watched().membership_config);

@@ -1,5 +1,5 @@
-//! Tests the test suite of the parent module. A *mutant* is a simulated engine that breaks one promise
-//! of `Engine` on purpose, as real stores have done. The suite must catch each mutant.
+//! Tests the test suite of the parent module: it must catch each simulated engine that breaks one promise of `Engine`
+//! on purpose, as real stores have done.
 
 use std::sync::{Arc, Mutex};
 
@@ -31,21 +31,21 @@ enum Flaw {
 }
 
 #[derive(Clone, Debug)]
-struct Mutant {
+struct BrokenEngine {
     flaw: Flaw,
     inner: SimEngine,
     /// Batches that the flaws `Reorders` and `SyncsAlone` have acknowledged, but not written yet.
     delayed: Arc<Mutex<Vec<WriteBatch>>>,
 }
 
-struct MutantRig {
+struct BrokenStore {
     flaw: Flaw,
     disk: SimDisk,
 }
 
-impl Rig for MutantRig {
-    type Engine = Mutant;
-    fn open(&self) -> Result<Mutant, StorageFault> {
+impl StoreUnderTest for BrokenStore {
+    type Engine = BrokenEngine;
+    fn open(&self) -> Result<BrokenEngine, StorageFault> {
         let opened = match self.disk.open() {
             Err(StorageFault::Corrupt { .. }) if self.flaw == Flaw::OpensDamaged => {
                 self.disk.rollback(&self.disk.image());
@@ -53,14 +53,14 @@ impl Rig for MutantRig {
             }
             opened => opened,
         };
-        Ok(Mutant { flaw: self.flaw, inner: opened?, delayed: Arc::default() })
+        Ok(BrokenEngine { flaw: self.flaw, inner: opened?, delayed: Arc::default() })
     }
     fn disk(&self) -> Option<&SimDisk> {
         Some(&self.disk)
     }
 }
 
-impl Mutant {
+impl BrokenEngine {
     /// Writes to the disk directly. A fault then does not stop the inner engine. The same is true of `sync` below.
     fn append_batch(&self, batch: WriteBatch) -> Result<(), StorageFault> {
         self.inner.disk().append_batch(self.inner.boot(), batch)
@@ -79,7 +79,7 @@ impl Mutant {
     }
 }
 
-impl Engine for Mutant {
+impl Engine for BrokenEngine {
     fn get(&self, family: Family, key: &[u8]) -> Result<Option<Vec<u8>>, StorageFault> {
         self.append_delayed();
         self.inner.get(family, key)
@@ -113,7 +113,7 @@ impl Engine for Mutant {
     }
 }
 
-impl Mutant {
+impl BrokenEngine {
     async fn write_with_flaw(&self, batch: WriteBatch, durability: Durability) -> Result<(), StorageFault> {
         let synced = durability == Durability::Synced;
         match self.flaw {
@@ -206,7 +206,7 @@ fn every_broken_engine_is_caught() {
         (Flaw::OpensDamaged, "a_damaged_log_is_refused"),
     ];
     for (flaw, expected_check) in expected {
-        let failures = failures(|| MutantRig { flaw, disk: SimDisk::new() });
+        let failures = failures(|| BrokenStore { flaw, disk: SimDisk::new() });
         assert!(
             failures.iter().any(|(check, _)| *check == expected_check),
             "{expected_check} must catch {flaw:?}; failed checks: {failures:?}"

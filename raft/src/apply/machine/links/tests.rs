@@ -10,10 +10,10 @@ use redlatch_store::{SimDisk, SimEngine};
 use redlatch_types::NodeId;
 
 use super::*;
-use crate::apply::base::Beginning;
+use crate::apply::base::JournalStart;
 use crate::apply::snapshot;
 use crate::archive::Archive;
-use crate::heads::HeadKeys;
+use crate::heads::TreeHeadKeys;
 use crate::heads::cosign::Cosigner;
 use crate::log::config::{LogId, Membership, SnapshotMeta, StoredMembership};
 use crate::log::log_store::LogStore;
@@ -31,11 +31,11 @@ fn restored_node(node: u8) -> StateMachine<SimEngine> {
     let seeded = seed(&engine, leaves, &[], act.envelope(), &mut |_| {});
     seeded.expect("the leaves must be kept");
 
-    let beginning = Beginning::open(&engine, &development_genesis());
-    let beginning = beginning.expect("the store must be complete");
-    let origin = *beginning.trust.policy().origin();
+    let journal_start = JournalStart::open(&engine, &development_genesis());
+    let journal_start = journal_start.expect("the store must be complete");
+    let origin = *journal_start.trust.policy().origin();
     let name = origin.cosigner_name(&format!("n{node}")).expect("a name");
-    let verifiers = HeadKeys::new(origin, beginning.trust.roster()).expect("valid keys");
+    let verifiers = TreeHeadKeys::new(origin, journal_start.trust.roster()).expect("valid keys");
     let keys = NodeSigningKeys {
         log: Arc::new(key(100 + node)),
         cosigner: Arc::new(key(110 + node)),
@@ -45,12 +45,12 @@ fn restored_node(node: u8) -> StateMachine<SimEngine> {
     let cosigner = Cosigner::open(id.0, keys, verifiers, name, archive).expect("readable");
     let log_store = LogStore::open(engine.clone()).expect("a new log");
     let rejoined = Arc::new(RejoinRecord::open(engine).expect("readable"));
-    let opening = StateMachine::open(&log_store, (id, beginning), Arc::new(cosigner), rejoined);
+    let opening = StateMachine::open(&log_store, id, journal_start, Arc::new(cosigner), rejoined);
     block_on(opening).expect("the state must equal the leaves")
 }
 
 fn waits_for_proof(node: &StateMachine<SimEngine>) -> bool {
-    node.inner.cosigner.waits_for_steps()
+    node.inner.cosigner.has_unproven_roster_change()
 }
 
 /// The nodes start at the same time, so at first none of them can prove the act to another one.

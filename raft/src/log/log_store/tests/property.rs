@@ -33,7 +33,7 @@ fn call() -> impl Strategy<Value = StoreEvent> {
     ]
 }
 
-fn step() -> impl Strategy<Value = StoreEvent> {
+fn membership_step() -> impl Strategy<Value = StoreEvent> {
     prop_oneof![
         6 => call(),
         2 => (call(), 0_usize..3).prop_map(|(during, keep)| StoreEvent::Cut {
@@ -97,7 +97,7 @@ impl Model {
         let vote = block_on(store.read_vote()).expect("readable");
         let model = Model { term, vote, purged: state.last_purged_log_id, log: log_ids(store) };
         assert_eq!(state.last_log_id, model.last());
-        assert_eq!(store.durable(), Durable { vote, last: model.last() });
+        assert_eq!(store.durable(), DurableLog { vote, last: model.last() });
         model
     }
 }
@@ -134,7 +134,7 @@ fn run_steps(steps: &[StoreEvent]) {
                 let Some((next, call)) = model.next(during) else {
                     continue;
                 };
-                disk.hold_syncs();
+                disk.block_syncs();
                 let cut = call.make(&mut store).now_or_never();
                 assert!(cut.is_none(), "the call must wait for the fsync: {cut:?}");
                 disk.power_loss(*keep);
