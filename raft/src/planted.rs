@@ -80,7 +80,7 @@ impl Hostile {
 
     /// Whether `node` is hostile, and keeps this command out of the journal.
     pub(crate) fn leaves_out(node: u64, is_red: bool, command: &[u8]) -> bool {
-        let is_tick = || matches!(RawCommand::from_canonical(command), Ok(RawCommand::Tick(..)));
+        let is_tick = || matches!(RawCommand::from_canonical(command), Ok(RawCommand::Tick { .. }));
         let keeps_reds = Hostile::KeepsReds.applies_to(node) || Hostile::AllKeepReds.planted();
         let keeps_ticks = Hostile::KeepsTime.applies_to(node) || Hostile::HoldsTimeBack.applies_to(node);
         let leaves_out_red = is_red && keeps_reds;

@@ -20,7 +20,7 @@ use redlatch_base::world::timeout;
 use redlatch_model::settings::Timing;
 use redlatch_raft::alarm::FatalCause;
 use redlatch_raft::node::{BeginError, StartError};
-use redlatch_raft::proposal_queues::{Class, ProposeError};
+use redlatch_raft::proposal_queues::{CommandClass, ProposeError};
 use redlatch_raft::read_point::ReadPointError;
 use redlatch_types::event::Acceptance;
 use redlatch_types::policy::RequiredSigners;
@@ -130,7 +130,7 @@ fn an_isolated_leader_has_no_read_point_and_commits_nothing() {
         cluster.isolate(leader);
         let alone = cluster.read_point(leader, SHORT).await;
         assert_eq!(alone, Err(ReadPointError::NoMajority));
-        let stuck = node.propose(Class::Red, cluster.command(), SHORT).await;
+        let stuck = node.propose(CommandClass::Red, cluster.command(), SHORT).await;
         assert_eq!(stuck.map(|_| ()), Err(ProposeError::Indeterminate));
         // The other nodes elect a new leader. Reads at that leader include its commits.
         let committed = cluster.checkpoint_without(leader).await;

@@ -22,7 +22,7 @@ use redlatch_journal::Authority;
 use redlatch_model::settings::{DiskLimits, PartyAddresses, Timing};
 use redlatch_node::quarantine::{Finding, Quarantine};
 use redlatch_node::{NodeParts, NodeProcess, StartFailure};
-use redlatch_raft::node::{RaftNode, RaftRole, StartError, cut_log_mark};
+use redlatch_raft::node::{RaftNode, RaftRole, StartError, data_loss_record};
 use redlatch_raft::proposal_queues::ProposerLimits;
 use redlatch_raft::shared::WallClock;
 use redlatch_service::diagnostics::Diagnostics;
@@ -278,8 +278,8 @@ impl Seat {
         self.stage.note(Who::Node(self.id), "is in quarantine");
         quarantine.run(std::future::pending()).await?;
         let disk = if finding.cause.keeps_store() { self.disk() } else { SimDisk::new() };
-        let store = disk.open_cutting(&cut_log_mark()).map_err(StartError::from)?;
-        store.write(cut_log_mark(), Durability::Synced).await.map_err(StartError::from)?;
+        let store = disk.open_cutting(&data_loss_record()).map_err(StartError::from)?;
+        store.write(data_loss_record(), Durability::Synced).await.map_err(StartError::from)?;
         self.replace_disk(disk, false);
         self.stage.history().disks.entry(self.id).or_default().extend([DiskEvent::Replaced, DiskEvent::MayRejoin]);
         Ok(())

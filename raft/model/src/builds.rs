@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 
 use redlatch_journal::Authority;
 use redlatch_proto::v1;
-use redlatch_types::builds::{BootPolicy, Listing};
+use redlatch_types::builds::{BootPolicy, BuildListing};
 use redlatch_types::limits::EVIDENCE_LEVEL;
 use redlatch_types::records::{EffectState, NodeStatement};
 use redlatch_types::{Digest, NodeId, VerifierId};
@@ -63,14 +63,14 @@ fn compare(
     role: &str,
     name: &str,
     reported: &str,
-    listing: impl Fn(&Digest) -> Listing,
+    listing: impl Fn(&Digest) -> BuildListing,
 ) -> Option<v1::UnlistedBuild> {
     let build = reported.parse::<Digest>().ok();
     let is_certain = match listing(&build.unwrap_or(Digest::ZERO)) {
         listing if policy.refuses(listing) => true,
-        Listing::NoList | Listing::Listed => return None,
-        Listing::Unlisted => true,
-        Listing::Unknown => false,
+        BuildListing::NoList | BuildListing::Listed => return None,
+        BuildListing::Unlisted => true,
+        BuildListing::Unknown => false,
     };
     Some(v1::UnlistedBuild {
         role: role.to_owned(),

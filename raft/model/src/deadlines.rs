@@ -52,9 +52,9 @@ fn of_actions(authority: &Authority) -> impl Iterator<Item = u64> {
     let window_end = |since: u64| Some(since.saturating_add(COMPENSATION_WINDOW_MS));
     let effects = authority.transactions.values().flat_map(move |transaction| match &transaction.stage {
         TransactionStage::Prepared => [None, None],
-        TransactionStage::Committed(marker, effect) => match effect {
+        TransactionStage::Committed { marker, effect } => match effect {
             EffectStage::Unclaimed => [Some(marker.effect_deadline), window_end(marker.effect_deadline)],
-            EffectStage::Claimed(..) | EffectStage::Unknown => [Some(marker.effect_deadline), None],
+            EffectStage::Claimed { .. } | EffectStage::Unknown => [Some(marker.effect_deadline), None],
             EffectStage::Done(at)
             | EffectStage::Failed(at)
             | EffectStage::Withheld(at)
@@ -72,7 +72,7 @@ fn of_work(authority: &Authority) -> impl Iterator<Item = u64> {
     let requests = authority.queue.iter().map(|it| it.request.expires_at);
     requests
         .chain(authority.checks.values().map(|job| job.requested_at.saturating_add(CHECK_TTL_MS)))
-        .chain(authority.evidence.measurings.values().map(|it| it.expires_at))
+        .chain(authority.evidence.measurement_requests.values().map(|it| it.expires_at))
         .chain(authority.evidence.seals.values().map(|(_, expires_at)| *expires_at))
         .chain(authority.mission_deadlines())
 }

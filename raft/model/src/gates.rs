@@ -85,7 +85,7 @@ pub fn queue(authority: &Authority, repository: &str) -> Vec<Vec<u8>> {
     let planned = authority.queue_plan(|request| repository.is_empty() || request.repository.as_str() == repository);
     let encoded = planned.into_iter().map(|(entry, step)| {
         let mut entry = entry.clone();
-        if let Some(BuildResult::Commit(_, contents, _)) = entry.built.as_mut().map(|it| &mut it.build.result) {
+        if let Some(BuildResult::Commit { contents, .. }) = entry.built.as_mut().map(|it| &mut it.build.result) {
             contents.listing = None;
         }
         (entry, step).to_canonical()
@@ -137,10 +137,10 @@ fn open_effects(authority: &Authority) -> impl Iterator<Item = UnreportedEffect<
             return None;
         };
         let (marker, effect) = match &authority.transactions.get(id)?.stage {
-            TransactionStage::Committed(marker, effect) => (marker, effect),
+            TransactionStage::Committed { marker, effect } => (marker, effect),
             TransactionStage::Prepared => return None,
         };
-        let is_claimed = matches!(effect, EffectStage::Claimed(..));
+        let is_claimed = matches!(effect, EffectStage::Claimed { .. });
         let is_claimable = *effect == EffectStage::Unclaimed && authority.clock.state_time < marker.effect_deadline;
         (is_claimed || is_claimable).then_some(UnreportedEffect { intent: &live.intent, marker, is_claimed })
     })
@@ -179,11 +179,11 @@ fn needed_by_landings<'a>(authority: &'a Authority, repository: &'a Name) -> imp
             return None;
         };
         let needs_candidate = match &authority.transactions.get(id)?.stage {
-            TransactionStage::Committed(_, EffectStage::RolledBack(_)) => true,
-            TransactionStage::Committed(_, EffectStage::Done(_)) => {
+            TransactionStage::Committed { effect: EffectStage::RolledBack(_), .. } => true,
+            TransactionStage::Committed { effect: EffectStage::Done(_), .. } => {
                 authority.head_of(&land.resource) == Some(&land.new)
             }
-            TransactionStage::Committed(..) | TransactionStage::Prepared => return None,
+            TransactionStage::Committed { .. } | TransactionStage::Prepared => return None,
         };
         let candidate = needs_candidate.then(|| land.candidate_digest());
         Some(live.intent.evidence.iter().copied().chain(candidate))
@@ -213,7 +213,7 @@ pub fn unsettled(authority: &Authority) -> Vec<String> {
 /// The actions whose executor has reported an unknown outcome. Each blocks its resource until persons resolve it.
 pub fn unresolved(authority: &Authority) -> Vec<v1::Unresolved> {
     let unknown = authority.transactions.iter().filter_map(|(id, transaction)| {
-        let TransactionStage::Committed(marker, EffectStage::Unknown) = &transaction.stage else {
+        let TransactionStage::Committed { marker, effect: EffectStage::Unknown } = &transaction.stage else {
             return None;
         };
         let intent = &authority.intents.get(&marker.intent_digest)?.intent;

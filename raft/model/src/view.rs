@@ -6,12 +6,12 @@
 use std::collections::BTreeSet;
 
 use redlatch_journal::authority::{
-    EffectStage, Governance, IntentStage, LatchState, Rollback, TrackedIntent, TransactionStage,
+    EffectStage, Governance, IntentStage, LatchState, OrderedRollback, TrackedIntent, TransactionStage,
 };
 use redlatch_journal::scope::Act;
 use redlatch_journal::{Authority, summary};
 use redlatch_proto::v1;
-use redlatch_types::event::Ground;
+use redlatch_types::event::StopInForce;
 use redlatch_types::limits::LATEST_LEVEL;
 use redlatch_types::mandate::covers;
 use redlatch_types::reach::Reach;
@@ -104,7 +104,7 @@ fn scope(
     };
     let is_stopped = governance.epoch.issuance_frozen
         || waits_for_rollback
-        || authority.grounds.values().any(|stop| meets(reach.as_ref(), &stop.scopes));
+        || authority.stops.values().any(|stop| meets(reach.as_ref(), &stop.scopes));
     if is_stopped { ScopeState::Frozen } else { ScopeState::Free }
 }
 
@@ -155,11 +155,11 @@ fn effect_status(authority: &Authority, digest: Option<IntentDigest>) -> EffectS
         IntentStage::Frozen | IntentStage::Authorized(_) => None,
     });
     match transaction.map(|it| &it.stage) {
-        Some(TransactionStage::Committed(marker, effect)) => {
+        Some(TransactionStage::Committed { marker, effect }) => {
             let is_in_time = authority.clock.state_time < marker.effect_deadline;
             let state = match effect {
                 EffectStage::Unclaimed if is_in_time => EffectState::Outstanding,
-                EffectStage::Claimed(..) => EffectState::Claimed,
+                EffectStage::Claimed { .. } => EffectState::Claimed,
                 EffectStage::Unclaimed
                 | EffectStage::Done(_)
                 | EffectStage::Failed(_)
@@ -190,7 +190,7 @@ pub fn describe_stops(authority: &Authority) -> Vec<String> {
             format!("latch {} ({state}): {scopes}", latch.receipt.latch_epoch)
         })
         .collect();
-    lines.extend(authority.grounds.values().map(|stop| {
+    lines.extend(authority.stops.values().map(|stop| {
         let scopes = describe_scopes(&stop.scopes);
         format!("freeze {} by {}: {scopes}", stop.number, stop.cause)
     }));
@@ -236,8 +236,8 @@ pub fn rollbacks_of(authority: &Authority, executor: &SubjectId) -> Vec<v1::Open
     rollbacks.collect()
 }
 
-fn latest_first(authority: &Authority) -> impl Iterator<Item = &Rollback> {
-    let mut all: Vec<&Rollback> = authority.rollbacks.values().collect();
+fn latest_first(authority: &Authority) -> impl Iterator<Item = &OrderedRollback> {
+    let mut all: Vec<&OrderedRollback> = authority.rollbacks.values().collect();
     all.sort_by_key(|it| it.order.undo_order());
     all.into_iter()
 }
@@ -249,7 +249,7 @@ pub fn live_stage(authority: &Authority, intent: &IntentDigest) -> Option<&'stat
         IntentStage::Authorized(_) => "authorized",
         IntentStage::InTransaction(id) => match &authority.transactions.get(id)?.stage {
             TransactionStage::Prepared => "prepared",
-            TransactionStage::Committed(..) => "committed",
+            TransactionStage::Committed { .. } => "committed",
         },
     })
 }
@@ -260,7 +260,7 @@ pub fn live_stage(authority: &Authority, intent: &IntentDigest) -> Option<&'stat
 pub fn void_reason<'a>(
     intent: &Intent,
     epoch: &EpochRecord,
-    mut stops: impl Iterator<Item = &'a Ground>,
+    mut stops: impl Iterator<Item = &'a StopInForce>,
     store_version: u64,
 ) -> Option<Refusal> {
     // The intent is newer than `epoch`. So the arguments come from a node that is behind, and prove nothing.
@@ -268,7 +268,7 @@ pub fn void_reason<'a>(
         return None;
     }
     let is_reset = matches!(intent.payload, ActionPayload::ResetFrozen(_));
-    let covers_intent = |stop: &Ground| !intent.action.is_operational() || Reach::of_intent(intent).meets(&stop.scopes);
+    let covers_intent = |stop: &StopInForce| !intent.action.is_operational() || Reach::of_intent(intent).meets(&stop.scopes);
     if !is_reset && (epoch.issuance_frozen || stops.any(covers_intent)) {
         return Some(Refusal::Frozen);
     }
@@ -287,7 +287,7 @@ pub fn is_void(authority: &Authority, live: &TrackedIntent) -> bool {
     // A review that was taken over into the current epoch is not void just because its own epoch has ended.
     let is_kept_review = authority.keeps_review(&live.intent);
     let reason = |governance: &Governance| {
-        let reason = void_reason(&live.intent, &governance.epoch, authority.grounds.values(), version);
+        let reason = void_reason(&live.intent, &governance.epoch, authority.stops.values(), version);
         if is_kept_review && reason == Some(Refusal::EpochFenced) { None } else { reason }
     };
     let is_stopped = || live.intent.action.is_operational() && authority.stop_of(Act::Intent(live)).is_some();
@@ -300,10 +300,10 @@ fn is_finished(authority: &Authority, live: &TrackedIntent) -> bool {
     let IntentStage::InTransaction(id) = &live.stage else {
         return false;
     };
-    let Some(TransactionStage::Committed(_, effect)) = authority.transactions.get(id).map(|it| &it.stage) else {
+    let Some(TransactionStage::Committed { effect, .. }) = authority.transactions.get(id).map(|it| &it.stage) else {
         return false;
     };
-    !matches!(effect, EffectStage::Unclaimed | EffectStage::Claimed(..) | EffectStage::Unknown)
+    !matches!(effect, EffectStage::Unclaimed | EffectStage::Claimed { .. } | EffectStage::Unknown)
 }
 
 /// The intents of the first [page](intents_page).
@@ -414,7 +414,7 @@ fn describe_scopes(scopes: &[RedScope]) -> String {
 /// Rules and parties in force. `None` before genesis.
 pub fn in_force(authority: &Authority) -> Option<v1::GovernanceResponse> {
     let governance = authority.governance.as_ref()?;
-    let stops = authority.grounds.values();
+    let stops = authority.stops.values();
     let grants = governance.grants.values();
     let keys = governance.human_keys.values();
     let repositories = governance.repositories.clone().into_iter();
@@ -461,7 +461,7 @@ pub fn evidence(authority: &Authority, request: &v1::EvidenceRequest) -> Result<
     let payload = request.payload.as_deref().map(ActionPayload::from_canonical).transpose()?;
     let cohorts = Vec::from_iter(payload.iter().flat_map(|payload| authority.cohorts_for(payload, request.by_persons)));
     let missing = payload.and_then(|payload| authority.evidence_for(&payload, request.by_persons).err());
-    let measurings = cohorts.iter().filter_map(|cohort| authority.evidence.measurings.get(&cohort.digest()));
+    let measurings = cohorts.iter().filter_map(|cohort| authority.evidence.measurement_requests.get(&cohort.digest()));
     let candidates = authority.evidence.candidates.values().filter(|_| request.with_candidates);
     let builds = authority.evidence.builds.values().filter(|_| request.with_candidates);
     let modes = Mode::ALL.iter().filter(|mode| request.with_modes && **mode > Mode::HumanGated);
@@ -480,7 +480,7 @@ pub fn evidence(authority: &Authority, request: &v1::EvidenceRequest) -> Result<
 /// needs no evidence, but is not proven either, so the text says that the rule is missing.
 fn mode_evidence(authority: &Authority, mode: Mode) -> v1::ModeEvidence {
     let missing = match authority.evidence_rule() {
-        Some(_) => authority.lack_of_mode(mode).map(|it| it.to_string()).unwrap_or_default(),
+        Some(_) => authority.missing_for_mode(mode).map(|it| it.to_string()).unwrap_or_default(),
         None => "the constitution has no evidence rule".to_owned(),
     };
     v1::ModeEvidence { mode: mode.to_string(), missing }

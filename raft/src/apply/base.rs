@@ -131,7 +131,7 @@ pub(crate) fn stored<E: Engine>(engine: &E) -> Result<Option<BaseState>, Storage
     let root = archive.leaf(last_leaf)?;
     let root = root.and_then(|leaf| Event::from_canonical(&leaf).ok());
     match root {
-        Some(Event::StateRoot(root))
+        Some(Event::StateRoot { root })
             if root.size.saturating_add(1) == size && root.authority_digest == state.digest() =>
         {
             Ok(Some(BaseState { state, act: record.act }))

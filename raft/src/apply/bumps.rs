@@ -63,12 +63,12 @@ fn causes<'a>(events: impl IntoIterator<Item = &'a Event>) -> Vec<BumpCause> {
     let mut causes = Vec::new();
     for event in events {
         match event {
-            Event::SafetyCommitted(_) => latest_cause = BumpCause::Stop,
-            Event::Activated(..) => latest_cause = BumpCause::Change,
-            Event::GroundsReset(_) => latest_cause = BumpCause::Reset,
-            Event::EpochPublished(_) => causes.push(latest_cause),
+            Event::SafetyCommitted { .. } => latest_cause = BumpCause::Stop,
+            Event::Activated { .. } => latest_cause = BumpCause::Change,
+            Event::StopsReset { .. } => latest_cause = BumpCause::Reset,
+            Event::EpochPublished { .. } => causes.push(latest_cause),
             // The act has a stop, which covers everything.
-            Event::RootActed(_, Some(_), _) => causes.push(BumpCause::RootAct),
+            Event::RootActed { stop: Some(_), .. } => causes.push(BumpCause::RootAct),
             _ => {}
         }
     }

@@ -187,7 +187,7 @@ fn follow_links(trust: &mut TrustedRoster, links: &[String]) -> Result<Vec<(Rost
 /// Decodes the snapshot's leaf. Returns `None` unless it is a StateRoot, and the inclusion proof shows that it is the
 /// last leaf of the checkpoint's tree.
 fn state_root(content: &SnapshotContent, checkpoint: &Checkpoint) -> Option<StateRoot> {
-    let Ok(Event::StateRoot(root)) = Event::from_canonical(&content.leaf) else {
+    let Ok(Event::StateRoot { root }) = Event::from_canonical(&content.leaf) else {
         return None;
     };
     if root.size.checked_add(1) != Some(checkpoint.size) {

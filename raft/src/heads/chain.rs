@@ -38,8 +38,8 @@ const LINKS_MAX: usize = 65_536;
 /// The roster that an event puts into force.
 pub(crate) fn roster_of(event: &Event) -> Option<&Roster> {
     match event {
-        Event::RosterChanged(roster) | Event::NodeRejoined(roster, _) => Some(roster),
-        Event::RootActed(act, _, _) => Some(&act.roster),
+        Event::RosterChanged { roster } | Event::NodeRejoined { roster, .. } => Some(roster),
+        Event::RootActed { act, .. } => Some(&act.roster),
         _ => None,
     }
 }
@@ -67,7 +67,7 @@ pub(crate) fn changes_in(
         if let Some(after) = roster_of(event) {
             // The offline root key has signed this change. So the signatures of the new roster
             // suffice, and the previous nodes may all be gone.
-            let is_root_act = matches!(event, Event::RootActed(..));
+            let is_root_act = matches!(event, Event::RootActed { .. });
             let signing_roster = if is_root_act { after } else { before };
             let pending = PendingRosterChange {
                 epoch: after.roster_epoch,

@@ -73,9 +73,9 @@ impl TreeHeadKind {
         let is_always_signed = |event: &Event| match event {
             // An amendment also publishes an epoch, but it permits something. Only the epoch of a
             // stop counts.
-            Event::EpochPublished(epoch) => epoch.safety_state == SafetyState::Stopped,
+            Event::EpochPublished { record: epoch } => epoch.safety_state == SafetyState::Stopped,
             // Readers need this tree head to learn of the nodes that sign the later heads.
-            Event::RosterChanged(_) => true,
+            Event::RosterChanged { .. } => true,
             event => event.is_stop(),
         };
         let mut kind = TreeHeadKind::Neutral;
@@ -83,7 +83,7 @@ impl TreeHeadKind {
             if is_always_signed(event) {
                 return TreeHeadKind::Stop;
             }
-            if event.is_positive_marker() {
+            if event.permits_something() {
                 kind = TreeHeadKind::Positive;
             }
         }
@@ -554,7 +554,7 @@ impl<E: Engine> Cosigner<E> {
         let hashes = self.archive.inclusion(tree_head.size, position)?;
         Ok(match (leaf, hashes) {
             (Some(leaf), Some(hashes)) => {
-                Some(Receipt { leaf, proof: TlogProof { index: position, hashes, head: tree_head.note.clone() } })
+                Some(Receipt { leaf, proof: TlogProof { index: position, hashes, tree_head: tree_head.note.clone() } })
             }
             _ => None,
         })

@@ -18,7 +18,7 @@ pub mod cosign;
 use std::collections::{BTreeMap, BTreeSet};
 
 use redlatch_types::checkpoint::{Checkpoint, Origin};
-use redlatch_types::note::{Algorithm, KeyError, Note, SignatureLine, Statement, VerifierKey};
+use redlatch_types::note::{Algorithm, KeyError, Note, SignatureLine, SignatureMeaning, VerifierKey};
 use redlatch_types::policy::WITNESS_THRESHOLD_MIN;
 use redlatch_types::records::{Roster, RosterNode};
 use redlatch_types::{Digest, RosterEpoch};
@@ -155,7 +155,7 @@ impl TreeHeadKeys {
         let time_s = tree_head.time_ms / 1_000;
         // A log signature states `Signed`, and a cosignature states `Observed` with its time.
         match (signed, observed) {
-            (Ok(Statement::Signed), Ok(Statement::Observed { time_s: signed_s })) if signed_s == time_s => Ok(()),
+            (Ok(SignatureMeaning::Signed), Ok(SignatureMeaning::Observed { time_s: signed_s })) if signed_s == time_s => Ok(()),
             _ => Err(BadTreeHead::Signature),
         }
     }
@@ -188,7 +188,7 @@ impl TreeHeadKeys {
             let observed = valid_line(note, cosigner);
             cosigning_voters += usize::from(observed.is_some() && self.voters.contains(node));
             if signed.is_some()
-                && let Some(ValidLine { statement: Statement::Observed { time_s }, .. }) = &observed
+                && let Some(ValidLine { statement: SignatureMeaning::Observed { time_s }, .. }) = &observed
             {
                 signed_at.get_or_insert(*time_s);
             }
@@ -233,7 +233,7 @@ impl TreeHeadKeys {
         let signed = self.nodes.iter().find_map(|(node, NodeVerifierKeys { log, cosigner })| {
             let log_signature = valid_line(note, log)?.line;
             let ValidLine { line: cosignature, statement } = valid_line(note, cosigner)?;
-            let Statement::Observed { time_s } = statement else {
+            let SignatureMeaning::Observed { time_s } = statement else {
                 return None;
             };
             Some(SignedTreeHead {
@@ -282,7 +282,7 @@ fn note_with_lines(text: &str, lines: Vec<&SignatureLine>) -> Option<Note> {
 
 struct ValidLine<'a> {
     line: &'a SignatureLine,
-    statement: Statement,
+    statement: SignatureMeaning,
 }
 
 /// The valid signature of a key in a note.

@@ -3,14 +3,14 @@
 use std::cell::Cell;
 
 use redlatch_types::OrganismId;
-use redlatch_types::checkpoint::Stage;
+use redlatch_types::checkpoint::DeploymentStage;
 use redlatch_types::note::KeyName;
 use redlatch_types::sign::SigningKey;
 
 use super::*;
 
 fn origin() -> Origin {
-    Origin { stage: Stage::Development, organism: OrganismId(Digest::of(b"o")), history: 0 }
+    Origin { stage: DeploymentStage::Development, organism: OrganismId(Digest::of(b"o")), history: 0 }
 }
 
 fn log_key(node: u64) -> SigningKey {

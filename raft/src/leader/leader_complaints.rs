@@ -93,8 +93,8 @@ impl LeaderComplaints {
     pub(crate) fn stop_answering(&self, leader_term: LeaderTerm, cause: GrievanceCause, until: Monotonic) {
         let mut state = self.lock();
         match cause {
-            GrievanceCause::RedKept(_) => state.counts.red_kept += 1,
-            GrievanceCause::TimeKept(_) => state.counts.time_kept += 1,
+            GrievanceCause::RedNotLatched(_) => state.counts.red_kept += 1,
+            GrievanceCause::ClockStalled(_) => state.counts.time_kept += 1,
         }
         state.ignored = Some(IgnoredLeader { leader_term, until });
         // After the complaint the leader needs a moment until its messages arrive again.
@@ -142,7 +142,7 @@ mod tests {
     fn silent_until(until: Monotonic, lease: Duration) -> LeaderComplaints {
         let timing = Timing { election_ms_max: u64::try_from(lease.as_millis()).expect("short"), ..Timing::default() };
         let complaints = LeaderComplaints::new(2, timing);
-        complaints.stop_answering(LEADER_TERM, GrievanceCause::TimeKept(TickNumber(1)), until);
+        complaints.stop_answering(LEADER_TERM, GrievanceCause::ClockStalled(TickNumber(1)), until);
         complaints
     }
 

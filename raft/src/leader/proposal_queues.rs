@@ -27,7 +27,7 @@ use redlatch_types::NodeId;
 use redlatch_types::limits::{BATCH_BYTES_MAX, BATCH_COMMANDS_MAX, COMMAND_BYTES_MAX};
 use tokio::sync::{Notify, oneshot};
 
-use redlatch_journal::{Command, EntryId, Outcome};
+use redlatch_journal::{Command, EntryId, CommandOutcome};
 
 use crate::log::applied::AppliedEntry;
 
@@ -71,7 +71,7 @@ impl Default for ProposerLimits {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CommittedCommand {
     /// Events and reply.
-    pub outcome: Outcome,
+    pub outcome: CommandOutcome,
     /// The entry that holds the command.
     pub entry: EntryId,
     /// Leaf positions of the events.

@@ -13,7 +13,7 @@
 use std::time::Duration;
 
 use redlatch_base::world::Monotonic;
-use redlatch_journal::authority::{Authority, Clock};
+use redlatch_journal::authority::{Authority, StateClock};
 use redlatch_model::deadlines::{has_deadlines, is_tick_due, ticks_on_demand};
 use redlatch_types::TickNumber;
 use redlatch_types::limits::CLOCK_SKEW_MS_MAX;
@@ -33,7 +33,7 @@ const STRICT_RULE_ENDS_AFTER: Duration = Duration::from_secs(60);
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct StateTimeMonitor {
     /// The journal's clock after that tick.
-    clock: Clock,
+    clock: StateClock,
     /// When this node first saw that tick.
     at: Monotonic,
     /// Since when no tick has agreed with this node's clock. `None` if the latest tick agreed.
@@ -44,7 +44,7 @@ pub(crate) struct StateTimeMonitor {
 impl StateTimeMonitor {
     /// Starts without a tick.
     pub(crate) fn new(now: Monotonic) -> StateTimeMonitor {
-        StateTimeMonitor { clock: Clock::default(), at: now, skewed_since: None }
+        StateTimeMonitor { clock: StateClock::default(), at: now, skewed_since: None }
     }
 
     /// If a tick is overdue, returns the number of the last tick that counted. `wall_ms` is this node's wall clock.
@@ -65,7 +65,7 @@ impl StateTimeMonitor {
 
     /// Judges the journal's latest tick. If no tick has counted for `STATE_TIME_STALL_MAX`, returns the number of the
     /// last tick that did.
-    fn check(&mut self, now: Monotonic, wall_ms: u64, clock: Clock, on_demand: bool) -> Option<TickNumber> {
+    fn check(&mut self, now: Monotonic, wall_ms: u64, clock: StateClock, on_demand: bool) -> Option<TickNumber> {
         if clock.tick != self.clock.tick {
             let is_skewed = wall_ms.abs_diff(clock.state_time) > CLOCK_SKEW_MS_MAX;
             self.skewed_since = is_skewed.then_some(self.skewed_since.unwrap_or(now));
@@ -120,7 +120,7 @@ mod tests {
         fn check(&mut self, after_s: u64, tick: u64, progress_ms: u64) -> Option<u64> {
             let now = self.started.plus(Duration::from_secs(after_s));
             let wall_ms = START_MS + self.ahead_ms + after_s * 1_000;
-            let clock = Clock { tick: TickNumber(tick), state_time: START_MS + progress_ms };
+            let clock = StateClock { tick: TickNumber(tick), state_time: START_MS + progress_ms };
             self.state_time_monitor.check(now, wall_ms, clock, true).map(|it| it.0)
         }
 

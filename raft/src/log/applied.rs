@@ -3,7 +3,7 @@
 
 use std::ops::Range;
 
-use redlatch_journal::{EntryId, Outcome};
+use redlatch_journal::{EntryId, CommandOutcome};
 use redlatch_types::event::Event;
 use redlatch_types::records::MissionBasis;
 
@@ -14,7 +14,7 @@ pub struct AppliedEntry {
     pub entry: EntryId,
     /// One outcome per command, in the same order. Their events are left out, because they are in
     /// the journal at `positions`.
-    pub outcomes: Vec<Outcome>,
+    pub outcomes: Vec<CommandOutcome>,
     /// Leaf positions of each command's own events, in the same order. After a command, the journal may
     /// advance a mission by itself. The events of such steps are in none of these ranges.
     pub positions: Vec<Range<u64>>,
@@ -24,7 +24,7 @@ pub struct AppliedEntry {
 
 impl AppliedEntry {
     /// The results of an entry that added `leaves` to the journal.
-    pub(crate) fn new(entry: EntryId, mut outcomes: Vec<Outcome>, leaves: Range<u64>) -> Self {
+    pub(crate) fn new(entry: EntryId, mut outcomes: Vec<CommandOutcome>, leaves: Range<u64>) -> Self {
         let positions = leaf_positions(leaves.start, &outcomes);
         // Drop the events from the outcomes, and log each latch among them.
         for outcome in &mut outcomes {
@@ -35,16 +35,16 @@ impl AppliedEntry {
 }
 
 fn log_latch(event: &Event) {
-    if let Event::RedLatched(receipt, ..) = event {
+    if let Event::RedLatched { receipt, .. } = event {
         tracing::warn!(outbox_epoch = %receipt.sentinel_outbox_epoch, latch = %receipt.latch_epoch, "RED latched");
     }
 }
 
 /// Returns the leaf positions of each command's own events. In an outcome, these events come first, and the mission
 /// steps that the journal has made by itself follow.
-fn leaf_positions(first: u64, outcomes: &[Outcome]) -> Vec<Range<u64>> {
+fn leaf_positions(first: u64, outcomes: &[CommandOutcome]) -> Vec<Range<u64>> {
     let mut next = first;
-    let mut advance = |outcome: &Outcome| {
+    let mut advance = |outcome: &CommandOutcome| {
         let from = next;
         next += outcome.events.len() as u64;
         let own = outcome.events.iter().filter(|it| !is_by_journal(it));
@@ -55,12 +55,12 @@ fn leaf_positions(first: u64, outcomes: &[Outcome]) -> Vec<Range<u64>> {
 
 /// Whether the event is a step of a mission that the journal has made by itself.
 fn is_by_journal(event: &Event) -> bool {
-    matches!(event, Event::Mission(event) if event.basis == MissionBasis::Journal)
+    matches!(event, Event::Mission { record: event } if event.basis == MissionBasis::Journal)
 }
 
 #[cfg(test)]
 mod tests {
-    use redlatch_types::event::Accepted;
+    use redlatch_types::event::Acceptance;
     use redlatch_types::records::{MissionChange, MissionEventRecord};
     use redlatch_types::{Digest, MissionNumber, Refusal, SubjectId};
 
@@ -68,22 +68,22 @@ mod tests {
 
     fn refused() -> Event {
         let agent: SubjectId = "agent".parse().expect("a name");
-        Event::Refused(agent, Refusal::WrongState, Digest::ZERO)
+        Event::Refused { subject_id: agent, refusal: Refusal::WrongState, record_digest: Digest::ZERO }
     }
 
     fn opened() -> Event {
-        Event::Mission(Box::new(MissionEventRecord {
+        Event::Mission { record: Box::new(MissionEventRecord {
             mission: MissionNumber(1),
-            head: 4,
+            event_number: 4,
             change: MissionChange::Opened,
             basis: MissionBasis::Journal,
-        }))
+        }) }
     }
 
     /// Otherwise a repeated command would show the leaf of a mission as its own.
     #[test]
     fn steps_that_missions_make_by_themselves_belong_to_no_command() {
-        let outcome = |events| Outcome { events, reply: Ok(Accepted::Checkpointed) };
+        let outcome = |events| CommandOutcome { events, reply: Ok(Acceptance::Checkpointed) };
         let outcomes = [outcome(vec![refused(), opened()]), outcome(vec![opened()]), outcome(vec![refused()])];
         assert_eq!(leaf_positions(10, &outcomes), [10..11, 12..12, 13..14]);
     }

@@ -114,7 +114,7 @@ mod simulated {
         }
 
         fn sleep(duration: Duration) -> Self::Sleep {
-            madsim::time::sleep(world::wait(duration))
+            madsim::time::sleep(world::true_duration(duration))
         }
 
         fn sleep_until(deadline: SimulatedInstant) -> Self::Sleep {

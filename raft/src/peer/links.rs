@@ -9,7 +9,7 @@ use std::sync::{PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 use std::time::Duration;
 
 use redlatch_base::identity::{PeerIdentity, Role};
-use redlatch_base::transport::{self, Dialer, Directory, Link, Service, TransportError};
+use redlatch_base::transport::{self, Dialer, Directory, Link, ListenerKind, TransportError};
 use redlatch_base::world;
 use redlatch_proto::v1;
 use redlatch_types::records::{Roster, RosterNode};
@@ -192,7 +192,7 @@ impl PeerConnections {
     }
 
     fn addresses(&self) -> BTreeMap<String, String> {
-        self.directory().addresses(Service::Peer, &self.addresses)
+        self.directory().addresses(ListenerKind::Peer, &self.addresses)
     }
 
     fn dial(&self, node: &RosterNode) -> Result<PeerChannels, PeerAddressError> {
@@ -352,12 +352,12 @@ where
 mod tests {
     use redlatch_base::transport::Credentials;
     use redlatch_types::Digest;
-    use redlatch_types::records::Seat;
+    use redlatch_types::records::NodeSeat;
 
     use super::*;
 
     fn roster(nodes: &[u8]) -> Roster {
-        let nodes = nodes.iter().map(|n| redlatch_kit::roster_node(*n, Seat::Voter)).collect();
+        let nodes = nodes.iter().map(|n| redlatch_kit::roster_node(*n, NodeSeat::Voter)).collect();
         Roster { nodes, ..redlatch_kit::development_genesis().roster }
     }
 

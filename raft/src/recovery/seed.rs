@@ -210,7 +210,7 @@ impl BackupLeaves {
         let position = self.size();
         let bad = |why| SeedError::BadLeaf { position, why };
         let checked = CheckedLeaf::of(&leaf).map_err(bad)?;
-        if let Event::Bootstrapped(genesis, _) = checked.event() {
+        if let Event::Bootstrapped { genesis, .. } = checked.event() {
             self.genesis = Some(genesis.clone());
         }
         let keys = IndexKey::of(checked.event()).into_iter();

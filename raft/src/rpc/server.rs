@@ -29,7 +29,7 @@ use redlatch_store::Engine;
 use redlatch_types::command::RawCommand;
 use redlatch_types::limits::COMMAND_BYTES_MAX;
 use redlatch_types::records::{ClockReading, Rejoin};
-use redlatch_types::{Canonical, Envelope, NodeId, RosterEpoch, Scope, TickNumber};
+use redlatch_types::{Canonical, Envelope, NodeId, RosterEpoch, SignatureScope, TickNumber};
 use tonic::{Request, Response, Status, Streaming};
 
 use crate::apply::machine::AppliedMembership;
@@ -572,7 +572,7 @@ impl<E: Engine> SharedNode<E> {
         }
         let (scope, epoch, tick) = self.machine.read(|state| {
             let governance = state.authority.governance.as_ref()?;
-            let scope = Scope { organism_id: governance.organism_id, organism_epoch: governance.organism_epoch };
+            let scope = SignatureScope { organism_id: governance.organism_id, organism_epoch: governance.organism_epoch };
             Some((scope, governance.roster.roster_epoch, state.authority.clock.tick))
         })?;
         if epoch != roster_epoch || previous_tick < tick {
@@ -584,7 +584,7 @@ impl<E: Engine> SharedNode<E> {
             previous_tick,
             clock_ms: Hostile::clock_ms(self.own_id, self.clock.now_ms()),
         };
-        keys::seal(scope, &self.keys.record, reading).await.ok()
+        keys::sign_record(scope, &self.keys.record, reading).await.ok()
     }
 }
 

@@ -16,7 +16,7 @@ use redlatch_journal::State;
 use redlatch_proto::v1;
 use redlatch_store::Engine;
 use redlatch_types::records::{Grievance, GrievanceCause};
-use redlatch_types::{Canonical, Digest, Envelope, NodeId, Scope};
+use redlatch_types::{Canonical, Digest, Envelope, NodeId, SignatureScope};
 use tonic::Status;
 
 use crate::leader::grievance::{Complaint, LeaderObservation, LeaderTerm, WatchdogAction};
@@ -128,8 +128,8 @@ impl<E: Engine, H: Fn(&State) -> Option<UnlatchedReds>> LeaderMonitor<E, H> {
             None => (BTreeSet::new(), None),
         };
         self.latch_command = latch_command;
-        let tick = stalled_tick.map(GrievanceCause::TimeKept);
-        reds.into_iter().map(GrievanceCause::RedKept).chain(tick).collect()
+        let tick = stalled_tick.map(GrievanceCause::ClockStalled);
+        reds.into_iter().map(GrievanceCause::RedNotLatched).chain(tick).collect()
     }
 
     async fn perform(&mut self, action: WatchdogAction) {
@@ -158,7 +158,7 @@ impl<E: Engine, H: Fn(&State) -> Option<UnlatchedReds>> LeaderMonitor<E, H> {
     /// Sends the missing commands to the leader.
     async fn offer(&mut self, leader_term: LeaderTerm, causes: BTreeSet<GrievanceCause>) {
         let (reds, tick): (BTreeSet<_>, BTreeSet<_>) =
-            causes.into_iter().partition(|cause| matches!(cause, GrievanceCause::RedKept(_)));
+            causes.into_iter().partition(|cause| matches!(cause, GrievanceCause::RedNotLatched(_)));
         // REDs go first, because a tick needs signed clock readings, and those may have to wait for hardware tokens.
         for (causes, is_tick) in [(reds, false), (tick, true)] {
             if causes.is_empty() {
@@ -183,8 +183,8 @@ impl<E: Engine, H: Fn(&State) -> Option<UnlatchedReds>> LeaderMonitor<E, H> {
     /// Sends the complaint to every peer, without waiting for answers. It includes the missing command.
     fn send_complaint(&self, leader_term: LeaderTerm, cause: GrievanceCause) {
         let evidence = match cause {
-            GrievanceCause::RedKept(_) => &self.latch_command,
-            GrievanceCause::TimeKept(_) => &self.tick_command,
+            GrievanceCause::RedNotLatched(_) => &self.latch_command,
+            GrievanceCause::ClockStalled(_) => &self.tick_command,
         };
         let grievance = self.shared.grievance(leader_term, cause);
         let (Some(grievance), Some(evidence)) = (grievance, evidence) else {
@@ -233,7 +233,7 @@ impl<E: Engine> SharedNode<E> {
     fn grievance(&self, leader_term: LeaderTerm, cause: GrievanceCause) -> Option<Envelope> {
         let scope = self.machine.read(|state| {
             let governance = state.authority.governance.as_ref()?;
-            Some(Scope { organism_id: governance.organism_id, organism_epoch: governance.organism_epoch })
+            Some(SignatureScope { organism_id: governance.organism_id, organism_epoch: governance.organism_epoch })
         })?;
         let LogPosition { term: log_term, index: log_index } = self.log_end();
         let grievance = Grievance {
@@ -244,7 +244,7 @@ impl<E: Engine> SharedNode<E> {
             log_term,
             log_index,
         };
-        Envelope::try_seal(scope, &self.keys.record, &grievance).ok()
+        Envelope::try_sign(scope, &self.keys.record, &grievance).ok()
     }
 
     /// Checks and records a peer's complaint about a leader.

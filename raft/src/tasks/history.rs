@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
-use redlatch_base::routine::{Plan, Routine, Routines};
+use redlatch_base::routine::{RoutinePlan, Routine, Routines};
 use redlatch_base::world;
 use redlatch_journal::IndexKey;
 use redlatch_proto::v1;
@@ -30,7 +30,7 @@ const LEAVES_DEADLINE: Duration = Duration::from_secs(10);
 const LEAVES_PER_FETCH_MAX: u64 = 4_096;
 const LEAVES_PER_FETCH_MIN: u64 = 64;
 /// Overdue for as long as leaves are missing.
-const CATCH_UP: Plan = Plan { patience: Duration::ZERO, ..Plan::new("history", "") };
+const CATCH_UP: RoutinePlan = RoutinePlan { patience: Duration::ZERO, ..RoutinePlan::new("history", "") };
 
 /// The number of leaves that this node has, or 0 while it has a gap.
 pub(crate) fn whole_size<E: Engine>(shared: &SharedNode<E>) -> u64 {

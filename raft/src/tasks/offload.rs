@@ -23,7 +23,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use redlatch_base::routine::{Plan, Routines};
+use redlatch_base::routine::{RoutinePlan, Routines};
 use redlatch_base::{exit, world};
 use redlatch_journal::tiles::{self, Content, TILE_WIDTH, Tile};
 use redlatch_model::settings::ArchiveSettings;
@@ -77,7 +77,7 @@ pub(crate) async fn run<E: Engine>(
 ) {
     // The first pass over a long journal can take hours.
     let plan =
-        Plan { silence_max: Some(Duration::from_secs(24 * 3_600)), ..Plan::new("archive", "use its archive folder") };
+        RoutinePlan { silence_max: Some(Duration::from_secs(24 * 3_600)), ..RoutinePlan::new("archive", "use its archive folder") };
     let routine = routines.add(plan, "");
     let copier = Arc::new(LeafCopier {
         archive: shared.archive.clone(),

@@ -400,7 +400,7 @@ pub(crate) async fn try_collect_tick<E: Engine>(shared: &SharedNode<E>) -> Optio
         }
     }
     let readings = readings.iter().map(|it| it.envelope().clone()).collect();
-    Some(RawCommand::Tick(previous.next(), readings).to_canonical())
+    Some(RawCommand::Tick { tick: previous.next(), readings }.to_canonical())
 }
 
 /// Whether the readings differ by at most as much as a correct clock may differ from state time.

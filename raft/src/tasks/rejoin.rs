@@ -22,7 +22,7 @@ use redlatch_proto::v1;
 use redlatch_store::Engine;
 use redlatch_types::command::RawCommand;
 use redlatch_types::records::Rejoin;
-use redlatch_types::{Canonical, Envelope, NodeId, RosterEpoch, Scope};
+use redlatch_types::{Canonical, Envelope, NodeId, RosterEpoch, SignatureScope};
 use tonic::Status;
 
 use crate::members::rejoined::DiskCoveredSince;
@@ -68,14 +68,14 @@ async fn send_rejoin<E: Engine>(shared: &SharedNode<E>, peer: u64) -> Result<u64
     let hello = v1::HelloRequest { sender: shared.own_id, incarnation: shared.peer_memory.incarnation() };
     let answer = connections.call(peer, ANSWER_TIMEOUT, hello, |request| async move { client.hello(request).await });
     let answer = answer.await?;
-    let scope = Scope { organism_id: shared.organism, organism_epoch: answer.organism_epoch };
+    let scope = SignatureScope { organism_id: shared.organism, organism_epoch: answer.organism_epoch };
     let record = Rejoin {
         node_id: NodeId(shared.own_id),
         roster_epoch: RosterEpoch(answer.roster_epoch),
         incarnation: shared.peer_memory.incarnation(),
         record_key: shared.keys.record.public_key(),
     };
-    let envelope = Envelope::try_seal(scope, &shared.keys.record, &record).map_err(|it| Status::unavailable(it.0))?;
+    let envelope = Envelope::try_sign(scope, &shared.keys.record, &record).map_err(|it| Status::unavailable(it.0))?;
     let message = v1::RejoinRequest { sender: shared.own_id, command: RawCommand::Rejoin(envelope).to_canonical() };
     let connections = &shared.connections;
     let mut client = connections.control(peer)?;

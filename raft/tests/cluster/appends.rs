@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use redlatch_proto::v1;
 use redlatch_proto::v1::append_response::Result::HigherVote;
-use redlatch_raft::proposal_queues::Class;
+use redlatch_raft::proposal_queues::CommandClass;
 use tonic::Code;
 
 use super::world::{Cluster, run};
@@ -49,10 +49,10 @@ fn a_red_does_not_wait_for_the_answer_to_the_entry_before_it() {
         cluster.wait_until_equal().await;
         let node = cluster.node(cluster.leader().await).await;
         madsim::net::NetSim::current().update_config(|it| it.send_latency = ONE_WAY..ONE_WAY * 101 / 100);
-        let earlier = node.propose(Class::Safety, cluster.command(), ONE_WAY * 3);
+        let earlier = node.propose(CommandClass::Safety, cluster.command(), ONE_WAY * 3);
         let red = async {
             madsim::time::sleep(ONE_WAY / 10).await;
-            node.propose(Class::Red, cluster.command(), ONE_WAY * 3).await
+            node.propose(CommandClass::Red, cluster.command(), ONE_WAY * 3).await
         };
         let (earlier, red) = futures::future::try_join(earlier, red).await.expect("each takes one round trip");
         assert_eq!(red.entry.index, earlier.entry.index + 1);

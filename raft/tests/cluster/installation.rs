@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use redlatch_base::world::timeout;
-use redlatch_raft::proposal_queues::{Class, ProposeError};
+use redlatch_raft::proposal_queues::{CommandClass, ProposeError};
 use redlatch_store::SimDisk;
 
 use super::world::{Cluster, StoppedCluster, run, try_run};
@@ -145,7 +145,7 @@ async fn return_to_lead_again() {
     let mut writes = Vec::new();
     for _ in 0..IN_FLIGHT_MAX {
         let (proposer, command, before) = (node.clone(), cluster.command(), last());
-        writes.push(madsim::task::spawn(async move { proposer.propose(Class::Red, command, FOREVER).await }));
+        writes.push(madsim::task::spawn(async move { proposer.propose(CommandClass::Red, command, FOREVER).await }));
         cluster.until("the write is in the log", || last() > before).await;
     }
     purge_beyond(&cluster, deposed, last()).await;
@@ -157,7 +157,7 @@ async fn return_to_lead_again() {
         assert_eq!(answer.map(|_| ()), Err(ProposeError::Indeterminate));
     }
     make_leader(&cluster, deposed).await;
-    let written = node.propose(Class::Red, cluster.command(), LONG).await;
+    let written = node.propose(CommandClass::Red, cluster.command(), LONG).await;
     written.expect("the returned leader must write");
     cluster.wait_until_equal().await;
 }

@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use openraft::EntryPayload;
 use redlatch_raft::config::{Entry, Membership};
-use redlatch_raft::membership::Step;
+use redlatch_raft::membership::MembershipStep;
 use redlatch_raft::node::StartError;
-use redlatch_raft::standing::Standing;
+use redlatch_raft::standing::RosterStatus;
 use redlatch_types::NodeId;
 use redlatch_types::chain::TrustedRoster;
 use redlatch_types::policy::RequiredSigners;
@@ -19,10 +19,10 @@ use super::world::{Cluster, Persons, roster_node, run};
 
 const LONG: Duration = Duration::from_secs(30);
 
-async fn until_standing(cluster: &Cluster, id: u64, standing: Standing) {
+async fn until_standing(cluster: &Cluster, id: u64, standing: RosterStatus) {
     let node = cluster.node(id).await;
     let what = format!("node {id}: {standing}");
-    cluster.until(&what, || node.standing() == standing).await;
+    cluster.until(&what, || node.roster_status() == standing).await;
 }
 
 /// Adds node `id` as a learner, and starts it.
@@ -30,7 +30,7 @@ async fn add_learner(cluster: &mut Cluster, persons: &mut Persons, id: u64) {
     let record = roster_node(id, NodeSeat::Learner);
     persons.change(cluster, RosterPayload::Join(record)).await;
     cluster.add(id);
-    until_standing(cluster, id, Standing::Learner).await;
+    until_standing(cluster, id, RosterStatus::Learner).await;
     cluster.wait_for_membership().await;
 }
 
@@ -38,7 +38,7 @@ async fn add_learner(cluster: &mut Cluster, persons: &mut Persons, id: u64) {
 async fn add_voter(cluster: &mut Cluster, persons: &mut Persons, id: u64) {
     add_learner(cluster, persons, id).await;
     persons.change(cluster, RosterPayload::Promote(NodeId(id))).await;
-    until_standing(cluster, id, Standing::Voter).await;
+    until_standing(cluster, id, RosterStatus::Voter).await;
     cluster.wait_for_membership().await;
 }
 
@@ -128,7 +128,7 @@ fn a_learner_answers_a_candidate_only_if_a_leader_has_reached_it_since_its_start
         assert_eq!(cluster.vote_as(candidate, 4).await, None);
         cluster.power_loss(4).await;
         cluster.boot(4);
-        until_standing(&cluster, 4, Standing::Learner).await;
+        until_standing(&cluster, 4, RosterStatus::Learner).await;
         assert_eq!(cluster.vote_as(candidate, 4).await, Some(tonic::Code::FailedPrecondition));
     });
 }
@@ -142,7 +142,7 @@ fn a_removed_leader_hands_over_and_steps_down() {
         let removed = cluster.node(leader).await;
         let removal = persons.change(&cluster, RosterPayload::Remove(NodeId(leader))).await;
         cluster.until("it steps down", || !removed.leads()).await;
-        until_standing(&cluster, leader, Standing::Outside).await;
+        until_standing(&cluster, leader, RosterStatus::Outside).await;
         let left: Vec<u64> = (1..=4).filter(|id| *id != leader).collect();
         check_receipt(&cluster, left[0], leader).await;
         cluster.wait_for_membership().await;
@@ -173,7 +173,7 @@ fn a_wiped_node_comes_back_only_by_rejoin_and_promote() {
         assert!(matches!(refused, StartError::RolledBack { .. }));
         cluster.power_loss(wiped).await;
         cluster.boot_returning(wiped);
-        until_standing(&cluster, wiped, Standing::Returning).await;
+        until_standing(&cluster, wiped, RosterStatus::Returning).await;
         cluster
             .until("the journal knows", || {
                 let node = cluster.running(1 + wiped % 3).expect("it runs");
@@ -187,12 +187,12 @@ fn a_wiped_node_comes_back_only_by_rejoin_and_promote() {
         cluster.checkpoint().await;
         cluster.wait_until_equal().await;
         assert_eq!(
-            cluster.node(wiped).await.standing(),
-            Standing::Returning,
+            cluster.node(wiped).await.roster_status(),
+            RosterStatus::Returning,
             "what it replays of its former self gives it no vote"
         );
         persons.change(&cluster, RosterPayload::Promote(NodeId(wiped))).await;
-        until_standing(&cluster, wiped, Standing::Voter).await;
+        until_standing(&cluster, wiped, RosterStatus::Voter).await;
         cluster.wait_for_membership().await;
         let node = cluster.node(wiped).await;
         assert!(node.metrics().term > term && node.metrics().incarnation > 1);
@@ -204,7 +204,7 @@ fn a_wiped_node_comes_back_only_by_rejoin_and_promote() {
         cluster.boot(other);
         cluster.power_loss(wiped).await;
         cluster.boot(wiped);
-        until_standing(&cluster, wiped, Standing::Voter).await;
+        until_standing(&cluster, wiped, RosterStatus::Voter).await;
         cluster.wait_until_equal().await;
     });
 }
@@ -219,13 +219,13 @@ fn another_voter_may_stop_as_soon_as_a_promoted_node_shows_as_a_voter() {
         cluster.power_loss(wiped).await;
         cluster.wipe(wiped);
         cluster.boot_returning(wiped);
-        until_standing(&cluster, wiped, Standing::Returning).await;
+        until_standing(&cluster, wiped, RosterStatus::Returning).await;
         let returned = cluster.node(wiped).await;
         let has_rejoined = || returned.metrics().roster_epoch.0 == 2;
         cluster.until("the journal knows", has_rejoined).await;
         cluster.wait_for_membership().await;
         let stop_another_voter = async {
-            while returned.standing() != Standing::Voter {
+            while returned.roster_status() != RosterStatus::Voter {
                 madsim::time::sleep(Duration::from_millis(1)).await;
             }
             let other = 6 - wiped - cluster.leader().await;
@@ -252,7 +252,7 @@ fn wiped_nodes_never_start_a_new_organism() {
         }
         (1..=3).for_each(|node| cluster.boot_returning(node));
         for node in 1..=3 {
-            until_standing(&cluster, node, Standing::Returning).await;
+            until_standing(&cluster, node, RosterStatus::Returning).await;
         }
         for node in 1..=3 {
             let metrics = cluster.node(node).await.metrics();
@@ -298,10 +298,10 @@ fn a_disk_that_went_back_in_time_comes_back_as_a_learner() {
         cluster.power_loss(back).await;
         cluster.rollback(back, &image);
         cluster.boot_returning(back);
-        until_standing(&cluster, back, Standing::Returning).await;
+        until_standing(&cluster, back, RosterStatus::Returning).await;
         cluster.checkpoint().await;
         cluster.wait_until_equal().await;
-        assert_eq!(cluster.node(back).await.standing(), Standing::Returning);
+        assert_eq!(cluster.node(back).await.roster_status(), RosterStatus::Returning);
     });
 }
 
@@ -314,7 +314,7 @@ fn a_wiped_learner_receives_the_journal_again() {
         cluster.power_loss(4).await;
         cluster.wipe(4);
         cluster.boot_returning(4);
-        until_standing(&cluster, 4, Standing::Returning).await;
+        until_standing(&cluster, 4, RosterStatus::Returning).await;
         cluster.checkpoint().await;
         cluster.wait_until_equal_among(&[1, 2, 3, 4]).await;
     });
@@ -348,7 +348,7 @@ fn a_newcomer_follows_the_chain_of_rosters_to_nodes_that_its_genesis_does_not_na
         let record = roster_node(7, NodeSeat::Learner);
         persons.change(&cluster, RosterPayload::Join(record)).await;
         cluster.add(7);
-        until_standing(&cluster, 7, Standing::Learner).await;
+        until_standing(&cluster, 7, RosterStatus::Learner).await;
         let node = cluster.node(7).await;
         cluster.until("leaves are filled", || node.metrics().leaves_missing == 0).await;
         cluster.wait_until_equal_among(&[4, 5, 6, 7]).await;
@@ -374,7 +374,7 @@ fn a_node_comes_back_to_a_leader_that_it_has_never_heard_of() {
         cluster.power_loss(1).await;
         cluster.wipe(1);
         cluster.boot_returning(1);
-        until_standing(&cluster, 1, Standing::Returning).await;
+        until_standing(&cluster, 1, RosterStatus::Returning).await;
         cluster.wait_until_equal_among(&[1, 2, 3, 4]).await;
         assert_eq!(cluster.leader().await, 4);
     });
@@ -388,11 +388,11 @@ fn the_next_leader_finishes_a_membership_step() {
         promote_an_offline_node(&cluster, &mut persons).await;
         let leader = cluster.leader().await;
         let node = cluster.node(leader).await;
-        cluster.until("the leader waits", || node.metrics().step == Some(Step::Await(NodeId(4)))).await;
+        cluster.until("the leader waits", || node.metrics().step == Some(MembershipStep::AwaitCatchUp(NodeId(4)))).await;
         cluster.checkpoint().await;
         cluster.power_loss(leader).await;
         cluster.add(4);
-        until_standing(&cluster, 4, Standing::Voter).await;
+        until_standing(&cluster, 4, RosterStatus::Voter).await;
         cluster.wait_for_membership().await;
         cluster.boot(leader);
         cluster.wait_until_equal_among(&[1, 2, 3, 4]).await;

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use redlatch_base::world::timeout;
-use redlatch_raft::proposal_queues::Committed;
+use redlatch_raft::proposal_queues::CommittedCommand;
 use redlatch_store::{Engine, Family, unframed};
 use redlatch_types::Canonical;
 use redlatch_types::event::Event;
@@ -40,7 +40,7 @@ pub(crate) fn last_synced(cluster: &Cluster, id: u64) -> Option<u64> {
 #[derive(Default)]
 pub(crate) struct Promises {
     entries: BTreeMap<EntryMark, Vec<u8>>,
-    acknowledged: Vec<Committed>,
+    acknowledged: Vec<CommittedCommand>,
 }
 
 impl Promises {

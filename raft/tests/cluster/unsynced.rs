@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use redlatch_base::world::timeout;
 use redlatch_raft::planted::Bug;
-use redlatch_raft::proposal_queues::Class;
+use redlatch_raft::proposal_queues::CommandClass;
 use redlatch_types::NodeId;
 use redlatch_types::records::{Roster, NodeSeat};
 
@@ -34,9 +34,9 @@ async fn lose_an_unsynced_entry(cluster: &Cluster, promises: &mut Promises, kept
     let leader = cluster.leader().await;
     let others: Vec<u64> = (1..=3).filter(|id| *id != leader).collect();
     let (disk, before) = (cluster.disk(leader), last_synced(cluster, leader));
-    disk.hold_syncs();
+    disk.block_syncs();
     let (proposer, command) = (cluster.node(leader).await, cluster.command());
-    let mut write = madsim::task::spawn(async move { proposer.propose(Class::Red, command, LONG).await });
+    let mut write = madsim::task::spawn(async move { proposer.propose(CommandClass::Red, command, LONG).await });
     let has_entry = |id: &u64| last_synced(cluster, *id) > before;
     cluster.until("the other nodes store the entry", || others.iter().all(has_entry)).await;
     let answer = timeout(HANG, &mut write).await;

@@ -17,14 +17,14 @@ use redlatch_journal::State;
 use redlatch_model::settings::{ArchiveSettings, NodeSigningKeys, Timing};
 use redlatch_proto::v1;
 use redlatch_raft::config::{Entry, LogId};
-use redlatch_raft::depose::Unlatched;
-use redlatch_raft::membership::Step;
+use redlatch_raft::depose::UnlatchedReds;
+use redlatch_raft::membership::MembershipStep;
 use redlatch_raft::node::{RaftNode, RaftNodeConfig, StartError};
 use redlatch_raft::planted::Bug;
-use redlatch_raft::proposal_queues::{Class, Committed, ProposeError, ProposerLimits};
+use redlatch_raft::proposal_queues::{CommandClass, CommittedCommand, ProposeError, ProposerLimits};
 use redlatch_raft::read_point::{ReadPoint, ReadPointError};
 use redlatch_raft::shared::WallClock;
-use redlatch_store::{Image, SimDisk, SimEngine};
+use redlatch_store::{SimDiskImage, SimDisk, SimEngine};
 use redlatch_types::chain::TrustedRoster;
 use redlatch_types::command::RawCommand;
 use redlatch_types::event::Acceptance;
@@ -146,7 +146,7 @@ type Started = Arc<Mutex<BTreeMap<u64, Result<Node, StartError>>>>;
 /// from there.
 #[derive(Clone)]
 pub(crate) struct StoppedCluster {
-    disks: BTreeMap<u64, Image>,
+    disks: BTreeMap<u64, SimDiskImage>,
     /// How long the organism had existed.
     age_ms: u64,
 }
@@ -319,24 +319,24 @@ impl Cluster {
     }
 
     /// Commits a command at the current leader.
-    pub(crate) async fn checkpoint(&self) -> Committed {
+    pub(crate) async fn checkpoint(&self) -> CommittedCommand {
         self.checkpoint_without(0).await
     }
 
     /// Like `checkpoint`, but never asks the node `except`.
-    pub(crate) async fn checkpoint_without(&self, except: u64) -> Committed {
+    pub(crate) async fn checkpoint_without(&self, except: u64) -> CommittedCommand {
         self.commit_without(except, self.command()).await
     }
 
     /// Commits a command without asking the node `except`.
-    async fn commit_without(&self, except: u64, command: Vec<u8>) -> Committed {
+    async fn commit_without(&self, except: u64, command: Vec<u8>) -> CommittedCommand {
         let deadline = madsim::time::Instant::now() + PATIENCE;
         loop {
             for id in NODES.filter(|id| *id != except) {
                 let Some(node) = self.running(id) else {
                     continue;
                 };
-                match node.propose(Class::Client, command.clone(), PROPOSE).await {
+                match node.propose(CommandClass::Client, command.clone(), PROPOSE).await {
                     Ok(committed) => return committed,
                     Err(ProposeError::LimitExceeded) => panic!("no other command waits"),
                     Err(_) => assert!(madsim::time::Instant::now() < deadline, "no commit"),
@@ -377,12 +377,12 @@ impl Cluster {
     }
 
     /// The durable data of the disk.
-    pub(crate) fn image(&self, id: u64) -> Image {
+    pub(crate) fn image(&self, id: u64) -> SimDiskImage {
         self.disk(id).image()
     }
 
     /// Replaces the disk's data by an older image.
-    pub(crate) fn rollback(&self, id: u64, image: &Image) {
+    pub(crate) fn rollback(&self, id: u64, image: &SimDiskImage) {
         self.disk(id).rollback(image);
     }
 
@@ -562,7 +562,7 @@ impl Cluster {
     pub(crate) async fn hold_unlatched_red(&self, id: u64) {
         let node = self.node(id).await;
         let held = |_: &State| {
-            Some(Unlatched { reds: BTreeSet::from([Digest::of(b"a RED")]), command: b"a LatchRed command".to_vec() })
+            Some(UnlatchedReds { reds: BTreeSet::from([Digest::of(b"a RED")]), command: b"a LatchRed command".to_vec() })
         };
         self.handles[&id].spawn(async move { node.watch_leader(held).await });
     }
@@ -615,7 +615,7 @@ impl Cluster {
     pub(crate) async fn wait_for_membership(&self) {
         self.until("the membership follows", || {
             let mut leaders = NODES.filter_map(|id| self.running(id)).filter(Node::leads);
-            leaders.any(|node| node.metrics().step == Some(Step::Followed))
+            leaders.any(|node| node.metrics().step == Some(MembershipStep::MatchesRoster))
         })
         .await;
     }

@@ -425,7 +425,7 @@ pub fn original_text(bytes: &[u8]) -> Vec<u8> {
 /// The act of the root in this receipt, if it begins a history.
 fn recovery_act(link: &Receipt) -> Option<Envelope> {
     match Event::from_canonical(&link.leaf) {
-        Ok(Event::RootActed(act, _, signed)) if act.recovery.is_some() => Some(signed),
+        Ok(Event::RootActed { act, envelope: signed, .. }) if act.recovery.is_some() => Some(signed),
         _ => None,
     }
 }

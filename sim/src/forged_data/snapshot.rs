@@ -11,7 +11,7 @@ use redlatch_journal::{EntryId, State};
 use redlatch_proto::v1;
 use redlatch_raft::config::Membership;
 use redlatch_raft::entry::encode_membership;
-use redlatch_raft::heads::CosignedHead;
+use redlatch_raft::heads::MajorityTreeHead;
 use redlatch_raft::snapshot;
 use redlatch_types::Canonical;
 use redlatch_types::command::RawCommand;
@@ -71,7 +71,7 @@ fn parts(stage: &Stage, raft: &Raft, wrong: Wrong) -> Option<Vec<v1::SnapshotPar
     leaves.extend(applied.leaves);
     let head = state.head();
     let hashes = Tree::of(&leaves).proof(head.size - 1)?;
-    let head = CosignedHead {
+    let head = MajorityTreeHead {
         size: head.size,
         root: head.root,
         time_ms: head.state_time_ms,

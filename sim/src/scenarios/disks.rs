@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use redlatch_raft::proposal_queues::Class;
+use redlatch_raft::proposal_queues::CommandClass;
 use redlatch_store::SimDisk;
 use redlatch_types::command::RawCommand;
 use redlatch_types::event::Acceptance;
@@ -205,7 +205,7 @@ pub(super) async fn many_entries(world: &mut World) -> Result<(), Failure> {
         let is_checkpoint = at + 20 == ENTRIES_AWAY;
         let command = if is_checkpoint { RawCommand::Checkpoint.to_canonical() } else { no_op.clone() };
         let deadline = Duration::from_secs(5);
-        let committed = raft.propose(Class::Safety, command, deadline).await;
+        let committed = raft.propose(CommandClass::Safety, command, deadline).await;
         if is_checkpoint {
             let reply = committed.map(|it| it.outcome.reply);
             let done = matches!(reply, Ok(Ok(Acceptance::Checkpointed)));

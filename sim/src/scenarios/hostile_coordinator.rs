@@ -17,7 +17,7 @@ use std::time::Duration;
 
 use redlatch_journal::Authority;
 use redlatch_node::ingress::queue_class;
-use redlatch_raft::proposal_queues::Class;
+use redlatch_raft::proposal_queues::CommandClass;
 use redlatch_types::command::{Authorization, CommandKind, RawCommand};
 use redlatch_types::event::Acceptance;
 use redlatch_types::records::{EffectClaim, Ingress};
@@ -110,7 +110,7 @@ impl<'a> HostileCoordinator<'a> {
         let command = command.to_canonical();
         // Choose the queue as the product's own coordinator does, so that the leader writes a tick before a command
         // that depends on the time.
-        let class = CommandKind::peek(&command).map_or(Class::Client, queue_class);
+        let class = CommandKind::peek(&command).map_or(CommandClass::Client, queue_class);
         let committed = self.raft.propose(class, command, DEADLINE).await;
         let committed = committed.map_err(|error| Failure::Unexpected(format!("{what}: {error}")))?;
         let reply = committed.outcome.reply;

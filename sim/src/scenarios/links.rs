@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use futures::future::join_all;
-use redlatch_raft::proposal_queues::Class;
+use redlatch_raft::proposal_queues::CommandClass;
 use redlatch_types::limits::COMMAND_BYTES_MAX;
 use redlatch_types::records::RedScope;
 
@@ -54,7 +54,7 @@ pub(super) async fn narrow(world: &mut World) -> Result<Workload, Failure> {
 /// Commits nearly 1 MiB of commands that the journal refuses.
 async fn commit_large_entry(world: &mut World) -> Result<(), Failure> {
     let (_, raft) = world.until("a leader", SETTLE_TIMEOUT, World::leader).await?;
-    let command = |_| raft.propose(Class::Safety, vec![0; COMMAND_BYTES_MAX - 1_024], SETTLE_TIMEOUT);
+    let command = |_| raft.propose(CommandClass::Safety, vec![0; COMMAND_BYTES_MAX - 1_024], SETTLE_TIMEOUT);
     let outcomes = join_all((0..4).map(command)).await;
     let error = outcomes.into_iter().find_map(Result::err);
     expect(error.is_none(), || format!("a large entry is not committed: {error:?}"))

@@ -19,7 +19,7 @@ use std::time::Duration;
 use redlatch_base::world::sleep;
 use redlatch_base::{Role, exit};
 use redlatch_journal::State;
-use redlatch_raft::seed::{Seeded, seed};
+use redlatch_raft::seed::{SeededStore, seed};
 use redlatch_store::SimDisk;
 use redlatch_types::receipt::Receipt;
 use redlatch_types::records::RedScope;
@@ -139,7 +139,7 @@ impl Backup {
     }
 
     /// Makes the store of a node from this backup and the act.
-    fn restore(&self, act: &Envelope) -> Result<(SimDisk, Seeded), Failure> {
+    fn restore(&self, act: &Envelope) -> Result<(SimDisk, SeededStore), Failure> {
         let disk = SimDisk::new();
         let engine = disk.open().map_err(unexpected)?;
         let leaves = self.leaves.iter().cloned().map(Ok);
@@ -229,7 +229,7 @@ fn sign_act(world: &World, remains: &Remains, kept: &State) -> Result<(Envelope,
 }
 
 /// Records the state with which a node begins a history.
-fn record_beginning(world: &World, node: u64, seeded: &Seeded) {
+fn record_beginning(world: &World, node: u64, seeded: &SeededStore) {
     let mut history = world.stage.history();
     let beginnings = &mut history.beginnings;
     History::observe(beginnings, seeded.history, seeded.digest, node);

@@ -4,7 +4,7 @@
 
 use std::time::Duration;
 
-use redlatch_raft::membership::Step;
+use redlatch_raft::membership::MembershipStep;
 use redlatch_store::SimDisk;
 use redlatch_types::NodeId;
 use redlatch_types::records::{RosterPayload, NodeSeat};
@@ -129,7 +129,7 @@ pub(super) async fn every_node_is_replaced(world: &mut World) -> Result<Workload
 async fn wait_until_membership_is_roster(world: &mut World) -> Result<(), Failure> {
     let is_followed = |world: &World| {
         let (_, raft) = world.leader()?;
-        (raft.metrics().step == Some(Step::Followed)).then_some(())
+        (raft.metrics().step == Some(MembershipStep::MatchesRoster)).then_some(())
     };
     world.until("the membership is the roster", ROSTER_TIMEOUT, is_followed).await
 }

@@ -11,7 +11,7 @@ use redlatch_base::Role;
 use redlatch_base::world::sleep;
 use redlatch_journal::Authority;
 use redlatch_link::nodes::{Nodes, Retry};
-use redlatch_raft::proposal_queues::Class;
+use redlatch_raft::proposal_queues::CommandClass;
 use redlatch_types::command::RawCommand;
 use redlatch_types::event::Acceptance;
 use redlatch_types::records::{EffectClaim, ResourceRef};
@@ -110,7 +110,7 @@ async fn leave_time_for_a_red(rng: &mut Rng) {
 /// if the step was refused or got no answer.
 async fn propose_step(load: &Workload, command: RawCommand) -> Option<(Acceptance, Option<u64>)> {
     let (_, raft) = leader_of(load.seats.iter())?;
-    let proposed = raft.propose(Class::Client, command.to_canonical(), STEP_DEADLINE).await.ok()?;
+    let proposed = raft.propose(CommandClass::Client, command.to_canonical(), STEP_DEADLINE).await.ok()?;
     let position = (!proposed.positions.is_empty()).then_some(proposed.positions.start);
     match proposed.outcome.reply {
         Ok(accepted) => Some((accepted, position)),

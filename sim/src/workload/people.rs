@@ -23,7 +23,7 @@ use redlatch_journal::authority::{IntentStage, TransactionStage};
 use redlatch_node::ingress::queue_class;
 use redlatch_proto::v1::GateReceipts;
 use redlatch_proto::v1::support_request::Support;
-use redlatch_raft::proposal_queues::Class;
+use redlatch_raft::proposal_queues::CommandClass;
 use redlatch_types::command::{CommandKind, RawCommand};
 use redlatch_types::event::Acceptance;
 use redlatch_types::records::{
@@ -298,7 +298,7 @@ impl Workload {
     /// Proposes a command until the journal answers. `None` if the journal refuses it.
     pub(super) async fn propose_until_answered(&self, command: RawCommand) -> Option<Acceptance> {
         let command = command.to_canonical();
-        let class = CommandKind::peek(&command).map_or(Class::Client, queue_class);
+        let class = CommandKind::peek(&command).map_or(CommandClass::Client, queue_class);
         loop {
             if let Some((_, raft)) = leader_of(self.seats.iter())
                 && let Ok(committed) = raft.propose(class, command.clone(), STEP_DEADLINE).await

@@ -14,7 +14,7 @@ use std::time::Duration;
 use futures::future::join;
 use redlatch_base::world::sleep;
 use redlatch_journal::Authority;
-use redlatch_raft::proposal_queues::Class;
+use redlatch_raft::proposal_queues::CommandClass;
 use redlatch_types::command::RawCommand;
 use redlatch_types::event::Acceptance;
 use redlatch_types::records::{ActionPayload, CALLS, ORGANISM_REALM, OwnedTarget, OwnerRule, Owners, SubjectPayload, Text};
@@ -96,8 +96,8 @@ impl Workload {
         }
         // The invariants read the result from the journal.
         let (_first, _last) = join(
-            first.propose(Class::Client, one.to_canonical(), STEP_DEADLINE),
-            last.propose(Class::Client, other.to_canonical(), STEP_DEADLINE),
+            first.propose(CommandClass::Client, one.to_canonical(), STEP_DEADLINE),
+            last.propose(CommandClass::Client, other.to_canonical(), STEP_DEADLINE),
         )
         .await;
     }

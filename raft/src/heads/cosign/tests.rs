@@ -4,13 +4,13 @@ use futures::executor::block_on;
 use redlatch_store::{Durability, SimDisk, SimEngine, WriteBatch};
 use redlatch_types::SigningKey;
 use redlatch_types::chain::TrustedRoster;
-use redlatch_types::checkpoint::Stage;
+use redlatch_types::checkpoint::DeploymentStage;
 use redlatch_types::event::Event;
 use redlatch_types::in_force::RootInForce;
-use redlatch_types::records::{EpochRecord, Mode, PinnedParty, Roster, RosterNode, Seat};
+use redlatch_types::records::{EpochRecord, Mode, PinnedParty, Roster, RosterNode, NodeSeat};
 use redlatch_types::tree::Frontier;
 use redlatch_types::{
-    AutonomyEpoch, Canonical, ConstitutionEpoch, KeyEpoch, Name, NodeId, OrganismId, RosterEpoch, Scope, merkle,
+    AutonomyEpoch, Canonical, ConstitutionEpoch, KeyEpoch, Name, NodeId, OrganismId, RosterEpoch, SignatureScope, merkle,
 };
 use std::sync::Arc;
 
@@ -23,7 +23,7 @@ use crate::log::log_store::LogStore;
 use crate::members::rejoined::RejoinRecord;
 
 fn origin() -> Origin {
-    Origin { stage: Stage::Development, organism: OrganismId(Digest::of(b"o")), history: 0 }
+    Origin { stage: DeploymentStage::Development, organism: OrganismId(Digest::of(b"o")), history: 0 }
 }
 
 fn key(node: u64, purpose: u8) -> SigningKey {
@@ -34,7 +34,7 @@ fn roster(voters: u64) -> Roster {
     let node = |id: u64| RosterNode {
         node_id: NodeId(id),
         name: Name::new(&format!("n{id}")).expect("a name"),
-        seat: Seat::Voter,
+        seat: NodeSeat::Voter,
         log_key: key(id, 1).public_key(),
         cosigner_key: key(id, 2).public_key(),
         record_key: key(id, 3).public_key(),
@@ -281,7 +281,7 @@ fn a_held_red_withholds_positive_markers_until_a_stop() {
 #[test]
 fn an_amendment_does_not_release_withheld_heads() {
     let published = |safety_state| {
-        Event::EpochPublished(Box::new(EpochRecord {
+        Event::EpochPublished { record: Box::new(EpochRecord {
             autonomy_epoch: AutonomyEpoch(2),
             active_mode: Mode::HumanGated,
             activation_receipt_id: Digest::ZERO,
@@ -292,7 +292,7 @@ fn an_amendment_does_not_release_withheld_heads() {
             constitution_digest: Digest::ZERO,
             effective_at: 0,
             safety_state,
-        }))
+        }) }
     };
     let kind = |safety_state| TreeHeadKind::of(&[published(safety_state)]);
     assert_eq!(kind(SafetyState::Stopped), TreeHeadKind::Stop);
@@ -302,7 +302,7 @@ fn an_amendment_does_not_release_withheld_heads() {
 /// A reader that knows only the earlier nodes needs this head to learn of the new ones.
 #[test]
 fn a_hold_never_withholds_a_changed_roster() {
-    let changed = Event::RosterChanged(Box::new(roster(3)));
+    let changed = Event::RosterChanged { roster: Box::new(roster(3)) };
     assert_eq!(TreeHeadKind::of(&[changed]), TreeHeadKind::Stop);
 }
 
@@ -334,7 +334,7 @@ fn a_node_without_a_vote_signs_no_heads() {
 /// Trust in the first roster, which has three voters.
 fn trusted_roster() -> TrustedRoster {
     let root = RootInForce {
-        scope: Scope { organism_id: origin().organism, organism_epoch: 1 },
+        scope: SignatureScope { organism_id: origin().organism, organism_epoch: 1 },
         key: key(9, 9).public_key(),
         kernel_digest: Digest::ZERO,
         acts: 0,
@@ -361,7 +361,7 @@ fn a_peer_without_new_links_causes_no_fsync() {
 fn takes_only_links_up_to_the_applied_roster() {
     let changed = |epoch| {
         let next = Roster { roster_epoch: RosterEpoch(epoch), ..roster(3) };
-        Event::RosterChanged(Box::new(next)).to_canonical()
+        Event::RosterChanged { roster: Box::new(next) }.to_canonical()
     };
     let (_disk, engine, tree_heads) = journal_of((2..=4).map(changed));
     let (one, two) = (cosigner(1, engine.clone()), cosigner(2, engine));

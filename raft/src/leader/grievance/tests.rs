@@ -13,7 +13,7 @@ const JOURNAL_WAIT_MS: u64 = 4_000;
 const SILENCE_MS: u64 = 2_000;
 
 fn red(number: u8) -> GrievanceCause {
-    GrievanceCause::RedKept(Digest([number; 32]))
+    GrievanceCause::RedNotLatched(Digest([number; 32]))
 }
 
 fn complaint(leader_term: LeaderTerm, cause: GrievanceCause, at: Monotonic) -> Complaint {
@@ -120,7 +120,7 @@ fn a_complaint_affects_only_its_own_leader() {
 #[test]
 fn complains_about_a_leader_that_keeps_state_time_still() {
     let mut case = Case::new();
-    case.observation.missing_commands = BTreeSet::from([GrievanceCause::TimeKept(TickNumber(7))]);
+    case.observation.missing_commands = BTreeSet::from([GrievanceCause::ClockStalled(TickNumber(7))]);
     case.check(100);
     case.offered(100);
     assert!(!case.complains(JOURNAL_WAIT_MS));

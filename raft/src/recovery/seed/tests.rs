@@ -3,7 +3,7 @@
 
 use redlatch_journal::tiles::TILE_WIDTH;
 use redlatch_store::{FailedWrite, SimDisk};
-use redlatch_types::checkpoint::Stage;
+use redlatch_types::checkpoint::DeploymentStage;
 
 use super::*;
 use crate::apply::base::JournalStart;
@@ -78,9 +78,9 @@ fn a_restored_node_signs_which_leaves_come_from_one_server() {
         journal_start.expect("the store must be complete").trust.policy().origin().stage
     };
     let mut world = World::founded_by(&genesis);
-    assert_eq!(stage_after(&world, recovery_act(&world, |_| {}).envelope()), Stage::OneServer);
+    assert_eq!(stage_after(&world, recovery_act(&world, |_| {}).envelope()), DeploymentStage::OneServer);
 
-    let grown = Stage::Grown(world.state.kept().size);
+    let grown = DeploymentStage::Grown(world.state.kept().size);
     let growth = growth_act(&world, |_| {});
     assert_eq!(stage_after(&world, growth.envelope()), grown);
 
@@ -172,7 +172,7 @@ fn refuses_other_leaves_other_acts_and_used_stores() {
     let refused = restore(&repeated, act.envelope());
     assert!(matches!(refused, Some(SeedError::BadLeaf { position: 1, .. })));
     let genesis = development_genesis();
-    let no_act = Envelope::seal(genesis.scope(), &redlatch_kit::key(1), &genesis);
+    let no_act = Envelope::sign(genesis.scope(), &redlatch_kit::key(1), &genesis);
     let refused = restore(&world.leaves, &no_act);
     assert!(matches!(refused, Some(SeedError::NotARecovery)));
 

@@ -2,11 +2,11 @@
 
 use futures::executor::block_on;
 use redlatch_store::{Family, SimDisk, SimEngine, WriteBatch};
-use redlatch_types::checkpoint::{Origin, Stage};
+use redlatch_types::checkpoint::{Origin, DeploymentStage};
 use redlatch_types::note::{Note, SignatureLine};
 use redlatch_types::receipt::TlogProof;
 use redlatch_types::tree::Frontier;
-use redlatch_types::{Bytes, Canonical, OrganismId, PublicKey, Scope, Signature, SigningKey, merkle};
+use redlatch_types::{Bytes, Canonical, OrganismId, PublicKey, SignatureScope, Signature, SigningKey, merkle};
 use tempfile::TempDir;
 
 use super::*;
@@ -75,7 +75,7 @@ impl Rig {
 
 fn copier(engine: SimEngine, parent: &std::path::Path) -> LeafCopier<SimEngine> {
     let folder = TileFolder::new(&parent.join("archive"));
-    let scope = Scope { organism_id: OrganismId(Digest::ZERO), organism_epoch: 1 };
+    let scope = SignatureScope { organism_id: OrganismId(Digest::ZERO), organism_epoch: 1 };
     LeafCopier {
         archive: Archive::with_folder(engine, Some(folder.clone())),
         folder,
@@ -85,7 +85,7 @@ fn copier(engine: SimEngine, parent: &std::path::Path) -> LeafCopier<SimEngine> 
 }
 
 fn head(size: u64, root: Digest) -> MajorityTreeHead {
-    let origin = Origin { stage: Stage::Development, organism: OrganismId(Digest::ZERO), history: 0 };
+    let origin = Origin { stage: DeploymentStage::Development, organism: OrganismId(Digest::ZERO), history: 0 };
     let text = Checkpoint { origin, size, root }.to_string();
     let key = SigningKey::from_seed([7; 32]);
     let line = SignatureLine::by_log(origin.log_name(), &key, &text);
@@ -145,7 +145,7 @@ fn the_folder_has_the_act_that_began_the_history() {
     let head = head(SIZE, Digest::ZERO);
     let link = |leaf: Vec<u8>| Receipt {
         leaf,
-        proof: TlogProof { index: begun.first_leaf, hashes: Vec::new(), head: head.note.clone() },
+        proof: TlogProof { index: begun.first_leaf, hashes: Vec::new(), tree_head: head.note.clone() },
     };
     let links = [link(begun.leaves[0].clone()), link(leaf(1))];
     let published = rig.copier.publish(SIZE, &head, &links);
