@@ -1,16 +1,15 @@
 //! Follows the journal, and applies its current roster, constitution, quorum key and epoch to this verifier.
 //!
 //! ```text
-//!   leaves ─▶ changes, each proven by a receipt ─▶ store ─▶ new terms for votes, and an active key share
+//!   leaves ─▶ changes, each proven by a receipt ─▶ store ─▶ new rules for votes, and an active key share
 //!          ─▶ at the end: compare with a majority of the nodes ─▶ read again if a node left something out
 //! ```
 //!
-//! The *trust* is what this verifier has proven about the journal. The *terms* are the part of it that a ballot needs:
-//! roster, required approvals and quorum key. A `Condition` shows operators whether the verifier is ready.
+//! A `Condition` shows operators whether the verifier is ready.
 //!
 //! Proven state is stored, so after a restart no node has to prove it again. A key share cannot sign until a receipt
 //! proves the activation of its key. Otherwise some verifiers could sign with a key that others never confirmed. The
-//! verifier votes only under the terms that it has proven itself.
+//! verifier votes only under the rules that it has proven itself.
 //!
 //! Some changes need a restart of the process: other verifiers, another organism epoch, and a voided quorum key. The
 //! reason is that the key ceremony runs under the roster with which the process started.
@@ -19,11 +18,11 @@
 //!
 //! ```text
 //!   act ─▶ store the trust in the new history, with position 0 ─▶ restart ─▶ read the journal from the first leaf
-//!       ─▶ each act that has begun a history, in order ─▶ the witness enters it ─▶ store the position
+//!       ─▶ each act that has begun a history, in order ─▶ the witness switches ─▶ store the position
 //! ```
 //!
 //! The new history may lack leaves that were read before, so the journal is read again from its start. If the verifier
-//! was offline during several recoveries, its witness enters all their histories in order. Until then the witness
+//! was offline during several recoveries, its witness switches to all their histories in order. Until then the witness
 //! cosigns no head.
 
 use std::sync::Arc;
@@ -32,8 +31,8 @@ use std::time::Duration;
 
 use rand_chacha::ChaCha20Rng;
 use rand_core::RngCore;
-use redlatch_ballot::witness::NotEntered;
-use redlatch_ballot::{InactiveShare, OwnSeat, Terms};
+use redlatch_ballot::witness::HistorySwitchError;
+use redlatch_ballot::{BallotRules, InactiveShare, OwnSeat};
 use redlatch_base::key_value::Store;
 use redlatch_base::world::{self, Monotonic};
 use redlatch_link::follow::{Batch, FollowedEvent, Follower, SyncState, Trust, Wanted};
@@ -44,10 +43,10 @@ use redlatch_types::{Digest, HumanKeyId};
 
 use crate::alarm::{Alarm, FatalCause};
 use crate::ballot_history;
-use crate::boot_counter::BootCounter;
+use crate::boot_counter::BootRegistrar;
 use crate::ceremony::CeremonyRunner;
 use crate::signer::Signer;
-use crate::store::{self, FollowedState, StorageError};
+use crate::store::{self, StorageError, StoredFollowerState};
 use crate::vault::Vault;
 use crate::witness::StoredWitness;
 
@@ -62,56 +61,56 @@ const SAVE_EVERY_LEAVES: u64 = 1_024;
 
 /// Why this verifier stops following the journal.
 #[derive(Debug)]
-enum Halt {
+enum HaltReason {
     /// The process must stop.
     Fatal(FatalCause),
     /// The alarm has stopped the process already.
     Stopping,
-    /// The witness does not enter a new history. The process keeps running, so that operators can ask for its last head.
-    NotEntered(NotEntered),
+    /// The witness does not switch to a new history. The process keeps running, so that operators can ask for its last
+    /// head.
+    SwitchRefused(HistorySwitchError),
 }
 
-impl From<FatalCause> for Halt {
-    fn from(cause: FatalCause) -> Halt {
-        Halt::Fatal(cause)
+impl From<FatalCause> for HaltReason {
+    fn from(cause: FatalCause) -> HaltReason {
+        HaltReason::Fatal(cause)
     }
 }
 
 /// Applies the state of the journal to the parts of the verifier.
-pub(crate) struct Activation<S> {
+pub(crate) struct JournalApplier<S> {
     pub(crate) store: S,
     pub(crate) vault: Arc<Vault>,
-    /// The terms with which the process started.
-    pub(crate) terms: Terms,
+    /// The rules with which the process started.
+    pub(crate) rules: BallotRules,
     pub(crate) seat: OwnSeat,
     pub(crate) signer: Arc<Signer<S>>,
     pub(crate) ceremony_runner: Arc<CeremonyRunner<S>>,
-    pub(crate) boot_counter: Arc<BootCounter<S>>,
+    pub(crate) boot_registrar: Arc<BootRegistrar<S>>,
     pub(crate) witness: Arc<StoredWitness<S>>,
     pub(crate) alarm: Alarm,
     /// True if a majority of the nodes confirms that the journal was read to its end, and the journal has no quorum
-    /// key.
-    /// A key ceremony begins only then.
+    /// key. A key ceremony begins only then.
     pub(crate) journal_has_no_key: AtomicBool,
 }
 
-impl<S: Store> Activation<S> {
-    /// Applies the terms in force. Returns whether the quorum has a key.
+impl<S: Store> JournalApplier<S> {
+    /// Applies the rules in force. Returns whether the quorum has a key.
     ///
     /// # Errors
     /// [`StorageError`] if the store, or the key share in it, cannot be used.
     pub(crate) async fn adopt(&self, trust: &Trust) -> Result<bool, StorageError> {
-        let terms = Terms::in_force(trust.in_force()).map_err(|_| StorageError::Unreadable("roster in force"))?;
-        let Some(key) = terms.quorum_key().cloned() else {
-            self.signer.adopt(trust, terms, None).await;
+        let rules = BallotRules::in_force(trust.in_force()).map_err(|_| StorageError::Unreadable("roster in force"))?;
+        let Some(key) = rules.quorum_key().cloned() else {
+            self.signer.adopt(trust, rules, None).await;
             return Ok(false);
         };
         let store = self.store.clone();
-        let organism = terms.scope().organism_id;
+        let organism = rules.scope().organism_id;
         let vault = Arc::clone(&self.vault);
         let identifier = self.seat.identifier;
         let shares = world::blocking(move || store::shares(&store, &vault, organism, identifier)).await?;
-        let is_in_force = |it: &&InactiveShare| it.epoch() == key.epoch && it.group_key() == key.group_key;
+        let is_in_force = |share: &&InactiveShare| share.epoch() == key.epoch && share.group_key() == key.group_key;
         let share = shares.iter().find(is_in_force).map(|it| it.activate(&key));
         let share = share.transpose()?;
         if share.is_none() {
@@ -120,7 +119,7 @@ impl<S: Store> Activation<S> {
             );
         }
         tracing::info!(epoch = %key.epoch, group_key = %key.group_key, "the quorum key is in force");
-        self.signer.adopt(trust, terms, share).await;
+        self.signer.adopt(trust, rules, share).await;
         self.ceremony_runner.end();
         Ok(true)
     }
@@ -149,11 +148,11 @@ impl<S: Store> Activation<S> {
         }
     }
 
-    fn halt(&self, halt: Halt, condition: &Condition) {
+    fn halt(&self, halt: HaltReason, condition: &Condition) {
         match halt {
-            Halt::Fatal(cause) => self.alarm.raise(cause),
-            Halt::Stopping => {}
-            Halt::NotEntered(why) => {
+            HaltReason::Fatal(cause) => self.alarm.raise(cause),
+            HaltReason::Stopping => {}
+            HaltReason::SwitchRefused(why) => {
                 tracing::error!(%why, "the witness does not enter the new history of the journal");
                 let hint = "recover again with the head of this verifier, or replace it";
                 condition.unmet(format!("{why}: {hint}"));
@@ -189,7 +188,7 @@ impl<S: Store> Activation<S> {
     /// Stores grants, subjects, repositories and revoked keys. This must happen before the position is stored, or a
     /// crash could lose them.
     async fn save_proven_records(&self, batch: &Batch) -> Result<(), FatalCause> {
-        let proven = batch.news.iter().filter_map(|(_, news)| match news {
+        let proven = batch.news.iter().filter_map(|(_, followed)| match followed {
             FollowedEvent::Proven(proven) => Some(proven.event()),
             FollowedEvent::Unproven(_) => None,
         });
@@ -210,24 +209,23 @@ impl<S: Store> Activation<S> {
         saving.await.map_err(|error| FatalCause::Storage(error.to_string()))
     }
 
-    /// Lets the witness enter the histories that acts of the root have begun. Returns false at an act that is newer
-    /// than the terms with which this process started. The process must then restart, and read the journal from the
+    /// Lets the witness switch to the histories that acts of the root have begun. Returns false at an act that is newer
+    /// than the rules with which this process started. The process must then restart, and read the journal from the
     /// first leaf.
-    async fn enter_histories(&self, batch: &Batch) -> Result<bool, Halt> {
-        for (_, news) in &batch.news {
-            let FollowedEvent::Proven(proven) = news else {
+    async fn switch_histories(&self, batch: &Batch) -> Result<bool, HaltReason> {
+        for (_, followed) in &batch.news {
+            let FollowedEvent::Proven(proven) = followed else {
                 continue;
             };
             let Some(recovery) = proven.event().recovery() else {
                 continue;
             };
-            // A recovery raises the organism epoch above its `last_number`. So this one is not in `self.terms` yet.
-            if recovery.last_number >= self.terms.scope().organism_epoch {
+            // A recovery raises the organism epoch above its `last_number`. So this one is not in `self.rules` yet.
+            if recovery.last_number >= self.rules.scope().organism_epoch {
                 return Ok(false);
             }
-            let entered = self.witness.enter(recovery).await;
-            let entered = entered.map_err(|_| Halt::Stopping)?;
-            entered.map_err(Halt::NotEntered)?;
+            let switched = self.witness.switch_history(recovery).await.map_err(|_| HaltReason::Stopping)?;
+            switched.map_err(HaltReason::SwitchRefused)?;
         }
         Ok(true)
     }
@@ -240,13 +238,13 @@ impl<S: Store> Activation<S> {
         if is_stored || repository(event).is_some() || event.recovery().is_some() {
             return Wanted::Proof;
         }
-        self.boot_counter.wanted(event)
+        self.boot_registrar.wanted(event)
     }
 
     async fn save_position(&self, next: u64, trust: &Trust) -> Result<(), FatalCause> {
-        let followed = FollowedState { next, trust: trust.kept().clone() };
+        let followed = StoredFollowerState { next, trust: trust.kept().clone() };
         let store = self.store.clone();
-        let saving = world::blocking(move || store::save_followed(&store, &followed));
+        let saving = world::blocking(move || store::save_follower_state(&store, &followed));
         saving.await.map_err(|error| FatalCause::Storage(error.to_string()))
     }
 
@@ -257,15 +255,15 @@ impl<S: Store> Activation<S> {
         follower: &Follower,
         saved_position: &mut u64,
         condition: &Condition,
-    ) -> Result<(), Halt> {
+    ) -> Result<(), HaltReason> {
         let trust = follower.trust();
         self.save_proven_records(batch).await?;
-        for (_, news) in &batch.news {
-            self.boot_counter.read(news).await;
+        for (_, followed) in &batch.news {
+            self.boot_registrar.handle_event(followed).await;
         }
-        if !self.enter_histories(batch).await? {
+        if !self.switch_histories(batch).await? {
             self.save_position(0, trust).await?;
-            return Err(FatalCause::OtherTerms.into());
+            return Err(FatalCause::NeedsRestart.into());
         }
         let has_new_trust = batch.trust.is_some();
         if has_new_trust || batch.is_outside(*saved_position, SAVE_EVERY_LEAVES) {
@@ -273,15 +271,15 @@ impl<S: Store> Activation<S> {
             *saved_position = batch.next;
         }
         if has_new_trust {
-            self.boot_counter.set_nodes(follower.nodes());
-            let same_verifiers = trust.in_force().scope == self.terms.scope()
-                && trust.in_force().roster.verifiers == self.terms.roster().verifiers;
+            self.boot_registrar.set_nodes(follower.nodes());
+            let same_verifiers = trust.in_force().scope == self.rules.scope()
+                && trust.in_force().roster.verifiers == self.rules.roster().verifiers;
             // All four verifiers must generate the next key under the same roster, and each uses the roster with which
             // its process started. So restart if a key is needed and the roster has changed since the start.
-            let other_roster = trust.in_force().roster.roster_epoch != self.terms.roster().roster_epoch;
+            let other_roster = trust.in_force().roster.roster_epoch != self.rules.roster().roster_epoch;
             let needs_new_key = trust.in_force().quorum_key.is_none() && other_roster;
             if !same_verifiers || needs_new_key {
-                return Err(FatalCause::OtherTerms.into());
+                return Err(FatalCause::NeedsRestart.into());
             }
             let has_key = self.adopt(trust).await.map_err(|error| match error {
                 StorageError::Share(error) => FatalCause::Share(error.to_string()),

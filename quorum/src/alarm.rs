@@ -7,14 +7,14 @@ pub enum FatalCause {
     /// stored already. It needs a restart, because the key ceremony runs under the roster with which the process
     /// started.
     #[error("the verifiers, their key or the organism epoch have changed: start this process again to apply it")]
-    OtherTerms,
+    NeedsRestart,
     /// A write or read of the store failed.
     #[error("the store failed: {0}")]
     Storage(String),
     /// A peer or the journal remembers a later boot of this verifier, or another boot with the same number. So this
     /// store has forgotten votes and used nonces, and must never vote again.
     #[error(
-        "{who} remembers boot {remembered} of this verifier, and this is boot {generation}: the store was rolled back or copied"
+        "{who} remembers boot {remembered} of this verifier, and this is boot {boot_number}: the store was rolled back or copied"
     )]
     RolledBack {
         /// The peer, or the journal.
@@ -22,7 +22,7 @@ pub enum FatalCause {
         /// The number of the boot that `who` remembers.
         remembered: u64,
         /// The number of this boot.
-        generation: u64,
+        boot_number: u64,
     },
     /// The stored key share does not belong to the quorum key in force.
     #[error("the key share cannot be used: {0}")]

@@ -8,11 +8,12 @@
 //! ```
 //!
 //! Two more tables hold the URLs of added repositories and the ids of revoked approval keys. From all this, the file
-//! builds the *case*: the input that evaluators get for one intent.
+//! builds the input of the evaluators.
 //!
 //! Times are journal times, taken from the freeze of each intent. So the counts do not depend on the local clock.
 
 use std::collections::BTreeSet;
+use std::ops::Range;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use redlatch_ballot::FrozenIntent;
@@ -21,7 +22,7 @@ use redlatch_link::candidate_pack::SignedPack;
 use redlatch_types::records::{ActorKind, AddedRepository, AutonomyGrant, ClientIdentity, Constitution, VoteVerdict};
 use redlatch_types::{Canonical, Digest, HumanKeyId, IntentDigest, Name, OrganismId, PublicKey, SubjectId};
 
-use crate::evaluate::{BallotCount, BallotHistory, Case};
+use crate::evaluate::{BallotCount, BallotHistory, EvaluatorInput};
 use crate::store::{self, StorageError, row};
 
 const GRANTS: Table = Table("grants");
@@ -65,7 +66,7 @@ impl BallotKey {
 }
 
 /// Which earlier ballots are counted for an evaluation.
-enum KnownBallots {
+enum CountedBallots {
     /// All stored ballots, and also the listed ballots, which are still being evaluated.
     All(Vec<Arc<FrozenIntent>>),
     /// Only the ballots in which this verifier has revealed its vote.
@@ -75,78 +76,82 @@ enum KnownBallots {
 }
 
 /// Collects what evaluators need to vote on the intent. Also adds the intent to `active_evaluations`.
-pub(crate) fn case<S: Store>(
+pub(crate) fn vote_input<S: Store>(
     store: &S,
     active_evaluations: &ActiveEvaluations,
     frozen: Arc<FrozenIntent>,
     nonce: Digest,
-) -> Result<Case, StorageError> {
-    let known = KnownBallots::All(active_evaluations.begin(&frozen));
-    read_case(store, &known, frozen, nonce)
+) -> Result<EvaluatorInput, StorageError> {
+    let counted = CountedBallots::All(active_evaluations.begin(&frozen));
+    read_input(store, &counted, frozen, nonce)
 }
 
-/// Like [`case`], for evaluators that do not read earlier ballots. This saves reading up to 4,000 rows.
-pub(crate) fn case_without_history<S: Store>(
+/// Like [`vote_input`], for evaluators that do not read earlier ballots. This saves reading up to 4,000 rows.
+pub(crate) fn vote_input_without_history<S: Store>(
     store: &S,
     frozen: Arc<FrozenIntent>,
     nonce: Digest,
-) -> Result<Case, StorageError> {
-    read_case(store, &KnownBallots::Unneeded, frozen, nonce)
+) -> Result<EvaluatorInput, StorageError> {
+    read_input(store, &CountedBallots::Unneeded, frozen, nonce)
 }
 
 /// Collects what evaluators need to advise persons on the intent. Leaves out sealed votes: advice is shown at once, and
 /// could reveal them.
-pub(crate) fn advice_case<S: Store>(store: &S, frozen: Arc<FrozenIntent>, nonce: Digest) -> Result<Case, StorageError> {
-    read_case(store, &KnownBallots::Opened, frozen, nonce)
-}
-
-/// Reads a case from the store. The fields that come from the constitution stay empty until `with_rules` fills them.
-fn read_case<S: Store>(
+pub(crate) fn advice_input<S: Store>(
     store: &S,
-    known: &KnownBallots,
     frozen: Arc<FrozenIntent>,
     nonce: Digest,
-) -> Result<Case, StorageError> {
+) -> Result<EvaluatorInput, StorageError> {
+    read_input(store, &CountedBallots::Opened, frozen, nonce)
+}
+
+/// Reads an input from the store. The fields that come from the constitution stay empty until `with_rules` fills them.
+fn read_input<S: Store>(
+    store: &S,
+    counted: &CountedBallots,
+    frozen: Arc<FrozenIntent>,
+    nonce: Digest,
+) -> Result<EvaluatorInput, StorageError> {
     store.read(|view| {
         let grant = frozen.intent().applicable_grant_id;
         let grant = grant.map(|id| row(view, GRANTS, &id.0.0, "grant")).transpose()?;
         let land = frozen.intent().payload.land();
         let repository = land.map(|it| &it.resource.repository);
-        let url = repository.map(|it| row(view, REPOSITORIES, it.as_str().as_bytes(), "repository"));
+        let url = repository.map(|name| row(view, REPOSITORIES, name.as_str().as_bytes(), "repository"));
         let runners = repository.map(|it| admitted_runners(view, it));
-        Ok(Case {
+        Ok(EvaluatorInput {
             grant: grant.flatten(),
             repository_url: url.transpose()?.flatten(),
             admitted_runners: runners.transpose()?.unwrap_or_default(),
-            ended_keys: ended_keys(view)?,
+            invalid_keys: invalid_keys(view)?,
             checks: Vec::new(),
             blocks: Vec::new(),
             path_rules: Default::default(),
             allows_submodules: false,
             protection: None,
-            past: count_history(view, &frozen, known)?,
+            past: count_history(view, &frozen, counted)?,
             frozen,
             nonce,
         })
     })
 }
 
-/// Adds to a case what the constitution says about its landing.
+/// Adds to an input what the constitution says about its landing.
 pub(crate) fn with_rules<S: Store>(
     store: &S,
-    mut case: Case,
+    mut input: EvaluatorInput,
     constitution: Option<&Constitution>,
-) -> Result<Case, StorageError> {
-    let frozen = Arc::clone(&case.frozen);
+) -> Result<EvaluatorInput, StorageError> {
+    let frozen = Arc::clone(&input.frozen);
     let (Some(land), Some(constitution)) = (frozen.intent().payload.land(), constitution) else {
-        return Ok(case);
+        return Ok(input);
     };
     let protection = constitution.protection_of(&land.resource.repository);
-    case.allows_submodules = protection.allows_submodules;
-    // A repository that lists no prefixes has all its refs protected, which the case expresses as `None`.
-    case.protection = Some(protection).filter(|it| !it.ref_prefixes.is_empty());
-    case.path_rules = constitution.path_rules(&land.resource.repository);
-    case.blocks = constitution.ratified_blocks(&land.resource.repository).cloned().collect();
+    input.allows_submodules = protection.allows_submodules;
+    // A repository that lists no prefixes has all its refs protected, which the input expresses as `None`.
+    input.protection = Some(protection).filter(|it| !it.ref_prefixes.is_empty());
+    input.path_rules = constitution.path_rules(&land.resource.repository);
+    input.blocks = constitution.ratified_blocks(&land.resource.repository).cloned().collect();
     for check in constitution.possible_checks_of(&land.resource) {
         let mut keys = BTreeSet::new();
         for name in &check.runners {
@@ -155,9 +160,9 @@ pub(crate) fn with_rules<S: Store>(
             let runner = store.read(subject)?.filter(|it| it.actor_kind == ActorKind::Runner);
             keys.extend(runner.map(|it| it.public_key));
         }
-        case.checks.push((check.clone(), keys));
+        input.checks.push((check.clone(), keys));
     }
-    Ok(case)
+    Ok(input)
 }
 
 /// Keys of the runners that persons have admitted for this repository.
@@ -182,7 +187,7 @@ pub(crate) fn is_pack_of<S: Store>(store: &S, pack: &SignedPack, organism: Organ
 }
 
 /// Keys that were enrolled and are no longer valid.
-fn ended_keys(view: &dyn Reader) -> Result<BTreeSet<PublicKey>, StoreError> {
+fn invalid_keys(view: &dyn Reader) -> Result<BTreeSet<PublicKey>, StoreError> {
     let rows = view.range(ENDED, &[], None, TABLE_ROWS_MAX)?;
     let keys = rows.into_iter().filter_map(|(key, _)| key.try_into().ok());
     Ok(keys.map(PublicKey).collect())
@@ -192,15 +197,20 @@ fn ended_keys(view: &dyn Reader) -> Result<BTreeSet<PublicKey>, StoreError> {
 fn count_history(
     view: &dyn Reader,
     frozen: &FrozenIntent,
-    known: &KnownBallots,
+    counted: &CountedBallots,
 ) -> Result<BallotHistory, StorageError> {
-    if matches!(known, KnownBallots::Unneeded) {
+    if matches!(counted, CountedBallots::Unneeded) {
         return Ok(BallotHistory::default());
     }
     let [proposer, resource] = BallotKey::all(frozen);
-    let (proposer_hour, proposer_day) = count_hour_and_day(view, proposer, frozen, known)?;
-    let (resource_hour, resource_day) = count_hour_and_day(view, resource, frozen, known)?;
+    let HourAndDay { hour: proposer_hour, day: proposer_day } = count_hour_and_day(view, proposer, frozen, counted)?;
+    let HourAndDay { hour: resource_hour, day: resource_day } = count_hour_and_day(view, resource, frozen, counted)?;
     Ok(BallotHistory { proposer_hour, proposer_day, resource_hour, resource_day })
+}
+
+struct HourAndDay {
+    hour: BallotCount,
+    day: BallotCount,
 }
 
 /// Counts the ballots within an hour, and those within a day, of this intent's freeze. The rows of the hour are taken
@@ -209,31 +219,31 @@ fn count_hour_and_day(
     view: &dyn Reader,
     key: BallotKey,
     frozen: &FrozenIntent,
-    known: &KnownBallots,
-) -> Result<(BallotCount, BallotCount), StorageError> {
+    counted: &CountedBallots,
+) -> Result<HourAndDay, StorageError> {
     let read = |span_ms| {
-        let (from, to) = row_range(key, frozen, span_ms);
+        let Range { start: from, end: to } = row_range(key, frozen, span_ms);
         view.range(PAST, &from, Some(&to), BallotCount::MAX + 1)
     };
     let day = read(DAY_MS)?;
     let hour = if day.len() > BallotCount::MAX {
         let rows = read(HOUR_MS)?;
-        count_ballots(view, key, frozen, known, (HOUR_MS, rows.as_slice()))?
+        count_ballots(view, key, frozen, counted, HOUR_MS, &rows)?
     } else {
-        let (from, to) = row_range(key, frozen, HOUR_MS);
+        let Range { start: from, end: to } = row_range(key, frozen, HOUR_MS);
         let first = day.partition_point(|(row_key, _)| *row_key < from);
         let end = day.partition_point(|(row_key, _)| *row_key < to);
-        count_ballots(view, key, frozen, known, (HOUR_MS, &day[first..end]))?
+        count_ballots(view, key, frozen, counted, HOUR_MS, &day[first..end])?
     };
-    let day = count_ballots(view, key, frozen, known, (DAY_MS, day.as_slice()))?;
-    Ok((hour, day))
+    let day = count_ballots(view, key, frozen, counted, DAY_MS, &day)?;
+    Ok(HourAndDay { hour, day })
 }
 
-/// The range of row keys (start, exclusive end) of the ballots whose intents were frozen at most `span_ms` before or
+/// The range of row keys of the ballots whose intents were frozen at most `span_ms` before or
 /// after this intent.
-fn row_range(key: BallotKey, frozen: &FrozenIntent, span_ms: u64) -> (Vec<u8>, Vec<u8>) {
+fn row_range(key: BallotKey, frozen: &FrozenIntent, span_ms: u64) -> Range<Vec<u8>> {
     let at = frozen.state_time();
-    (key.since(at.saturating_sub(span_ms)), key.since(at.saturating_add(span_ms).saturating_add(1)))
+    key.since(at.saturating_sub(span_ms))..key.since(at.saturating_add(span_ms).saturating_add(1))
 }
 
 /// Counts ballots on other intents that were frozen at most `span_ms` before or after this one. `pairs` are their rows.
@@ -243,26 +253,27 @@ fn count_ballots(
     view: &dyn Reader,
     key: BallotKey,
     frozen: &FrozenIntent,
-    known: &KnownBallots,
-    (span_ms, pairs): (u64, &[Pair]),
+    counted: &CountedBallots,
+    span_ms: u64,
+    pairs: &[Pair],
 ) -> Result<BallotCount, StorageError> {
-    let is_about = |row_key: &[u8], it: &FrozenIntent| row_key.ends_with(&it.digest().0.0);
+    let is_about = |row_key: &[u8], ballot: &FrozenIntent| row_key.ends_with(&ballot.digest().0.0);
     let others = pairs.iter().filter(|(row_key, _)| !is_about(row_key, frozen));
     let mut count = BallotCount::default();
     for (row_key, verdict) in others.take(BallotCount::MAX) {
-        if matches!(known, KnownBallots::Opened) && !is_opened(view, row_key)? {
+        if matches!(counted, CountedBallots::Opened) && !is_opened(view, row_key)? {
             continue;
         }
         count.ballots += 1;
         count.approved += u64::from(*verdict == APPROVED);
     }
-    let KnownBallots::All(active) = known else {
+    let CountedBallots::All(active) = counted else {
         return Ok(count);
     };
-    let not_stored = active.iter().filter(|it| {
-        let has_same_key = BallotKey::all(it).contains(&key);
-        let is_near = it.state_time().abs_diff(frozen.state_time()) <= span_ms;
-        has_same_key && is_near && !pairs.iter().any(|(row_key, _)| is_about(row_key, it))
+    let not_stored = active.iter().filter(|other| {
+        let has_same_key = BallotKey::all(other).contains(&key);
+        let is_near = other.state_time().abs_diff(frozen.state_time()) <= span_ms;
+        has_same_key && is_near && !pairs.iter().any(|(row_key, _)| is_about(row_key, other))
     });
     count.ballots += not_stored.count() as u64;
     Ok(count)
@@ -409,7 +420,7 @@ mod tests {
 
     use super::*;
     use crate::evaluate::testing::{changed_case, genesis_grants, key, organism};
-    use crate::store::FollowedState;
+    use crate::store::StoredFollowerState;
 
     fn frozen(number: u16, back_ms: u64, change: impl FnOnce(&mut Intent)) -> Arc<FrozenIntent> {
         let mut new = [7; 20];
@@ -426,8 +437,8 @@ mod tests {
         written.expect("written");
     }
 
-    fn known<S: Store>(store: &S, frozen: &Arc<FrozenIntent>) -> Case {
-        case(store, &ActiveEvaluations::default(), Arc::clone(frozen), Digest::ZERO).expect("read")
+    fn known<S: Store>(store: &S, frozen: &Arc<FrozenIntent>) -> EvaluatorInput {
+        vote_input(store, &ActiveEvaluations::default(), Arc::clone(frozen), Digest::ZERO).expect("read")
     }
 
     const fn asked(ballots: u64, approved: u64) -> BallotCount {
@@ -476,7 +487,7 @@ mod tests {
         let now = frozen(0, 0, |_| {});
         remembered(&store, &frozen(1, 1, |_| {}), VoteVerdict::Approve);
         assert_eq!(known(&store, &now).past.proposer_hour, asked(1, 1));
-        let advised = advice_case(&store, Arc::clone(&now), Digest::ZERO).expect("read");
+        let advised = advice_input(&store, Arc::clone(&now), Digest::ZERO).expect("read");
         assert_eq!(advised.past, BallotHistory::default());
     }
 
@@ -567,7 +578,7 @@ mod tests {
     fn a_key_ends_when_its_subject_is_revoked_or_gets_another_key() {
         let store = SimDisk::new().open().unwrap();
         let now = frozen(0, 0, |_| {});
-        let ended = || known(&store, &now).ended_keys;
+        let ended = || known(&store, &now).invalid_keys;
         let founding = organism().subjects;
         let agent = &founding[0];
         let changed = |n: u8, later: u64, revoked| ClientIdentity {
@@ -614,7 +625,7 @@ mod tests {
         let revoked = ClientIdentity { revoked_at: Some(agent.created_at + 2), ..agent.clone() };
         let both = BTreeSet::from([agent.public_key, lost.public_key]);
         save_subjects(&store, &[agent, lost, revoked]).expect("written");
-        assert_eq!(known(&store, &now).ended_keys, both);
+        assert_eq!(known(&store, &now).invalid_keys, both);
     }
 
     /// An earlier build has skipped leaves with revoked subjects. They must be read again.
@@ -625,16 +636,16 @@ mod tests {
         let origin = Origin { stage: Stage::Development, organism: genesis.organism_id(), history: 0 };
         let policy = Policy::of(&origin, &genesis.roster).unwrap();
         let trust = Trust::resume(policy, &genesis, None).unwrap();
-        let followed = FollowedState { next: 7, trust: trust.kept().clone() };
-        let kept = || store::followed(&store).unwrap().expect("kept");
+        let followed = StoredFollowerState { next: 7, trust: trust.kept().clone() };
+        let kept = || store::follower_state(&store).unwrap().expect("kept");
         let by_an_earlier_build = |next| {
-            let followed = FollowedState { next, ..followed.clone() };
+            let followed = StoredFollowerState { next, ..followed.clone() };
             let row = followed.to_canonical();
             store.put(Table("journal"), b"followed", &row).unwrap();
         };
         by_an_earlier_build(7);
         assert_eq!((kept().next, kept().trust), (0, followed.trust.clone()));
-        store::save_followed(&store, &followed).unwrap();
+        store::save_follower_state(&store, &followed).unwrap();
         assert_eq!(kept().next, 7);
         by_an_earlier_build(9);
         assert_eq!(kept().next, 7, "the leaves that the earlier build has read must be read again");
@@ -645,7 +656,7 @@ mod tests {
         let store = SimDisk::new().open().unwrap();
         let active_evaluations = ActiveEvaluations::default();
         let count = |frozen: &Arc<FrozenIntent>| {
-            let case = case(&store, &active_evaluations, Arc::clone(frozen), Digest::ZERO);
+            let case = vote_input(&store, &active_evaluations, Arc::clone(frozen), Digest::ZERO);
             case.expect("read").past.proposer_hour.ballots
         };
         // The newest first: a coordinator can choose this order.

@@ -1,5 +1,5 @@
 //! Registers this boot in the journal. A verifier signs nothing before a majority of the nodes proves that its boot is
-//! registered. A *boot* is one numbered start of the verifier. The journal *counts* a boot when it registers it.
+//! registered.
 //!
 //! ```text
 //!   claim (signed boot number) ─▶ any node ─▶ leaf in the journal, proven by a majority ─▶ this boot may sign
@@ -10,7 +10,7 @@
 //! verifier does not trust the reply of the node that takes the claim: one lying node could confirm a boot that is not
 //! registered, or stop a healthy verifier. Peers remember boots too, so an attacker would have to reset both memories.
 //!
-//! Cosigning heads of the journal is the exception: it needs only the peers' confirmation of this boot. Cosigning
+//! Cosigning tree heads is the exception: it needs only the peers' confirmation of this boot. Cosigning
 //! protects against a forged journal, and a forged journal would not reveal a later boot anyway.
 
 use std::sync::Arc;
@@ -27,7 +27,7 @@ use redlatch_types::command::RawCommand;
 use redlatch_types::event::Event;
 use tokio::sync::watch;
 
-use crate::peers::Boots;
+use crate::peers::BootClaims;
 use crate::signer::Signer;
 
 /// How long the cluster may take to answer a submission.
@@ -38,8 +38,8 @@ const RETRY_PAUSE: Duration = Duration::from_secs(2);
 const JOURNAL: &str = "the journal";
 
 /// Registers this boot, and detects later ones.
-pub(crate) struct BootCounter<S> {
-    boots: Arc<Boots<S>>,
+pub(crate) struct BootRegistrar<S> {
+    boots: Arc<BootClaims<S>>,
     signer: Arc<Signer<S>>,
     /// The nodes of the roster in force.
     nodes: watch::Sender<Nodes>,
@@ -47,9 +47,9 @@ pub(crate) struct BootCounter<S> {
     is_in_journal: watch::Sender<bool>,
 }
 
-impl<S: Store> BootCounter<S> {
-    pub(crate) fn new(boots: &Arc<Boots<S>>, signer: &Arc<Signer<S>>, nodes: &Nodes) -> BootCounter<S> {
-        BootCounter {
+impl<S: Store> BootRegistrar<S> {
+    pub(crate) fn new(boots: &Arc<BootClaims<S>>, signer: &Arc<Signer<S>>, nodes: &Nodes) -> BootRegistrar<S> {
+        BootRegistrar {
             boots: Arc::clone(boots),
             signer: Arc::clone(signer),
             nodes: watch::Sender::new(nodes.clone()),
@@ -75,15 +75,14 @@ impl<S: Store> BootCounter<S> {
         }
     }
 
-    /// Handles an event of the journal.
-    pub(crate) async fn read(&self, news: &FollowedEvent) {
-        let event: &Event = match news {
+    pub(crate) async fn handle_event(&self, followed: &FollowedEvent) {
+        let event: &Event = match followed {
             FollowedEvent::Unproven(event) => event,
             FollowedEvent::Proven(proven) => proven.event(),
         };
         match event {
             Event::BootCounted(_, envelope) if envelope == self.boots.own().envelope() => {
-                self.signer.mark_boot_counted();
+                self.signer.set_boot_registered();
                 self.is_in_journal.send_replace(true);
             }
             Event::BootCounted(claim, envelope) => {
@@ -95,7 +94,7 @@ impl<S: Store> BootCounter<S> {
     }
 
     /// Submits the claim of this boot until the journal contains it.
-    pub(crate) async fn count(self: Arc<Self>, condition: Condition) {
+    pub(crate) async fn register(self: Arc<Self>, condition: Condition) {
         let command = RawCommand::CountBoot(self.boots.own().envelope().clone()).to_canonical();
         let mut is_in_journal = self.is_in_journal.subscribe();
         while !*is_in_journal.borrow_and_update() {
@@ -106,7 +105,8 @@ impl<S: Store> BootCounter<S> {
         condition.met();
     }
 
-    /// Submits the claim once. While the verifier waits for this boot to be counted, `condition` tells operators why.
+    /// Submits the claim once. While the verifier waits for this boot to be registered, `condition` tells operators
+    /// why.
     async fn submit(&self, command: &[u8], condition: &Condition) {
         let nodes = self.nodes.borrow().clone();
         let retry = Retry::SameAnswer;

@@ -7,9 +7,8 @@
 //!   member 1, with four confirmations of one transcript ─▶ ActivateQuorumKey ─▶ journal
 //! ```
 //!
-//! A *member* is a verifier, identified by its number in the roster. The code calls member 1 the *leader*, which has
-//! nothing to do with the leading node. The *transcript* is a digest of the ceremony's public messages and result.
-//! `redlatch_ballot::Ceremony` has the rules, and this file does their I/O.
+//! Members are named by their FROST identifiers. `redlatch_ballot::Ceremony` has the rules, and this file does their
+//! I/O.
 //!
 //! Member 1 has no special power: all four verifiers must take part. A failed ceremony is never resumed, and a new one
 //! can follow it. Each verifier keeps its share even if others fail, because the journal may still accept the four
@@ -24,7 +23,7 @@ use rand_chacha::ChaCha20Rng;
 use rand_core::RngCore;
 use redlatch_ballot::messages::{CeremonyId, CeremonyRound1};
 use redlatch_ballot::records::BootRecord;
-use redlatch_ballot::{Ceremony, CeremonyEffect, InactiveShare, OwnSeat, Terms};
+use redlatch_ballot::{BallotRules, Ceremony, CeremonyEffect, InactiveShare, OwnSeat};
 use redlatch_base::Ignore;
 use redlatch_base::key_value::Store;
 use redlatch_base::world::{self, Monotonic};
@@ -51,7 +50,7 @@ const SUBMIT_DEADLINE: Duration = Duration::from_secs(10);
 /// Pause before the activation is submitted again.
 const SUBMIT_RETRY_PAUSE: Duration = Duration::from_secs(2);
 /// Identifier of the member that begins ceremonies and submits the result.
-const LEADER_IDENTIFIER: u16 = 1;
+const INITIATOR_IDENTIFIER: u16 = 1;
 
 /// A message that is queued for a peer.
 enum QueuedMessage {
@@ -72,7 +71,7 @@ impl QueuedMessage {
 /// Queued messages of the current ceremony, by recipient.
 type MessageQueues = BTreeMap<u16, VecDeque<(CeremonyId, QueuedMessage)>>;
 
-struct State {
+struct CeremonyState {
     current: Option<Ceremony>,
     /// When the current ceremony began, or this process started.
     since: Monotonic,
@@ -83,17 +82,28 @@ struct State {
     own_confirmations: Vec<Envelope>,
 }
 
+/// The parts of a [`CeremonyRunner`].
+pub(crate) struct CeremonyParts<S> {
+    pub(crate) store: S,
+    pub(crate) vault: Arc<Vault>,
+    pub(crate) rules: BallotRules,
+    pub(crate) seat: OwnSeat,
+    pub(crate) boot: BootRecord,
+    pub(crate) alarm: Alarm,
+    pub(crate) rng: ChaCha20Rng,
+}
+
 /// Runs ceremonies for this verifier.
 pub(crate) struct CeremonyRunner<S> {
     store: S,
     vault: Arc<Vault>,
-    terms: Terms,
+    rules: BallotRules,
     seat: OwnSeat,
     boot: BootRecord,
     alarm: Alarm,
     /// Start of the clock for deadlines.
     started: Monotonic,
-    state: Mutex<State>,
+    state: Mutex<CeremonyState>,
     queues: Lock<MessageQueues>,
     /// The quorum has a key, so no ceremony is needed.
     has_key: AtomicBool,
@@ -101,17 +111,10 @@ pub(crate) struct CeremonyRunner<S> {
 
 impl<S: Store> CeremonyRunner<S> {
     /// Starts with the shares in the store, and confirms each of them again.
-    pub(crate) fn new(
-        (store, vault): (S, Arc<Vault>),
-        terms: Terms,
-        seat: OwnSeat,
-        boot: BootRecord,
-        alarm: Alarm,
-        shares: &[InactiveShare],
-        rng: ChaCha20Rng,
-    ) -> CeremonyRunner<S> {
-        let own_confirmations = confirm_stored_shares(shares, &terms, &seat);
-        let mut state = State {
+    pub(crate) fn new(parts: CeremonyParts<S>, shares: &[InactiveShare]) -> CeremonyRunner<S> {
+        let CeremonyParts { store, vault, rules, seat, boot, alarm, rng } = parts;
+        let own_confirmations = confirm_stored_shares(shares, &rules, &seat);
+        let mut state = CeremonyState {
             current: None,
             since: Monotonic::now(),
             rng,
@@ -119,13 +122,13 @@ impl<S: Store> CeremonyRunner<S> {
             own_confirmations: own_confirmations.clone(),
         };
         for confirmation in own_confirmations {
-            take_confirmation(&mut state, &terms, &confirmation)
+            take_confirmation(&mut state, &rules, &confirmation)
                 .ignore("this verifier has just signed it, so it cannot be refused");
         }
         CeremonyRunner {
             store,
             vault,
-            terms,
+            rules,
             seat,
             boot,
             alarm,
@@ -166,18 +169,18 @@ impl<S: Store> CeremonyRunner<S> {
             }
             Message::Confirmation(bytes) => {
                 let envelope = Envelope::from_canonical(&bytes).map_err(|_| Refusal::NotCanonical)?;
-                take_confirmation(&mut state, &self.terms, &envelope)
+                take_confirmation(&mut state, &self.rules, &envelope)
             }
         }
     }
 
     /// Handles a round-1 message. Joins a new ceremony of member 1.
-    async fn round1(&self, state: &mut State, bytes: &[u8]) -> Result<(), Refusal> {
+    async fn round1(&self, state: &mut CeremonyState, bytes: &[u8]) -> Result<(), Refusal> {
         let envelope = Envelope::from_canonical(bytes).map_err(|_| Refusal::NotCanonical)?;
         let message = envelope.open::<CeremonyRound1>().map_err(|_| Refusal::BadSignature)?;
         let id = message.record().ceremony;
         if state.current.as_ref().map(Ceremony::id) != Some(id) {
-            self.check_leader(&message)?;
+            self.check_initiator(&message)?;
             self.begin(state, id).await?;
         }
         let current = state.current.as_mut().ok_or(Refusal::TooEarly)?;
@@ -188,25 +191,27 @@ impl<S: Store> CeremonyRunner<S> {
 
     /// Checks that this message may make the verifier join a new ceremony. Only a message of member 1 may. Other
     /// members get `TooEarly`, so that they retry after the message of member 1 has arrived.
-    fn check_leader(&self, message: &Signed<CeremonyRound1>) -> Result<(), Refusal> {
-        let leader = self.terms.by_identifier(LEADER_IDENTIFIER);
-        let is_by_leader = leader.is_some_and(|it| it.vote_key == *message.key())
-            && message.record().identifier == LEADER_IDENTIFIER
-            && *message.scope() == self.terms.scope();
-        if self.seat.identifier == LEADER_IDENTIFIER {
+    fn check_initiator(&self, message: &Signed<CeremonyRound1>) -> Result<(), Refusal> {
+        let initiator = self.rules.by_identifier(INITIATOR_IDENTIFIER);
+        let is_by_initiator = initiator.is_some_and(|it| it.vote_key == *message.key())
+            && message.record().identifier == INITIATOR_IDENTIFIER
+            && *message.scope() == self.rules.scope();
+        if self.seat.identifier == INITIATOR_IDENTIFIER {
             // Member 1 begins ceremonies itself, and never joins one.
             return Err(Refusal::AlreadySpent);
         }
-        if is_by_leader { Ok(()) } else { Err(Refusal::TooEarly) }
+        if is_by_initiator { Ok(()) } else { Err(Refusal::TooEarly) }
     }
 
     /// Begins a ceremony, and drops an unfinished one.
-    async fn begin(&self, state: &mut State, id: CeremonyId) -> Result<(), Refusal> {
+    async fn begin(&self, state: &mut CeremonyState, id: CeremonyId) -> Result<(), Refusal> {
         let store = self.store.clone();
-        let stored = world::blocking(move || store::begun(&store, &id)).await.map_err(|error| self.failed(&error))?;
+        let stored = world::blocking(move || store::ceremony(&store, &id))
+            .await
+            .map_err(|error| self.stop_on_storage_error(&error))?;
         let deadline = self.now().saturating_add(CEREMONY_TIMEOUT_MS);
         let begin = Ceremony::begin(
-            self.terms.clone(),
+            self.rules.clone(),
             self.seat.clone(),
             id,
             stored.as_ref(),
@@ -222,27 +227,27 @@ impl<S: Store> CeremonyRunner<S> {
         self.run(state, effects).await
     }
 
-    /// Carries out effects in order.
-    async fn run(&self, state: &mut State, effects: Vec<CeremonyEffect>) -> Result<(), Refusal> {
+    /// Executes effects in order.
+    async fn run(&self, state: &mut CeremonyState, effects: Vec<CeremonyEffect>) -> Result<(), Refusal> {
         let id = state.current.as_ref().map(Ceremony::id);
         for effect in effects {
             match effect {
                 CeremonyEffect::Persist(rows) => driver::persist(&self.store, &self.vault, rows, Vec::new())
                     .await
-                    .map_err(|error| self.failed(&error))?,
+                    .map_err(|error| self.stop_on_storage_error(&error))?,
                 CeremonyEffect::Broadcast(envelope) => {
                     let bytes = envelope.to_canonical();
-                    for verifier in &self.terms.roster().verifiers {
+                    for verifier in &self.rules.roster().verifiers {
                         self.enqueue(id, verifier.identifier, QueuedMessage::Round1(bytes.clone()));
                     }
                 }
-                CeremonyEffect::Tell { to, message } => {
+                CeremonyEffect::SendTo { to, message } => {
                     self.enqueue(id, to, QueuedMessage::Round2(message));
                 }
                 CeremonyEffect::Confirm(envelope) => {
                     self.read_back(&envelope).await?;
                     tracing::info!("made a key share; it becomes active when the journal accepts the key");
-                    take_confirmation(state, &self.terms, &envelope)?;
+                    take_confirmation(state, &self.rules, &envelope)?;
                     state.own_confirmations.push(envelope);
                 }
             }
@@ -254,16 +259,16 @@ impl<S: Store> CeremonyRunner<S> {
     async fn read_back(&self, confirmation: &Envelope) -> Result<(), Refusal> {
         let store = self.store.clone();
         let vault = Arc::clone(&self.vault);
-        let organism = self.terms.scope().organism_id;
+        let organism = self.rules.scope().organism_id;
         let identifier = self.seat.identifier;
         let found = world::blocking(move || store::shares(&store, &vault, organism, identifier)).await;
-        let shares = found.map_err(|error| self.failed(&error))?;
+        let shares = found.map_err(|error| self.stop_on_storage_error(&error))?;
         let mut stored_confirmations = shares.iter().filter_map(|it| it.confirmation(&self.seat).ok());
-        if stored_confirmations.any(|it| it.to_canonical() == confirmation.body.0) {
+        if stored_confirmations.any(|stored| stored.to_canonical() == confirmation.body.0) {
             return Ok(());
         }
         let lost = StorageError::Unreadable("share that was just written");
-        Err(self.failed(&lost))
+        Err(self.stop_on_storage_error(&lost))
     }
 
     /// Queues a message for the member `to`, unless that member is this verifier or there is no ceremony.
@@ -284,7 +289,7 @@ impl<S: Store> CeremonyRunner<S> {
     }
 
     /// Stops the process, because the store has failed. Returns the refusal for the request that was being handled.
-    fn failed(&self, error: &StorageError) -> Refusal {
+    fn stop_on_storage_error(&self, error: &StorageError) -> Refusal {
         self.alarm.raise(FatalCause::Storage(error.to_string()));
         Refusal::NotSupported
     }
@@ -315,9 +320,9 @@ impl<S: Store> CeremonyRunner<S> {
     }
 
     /// Returns four confirmations of the same transcript, sorted by verifier. `None` until all four have arrived.
-    async fn complete(&self) -> Option<Vec<Envelope>> {
+    async fn complete_confirmations(&self) -> Option<Vec<Envelope>> {
         let state = self.state.lock().await;
-        let verifier_count = self.terms.roster().verifiers.len();
+        let verifier_count = self.rules.roster().verifiers.len();
         let complete = state.confirmations.values().find(|it| it.len() == verifier_count)?;
         Some(complete.values().cloned().collect())
     }
@@ -336,7 +341,7 @@ impl<S: Store> CeremonyRunner<S> {
                 if let Err(fault) = current.handle_timeout(now) {
                     tracing::warn!(%fault, "the key ceremony failed");
                 }
-                current.is_dead() || (current.is_finished() && waited)
+                current.has_failed() || (current.is_finished() && waited)
             }
         }
     }
@@ -347,20 +352,20 @@ impl<S: Store> CeremonyRunner<S> {
         state.rng.fill_bytes(&mut nonce.0);
         let id = CeremonyId {
             nonce,
-            roster_epoch: self.terms.roster().roster_epoch,
-            quorum_key_epoch: self.terms.next_key_epoch(),
+            roster_epoch: self.rules.roster().roster_epoch,
+            quorum_key_epoch: self.rules.next_key_epoch(),
         };
         self.begin(&mut state, id).await.ignore("`begin` reports a failure itself, and the loop in `lead` retries");
     }
 }
 
 /// Signs a confirmation for each stored share that can still become part of the next key. All other shares are void.
-fn confirm_stored_shares(shares: &[InactiveShare], terms: &Terms, seat: &OwnSeat) -> Vec<Envelope> {
-    let roster = terms.roster().roster_epoch;
-    let is_pending = |it: &&InactiveShare| {
-        terms.quorum_key().is_none() && it.epoch() == terms.next_key_epoch() && it.roster_epoch() == roster
+fn confirm_stored_shares(shares: &[InactiveShare], rules: &BallotRules, seat: &OwnSeat) -> Vec<Envelope> {
+    let roster = rules.roster().roster_epoch;
+    let is_pending = |share: &&InactiveShare| {
+        rules.quorum_key().is_none() && share.epoch() == rules.next_key_epoch() && share.roster_epoch() == roster
     };
-    let confirmed = |share: &InactiveShare| match share.confirm(terms, seat) {
+    let confirmed = |share: &InactiveShare| match share.confirm(rules, seat) {
         Ok(confirmation) => Some(confirmation),
         Err(error) => {
             tracing::warn!(%error, "cannot confirm a stored key share");
@@ -371,15 +376,16 @@ fn confirm_stored_shares(shares: &[InactiveShare], terms: &Terms, seat: &OwnSeat
 }
 
 /// Stores a confirmation, if it is signed by the verifier that it names and is for the next key of this roster.
-fn take_confirmation(state: &mut State, terms: &Terms, envelope: &Envelope) -> Result<(), Refusal> {
+fn take_confirmation(state: &mut CeremonyState, rules: &BallotRules, envelope: &Envelope) -> Result<(), Refusal> {
     let signed = envelope.open::<KeyConfirmation>().map_err(|_| Refusal::BadSignature)?;
     let record = signed.record();
-    let verifier = terms.roster().verifier_by_vote_key(signed.key());
-    let authentic = verifier.is_some_and(|it| it.verifier_id == record.verifier_id) && *signed.scope() == terms.scope();
+    let verifier = rules.roster().verifier_by_vote_key(signed.key());
+    let authentic =
+        verifier.is_some_and(|seat| seat.verifier_id == record.verifier_id) && *signed.scope() == rules.scope();
     if !authentic {
         return Err(Refusal::Unauthorized);
     }
-    if record.quorum_key_epoch != terms.next_key_epoch() || record.roster_epoch != terms.roster().roster_epoch {
+    if record.quorum_key_epoch != rules.next_key_epoch() || record.roster_epoch != rules.roster().roster_epoch {
         return Err(Refusal::StaleRoster);
     }
     // All four verifiers must agree on these values.
@@ -410,7 +416,7 @@ pub(crate) async fn deliver_messages<S: Store>(ceremony_runner: Arc<CeremonyRunn
 
 /// Runs on the other three members: sends this verifier's confirmations to member 1 until the quorum has a key. Also
 /// checks the deadline of the current ceremony.
-pub(crate) async fn confirm<S: Store>(ceremony_runner: Arc<CeremonyRunner<S>>, leader: Peer) {
+pub(crate) async fn confirm<S: Store>(ceremony_runner: Arc<CeremonyRunner<S>>, initiator: Peer) {
     while !ceremony_runner.is_over() {
         let own_confirmations = {
             let mut state = ceremony_runner.state.lock().await;
@@ -423,7 +429,7 @@ pub(crate) async fn confirm<S: Store>(ceremony_runner: Arc<CeremonyRunner<S>>, l
         for confirmation in own_confirmations {
             let message = Message::Confirmation(confirmation.to_canonical());
             // The result does not matter, because the next pass of the loop sends the confirmation again.
-            let _ = peer_accepts(&leader, message).await;
+            let _ = peer_accepts(&initiator, message).await;
         }
         world::sleep(POLL_INTERVAL).await;
     }
@@ -442,9 +448,9 @@ pub(crate) async fn lead<S: Store>(
 ) {
     let mut last_refusal = None;
     while !ceremony_runner.is_over() {
-        if let Some(confirmations) = ceremony_runner.complete().await {
+        if let Some(confirmations) = ceremony_runner.complete_confirmations().await {
             let refusal = submit(&nodes, confirmations).await;
-            // A frozen journal takes the key only after persons have reset the freeze, which may take hours.
+            // A stopped journal takes the key only after persons have reset the stop, which may take hours.
             // So log a refusal only if it differs from the previous one.
             if let Some(refusal) = refusal.filter(|it| Some(*it) != last_refusal) {
                 tracing::warn!(%refusal, "the journal does not accept the quorum key yet");

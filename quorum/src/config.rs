@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 
-use redlatch_ballot::Terms;
+use redlatch_ballot::BallotRules;
 use redlatch_ballot::missing::Tolerance;
 use redlatch_base::log_config::Logs;
 use redlatch_base::setup::SetupFailure;
@@ -19,7 +19,7 @@ use redlatch_types::records::{Genesis, OrganismKind, Roster};
 use redlatch_types::{Envelope, SigningKey};
 use serde::{Deserialize, Serialize};
 
-use crate::evaluate::Panel;
+use crate::evaluate::EvaluatorSet;
 use crate::evaluate::config::EvaluateConfig;
 use crate::process::own_genesis;
 use crate::start::StartFailure;
@@ -102,7 +102,7 @@ pub struct VerifierFiles {
     /// Decrypts the key shares in the store.
     pub passphrase: Passphrase,
     /// The evaluators.
-    pub panel: Panel,
+    pub evaluator_set: EvaluatorSet,
     /// Which of the verifiers in the genesis may be offline.
     pub tolerance: Tolerance,
     /// Whether the genesis names this verifier's keys. If not, a later roster must.
@@ -138,10 +138,10 @@ impl VerifierFiles {
         let witness_key = setup::read_key("keys.witness", &config.keys.witness)?;
         let name = credentials.identity().name;
         let mut seats = genesis_record.roster.verifiers.iter();
-        let is_in_genesis = seats.any(|it| {
-            it.verifier_id.as_str() == name
-                && it.vote_key == vote_key.public_key()
-                && it.witness_key == witness_key.public_key()
+        let is_in_genesis = seats.any(|seat| {
+            seat.verifier_id.as_str() == name
+                && seat.vote_key == vote_key.public_key()
+                && seat.witness_key == witness_key.public_key()
         });
         Ok(VerifierFiles {
             credentials,
@@ -151,7 +151,7 @@ impl VerifierFiles {
             vote_key,
             witness_key,
             passphrase: passphrase(&config.keys)?,
-            panel: config.evaluate.panel(&config.data, &unreadable_paths(config), organism)?,
+            evaluator_set: config.evaluate.evaluator_set(&config.data, &unreadable_paths(config), organism)?,
             tolerance,
         })
     }
@@ -187,8 +187,8 @@ fn unreadable_paths(config: &VerifierConfig) -> Vec<PathBuf> {
 
 /// Returns which verifiers of the genesis may be offline. Fails if even all four together could not decide.
 fn tolerance(genesis: &Genesis) -> Result<Tolerance, StartFailure> {
-    let terms = Terms::of_genesis(genesis)?;
-    let tolerance = Tolerance::of(&terms.roster().verifiers, terms.floors());
+    let rules = BallotRules::of_genesis(genesis)?;
+    let tolerance = Tolerance::of(&rules.roster().verifiers, rules.minimums());
     if tolerance.missing.is_none() {
         Ok(tolerance)
     } else {

@@ -1,4 +1,4 @@
-//! The trust policy in force, which says whose signatures a receipt or a head of the journal needs. Every part of the
+//! The trust policy in force, which says whose signatures a receipt or a tree head needs. Every part of the
 //! verifier that checks receipts or heads shares this one value.
 
 use std::sync::{Arc, PoisonError, RwLock};
@@ -15,7 +15,7 @@ impl CurrentTrust {
     }
 
     /// Replaces the policy after a roster change.
-    pub(crate) fn follow(&self, policy: &Policy) {
+    pub(crate) fn replace(&self, policy: &Policy) {
         // The policy is replaced as a whole, so a poisoned lock still holds a valid one.
         *self.0.write().unwrap_or_else(PoisonError::into_inner) = policy.clone();
     }

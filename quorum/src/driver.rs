@@ -1,4 +1,4 @@
-//! Carries out the effects that [`redlatch_ballot::Verifier`] returns: writes to the store, then the answer.
+//! Executes the effects that [`redlatch_ballot::Verifier`] returns: writes to the store, then the answer.
 //!
 //! Ballots that write at the same time share one sync of the disk:
 //!
@@ -10,7 +10,7 @@
 
 use std::sync::{Arc, MutexGuard, PoisonError};
 
-use redlatch_ballot::verifier::Answer;
+use redlatch_ballot::verifier::BallotAnswer;
 use redlatch_ballot::{Row, VerifierEffect};
 use redlatch_base::Ignore;
 use redlatch_base::key_value::{Store, StoreError};
@@ -79,19 +79,19 @@ impl<S: Store> BallotWriter<S> {
     }
 }
 
-/// Carries out the effects one by one and returns the answer among them. Writes `findings`, the reasons for a new vote,
+/// Executes the effects one by one and returns the answer among them. Writes `findings`, the reasons for a new vote,
 /// in the same transaction as the vote.
 ///
 /// The caller must let no other call about the same intent begin before this one has ended. Rows are replaced as a
 /// whole, so a concurrent call could overwrite a newer row with an older one.
 ///
 /// # Errors
-/// The store failed. Later effects were not carried out, and the caller must not use the `Verifier` again.
+/// The store failed. Later effects were not executed, and the caller must not use the `Verifier` again.
 pub(crate) async fn run_effects<S: Store>(
     writer: &BallotWriter<S>,
     effects: Vec<VerifierEffect>,
     mut findings: Option<NewFindings>,
-) -> Result<Option<Answer>, StorageError> {
+) -> Result<Option<BallotAnswer>, StorageError> {
     let mut reply = None;
     for effect in effects {
         match effect {
@@ -134,8 +134,8 @@ mod tests {
     fn writer(disk: &SimDisk) -> BallotWriter<SimStore> {
         let cost = StretchCost { memory_kib: 8, passes: 1 };
         let (passphrase, name) = (Passphrase::new("one".into()), "va".parse().expect("a name"));
-        let (owner, rng) = ((OrganismId(Digest::ZERO), &name), ChaCha20Rng::from_seed([1; 32]));
-        let (vault, _) = Vault::create(&passphrase, cost, owner, rng).expect("a vault");
+        let rng = ChaCha20Rng::from_seed([1; 32]);
+        let (vault, _) = Vault::create(&passphrase, cost, OrganismId(Digest::ZERO), &name, rng).expect("a vault");
         BallotWriter::new(disk.open().expect("the disk must open"), Arc::new(vault))
     }
 

@@ -1,5 +1,4 @@
-//! Verifies that an intent is frozen before the verifier votes on it. Frozen means that the journal contains
-//! it and it cannot change any more.
+//! Verifies that an intent is frozen before the verifier votes on it.
 //!
 //! A node sends the freeze receipt and the intent's bytes. The receipt must satisfy the trust policy, its leaf must be
 //! a freeze, and the bytes must match the frozen digest.
@@ -31,7 +30,7 @@ impl FreezeError {
 }
 
 /// Returns the intent if the receipt proves that it is frozen.
-pub(crate) fn frozen(policy: &Policy, receipt_text: &str, intent: &[u8]) -> Result<FrozenIntent, FreezeError> {
+pub(crate) fn verify(policy: &Policy, receipt_text: &str, intent: &[u8]) -> Result<FrozenIntent, FreezeError> {
     let receipt = Receipt::parse(receipt_text.as_bytes()).map_err(ReceiptError::from)?;
     receipt::verify_for(&receipt, policy, RequiredSigners::Nodes)?;
     let other = |error: &dyn std::fmt::Display| FreezeError::Other(error.to_string());

@@ -1,10 +1,6 @@
 //! The verifier's metrics. They are explained in docs/reference/metrics.md.
 //!
-//! A ballot has three rounds: the verifier sends a sealed vote, opens that vote, and signs its share of the decision. A
-//! vote stays secret until the verifier opens it. So its verdict is counted only then.
-//!
-//! A *commitment* is the public part of a one-time nonce for a signature share. It counts as *burned* as soon as the
-//! verifier has issued it. A *session* is a ballot that the verifier keeps in memory.
+//! A vote stays secret until the verifier opens it. So its verdict is counted only then.
 
 use std::time::Duration;
 
@@ -43,23 +39,23 @@ const WITNESSED: GaugeName = GaugeName::new("redlatch_verifier_witnessed_leaves"
 /// Number of this boot.
 const GENERATION: GaugeName = GaugeName::new("redlatch_verifier_boot_generation_number");
 
-/// The rounds of a ballot, in order.
+/// The phases of a ballot, in order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Round {
+pub(crate) enum BallotPhase {
     /// A sealed vote. Includes the evaluators' time.
     Ballot,
     Open,
     Sign,
 }
 
-impl Round {
-    const ALL: [Round; 3] = [Round::Ballot, Round::Open, Round::Sign];
+impl BallotPhase {
+    const ALL: [BallotPhase; 3] = [BallotPhase::Ballot, BallotPhase::Open, BallotPhase::Sign];
 
-    const fn word(self) -> &'static str {
+    const fn label(self) -> &'static str {
         match self {
-            Round::Ballot => "ballot",
-            Round::Open => "open",
-            Round::Sign => "sign",
+            BallotPhase::Ballot => "ballot",
+            BallotPhase::Open => "open",
+            BallotPhase::Sign => "sign",
         }
     }
 }
@@ -69,7 +65,7 @@ impl Round {
 pub(crate) struct VerifierMetrics {
     registry: Registry,
     cast: Counter,
-    burned: Counter,
+    commitments_generated: Counter,
     shares: Counter,
     evaluating: Gauge,
     sessions: Gauge,
@@ -81,8 +77,8 @@ pub(crate) struct VerifierMetrics {
 pub(crate) struct BallotProgress {
     /// Whether this step has cast the vote.
     cast: bool,
-    /// Number of commitments that this step has issued.
-    burned: usize,
+    /// Number of commitments that this step has generated.
+    commitments_generated: usize,
     /// The vote, if this step opened it.
     pub(crate) opened: Option<VerifierVote>,
 }
@@ -100,16 +96,16 @@ impl BallotProgress {
             _ => None,
         });
         let after = ballots.next()?;
-        // Each issue is one batch of commitments. Count only the batches that this step has added.
-        let issues_before = before.map_or(0, |it| it.issues.len());
-        let issued = after.issues.iter().skip(issues_before);
-        let commitments = issued.filter_map(|issue| {
-            SigningCommitments::from_canonical(&issue.commitments.body.0).ok().map(|issue| issue.commitments.len())
+        // Count only the batches that this step has added.
+        let batches_before = before.map_or(0, |it| it.nonce_batches.len());
+        let new_batches = after.nonce_batches.iter().skip(batches_before);
+        let commitments = new_batches.filter_map(|batch| {
+            SigningCommitments::from_canonical(&batch.commitments.body.0).ok().map(|decoded| decoded.commitments.len())
         });
-        let was_open = before.is_some_and(|it| it.opened_sheet.is_some());
-        let opens = !was_open && after.opened_sheet.is_some();
+        let was_open = before.is_some_and(|it| it.opened_seal_list.is_some());
+        let opens = !was_open && after.opened_seal_list.is_some();
         let opened = if opens { VerifierVote::from_canonical(&after.vote.body.0).ok() } else { None };
-        Some(BallotProgress { cast: before.is_none(), burned: commitments.sum(), opened })
+        Some(BallotProgress { cast: before.is_none(), commitments_generated: commitments.sum(), opened })
     }
 }
 
@@ -120,7 +116,7 @@ impl VerifierMetrics {
         let gauge = |name, help| registry.gauge(name, help, &[]);
         let metrics = VerifierMetrics {
             cast: counter(BALLOTS, "Votes cast, by any verdict."),
-            burned: counter(BURNED, "Nonce commitments issued. Each is used at most once."),
+            commitments_generated: counter(BURNED, "Nonce commitments issued. Each is used at most once."),
             shares: counter(SHARES, "Signature shares released."),
             evaluating: gauge(EVALUATING, "Intents with an open ballot."),
             sessions: gauge(SESSIONS, "Ballots in memory, of at most 64."),
@@ -128,8 +124,8 @@ impl VerifierMetrics {
             witnessed: gauge(WITNESSED, "Leaves under the last head cosigned as a witness."),
             registry: registry.clone(),
         };
-        for round in Round::ALL {
-            metrics.round(round);
+        for phase in BallotPhase::ALL {
+            metrics.phase(phase);
         }
         for verdict in VoteVerdict::ALL {
             metrics.votes(*verdict);
@@ -155,8 +151,8 @@ impl VerifierMetrics {
         self.registry.counter(FINDINGS, help, &labels)
     }
 
-    fn round(&self, round: Round) -> Histogram {
-        let labels = [("round", round.word())];
+    fn phase(&self, phase: BallotPhase) -> Histogram {
+        let labels = [("round", phase.label())];
         let help = "Time from a coordinator's request to the answer, by round.";
         self.registry.histogram(ROUND, help, LATENCY_BUCKETS, &labels)
     }
@@ -176,16 +172,16 @@ impl VerifierMetrics {
         self.key_epoch.set(epoch.map_or(0, |epoch| epoch.0));
     }
 
-    pub(crate) fn witnessed(&self, leaves: u64) {
+    pub(crate) fn set_witnessed_leaves(&self, leaves: u64) {
         self.witnessed.set(leaves);
     }
 
-    pub(crate) fn in_progress(&self, intents: usize) {
+    pub(crate) fn set_intents_in_progress(&self, intents: usize) {
         self.evaluating.set(intents);
     }
 
-    pub(crate) fn record_answer(&self, round: Round, span: Duration) {
-        self.round(round).observe_span(span);
+    pub(crate) fn record_answer(&self, phase: BallotPhase, span: Duration) {
+        self.phase(phase).observe_span(span);
     }
 
     pub(crate) fn record_evaluation(&self, evaluator: &Name, span: Duration) {
@@ -199,7 +195,7 @@ impl VerifierMetrics {
             return;
         };
         self.cast.add(u64::from(step.cast));
-        self.burned.add(step.burned as u64);
+        self.commitments_generated.add(step.commitments_generated as u64);
         if let Some(vote) = &step.opened {
             self.votes(vote.verdict).increment();
         }
@@ -211,7 +207,7 @@ impl VerifierMetrics {
     }
 
     /// Counts the findings of an opened vote, by evaluator.
-    pub(crate) fn opened(&self, findings: &EvaluatorFindings) {
+    pub(crate) fn record_findings(&self, findings: &EvaluatorFindings) {
         for finding in &findings.findings {
             self.findings(&finding.evaluator, finding.verdict).increment();
         }
@@ -220,7 +216,7 @@ impl VerifierMetrics {
 
 #[cfg(test)]
 mod tests {
-    use redlatch_ballot::Subset;
+    use redlatch_ballot::SignerSubset;
     use redlatch_ballot::messages::EncodedNonceCommitment;
     use redlatch_ballot::records::NonceBatch;
     use redlatch_types::records::SealList;
@@ -236,7 +232,7 @@ mod tests {
     /// A ballot with a vote to reject.
     fn cast() -> BallotRecord {
         let (intent_digest, verifier_id) = (IntentDigest(Digest::ZERO), "va".parse().unwrap());
-        let commitments = Subset::of_member(1).map(|subset| EncodedNonceCommitment {
+        let commitments = SignerSubset::of_member(1).map(|subset| EncodedNonceCommitment {
             subset,
             hiding: Bytes(vec![1; 32]),
             binding: Bytes(vec![2; 32]),
@@ -246,8 +242,8 @@ mod tests {
             verifier_id,
             vote_digest: Digest::ZERO,
             quorum_key_epoch: KeyEpoch(1),
-            boot_generation: 1,
-            issue: 1,
+            boot_number: 1,
+            batch_number: 1,
             commitments: commitments.collect(),
         };
         let vote = VerifierVote {
@@ -264,8 +260,8 @@ mod tests {
             intent: Bytes(Vec::new()),
             frozen_at: 0,
             vote: seal(&vote),
-            issues: vec![NonceBatch { boot_generation: 1, term: 1, commitments: seal(&issue) }],
-            opened_sheet: None,
+            nonce_batches: vec![NonceBatch { boot_number: 1, term: 1, commitments: seal(&issue) }],
+            opened_seal_list: None,
             released: Vec::new(),
         }
     }
@@ -291,14 +287,14 @@ mod tests {
         assert_shows("votes_total{verdict=\"REJECT\"} 0");
 
         let mut opened = cast.clone();
-        opened.opened_sheet = Some(SealList { intent_digest: cast.intent_digest, seals: Vec::new() });
+        opened.opened_seal_list = Some(SealList { intent_digest: cast.intent_digest, seals: Vec::new() });
         metrics.record_step(step(Some(&cast), &opened).as_ref(), 1);
         assert_shows("votes_total{verdict=\"REJECT\"} 1");
         // A repeated request writes nothing.
         metrics.record_step(BallotProgress::of(Some(&opened), &[]).as_ref(), 1);
 
         let mut renewed = opened.clone();
-        renewed.issues.extend(cast.issues.clone());
+        renewed.nonce_batches.extend(cast.nonce_batches.clone());
         metrics.record_step(step(Some(&opened), &renewed).as_ref(), 1);
         metrics.record_shares(1);
         assert_shows("ballots_cast_total 1");

@@ -13,11 +13,16 @@ use redlatch_types::records::Roster;
 
 use crate::process::VerifierParts;
 use crate::start::StartFailure;
-use crate::store::{self, FollowedState};
+use crate::store::{self, StoredFollowerState};
+
+/// The proven state, and the leaf at which reading must continue.
+pub(crate) struct JournalProgress {
+    pub(crate) trust: Trust,
+    pub(crate) next_leaf: u64,
+}
 
 /// Reads the journal until a roster seats this verifier, or up to the end that a majority of the nodes confirms.
-/// Retries until a majority answers, and then stores the proven state. Returns that state, and the index of the leaf at
-/// which reading must continue.
+/// Retries until a majority answers, and then stores the proven state.
 ///
 /// # Errors
 /// [`StartFailure`] if no node address can be used, or the store fails.
@@ -25,7 +30,7 @@ pub(crate) async fn catch_up<S: Store>(
     parts: &mut VerifierParts<S>,
     trust: Trust,
     next_leaf: u64,
-) -> Result<(Trust, u64), StartFailure> {
+) -> Result<JournalProgress, StartFailure> {
     let dialer = Dialer::new(parts.credentials.clone());
     let mut follower = Follower::new(&dialer, &parts.nodes, trust, next_leaf)?;
     tracing::info!("no seat in the known roster: reading the journal for a newer one");
@@ -33,15 +38,15 @@ pub(crate) async fn catch_up<S: Store>(
     let own_key = parts.vote_key.public_key();
     let names_this_verifier = |roster: &Roster| {
         let mut verifiers = roster.verifiers.iter();
-        verifiers.any(|it| it.vote_key == own_key && it.verifier_id.as_str() == own_name)
+        verifiers.any(|verifier| verifier.vote_key == own_key && verifier.verifier_id.as_str() == own_name)
     };
     // The caller looks for the seat again, so the result is not needed.
     let _ = catch_up_and_check(&mut follower, names_this_verifier, &mut parts.rng).await;
     let trust = follower.trust().clone();
     // Only rosters were read so far. The next reader needs grants and subjects too, so it starts at the first leaf.
     let next_leaf = 0;
-    let followed = FollowedState { next: next_leaf, trust: trust.kept().clone() };
+    let followed = StoredFollowerState { next: next_leaf, trust: trust.kept().clone() };
     let store = parts.store.clone();
-    world::blocking(move || store::save_followed(&store, &followed)).await?;
-    Ok((trust, next_leaf))
+    world::blocking(move || store::save_follower_state(&store, &followed)).await?;
+    Ok(JournalProgress { trust, next_leaf })
 }

@@ -1,6 +1,6 @@
 //! Remembers the state of the sentinel's outbox, to detect a sentinel whose disk was rolled back.
 //!
-//! The sentinel sends each RED (an order to stop) through its outbox. A beat is its signed statement of the outbox's
+//! A beat is the sentinel's signed statement of the outbox's
 //! length and hash.
 //!
 //! ```text
@@ -39,7 +39,7 @@ const FORGOTTEN: &str = "the sentinel's outbox lacks a RED that this verifier re
 
 /// The result of comparing the sentinel's answer with the remembered beat.
 #[derive(Debug, PartialEq, Eq)]
-enum Answer {
+enum BeatComparison {
     /// The same outbox with newer REDs.
     Grown(Envelope),
     /// No change.
@@ -52,27 +52,27 @@ enum Answer {
 
 /// Compares the sentinel's answer with the remembered beat. An empty answer means that the sentinel's outbox does not
 /// contain the state that the remembered beat describes.
-fn compare(remembered: Option<&Envelope>, answer: &[u8], sentinel: &PublicKey) -> Answer {
+fn compare(remembered: Option<&Envelope>, answer: &[u8], sentinel: &PublicKey) -> BeatComparison {
     if answer.is_empty() {
-        return Answer::Contradicts;
+        return BeatComparison::Contradicts;
     }
     // Reads the outbox's length (its epoch) and root hash from a beat, if the sentinel has signed the beat.
-    let outbox_state = |it: &Envelope| {
-        let beat = it.open::<SentinelBeat>().ok();
+    let outbox_state = |envelope: &Envelope| {
+        let beat = envelope.open::<SentinelBeat>().ok();
         let beat = beat.filter(|beat| beat.key() == sentinel)?;
         Some((beat.record().outbox_epoch, beat.record().outbox_root_digest))
     };
     let answer = Envelope::from_canonical(answer).ok();
-    let answer = answer.and_then(|it| Some((it.clone(), outbox_state(&it)?)));
+    let answer = answer.and_then(|envelope| Some((envelope.clone(), outbox_state(&envelope)?)));
     let Some((envelope, (epoch, root))) = answer else {
-        return Answer::NotBySentinel;
+        return BeatComparison::NotBySentinel;
     };
     let known = remembered.and_then(outbox_state);
     let (known_epoch, known_root) = known.unwrap_or((OutboxEpoch(0), Digest::ZERO));
     match epoch.cmp(&known_epoch) {
-        std::cmp::Ordering::Greater => Answer::Grown(envelope),
-        std::cmp::Ordering::Equal if root == known_root => Answer::Same,
-        _ => Answer::Contradicts,
+        std::cmp::Ordering::Greater => BeatComparison::Grown(envelope),
+        std::cmp::Ordering::Equal if root == known_root => BeatComparison::Same,
+        _ => BeatComparison::Contradicts,
     }
 }
 
@@ -88,7 +88,7 @@ pub(crate) struct OutboxMemory<S> {
 
 impl<S: Store> OutboxMemory<S> {
     /// Compares and stores beats until this verifier stops. An offline sentinel is no error here.
-    pub(crate) async fn keep(self, link: Option<Link>, condition: Condition) {
+    pub(crate) async fn run(self, link: Option<Link>, condition: Condition) {
         condition.met();
         let Some(link) = link else {
             return;
@@ -103,17 +103,18 @@ impl<S: Store> OutboxMemory<S> {
         let mut remembered = world::blocking(move || store::outbox(&store)).await?;
         loop {
             if let Some(answer) = ask(link, remembered.as_ref()).await {
-                match compare(remembered.as_ref(), &answer, &self.sentinel) {
-                    Answer::Grown(beat) => {
+                let comparison = compare(remembered.as_ref(), &answer, &self.sentinel);
+                let is_trusted = comparison != BeatComparison::Contradicts;
+                match comparison {
+                    BeatComparison::Grown(beat) => {
                         let store = self.store.clone();
                         let kept = beat.clone();
                         world::blocking(move || store::save_outbox(&store, &kept)).await?;
                         remembered = Some(beat);
-                        self.set_trusted(condition, true);
+                        self.set_trusted(condition, is_trusted);
                     }
-                    Answer::Same => self.set_trusted(condition, true),
-                    Answer::Contradicts => self.set_trusted(condition, false),
-                    Answer::NotBySentinel => {
+                    BeatComparison::Same | BeatComparison::Contradicts => self.set_trusted(condition, is_trusted),
+                    BeatComparison::NotBySentinel => {
                         tracing::debug!("ignored a beat: its signer is not the sentinel in the roster");
                     }
                 }
@@ -176,17 +177,17 @@ mod tests {
         let compared =
             |remembered: Option<&Envelope>, answer: &Envelope| compare(remembered, &answer.to_canonical(), &sentinel);
         let (two, three) = (beat(1, 2, "a"), beat(1, 3, "a"));
-        assert_eq!(compared(None, &beat(1, 0, "")), Answer::Same);
-        assert_eq!(compared(None, &two), Answer::Grown(two.clone()));
-        assert_eq!(compared(Some(&two), &three), Answer::Grown(three.clone()));
-        assert_eq!(compared(Some(&three), &three), Answer::Same);
-        assert_eq!(compared(Some(&three), &two), Answer::Contradicts);
-        assert_eq!(compared(Some(&three), &beat(1, 3, "b")), Answer::Contradicts);
-        assert_eq!(compare(Some(&three), &[], &sentinel), Answer::Contradicts);
+        assert_eq!(compared(None, &beat(1, 0, "")), BeatComparison::Same);
+        assert_eq!(compared(None, &two), BeatComparison::Grown(two.clone()));
+        assert_eq!(compared(Some(&two), &three), BeatComparison::Grown(three.clone()));
+        assert_eq!(compared(Some(&three), &three), BeatComparison::Same);
+        assert_eq!(compared(Some(&three), &two), BeatComparison::Contradicts);
+        assert_eq!(compared(Some(&three), &beat(1, 3, "b")), BeatComparison::Contradicts);
+        assert_eq!(compare(Some(&three), &[], &sentinel), BeatComparison::Contradicts);
         // After the root has replaced the sentinel, the old sentinel's beats no longer count. Unknown signers never do.
         let first = beat(1, 1, "new");
-        assert_eq!(compared(Some(&beat(9, 7, "a")), &first), Answer::Grown(first.clone()));
-        assert_eq!(compared(None, &beat(9, 7, "a")), Answer::NotBySentinel);
-        assert_eq!(compare(None, b"no beat", &sentinel), Answer::NotBySentinel);
+        assert_eq!(compared(Some(&beat(9, 7, "a")), &first), BeatComparison::Grown(first.clone()));
+        assert_eq!(compared(None, &beat(9, 7, "a")), BeatComparison::NotBySentinel);
+        assert_eq!(compare(None, b"no beat", &sentinel), BeatComparison::NotBySentinel);
     }
 }

@@ -1,5 +1,4 @@
-//! Connects to the three other verifiers (the *peers*), and exchanges boot claims with them. A *boot* is one numbered
-//! start of a verifier, and a *claim* is the verifier's signed statement of its boot.
+//! Connects to the three other verifiers, and exchanges boot claims with them.
 //!
 //! ```text
 //!   claim (signed number of this boot) ─▶ each peer ─▶ the latest claim of this verifier that the peer remembers
@@ -7,15 +6,15 @@
 //! ```
 //!
 //! A rolled back or copied disk has forgotten votes and nonces, but peers remember the later boots. Once a peer proves
-//! a later boot, the store is marked, and no process starts from it again. A peer cannot stop a healthy verifier: it
-//! must show a claim that this verifier's own key has signed. The journal remembers boots too: see
+//! a later boot, the proof is stored, and no process starts from the store again. A peer cannot stop a healthy
+//! verifier: it must show a claim that this verifier's own key has signed. The journal remembers boots too: see
 //! [`crate::boot_counter`].
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use redlatch_ballot::Terms;
+use redlatch_ballot::BallotRules;
 use redlatch_base::key_value::Store;
 use redlatch_base::transport::{Dialer, Service, TransportError};
 use redlatch_base::world;
@@ -85,33 +84,33 @@ impl Peer {
 /// Creates a connection to each peer that has an address.
 pub(crate) fn peers(
     dialer: &Dialer,
-    terms: &Terms,
+    rules: &BallotRules,
     own: &VerifierId,
     addresses: &BTreeMap<String, String>,
 ) -> Result<Vec<Peer>, TransportError> {
-    dialer.directory().learn_roster(terms.roster());
+    dialer.directory().learn_roster(rules.roster());
     let addresses = dialer.directory().addresses(Service::Verifier, addresses);
-    let others = terms.roster().verifiers.iter();
+    let others = rules.roster().verifiers.iter();
     others
         .filter(|it| it.verifier_id != *own)
-        .filter_map(|it| Some((it, addresses.get(it.verifier_id.as_str())?)))
+        .filter_map(|verifier| Some((verifier, addresses.get(verifier.verifier_id.as_str())?)))
         .map(|(it, address)| Peer::new(dialer, it, address))
         .collect()
 }
 
 /// The boot of this verifier, and the boots of its peers.
-pub(crate) struct Boots<S> {
+pub(crate) struct BootClaims<S> {
     store: S,
-    terms: Terms,
+    rules: BallotRules,
     own: Signed<BootClaim>,
     alarm: Alarm,
     /// Peers that remember no later boot of this verifier.
     confirmed: Mutex<BTreeSet<VerifierId>>,
 }
 
-impl<S: Store> Boots<S> {
-    pub(crate) fn new(store: S, terms: Terms, own: Signed<BootClaim>, alarm: Alarm) -> Boots<S> {
-        Boots { store, terms, own, alarm, confirmed: Mutex::new(BTreeSet::new()) }
+impl<S: Store> BootClaims<S> {
+    pub(crate) fn new(store: S, rules: BallotRules, own: Signed<BootClaim>, alarm: Alarm) -> BootClaims<S> {
+        BootClaims { store, rules, own, alarm, confirmed: Mutex::new(BTreeSet::new()) }
     }
 
     /// Handles a peer's claim: its signed statement that it runs this boot. Returns the latest claim of that peer.
@@ -138,14 +137,14 @@ impl<S: Store> Boots<S> {
     /// Opens a claim if the verifier that it names has signed it.
     fn open(&self, claim: &Envelope) -> Option<Signed<BootClaim>> {
         let signed = claim.open::<BootClaim>().ok()?;
-        let verifier = self.terms.roster().verifier_by_vote_key(signed.key())?;
-        let authentic = verifier.verifier_id == signed.record().verifier_id && *signed.scope() == self.terms.scope();
+        let verifier = self.rules.roster().verifier_by_vote_key(signed.key())?;
+        let authentic = verifier.verifier_id == signed.record().verifier_id && *signed.scope() == self.rules.scope();
         authentic.then_some(signed)
     }
 
     /// Whether every peer has confirmed this boot. A key ceremony needs all four verifiers.
     pub(crate) fn all_confirmed(&self) -> bool {
-        self.confirmed().len() + 1 == self.terms.roster().verifiers.len()
+        self.confirmed().len() + 1 == self.rules.roster().verifiers.len()
     }
 
     fn confirmed(&self) -> MutexGuard<'_, BTreeSet<VerifierId>> {
@@ -189,7 +188,7 @@ impl<S: Store> Boots<S> {
             self.alarm.raise(FatalCause::RolledBack {
                 who: who.to_owned(),
                 remembered: theirs.generation,
-                generation: ours.generation,
+                boot_number: ours.generation,
             });
         }
         !is_later
@@ -199,7 +198,7 @@ impl<S: Store> Boots<S> {
 /// Sends the claim of this boot to every peer until all have confirmed it. Tells the signer as soon as `CONFIRMATIONS`
 /// peers have confirmed it.
 pub(crate) async fn announce_boot<S: Store>(
-    boots: Arc<Boots<S>>,
+    boots: Arc<BootClaims<S>>,
     signer: Arc<Signer<S>>,
     peers: Vec<Peer>,
     condition: Condition,
@@ -217,7 +216,7 @@ pub(crate) async fn announce_boot<S: Store>(
             }
         }
         if boots.confirmed().len() >= CONFIRMATIONS {
-            signer.mark_boot_confirmed();
+            signer.set_boot_confirmed();
             condition.met();
         }
         world::sleep(RETRY_PAUSE).await;

@@ -5,9 +5,6 @@
 //!     └─ not in the known roster: read the journal to its end, then look again
 //! ```
 //!
-//! A *seat* is this verifier's entry in the roster. The *terms* are the roster and rules under which it votes. `Trust`
-//! is what receipts from the journal have proven to it so far.
-//!
 //! The boot number is durable before the verifier sends anything, so a rolled back store can be detected. The start
 //! does not wait for peers or nodes. Until they have confirmed this boot, the verifier refuses to vote.
 
@@ -21,7 +18,7 @@ use rand_chacha::ChaCha20Rng;
 use rand_core::RngCore;
 use redlatch_ballot::records::BootRecord;
 use redlatch_ballot::witness::WitnessRecord;
-use redlatch_ballot::{InactiveShare, OwnSeat, Terms, Verifier};
+use redlatch_ballot::{BallotRules, InactiveShare, OwnSeat, Verifier};
 use redlatch_base::key_value::Store;
 use redlatch_base::keys::seal_when_able;
 use redlatch_base::transport::{Credentials, Dialer, Link, Listener, Routes, TransportError};
@@ -35,18 +32,18 @@ use redlatch_types::policy::Policy;
 use redlatch_types::records::{BootClaim, Genesis, JournalHead};
 use redlatch_types::{Digest, Envelope, KeyEpoch, OrganismId, Signed, SigningKey, VerifierId};
 
-use crate::activation::Activation;
+use crate::activation::JournalApplier;
 use crate::alarm::Alarm;
 use crate::ballot_history;
-use crate::boot_counter::BootCounter;
-use crate::ceremony::{self, CeremonyRunner};
+use crate::boot_counter::BootRegistrar;
+use crate::ceremony::{self, CeremonyParts, CeremonyRunner};
 use crate::current_trust::CurrentTrust;
 use crate::driver::{self, BallotWriter};
-use crate::evaluate::Panel;
+use crate::evaluate::EvaluatorSet;
 use crate::metrics::VerifierMetrics;
-use crate::newcomer;
+use crate::newcomer::{self, JournalProgress};
 use crate::outbox::OutboxMemory;
-use crate::peers::{self, Boots, Peer};
+use crate::peers::{self, BootClaims, Peer};
 use crate::service::{self, CONNECTING_ROLES, ServiceContext, VerifierService};
 use crate::signer::{Signer, SignerParts};
 use crate::start::StartFailure;
@@ -64,14 +61,14 @@ pub struct VerifierParts<S> {
     pub policy: Policy,
     /// Signs votes, commitments, shares and ceremony messages.
     pub vote_key: SigningKey,
-    /// Cosigns heads of the journal. It signs nothing else.
+    /// Cosigns tree heads. It signs nothing else.
     pub witness_key: SigningKey,
     /// Decrypts the key shares in the store.
     pub passphrase: Passphrase,
     /// The cost of deriving a key from the passphrase. Used only if the store is new.
     pub stretch_cost: StretchCost,
     /// The evaluators, which judge each intent.
-    pub panel: Panel,
+    pub evaluator_set: EvaluatorSet,
     /// The TLS certificate. It names the role verifier and a verifier of the roster.
     pub credentials: Credentials,
     /// The address to listen on for nodes and other verifiers.
@@ -94,12 +91,12 @@ pub struct VerifierParts<S> {
 pub struct VerifierProcess {
     address: SocketAddr,
     alarm: Alarm,
-    generation: u64,
+    boot_number: u64,
     running: Running,
 }
 
 /// The readiness conditions of the verifier. `/readyz` shows them by name.
-struct Conditions {
+struct ReadinessConditions {
     peers: Condition,
     boot: Condition,
     key: Condition,
@@ -113,7 +110,7 @@ struct LoadedState {
     trust: Trust,
     /// The first leaf of the journal that was not read yet.
     next_leaf: u64,
-    terms: Terms,
+    rules: BallotRules,
     seat: OwnSeat,
     verifier: Verifier,
     shares: Vec<InactiveShare>,
@@ -125,7 +122,7 @@ struct LoadedState {
 impl VerifierProcess {
     /// Starts a verifier.
     pub async fn start<S: Store>(parts: VerifierParts<S>) -> Result<VerifierProcess, StartFailure> {
-        let conditions = Conditions {
+        let conditions = ReadinessConditions {
             peers: parts
                 .readiness
                 .condition("peers", "fewer than two other verifiers have confirmed this boot")
@@ -142,20 +139,20 @@ impl VerifierProcess {
             parts.address,
             &parts.credentials,
             &CONNECTING_ROLES,
-            service::limits(parts.panel.deadline()),
+            service::limits(parts.evaluator_set.deadline()),
         )
         .await?;
         let address = listener.address();
-        let generation = loaded.verifier.generation();
+        let boot_number = loaded.verifier.boot_number();
         let trust = loaded.trust.clone();
-        let assembled = Assembled::new(&mut parts, claim, loaded)?;
-        let has_key = assembled.activation.adopt(&trust).await?;
+        let assembled = AssembledVerifier::new(&mut parts, claim, loaded)?;
+        let has_key = assembled.applier.adopt(&trust).await?;
         let routes = Routes::new().service(VerifierService::server(Arc::clone(&assembled.context)));
         let mut running = Running::default();
         running.serve(listener, routes);
-        let alarm = assembled.activation.alarm.clone();
+        let alarm = assembled.applier.alarm.clone();
         assembled.spawn_tasks(conditions, has_key, &mut running);
-        Ok(VerifierProcess { address, alarm, generation, running })
+        Ok(VerifierProcess { address, alarm, boot_number, running })
     }
 
     /// The address on which nodes and other verifiers connect.
@@ -164,8 +161,8 @@ impl VerifierProcess {
     }
 
     /// The number of this boot. The first boot has number 1.
-    pub fn generation(&self) -> u64 {
-        self.generation
+    pub fn boot_number(&self) -> u64 {
+        self.boot_number
     }
 
     /// Runs until `stop` resolves. Then it waits for the calls in progress.
@@ -181,20 +178,20 @@ impl VerifierProcess {
 /// Finds this verifier's seat, reads its state from the store, and stores the number of this boot.
 async fn load_state<S: Store>(parts: &mut VerifierParts<S>) -> Result<LoadedState, StartFailure> {
     let store = parts.store.clone();
-    let followed = world::blocking(move || store::followed(&store)).await?;
+    let followed = world::blocking(move || store::follower_state(&store)).await?;
     let next_leaf = followed.as_ref().map_or(0, |it| it.next);
     let genesis = own_genesis(&parts.genesis, &parts.credentials, &parts.policy)?;
     let trust = Trust::resume(parts.policy.clone(), &genesis, followed.map(|it| it.trust))
         .map_err(|error| StartFailure::setting("policy", error.to_string()))?;
-    let (trust, next_leaf) = match own_seat(parts, &trust) {
+    let JournalProgress { trust, next_leaf } = match own_seat(parts, &trust) {
         // A later roster, which was not read yet, may name this verifier.
         Err(StartFailure::NotAVerifier(_) | StartFailure::WrongKey | StartFailure::WrongWitnessKey) => {
             newcomer::catch_up(parts, trust, next_leaf).await?
         }
-        _ => (trust, next_leaf),
+        _ => JournalProgress { trust, next_leaf },
     };
-    let (terms, seat) = own_seat(parts, &trust)?;
-    let organism = terms.scope().organism_id;
+    let SeatAndRules { seat, rules } = own_seat(parts, &trust)?;
+    let organism = rules.scope().organism_id;
     let identifier = seat.identifier;
     let vault = open_vault(parts, organism, &seat).await?;
     let store = parts.store.clone();
@@ -202,18 +199,18 @@ async fn load_state<S: Store>(parts: &mut VerifierParts<S>) -> Result<LoadedStat
     let reading = world::blocking(move || {
         ballot_history::save_grants(&store, &genesis.grants)?;
         ballot_history::save_subjects(&store, &genesis.subjects)?;
-        let stored = store::stored(&store, &share_vault, organism, identifier)?;
+        let stored = store::startup_state(&store, &share_vault, organism, identifier)?;
         let shares = store::shares(&store, &share_vault, organism, identifier)?;
-        let witness_record = store::witnessed(&store)?;
+        let witness_record = store::witness_record(&store)?;
         Ok::<_, StorageError>((stored, shares, witness_record))
     });
     let (stored, shares, witness_record) = reading.await?;
     let share_epoch = stored.share_epoch;
     // Start without a key share, because a share is activated later. The effects store the number of this boot.
-    let (verifier, effects) = Verifier::start(terms.clone(), seat.clone(), None, &stored)?;
+    let (verifier, effects) = Verifier::start(rules.clone(), seat.clone(), None, &stored)?;
     let writer = BallotWriter::new(parts.store.clone(), Arc::clone(&vault));
     driver::run_effects(&writer, effects, None).await?;
-    Ok(LoadedState { vault, trust, next_leaf, terms, seat, verifier, shares, share_epoch, witness_record })
+    Ok(LoadedState { vault, trust, next_leaf, rules, seat, verifier, shares, share_epoch, witness_record })
 }
 
 /// Opens the vault, which encrypts the key shares. The boot number is stored later, so a wrong passphrase changes
@@ -230,7 +227,7 @@ async fn open_vault<S: Store>(
     // The passphrase is moved out of `parts`, so it is erased as soon as the vault is open.
     let passphrase = std::mem::replace(&mut parts.passphrase, Passphrase::new(Vec::new()));
     let opening =
-        world::blocking(move || store::vault(&store, &passphrase, cost, (organism, &verifier), rng).map(Arc::new));
+        world::blocking(move || store::vault(&store, &passphrase, cost, organism, &verifier, rng).map(Arc::new));
     Ok(opening.await?)
 }
 
@@ -248,45 +245,50 @@ pub(crate) fn own_genesis(
     Ok(genesis)
 }
 
+struct SeatAndRules {
+    seat: OwnSeat,
+    rules: BallotRules,
+}
+
 /// Finds this verifier's seat in the roster in force. Its name and both keys must match the certificate and key files.
-fn own_seat<S>(parts: &VerifierParts<S>, trust: &Trust) -> Result<(Terms, OwnSeat), StartFailure> {
+fn own_seat<S>(parts: &VerifierParts<S>, trust: &Trust) -> Result<SeatAndRules, StartFailure> {
     let identity = parts.credentials.identity();
-    let terms = Terms::in_force(trust.in_force())?;
-    let is_own_name = |it: &VerifierId| identity.role == Role::Verifier && it.as_str() == identity.name;
-    if !terms.roster().verifiers.iter().any(|it| is_own_name(&it.verifier_id)) {
+    let rules = BallotRules::in_force(trust.in_force())?;
+    let is_own_name = |name: &VerifierId| identity.role == Role::Verifier && name.as_str() == identity.name;
+    if !rules.roster().verifiers.iter().any(|it| is_own_name(&it.verifier_id)) {
         return Err(StartFailure::NotAVerifier(identity.short()));
     }
-    let seat = OwnSeat::find(&terms, parts.vote_key.clone()).filter(|it| is_own_name(&it.verifier_id));
+    let seat = OwnSeat::find(&rules, parts.vote_key.clone()).filter(|it| is_own_name(&it.verifier_id));
     let seat = seat.ok_or(StartFailure::WrongKey)?;
     let witness_key = parts.witness_key.public_key();
-    let mut seats = terms.roster().verifiers.iter();
-    if !seats.any(|it| is_own_name(&it.verifier_id) && it.witness_key == witness_key) {
+    let mut seats = rules.roster().verifiers.iter();
+    if !seats.any(|verifier| is_own_name(&verifier.verifier_id) && verifier.witness_key == witness_key) {
         return Err(StartFailure::WrongWitnessKey);
     }
-    Ok((terms, seat))
+    Ok(SeatAndRules { seat, rules })
 }
 
 /// The parts of the running verifier.
-struct Assembled<S> {
+struct AssembledVerifier<S> {
     context: Arc<ServiceContext<S>>,
-    activation: Arc<Activation<S>>,
+    applier: Arc<JournalApplier<S>>,
     nodes: Nodes,
     follower: Follower,
     peers: Vec<Peer>,
     sentinel: Option<Link>,
     /// Whether this verifier starts the key ceremonies. The one with identifier 1 does.
-    leads_ceremony: bool,
+    initiates_ceremonies: bool,
     rng: ChaCha20Rng,
 }
 
-/// Returns the head of the journal that the root named when it last replaced lost parties. A new witness cosigns only a
-/// journal that extends this *kept head*. Returns `None` if there was no replacement, or if a later recovery may have
+/// Returns the tree head that the root named when it last replaced lost parties. A new witness cosigns only a
+/// journal that extends this head. Returns `None` if there was no replacement, or if a later recovery may have
 /// lost that head.
-fn kept_head(trust: &Trust) -> Option<JournalHead> {
+fn required_tree_head(trust: &Trust) -> Option<JournalHead> {
     let replacement = trust.in_force().roster.replacement()?;
     // Every roster before a recovery has a number of at most `last_number`.
     let is_of_this_history =
-        trust.history_start().is_none_or(|it| it.recovery.last_number < replacement.roster_epoch.0);
+        trust.history_start().is_none_or(|start| start.recovery.last_number < replacement.roster_epoch.0);
     is_of_this_history.then_some(replacement.kept)
 }
 
@@ -294,7 +296,8 @@ fn witness_parts<S: Store>(
     parts: &VerifierParts<S>,
     current_trust: CurrentTrust,
     verifier_id: &VerifierId,
-    (metrics, alarm): (&VerifierMetrics, &Alarm),
+    metrics: &VerifierMetrics,
+    alarm: &Alarm,
 ) -> WitnessParts<S> {
     WitnessParts {
         store: parts.store.clone(),
@@ -308,10 +311,12 @@ fn witness_parts<S: Store>(
 
 fn signer_parts<S: Store>(
     parts: &mut VerifierParts<S>,
-    (verifier, vault): (Verifier, &Arc<Vault>),
+    verifier: Verifier,
+    vault: &Arc<Vault>,
     policy: CurrentTrust,
     verifier_id: &VerifierId,
-    (metrics, alarm): (&VerifierMetrics, &Alarm),
+    metrics: &VerifierMetrics,
+    alarm: &Alarm,
 ) -> SignerParts<S> {
     SignerParts {
         store: parts.store.clone(),
@@ -319,7 +324,7 @@ fn signer_parts<S: Store>(
         verifier,
         rng: world::fork(&mut parts.rng),
         policy,
-        panel: parts.panel.clone(),
+        evaluator_set: parts.evaluator_set.clone(),
         verifier_id: verifier_id.clone(),
         alarm: alarm.clone(),
         metrics: metrics.clone(),
@@ -329,58 +334,60 @@ fn signer_parts<S: Store>(
 fn ceremony_runner<S: Store>(
     parts: &mut VerifierParts<S>,
     vault: &Arc<Vault>,
-    (terms, seat): (&Terms, &OwnSeat),
-    (boot, shares): (BootRecord, &[InactiveShare]),
+    rules: &BallotRules,
+    seat: &OwnSeat,
+    boot: BootRecord,
+    shares: &[InactiveShare],
     alarm: &Alarm,
 ) -> Arc<CeremonyRunner<S>> {
-    Arc::new(CeremonyRunner::new(
-        (parts.store.clone(), Arc::clone(vault)),
-        terms.clone(),
-        seat.clone(),
+    let ceremony_parts = CeremonyParts {
+        store: parts.store.clone(),
+        vault: Arc::clone(vault),
+        rules: rules.clone(),
+        seat: seat.clone(),
         boot,
-        alarm.clone(),
-        shares,
-        world::fork(&mut parts.rng),
-    ))
+        alarm: alarm.clone(),
+        rng: world::fork(&mut parts.rng),
+    };
+    Arc::new(CeremonyRunner::new(ceremony_parts, shares))
 }
 
-impl<S: Store> Assembled<S> {
+impl<S: Store> AssembledVerifier<S> {
     fn new(
         parts: &mut VerifierParts<S>,
         claim: Signed<BootClaim>,
         loaded: LoadedState,
-    ) -> Result<Assembled<S>, StartFailure> {
-        let terms = &loaded.terms;
+    ) -> Result<AssembledVerifier<S>, StartFailure> {
+        let rules = &loaded.rules;
         let seat = &loaded.seat;
         let vault = loaded.vault;
         let dialer = Dialer::new(parts.credentials.clone());
         let current_trust = CurrentTrust::new(loaded.trust.policy().clone());
-        let sentinel = sentinel(&dialer, terms, parts.sentinel.as_deref())?;
-        let kept_head = kept_head(&loaded.trust);
+        let sentinel = sentinel(&dialer, rules, parts.sentinel.as_deref())?;
+        let required_tree_head = required_tree_head(&loaded.trust);
         let follower = Follower::new(&dialer, &parts.nodes, loaded.trust, loaded.next_leaf)?;
         let nodes = follower.nodes().clone();
-        warn_of_unknown_peers(&parts.peers, terms, &seat.verifier_id);
-        let peers = peers::peers(&dialer, terms, &seat.verifier_id, &parts.peers)?;
+        warn_of_unknown_peers(&parts.peers, rules, &seat.verifier_id);
+        let peers = peers::peers(&dialer, rules, &seat.verifier_id, &parts.peers)?;
         let alarm = Alarm::new("verifier");
         let boot = loaded.verifier.boot_record(loaded.share_epoch);
-        let ceremony_runner = ceremony_runner(parts, &vault, (terms, seat), (boot, &loaded.shares), &alarm);
-        let boots = Boots::new(parts.store.clone(), terms.clone(), claim, alarm.clone());
+        let ceremony_runner = ceremony_runner(parts, &vault, rules, seat, boot, &loaded.shares, &alarm);
+        let boots = BootClaims::new(parts.store.clone(), rules.clone(), claim, alarm.clone());
         let boots = Arc::new(boots);
-        let metrics = VerifierMetrics::new(&parts.metrics, parts.panel.names());
-        let reporting = (&metrics, &alarm);
-        let witness = witness_parts(parts, current_trust.clone(), &seat.verifier_id, reporting);
-        let witness = Arc::new(StoredWitness::resume(witness, loaded.witness_record.as_ref(), kept_head)?);
-        let signer = signer_parts(parts, (loaded.verifier, &vault), current_trust, &seat.verifier_id, reporting);
+        let metrics = VerifierMetrics::new(&parts.metrics, parts.evaluator_set.names());
+        let witness = witness_parts(parts, current_trust.clone(), &seat.verifier_id, &metrics, &alarm);
+        let witness = Arc::new(StoredWitness::resume(witness, loaded.witness_record.as_ref(), required_tree_head)?);
+        let signer = signer_parts(parts, loaded.verifier, &vault, current_trust, &seat.verifier_id, &metrics, &alarm);
         let signer = Arc::new(Signer::new(signer));
-        let boot_counter = BootCounter::new(&boots, &signer, &nodes);
-        let activation = Arc::new(Activation {
+        let boot_registrar = BootRegistrar::new(&boots, &signer, &nodes);
+        let applier = Arc::new(JournalApplier {
             store: parts.store.clone(),
             vault,
-            terms: terms.clone(),
+            rules: rules.clone(),
             seat: seat.clone(),
             signer: Arc::clone(&signer),
             ceremony_runner: Arc::clone(&ceremony_runner),
-            boot_counter: Arc::new(boot_counter),
+            boot_registrar: Arc::new(boot_registrar),
             witness: Arc::clone(&witness),
             alarm,
             journal_has_no_key: AtomicBool::new(false),
@@ -396,30 +403,31 @@ impl<S: Store> Assembled<S> {
             credentials: parts.credentials.clone(),
             routines: parts.readiness.routines().clone(),
         });
-        Ok(Assembled {
+        Ok(AssembledVerifier {
             context,
-            activation,
+            applier,
             nodes,
             follower,
             peers,
             sentinel,
-            leads_ceremony: seat.identifier == 1,
+            initiates_ceremonies: seat.identifier == 1,
             rng: world::fork(&mut parts.rng),
         })
     }
 
     /// Starts the background tasks. `has_key` tells whether the quorum has a key already.
-    fn spawn_tasks(self, conditions: Conditions, has_key: bool, running: &mut Running) {
-        let Assembled { context, activation, nodes, follower, peers, sentinel, leads_ceremony, rng } = self;
+    fn spawn_tasks(self, conditions: ReadinessConditions, has_key: bool, running: &mut Running) {
+        let AssembledVerifier { context, applier, nodes, follower, peers, sentinel, initiates_ceremonies, rng } = self;
         let memory = OutboxMemory {
-            store: activation.store.clone(),
-            sentinel: activation.terms.roster().sentinel.key,
+            store: applier.store.clone(),
+            sentinel: applier.rules.roster().sentinel.key,
             signer: Arc::clone(&context.signer),
-            alarm: activation.alarm.clone(),
+            alarm: applier.alarm.clone(),
         };
-        let outbox_task = memory.keep(sentinel.clone(), conditions.outbox);
-        let signing = (activation.terms.scope(), activation.seat.key.clone());
-        let witness_task = Arc::clone(&context.witness).watch(sentinel, signing, conditions.witness);
+        let outbox_task = memory.run(sentinel.clone(), conditions.outbox);
+        let vote_key = applier.seat.key.clone();
+        let witness_task =
+            Arc::clone(&context.witness).watch(sentinel, applier.rules.scope(), vote_key, conditions.witness);
         let ceremony_runner = Arc::clone(&context.ceremony_runner);
         running.spawn(peers::announce_boot(
             Arc::clone(&context.boots),
@@ -431,36 +439,35 @@ impl<S: Store> Assembled<S> {
         running.spawn(outbox_task);
         running.spawn(Arc::clone(&context.signer).report_troubles(context.routines.clone()));
         running.spawn(Arc::clone(&context.signer).probe_sources(Probes::new(&context.routines)));
-        running.spawn(Arc::clone(&activation.boot_counter).count(conditions.boot));
+        running.spawn(Arc::clone(&applier.boot_registrar).register(conditions.boot));
         for peer in &peers {
             running.spawn(ceremony::deliver_messages(Arc::clone(&ceremony_runner), peer.clone()));
         }
-        if leads_ceremony {
-            let shared_activation = Arc::clone(&activation);
+        if initiates_ceremonies {
+            let shared_applier = Arc::clone(&applier);
             let boots = Arc::clone(&context.boots);
-            let may_begin =
-                move || shared_activation.journal_has_no_key.load(Ordering::Acquire) && boots.all_confirmed();
+            let may_begin = move || shared_applier.journal_has_no_key.load(Ordering::Acquire) && boots.all_confirmed();
             let ceremony_task = ceremony::lead(Arc::clone(&ceremony_runner), nodes.clone(), may_begin);
             running.spawn(ceremony_task);
-        } else if let Some(leader) = peers.iter().find(|it| it.identifier == 1) {
-            running.spawn(ceremony::confirm(ceremony_runner, leader.clone()));
+        } else if let Some(initiator) = peers.iter().find(|it| it.identifier == 1) {
+            running.spawn(ceremony::confirm(ceremony_runner, initiator.clone()));
         }
         if has_key {
             conditions.key.met();
         }
-        running.spawn(activation.follow(follower, rng, conditions.key));
+        running.spawn(applier.follow(follower, rng, conditions.key));
     }
 }
 
 /// The link to the sentinel of the roster in force, if its address is configured.
-fn sentinel(dialer: &Dialer, terms: &Terms, address: Option<&str>) -> Result<Option<Link>, TransportError> {
+fn sentinel(dialer: &Dialer, rules: &BallotRules, address: Option<&str>) -> Result<Option<Link>, TransportError> {
     let Some(address) = address else {
         tracing::warn!(
             "`sentinel` is not set: this verifier cannot report two histories or a lost outbox to the sentinel"
         );
         return Ok(None);
     };
-    let name = terms.roster().sentinel.name.as_str();
+    let name = rules.roster().sentinel.name.as_str();
     let peer = PeerIdentity::new(dialer.identity().organism, Role::Sentinel, name)
         .map_err(|_| TransportError::NotAnAddress(address.to_owned()))?;
     dialer.channel(address, &peer).map(Some)
@@ -468,10 +475,10 @@ fn sentinel(dialer: &Dialer, terms: &Terms, address: Option<&str>) -> Result<Opt
 
 /// Warns of configured addresses whose names are not in the roster. This is not an error, because a verifier may join
 /// later or may have left. But the name could also be mistyped, so it deserves a warning.
-fn warn_of_unknown_peers(addresses: &BTreeMap<String, String>, terms: &Terms, own: &VerifierId) {
+fn warn_of_unknown_peers(addresses: &BTreeMap<String, String>, rules: &BallotRules, own: &VerifierId) {
     let is_peer = |name: &String| {
-        let mut all = terms.roster().verifiers.iter();
-        all.any(|it| it.verifier_id != *own && it.verifier_id.as_str() == name)
+        let mut all = rules.roster().verifiers.iter();
+        all.any(|verifier| verifier.verifier_id != *own && verifier.verifier_id.as_str() == name)
     };
     for name in addresses.keys().filter(|name| !is_peer(name)) {
         tracing::warn!(%name, "`peers` has an address for a name that is no other verifier of the roster");
@@ -486,11 +493,11 @@ async fn boot_claim(loaded: &LoadedState, rng: &mut ChaCha20Rng) -> Signed<BootC
     rng.fill_bytes(&mut boot.0);
     let claim = BootClaim {
         verifier_id: loaded.seat.verifier_id.clone(),
-        generation: loaded.verifier.generation(),
+        generation: loaded.verifier.boot_number(),
         boot,
         key_epoch: loaded.share_epoch,
     };
-    seal_when_able(loaded.terms.scope(), &loaded.seat.key, claim)
+    seal_when_able(loaded.rules.scope(), &loaded.seat.key, claim)
         .await
         .open()
         .expect("an envelope that was just signed must be valid")

@@ -6,8 +6,8 @@ use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
 
-use redlatch_ballot::verifier::Answer;
-use redlatch_ballot::witness::{NotWitnessed, Presented};
+use redlatch_ballot::verifier::BallotAnswer;
+use redlatch_ballot::witness::{CosignRefusal, CosignRequest};
 use redlatch_base::build_id::build_id;
 use redlatch_base::key_value::Store;
 use redlatch_base::routine::Routines;
@@ -27,16 +27,16 @@ use tonic::{Request, Response, Status};
 
 use crate::ballot_history;
 use crate::ceremony::CeremonyRunner;
-use crate::evaluate::Upcoming;
-use crate::metrics::{Round, VerifierMetrics};
-use crate::peers::Boots;
+use crate::evaluate::AnnouncedLanding;
+use crate::metrics::{BallotPhase, VerifierMetrics};
+use crate::peers::BootClaims;
 use crate::signer::advice::Advice;
 use crate::signer::{Signer, VoteError};
 use crate::witness::{StoredWitness, WitnessReply};
 
 /// The methods of the service.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Call {
+pub(crate) enum VerifierCall {
     /// Asks for the public key package, and whether this verifier can sign.
     Key,
     /// Asks for a sealed vote: the digest of the signed vote.
@@ -49,9 +49,9 @@ pub(crate) enum Call {
     Findings,
     /// Advises persons on an intent that they decide.
     Advise,
-    /// A *hint*: announces a landing that may soon be frozen, so that the verifier can fetch it early.
+    /// Announces a landing that may soon be frozen, so that the verifier can fetch it early.
     Prefetch,
-    /// Cosigns a head of the journal.
+    /// Cosigns a tree head.
     Witness,
     /// Delivers a peer's signed claim of its boot.
     Boot,
@@ -62,18 +62,18 @@ pub(crate) enum Call {
 }
 
 /// The role that may make a call. All other roles are denied.
-pub(crate) const fn allowed_role(call: Call) -> Role {
+pub(crate) const fn allowed_role(call: VerifierCall) -> Role {
     match call {
-        Call::Key
-        | Call::Ballot
-        | Call::Open
-        | Call::Sign
-        | Call::Findings
-        | Call::Advise
-        | Call::Prefetch
-        | Call::Witness => Role::Node,
-        Call::Boot | Call::Ceremony => Role::Verifier,
-        Call::Last => Role::Operator,
+        VerifierCall::Key
+        | VerifierCall::Ballot
+        | VerifierCall::Open
+        | VerifierCall::Sign
+        | VerifierCall::Findings
+        | VerifierCall::Advise
+        | VerifierCall::Prefetch
+        | VerifierCall::Witness => Role::Node,
+        VerifierCall::Boot | VerifierCall::Ceremony => Role::Verifier,
+        VerifierCall::Last => Role::Operator,
     }
 }
 
@@ -84,8 +84,8 @@ pub(crate) const CONNECTING_ROLES: [Role; 3] = [Role::Node, Role::Verifier, Role
 const CALLS_PER_CALLER_MAX: usize = 128;
 /// Largest request, in bytes. A ballot contains the intent twice: directly, and in its freeze receipt.
 const CALL_BYTES_MAX: usize = 1 << 20;
-/// Maximum number of evidence files that are taken from one hint.
-const HINTED_FILES_MAX: usize = 16;
+/// Maximum number of evidence files that are taken from one announcement.
+const ANNOUNCED_FILES_MAX: usize = 16;
 /// Time that calls get to finish after the evaluators' deadline, when the process stops.
 const DRAIN_MARGIN: Duration = Duration::from_secs(5);
 
@@ -105,7 +105,7 @@ pub(crate) struct ServiceContext<S> {
     pub(crate) name: String,
     pub(crate) signer: Arc<Signer<S>>,
     pub(crate) ceremony_runner: Arc<CeremonyRunner<S>>,
-    pub(crate) boots: Arc<Boots<S>>,
+    pub(crate) boots: Arc<BootClaims<S>>,
     pub(crate) witness: Arc<StoredWitness<S>>,
     pub(crate) metrics: VerifierMetrics,
     pub(crate) credentials: Credentials,
@@ -113,21 +113,21 @@ pub(crate) struct ServiceContext<S> {
 }
 
 impl<S: Store> ServiceContext<S> {
-    /// Answers one round of a ballot and measures its duration.
-    async fn round(
+    /// Answers one phase of a ballot and measures its duration.
+    async fn answer_phase(
         &self,
-        round: Round,
+        phase: BallotPhase,
         call_permit: CallPermit,
-        reply: impl Future<Output = Result<Answer, VoteError>> + Send + 'static,
+        reply: impl Future<Output = Result<BallotAnswer, VoteError>> + Send + 'static,
     ) -> Result<Response<v1::VoterAnswer>, Status> {
         let metrics = self.metrics.clone();
         let timed = async move {
             let started = Monotonic::now();
             let reply = reply.await;
-            metrics.record_answer(round, started.elapsed());
+            metrics.record_answer(phase, started.elapsed());
             reply
         };
-        answer(run_to_completion(call_permit, timed).await?).map(Response::new)
+        voter_answer(run_to_completion(call_permit, timed).await?).map(Response::new)
     }
 }
 
@@ -141,7 +141,7 @@ impl<S: Store> VerifierService<S> {
 }
 
 /// Returns the caller if its role may make this call.
-fn check_role<T>(request: &Request<T>, call: Call) -> Result<PeerIdentity, Status> {
+fn check_role<T>(request: &Request<T>, call: VerifierCall) -> Result<PeerIdentity, Status> {
     let caller = transport::caller(request)?;
     if caller.role == allowed_role(call) {
         return Ok(caller);
@@ -162,43 +162,47 @@ async fn run_to_completion<T: Send + 'static>(
     world::spawn(call).await.map_err(|_| NoAnswer::Unavailable.status("the call failed"))
 }
 
-/// Reads a node's hint, with a bounded number of evidence files.
-fn upcoming(hint: v1::PrefetchRequest) -> Option<Upcoming> {
-    let evidence = hint.evidence.into_iter().take(HINTED_FILES_MAX).map(|it| it.try_into().ok().map(Digest));
-    Some(Upcoming {
-        repository: hint.repository.parse().ok()?,
+/// Reads a node's announcement, with a bounded number of evidence files.
+fn parse_announcement(announcement: v1::PrefetchRequest) -> Option<AnnouncedLanding> {
+    let evidence = announcement.evidence.into_iter().take(ANNOUNCED_FILES_MAX).map(|it| it.try_into().ok().map(Digest));
+    Some(AnnouncedLanding {
+        repository: announcement.repository.parse().ok()?,
         repository_url: None,
-        candidate: hint.candidate,
+        candidate: announcement.candidate,
         evidence: evidence.collect::<Option<_>>()?,
     })
 }
 
 /// Converts an answer for the wire.
-fn answer(reply: Result<Answer, VoteError>) -> Result<v1::VoterAnswer, Status> {
+fn voter_answer(reply: Result<BallotAnswer, VoteError>) -> Result<v1::VoterAnswer, Status> {
     use v1::voter_answer::Result as Wire;
     let (result, opened) = match reply {
-        Ok(Answer::Sealed(sealed)) => (Wire::Answer(sealed.to_canonical()), None),
-        Ok(Answer::Opened(envelope) | Answer::Share(envelope)) => (Wire::Answer(envelope.to_canonical()), None),
-        Err(VoteError::Refused(refusal, opened)) => (Wire::Refusal(refusal.code().to_owned()), opened),
+        Ok(BallotAnswer::Sealed(sealed)) => (Wire::Answer(sealed.to_canonical()), None),
+        Ok(BallotAnswer::Opened(envelope) | BallotAnswer::Share(envelope)) => {
+            (Wire::Answer(envelope.to_canonical()), None)
+        }
+        Err(VoteError::Refused { refusal, opened_seal_list }) => {
+            (Wire::Refusal(refusal.code().to_owned()), opened_seal_list)
+        }
         Err(VoteError::Unavailable(why)) => return Err(NoAnswer::Unavailable.status(why)),
     };
     Ok(v1::VoterAnswer { result: Some(result), opened_sheet: opened.map(|sheet| sheet.to_canonical()) })
 }
 
 /// Converts advice for the wire.
-fn advised(reply: Result<Advice, VoteError>) -> Result<v1::AdviseResponse, Status> {
+fn advice_response(reply: Result<Advice, VoteError>) -> Result<v1::AdviseResponse, Status> {
     use v1::advise_response::Result as Wire;
     let result = match reply {
         Ok(Advice::Findings(it)) => Wire::Findings(it.to_canonical()),
         Ok(Advice::Confirmation(it)) => Wire::Confirmation(it.to_canonical()),
-        Err(VoteError::Refused(refusal, _)) => Wire::Refusal(refusal.code().to_owned()),
+        Err(VoteError::Refused { refusal, .. }) => Wire::Refusal(refusal.code().to_owned()),
         Err(VoteError::Unavailable(why)) => return Err(NoAnswer::Unavailable.status(why)),
     };
     Ok(v1::AdviseResponse { result: Some(result) })
 }
 
 /// Parses a head and its consistency proof.
-fn presented(request: v1::WitnessRequest) -> Result<Presented, Status> {
+fn parse_cosign_request(request: v1::WitnessRequest) -> Result<CosignRequest, Status> {
     let invalid = |what: &str| NoAnswer::Invalid.status(what);
     if request.proof.len() > PROOF_HASHES_MAX {
         return Err(invalid("the proof has too many hashes"));
@@ -210,31 +214,31 @@ fn presented(request: v1::WitnessRequest) -> Result<Presented, Status> {
         let bytes = bytes.try_into().map(Digest);
         bytes.map_err(|_| invalid("a hash must have 32 bytes"))
     };
-    Ok(Presented {
+    Ok(CosignRequest {
         old_size: request.old_size,
         old_root: hash(request.old_root)?,
         proof: request.proof.into_iter().map(hash).collect::<Result<_, _>>()?,
-        head: Note::parse(&request.head).map_err(|error| invalid(&error.to_string()))?,
+        tree_head: Note::parse(&request.head).map_err(|error| invalid(&error.to_string()))?,
     })
 }
 
 /// Converts the witness's answer for the wire.
-fn witnessed(reply: WitnessReply) -> v1::WitnessResponse {
+fn witness_response(reply: WitnessReply) -> v1::WitnessResponse {
     use v1::witness_response::Result as Wire;
     let result = match reply {
         WitnessReply::Cosigned(line) => Wire::Cosignature(line.to_string()),
-        WitnessReply::Last(last) => Wire::Last(last.to_string()),
-        // On the wire, an empty last head asks for a proof from size 0. `Begin` is only used after a recovery,
+        WitnessReply::ProveFromLast(last) => Wire::Last(last.to_string()),
+        // On the wire, an empty last head asks for a proof from size 0. `Wire::Begin` is only used after a recovery,
         // or by a new witness after the root has replaced lost parties.
-        WitnessReply::Begin(0) => Wire::Last(String::new()),
-        WitnessReply::Begin(size) => Wire::Begin(size),
+        WitnessReply::ProveFromSize(0) => Wire::Last(String::new()),
+        WitnessReply::ProveFromSize(size) => Wire::Begin(size),
         WitnessReply::Refused(why) => {
             tracing::warn!(%why, "refused to cosign a head");
             let code = match why {
-                NotWitnessed::Head(_) => v1::Unwitnessed::Head,
-                NotWitnessed::Proof(_) => v1::Unwitnessed::Proof,
-                NotWitnessed::OtherBeginning(_) => v1::Unwitnessed::Beginning,
-                NotWitnessed::Forked => v1::Unwitnessed::Forked,
+                CosignRefusal::Head(_) => v1::Unwitnessed::Head,
+                CosignRefusal::Proof(_) => v1::Unwitnessed::Proof,
+                CosignRefusal::OtherBeginning(_) => v1::Unwitnessed::Beginning,
+                CosignRefusal::Forked => v1::Unwitnessed::Forked,
             };
             Wire::Refused(code.into())
         }
@@ -245,7 +249,7 @@ fn witnessed(reply: WitnessReply) -> v1::WitnessResponse {
 #[tonic::async_trait]
 impl<S: Store> Verifier for VerifierService<S> {
     async fn key(&self, request: Request<v1::KeyRequest>) -> Result<Response<v1::KeyResponse>, Status> {
-        check_role(&request, Call::Key)?;
+        check_role(&request, VerifierCall::Key)?;
         let package = self.0.signer.public_key_package().await;
         let judged = self.0.signer.judged_repositories().await;
         let certificate = Some(self.0.credentials.validity().into());
@@ -262,34 +266,34 @@ impl<S: Store> Verifier for VerifierService<S> {
     }
 
     async fn ballot(&self, request: Request<v1::BallotRequest>) -> Result<Response<v1::VoterAnswer>, Status> {
-        check_role(&request, Call::Ballot)?;
+        check_role(&request, VerifierCall::Ballot)?;
         let call_permit = call_permit(&request);
         let signer = Arc::clone(&self.0.signer);
-        let asked = request.into_inner();
-        let vote = async move { signer.ballot(&asked.packet, &asked.freeze_receipt).await };
-        self.0.round(Round::Ballot, call_permit, vote).await
+        let message = request.into_inner();
+        let vote = async move { signer.ballot(&message.packet, &message.freeze_receipt).await };
+        self.0.answer_phase(BallotPhase::Ballot, call_permit, vote).await
     }
 
     async fn open(&self, request: Request<v1::OpenRequest>) -> Result<Response<v1::VoterAnswer>, Status> {
-        check_role(&request, Call::Open)?;
+        check_role(&request, VerifierCall::Open)?;
         let call_permit = call_permit(&request);
         let signer = Arc::clone(&self.0.signer);
-        let asked = request.into_inner();
-        let open = async move { signer.open(&asked.sheet).await };
-        self.0.round(Round::Open, call_permit, open).await
+        let message = request.into_inner();
+        let open = async move { signer.open(&message.sheet).await };
+        self.0.answer_phase(BallotPhase::Open, call_permit, open).await
     }
 
     async fn sign(&self, request: Request<v1::SignRequest>) -> Result<Response<v1::VoterAnswer>, Status> {
-        check_role(&request, Call::Sign)?;
+        check_role(&request, VerifierCall::Sign)?;
         let call_permit = call_permit(&request);
         let signer = Arc::clone(&self.0.signer);
-        let asked = request.into_inner();
-        let sign = async move { signer.sign(&asked.package).await };
-        self.0.round(Round::Sign, call_permit, sign).await
+        let message = request.into_inner();
+        let sign = async move { signer.sign(&message.package).await };
+        self.0.answer_phase(BallotPhase::Sign, call_permit, sign).await
     }
 
     async fn findings(&self, request: Request<v1::FindingsRequest>) -> Result<Response<v1::FindingsResponse>, Status> {
-        check_role(&request, Call::Findings)?;
+        check_role(&request, VerifierCall::Findings)?;
         let bytes = request.into_inner().digest;
         let digest = bytes.try_into().map(Digest);
         let digest = digest.map_err(|_| NoAnswer::Invalid.status("a digest must have 32 bytes"))?;
@@ -299,40 +303,42 @@ impl<S: Store> Verifier for VerifierService<S> {
     }
 
     async fn advise(&self, request: Request<v1::AdviseRequest>) -> Result<Response<v1::AdviseResponse>, Status> {
-        check_role(&request, Call::Advise)?;
+        check_role(&request, VerifierCall::Advise)?;
         let call_permit = call_permit(&request);
         let signer = Arc::clone(&self.0.signer);
-        let asked = request.into_inner();
-        let advise = async move { signer.advise(&asked.intent, &asked.freeze_receipt, asked.wants_confirmation).await };
-        advised(run_to_completion(call_permit, advise).await?).map(Response::new)
+        let message = request.into_inner();
+        let advise =
+            async move { signer.advise(&message.intent, &message.freeze_receipt, message.wants_confirmation).await };
+        advice_response(run_to_completion(call_permit, advise).await?).map(Response::new)
     }
 
     async fn prefetch(&self, request: Request<v1::PrefetchRequest>) -> Result<Response<v1::PrefetchResponse>, Status> {
-        check_role(&request, Call::Prefetch)?;
-        let mut hint = request.into_inner();
-        let pack = hint.pack.take().and_then(SignedPack::open).filter(|it| it.is_fresh(world::now_unix_ms()));
-        let landing = upcoming(hint);
+        check_role(&request, VerifierCall::Prefetch)?;
+        let mut announcement = request.into_inner();
+        let pack = announcement.pack.take().and_then(SignedPack::open).filter(|it| it.is_fresh(world::now_unix_ms()));
+        let landing = parse_announcement(announcement);
         let landing = landing.ok_or_else(|| NoAnswer::Invalid.status("the repository or a digest is malformed"))?;
         self.0.signer.prefetch(landing, pack).await;
         Ok(Response::new(v1::PrefetchResponse {}))
     }
 
     async fn witness(&self, request: Request<v1::WitnessRequest>) -> Result<Response<v1::WitnessResponse>, Status> {
-        check_role(&request, Call::Witness)?;
+        check_role(&request, VerifierCall::Witness)?;
         let call_permit = call_permit(&request);
         // A rolled back disk has forgotten the last cosigned head, and could cosign a second history.
         if let Err(VoteError::Unavailable(why)) = self.0.signer.check_boot_confirmed() {
             return Err(NoAnswer::Unavailable.status(why));
         }
-        let presented = presented(request.into_inner())?;
+        let cosign_request = parse_cosign_request(request.into_inner())?;
         let witness = Arc::clone(&self.0.witness);
-        let reply = run_to_completion(call_permit, async move { witness.present(presented).await }).await?;
+        let reply =
+            run_to_completion(call_permit, async move { witness.check_tree_head(cosign_request).await }).await?;
         let reply = reply.ok_or_else(|| NoAnswer::Unavailable.status("this verifier is stopping, or cannot sign"))?;
-        Ok(Response::new(witnessed(reply)))
+        Ok(Response::new(witness_response(reply)))
     }
 
     async fn boot(&self, request: Request<v1::BootRequest>) -> Result<Response<v1::BootResponse>, Status> {
-        check_role(&request, Call::Boot)?;
+        check_role(&request, VerifierCall::Boot)?;
         let call_permit = call_permit(&request);
         let boots = Arc::clone(&self.0.boots);
         let claim = request.into_inner().claim;
@@ -344,7 +350,7 @@ impl<S: Store> Verifier for VerifierService<S> {
     }
 
     async fn ceremony(&self, request: Request<v1::CeremonyRequest>) -> Result<Response<v1::CeremonyResponse>, Status> {
-        check_role(&request, Call::Ceremony)?;
+        check_role(&request, VerifierCall::Ceremony)?;
         let call_permit = call_permit(&request);
         let ceremony_runner = Arc::clone(&self.0.ceremony_runner);
         let message = request.into_inner().message;
@@ -357,7 +363,7 @@ impl<S: Store> Verifier for VerifierService<S> {
     }
 
     async fn last(&self, request: Request<v1::LastRequest>) -> Result<Response<v1::LastResponse>, Status> {
-        check_role(&request, Call::Last)?;
+        check_role(&request, VerifierCall::Last)?;
         let head = self.0.witness.last().await;
         let head = head.map_err(|_| NoAnswer::Unavailable.status("this verifier is stopping"))?;
         let store = self.0.store.clone();

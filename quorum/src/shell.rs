@@ -63,7 +63,7 @@ impl Service for Verifier {
         let tolerance = format!("the genesis' verifiers: {}", files.tolerance);
         let later = (!files.is_in_genesis).then(|| LATER_ROSTER.to_owned());
         let remarks = std::iter::once(tolerance).chain(later);
-        remarks.chain(files.panel.remarks()).collect()
+        remarks.chain(files.evaluator_set.remarks()).collect()
     }
 
     async fn start(
@@ -72,7 +72,7 @@ impl Service for Verifier {
         diagnostics: Diagnostics,
         _: &Condition,
     ) -> Result<VerifierProcess, Failure> {
-        for remark in files.panel.remarks() {
+        for remark in files.evaluator_set.remarks() {
             tracing::warn!("{remark}");
         }
         let data = config.data;
@@ -92,7 +92,7 @@ impl Service for Verifier {
             witness_key: files.witness_key,
             passphrase: files.passphrase,
             stretch_cost: StretchCost::STANDARD,
-            panel: files.panel,
+            evaluator_set: files.evaluator_set,
             credentials: files.credentials,
             address: config.listen.ballots,
             nodes: config.nodes,
@@ -105,7 +105,7 @@ impl Service for Verifier {
         .await?;
         tracing::info!(
             verifier = %name,
-            generation = process.generation(),
+            generation = process.boot_number(),
             ballots = %process.address(),
             build_id = build_id::build_id(),
             "running"

@@ -1,9 +1,7 @@
-//! Votes on intents and signs decisions, when the coordinator calls. A *sheet* is the coordinator's list of the sealed
-//! votes that count in a ballot. The signer stores its vote, and the sheet for which it opens the vote, before it
-//! answers.
+//! Votes on intents and signs decisions, when the coordinator calls. The signer stores its vote, and the seal list for
+//! which it opens the vote, before it answers.
 //!
-//! The rules are in [`redlatch_ballot::verifier`]. This file adds the store, the receipts and the evaluators. In a
-//! ballot, a verifier first sends its vote sealed (as a digest), then opens it, then signs the decision.
+//! The rules are in [`redlatch_ballot::verifier`]. This file adds the store, the receipts and the evaluators.
 //!
 //! ```text
 //!   ballot ─▶ verify receipt ─▶ lock this intent ─▶ vote stored? ── yes ─▶ same answer again
@@ -11,7 +9,7 @@
 //! ```
 //!
 //! A rolled back disk has forgotten votes and nonces, so the verifier could vote twice. Therefore it answers no ballot
-//! until two peers have confirmed that this is its latest boot, and the journal has recorded (*counted*) the boot.
+//! until two peers have confirmed that this is its latest boot, and the journal has registered the boot.
 //! After a failed write it answers nothing more.
 //!
 //! The state is locked only while it changes, and not while the disk syncs. So ballots do not wait for each other.
@@ -26,10 +24,10 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use futures::future::join;
 use rand_chacha::ChaCha20Rng;
 use rand_core::RngCore;
-use redlatch_ballot::messages::{BallotPacket, GroupKeyPackage, SigningRequest};
+use redlatch_ballot::messages::{GroupKeyPackage, SealedVoteRequest, SigningRequest};
 use redlatch_ballot::records::BallotRecord;
-use redlatch_ballot::verifier::{Answer, CommitmentRequest, Evaluation};
-use redlatch_ballot::{FrozenIntent, KeyShare, Next, Refused, Terms, Verifier, VerifierEffect};
+use redlatch_ballot::verifier::{BallotAnswer, CommitmentRequest, Evaluation};
+use redlatch_ballot::{BallotRefusal, BallotRules, FrozenIntent, KeyShare, Verifier, VerifierEffect, VoteProgress};
 use redlatch_base::build_id::build_id;
 use redlatch_base::key_value::Store;
 use redlatch_base::routine::{Plan, Routines};
@@ -51,7 +49,7 @@ use crate::alarm::{Alarm, FatalCause, StopOnPanic};
 use crate::ballot_history;
 use crate::current_trust::CurrentTrust;
 use crate::driver::{self, BallotWriter};
-use crate::evaluate::{Judgement, Panel, Upcoming};
+use crate::evaluate::{AnnouncedLanding, CombinedJudgement, EvaluatorSet};
 use crate::freeze;
 use crate::metrics::{BallotProgress, VerifierMetrics};
 use crate::store::{self, NewFindings, StorageError};
@@ -61,26 +59,28 @@ use crate::vault::Vault;
 #[derive(Debug)]
 pub(crate) enum VoteError {
     /// The request is refused, and nothing has changed. If the reason is that the verifier has already opened its vote
-    /// for another sheet, the second field contains that sheet.
-    Refused(Refusal, Option<SealList>),
+    /// for another seal list, `opened_seal_list` contains that list.
+    Refused { refusal: Refusal, opened_seal_list: Option<SealList> },
     /// Temporarily unavailable, with the reason.
     Unavailable(&'static str),
 }
 
-impl From<Refused> for VoteError {
-    fn from(refused: Refused) -> VoteError {
+impl From<BallotRefusal> for VoteError {
+    fn from(refused: BallotRefusal) -> VoteError {
         let refusal = refused.refusal();
         match refused {
-            Refused::AlreadyOpened(sheet) => VoteError::Refused(refusal, Some(*sheet)),
-            Refused::CannotSign(_) => VoteError::Unavailable("the token of this verifier does not sign"),
-            _ => VoteError::Refused(refusal, None),
+            BallotRefusal::AlreadyOpened(seal_list) => {
+                VoteError::Refused { refusal, opened_seal_list: Some(*seal_list) }
+            }
+            BallotRefusal::CannotSign(_) => VoteError::Unavailable("the token of this verifier does not sign"),
+            _ => VoteError::Refused { refusal, opened_seal_list: None },
         }
     }
 }
 
 impl From<Refusal> for VoteError {
     fn from(refusal: Refusal) -> VoteError {
-        VoteError::Refused(refusal, None)
+        VoteError::Refused { refusal, opened_seal_list: None }
     }
 }
 
@@ -97,13 +97,13 @@ struct SignerState {
     verifier: Verifier,
     rng: ChaCha20Rng,
     /// The public key package of the share in force.
-    public: Option<GroupKeyPackage>,
+    public_key_package: Option<GroupKeyPackage>,
     /// The constitution in force.
     constitution: Option<Arc<Constitution>>,
     /// The only repositories that the evaluators can judge. `None` if they can judge all.
-    judged: Option<Vec<String>>,
+    judged_repositories: Option<Vec<String>>,
     /// Path or URL of each repository that persons have added.
-    added: BTreeMap<Name, Text>,
+    added_repositories: BTreeMap<Name, Text>,
 }
 
 /// Votes and signs for this verifier.
@@ -112,14 +112,14 @@ pub(crate) struct Signer<S> {
     writer: BallotWriter<S>,
     state: StoredState<SignerState, FatalCause>,
     policy: CurrentTrust,
-    panel: Panel,
+    evaluator_set: EvaluatorSet,
     verifier_id: VerifierId,
     alarm: Alarm,
     metrics: VerifierMetrics,
     /// Two peers know of no later boot.
-    confirmed: AtomicBool,
-    /// The journal has counted this boot, or does not count boots.
-    counted: AtomicBool,
+    is_boot_confirmed: AtomicBool,
+    /// The journal has registered this boot, or does not register boots.
+    is_boot_registered: AtomicBool,
     /// The sentinel's outbox lacks a RED that this verifier remembers.
     outbox_differs: AtomicBool,
     /// The proven boot policy refuses this build.
@@ -148,7 +148,7 @@ pub(crate) struct SignerParts<S> {
     /// Generates nonces.
     pub(crate) rng: ChaCha20Rng,
     pub(crate) policy: CurrentTrust,
-    pub(crate) panel: Panel,
+    pub(crate) evaluator_set: EvaluatorSet,
     pub(crate) verifier_id: VerifierId,
     pub(crate) alarm: Alarm,
     pub(crate) metrics: VerifierMetrics,
@@ -156,26 +156,26 @@ pub(crate) struct SignerParts<S> {
 
 impl<S: Store> Signer<S> {
     pub(crate) fn new(parts: SignerParts<S>) -> Signer<S> {
-        parts.metrics.set_boot(parts.verifier.generation());
+        parts.metrics.set_boot(parts.verifier.boot_number());
         let state = SignerState {
             verifier: parts.verifier,
             rng: parts.rng,
-            public: None,
+            public_key_package: None,
             constitution: None,
-            judged: None,
-            added: BTreeMap::new(),
+            judged_repositories: None,
+            added_repositories: BTreeMap::new(),
         };
         Signer {
             writer: BallotWriter::new(parts.store.clone(), parts.vault),
             store: parts.store,
             state: StoredState::new(state, parts.alarm.clone()),
             policy: parts.policy,
-            panel: parts.panel,
+            evaluator_set: parts.evaluator_set,
             verifier_id: parts.verifier_id,
             alarm: parts.alarm,
             metrics: parts.metrics,
-            confirmed: AtomicBool::new(false),
-            counted: AtomicBool::new(false),
+            is_boot_confirmed: AtomicBool::new(false),
+            is_boot_registered: AtomicBool::new(false),
             outbox_differs: AtomicBool::new(false),
             is_build_refused: AtomicBool::new(false),
             in_progress: std::sync::Mutex::new(BTreeMap::new()),
@@ -185,13 +185,13 @@ impl<S: Store> Signer<S> {
     }
 
     /// Records that two peers know of no later boot.
-    pub(crate) fn mark_boot_confirmed(&self) {
-        self.confirmed.store(true, Ordering::Release);
+    pub(crate) fn set_boot_confirmed(&self) {
+        self.is_boot_confirmed.store(true, Ordering::Release);
     }
 
-    /// Records that the journal has counted this boot, or does not count boots.
-    pub(crate) fn mark_boot_counted(&self) {
-        self.counted.store(true, Ordering::Release);
+    /// Records that the journal has registered this boot, or does not register boots.
+    pub(crate) fn set_boot_registered(&self) {
+        self.is_boot_registered.store(true, Ordering::Release);
     }
 
     /// Sets whether GREENs of the sentinel are trusted. Returns the previous value.
@@ -201,17 +201,17 @@ impl<S: Store> Signer<S> {
 
     /// Switches to the roster and rules that the journal has put into force. `share` is this verifier's share of the
     /// quorum key, if the store has one.
-    pub(crate) async fn adopt(&self, trust: &Trust, terms: Terms, share: Option<KeyShare>) {
+    pub(crate) async fn adopt(&self, trust: &Trust, rules: BallotRules, share: Option<KeyShare>) {
         self.compare_build(trust.in_force());
-        self.policy.follow(trust.policy());
+        self.policy.replace(trust.policy());
         if let Ok(mut state) = self.state.lock().await {
             self.fetch_new_sources(&state, &trust.in_force().repositories);
-            state.public = share.as_ref().map(|it| it.public().clone());
-            self.metrics.set_key_epoch(terms.quorum_key().map(|key| key.epoch));
+            state.public_key_package = share.as_ref().map(|it| it.public().clone());
+            self.metrics.set_key_epoch(rules.quorum_key().map(|key| key.epoch));
             state.constitution = Some(Arc::new(trust.in_force().constitution.clone()));
-            state.judged = self.panel.repositories(&trust.in_force().repositories);
-            state.added.clone_from(&trust.in_force().repositories);
-            state.verifier.adopt(terms, share);
+            state.judged_repositories = self.evaluator_set.repositories(&trust.in_force().repositories);
+            state.added_repositories.clone_from(&trust.in_force().repositories);
+            state.verifier.adopt(rules, share);
             let epoch = trust.in_force().autonomy_epoch;
             state.verifier.observe_epoch(epoch);
         }
@@ -220,16 +220,15 @@ impl<S: Store> Signer<S> {
     /// The public key package of the share in force.
     pub(crate) async fn public_key_package(&self) -> Option<GroupKeyPackage> {
         let state = self.state.lock().await.ok()?;
-        state.public.clone()
+        state.public_key_package.clone()
     }
 
     /// Looks up this executable in the roster's list of approved builds, and records whether the boot policy refuses
-    /// it.
-    /// Runs before the verifier serves, and after each change of the terms.
+    /// it. Runs before the verifier serves, and after each change of the rules.
     fn compare_build(&self, GovernanceInForce { roster, kernel, .. }: &GovernanceInForce) {
         let build = build_id().parse().unwrap_or(Digest::ZERO);
         let seat = roster.verifiers.iter().find(|it| it.verifier_id == self.verifier_id);
-        let listing = seat.map_or(Listing::Unlisted, |it| roster.builds.of_verifier(it, &build));
+        let listing = seat.map_or(Listing::Unlisted, |verifier| roster.builds.of_verifier(verifier, &build));
         let is_refused = BootPolicy::of(kernel).refuses(listing);
         self.is_build_refused.store(is_refused, Ordering::Release);
         if is_refused || listing == Listing::Unlisted {
@@ -249,7 +248,7 @@ impl<S: Store> Signer<S> {
 
     /// The only repositories that this verifier can judge. `None` if it can judge all.
     pub(crate) async fn judged_repositories(&self) -> Option<Vec<String>> {
-        self.state.lock().await.ok()?.judged.clone()
+        self.state.lock().await.ok()?.judged_repositories.clone()
     }
 
     /// Tests again and again whether the evaluators can fetch from their repositories, and records the results in
@@ -260,7 +259,12 @@ impl<S: Store> Signer<S> {
         let mut pause = Probes::RETRY_PAUSE;
         loop {
             world::sleep(pause).await;
-            let probes = self.state.lock().await.map(|it| self.panel.probes(&it.added, stage)).unwrap_or_default();
+            let probes = self
+                .state
+                .lock()
+                .await
+                .map(|state| self.evaluator_set.probes(&state.added_repositories, stage))
+                .unwrap_or_default();
             let count = probes.len();
             for (repository, probe) in probes {
                 results.note(&repository, Probe::Git, probe.await);
@@ -274,15 +278,19 @@ impl<S: Store> Signer<S> {
     pub(crate) async fn report_troubles(self: Arc<Self>, routines: Routines) {
         let plan = Plan::new("judging", "judge requests");
         let routine = routines.add(Plan { quotes_servers: true, ..plan }, "");
-        match routine.repeat(Probes::RETRY_PAUSE, || std::future::ready(self.panel.health())).await {}
+        match routine.repeat(Probes::RETRY_PAUSE, || std::future::ready(self.evaluator_set.health())).await {}
     }
 
     /// Probes the repositories that are new to this process, so that their git histories are fetched at once. Failures
     /// are ignored here, because a new repository may not exist yet. Only [`Signer::probe_sources`] reports faults.
     fn fetch_new_sources(&self, state: &SignerState, added: &BTreeMap<Name, Text>) {
         let is_starting = state.constitution.is_none();
-        let is_new = |name: &str| added.keys().any(|it| it.as_str() == name && !state.added.contains_key(it));
-        for (name, probe) in self.panel.probes(added, self.policy.now().origin().stage) {
+        let is_new = |name: &str| {
+            added
+                .keys()
+                .any(|repository| repository.as_str() == name && !state.added_repositories.contains_key(repository))
+        };
+        for (name, probe) in self.evaluator_set.probes(added, self.policy.now().origin().stage) {
             if is_starting || is_new(&name) {
                 world::spawn(probe);
             }
@@ -290,7 +298,7 @@ impl<S: Store> Signer<S> {
     }
 
     /// Begins to fetch a landing that may soon be frozen. Ignores a pack that no gate of its repository has signed.
-    pub(crate) async fn prefetch(&self, landing: Upcoming, pack: Option<SignedPack>) {
+    pub(crate) async fn prefetch(&self, landing: AnnouncedLanding, pack: Option<SignedPack>) {
         let pack = match pack {
             Some(pack) => {
                 let store = self.store.clone();
@@ -302,8 +310,8 @@ impl<S: Store> Signer<S> {
             None => None,
         };
         if let Ok(state) = self.state.lock().await {
-            let repository_url = state.added.get(&landing.repository).cloned();
-            self.panel.prefetch(Upcoming { repository_url, ..landing }, pack);
+            let repository_url = state.added_repositories.get(&landing.repository).cloned();
+            self.evaluator_set.prefetch(AnnouncedLanding { repository_url, ..landing }, pack);
         }
     }
 
@@ -313,16 +321,16 @@ impl<S: Store> Signer<S> {
         state.is_ok_and(|it| it.verifier.can_sign()) && self.check_may_sign().is_ok()
     }
 
-    /// Votes on the intent in the packet, and returns the sealed vote.
-    pub(crate) async fn ballot(&self, packet: &[u8], receipt: &str) -> Result<Answer, VoteError> {
+    /// Votes on the intent in the request, and returns the sealed vote.
+    pub(crate) async fn ballot(&self, request: &[u8], receipt: &str) -> Result<BallotAnswer, VoteError> {
         self.check_may_sign()?;
-        let packet = BallotPacket::from_canonical(packet).map_err(|_| Refusal::NotCanonical)?;
+        let request = SealedVoteRequest::from_canonical(request).map_err(|_| Refusal::NotCanonical)?;
         let policy = self.policy.now();
-        let frozen = freeze::frozen(&policy, receipt, &packet.intent.0).map_err(|error| {
+        let frozen = freeze::verify(&policy, receipt, &request.intent.0).map_err(|error| {
             tracing::warn!(%error, "refused a ballot: its freeze is not proven");
             error.refusal()
         })?;
-        let commitment_request = CommitmentRequest { term: packet.term, fresh: packet.fresh };
+        let commitment_request = CommitmentRequest { term: request.term, fresh: request.fresh };
         let digest = frozen.digest();
         let locks = self.intent_locks(digest);
         let answer = {
@@ -340,29 +348,29 @@ impl<S: Store> Signer<S> {
         &self,
         frozen: Arc<FrozenIntent>,
         commitment_request: CommitmentRequest,
-    ) -> Result<Answer, VoteError> {
+    ) -> Result<BallotAnswer, VoteError> {
         let digest = frozen.digest();
         // A fresh value for the evaluators, not a signing nonce.
         let mut nonce = Digest::ZERO;
         let answer_or_evaluate = |state: &mut SignerState, stored: Option<&BallotRecord>| {
             let SignerState { verifier, rng, .. } = state;
-            match verifier.handle_packet(&frozen, commitment_request, stored, rng)? {
-                Next::Evaluate => {
+            match verifier.handle_vote_request(&frozen, commitment_request, stored, rng)? {
+                VoteProgress::Evaluate => {
                     rng.fill_bytes(&mut nonce.0);
                     Ok(None)
                 }
-                Next::Effects(effects) => Ok(Some(effects)),
+                VoteProgress::Effects(effects) => Ok(Some(effects)),
             }
         };
         if let Some(answer) = self.step(digest, None, answer_or_evaluate).await? {
             return Ok(answer);
         }
-        let Some(Judgement { findings, rejects_on_merits }) = self.judge(&frozen, nonce).await? else {
+        let Some(CombinedJudgement { findings, rejects_on_merits }) = self.judge(&frozen, nonce).await? else {
             self.active_evaluations.end(&frozen);
             return Err(VoteError::Unavailable("an evaluator has run out of time, or this verifier has a trouble"));
         };
         let evaluation = Evaluation { verdict: findings.verdict(), findings_digest: findings.digest() };
-        // The log must not contain the verdict before the sheet is fixed, because the vote is secret until then.
+        // The log must not contain the verdict before the seal list is fixed, because the vote is secret until then.
         tracing::info!({ INTENT_ID } = %digest, "voting");
         let cast = |state: &mut SignerState, stored: Option<&BallotRecord>| {
             let SignerState { verifier, rng, .. } = state;
@@ -375,19 +383,19 @@ impl<S: Store> Signer<S> {
         answer?.ok_or(STOPPING)
     }
 
-    /// Reveals this verifier's vote in answer to a sheet, the list of sealed votes that count.
-    pub(crate) async fn open(&self, sheet: &[u8]) -> Result<Answer, VoteError> {
+    /// Reveals this verifier's vote in answer to a seal list.
+    pub(crate) async fn open(&self, seal_list: &[u8]) -> Result<BallotAnswer, VoteError> {
         self.check_may_sign()?;
-        let sheet = SealList::from_canonical(sheet).map_err(|_| Refusal::NotCanonical)?;
+        let seal_list = SealList::from_canonical(seal_list).map_err(|_| Refusal::NotCanonical)?;
         failpoint::reach("verifier.open");
         let open =
-            |state: &mut SignerState, stored: Option<&BallotRecord>| state.verifier.open(&sheet, stored).map(Some);
-        let answer = self.step(sheet.intent_digest, None, open).await?;
+            |state: &mut SignerState, stored: Option<&BallotRecord>| state.verifier.open(&seal_list, stored).map(Some);
+        let answer = self.step(seal_list.intent_digest, None, open).await?;
         answer.ok_or(STOPPING)
     }
 
     /// Returns the signature share for a package.
-    pub(crate) async fn sign(&self, package: &[u8]) -> Result<Answer, VoteError> {
+    pub(crate) async fn sign(&self, package: &[u8]) -> Result<BallotAnswer, VoteError> {
         self.check_may_sign()?;
         if self.outbox_differs.load(Ordering::Acquire) {
             return Err(VoteError::Unavailable("the sentinel's outbox lacks a RED that this verifier remembers"));
@@ -408,18 +416,20 @@ impl<S: Store> Signer<S> {
     /// Returns the findings of a vote, if that vote was opened.
     pub(crate) async fn findings(&self, digest: Digest) -> Result<Option<EvaluatorFindings>, VoteError> {
         let store = self.store.clone();
-        world::blocking(move || store::opened_findings(&store, &digest)).await.map_err(|error| self.failed(&error))
+        world::blocking(move || store::opened_findings(&store, &digest))
+            .await
+            .map_err(|error| self.stop_on_storage_error(&error))
     }
 
-    /// Runs one step of a ballot: passes the state and the ballot's stored record to `call`, and carries out the
+    /// Runs one step of a ballot: passes the state and the ballot's stored record to `call`, and executes the
     /// effects that `call` returns. Stores `new_findings` in the same write as the vote that refers to them. Returns
     /// `None` if the step has produced no answer.
     async fn step(
         &self,
         digest: IntentDigest,
         new_findings: Option<NewFindings>,
-        call: impl FnOnce(&mut SignerState, Option<&BallotRecord>) -> Result<Option<Vec<VerifierEffect>>, Refused>,
-    ) -> Result<Option<Answer>, VoteError> {
+        call: impl FnOnce(&mut SignerState, Option<&BallotRecord>) -> Result<Option<Vec<VerifierEffect>>, BallotRefusal>,
+    ) -> Result<Option<BallotAnswer>, VoteError> {
         let locks = self.intent_locks(digest);
         let answer = {
             let _guard = locks.step.lock().await;
@@ -434,8 +444,8 @@ impl<S: Store> Signer<S> {
         &self,
         digest: IntentDigest,
         new_findings: Option<NewFindings>,
-        call: impl FnOnce(&mut SignerState, Option<&BallotRecord>) -> Result<Option<Vec<VerifierEffect>>, Refused>,
-    ) -> Result<Option<Answer>, VoteError> {
+        call: impl FnOnce(&mut SignerState, Option<&BallotRecord>) -> Result<Option<Vec<VerifierEffect>>, BallotRefusal>,
+    ) -> Result<Option<BallotAnswer>, VoteError> {
         let stored = self.ballot_record(digest).await?;
         let (effects, sessions) = {
             let mut guard = self.state.lock().await?;
@@ -455,13 +465,13 @@ impl<S: Store> Signer<S> {
         // The metrics need the findings of an opened vote. They are read while the disk syncs.
         let written = driver::run_effects(&self.writer, effects, new_findings);
         let (answer, findings) = join(written, self.own_findings(opened_findings_digest)).await;
-        let answer = answer.map_err(|error| self.failed(&error))?;
-        let findings = findings.map_err(|error| self.failed(&error))?;
+        let answer = answer.map_err(|error| self.stop_on_storage_error(&error))?;
+        let findings = findings.map_err(|error| self.stop_on_storage_error(&error))?;
         // The write of another ballot may have failed meanwhile.
         self.alarm.check()?;
         self.metrics.record_step(progress.as_ref(), sessions);
         if let Some(findings) = findings {
-            self.metrics.opened(&findings);
+            self.metrics.record_findings(&findings);
         }
         Ok(answer)
     }
@@ -476,7 +486,9 @@ impl<S: Store> Signer<S> {
             return Ok(remembered);
         }
         let store = self.store.clone();
-        world::blocking(move || store::ballot(&store, &digest)).await.map_err(|error| self.failed(&error))
+        world::blocking(move || store::ballot(&store, &digest))
+            .await
+            .map_err(|error| self.stop_on_storage_error(&error))
     }
 
     /// Reads the findings of this verifier's own vote, if there is one.
@@ -490,7 +502,7 @@ impl<S: Store> Signer<S> {
 
     /// The longest time that an evaluator gets, in milliseconds.
     pub(crate) fn evaluation_ms(&self) -> u64 {
-        u64::try_from(self.panel.deadline().as_millis()).unwrap_or(u64::MAX)
+        u64::try_from(self.evaluator_set.deadline().as_millis()).unwrap_or(u64::MAX)
     }
 
     /// Runs the evaluators on what this verifier knows about the intent. Returns `None` after a timeout.
@@ -498,30 +510,30 @@ impl<S: Store> Signer<S> {
     /// If a ballot lacks votes, the queue retries the same commit with a new intent. If this verifier has already
     /// rejected that commit on its merits, it repeats the stored findings, so that a retry gives the commit no second
     /// chance.
-    async fn judge(&self, frozen: &Arc<FrozenIntent>, nonce: Digest) -> Result<Option<Judgement>, VoteError> {
+    async fn judge(&self, frozen: &Arc<FrozenIntent>, nonce: Digest) -> Result<Option<CombinedJudgement>, VoteError> {
         let store = self.store.clone();
         let frozen = Arc::clone(frozen);
         let active_evaluations = Arc::clone(&self.active_evaluations);
         let constitution = self.state.lock().await?.constitution.clone();
-        let reads_history = self.panel.reads_history();
+        let reads_history = self.evaluator_set.reads_history();
         let reading = world::blocking(move || {
             let rejection = store::repeated_rejection(&store, &frozen)?;
-            let case = if reads_history {
-                ballot_history::case(&store, &active_evaluations, frozen, nonce)?
+            let input = if reads_history {
+                ballot_history::vote_input(&store, &active_evaluations, frozen, nonce)?
             } else {
-                ballot_history::case_without_history(&store, frozen, nonce)?
+                ballot_history::vote_input_without_history(&store, frozen, nonce)?
             };
-            ballot_history::with_rules(&store, case, constitution.as_deref()).map(|case| (case, rejection))
+            ballot_history::with_rules(&store, input, constitution.as_deref()).map(|input| (input, rejection))
         });
-        let (case, rejection) = reading.await.map_err(|error| self.failed(&error))?;
+        let (input, rejection) = reading.await.map_err(|error| self.stop_on_storage_error(&error))?;
         Ok(match rejection {
-            Some(findings) => Some(Judgement { findings, rejects_on_merits: true }),
-            None => self.panel.evaluate(&Arc::new(case), &self.verifier_id, &self.metrics).await,
+            Some(findings) => Some(CombinedJudgement { findings, rejects_on_merits: true }),
+            None => self.evaluator_set.evaluate(&Arc::new(input), &self.verifier_id, &self.metrics).await,
         })
     }
 
     /// Stops the process, because the store has failed.
-    fn failed(&self, error: &StorageError) -> VoteError {
+    fn stop_on_storage_error(&self, error: &StorageError) -> VoteError {
         self.alarm.stop(FatalCause::Storage(error.to_string())).into()
     }
 
@@ -529,7 +541,7 @@ impl<S: Store> Signer<S> {
     fn check_may_sign(&self) -> Result<(), VoteError> {
         self.check_build()?;
         self.check_boot_confirmed()?;
-        if self.counted.load(Ordering::Acquire) {
+        if self.is_boot_registered.load(Ordering::Acquire) {
             Ok(())
         } else {
             Err(VoteError::Unavailable("the journal has not counted this boot yet"))
@@ -538,7 +550,7 @@ impl<S: Store> Signer<S> {
 
     /// Refuses to answer before two peers have confirmed that this is the latest boot.
     pub(crate) fn check_boot_confirmed(&self) -> Result<(), VoteError> {
-        if self.confirmed.load(Ordering::Acquire) {
+        if self.is_boot_confirmed.load(Ordering::Acquire) {
             Ok(())
         } else {
             Err(VoteError::Unavailable("fewer than two peers have confirmed this boot"))
@@ -549,7 +561,7 @@ impl<S: Store> Signer<S> {
     fn intent_locks(&self, digest: IntentDigest) -> Arc<IntentLocks> {
         let mut in_progress = self.in_progress();
         let locks = Arc::clone(in_progress.entry(digest).or_default());
-        self.metrics.in_progress(in_progress.len());
+        self.metrics.set_intents_in_progress(in_progress.len());
         locks
     }
 
@@ -560,7 +572,7 @@ impl<S: Store> Signer<S> {
         if in_progress.get(digest).is_some_and(|it| Arc::strong_count(it) == 1) {
             in_progress.remove(digest);
         }
-        self.metrics.in_progress(in_progress.len());
+        self.metrics.set_intents_in_progress(in_progress.len());
     }
 
     fn in_progress(&self) -> std::sync::MutexGuard<'_, BTreeMap<IntentDigest, Arc<IntentLocks>>> {

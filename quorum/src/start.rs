@@ -1,6 +1,6 @@
 //! Why a verifier does not start, or stops while it runs. Each reason has a message, an exit code and a hint.
 
-use redlatch_ballot::terms::BadTerms;
+use redlatch_ballot::terms::InvalidBallotRules;
 use redlatch_ballot::verifier::StartFault;
 use redlatch_base::exit::{ExitCode, ProcessError};
 use redlatch_base::key_value::StoreError;
@@ -29,7 +29,7 @@ pub enum StartFailure {
     },
     /// The genesis does not name four distinct verifiers with valid keys.
     #[error("the genesis: {0}")]
-    Terms(#[from] BadTerms),
+    BallotRules(#[from] InvalidBallotRules),
     /// The certificate does not name a verifier of the roster.
     #[error("the certificate names {0}, which is no verifier of the roster")]
     NotAVerifier(String),
@@ -44,7 +44,7 @@ pub enum StartFailure {
     Transport(#[from] TransportError),
     /// The store cannot be used.
     #[error(transparent)]
-    Kept(#[from] StorageError),
+    Storage(#[from] StorageError),
     /// The store is incomplete, or was rolled back or copied. It has forgotten votes and used nonces, so a verifier
     /// that votes from it could vote twice.
     #[error("this verifier must not vote from its store: {0}")]
@@ -63,7 +63,7 @@ impl StartFailure {
 
 impl From<StoreError> for StartFailure {
     fn from(error: StoreError) -> StartFailure {
-        StartFailure::Kept(StorageError::Store(error))
+        StartFailure::Storage(StorageError::Store(error))
     }
 }
 
@@ -81,13 +81,13 @@ impl ProcessError for StartFailure {
         use StartFailure as F;
         match self {
             F::Setup(error) => error.code(),
-            F::Terms(_) => ExitCode::Usage,
+            F::BallotRules(_) => ExitCode::Usage,
             F::Passphrase { source, .. } => source.code(),
             F::NotAVerifier(_) | F::WrongKey | F::WrongWitnessKey => ExitCode::Refused,
             F::Transport(error) => error.code(),
-            F::Kept(StorageError::Store(error)) => error.code(),
-            F::Kept(StorageError::Vault(VaultError::WrongPassphrase)) => ExitCode::Refused,
-            F::Kept(_) => ExitCode::Error,
+            F::Storage(StorageError::Store(error)) => error.code(),
+            F::Storage(StorageError::Vault(VaultError::WrongPassphrase)) => ExitCode::Refused,
+            F::Storage(_) => ExitCode::Error,
             F::Start(_) | F::Fatal(FatalCause::RolledBack { .. }) => ExitCode::Refused,
             F::Fatal(_) => ExitCode::Error,
         }
@@ -99,17 +99,17 @@ impl ProcessError for StartFailure {
             F::Setup(error) => return error.hint(),
             F::Passphrase { source, .. } => return source.hint(),
             F::Transport(error) => return error.hint(),
-            F::Kept(StorageError::Store(error)) => return error.hint(),
+            F::Storage(StorageError::Store(error)) => return error.hint(),
             F::NotAVerifier(_) => "use the certificate of a verifier that the genesis names",
             F::WrongKey => "keys.vote must be the key that the genesis names for this verifier",
             F::WrongWitnessKey => "keys.witness must be the key that the genesis names for this verifier",
             F::Start(_) | F::Fatal(FatalCause::RolledBack { .. }) => {
                 "delete nothing: a verifier whose store has forgotten votes must be replaced, never reset"
             }
-            F::Kept(StorageError::Vault(VaultError::WrongPassphrase)) => {
+            F::Storage(StorageError::Vault(VaultError::WrongPassphrase)) => {
                 "use the passphrase with which the store was created; nothing has changed"
             }
-            F::Kept(_) => "do not restore a backup: replace this verifier by a new one",
+            F::Storage(_) => "do not restore a backup: replace this verifier by a new one",
             _ => return None,
         };
         Some(hint.to_owned())

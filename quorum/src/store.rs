@@ -7,7 +7,7 @@
 //!   rejections  the digest of the findings against each rejected commit of a landing request
 //!   fellows     the latest boot of each peer; the proof that this store was rolled back
 //!   journal     the roster, rules and keys in force, the position in the journal, and whether it counts boots
-//!   witness     the last cosigned head, and the history that the witness has entered
+//!   witness     the last cosigned head, and the history to which the witness has switched
 //!   outbox      the sentinel's beat (a signed statement of its outbox) with the highest known RED
 //!   grants, subjects, ended, past   see ballot_history.rs
 //! ```
@@ -20,7 +20,7 @@ use minicbor::{Decode, Encode};
 use rand_chacha::ChaCha20Rng;
 use redlatch_ballot::messages::CeremonyId;
 use redlatch_ballot::records::{BallotRecord, BootRecord, CeremonyRecord};
-use redlatch_ballot::verifier::Stored;
+use redlatch_ballot::verifier::StartupState;
 use redlatch_ballot::witness::WitnessRecord;
 use redlatch_ballot::{FrozenIntent, InactiveShare, Row, ShareError};
 use redlatch_base::key_value::{Reader, Store, StoreError, Table, Writer};
@@ -48,7 +48,7 @@ const FOLLOWED: &[u8] = b"followed";
 /// Key of the index of the first leaf that has not been searched for changes of subjects.
 const SUBJECTS: &[u8] = b"subjects";
 /// Key of the only row in the table `vault`.
-const SEALED: &[u8] = b"sealed";
+const VAULT_ROW: &[u8] = b"sealed";
 /// Key of the only row in each of the tables `witness` and `outbox`.
 const LAST: &[u8] = b"last";
 /// Maximum number of key shares that are read. Each ceremony that fails at its end leaves one share behind.
@@ -95,19 +95,20 @@ pub(crate) fn vault<S: Store>(
     store: &S,
     passphrase: &Passphrase,
     cost: StretchCost,
-    owner: (OrganismId, &VerifierId),
+    organism: OrganismId,
+    verifier: &VerifierId,
     rng: ChaCha20Rng,
 ) -> Result<Vault, StorageError> {
-    let existing: Option<StoredVault> = store.read(|view| row(view, VAULT, SEALED, "vault"))?;
+    let existing: Option<StoredVault> = store.read(|view| row(view, VAULT, VAULT_ROW, "vault"))?;
     if let Some(existing) = existing {
-        return Ok(Vault::open(&existing, passphrase, owner, rng)?);
+        return Ok(Vault::open(&existing, passphrase, organism, verifier, rng)?);
     }
     // The vault is stored before the first boot number. So a store with a boot number has lost its vault.
     if store.get(SIGNER, &Row::boot_key())?.is_some() {
         return Err(VaultError::Gone.into());
     }
-    let (vault, stored_form) = Vault::create(passphrase, cost, owner, rng)?;
-    store.put(VAULT, SEALED, &stored_form.to_canonical())?;
+    let (vault, stored_form) = Vault::create(passphrase, cost, organism, verifier, rng)?;
+    store.put(VAULT, VAULT_ROW, &stored_form.to_canonical())?;
     Ok(vault)
 }
 
@@ -155,28 +156,28 @@ pub(crate) fn repeated_rejection<S: Store>(
         return Ok(None);
     };
     let earlier: Option<EvaluatorFindings> = store.read(|view| row(view, FINDINGS, &digest, "findings"))?;
-    Ok(earlier.map(|it| EvaluatorFindings { intent_digest: frozen.digest(), ..it }))
+    Ok(earlier.map(|findings| EvaluatorFindings { intent_digest: frozen.digest(), ..findings }))
 }
 
-/// Writes rows in one durable transaction, and encrypts key shares. `found` contains the findings of the new votes among
-/// the rows.
+/// Writes rows in one durable transaction, and encrypts key shares. `new_findings` contains the findings of the new
+/// votes among the rows.
 pub(crate) fn persist<S: Store>(
     store: &S,
     vault: &Vault,
     rows: &[Row],
-    found: &[NewFindings],
+    new_findings: &[NewFindings],
 ) -> Result<(), StorageError> {
     let mut pairs = Vec::new();
     for row in rows {
         let key = row.key();
         let value = match row {
-            Row::Share(share) => vault.seal(&key, &share.bytes)?,
+            Row::Share(share) => vault.encrypt(&key, &share.bytes)?,
             Row::Boot(_) | Row::Ballot(_) | Row::Ceremony(_) => row.value().to_vec(),
         };
         pairs.push((key, value));
     }
     store.write(|view| {
-        found.iter().try_for_each(|it| it.write_to(view))?;
+        new_findings.iter().try_for_each(|it| it.write_to(view))?;
         let mut pairs = pairs.iter();
         Ok(pairs.try_for_each(|(key, value)| view.put(SIGNER, key, value))?)
     })
@@ -188,7 +189,7 @@ pub(crate) fn ballot<S: Store>(store: &S, intent: &IntentDigest) -> Result<Optio
 }
 
 /// Reads the record of a ceremony, if it was begun here.
-pub(crate) fn begun<S: Store>(store: &S, id: &CeremonyId) -> Result<Option<CeremonyRecord>, StorageError> {
+pub(crate) fn ceremony<S: Store>(store: &S, id: &CeremonyId) -> Result<Option<CeremonyRecord>, StorageError> {
     store.read(|view| row(view, SIGNER, &Row::ceremony_key(id), "ceremony"))
 }
 
@@ -204,36 +205,36 @@ pub(crate) fn shares<S: Store>(
     let pairs = store.range(SIGNER, &from, Some(&to), SHARES_MAX)?;
     let mut shares = Vec::new();
     for (key, bytes) in pairs {
-        let bytes = vault.unseal(&key, &bytes)?;
+        let bytes = vault.decrypt(&key, &bytes)?;
         shares.push(InactiveShare::from_bytes(&bytes, organism, identifier)?);
     }
     Ok(shares)
 }
 
 /// Reads what [`redlatch_ballot::Verifier::start`] needs.
-pub(crate) fn stored<S: Store>(
+pub(crate) fn startup_state<S: Store>(
     store: &S,
     vault: &Vault,
     organism: OrganismId,
     identifier: u16,
-) -> Result<Stored, StorageError> {
+) -> Result<StartupState, StorageError> {
     let boot: Option<BootRecord> = store.read(|view| row(view, SIGNER, &Row::boot_key(), "boot counter"))?;
     let shares = shares(store, vault, organism, identifier)?;
-    Ok(Stored {
+    Ok(StartupState {
         boot,
         share_epoch: shares.iter().map(InactiveShare::epoch).max().unwrap_or(KeyEpoch(0)),
         // Peers are asked after the start. The verifier does not vote before they have answered.
-        remembered_generation: None,
+        remembered_boot_number: None,
         was_rolled_back: store.get(PEERS, ROLLED_BACK)?.is_some(),
     })
 }
 
 /// Reads the last cosigned head.
-pub(crate) fn witnessed<S: Store>(store: &S) -> Result<Option<WitnessRecord>, StorageError> {
+pub(crate) fn witness_record<S: Store>(store: &S) -> Result<Option<WitnessRecord>, StorageError> {
     store.read(|view| row(view, WITNESS, LAST, "last witnessed head"))
 }
 
-/// Stores the head that will be cosigned, two heads that contradict each other, or a history that was entered.
+/// Stores the head that will be cosigned, two heads that contradict each other, or a switch to a new history.
 pub(crate) fn save_witness<S: Store>(store: &S, record: &WitnessRecord) -> Result<(), StoreError> {
     store.put(WITNESS, LAST, &record.to_canonical())
 }
@@ -269,7 +270,7 @@ pub(crate) fn opened_findings<S: Store>(store: &S, digest: &Digest) -> Result<Op
 pub(crate) fn is_opened(view: &dyn Reader, intent: &IntentDigest) -> Result<bool, StorageError> {
     let key = Row::ballot_key(intent);
     let ballot: Option<BallotRecord> = row(view, SIGNER, &key, "ballot")?;
-    Ok(ballot.is_some_and(|ballot| ballot.opened_sheet.is_some()))
+    Ok(ballot.is_some_and(|ballot| ballot.opened_seal_list.is_some()))
 }
 
 /// Stores a peer's boot if it is later than the stored one, and returns the later of the two claims. A claim with
@@ -297,7 +298,7 @@ pub(crate) fn save_rollback<S: Store>(store: &S, claim: &Envelope) -> Result<(),
 /// The position in the journal, and what is in force there.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
-pub(crate) struct FollowedState {
+pub(crate) struct StoredFollowerState {
     /// All leaves before this one were read.
     #[n(0)]
     pub(crate) next: u64,
@@ -310,13 +311,13 @@ pub(crate) struct FollowedState {
 ///
 /// Older builds advance the position without looking for changes of subjects. So the returned position is never beyond
 /// the first leaf that has not been searched for them. The proven state stays valid while those leaves are read again.
-pub(crate) fn followed<S: Store>(store: &S) -> Result<Option<FollowedState>, StorageError> {
+pub(crate) fn follower_state<S: Store>(store: &S) -> Result<Option<StoredFollowerState>, StorageError> {
     store.read(|view| {
-        let followed: Option<FollowedState> = row(view, JOURNAL, FOLLOWED, "roster in force")?;
+        let followed: Option<StoredFollowerState> = row(view, JOURNAL, FOLLOWED, "roster in force")?;
         let bytes = view.get(JOURNAL, SUBJECTS)?;
         let bytes = bytes.and_then(|it| it.try_into().ok());
         let first_unsearched = bytes.map_or(0, u64::from_be_bytes);
-        Ok(followed.map(|it| FollowedState { next: it.next.min(first_unsearched), ..it }))
+        Ok(followed.map(|state| StoredFollowerState { next: state.next.min(first_unsearched), ..state }))
     })
 }
 
@@ -329,7 +330,7 @@ pub fn knows_no_journal<S: Store>(store: &S) -> bool {
 }
 
 /// Stores the position in the journal, and records that all leaves before it were searched for changes of subjects.
-pub(crate) fn save_followed<S: Store>(store: &S, followed: &FollowedState) -> Result<(), StoreError> {
+pub(crate) fn save_follower_state<S: Store>(store: &S, followed: &StoredFollowerState) -> Result<(), StoreError> {
     store.write(|view| {
         view.put(JOURNAL, FOLLOWED, &followed.to_canonical())?;
         view.put(JOURNAL, SUBJECTS, &followed.next.to_be_bytes())
@@ -360,20 +361,19 @@ mod tests {
         let cost = StretchCost { memory_kib: 8, passes: 1 };
         let (passphrase, owner) = (Passphrase::new(passphrase.into()), "va".parse().unwrap());
         let rng = ChaCha20Rng::from_seed([5; 32]);
-        let owner = (OrganismId(Digest::ZERO), &owner);
-        vault(store, &passphrase, cost, owner, rng)
+        vault(store, &passphrase, cost, OrganismId(Digest::ZERO), &owner, rng)
     }
 
     #[test]
     fn a_stored_vault_opens_only_with_its_passphrase() {
         let disk = SimDisk::new();
         let store = disk.open().unwrap();
-        let sealed = opened(&store, "one").unwrap().seal(b"row", b"share");
+        let sealed = opened(&store, "one").unwrap().encrypt(b"row", b"share");
         drop(store);
         disk.crash();
         let store = disk.open().unwrap();
         let again = opened(&store, "one").unwrap();
-        assert_eq!(again.unseal(b"row", &sealed.unwrap()).unwrap()[..], *b"share");
+        assert_eq!(again.decrypt(b"row", &sealed.unwrap()).unwrap()[..], *b"share");
         let wrong = opened(&store, "two").err();
         assert!(matches!(wrong, Some(StorageError::Vault(VaultError::WrongPassphrase))));
     }
@@ -390,7 +390,7 @@ mod tests {
         };
         let vault = opened(&store, "one").unwrap();
         persist(&store, &vault, &[Row::Boot(boot)], &[]).unwrap();
-        let delete = |view: &mut dyn redlatch_base::key_value::Writer| view.delete(VAULT, SEALED);
+        let delete = |view: &mut dyn redlatch_base::key_value::Writer| view.delete(VAULT, VAULT_ROW);
         store.write(delete).unwrap();
         let gone = opened(&store, "one").err();
         assert!(matches!(gone, Some(StorageError::Vault(VaultError::Gone))));
@@ -430,7 +430,7 @@ mod tests {
         let store = disk.open().unwrap();
         let is_rolled_back = |store: &_| {
             let opened = opened(store, "one").unwrap();
-            stored(store, &opened, OrganismId(Digest::ZERO), 1).unwrap().was_rolled_back
+            startup_state(store, &opened, OrganismId(Digest::ZERO), 1).unwrap().was_rolled_back
         };
         assert!(!is_rolled_back(&store));
         save_rollback(&store, claim(5, 1).envelope()).unwrap();

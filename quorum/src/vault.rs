@@ -91,16 +91,17 @@ impl Vault {
     pub(crate) fn create(
         passphrase: &Passphrase,
         cost: StretchCost,
-        owner: (OrganismId, &VerifierId),
+        organism: OrganismId,
+        verifier: &VerifierId,
         mut rng: ChaCha20Rng,
     ) -> Result<(Vault, StoredVault), VaultError> {
         let mut salt = [0; SALT_LEN];
         rng.fill_bytes(&mut salt);
         let mut data_key = Zeroizing::new([0; KEY_LEN]);
         rng.fill_bytes(&mut data_key[..]);
-        let owner = label(owner);
+        let owner = label(organism, verifier);
         let wrapping_key = derive_key(passphrase, &salt, cost)?;
-        let wrapped = seal(&wrapping_key, &owner, &data_key[..], &mut rng)?;
+        let wrapped = encrypt(&wrapping_key, &owner, &data_key[..], &mut rng)?;
         let stored = StoredVault { salt: Bytes(salt.to_vec()), cost, wrapped: Bytes(wrapped) };
         let rng = Mutex::new(rng);
         let vault = Vault { data_key, owner, rng };
@@ -111,12 +112,13 @@ impl Vault {
     pub(crate) fn open(
         stored: &StoredVault,
         passphrase: &Passphrase,
-        owner: (OrganismId, &VerifierId),
+        organism: OrganismId,
+        verifier: &VerifierId,
         rng: ChaCha20Rng,
     ) -> Result<Vault, VaultError> {
-        let owner = label(owner);
+        let owner = label(organism, verifier);
         let wrapping_key = derive_key(passphrase, &stored.salt.0, stored.cost)?;
-        let opened = open(&wrapping_key, &owner, &stored.wrapped.0).ok_or(VaultError::WrongPassphrase)?;
+        let opened = decrypt(&wrapping_key, &owner, &stored.wrapped.0).ok_or(VaultError::WrongPassphrase)?;
         let mut data_key = Zeroizing::new([0; KEY_LEN]);
         if opened.len() != data_key.len() {
             return Err(VaultError::Unreadable);
@@ -130,14 +132,14 @@ impl Vault {
     ///
     /// # Errors
     /// [`VaultError::Unreadable`] if the share is too long for the cipher.
-    pub(crate) fn seal(&self, row: &[u8], share: &[u8]) -> Result<Vec<u8>, VaultError> {
+    pub(crate) fn encrypt(&self, row: &[u8], share: &[u8]) -> Result<Vec<u8>, VaultError> {
         let mut rng = self.rng.lock().unwrap_or_else(PoisonError::into_inner);
-        seal(&self.data_key, &self.associated_data(row), share, &mut rng)
+        encrypt(&self.data_key, &self.associated_data(row), share, &mut rng)
     }
 
     /// Decrypts the share in a row.
-    pub(crate) fn unseal(&self, row: &[u8], bytes: &[u8]) -> Result<Zeroizing<Vec<u8>>, VaultError> {
-        open(&self.data_key, &self.associated_data(row), bytes).ok_or(VaultError::Altered)
+    pub(crate) fn decrypt(&self, row: &[u8], bytes: &[u8]) -> Result<Zeroizing<Vec<u8>>, VaultError> {
+        decrypt(&self.data_key, &self.associated_data(row), bytes).ok_or(VaultError::Altered)
     }
 
     fn associated_data(&self, row: &[u8]) -> Vec<u8> {
@@ -147,7 +149,7 @@ impl Vault {
 
 /// Encodes organism and verifier as the first part of the cipher's associated data. The row's key follows it. The label
 /// has the same length for all rows of one verifier, so the boundary between the two parts is unambiguous.
-fn label((organism, verifier): (OrganismId, &VerifierId)) -> Vec<u8> {
+fn label(organism: OrganismId, verifier: &VerifierId) -> Vec<u8> {
     let owner = (organism, verifier.clone()).to_canonical();
     [&b"redlatch/v1/share-vault\0"[..], &owner].concat()
 }
@@ -167,7 +169,7 @@ fn derive_key(passphrase: &Passphrase, salt: &[u8], cost: StretchCost) -> Result
 }
 
 /// Encrypts `plain`, and returns the nonce followed by the ciphertext. A random nonce of 24 bytes does not repeat.
-fn seal(
+fn encrypt(
     key: &[u8; KEY_LEN],
     associated_data: &[u8],
     plain: &[u8],
@@ -176,14 +178,14 @@ fn seal(
     let mut nonce = [0; NONCE_LEN];
     rng.fill_bytes(&mut nonce);
     let payload = Payload { msg: plain, aad: associated_data };
-    let sealed =
+    let ciphertext =
         XChaCha20Poly1305::new(key.into()).encrypt(&nonce.into(), payload).map_err(|_| VaultError::Unreadable)?;
-    Ok([&nonce[..], &sealed].concat())
+    Ok([&nonce[..], &ciphertext].concat())
 }
 
-fn open(key: &[u8; KEY_LEN], associated_data: &[u8], bytes: &[u8]) -> Option<Zeroizing<Vec<u8>>> {
-    let (nonce, sealed) = bytes.split_first_chunk::<NONCE_LEN>()?;
-    let payload = Payload { msg: sealed, aad: associated_data };
+fn decrypt(key: &[u8; KEY_LEN], associated_data: &[u8], bytes: &[u8]) -> Option<Zeroizing<Vec<u8>>> {
+    let (nonce, ciphertext) = bytes.split_first_chunk::<NONCE_LEN>()?;
+    let payload = Payload { msg: ciphertext, aad: associated_data };
     let opened = XChaCha20Poly1305::new(key.into()).decrypt(nonce.into(), payload);
     opened.ok().map(Zeroizing::new)
 }
@@ -211,20 +213,20 @@ mod tests {
 
     fn new_vault() -> (Vault, StoredVault) {
         let name = "va".parse().unwrap();
-        Vault::create(&passphrase("one"), CHEAP, (organism(), &name), rng(1)).unwrap()
+        Vault::create(&passphrase("one"), CHEAP, organism(), &name, rng(1)).unwrap()
     }
 
     #[test]
     fn encrypts_a_share_and_decrypts_it_with_the_passphrase() {
         let (vault, stored) = new_vault();
         let share = [0xab; 64];
-        let sealed = vault.seal(b"row", &share).unwrap();
-        assert!(!sealed.windows(8).any(|bytes| bytes == &share[..8]));
-        assert_ne!(sealed, vault.seal(b"row", &share).unwrap());
+        let ciphertext = vault.encrypt(b"row", &share).unwrap();
+        assert!(!ciphertext.windows(8).any(|bytes| bytes == &share[..8]));
+        assert_ne!(ciphertext, vault.encrypt(b"row", &share).unwrap());
         let stored = StoredVault::from_canonical(&stored.to_canonical()).unwrap();
         let name = "va".parse().unwrap();
-        let again = Vault::open(&stored, &passphrase("one"), (organism(), &name), rng(2)).unwrap();
-        assert_eq!(again.unseal(b"row", &sealed).unwrap()[..], share);
+        let again = Vault::open(&stored, &passphrase("one"), organism(), &name, rng(2)).unwrap();
+        assert_eq!(again.decrypt(b"row", &ciphertext).unwrap()[..], share);
     }
 
     #[test]
@@ -232,7 +234,7 @@ mod tests {
         let (_, stored) = new_vault();
         let open = |text: &str, organism, name: &str| {
             let name = name.parse().unwrap();
-            Vault::open(&stored, &passphrase(text), (organism, &name), rng(2)).err()
+            Vault::open(&stored, &passphrase(text), organism, &name, rng(2)).err()
         };
         let wrong = Some(VaultError::WrongPassphrase);
         assert_eq!(open("one", organism(), "va"), None);
@@ -244,14 +246,14 @@ mod tests {
     #[test]
     fn refuses_an_altered_or_moved_share() {
         let (vault, _) = new_vault();
-        let sealed = vault.seal(b"row", b"share").unwrap();
+        let ciphertext = vault.encrypt(b"row", b"share").unwrap();
         let altered = Some(VaultError::Altered);
-        assert_eq!(vault.unseal(b"another", &sealed).err(), altered);
-        assert_eq!(vault.unseal(b"row", &sealed[..20]).err(), altered);
-        for at in 0..sealed.len() {
-            let mut flipped = sealed.clone();
+        assert_eq!(vault.decrypt(b"another", &ciphertext).err(), altered);
+        assert_eq!(vault.decrypt(b"row", &ciphertext[..20]).err(), altered);
+        for at in 0..ciphertext.len() {
+            let mut flipped = ciphertext.clone();
             flipped[at] ^= 1;
-            assert_eq!(vault.unseal(b"row", &flipped).err(), altered, "{at}");
+            assert_eq!(vault.decrypt(b"row", &flipped).err(), altered, "{at}");
         }
     }
 
@@ -265,7 +267,7 @@ mod tests {
         ] {
             let stored = StoredVault { cost, ..stored.clone() };
             let name = "va".parse().unwrap();
-            let opened = Vault::open(&stored, &passphrase("one"), (organism(), &name), rng(2));
+            let opened = Vault::open(&stored, &passphrase("one"), organism(), &name, rng(2));
             assert_eq!(opened.err(), Some(VaultError::Unreadable));
         }
     }

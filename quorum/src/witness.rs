@@ -1,20 +1,22 @@
-//! The witness service: cosigns heads of the journal. If the nodes have signed two heads that contradict each other
-//! (*two histories*), it reports them to the sentinel.
+//! The witness service: cosigns tree heads. If the nodes have signed two tree heads that contradict each
+//! other, it reports them to the sentinel.
 //!
-//! The journal is a Merkle tree. A head is its signed size and root. The rules are in [`redlatch_ballot::witness`].
-//! This file stores each head durably before it returns the cosignature.
+//! The rules are in [`redlatch_ballot::witness`].
+//! This file stores each tree head durably before it returns the cosignature.
 //!
 //! ```text
 //!   head ─▶ redlatch_ballot::witness ─▶ store the record ─▶ cosignature
 //!                          └─ two histories: store both heads ─▶ report to the sentinel until it answers
 //! ```
 //!
-//! The witness has its own key, and handles one head at a time. After a recovery, the journal has a new history. The
-//! witness switches to (*enters*) that history only when it gets the act of the root that begins it.
+//! The witness has its own key, and handles one tree head at a time. After a recovery, the journal has a new history.
+//! The witness switches to that history only when it gets the act of the root that begins it.
 
 use std::sync::Arc;
 
-use redlatch_ballot::witness::{NotEntered, NotWitnessed, Presented, Witness, WitnessRecord, Witnessing};
+use redlatch_ballot::witness::{
+    CosignRefusal, CosignRequest, HistorySwitchError, Witness, WitnessOutcome, WitnessRecord,
+};
 use redlatch_base::key_value::Store;
 use redlatch_base::keys::seal_when_able;
 use redlatch_base::transport::Link;
@@ -40,18 +42,18 @@ const FORKED: &str = "the nodes have signed two histories of the journal: this w
 #[derive(Debug)]
 pub(crate) enum WitnessReply {
     Cosigned(SignatureLine),
-    /// The last cosigned head. The node must prove that the journal has grown from it.
-    Last(Box<Note>),
-    /// No head of this history was cosigned. The node must prove that the journal has grown from this size.
-    Begin(u64),
-    Refused(NotWitnessed),
+    /// The last cosigned tree head. The node must prove that the journal has grown from it.
+    ProveFromLast(Box<Note>),
+    /// No tree head of this history was cosigned. The node must prove that the journal has grown from this size.
+    ProveFromSize(u64),
+    Refused(CosignRefusal),
 }
 
 /// The parts of a witness.
 pub(crate) struct WitnessParts<S> {
     pub(crate) store: S,
     pub(crate) current_trust: CurrentTrust,
-    /// Signs heads and nothing else.
+    /// Signs tree heads and nothing else.
     pub(crate) key: SigningKey,
     pub(crate) verifier_id: VerifierId,
     pub(crate) alarm: Alarm,
@@ -67,8 +69,8 @@ pub(crate) struct StoredWitness<S> {
 }
 
 impl<S: Store> StoredWitness<S> {
-    /// Continues from the stored record. After the root has replaced lost parties, `kept_head` is the head that its act
-    /// names. A new witness cosigns only a journal that extends that head.
+    /// Continues from the stored record. After the root has replaced lost parties, `required_tree_head` is the tree
+    /// head that its act names. A new witness cosigns only a journal that extends that tree head.
     ///
     /// # Errors
     /// [`StorageError::Unreadable`] if the record cannot be read. A witness that started afresh could cosign a second
@@ -76,11 +78,11 @@ impl<S: Store> StoredWitness<S> {
     pub(crate) fn resume(
         parts: WitnessParts<S>,
         stored: Option<&WitnessRecord>,
-        kept_head: Option<JournalHead>,
+        required_tree_head: Option<JournalHead>,
     ) -> Result<StoredWitness<S>, StorageError> {
         let unreadable = |_| StorageError::Unreadable("last witnessed head");
-        let witness = Witness::resume(stored).map_err(unreadable)?.with_kept_head(kept_head);
-        parts.metrics.witnessed(witness.size());
+        let witness = Witness::resume(stored).map_err(unreadable)?.with_required_tree_head(required_tree_head);
+        parts.metrics.set_witnessed_leaves(witness.size());
         Ok(StoredWitness {
             contradiction: watch::Sender::new(accusation(&witness)),
             witness: StoredState::new(witness, parts.alarm.clone()),
@@ -88,27 +90,28 @@ impl<S: Store> StoredWitness<S> {
         })
     }
 
-    /// Checks a head, stores it, and then returns the answer. Returns `None` if this verifier stops or cannot sign.
-    pub(crate) async fn present(&self, presented: Presented) -> Option<WitnessReply> {
-        let text = presented.head.text().to_owned();
+    /// Checks a tree head, stores it, and then returns the answer. Returns `None` if this verifier stops or cannot
+    /// sign.
+    pub(crate) async fn check_tree_head(&self, request: CosignRequest) -> Option<WitnessReply> {
+        let text = request.tree_head.text().to_owned();
         let policy = self.parts.current_trust.now();
         let mut witness = self.witness.lock().await.ok()?;
-        let checked = witness.present(&policy, presented);
-        if let Some(record) = checked.as_ref().ok().and_then(Witnessing::keeps) {
+        let checked = witness.check_tree_head(&policy, request);
+        if let Some(record) = checked.as_ref().ok().and_then(WitnessOutcome::record_to_store) {
             self.save(record.clone()).await.ok()?;
         }
         match checked {
             Err(refused) => return Some(WitnessReply::Refused(refused)),
-            Ok(Witnessing::Last(last)) => return Some(WitnessReply::Last(last)),
-            Ok(Witnessing::Begin(size)) => return Some(WitnessReply::Begin(size)),
-            Ok(Witnessing::Forked(_)) => {
+            Ok(WitnessOutcome::ProveFromLast(last)) => return Some(WitnessReply::ProveFromLast(last)),
+            Ok(WitnessOutcome::ProveFromSize(size)) => return Some(WitnessReply::ProveFromSize(size)),
+            Ok(WitnessOutcome::Forked(_)) => {
                 tracing::error!("{FORKED}");
                 self.contradiction.send_replace(accusation(&witness));
-                return Some(WitnessReply::Refused(NotWitnessed::Forked));
+                return Some(WitnessReply::Refused(CosignRefusal::Forked));
             }
-            Ok(Witnessing::Cosign(_)) => {}
+            Ok(WitnessOutcome::Cosign(_)) => {}
         }
-        self.parts.metrics.witnessed(witness.size());
+        self.parts.metrics.set_witnessed_leaves(witness.size());
         let name = policy.origin().cosigner_name(self.parts.verifier_id.as_str());
         let time_s = world::now_unix_ms() / 1_000;
         // Name and text are valid, because the policy has accepted both. So signing fails only if the key does, for
@@ -117,21 +120,24 @@ impl<S: Store> StoredWitness<S> {
         line.ok().filter(|it| !it.lacks_signature()).map(WitnessReply::Cosigned)
     }
 
-    /// Enters the history that an act of the root begins, unless the witness has entered it before. If there are
+    /// Switches to the history that an act of the root begins, unless the witness has done so before. If there are
     /// several acts, the caller must pass them in order.
     ///
     /// # Errors
-    /// [`Stopping`]. The inner error says why the act does not fit the last cosigned head.
-    pub(crate) async fn enter(&self, recovery: &JournalRecovery) -> Result<Result<(), NotEntered>, Stopping> {
+    /// [`Stopping`]. The inner error says why the act does not fit the last cosigned tree head.
+    pub(crate) async fn switch_history(
+        &self,
+        recovery: &JournalRecovery,
+    ) -> Result<Result<(), HistorySwitchError>, Stopping> {
         let mut witness = self.witness.lock().await?;
-        match witness.enter(recovery) {
+        match witness.switch_history(recovery) {
             Ok(Some(record)) => self.save(record).await.map(Ok),
             Ok(None) => Ok(Ok(())),
             Err(refused) => Ok(Err(refused)),
         }
     }
 
-    /// The last cosigned head, if there is one.
+    /// The last cosigned tree head, if there is one.
     pub(crate) async fn last(&self) -> Result<Option<Note>, Stopping> {
         let witness = self.witness.lock().await?;
         Ok(witness.last().cloned())
@@ -152,7 +158,8 @@ impl<S: Store> StoredWitness<S> {
     pub(crate) async fn watch(
         self: Arc<Self>,
         sentinel: Option<Link>,
-        (scope, vote_key): (Scope, SigningKey),
+        scope: Scope,
+        vote_key: SigningKey,
         condition: Condition,
     ) {
         condition.met();

@@ -93,7 +93,7 @@ pub enum GitFault {
 
 impl GitFault {
     /// Whether the commit certainly is the cause. An unknown cause is this machine's.
-    pub fn is_of_commit(&self) -> bool {
+    pub fn is_caused_by_commit(&self) -> bool {
         use GitFault::{Ambiguous, Conflicted, Malformed, NotFetched, TooLarge, TooMany};
         matches!(
             self,

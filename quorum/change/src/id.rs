@@ -33,11 +33,11 @@ impl ObjectFormat {
 
     /// Computes the id of an object. `None` for a crafted SHA-1 collision.
     pub fn id_of(self, kind: &str, content: &[u8]) -> Option<ObjectId> {
-        let head = format!("{kind} {}\0", content.len());
+        let header = format!("{kind} {}\0", content.len());
         let bytes = match self {
             ObjectFormat::Sha1 => {
                 let mut hash = Sha1::new();
-                hash.update(head.as_bytes());
+                hash.update(header.as_bytes());
                 hash.update(content);
                 let result = hash.try_finalize();
                 if result.has_collision() {
@@ -47,7 +47,7 @@ impl ObjectFormat {
             }
             ObjectFormat::Sha256 => {
                 let mut hash = Sha256::new();
-                hash.update(head.as_bytes());
+                hash.update(header.as_bytes());
                 hash.update(content);
                 hash.finalize().to_vec()
             }

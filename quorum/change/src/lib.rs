@@ -2,7 +2,7 @@
 //! Verifiers use it for the evaluator `git`, and `redlatch compare` to predict their answer.
 //!
 //! ```text
-//!   git cat-file ─▶ objects, each hashed again ─▶ walk: changed paths ─▶ rules ─▶ Judgement
+//!   git cat-file ─▶ objects, each hashed again ─▶ walk: changed paths ─▶ rules ─▶ judgement
 //! ```
 //!
 //! Each object is hashed here, because git could return other content than the commit's, for example through replace

@@ -15,21 +15,22 @@ pub use super::id::{ObjectFormat, ObjectId};
 /// After this many requests, a git process is not reused. Git keeps every pack that it has read mapped into memory, and
 /// the operating system limits the number of mappings.
 const REQUESTS_MAX: u32 = 10_000;
-/// Maximum number of checked objects that are cached for each git process.
-const CHECKED_MAX: usize = 32;
-/// Size of the largest object that is cached.
-const CHECKED_BYTES_MAX: usize = 16 << 10;
+const CACHED_OBJECTS_MAX: usize = 32;
+const CACHED_OBJECT_BYTES_MAX: usize = 16 << 10;
 
 /// The device and inode of a folder. While a process still works in the folder, a new folder at the same path gets
 /// another id. So the id reveals that a clone was deleted and created again.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct FolderId(u64, u64);
+pub struct FolderId {
+    device: u64,
+    inode: u64,
+}
 
 impl FolderId {
     /// The id that the folder has now.
     pub fn of(folder: &Path) -> Result<FolderId, GitFault> {
         let found = std::fs::metadata(folder).map_err(GitFault::Start)?;
-        Ok(FolderId(found.dev(), found.ino()))
+        Ok(FolderId { device: found.dev(), inode: found.ino() })
     }
 }
 
@@ -43,7 +44,7 @@ pub struct Objects {
     requests: u32,
     /// A cache of objects whose hashes have been checked, by kind and id. It helps because several evaluators read the
     /// same commits and trees, and the next landing reads them again as its base.
-    checked: BTreeMap<(&'static str, ObjectId), Vec<u8>>,
+    cache: BTreeMap<(&'static str, ObjectId), Vec<u8>>,
     /// False from the start of a request until the request has succeeded. After a failed or cancelled request, the
     /// process must not be reused: unread bytes would be mistaken for the next reply.
     is_ready: bool,
@@ -68,7 +69,7 @@ impl Objects {
             stdout: BufReader::new(stdout),
             git: child,
             requests: 0,
-            checked: BTreeMap::new(),
+            cache: BTreeMap::new(),
             is_ready: true,
         })
     }
@@ -106,20 +107,20 @@ impl Objects {
     /// The size of an object of this `kind`. No hash confirms the size that git reports, so use it only to decide
     /// whether to read the object.
     pub async fn size(&mut self, kind: &'static str, id: &ObjectId) -> Result<u64, GitFault> {
-        if let Some(content) = self.checked.get(&(kind, id.clone())) {
+        if let Some(content) = self.cache.get(&(kind, id.clone())) {
             return Ok(content.len() as u64);
         }
-        let size = self.ask("info", kind, id).await?;
+        let size = self.request_size("info", kind, id).await?;
         self.is_ready = true;
         Ok(size)
     }
 
     /// Reads an object and checks that its bytes match its id. Reads no byte of an object that is larger than `max`.
     pub async fn read(&mut self, kind: &'static str, id: &ObjectId, max: u64) -> Result<Vec<u8>, GitFault> {
-        if let Some(content) = self.checked.get(&(kind, id.clone())).filter(|it| it.len() as u64 <= max) {
+        if let Some(content) = self.cache.get(&(kind, id.clone())).filter(|it| it.len() as u64 <= max) {
             return Ok(content.clone());
         }
-        let size = self.ask("contents", kind, id).await?;
+        let size = self.request_size("contents", kind, id).await?;
         if size > max {
             return Err(GitFault::TooLarge { kind, id: id.clone(), size, max });
         }
@@ -132,18 +133,18 @@ impl Objects {
         if self.format.id_of(kind, &content).as_ref() != Some(id) {
             return Err(GitFault::HashMismatch(id.clone()));
         }
-        if content.len() <= CHECKED_BYTES_MAX {
-            if self.checked.len() == CHECKED_MAX {
-                self.checked.clear();
+        if content.len() <= CACHED_OBJECT_BYTES_MAX {
+            if self.cache.len() == CACHED_OBJECTS_MAX {
+                self.cache.clear();
             }
-            self.checked.insert((kind, id.clone()), content.clone());
+            self.cache.insert((kind, id.clone()), content.clone());
         }
         self.is_ready = true;
         Ok(content)
     }
 
     /// Sends a request about an object, and returns the size in the reply.
-    async fn ask(&mut self, verb: &str, kind: &'static str, id: &ObjectId) -> Result<u64, GitFault> {
+    async fn request_size(&mut self, verb: &str, kind: &'static str, id: &ObjectId) -> Result<u64, GitFault> {
         let name = id.to_string();
         let reply = self.request(verb, &name).await?;
         // The reply is `<id> <kind> <size>`, or `<id> missing`.

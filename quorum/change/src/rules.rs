@@ -6,18 +6,18 @@ use redlatch_types::pattern::{BadPattern, Pattern};
 use serde::{Deserialize, Serialize};
 
 use super::command::GitFault;
-use super::limits::Limits;
+use super::limits::ChangeLimits;
 use super::objects::{ObjectId, Objects};
-use super::walk::links::{self, Target};
-use super::walk::{self, Change, PathState};
+use super::walk::links::{self, LinkDestination};
+use super::walk::{self, CommitChange, PathState};
 
 /// What the rules say about a change.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Judgement {
+pub struct ChangeJudgement {
     /// What was checked.
-    pub seen: Vec<String>,
+    pub observations: Vec<String>,
     /// The violations.
-    pub against: Vec<String>,
+    pub objections: Vec<String>,
     /// Whether each violation is about the size of the change, so that persons can accept it.
     pub is_only_too_large: bool,
 }
@@ -35,34 +35,34 @@ pub enum Symlinks {
 
 /// The rules.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Rules {
+pub struct ChangeRules {
     allowed: Vec<Pattern>,
     forbidden: Vec<Pattern>,
     /// Which symbolic links may be added or changed.
     pub symlinks: Symlinks,
     /// Size limits of a change.
-    pub limits: Limits,
+    pub limits: ChangeLimits,
 }
 
-fn file_sizes(change: &Change) -> impl Iterator<Item = (&String, u64)> {
+fn file_sizes(change: &CommitChange) -> impl Iterator<Item = (&String, u64)> {
     change
         .paths
         .iter()
         .filter_map(|(path, state)| if let PathState::File(size) = state { Some((path, *size)) } else { None })
 }
 
-impl Rules {
+impl ChangeRules {
     /// Each changed path must match one of `allowed` and neither match nor lie below one of `forbidden`. An
     /// empty `allowed` allows no path.
     pub fn new(
         allowed: &[String],
         forbidden: &[String],
         symlinks: Symlinks,
-        limits: Limits,
-    ) -> Result<Rules, BadPattern> {
+        limits: ChangeLimits,
+    ) -> Result<ChangeRules, BadPattern> {
         let allowed = allowed.iter().map(|it| Pattern::new(it)).collect::<Result<_, _>>()?;
         let forbidden: Vec<_> = forbidden.iter().map(|it| Pattern::with_content(it)).collect::<Result<_, _>>()?;
-        Ok(Rules { allowed, forbidden: forbidden.into_flattened(), symlinks, limits })
+        Ok(ChangeRules { allowed, forbidden: forbidden.into_flattened(), symlinks, limits })
     }
 
     /// Reads the change from `old` to `new`, as far as these rules need it.
@@ -71,7 +71,7 @@ impl Rules {
         objects: &mut Objects,
         old: Option<&ObjectId>,
         new: &ObjectId,
-    ) -> Result<Change, GitFault> {
+    ) -> Result<CommitChange, GitFault> {
         if has_conflict(&objects.read("commit", new, walk::OBJECT_BYTES_MAX).await?) {
             return Err(GitFault::Conflicted(new.clone()));
         }
@@ -84,69 +84,69 @@ impl Rules {
     }
 
     /// Checks a change, and reports all violations.
-    pub fn judge(&self, old: Option<&ObjectId>, new: &ObjectId, change: &Change) -> Judgement {
+    pub fn judge(&self, old: Option<&ObjectId>, new: &ObjectId, change: &CommitChange) -> ChangeJudgement {
         if !change.descends {
             let old = old.map_or_else(String::new, ObjectId::to_string);
-            let against = vec![format!("commit {new} does not descend from {old}")];
-            return Judgement { against, ..Judgement::default() };
+            let objections = vec![format!("commit {new} does not descend from {old}")];
+            return ChangeJudgement { objections, ..ChangeJudgement::default() };
         }
-        let mut against = Vec::new();
+        let mut objections = Vec::new();
         for (path, state) in &change.paths {
-            against.extend(self.check_path(path, *state, change.links.get(path)));
+            objections.extend(self.check_path(path, *state, change.links.get(path)));
         }
         let bytes = file_sizes(change).map(|(_, size)| size).fold(0, u64::saturating_add);
         let files = change.paths.len();
         let too_large = self.check_sizes(change, bytes);
         // If the list of paths was cut, some paths are unchecked. Then size may not be the only objection.
-        let is_only_too_large = against.is_empty() && !too_large.is_empty() && !change.truncated;
-        against.extend(too_large);
+        let is_only_too_large = objections.is_empty() && !too_large.is_empty() && !change.truncated;
+        objections.extend(too_large);
         let files = if files == 1 { "1 file".to_owned() } else { format!("{files} files") };
         let commits = if change.commits == 1 { String::new() } else { format!(", over {} commits", change.commits) };
-        let seen = vec![format!("commit {new} changes {files} ({bytes} bytes after the change){commits}")];
-        Judgement { seen, against, is_only_too_large }
+        let observations = vec![format!("commit {new} changes {files} ({bytes} bytes after the change){commits}")];
+        ChangeJudgement { observations, objections, is_only_too_large }
     }
 
-    fn check_sizes(&self, change: &Change, bytes: u64) -> Vec<String> {
-        let Limits { file_bytes_max, changed_bytes_max, changed_files_max, commits_max } = self.limits;
-        let mut against = Vec::new();
+    fn check_sizes(&self, change: &CommitChange, bytes: u64) -> Vec<String> {
+        let ChangeLimits { file_bytes_max, changed_bytes_max, changed_files_max, commits_max } = self.limits;
+        let mut objections = Vec::new();
         for (path, size) in file_sizes(change).filter(|(_, size)| *size > file_bytes_max) {
-            against.push(format!(
+            objections.push(format!(
                 "file {path} has {size} bytes; at most {file_bytes_max} are allowed (evaluate.git.file_bytes_max)"
             ));
         }
         if change.truncated || change.paths.len() as u64 > changed_files_max {
-            against.push(format!("more than {changed_files_max} files change (evaluate.git.changed_files_max)"));
+            objections.push(format!("more than {changed_files_max} files change (evaluate.git.changed_files_max)"));
         }
         if bytes > changed_bytes_max {
-            against.push(format!(
+            objections.push(format!(
                 "the changed files have {bytes} bytes; at most {changed_bytes_max} are allowed (evaluate.git.changed_bytes_max)"
             ));
         }
         if change.commits > commits_max.max(1) {
-            against.push(format!("the landing has more than {commits_max} commits (evaluate.git.commits_max)"));
+            objections.push(format!("the landing has more than {commits_max} commits (evaluate.git.commits_max)"));
         }
-        against
+        objections
     }
 
-    fn check_path(&self, path: &str, state: PathState, link: Option<&Target>) -> Vec<String> {
-        let mut against = Vec::new();
+    fn check_path(&self, path: &str, state: PathState, link: Option<&LinkDestination>) -> Vec<String> {
+        let mut objections = Vec::new();
         if let Some(pattern) = self.forbidden.iter().find(|it| it.matches(path)) {
-            against.push(format!("path {path} is forbidden by {}", pattern.text()));
+            objections.push(format!("path {path} is forbidden by {}", pattern.text()));
         }
         if !self.allowed.iter().any(|it| it.matches(path)) {
-            against.push(format!("path {path} matches no allowed pattern"));
+            objections.push(format!("path {path} matches no allowed pattern"));
         }
         match state {
-            PathState::Gitlink => against.push(format!("path {path} is a commit of another repository")),
-            PathState::Symlink => against.extend(self.check_link(path, link)),
+            PathState::Gitlink => objections.push(format!("path {path} is a commit of another repository")),
+            PathState::Symlink => objections.extend(self.check_link(path, link)),
             PathState::File(_) | PathState::Deleted => {}
         }
-        against
+        objections
     }
 
     /// Returns the objection to the symbolic link at `path`, or `None` if the link is allowed. `link` is where the link
     /// leads, and is `None` if its target was not read.
-    fn check_link(&self, path: &str, link: Option<&Target>) -> Option<String> {
+    fn check_link(&self, path: &str, link: Option<&LinkDestination>) -> Option<String> {
         let what = match link {
             None if self.symlinks == Symlinks::Inside => " whose target was not read".to_owned(),
             None => "; evaluate.git.symlinks allows none".to_owned(),
@@ -170,19 +170,19 @@ impl Rules {
             _ => format!("{folder}/"),
         };
         // Each file has one path below the link, and one below the target.
-        let by_link = prefix(path);
-        let by_target = prefix(target);
+        let link_prefix = prefix(path);
+        let target_prefix = prefix(target);
         // A name that is forbidden below the link must also be forbidden below the target.
         let mut forbidden = self.forbidden.iter();
-        if let Some(pattern) = forbidden.find(|it| !it.is_narrower_in(&by_link, &by_target)) {
+        if let Some(pattern) = forbidden.find(|pattern| !pattern.is_narrower_in(&link_prefix, &target_prefix)) {
             let pattern = pattern.text();
             return Some(format!("it could hold paths that {pattern} forbids"));
         }
         // Either everything below the link is allowed, or each name that is allowed below the target is also allowed
         // below the link.
         let mut allowed = self.allowed.iter();
-        let is_allowed = allowed.any(|it| it.matches_all_in(&by_link))
-            || self.allowed.iter().all(|it| it.is_narrower_in(&by_target, &by_link));
+        let is_allowed = allowed.any(|it| it.matches_all_in(&link_prefix))
+            || self.allowed.iter().all(|pattern| pattern.is_narrower_in(&target_prefix, &link_prefix));
         (!is_allowed).then(|| "it could hold paths that are not allowed".to_owned())
     }
 }
@@ -191,24 +191,24 @@ impl Rules {
 mod tests {
     use super::*;
 
-    fn limits() -> Limits {
-        Limits { file_bytes_max: 100, changed_bytes_max: 150, changed_files_max: 2, commits_max: 10 }
+    fn limits() -> ChangeLimits {
+        ChangeLimits { file_bytes_max: 100, changed_bytes_max: 150, changed_files_max: 2, commits_max: 10 }
     }
 
-    fn rules() -> Rules {
-        Rules::new(&["**".into()], &[".github/**".into(), "**/*.key".into()], Symlinks::Reject, limits())
+    fn rules() -> ChangeRules {
+        ChangeRules::new(&["**".into()], &[".github/**".into(), "**/*.key".into()], Symlinks::Reject, limits())
             .expect("patterns")
     }
 
     fn judged(paths: &[(&str, PathState)]) -> Vec<String> {
-        let change = Change {
+        let change = CommitChange {
             paths: paths.iter().map(|(p, n)| ((*p).to_owned(), *n)).collect(),
             descends: true,
             commits: 1,
-            ..Change::default()
+            ..CommitChange::default()
         };
         let new = ObjectId::new(&[1; 20]).expect("an id");
-        rules().judge(None, &new, &change).against
+        rules().judge(None, &new, &change).objections
     }
 
     #[test]
@@ -239,7 +239,7 @@ mod tests {
     fn a_change_is_only_too_large_if_it_obeys_every_other_rule() {
         let is_only_too_large = |path: &str, size, truncated| {
             let paths = [(path.to_owned(), PathState::File(size))].into();
-            let change = Change { paths, descends: true, truncated, ..Change::default() };
+            let change = CommitChange { paths, descends: true, truncated, ..CommitChange::default() };
             rules().judge(None, &ObjectId::new(&[1; 20]).expect("an id"), &change).is_only_too_large
         };
         assert!(is_only_too_large("a", 101, false));
@@ -252,14 +252,15 @@ mod tests {
 
     #[test]
     fn a_forbidden_name_covers_its_folder() {
-        let rules = Rules::new(&["**".into()], &["deploy".into()], Symlinks::Reject, limits()).expect("patterns");
-        let against = ["deploy/a/b", "deployment/a"].map(|it| rules.check_path(it, PathState::File(1), None).concat());
-        assert_eq!(against, ["path deploy/a/b is forbidden by deploy", ""]);
+        let rules = ChangeRules::new(&["**".into()], &["deploy".into()], Symlinks::Reject, limits()).expect("patterns");
+        let objections =
+            ["deploy/a/b", "deployment/a"].map(|it| rules.check_path(it, PathState::File(1), None).concat());
+        assert_eq!(objections, ["path deploy/a/b is forbidden by deploy", ""]);
     }
 
     #[test]
     fn an_empty_list_of_allowed_paths_allows_no_path() {
-        let rules = Rules::new(&[], &[], Symlinks::Reject, limits()).expect("no patterns");
+        let rules = ChangeRules::new(&[], &[], Symlinks::Reject, limits()).expect("no patterns");
         assert_eq!(rules.check_path("a", PathState::File(1), None).len(), 1);
     }
 
@@ -268,7 +269,7 @@ mod tests {
         let says = |allowed: &[&str], forbidden: &[&str], path: &str, target: &str| {
             let texts = |all: &[&str]| -> Vec<String> { all.iter().map(ToString::to_string).collect() };
             let (allowed, forbidden) = (texts(allowed), texts(forbidden));
-            let rules = Rules::new(&allowed, &forbidden, Symlinks::Inside, limits());
+            let rules = ChangeRules::new(&allowed, &forbidden, Symlinks::Inside, limits());
             rules.expect("patterns").check_linked_folder(path, target)
         };
         let (all, ci) = (&["**"], &[".github/**", "**/*.key"]);

@@ -1,7 +1,6 @@
-//! Finds what a candidate changes: compares two trees, and checks that the new commit descends from the old one.
+//! Finds what a candidate commit changes: compares two trees, and checks that the new commit descends from the old one.
 //!
-//! A candidate is the commit that an agent wants to land. The comparison skips equal folders.
-//! [`super::objects::Objects`] verifies the hash of each commit and tree.
+//! The comparison skips equal folders. [`super::objects::Objects`] verifies the hash of each commit and tree.
 
 pub(crate) mod links;
 
@@ -10,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use redlatch_types::limits::{COMPARED_DEPTH_MAX, COMPARED_FOLDERS_MAX, COMPARED_PATH_BYTES_MAX, LANDING_FILES_MAX};
 
 use super::command::GitFault;
-use super::limits::Limits;
+use super::limits::ChangeLimits;
 use super::names::is_git_folder;
 use super::objects::{ObjectFormat, ObjectId, Objects};
 
@@ -36,12 +35,12 @@ pub(crate) enum PathState {
 
 /// All changes of a candidate.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Change {
+pub struct CommitChange {
     /// Changed paths. Invalid UTF-8 is replaced.
     pub(crate) paths: BTreeMap<String, PathState>,
     /// Targets of changed symbolic links, by path. Empty if the rules allow no links.
-    pub(crate) links: BTreeMap<String, links::Target>,
-    /// Whether the old head is an ancestor of the candidate. True if there is no old head.
+    pub(crate) links: BTreeMap<String, links::LinkDestination>,
+    /// Whether the old tip is an ancestor of the candidate. True if there is no old tip.
     pub(crate) descends: bool,
     /// Number of commits that were read.
     pub(crate) commits: u64,
@@ -49,7 +48,7 @@ pub struct Change {
     pub(crate) truncated: bool,
 }
 
-impl Change {
+impl CommitChange {
     /// Lets each submodule count as an empty file, so that the rules about paths still apply to it.
     pub fn allow_submodules(&mut self) {
         let entries = self.paths.values_mut().filter(|it| **it == PathState::Gitlink);
@@ -59,15 +58,20 @@ impl Change {
 
 /// One entry of a git tree.
 #[derive(Clone, PartialEq, Eq)]
-struct Entry {
+struct RawTreeEntry {
     mode: u32,
     id: ObjectId,
 }
 
-impl Entry {
+impl RawTreeEntry {
     fn is_tree(&self) -> bool {
         self.mode & MODE_KIND == MODE_TREE
     }
+}
+
+struct CommitHeader {
+    tree: ObjectId,
+    parents: Vec<ObjectId>,
 }
 
 /// Compares the trees of `old` and `new`, and looks for `old` among the ancestors of `new`.
@@ -75,10 +79,10 @@ pub(crate) async fn change(
     objects: &mut Objects,
     old: Option<&ObjectId>,
     new: &ObjectId,
-    limits: &Limits,
-) -> Result<Change, GitFault> {
-    let (new_tree, parents) = commit(objects, new).await?;
-    let mut change = Change { descends: true, commits: 1, ..Change::default() };
+    limits: &ChangeLimits,
+) -> Result<CommitChange, GitFault> {
+    let CommitHeader { tree: new_tree, parents } = read_commit(objects, new).await?;
+    let mut change = CommitChange { descends: true, commits: 1, ..CommitChange::default() };
     let old_tree = match old {
         None => None,
         Some(old) => {
@@ -86,8 +90,7 @@ pub(crate) async fn change(
             if !change.descends {
                 return Ok(change);
             }
-            let (tree, _) = commit(objects, old).await?;
-            Some(tree)
+            Some(read_commit(objects, old).await?.tree)
         }
     };
     compare(objects, old_tree, new_tree, limits, &mut change).await?;
@@ -102,16 +105,13 @@ pub async fn differing_paths(
     new: &ObjectId,
 ) -> Result<Vec<String>, GitFault> {
     let limits =
-        Limits { file_bytes_max: 0, changed_bytes_max: 0, changed_files_max: LANDING_FILES_MAX, commits_max: 0 };
+        ChangeLimits { file_bytes_max: 0, changed_bytes_max: 0, changed_files_max: LANDING_FILES_MAX, commits_max: 0 };
     let old_tree = match old {
-        Some(old) => {
-            let (tree, _) = commit(objects, old).await?;
-            Some(tree)
-        }
+        Some(old) => Some(read_commit(objects, old).await?.tree),
         None => None,
     };
-    let (new_tree, _) = commit(objects, new).await?;
-    let mut change = Change::default();
+    let new_tree = read_commit(objects, new).await?.tree;
+    let mut change = CommitChange::default();
     compare(objects, old_tree, new_tree, &limits, &mut change).await?;
     if change.truncated {
         Err(GitFault::TooMany { what: "changed paths", max: LANDING_FILES_MAX })
@@ -125,10 +125,10 @@ async fn descends(
     objects: &mut Objects,
     old: &ObjectId,
     parents: Vec<ObjectId>,
-    limits: &Limits,
+    limits: &ChangeLimits,
     commits_read: &mut u64,
 ) -> Result<bool, GitFault> {
-    let mut seen: BTreeSet<ObjectId> = parents.iter().cloned().collect();
+    let mut visited: BTreeSet<ObjectId> = parents.iter().cloned().collect();
     let mut pending: VecDeque<ObjectId> = parents.into();
     while let Some(id) = pending.pop_front() {
         if id == *old {
@@ -141,8 +141,11 @@ async fn descends(
                 max: limits.commits_max,
             });
         }
-        let (_, parents) = commit(objects, &id).await?;
-        pending.extend(parents.into_iter().filter(|it| seen.insert(it.clone())));
+        for parent in read_commit(objects, &id).await?.parents {
+            if visited.insert(parent.clone()) {
+                pending.push_back(parent);
+            }
+        }
     }
     Ok(false)
 }
@@ -152,8 +155,8 @@ async fn compare(
     objects: &mut Objects,
     old: Option<ObjectId>,
     new: ObjectId,
-    limits: &Limits,
-    change: &mut Change,
+    limits: &ChangeLimits,
+    change: &mut CommitChange,
 ) -> Result<(), GitFault> {
     // The folders that are still to be compared, each as its path prefix, its depth, its old tree and its new tree.
     let mut pairs = vec![(String::new(), 0, old, Some(new))];
@@ -166,8 +169,8 @@ async fn compare(
         if depth > COMPARED_DEPTH_MAX {
             return Err(GitFault::TooMany { what: "levels of folders", max: COMPARED_DEPTH_MAX as u64 });
         }
-        let before = entries(objects, old.as_ref()).await?;
-        let after = entries(objects, new.as_ref()).await?;
+        let before = read_tree(objects, old.as_ref()).await?;
+        let after = read_tree(objects, new.as_ref()).await?;
         let names: BTreeSet<&Vec<u8>> = before.keys().chain(after.keys()).collect();
         for name in names {
             let old_entry = before.get(name);
@@ -179,14 +182,14 @@ async fn compare(
             if path.len() > COMPARED_PATH_BYTES_MAX {
                 return Err(GitFault::TooMany { what: "bytes in a path", max: COMPARED_PATH_BYTES_MAX as u64 });
             }
-            let folder = |entry: Option<&Entry>| entry.filter(|it| it.is_tree()).map(|it| it.id.clone());
+            let folder = |entry: Option<&RawTreeEntry>| entry.filter(|it| it.is_tree()).map(|it| it.id.clone());
             let old_folder = folder(old_entry);
             let new_folder = folder(new_entry);
             if old_folder.is_some() || new_folder.is_some() {
                 pairs.push((format!("{path}/"), depth + 1, old_folder, new_folder));
             }
-            let is_file = |entry: &&Entry| !entry.is_tree();
-            // A folder is not a changed path itself. Its files are compared in a later round.
+            let is_file = |entry: &&RawTreeEntry| !entry.is_tree();
+            // A folder is not a changed path itself. Its files are compared later.
             if old_entry.filter(is_file).is_none() && new_entry.filter(is_file).is_none() {
                 continue;
             }
@@ -206,7 +209,11 @@ async fn compare(
 }
 
 /// The new state of an entry. Verifies the hash of a file, unless the file exceeds the limit.
-async fn state(objects: &mut Objects, entry: Option<&Entry>, limits: &Limits) -> Result<PathState, GitFault> {
+async fn state(
+    objects: &mut Objects,
+    entry: Option<&RawTreeEntry>,
+    limits: &ChangeLimits,
+) -> Result<PathState, GitFault> {
     let Some(entry) = entry else {
         return Ok(PathState::Deleted);
     };
@@ -223,13 +230,12 @@ async fn state(objects: &mut Objects, entry: Option<&Entry>, limits: &Limits) ->
     }
 }
 
-/// Returns the tree and the parents of a commit.
-async fn commit(objects: &mut Objects, id: &ObjectId) -> Result<(ObjectId, Vec<ObjectId>), GitFault> {
+async fn read_commit(objects: &mut Objects, id: &ObjectId) -> Result<CommitHeader, GitFault> {
     let bytes = objects.read("commit", id, OBJECT_BYTES_MAX).await?;
     parse_commit(&bytes, id.format()).ok_or(GitFault::Malformed { kind: "commit", id: id.clone() })
 }
 
-fn parse_commit(bytes: &[u8], format: ObjectFormat) -> Option<(ObjectId, Vec<ObjectId>)> {
+fn parse_commit(bytes: &[u8], format: ObjectFormat) -> Option<CommitHeader> {
     let header = |line: &[u8], key: &str| -> Option<ObjectId> {
         let text = line.strip_prefix(key.as_bytes())?;
         ObjectId::new(&hex::decode(text).ok()?).filter(|id| id.format() == format)
@@ -243,10 +249,13 @@ fn parse_commit(bytes: &[u8], format: ObjectFormat) -> Option<(ObjectId, Vec<Obj
         }
         parents.push(header(line, "parent ")?);
     }
-    Some((tree, parents))
+    Some(CommitHeader { tree, parents })
 }
 
-async fn entries(objects: &mut Objects, tree: Option<&ObjectId>) -> Result<BTreeMap<Vec<u8>, Entry>, GitFault> {
+async fn read_tree(
+    objects: &mut Objects,
+    tree: Option<&ObjectId>,
+) -> Result<BTreeMap<Vec<u8>, RawTreeEntry>, GitFault> {
     let Some(id) = tree else {
         return Ok(BTreeMap::new());
     };
@@ -256,7 +265,7 @@ async fn entries(objects: &mut Objects, tree: Option<&ObjectId>) -> Result<BTree
 
 /// Parses a tree. Each entry has an octal mode, a space, a name, NUL and an id. Refuses names that occur twice, leave
 /// the folder, or name git's own folder.
-fn parse_tree(mut bytes: &[u8], format: ObjectFormat) -> Option<BTreeMap<Vec<u8>, Entry>> {
+fn parse_tree(mut bytes: &[u8], format: ObjectFormat) -> Option<BTreeMap<Vec<u8>, RawTreeEntry>> {
     let mut entries = BTreeMap::new();
     while !bytes.is_empty() {
         let space = bytes.iter().position(|byte| *byte == b' ')?;
@@ -268,7 +277,7 @@ fn parse_tree(mut bytes: &[u8], format: ObjectFormat) -> Option<BTreeMap<Vec<u8>
         let id = ObjectId::new(bytes.get(..format.len())?)?;
         bytes = &bytes[format.len()..];
         let reserved = matches!(name.as_slice(), b"" | b"." | b"..") || name.contains(&b'/') || is_git_folder(&name);
-        if reserved || entries.insert(name, Entry { mode, id }).is_some() {
+        if reserved || entries.insert(name, RawTreeEntry { mode, id }).is_some() {
             return None;
         }
     }
@@ -302,7 +311,7 @@ mod parsing {
     fn a_commit_names_its_tree_and_its_parents() {
         let id = "11".repeat(20);
         let text = format!("tree {id}\nparent {id}\nparent {id}\nauthor x\n\nparent {id}\n");
-        let (_, parents) = parse_commit(text.as_bytes(), ObjectFormat::Sha1).expect("a commit");
+        let parents = parse_commit(text.as_bytes(), ObjectFormat::Sha1).expect("a commit").parents;
         assert_eq!(parents.len(), 2);
         assert!(parse_commit(b"author x\n", ObjectFormat::Sha1).is_none());
         assert!(parse_commit(format!("tree {id}11\n").as_bytes(), ObjectFormat::Sha1).is_none());

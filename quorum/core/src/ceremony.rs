@@ -1,14 +1,13 @@
 //! The key ceremony: the four verifiers generate the quorum's key together, by the distributed key
 //! generation of FROST. Each gets one share, and any three can sign.
 //!
-//! A *member* is one of the four verifiers, identified by its FROST identifier from 1 to 4. In round 1, each member
-//! broadcasts commitments to its secret. In round 2, it sends each other member a secret share. `Ceremony` is the
-//! state of one member. Its methods do no I/O, but return effects (in brackets below). The *driver*, which is the
-//! verifier's process, carries them out.
+//! In round 1, each member of the quorum broadcasts commitments to its secret. In round 2, it sends each other member a
+//! secret share. `Ceremony` is the state of one member. Its methods do no I/O, but return effects (in brackets below)
+//! for the caller to execute.
 //!
 //! ```text
 //!  begin ─▶ [Persist ceremony id, Broadcast round 1]
-//!  4 × round 1 ─▶ [Tell each of the other three its round 2]
+//!  4 × round 1 ─▶ [SendTo each of the other three its round 2]
 //!  3 × round 2 ─▶ self-test ─▶ [Persist share + boot record, Confirm]
 //!                                        └── cannot sign before the journal activates the key
 //! ```
@@ -16,7 +15,7 @@
 //! The threshold is a constant and the members come from the roster. No message names them, so no
 //! message can change them. Every message names the ceremony, and is signed with the vote key that
 //! the roster lists for its sender's identifier. A ceremony that failed, timed out or was interrupted by
-//! a restart is never resumed. The driver must provide confidential channels between the verifiers.
+//! a restart is never resumed. The caller must provide confidential channels between the verifiers.
 
 mod fault;
 
@@ -34,11 +33,11 @@ use crate::messages::{CeremonyId, CeremonyRound1, CeremonyRound2, GroupKeyPackag
 use crate::records::{BootRecord, CeremonyRecord, Row, ShareRow};
 use crate::share::InactiveShare;
 use crate::tally::{MEMBERS, THRESHOLD};
-use crate::terms::{OwnSeat, Terms};
+use crate::terms::{BallotRules, OwnSeat};
 
 pub use fault::CeremonyFault;
 
-/// The work for the driver, in order.
+/// The work for the caller, in order.
 pub enum CeremonyEffect {
     /// Write all rows in one transaction and sync. If that fails, the process must end.
     Persist(Vec<Row>),
@@ -47,7 +46,7 @@ pub enum CeremonyEffect {
     Broadcast(Envelope),
     /// Send this to one member over a confidential channel. The bytes are a canonical [`Envelope`]
     /// and contain a secret. They are erased on drop.
-    Tell {
+    SendTo {
         /// FROST identifier of the recipient.
         to: u16,
         /// Canonical bytes of the signed round-2 message.
@@ -59,7 +58,7 @@ pub enum CeremonyEffect {
 }
 
 /// The progress of a participant.
-enum Stage {
+enum CeremonyStage {
     /// Collects round 1.
     Round1(dkg::round1::SecretPackage),
     /// Collects round 2.
@@ -70,19 +69,24 @@ enum Stage {
     Failed,
 }
 
+struct ReceivedShare {
+    message_digest: Digest,
+    share: Zeroizing<Vec<u8>>,
+}
+
 /// One participant of one ceremony.
 pub struct Ceremony {
-    terms: Terms,
+    rules: BallotRules,
     seat: OwnSeat,
     id: CeremonyId,
     deadline: u64,
     boot: BootRecord,
-    stage: Stage,
+    stage: CeremonyStage,
     /// The round-1 messages that have arrived, by FROST identifier of the sender. Includes this member's
     /// own message.
     round1: BTreeMap<u16, Signed<CeremonyRound1>>,
-    /// Digest and secret share of each round-2 message, by FROST identifier of the sender.
-    round2: BTreeMap<u16, (Digest, Zeroizing<Vec<u8>>)>,
+    /// The round-2 messages that have arrived, by FROST identifier of the sender.
+    round2: BTreeMap<u16, ReceivedShare>,
 }
 
 impl Ceremony {
@@ -92,9 +96,9 @@ impl Ceremony {
     ///   begun before, and the call fails.
     /// - `boot` is the current boot record ([`crate::Verifier::boot_record`] with the highest share
     ///   epoch so far).
-    /// - `deadline` is in milliseconds on the driver's clock.
+    /// - `deadline` is in milliseconds on the caller's clock.
     pub fn begin(
-        terms: Terms,
+        rules: BallotRules,
         seat: OwnSeat,
         id: CeremonyId,
         stored: Option<&CeremonyRecord>,
@@ -105,20 +109,20 @@ impl Ceremony {
         if stored.is_some() {
             return Err(CeremonyFault::BegunBefore);
         }
-        if id.roster_epoch != terms.roster().roster_epoch || id.quorum_key_epoch != terms.next_key_epoch() {
+        if id.roster_epoch != rules.roster().roster_epoch || id.quorum_key_epoch != rules.next_key_epoch() {
             return Err(CeremonyFault::StaleRoster);
         }
         let own_identifier = group::identifier(seat.identifier).map_err(|_| CeremonyFault::BadResult)?;
         let (secret, package) =
             dkg::part1(own_identifier, MEMBERS, THRESHOLD, rng).map_err(|_| CeremonyFault::BadResult)?;
         let message = round1_message(&seat, id, &package).ok_or(CeremonyFault::BadResult)?;
-        let envelope = Envelope::try_seal(terms.scope(), &seat.key, &message)?;
+        let envelope = Envelope::try_seal(rules.scope(), &seat.key, &message)?;
         let own_message = envelope.open().map_err(|_| CeremonyFault::BadResult)?;
         let ceremony = Ceremony {
             round1: BTreeMap::from([(seat.identifier, own_message)]),
             round2: BTreeMap::new(),
-            stage: Stage::Round1(secret),
-            terms,
+            stage: CeremonyStage::Round1(secret),
+            rules,
             seat,
             id,
             deadline,
@@ -138,12 +142,12 @@ impl Ceremony {
 
     /// Whether this participant has its share.
     pub fn is_finished(&self) -> bool {
-        matches!(self.stage, Stage::Finished)
+        matches!(self.stage, CeremonyStage::Finished)
     }
 
     /// Whether the ceremony has failed for this participant.
-    pub fn is_dead(&self) -> bool {
-        matches!(self.stage, Stage::Failed)
+    pub fn has_failed(&self) -> bool {
+        matches!(self.stage, CeremonyStage::Failed)
     }
 
     /// Takes a member's round-1 message. After the fourth one, round 2 begins.
@@ -153,11 +157,11 @@ impl Ceremony {
     pub fn handle_round1(&mut self, envelope: &Envelope) -> Result<Vec<CeremonyEffect>, CeremonyFault> {
         let signed: Signed<CeremonyRound1> = self.open(envelope)?;
         let message = signed.record();
-        let member = self.member(&signed, message.identifier)?;
+        let member = self.check_signer(&signed, message.identifier)?;
         if message.ceremony != self.id {
             return Err(CeremonyFault::OtherCeremony);
         }
-        let expected = self.terms.by_identifier(member).map(|v| &v.verifier_id);
+        let expected = self.rules.by_identifier(member).map(|v| &v.verifier_id);
         if expected != Some(&message.verifier_id) {
             return Err(CeremonyFault::NotAuthorised);
         }
@@ -169,7 +173,7 @@ impl Ceremony {
                 Err(self.fail(CeremonyFault::Equivocation(member)))
             };
         }
-        if !matches!(self.stage, Stage::Round1(_)) {
+        if !matches!(self.stage, CeremonyStage::Round1(_)) {
             return Err(CeremonyFault::Over);
         }
         self.round1.insert(member, signed);
@@ -189,7 +193,7 @@ impl Ceremony {
         let envelope = Envelope::from_canonical(message).map_err(|_| CeremonyFault::NotCanonical)?;
         let signed: Signed<CeremonyRound2> = self.open(&envelope)?;
         let message = signed.record();
-        let member = self.member(&signed, message.sender)?;
+        let member = self.check_signer(&signed, message.sender)?;
         if message.ceremony != self.id {
             return Err(CeremonyFault::OtherCeremony);
         }
@@ -197,37 +201,37 @@ impl Ceremony {
             return Err(CeremonyFault::OtherRecipient);
         }
         match self.stage {
-            Stage::Round1(_) => return Err(CeremonyFault::TooEarly),
-            Stage::Round2(_) => {}
+            CeremonyStage::Round1(_) => return Err(CeremonyFault::TooEarly),
+            CeremonyStage::Round2(_) => {}
             // This is a late repeat. The share exists already.
-            Stage::Finished => return Ok(Vec::new()),
-            Stage::Failed => return Err(CeremonyFault::Over),
+            CeremonyStage::Finished => return Ok(Vec::new()),
+            CeremonyStage::Failed => return Err(CeremonyFault::Over),
         }
         if message.round1_digest != self.round1_digest() {
             return Err(self.fail(CeremonyFault::OtherRound1(member)));
         }
-        if let Some((earlier, _)) = self.round2.get(&member) {
-            return if *earlier == signed.digest() {
+        if let Some(earlier) = self.round2.get(&member) {
+            return if earlier.message_digest == signed.digest() {
                 Ok(Vec::new())
             } else {
                 Err(self.fail(CeremonyFault::Equivocation(member)))
             };
         }
         let share = Zeroizing::new(message.share.0.clone());
-        self.round2.insert(member, (signed.digest(), share));
+        self.round2.insert(member, ReceivedShare { message_digest: signed.digest(), share });
         if self.round2.len() < usize::from(MEMBERS - 1) {
             return Ok(Vec::new());
         }
         self.finish()
     }
 
-    /// Checks the deadline. `now` is in milliseconds on the driver's clock. A finished ceremony
+    /// Checks the deadline. `now` is in milliseconds on the caller's clock. A finished ceremony
     /// does not time out, because its share waits for the journal.
     ///
     /// # Errors
     /// [`CeremonyFault::TimedOut`] once, when the deadline has passed.
     pub fn handle_timeout(&mut self, now: u64) -> Result<(), CeremonyFault> {
-        if now < self.deadline || matches!(self.stage, Stage::Finished | Stage::Failed) {
+        if now < self.deadline || matches!(self.stage, CeremonyStage::Finished | CeremonyStage::Failed) {
             return Ok(());
         }
         Err(self.fail(CeremonyFault::TimedOut))
@@ -235,18 +239,18 @@ impl Ceremony {
 
     /// Verifies the signature of a message, and decodes it. Refuses every message once the ceremony has failed.
     fn open<T: Record>(&self, envelope: &Envelope) -> Result<Signed<T>, CeremonyFault> {
-        if matches!(self.stage, Stage::Failed) {
+        if matches!(self.stage, CeremonyStage::Failed) {
             return Err(CeremonyFault::Over);
         }
-        if envelope.scope != self.terms.scope() {
+        if envelope.scope != self.rules.scope() {
             return Err(CeremonyFault::NotAuthorised);
         }
         envelope.open().map_err(|_| CeremonyFault::NotAuthorised)
     }
 
     /// The FROST identifier of the signer. Fails unless it equals `claimed`, the identifier in the message.
-    fn member<T>(&self, signed: &Signed<T>, claimed: u16) -> Result<u16, CeremonyFault> {
-        self.terms
+    fn check_signer<T>(&self, signed: &Signed<T>, claimed: u16) -> Result<u16, CeremonyFault> {
+        self.rules
             .roster()
             .verifier_by_vote_key(signed.key())
             .map(|v| v.identifier)
@@ -256,7 +260,7 @@ impl Ceremony {
 
     /// Ends the ceremony and erases the received shares.
     fn fail(&mut self, fault: CeremonyFault) -> CeremonyFault {
-        self.stage = Stage::Failed;
+        self.stage = CeremonyStage::Failed;
         self.round2.clear();
         fault
     }
@@ -291,11 +295,11 @@ impl Ceremony {
             Err(fault) => return Err(self.fail(fault)),
         };
         // The stage stays `Failed` unless `part2` succeeds.
-        let Stage::Round1(secret) = std::mem::replace(&mut self.stage, Stage::Failed) else {
+        let CeremonyStage::Round1(secret) = std::mem::replace(&mut self.stage, CeremonyStage::Failed) else {
             return Err(CeremonyFault::Over);
         };
-        let (secret, packages) = dkg::part2(secret, &others).map_err(blame)?;
-        self.stage = Stage::Round2(secret);
+        let (secret, packages) = dkg::part2(secret, &others).map_err(fault_of)?;
+        self.stage = CeremonyStage::Round2(secret);
         let round1_digest = self.round1_digest();
         let mut effects = Vec::new();
         for (identifier, package) in packages {
@@ -307,9 +311,9 @@ impl Ceremony {
                 round1_digest,
                 share: Bytes(package.signing_share().serialize()),
             };
-            let envelope = Envelope::try_seal(self.terms.scope(), &self.seat.key, &message);
+            let envelope = Envelope::try_seal(self.rules.scope(), &self.seat.key, &message);
             let envelope = envelope.map_err(|it| self.fail(it.into()))?;
-            effects.push(CeremonyEffect::Tell { to, message: Zeroizing::new(envelope.to_canonical()) });
+            effects.push(CeremonyEffect::SendTo { to, message: Zeroizing::new(envelope.to_canonical()) });
         }
         Ok(effects)
     }
@@ -317,7 +321,7 @@ impl Ceremony {
     fn finish(&mut self) -> Result<Vec<CeremonyEffect>, CeremonyFault> {
         match self.make_share() {
             Ok(effects) => {
-                self.stage = Stage::Finished;
+                self.stage = CeremonyStage::Finished;
                 self.round2.clear();
                 Ok(effects)
             }
@@ -327,17 +331,17 @@ impl Ceremony {
 
     /// Computes the share from the three round-2 messages.
     fn make_share(&self) -> Result<Vec<CeremonyEffect>, CeremonyFault> {
-        let Stage::Round2(secret) = &self.stage else {
+        let CeremonyStage::Round2(secret) = &self.stage else {
             return Err(CeremonyFault::Over);
         };
         let mut received = BTreeMap::new();
-        for (member, (_, share)) in &self.round2 {
+        for (member, ReceivedShare { share, .. }) in &self.round2 {
             let bad = |_| CeremonyFault::BadPackage(*member);
             let identifier = group::identifier(*member).map_err(|_| CeremonyFault::BadResult)?;
             let share = SigningShare::deserialize(share).map_err(bad)?;
             received.insert(identifier, dkg::round2::Package::new(share));
         }
-        let (package, keys) = dkg::part3(secret, &self.other_packages()?, &received).map_err(blame)?;
+        let (package, keys) = dkg::part3(secret, &self.other_packages()?, &received).map_err(fault_of)?;
         let bad = |_| CeremonyFault::BadResult;
         let public = GroupKeyPackage {
             quorum_key_epoch: self.id.quorum_key_epoch,
@@ -346,7 +350,7 @@ impl Ceremony {
         };
         let transcript_digest = self.transcript_digest(&public);
         let share = InactiveShare::of_ceremony(
-            self.terms.scope().organism_id,
+            self.rules.scope().organism_id,
             self.seat.identifier,
             self.id.roster_epoch,
             transcript_digest,
@@ -361,7 +365,7 @@ impl Ceremony {
     /// confirms the ceremony.
     fn store_and_confirm(&self, share: &InactiveShare) -> Result<Vec<CeremonyEffect>, CeremonyFault> {
         let confirmation = share.confirmation(&self.seat).map_err(|_| CeremonyFault::BadResult)?;
-        let confirmation = Envelope::try_seal(self.terms.scope(), &self.seat.key, &confirmation)?;
+        let confirmation = Envelope::try_seal(self.rules.scope(), &self.seat.key, &confirmation)?;
         let boot = BootRecord { key_epoch: self.boot.key_epoch.max(share.epoch()), ..self.boot.clone() };
         let row = ShareRow { quorum_key_epoch: share.epoch(), group_key: share.group_key(), bytes: share.to_bytes() };
         Ok(vec![CeremonyEffect::Persist(vec![Row::Share(row), Row::Boot(boot)]), CeremonyEffect::Confirm(confirmation)])
@@ -370,13 +374,13 @@ impl Ceremony {
     /// Digest over all round-1 messages, the group key, the organism and the epochs. All four
     /// members must confirm the same digest.
     fn transcript_digest(&self, public: &GroupKeyPackage) -> Digest {
-        let parts = (self.terms.scope(), self.round1_digest(), public.digest());
+        let parts = (self.rules.scope(), self.round1_digest(), public.digest());
         Digest::of_parts(&[b"redlatch/v1/ceremony-transcript\0", &parts.to_canonical()])
     }
 }
 
 /// Converts an error of the FROST library: `BadPackage` if the library blames a member, and otherwise `BadResult`.
-fn blame(error: frost_ed25519::Error) -> CeremonyFault {
+fn fault_of(error: frost_ed25519::Error) -> CeremonyFault {
     error.culprits().into_iter().find_map(group::number).map_or(CeremonyFault::BadResult, CeremonyFault::BadPackage)
 }
 

@@ -1,28 +1,26 @@
-//! The coordinator of a ballot: it carries messages between the four verifiers until three of them
+//! The coordinator of a ballot: it relays messages between the four verifiers until three of them
 //! have signed a decision, or until none is possible.
 //!
-//! Each verifier first sends a seal, the digest of its signed vote. The coordinator lists the seals
-//! in a sheet. Then the verifiers open the sheet: they reveal their votes. If enough of them
-//! approve and the sentinel's verdict is GREEN, three verifiers sign together.
+//! Each verifier first sends the seal of its vote. The coordinator fixes one seal list, and the verifiers reveal their
+//! votes. If enough of them approve and the sentinel's verdict is GREEN, three verifiers sign together.
 //!
 //! ```text
-//!  Ask ×4, Sentinel ─▶ seals ─▶ one sheet (adopted, if one was opened) ─▶ Open ─▶ votes
+//!  Ask ×4, Sentinel ─▶ seals ─▶ one list (adopted, if one was opened) ─▶ Open ─▶ votes
 //!      ─▶ enough approvals ─▶ GREEN ─▶ Sign ×3 ─▶ shares ─▶ Authorize
 //!                                        ▲           └─ no share or a bad one: ask another three, same votes
 //! ```
 //!
 //! The coordinator needs no trust, because verifiers and journal check everything that it sends. So
-//! it stores nothing. A new coordinator asks all four verifiers again and continues with the sheet
+//! it stores nothing. A new coordinator asks all four verifiers again and continues with the seal list
 //! that they have opened. Three answers are enough at every step, so one verifier may be lost at
 //! any time. After three answers, the coordinator waits for the fourth as long as the three took, but at
 //! least [`Deadlines::last_answer_wait_ms`].
 //!
-//! The first request to a verifier is called the *packet*. The verifier answers with its seal, and with *commitments*:
-//! the public halves of the nonces with which it will later sign. Each new set of commitments is a numbered *issue*. A
-//! packet with a higher *term* asks for a new issue. A seal is *disputed* if two verifiers have sent it.
+//! With its seal, each verifier sends commitments to the nonces with which it will later sign. A request with a higher
+//! term asks for a new batch of nonces.
 //!
-//! This code does no I/O. Its methods return steps, and the *driver* on the leading node sends the messages and
-//! supplies the time.
+//! This code does no I/O. Its methods return steps, and the caller on the leading node sends the messages and supplies
+//! the time.
 
 mod opening;
 mod sheet;
@@ -37,16 +35,17 @@ use redlatch_types::{Digest, Envelope, IntentDigest, Refusal, Signed, VerifierId
 use crate::decision::{self, BallotIntent};
 use crate::group;
 use crate::messages::{GroupKeyPackage, SealedAnswer, SigningCommitments};
-use crate::terms::{FrozenIntent, Terms};
-use opening::Opening;
-use signing::Signing;
+use crate::terms::{BallotRules, FrozenIntent};
+use opening::VoteOpening;
+use sheet::VerifiedAnswer;
+use signing::SigningProgress;
 
 pub use signing::RENEWALS_MAX;
-pub use step::{Abstention, AnswerFault, Blame, Deadlines, Request, Step};
+pub use step::{Abstention, AnswerFault, BallotRequestId, Blame, CoordinatorStep, Deadlines};
 
 /// The coordinator of one ballot.
 pub struct Coordinator {
-    terms: Terms,
+    rules: BallotRules,
     frozen: FrozenIntent,
     keys: frost_ed25519::keys::PublicKeyPackage,
     deadlines: Deadlines,
@@ -56,64 +55,64 @@ pub struct Coordinator {
     answers: BTreeMap<VerifierId, SealedAnswer>,
     /// Verifiers that sent no seal, because they refused or could not be reached.
     refused: BTreeMap<VerifierId, Refusal>,
-    /// The sheet that each verifier claims to have opened. Only a verifier's first claim is kept.
-    claimed_sheets: BTreeMap<VerifierId, SealList>,
-    /// Digests of the sheets that were given up, because a voter did not open a disputed seal.
-    abandoned_sheets: BTreeSet<Digest>,
+    /// The seal list that each verifier claims to have opened. Only a verifier's first claim is kept.
+    claimed_lists: BTreeMap<VerifierId, SealList>,
+    /// Digests of the seal lists that were given up, because a voter did not open a disputed seal.
+    abandoned_lists: BTreeSet<Digest>,
     /// The time until which the coordinator waits for the fourth seal. Set once the verifiers that have sent
     /// a seal would be enough for a decision.
     fourth_seal_deadline: Option<u64>,
-    /// The current sheet and its votes.
-    opening: Option<Opening>,
-    /// Seals that are not on the sheet.
+    /// The current seal list and its votes.
+    opening: Option<VoteOpening>,
+    /// Seals that are not on the seal list.
     late: BTreeMap<VerifierId, SealedVote>,
     green: Option<Signed<SentinelVerdict>>,
-    signing: Signing,
+    signing: SigningProgress,
     /// The newest commitments of each verifier, by its number in the roster.
-    issues: BTreeMap<u16, Signed<SigningCommitments>>,
-    over: bool,
+    commitments_by_member: BTreeMap<u16, Signed<SigningCommitments>>,
+    is_over: bool,
 }
 
 impl Coordinator {
     /// Starts a ballot: asks all four verifiers and the sentinel. Any verifier can supply `keys`,
-    /// because their digest is compared with the one in `terms`. `term` must be above the terms of all earlier
+    /// because their digest is compared with the one in `rules`. `term` must be above that of all earlier
     /// coordinators of this intent, with room for [`RENEWALS_MAX`] more. For example, use 16 times the leader's Raft
     /// term.
     ///
     /// # Errors
     /// [`AnswerFault::OtherKey`] if `keys` do not belong to the key in force.
     pub fn begin(
-        terms: Terms,
+        rules: BallotRules,
         frozen: FrozenIntent,
         keys: &GroupKeyPackage,
         term: u64,
         deadlines: Deadlines,
-    ) -> Result<(Coordinator, Vec<Step>), AnswerFault> {
-        let pinned = terms.quorum_key().map(|k| k.public_key_package_digest);
+    ) -> Result<(Coordinator, Vec<CoordinatorStep>), AnswerFault> {
+        let pinned = rules.quorum_key().map(|k| k.public_key_package_digest);
         if pinned != Some(keys.digest()) {
             return Err(AnswerFault::OtherKey);
         }
         let keys = group::public_key_package(keys).map_err(|_| AnswerFault::OtherKey)?;
-        let mut steps: Vec<Step> =
-            terms.roster().verifiers.iter().map(|v| Step::Ask { to: v.verifier_id.clone(), term }).collect();
-        steps.push(Step::Sentinel);
+        let mut steps: Vec<CoordinatorStep> =
+            rules.roster().verifiers.iter().map(|v| CoordinatorStep::Ask { to: v.verifier_id.clone(), term }).collect();
+        steps.push(CoordinatorStep::Sentinel);
         let coordinator = Coordinator {
-            terms,
+            rules,
             frozen,
             keys,
             deadlines,
             term,
             answers: BTreeMap::new(),
             refused: BTreeMap::new(),
-            claimed_sheets: BTreeMap::new(),
-            abandoned_sheets: BTreeSet::new(),
+            claimed_lists: BTreeMap::new(),
+            abandoned_lists: BTreeSet::new(),
             fourth_seal_deadline: None,
             opening: None,
             late: BTreeMap::new(),
             green: None,
-            signing: Signing::default(),
-            issues: BTreeMap::new(),
-            over: false,
+            signing: SigningProgress::default(),
+            commitments_by_member: BTreeMap::new(),
+            is_over: false,
         };
         Ok((coordinator, steps))
     }
@@ -125,27 +124,27 @@ impl Coordinator {
 
     /// Whether the ballot has ended, with a decision or without one.
     pub fn is_over(&self) -> bool {
-        self.over
+        self.is_over
     }
 
-    /// The sheet. `None` until one is fixed or adopted.
-    pub fn sheet(&self) -> Option<&SealList> {
-        self.opening.as_ref().map(Opening::sheet)
+    /// The seal list. `None` until one is fixed or adopted.
+    pub fn seal_list(&self) -> Option<&SealList> {
+        self.opening.as_ref().map(VoteOpening::seal_list)
     }
 
-    /// The opened votes of the sheet, dissents included.
+    /// The opened votes of the seal list, dissents included.
     pub fn votes(&self) -> impl Iterator<Item = &Signed<VerifierVote>> {
-        self.opening.iter().flat_map(Opening::votes)
+        self.opening.iter().flat_map(VoteOpening::votes)
     }
 
-    /// Seals that came after the sheet was fixed. They do not count for the decision, and are only for display.
+    /// Seals that came after the seal list was fixed. They do not count for the decision, and are only for display.
     pub fn late(&self) -> impl Iterator<Item = &SealedVote> {
         self.late.values()
     }
 
     /// When [`Coordinator::handle_timeout`] is due next. `None` once the ballot has ended.
     pub fn next_timeout(&self) -> Option<u64> {
-        if self.over {
+        if self.is_over {
             return None;
         }
         let next = match &self.opening {
@@ -157,7 +156,7 @@ impl Coordinator {
         all.into_iter().flatten().min()
     }
 
-    /// Takes a verifier's answer to the packet: its sealed vote, with fresh commitments if it has
+    /// Takes a verifier's answer to the vote request: its sealed vote, with fresh commitments if it has
     /// any.
     ///
     /// # Errors
@@ -168,40 +167,41 @@ impl Coordinator {
         from: &VerifierId,
         answer: SealedAnswer,
         now: u64,
-    ) -> Result<Vec<Step>, AnswerFault> {
-        let (member, commitments) = self.check_sealed(from, &answer)?;
+    ) -> Result<Vec<CoordinatorStep>, AnswerFault> {
+        let VerifiedAnswer { member, commitments } = self.check_sealed(from, &answer)?;
         let has_commitments = commitments.is_some();
         let sealed = answer.sealed.clone();
-        let seal_on_sheet = self.sheet().and_then(|it| it.seal_of(from));
-        // The answer is disputed if another verifier has sent the same seal, unless the sheet lists it for this sender.
-        let is_disputed = seal_on_sheet != Some(&sealed.seal) && self.rival(from, &sealed.seal).is_some();
-        if self.over && is_disputed {
+        let listed_seal = self.seal_list().and_then(|it| it.seal_of(from));
+        // The answer is disputed if another verifier has sent the same seal, unless it is listed for this sender.
+        let is_disputed = listed_seal != Some(&sealed.seal) && self.other_sender(from, &sealed.seal).is_some();
+        if self.is_over && is_disputed {
             return Err(AnswerFault::CopiedSeal);
         }
-        if self.over {
+        if self.is_over {
             self.late.insert(from.clone(), sealed);
             return Ok(Vec::new());
         }
         self.refused.remove(from);
-        if let Some(opened) = &answer.opened_sheet {
-            self.claimed_sheets.entry(from.clone()).or_insert_with(|| opened.clone());
+        if let Some(opened) = &answer.opened_seal_list {
+            self.claimed_lists.entry(from.clone()).or_insert_with(|| opened.clone());
         }
-        let issue = |it: &Signed<SigningCommitments>| it.record().issue;
-        // `None` sorts below every issue number. So a verifier's first commitments are always newer, and an answer
+        let batch_number = |signed: &Signed<SigningCommitments>| signed.record().batch_number;
+        // `None` sorts below every batch number. So a verifier's first commitments are always newer, and an answer
         // without commitments is never newer.
-        let is_newer = commitments.as_ref().map(issue) > self.issues.get(&member).map(issue);
+        let is_newer =
+            commitments.as_ref().map(batch_number) > self.commitments_by_member.get(&member).map(batch_number);
         // Ignore an older answer that arrives after a newer one.
         if is_newer || !self.answers.contains_key(from) {
-            self.issues.extend(commitments.map(|it| (member, it)));
+            self.commitments_by_member.extend(commitments.map(|it| (member, it)));
             self.answers.insert(from.clone(), answer);
         }
         if is_disputed {
             return Err(AnswerFault::CopiedSeal);
         }
         let Some(opening) = &self.opening else {
-            return Ok(self.try_fix_sheet(now));
+            return Ok(self.try_fix_seal_list(now));
         };
-        if opening.sheet().seal_of(from).is_none() {
+        if opening.seal_list().seal_of(from).is_none() {
             self.late.insert(from.clone(), sealed);
         }
         if is_newer {
@@ -212,28 +212,34 @@ impl Coordinator {
         Ok(self.proceed(now))
     }
 
-    /// Takes a verifier's refusal of `request`. The driver also calls this if the verifier could
+    /// Takes a verifier's refusal of `request`. Also call this if the verifier could
     /// not be reached.
-    pub fn handle_refusal(&mut self, from: &VerifierId, request: Request, refusal: Refusal, now: u64) -> Vec<Step> {
-        let Some(member) = self.member(from).filter(|_| !self.over) else {
+    pub fn handle_refusal(
+        &mut self,
+        from: &VerifierId,
+        request: BallotRequestId,
+        refusal: Refusal,
+        now: u64,
+    ) -> Vec<CoordinatorStep> {
+        let Some(member) = self.member(from).filter(|_| !self.is_over) else {
             return Vec::new();
         };
         match request {
-            Request::Packet(term) if term == self.term => {
+            BallotRequestId::Vote(term) if term == self.term => {
                 if self.opening.is_none() {
                     self.refused.insert(from.clone(), refusal);
-                    return self.try_fix_sheet(now);
+                    return self.try_fix_seal_list(now);
                 }
                 self.signing.record_no_commitments(member);
                 self.proceed(now)
             }
-            Request::Package(package) => {
-                self.signing.refused(member, package, refusal, now);
+            BallotRequestId::Sign(package) => {
+                self.signing.record_refusal(member, package, refusal, now);
                 self.proceed(now)
             }
-            Request::Sheet(asked) => self.record_unopened(from, asked, Some(refusal), now),
-            // The refusal belongs to a packet of an earlier term.
-            Request::Packet(_) => Vec::new(),
+            BallotRequestId::Open(asked) => self.record_unopened(from, asked, Some(refusal), now),
+            // The refusal belongs to a request of an earlier term.
+            BallotRequestId::Vote(_) => Vec::new(),
         }
     }
 
@@ -241,15 +247,15 @@ impl Coordinator {
     ///
     /// # Errors
     /// [`AnswerFault::NotAVerdict`]. The verdict is then ignored.
-    pub fn handle_verdict(&mut self, verdict: &Envelope, now: u64) -> Result<Vec<Step>, AnswerFault> {
+    pub fn handle_verdict(&mut self, verdict: &Envelope, now: u64) -> Result<Vec<CoordinatorStep>, AnswerFault> {
         let signed: Signed<SentinelVerdict> = verdict.open().map_err(|_| AnswerFault::NotAVerdict)?;
-        let by_the_sentinel = *signed.key() == self.terms.roster().sentinel.key
-            && *signed.scope() == self.terms.scope()
+        let by_the_sentinel = *signed.key() == self.rules.roster().sentinel.key
+            && *signed.scope() == self.rules.scope()
             && signed.record().intent_digest == self.frozen.digest();
         if !by_the_sentinel {
             return Err(AnswerFault::NotAVerdict);
         }
-        if self.over || self.green.is_some() {
+        if self.is_over || self.green.is_some() {
             return Ok(Vec::new());
         }
         if signed.record().verdict != Verdict::Green {
@@ -258,15 +264,15 @@ impl Coordinator {
         // The coordinator does not know the current state time, so it passes the time of the freeze. The verifiers and
         // the journal check whether the GREEN has expired since then.
         let frozen_at = self.frozen.state_time();
-        decision::check_green(&self.terms, self.ballot_intent(), frozen_at, &signed)
+        decision::check_green(&self.rules, self.ballot_intent(), frozen_at, &signed)
             .map_err(|_| AnswerFault::NotAVerdict)?;
         self.green = Some(signed);
         Ok(self.proceed(now))
     }
 
-    /// Checks the deadlines. `now` is in milliseconds on the driver's clock.
-    pub fn handle_timeout(&mut self, now: u64) -> Vec<Step> {
-        if self.over {
+    /// Checks the deadlines. `now` is in milliseconds on the caller's clock.
+    pub fn handle_timeout(&mut self, now: u64) -> Vec<CoordinatorStep> {
+        if self.is_over {
             return Vec::new();
         }
         if now >= self.deadlines.decide_by {
@@ -274,18 +280,18 @@ impl Coordinator {
             return self.abstain(why);
         }
         if self.opening.is_none() {
-            return self.try_fix_sheet(now);
+            return self.try_fix_seal_list(now);
         }
         self.signing.give_up_silent(now, self.deadlines.share_ms);
         self.proceed(now)
     }
 
     /// Takes the ballot as far as the answers allow. If the listed voter has not opened a disputed seal, changes to a
-    /// sheet that lists the seal's other sender. Otherwise counts the opened votes, and asks for signatures if they
+    /// list that names the seal's other sender. Otherwise counts the opened votes, and asks for signatures if they
     /// are enough. Ends the ballot if they are not enough and the wait for more votes is over.
-    fn proceed(&mut self, now: u64) -> Vec<Step> {
-        if let Some(sheet) = self.sheet_for_rival(now) {
-            return self.begin_opening(sheet, now);
+    fn proceed(&mut self, now: u64) -> Vec<CoordinatorStep> {
+        if let Some(seal_list) = self.list_with_other_sender(now) {
+            return self.begin_opening(seal_list, now);
         }
         match self.count(now) {
             None => Vec::new(),
@@ -307,17 +313,17 @@ impl Coordinator {
 
     /// The number of a verifier in the roster, which is also its FROST identifier.
     fn member(&self, verifier: &VerifierId) -> Option<u16> {
-        self.terms.roster().verifier(verifier).map(|v| v.identifier)
+        self.rules.roster().verifier(verifier).map(|v| v.identifier)
     }
 
     /// Ends the ballot without a decision.
-    fn abstain(&mut self, why: Abstention) -> Vec<Step> {
-        self.over = true;
-        vec![Step::Abstain(why)]
+    fn abstain(&mut self, why: Abstention) -> Vec<CoordinatorStep> {
+        self.is_over = true;
+        vec![CoordinatorStep::Abstain(why)]
     }
 
     fn why_undecided(&self) -> Abstention {
-        let has_enough_votes = self.opening.as_ref().is_some_and(Opening::is_counted);
+        let has_enough_votes = self.opening.as_ref().is_some_and(VoteOpening::is_counted);
         if self.refused.values().any(|r| *r == Refusal::StaleRoster) {
             Abstention::StaleRoster
         } else if has_enough_votes && self.green.is_none() {
@@ -330,10 +336,10 @@ impl Coordinator {
     /// Checks that `from` has signed this record for this organism. Returns its number in the
     /// roster.
     fn check_signer<T>(&self, from: &VerifierId, signed: &Signed<T>) -> Result<u16, AnswerFault> {
-        self.terms
+        self.rules
             .roster()
             .verifier(from)
-            .filter(|v| v.vote_key == *signed.key() && self.terms.scope() == *signed.scope())
+            .filter(|v| v.vote_key == *signed.key() && self.rules.scope() == *signed.scope())
             .map(|v| v.identifier)
             .ok_or(AnswerFault::NotAuthorised)
     }

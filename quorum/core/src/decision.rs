@@ -1,7 +1,7 @@
 //! Builds the record of a quorum's decision. Coordinator, verifiers and journal build the same
 //! bytes.
 //!
-//! A coordinator sends the votes, the sheet (the list of sealed votes that count) and the sentinel's GREEN, but never
+//! A coordinator sends the votes, the seal list and the sentinel's GREEN, but never
 //! the record itself. Each verifier checks these inputs, builds the record from them, and signs only that. So a
 //! coordinator cannot make the verifiers sign a different record. The journal has its own code for this rule and
 //! compares the bytes.
@@ -13,8 +13,8 @@ use redlatch_types::records::{
 use redlatch_types::sign::{Record, preimage};
 use redlatch_types::{Bytes, Canonical, Digest, Envelope, IntentDigest, Signature, Signed};
 
-use crate::tally::Subset;
-use crate::terms::Terms;
+use crate::tally::SignerSubset;
+use crate::terms::BallotRules;
 
 /// The intent on which a ballot decides.
 #[derive(Debug, Clone, Copy)]
@@ -41,15 +41,15 @@ pub struct NoGreen;
 /// # Errors
 /// [`NoGreen`] for anything else, WITHHELD included.
 pub fn check_green(
-    terms: &Terms,
+    rules: &BallotRules,
     ballot_intent: BallotIntent<'_>,
     now: u64,
     green: &Signed<SentinelVerdict>,
 ) -> Result<(), NoGreen> {
-    let sentinel = &terms.roster().sentinel;
+    let sentinel = &rules.roster().sentinel;
     let verdict = green.record();
     let intent = ballot_intent.intent;
-    let is_by_sentinel = green.key() == &sentinel.key && *green.scope() == terms.scope();
+    let is_by_sentinel = green.key() == &sentinel.key && *green.scope() == rules.scope();
     let is_about_intent = verdict.verdict == Verdict::Green
         && verdict.intent_digest == ballot_intent.digest
         && verdict.intent_core_ref == ballot_intent.digest
@@ -72,52 +72,52 @@ pub fn check_green(
 /// The decision record for these counted votes. `subset` names the three verifiers that sign it.
 /// `None` if the quorum has no key, or the intent names no executor or no grant.
 pub fn build_decision(
-    terms: &Terms,
+    rules: &BallotRules,
     ballot_intent: BallotIntent<'_>,
     green: &Signed<SentinelVerdict>,
-    sheet: &SealList,
+    seal_list: &SealList,
     counted: Vec<CountedVote>,
-    subset: Subset,
+    subset: SignerSubset,
 ) -> Option<QuorumDecision> {
-    let spec = terms.independence();
+    let spec = rules.independence();
     let intent = ballot_intent.intent;
     let members = subset.members().into_iter();
-    let signers = members.map(|it| Some(terms.by_identifier(it)?.verifier_id.clone()));
+    let signers = members.map(|member| Some(rules.by_identifier(member)?.verifier_id.clone()));
     let mut signers = signers.collect::<Option<Vec<_>>>()?;
     signers.sort();
     Some(QuorumDecision {
         binding: CommonBindingSet::of(intent, ballot_intent.digest),
         executor_subject_id: intent.executor_subject_id.clone()?,
         four_verifier_principals: spec.four_voting_verifier_principals.iter().map(|s| s.verifier_id.clone()).collect(),
-        unopened_seals: sheet.unopened(&counted),
+        unopened_seals: seal_list.unopened(&counted),
         signed_votes_dissents: counted,
         sentinel_verdict_digest: green.digest(),
         evidence_rollout_rollback_digest: intent.metric_evidence_rollout_rollback_digest,
         quorum_threshold: spec.quorum_threshold,
         minimum_failure_domains: spec.minimum_failure_domains,
-        quorum_policy_digest: terms.quorum_policy_digest(),
+        quorum_policy_digest: rules.quorum_policy_digest(),
         independence_spec_digest: spec.digest(),
         applicable_grant_id: intent.applicable_grant_id?,
         applicable_grant_digest: intent.applicable_grant_digest?,
-        seal_sheet_digest: sheet.digest(),
-        roster_epoch: terms.roster().roster_epoch,
-        quorum_key_epoch: terms.quorum_key()?.epoch,
+        seal_sheet_digest: seal_list.digest(),
+        roster_epoch: rules.roster().roster_epoch,
+        quorum_key_epoch: rules.quorum_key()?.epoch,
         expires_at: green.record().expires_at,
         signers,
     })
 }
 
 /// The bytes that the three verifiers sign together for `decision`.
-pub fn message(terms: &Terms, decision: &QuorumDecision) -> Vec<u8> {
+pub fn message(rules: &BallotRules, decision: &QuorumDecision) -> Vec<u8> {
     let digest = Digest::of(&decision.to_canonical());
-    preimage(QuorumDecision::TYPE, &terms.scope(), &digest)
+    preimage(QuorumDecision::TYPE, &rules.scope(), &digest)
 }
 
 /// The decision with the quorum's signature. `None` if the quorum has no key.
-pub fn envelope(terms: &Terms, decision: &QuorumDecision, signature: Signature) -> Option<Envelope> {
+pub fn envelope(rules: &BallotRules, decision: &QuorumDecision, signature: Signature) -> Option<Envelope> {
     Some(Envelope {
-        scope: terms.scope(),
-        key: terms.quorum_key()?.group_key,
+        scope: rules.scope(),
+        key: rules.quorum_key()?.group_key,
         body: Bytes(decision.to_canonical()),
         signature,
     })

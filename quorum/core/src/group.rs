@@ -1,7 +1,6 @@
 //! Converts between the bytes of records and the values of the FROST library.
 //!
-//! A *member* is one of the four verifiers, numbered 1 to 4. The *group key* is the public key that they share. Each
-//! member also has a *public share* (in FROST, a verifying share), against which its signature shares are checked.
+//! A verifier's public share is what FROST calls a verifying share: its signature shares are checked against it.
 //!
 //! Callers must check the signatures and epochs of a record first. This ensures that the curve arithmetic here gets
 //! only bytes from a verifier of the roster.
@@ -117,20 +116,26 @@ pub(crate) fn combined_without(left_out: u16, shares: &BTreeMap<u16, EdwardsPoin
     PublicKey(sum.compress().0)
 }
 
+/// A signer's own commitment in both forms, so that it need not be decoded again.
+#[derive(Clone, Copy)]
+pub(crate) struct OwnCommitment<'a> {
+    pub(crate) encoded: &'a EncodedNonceCommitment,
+    pub(crate) points: SigningCommitments,
+}
+
 /// Builds the library's signing package from the commitments of three members. The caller must have built `message`
 /// itself.
 ///
-/// A signer passes its own commitment in `own`, both encoded and as points, so that this commitment need not be decoded
-/// again. The coordinator passes `None`.
+/// A signer passes `own`. The coordinator passes `None`.
 pub(crate) fn signing_package(
     commitments: &[(u16, &EncodedNonceCommitment)],
-    own: Option<(&EncodedNonceCommitment, SigningCommitments)>,
+    own: Option<OwnCommitment<'_>>,
     message: &[u8],
 ) -> Result<SigningPackage, NotOfTheGroup> {
     let mut lines = BTreeMap::new();
     for (member, commitment) in commitments {
         let pair = match own {
-            Some((encoded, points)) if encoded == *commitment => points,
+            Some(OwnCommitment { encoded, points }) if encoded == *commitment => points,
             _ => SigningCommitments::new(
                 NonceCommitment::deserialize(&commitment.hiding.0)?,
                 NonceCommitment::deserialize(&commitment.binding.0)?,
@@ -150,7 +155,7 @@ pub(crate) enum AggregateFault {
     /// The shares of these members are wrong.
     Culprits(Vec<u16>),
     /// The shares cannot be combined, and no member is known to be at fault.
-    Nobody,
+    NoCulprit,
 }
 
 /// Combines the shares, verifies the signature, and names every member with a wrong share.
@@ -161,16 +166,16 @@ pub(crate) fn aggregate(
 ) -> Result<Signature, AggregateFault> {
     let mut decoded = BTreeMap::new();
     for (member, bytes) in shares {
-        let identifier = identifier(*member).map_err(|_| AggregateFault::Nobody)?;
+        let identifier = identifier(*member).map_err(|_| AggregateFault::NoCulprit)?;
         let share = SignatureShare::deserialize(&bytes.0).map_err(|_| AggregateFault::Culprits(vec![*member]))?;
         decoded.insert(identifier, share);
     }
     let signature = aggregate_custom(package, &decoded, keys, CheaterDetection::AllCheaters).map_err(|e| {
         let culprits: Vec<u16> = e.culprits().into_iter().filter_map(number).collect();
-        if culprits.is_empty() { AggregateFault::Nobody } else { AggregateFault::Culprits(culprits) }
+        if culprits.is_empty() { AggregateFault::NoCulprit } else { AggregateFault::Culprits(culprits) }
     })?;
-    let bytes = signature.serialize().map_err(|_| AggregateFault::Nobody)?;
-    bytes.try_into().map(Signature).map_err(|_| AggregateFault::Nobody)
+    let bytes = signature.serialize().map_err(|_| AggregateFault::NoCulprit)?;
+    bytes.try_into().map(Signature).map_err(|_| AggregateFault::NoCulprit)
 }
 
 #[cfg(test)]
@@ -178,12 +183,12 @@ mod tests {
     use curve25519_dalek::constants::ED25519_BASEPOINT_COMPRESSED;
 
     use super::*;
-    use crate::tally::Subset;
+    use crate::tally::SignerSubset;
 
     #[test]
     fn decodes_every_commitment_except_the_exact_bytes_of_the_signer() {
         let record = |bytes: &[u8]| EncodedNonceCommitment {
-            subset: Subset::ALL[0],
+            subset: SignerSubset::ALL[0],
             hiding: Bytes(bytes.to_vec()),
             binding: Bytes(bytes.to_vec()),
         };
@@ -193,8 +198,8 @@ mod tests {
         // These bytes are no point, so only a package that skips them can be built.
         let own = record(&[1]);
         let lines = [(1, &own), (2, &valid), (3, &valid)];
-        assert!(signing_package(&lines, Some((&own, points)), b"").is_ok());
-        assert!(signing_package(&lines, Some((&record(&[2]), points)), b"").is_err());
+        assert!(signing_package(&lines, Some(OwnCommitment { encoded: &own, points }), b"").is_ok());
+        assert!(signing_package(&lines, Some(OwnCommitment { encoded: &record(&[2]), points }), b"").is_err());
         assert!(signing_package(&lines, None, b"").is_err());
     }
 }

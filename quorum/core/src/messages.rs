@@ -1,11 +1,10 @@
 //! Messages between coordinator and verifiers, and among the verifiers.
 //!
 //! They are canonical CBOR like every record. A verifier signs its messages with its vote key. So
-//! the coordinator that carries them cannot change them, and a wrong one is evidence against its
+//! the coordinator that relays them cannot change them, and a wrong one is evidence against its
 //! sender. The signature of the quorum is a FROST signature (RFC 9591) by three of the four.
 //!
-//! A *member* is one of the four verifiers, and a *subset* is a group of three members. A *commitment* is the public
-//! half of a nonce. `lib.rs` shows the order of the messages, and explains seal and sheet.
+//! `lib.rs` shows the order of the messages.
 
 use minicbor::{Decode, Encode};
 use redlatch_types::records::{SealList, SealedVote};
@@ -13,12 +12,12 @@ use redlatch_types::{
     Bytes, Canonical, Digest, Envelope, IntentDigest, KeyEpoch, PublicKey, Record, RosterEpoch, VerifierId,
 };
 
-use crate::tally::Subset;
+use crate::tally::SignerSubset;
 
 /// A coordinator's request for a sealed vote. The freeze receipt and the evidence are sent with it.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
-pub struct BallotPacket {
+pub struct SealedVoteRequest {
     /// Canonical bytes of the intent, the same for all four verifiers.
     #[n(0)]
     pub intent: Bytes,
@@ -37,7 +36,7 @@ pub struct BallotPacket {
 pub struct EncodedNonceCommitment {
     /// The three signers. The nonce can be used for no other group.
     #[n(0)]
-    pub subset: Subset,
+    pub subset: SignerSubset,
     /// Hiding commitment, 32 bytes.
     #[n(1)]
     pub hiding: Bytes,
@@ -64,11 +63,11 @@ pub struct SigningCommitments {
     pub quorum_key_epoch: KeyEpoch,
     /// Number of the verifier's boot that has generated the nonces. They are lost when that boot ends.
     #[n(4)]
-    pub boot_generation: u64,
+    pub boot_number: u64,
     /// How many times the verifier has sent commitments for this intent, from 1 to
-    /// [`crate::verifier::ISSUES_MAX`].
+    /// [`crate::verifier::NONCE_BATCHES_MAX`].
     #[n(5)]
-    pub issue: u64,
+    pub batch_number: u64,
     /// One commitment for each subset that the verifier belongs to, in ascending order.
     #[n(6)]
     pub commitments: Vec<EncodedNonceCommitment>,
@@ -76,12 +75,12 @@ pub struct SigningCommitments {
 
 impl SigningCommitments {
     /// The commitment for `subset`.
-    pub fn for_subset(&self, subset: Subset) -> Option<&EncodedNonceCommitment> {
+    pub fn for_subset(&self, subset: SignerSubset) -> Option<&EncodedNonceCommitment> {
         self.commitments.iter().find(|c| c.subset == subset)
     }
 }
 
-/// A verifier's answer to a packet.
+/// A verifier's answer to a vote request.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
 pub struct SealedAnswer {
@@ -92,9 +91,9 @@ pub struct SealedAnswer {
     /// generated new ones.
     #[n(1)]
     pub commitments: Option<Envelope>,
-    /// The seal sheet for which the verifier has revealed its vote. A new coordinator adopts it.
+    /// The seal list for which the verifier has revealed its vote. A new coordinator adopts it.
     #[n(2)]
-    pub opened_sheet: Option<SealList>,
+    pub opened_seal_list: Option<SealList>,
 }
 
 /// A coordinator's request for three signature shares. It does not contain the message: each signer
@@ -107,11 +106,11 @@ pub struct SigningRequest {
     pub intent_digest: IntentDigest,
     /// The three signers.
     #[n(1)]
-    pub subset: Subset,
-    /// The seal sheet: the list of votes that count. All three signers have opened it.
+    pub subset: SignerSubset,
+    /// The seals of the votes that count. All three signers have opened it.
     #[n(2)]
-    pub sheet: SealList,
-    /// The opened votes of the sheet, in ascending order of voter.
+    pub seal_list: SealList,
+    /// The opened votes of the seal list, in ascending order of voter.
     #[n(3)]
     pub votes: Vec<Envelope>,
     /// The sentinel's GREEN.

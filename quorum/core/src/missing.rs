@@ -1,8 +1,5 @@
 //! Computes how many approvals and failure domains a decision still needs, and which verifiers may be down without
 //! blocking decisions.
-//!
-//! A decision needs a number of approvals, from a number of failure domains. These two numbers are the *floors*. A
-//! failure domain is a name for what can fail together, for example a data centre.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -10,7 +7,7 @@ use std::fmt;
 use redlatch_types::records::RosterVerifier;
 use redlatch_types::{FailureDomain, VerifierId};
 
-use crate::tally::Floors;
+use crate::tally::QuorumMinimums;
 
 /// How far a set of approvals is from a decision.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -24,13 +21,13 @@ pub struct MissingApprovals {
 impl MissingApprovals {
     /// Computes what is still missing if these verifiers approve. A verifier that is listed twice counts once.
     pub fn of<'a>(
-        floors: Floors,
+        minimums: QuorumMinimums,
         approving: impl IntoIterator<Item = (&'a VerifierId, &'a FailureDomain)>,
     ) -> MissingApprovals {
         let (verifiers, domains): (BTreeSet<_>, BTreeSet<_>) = approving.into_iter().unzip();
         MissingApprovals {
-            approvals: floors.threshold.saturating_sub(verifiers.len() as u64),
-            domains: floors.domains.saturating_sub(domains.len() as u64),
+            approvals: minimums.threshold.saturating_sub(verifiers.len() as u64),
+            domains: minimums.domains.saturating_sub(domains.len() as u64),
         }
     }
 
@@ -52,14 +49,14 @@ pub struct Tolerance {
 }
 
 impl Tolerance {
-    /// The tolerance of these verifiers under these floors.
-    pub fn of(verifiers: &[RosterVerifier], floors: Floors) -> Tolerance {
+    /// The tolerance of these verifiers under these minimums.
+    pub fn of(verifiers: &[RosterVerifier], minimums: QuorumMinimums) -> Tolerance {
         let missing_without = |absent: Option<&VerifierId>| {
             let present = verifiers.iter().filter(|it| Some(&it.verifier_id) != absent);
-            MissingApprovals::of(floors, present.map(|it| (&it.verifier_id, &it.failure_domain)))
+            MissingApprovals::of(minimums, present.map(|verifier| (&verifier.verifier_id, &verifier.failure_domain)))
         };
         let names = verifiers.iter().map(|it| it.verifier_id.clone());
-        let (spare, needed) = names.partition(|it| missing_without(Some(it)).is_none());
+        let (spare, needed) = names.partition(|name| missing_without(Some(name)).is_none());
         Tolerance { spare, needed, missing: missing_without(None) }
     }
 }
@@ -107,7 +104,7 @@ mod tests {
 
     use super::*;
 
-    const KERNEL: Floors = Floors { threshold: 3, domains: 3 };
+    const KERNEL: QuorumMinimums = QuorumMinimums { threshold: 3, domains: 3 };
 
     fn four(domains: [&str; 4]) -> Vec<RosterVerifier> {
         let verifier = |(number, domain): (u8, &str)| RosterVerifier {
@@ -125,7 +122,7 @@ mod tests {
 
     #[test]
     fn shows_which_verifiers_may_be_down() {
-        let stricter = Floors { threshold: 3, domains: 4 };
+        let stricter = QuorumMinimums { threshold: 3, domains: 4 };
         let cases = [
             (["a", "b", "c", "d"], KERNEL, "any one verifier may be down"),
             (["a", "b", "a", "c"], KERNEL, "only one of v1 and v3 may be down; without v2 or v4 nothing is decided"),
@@ -133,8 +130,8 @@ mod tests {
             (["a", "a", "a", "a"], KERNEL, "nothing can be decided: the verifiers lack 2 failure domains"),
             (["a", "b", "c", "d"], stricter, "no verifier may be down: all of them are needed"),
         ];
-        for (domains, floors, text) in cases {
-            let tolerance = Tolerance::of(&four(domains), floors);
+        for (domains, minimums, text) in cases {
+            let tolerance = Tolerance::of(&four(domains), minimums);
             assert_eq!(tolerance.to_string(), text, "{domains:?}");
         }
     }

@@ -14,7 +14,7 @@ use crate::group::NotOfTheGroup;
 use crate::messages::EncodedNonceCommitment;
 use crate::planted::Bug;
 use crate::share::KeyShare;
-use crate::tally::Subset;
+use crate::tally::SignerSubset;
 
 /// A nonce pair with its public half.
 pub(crate) struct Nonce {
@@ -25,13 +25,13 @@ pub(crate) struct Nonce {
 impl Nonce {
     /// Generates a nonce pair for `subset`, the group of three signers. `context` is mixed into every random
     /// byte.
-    pub(crate) fn draw(
+    pub(crate) fn generate(
         share: &KeyShare,
-        subset: Subset,
+        subset: SignerSubset,
         context: &Digest,
         rng: &mut (impl RngCore + CryptoRng),
     ) -> Result<Nonce, NotOfTheGroup> {
-        let mut hedged = Hedged { inner: rng, context: *context, drawn: 0 };
+        let mut hedged = HedgedRng { inner: rng, context: *context, blocks_generated: 0 };
         let (secret, public) = commit(share.package().signing_share(), &mut hedged);
         let commitment = EncodedNonceCommitment {
             subset,
@@ -60,14 +60,13 @@ impl Nonce {
 
 /// A random generator whose output also depends on a context. After a virtual machine was copied,
 /// both copies have the same generator state. Their contexts differ, so their nonces differ too.
-struct Hedged<'a, R> {
+struct HedgedRng<'a, R> {
     inner: &'a mut R,
     context: Digest,
-    /// Number of 32-byte blocks that were generated so far.
-    drawn: u64,
+    blocks_generated: u64,
 }
 
-impl<R: RngCore + CryptoRng> RngCore for Hedged<'_, R> {
+impl<R: RngCore + CryptoRng> RngCore for HedgedRng<'_, R> {
     fn next_u32(&mut self) -> u32 {
         let mut bytes = [0; 4];
         self.fill_bytes(&mut bytes);
@@ -86,10 +85,15 @@ impl<R: RngCore + CryptoRng> RngCore for Hedged<'_, R> {
             if !Bug::NonceDerived.planted() {
                 self.inner.fill_bytes(&mut raw[..]);
             }
-            self.drawn += 1;
+            self.blocks_generated += 1;
             let block = zeroize::Zeroizing::new(
-                Digest::of_parts(&[b"redlatch/v1/nonce-hedge\0", &raw[..], &self.context.0, &self.drawn.to_be_bytes()])
-                    .0,
+                Digest::of_parts(&[
+                    b"redlatch/v1/nonce-hedge\0",
+                    &raw[..],
+                    &self.context.0,
+                    &self.blocks_generated.to_be_bytes(),
+                ])
+                .0,
             );
             chunk.copy_from_slice(&block[..chunk.len()]);
         }
@@ -101,7 +105,7 @@ impl<R: RngCore + CryptoRng> RngCore for Hedged<'_, R> {
     }
 }
 
-impl<R: RngCore + CryptoRng> CryptoRng for Hedged<'_, R> {}
+impl<R: RngCore + CryptoRng> CryptoRng for HedgedRng<'_, R> {}
 
 #[cfg(test)]
 mod tests {

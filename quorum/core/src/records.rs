@@ -1,8 +1,8 @@
 //! The records that a verifier stores, and the effects that store them.
 //!
-//! The *driver*, which is the code that does the verifier's I/O, carries out effects one by one. A
-//! [`VerifierEffect::Persist`] must be durable before the next effect begins, and before the next call about the same
-//! intent. Records are canonical CBOR and are always replaced as a whole.
+//! The caller executes the effects one by one. A [`VerifierEffect::Persist`] must be durable before the next effect
+//! begins, and before the next call about the same intent. Records are canonical CBOR and are always replaced as a
+//! whole.
 
 use minicbor::{Decode, Encode};
 use redlatch_types::records::SealList;
@@ -10,7 +10,7 @@ use redlatch_types::{Bytes, Canonical, Digest, Envelope, IntentDigest, KeyEpoch,
 use zeroize::Zeroizing;
 
 use crate::messages::CeremonyId;
-use crate::verifier::Answer;
+use crate::verifier::BallotAnswer;
 
 /// The boot counter of a verifier. It is written at each start, before the verifier sends anything.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
@@ -24,20 +24,20 @@ pub struct BootRecord {
     pub verifier_id: VerifierId,
     /// Number of this boot, starting at 1.
     #[n(2)]
-    pub generation: u64,
+    pub boot_number: u64,
     /// The highest key epoch of which this store has held a share. 0 if there was none.
     #[n(3)]
     pub key_epoch: KeyEpoch,
 }
 
-/// One *issue*: a set of commitments to nonces, which the verifier has sent to a coordinator. The nonces themselves are
-/// in memory only, so they are lost when the boot `boot_generation` ends.
+/// A batch of commitments to nonces, which the verifier has sent to a coordinator. The nonces themselves are
+/// in memory only, so they are lost when the boot `boot_number` ends.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
 pub struct NonceBatch {
     /// Number of the boot that generated the nonces.
     #[n(0)]
-    pub boot_generation: u64,
+    pub boot_number: u64,
     /// The coordinator's term.
     #[n(1)]
     pub term: u64,
@@ -75,12 +75,13 @@ pub struct BallotRecord {
     /// The verifier's signed vote.
     #[n(3)]
     pub vote: Envelope,
-    /// All issues of commitments, in ascending order.
+    /// All batches of commitments, in ascending order.
     #[n(4)]
-    pub issues: Vec<NonceBatch>,
-    /// The seal sheet for which the verifier has revealed its vote. The verifier opens no other sheet for this intent.
+    pub nonce_batches: Vec<NonceBatch>,
+    /// The seal list for which the verifier has revealed its vote. The verifier opens no other seal list for this
+    /// intent.
     #[n(5)]
-    pub opened_sheet: Option<SealList>,
+    pub opened_seal_list: Option<SealList>,
     /// The signature shares that earlier builds stored. This build stores no shares: a restart loses all
     /// nonces, so no stored record is needed to keep a nonce from signing twice.
     #[n(6)]
@@ -169,11 +170,11 @@ impl Row {
     }
 }
 
-/// The work for the driver, in order.
+/// The work for the caller, in order.
 pub enum VerifierEffect {
     /// Write all rows in one transaction and sync. If that fails, the process must end: no later
     /// effect may happen, and the verifier must not be used again.
     Persist(Vec<Row>),
     /// Answer the caller.
-    Send(Answer),
+    Send(BallotAnswer),
 }

@@ -4,8 +4,7 @@
 //!  magic ‖ suite ‖ organism ‖ group key hash ‖ epochs ‖ id ‖ group key ‖ transcript ‖ public shares ‖ share ‖ sum
 //! ```
 //!
-//! A *member* is one of the four verifiers. Each has a secret share and a matching public share. The *group key* is the
-//! quorum's public key. Above, `suite` is the FROST ciphersuite, `id` the member's number, and `sum` a checksum.
+//! Above, `suite` is the FROST ciphersuite, `id` the verifier's FROST identifier, and `sum` a checksum.
 //!
 //! A ceremony creates an [`InactiveShare`]. It cannot sign, because the journal may not have activated
 //! its key yet. Only [`InactiveShare::activate`], which needs the journaled key, makes a
@@ -23,7 +22,7 @@ use zeroize::Zeroizing;
 use crate::group;
 use crate::messages::{GroupKeyPackage, PublicShare};
 use crate::tally::{MEMBERS, THRESHOLD};
-use crate::terms::{OwnSeat, QuorumKey, Terms};
+use crate::terms::{BallotRules, OwnSeat, QuorumKey};
 
 const MAGIC: &[u8; 8] = b"RLQSHARE";
 const SUITE: &[u8; 23] = b"FROST-ED25519-SHA512-v1";
@@ -62,7 +61,7 @@ pub enum ShareError {
     /// Without the member with this number, the other three could not sign for the group. The key would depend on that
     /// one member.
     #[error("without verifier {0}, the other three could not sign with this key")]
-    Subset(u16),
+    NeedsMember(u16),
 }
 
 /// A share that cannot sign, because its key may not be in force yet.
@@ -124,14 +123,14 @@ impl InactiveShare {
     /// for the group.
     ///
     /// # Errors
-    /// [`ShareError::Contradiction`], or [`ShareError::Subset`] with the member that was left out
+    /// [`ShareError::Contradiction`], or [`ShareError::NeedsMember`] with the member that was left out
     /// when the other three gave another group key.
     pub fn self_test(&self) -> Result<(), ShareError> {
         self.key_package()?;
         let shares = group::points(&self.public).map_err(|_| ShareError::Contradiction)?;
         for left_out in 1..=MEMBERS {
             if group::combined_without(left_out, &shares) != self.public.group_key {
-                return Err(ShareError::Subset(left_out));
+                return Err(ShareError::NeedsMember(left_out));
             }
         }
         Ok(())
@@ -141,8 +140,8 @@ impl InactiveShare {
     ///
     /// # Errors
     /// As [`InactiveShare::self_test`]. A share that could not sign is never confirmed.
-    pub fn confirm(&self, terms: &Terms, seat: &OwnSeat) -> Result<Envelope, ShareError> {
-        Envelope::try_seal(terms.scope(), &seat.key, &self.confirmation(seat)?).map_err(|_| ShareError::CannotSign)
+    pub fn confirm(&self, rules: &BallotRules, seat: &OwnSeat) -> Result<Envelope, ShareError> {
+        Envelope::try_seal(rules.scope(), &seat.key, &self.confirmation(seat)?).map_err(|_| ShareError::CannotSign)
     }
 
     /// The record that [`InactiveShare::confirm`] signs.
@@ -187,7 +186,7 @@ impl InactiveShare {
     /// # Errors
     /// [`ShareError`] for the first wrong field. No arithmetic happens before that.
     pub fn from_bytes(bytes: &[u8], organism_id: OrganismId, identifier: u16) -> Result<InactiveShare, ShareError> {
-        let mut reader = Reader(bytes);
+        let mut reader = FieldReader(bytes);
         if reader.take::<8>()? != *MAGIC {
             return Err(ShareError::NotAShare);
         }
@@ -280,9 +279,9 @@ impl KeyShare {
 }
 
 /// Reads fixed-length fields from the front.
-struct Reader<'a>(&'a [u8]);
+struct FieldReader<'a>(&'a [u8]);
 
-impl Reader<'_> {
+impl FieldReader<'_> {
     fn take<const N: usize>(&mut self) -> Result<[u8; N], ShareError> {
         let (field, rest) = self.0.split_first_chunk::<N>().ok_or(ShareError::NotAShare)?;
         self.0 = rest;

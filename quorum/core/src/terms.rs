@@ -1,5 +1,4 @@
-//! The inputs of a ballot: the rules in force (the *terms*), the verifier's own seat, and the frozen intent. *Frozen*
-//! means here that the journal has stored the intent, so that it cannot change.
+//! The inputs of a ballot: the rules in force, the verifier's own seat, and the frozen intent.
 //!
 //! They come from the journal: from its first record (the genesis), or from leaves with a receipt
 //! that proves them. The caller must have verified genesis and receipts.
@@ -14,7 +13,7 @@ use redlatch_types::records::{
 use redlatch_types::sign::check_key;
 use redlatch_types::{Bytes, Canonical, Digest, IntentDigest, KeyEpoch, PublicKey, Scope, SigningKey, VerifierId};
 
-use crate::tally::Floors;
+use crate::tally::QuorumMinimums;
 
 /// The quorum key in force, as its journaled activation describes it.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -39,9 +38,9 @@ impl QuorumKey {
     }
 }
 
-/// Why terms are invalid.
+/// Why rules are invalid.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-pub enum BadTerms {
+pub enum InvalidBallotRules {
     /// There are not exactly four verifiers with the identifiers 1 to 4, in order.
     #[error("the roster does not have four verifiers with identifiers 1 to 4")]
     Seats,
@@ -58,35 +57,35 @@ pub enum BadTerms {
 
 /// The rules of a ballot: roster, required approvals, and the quorum key in force.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Terms {
+pub struct BallotRules {
     scope: Scope,
     roster: Roster,
     independence: IndependenceRule,
-    floors: Floors,
+    minimums: QuorumMinimums,
     constitution_digest: Digest,
     quorum_signature_required: bool,
     quorum_key: Option<QuorumKey>,
     last_key_epoch: KeyEpoch,
 }
 
-impl Terms {
-    /// The terms of a genesis. The caller must have verified its signature.
+impl BallotRules {
+    /// The rules of a genesis. The caller must have verified its signature.
     ///
     /// # Errors
-    /// [`BadTerms`] unless the genesis has four distinct verifiers with distinct valid keys.
-    pub fn of_genesis(genesis: &Genesis) -> Result<Terms, BadTerms> {
-        Terms::in_force(&GovernanceInForce::of_genesis(genesis))
+    /// [`InvalidBallotRules`] unless the genesis has four distinct verifiers with distinct valid keys.
+    pub fn of_genesis(genesis: &Genesis) -> Result<BallotRules, InvalidBallotRules> {
+        BallotRules::in_force(&GovernanceInForce::of_genesis(genesis))
     }
 
-    /// Builds the terms from the latest proven roster, kernel, constitution and key.
-    pub fn in_force(proven: &GovernanceInForce) -> Result<Terms, BadTerms> {
+    /// Builds the rules from the latest proven roster, kernel, constitution and key.
+    pub fn in_force(proven: &GovernanceInForce) -> Result<BallotRules, InvalidBallotRules> {
         check_verifiers(&proven.roster)?;
         let independence = proven.constitution.independence_spec.clone();
         let key = proven.quorum_key.as_ref();
-        Ok(Terms {
+        Ok(BallotRules {
             scope: proven.scope,
             roster: proven.roster.clone(),
-            floors: Floors::of(&proven.kernel, &independence),
+            minimums: QuorumMinimums::of(&proven.kernel, &independence),
             independence,
             constitution_digest: proven.constitution.digest(),
             quorum_signature_required: proven.constitution.quorum_signature_required,
@@ -99,24 +98,24 @@ impl Terms {
         })
     }
 
-    /// Whether an intent was frozen under these terms. A verifier refuses any other intent, because
-    /// its vote would name the wrong terms.
-    pub fn govern(&self, intent: &Intent) -> bool {
+    /// Whether an intent was frozen under these rules. A verifier refuses any other intent, because
+    /// its vote would name the wrong rules.
+    pub fn apply_to(&self, intent: &Intent) -> bool {
         intent.constitution_digest == self.constitution_digest
             && intent.independence_spec_digest == self.independence.digest()
             && intent.quorum_policy_digest == self.quorum_policy_digest()
     }
 
-    /// The same terms with this quorum key.
+    /// The same rules with this quorum key.
     #[must_use]
-    pub fn with_key(mut self, key: QuorumKey) -> Terms {
+    pub fn with_key(mut self, key: QuorumKey) -> BallotRules {
         self.last_key_epoch = self.last_key_epoch.max(key.epoch);
         self.quorum_key = Some(key);
         self
     }
 
-    /// The same terms with a later roster of the same organism.
-    pub fn with_roster(mut self, roster: Roster) -> Result<Terms, BadTerms> {
+    /// The same rules with a later roster of the same organism.
+    pub fn with_roster(mut self, roster: Roster) -> Result<BallotRules, InvalidBallotRules> {
         check_verifiers(&roster)?;
         self.roster = roster;
         Ok(self)
@@ -138,8 +137,8 @@ impl Terms {
     }
 
     /// The required number of approvals and failure domains.
-    pub fn floors(&self) -> Floors {
-        self.floors
+    pub fn minimums(&self) -> QuorumMinimums {
+        self.minimums
     }
 
     /// The quorum key in force.
@@ -152,14 +151,14 @@ impl Terms {
         self.last_key_epoch.next()
     }
 
-    /// Digest of the constitution's terms for quorum decisions.
+    /// Digest of the constitution's rules for quorum decisions.
     pub fn quorum_policy_digest(&self) -> Digest {
-        let terms = (
+        let rules = (
             self.independence.quorum_threshold,
             self.independence.minimum_failure_domains,
             self.quorum_signature_required,
         );
-        Digest::of(&terms.to_canonical())
+        Digest::of(&rules.to_canonical())
     }
 
     /// The verifier with this FROST identifier.
@@ -168,24 +167,24 @@ impl Terms {
     }
 }
 
-fn check_verifiers(roster: &Roster) -> Result<(), BadTerms> {
+fn check_verifiers(roster: &Roster) -> Result<(), InvalidBallotRules> {
     let identifiers: Vec<u16> = roster.verifiers.iter().map(|v| v.identifier).collect();
     if identifiers != [1, 2, 3, 4] {
-        return Err(BadTerms::Seats);
+        return Err(InvalidBallotRules::Seats);
     }
     let mut keys: Vec<&PublicKey> = vec![&roster.sentinel.key];
     for verifier in &roster.verifiers {
         keys.extend([&verifier.vote_key, &verifier.witness_key]);
     }
     if keys.iter().any(|k| check_key(k).is_err()) {
-        return Err(BadTerms::BadKey);
+        return Err(InvalidBallotRules::BadKey);
     }
     if keys.iter().collect::<BTreeSet<_>>().len() != keys.len() {
-        return Err(BadTerms::RepeatedKey);
+        return Err(InvalidBallotRules::RepeatedKey);
     }
     let names: BTreeSet<_> = roster.verifiers.iter().map(|v| &v.verifier_id).collect();
     if names.len() != roster.verifiers.len() {
-        return Err(BadTerms::RepeatedName);
+        return Err(InvalidBallotRules::RepeatedName);
     }
     Ok(())
 }
@@ -203,8 +202,8 @@ pub struct OwnSeat {
 
 impl OwnSeat {
     /// The seat with this vote key. `None` if no verifier in the roster has that key.
-    pub fn find(terms: &Terms, key: SigningKey) -> Option<OwnSeat> {
-        let found = terms.roster().verifier_by_vote_key(&key.public_key())?;
+    pub fn find(rules: &BallotRules, key: SigningKey) -> Option<OwnSeat> {
+        let found = rules.roster().verifier_by_vote_key(&key.public_key())?;
         Some(OwnSeat { verifier_id: found.verifier_id.clone(), identifier: found.identifier, key })
     }
 }

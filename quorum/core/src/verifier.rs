@@ -1,18 +1,17 @@
 //! The state of one verifier, and its answers to the three requests of a coordinator.
 //!
 //! ```text
-//!   packet  (vote on this intent)      ─▶ Evaluate ─▶ cast ─▶ [Persist vote + commitments, Send seal]
-//!   sheet   (these seals count: open)  ─▶ open ─▶ [Persist sheet, Send vote]
-//!   package (three of you: sign)       ─▶ sign ─▶ [Send share]
+//!   vote on this intent       ─▶ Evaluate ─▶ cast ─▶ [Persist vote + commitments, Send seal]
+//!   these seals count: open   ─▶ open ─▶ [Persist seal list, Send vote]
+//!   three of you: sign        ─▶ sign ─▶ [Send share]
 //! ```
 //!
-//! The seal is the digest of the signed vote. The vote stays hidden until all seals are fixed in a
-//! sheet. The commitments are the public halves of the nonces for the later signature (FROST, RFC 9591). To *issue*
-//! commitments means to generate new nonces for them. A coordinator asks for that with a higher *term*. The methods do
-//! no I/O, but return effects (in brackets above), which the caller carries out in order.
+//! The vote stays hidden until all seals are fixed in a list. The commitments are the public halves of the nonces for
+//! the later signature (FROST, RFC 9591). A coordinator asks for new nonces with a higher term. The methods do no I/O,
+//! but return effects (in brackets above), which the caller executes in order.
 //!
-//! A verifier votes once per intent, opens one sheet per intent, and signs one package per nonce.
-//! The vote is durable before its seal is sent, and the sheet before the vote is opened. Nonces are
+//! A verifier votes once per intent, opens one seal list per intent, and signs one package per nonce.
+//! The vote is durable before its seal is sent, and the seal list before the vote is opened. Nonces are
 //! in memory only. A restart loses them, so the verifier cannot use a nonce again, and need not
 //! store its signature shares. The caller evaluates the intent and verifies receipts.
 
@@ -34,41 +33,41 @@ use crate::nonce::Nonce;
 use crate::planted::Bug;
 use crate::records::{BallotRecord, NonceBatch, Row, SentShare, VerifierEffect};
 use crate::share::KeyShare;
-use crate::tally::{self, Subset};
-use crate::terms::{FrozenIntent, OwnSeat, Terms};
+use crate::tally::{self, SignerSubset};
+use crate::terms::{BallotRules, FrozenIntent, OwnSeat};
 
-pub use answer::{Answer, CommitmentRequest, Evaluation, Next, Refused};
-pub use start::{StartFault, Stored};
+pub use answer::{BallotAnswer, BallotRefusal, CommitmentRequest, Evaluation, VoteProgress};
+pub use start::{StartFault, StartupState};
 
-/// How often a verifier issues fresh commitments for one intent. This limits the work that a
+/// How often a verifier generates fresh nonces for one intent. This limits the work that a
 /// hostile coordinator can cause.
-pub const ISSUES_MAX: usize = 8;
+pub const NONCE_BATCHES_MAX: usize = 8;
 /// Most ballots in memory at a time.
 pub const SESSIONS_OPEN_MAX: usize = 64;
 
 /// A ballot in memory: its stored record, the decoded intent, and the nonces of this boot.
-struct Session {
+struct ActiveBallot {
     record: BallotRecord,
     intent: Intent,
     vote: VerifierVote,
     /// The unused nonces, one for each group of three signers.
-    nonces: BTreeMap<Subset, Nonce>,
+    nonces: BTreeMap<SignerSubset, Nonce>,
     /// The signature shares that were sent since the ballot came into memory.
     released: Vec<SentShare>,
     /// The value of `Verifier::requests` at the last request about this ballot.
     last_request: u64,
 }
 
-/// One verifier. It must not be used again after an effect has failed. Carry out all effects of a
+/// One verifier. It must not be used again after an effect has failed. Execute all effects of a
 /// call before the next call about the same intent. Calls about other intents may run meanwhile.
 pub struct Verifier {
-    terms: Terms,
+    rules: BallotRules,
     seat: OwnSeat,
     share: Option<KeyShare>,
-    generation: u64,
+    boot_number: u64,
     state_time: u64,
     autonomy_epoch: AutonomyEpoch,
-    sessions: BTreeMap<IntentDigest, Session>,
+    sessions: BTreeMap<IntentDigest, ActiveBallot>,
     /// Counts requests, to find the least recently used ballot. That ballot is evicted from memory first.
     requests: u64,
     /// Counts the signature shares of this boot.
@@ -90,13 +89,13 @@ impl Verifier {
 
     /// Checks that this verifier may advise persons on the intent: persons decide it, it is still in
     /// force, and this verifier has no part in it. On any other intent, advice could reveal a vote.
-    pub fn check_advisable(&mut self, frozen: &FrozenIntent) -> Result<(), Refused> {
+    pub fn check_advisable(&mut self, frozen: &FrozenIntent) -> Result<(), BallotRefusal> {
         let intent = frozen.intent();
         if intent.required_authority_variant != AuthorityVariant::Human {
-            return Err(Refused::WrongVariant);
+            return Err(BallotRefusal::WrongVariant);
         }
         if tally::is_excluded(intent, &self.seat.verifier_id) {
-            return Err(Refused::SelfAuthorization);
+            return Err(BallotRefusal::SelfAuthorization);
         }
         self.observe(frozen.state_time());
         self.observe_epoch(intent.autonomy_epoch);
@@ -108,33 +107,33 @@ impl Verifier {
     ///
     /// # Errors
     /// The same as [`Verifier::check_advisable`].
-    pub fn confirm_change(&mut self, frozen: &FrozenIntent) -> Result<Envelope, Refused> {
+    pub fn confirm_change(&mut self, frozen: &FrozenIntent) -> Result<Envelope, BallotRefusal> {
         self.check_advisable(frozen)?;
         Ok(Envelope::try_seal(
-            self.terms.scope(),
+            self.rules.scope(),
             &self.seat.key,
             &ChangeConfirmation { intent_digest: frozen.digest() },
         )?)
     }
 
-    /// Switches to new terms, and to the key share that belongs to them. All current nonces are dropped, because they
+    /// Switches to new rules, and to the key share that belongs to them. All current nonces are dropped, because they
     /// belong to the earlier roster or key.
-    pub fn adopt(&mut self, terms: Terms, share: Option<KeyShare>) {
-        self.terms = terms;
+    pub fn adopt(&mut self, rules: BallotRules, share: Option<KeyShare>) {
+        self.rules = rules;
         self.share = share;
         for session in self.sessions.values_mut() {
             session.nonces.clear();
         }
     }
 
-    /// The terms in force.
-    pub fn terms(&self) -> &Terms {
-        &self.terms
+    /// The rules in force.
+    pub fn rules(&self) -> &BallotRules {
+        &self.rules
     }
 
     /// This boot's number.
-    pub fn generation(&self) -> u64 {
-        self.generation
+    pub fn boot_number(&self) -> u64 {
+        self.boot_number
     }
 
     /// Number of ballots in memory, at most [`SESSIONS_OPEN_MAX`].
@@ -143,7 +142,7 @@ impl Verifier {
     }
 
     /// The record of a ballot in memory. It equals the store's row, because all effects of earlier
-    /// calls were carried out.
+    /// calls were executed.
     pub fn record(&self, intent: &IntentDigest) -> Option<&BallotRecord> {
         self.sessions.get(intent).map(|it| &it.record)
     }
@@ -158,57 +157,57 @@ impl Verifier {
         self.current_share().is_some() && self.seat.key.fault().is_none()
     }
 
-    /// Takes a coordinator's packet, the request for a sealed vote. `stored` is the store's row
+    /// Takes a coordinator's request for a sealed vote. `stored` is the store's row
     /// under [`Row::ballot_key`]. It must include every earlier [`VerifierEffect::Persist`]. It is
     /// ignored while the ballot is in memory.
     ///
     /// # Errors
-    /// [`Refused`]. Nothing has changed then.
-    pub fn handle_packet(
+    /// [`BallotRefusal`]. Nothing has changed then.
+    pub fn handle_vote_request(
         &mut self,
         frozen: &FrozenIntent,
-        asked: CommitmentRequest,
+        request: CommitmentRequest,
         stored: Option<&BallotRecord>,
         rng: &mut (impl RngCore + CryptoRng),
-    ) -> Result<Next, Refused> {
+    ) -> Result<VoteProgress, BallotRefusal> {
         self.observe(frozen.state_time());
         self.observe_epoch(frozen.intent().autonomy_epoch);
         self.check_votable(frozen)?;
-        if !self.recall(&frozen.digest(), stored)? {
-            return Ok(Next::Evaluate);
+        if !self.load_ballot(&frozen.digest(), stored)? {
+            return Ok(VoteProgress::Evaluate);
         }
-        self.answer_again(&frozen.digest(), asked, rng).map(Next::Effects)
+        self.answer_again(&frozen.digest(), request, rng).map(VoteProgress::Effects)
     }
 
     /// Casts the vote on this intent, and stores it with its commitments in one write. If the verifier
     /// has already voted, it answers with that vote's seal, and ignores `evaluation`.
     ///
     /// # Errors
-    /// [`Refused`]. Nothing has changed then.
+    /// [`BallotRefusal`]. Nothing has changed then.
     pub fn cast(
         &mut self,
         frozen: &FrozenIntent,
         evaluation: Evaluation,
-        asked: CommitmentRequest,
+        request: CommitmentRequest,
         stored: Option<&BallotRecord>,
         rng: &mut (impl RngCore + CryptoRng),
-    ) -> Result<Vec<VerifierEffect>, Refused> {
+    ) -> Result<Vec<VerifierEffect>, BallotRefusal> {
         self.check_votable(frozen)?;
-        if self.recall(&frozen.digest(), stored)? {
-            return self.answer_again(&frozen.digest(), asked, rng);
+        if self.load_ballot(&frozen.digest(), stored)? {
+            return self.answer_again(&frozen.digest(), request, rng);
         }
         let vote = self.vote_record(frozen, evaluation, rng)?;
-        let envelope = Envelope::try_seal(self.terms.scope(), &self.seat.key, &vote)?;
+        let envelope = Envelope::try_seal(self.rules.scope(), &self.seat.key, &vote)?;
         let record = BallotRecord {
             intent_digest: frozen.digest(),
             intent: frozen.bytes().clone(),
             frozen_at: frozen.state_time(),
             vote: envelope,
-            issues: Vec::new(),
-            opened_sheet: None,
+            nonce_batches: Vec::new(),
+            opened_seal_list: None,
             released: Vec::new(),
         };
-        let mut session = Session {
+        let mut session = ActiveBallot {
             record,
             intent: frozen.intent().clone(),
             vote,
@@ -216,84 +215,90 @@ impl Verifier {
             released: Vec::new(),
             last_request: self.requests,
         };
-        self.issue(&mut session, asked, rng)?;
+        self.generate_nonces(&mut session, request, rng)?;
         let effects = self.persist_and_seal(&session);
         self.sessions.insert(frozen.digest(), session);
         Ok(effects)
     }
 
-    /// Opens a sheet: reveals the vote behind the seal. The verifier then opens no other sheet for
+    /// Opens a seal list: reveals the vote behind the seal. The verifier then opens no other seal list for
     /// this intent.
     ///
     /// # Errors
-    /// [`Refused`]. Nothing has changed then. [`Refused::AlreadyOpened`] contains the sheet that
+    /// [`BallotRefusal`]. Nothing has changed then. [`BallotRefusal::AlreadyOpened`] contains the seal list that
     /// was opened before.
-    pub fn open(&mut self, sheet: &SealList, stored: Option<&BallotRecord>) -> Result<Vec<VerifierEffect>, Refused> {
-        let digest = sheet.intent_digest;
-        if !self.recall(&digest, stored)? {
-            return Err(Refused::UnknownIntent);
+    pub fn open(
+        &mut self,
+        seal_list: &SealList,
+        stored: Option<&BallotRecord>,
+    ) -> Result<Vec<VerifierEffect>, BallotRefusal> {
+        let digest = seal_list.intent_digest;
+        if !self.load_ballot(&digest, stored)? {
+            return Err(BallotRefusal::UnknownIntent);
         }
-        let session = self.sessions.get_mut(&digest).ok_or(Refused::UnknownIntent)?;
+        let session = self.sessions.get_mut(&digest).ok_or(BallotRefusal::UnknownIntent)?;
         let vote = session.record.vote.clone();
-        if let Some(opened) = &session.record.opened_sheet {
-            return if opened == sheet {
-                Ok(vec![VerifierEffect::Send(Answer::Opened(vote))])
+        if let Some(opened) = &session.record.opened_seal_list {
+            return if opened == seal_list {
+                Ok(vec![VerifierEffect::Send(BallotAnswer::Opened(vote))])
             } else {
-                Err(Refused::AlreadyOpened(Box::new(opened.clone())))
+                Err(BallotRefusal::AlreadyOpened(Box::new(opened.clone())))
             };
         }
-        tally::check_sheet(&self.terms, digest, sheet).map_err(|_| Refused::BadSheet)?;
-        if sheet.seal_of(&self.seat.verifier_id) != Some(&vote.digest()) {
-            return Err(Refused::BadSheet);
+        tally::check_seal_list(&self.rules, digest, seal_list).map_err(|_| BallotRefusal::BadSealList)?;
+        if seal_list.seal_of(&self.seat.verifier_id) != Some(&vote.digest()) {
+            return Err(BallotRefusal::BadSealList);
         }
-        session.record.opened_sheet = Some(sheet.clone());
-        Ok(vec![persist(&session.record), VerifierEffect::Send(Answer::Opened(vote))])
+        session.record.opened_seal_list = Some(seal_list.clone());
+        Ok(vec![persist(&session.record), VerifierEffect::Send(BallotAnswer::Opened(vote))])
     }
 
     /// The share of the quorum key in force, if the verifier has it.
     fn current_share(&self) -> Option<&KeyShare> {
-        let key = self.terms.quorum_key()?;
+        let key = self.rules.quorum_key()?;
         self.share.as_ref().filter(|s| s.epoch() == key.epoch && s.public().group_key == key.group_key)
     }
 
     /// Checks that this verifier may vote on the intent now.
-    fn check_votable(&self, frozen: &FrozenIntent) -> Result<(), Refused> {
+    fn check_votable(&self, frozen: &FrozenIntent) -> Result<(), BallotRefusal> {
         let intent = frozen.intent();
         if intent.required_authority_variant != AuthorityVariant::AgentQuorum {
-            return Err(Refused::WrongVariant);
+            return Err(BallotRefusal::WrongVariant);
         }
         if tally::is_excluded(intent, &self.seat.verifier_id) {
-            return Err(Refused::SelfAuthorization);
+            return Err(BallotRefusal::SelfAuthorization);
         }
         self.check_in_force(intent)?;
-        if !self.terms.govern(intent) || !self.is_seated() {
-            return Err(Refused::StaleRoster);
+        if !self.rules.apply_to(intent) || !self.is_seated() {
+            return Err(BallotRefusal::StaleRoster);
         }
-        self.current_share().ok_or(Refused::StaleRoster)?;
+        self.current_share().ok_or(BallotRefusal::StaleRoster)?;
         Ok(())
     }
 
     /// Whether the roster in force still has this seat with this key.
     fn is_seated(&self) -> bool {
-        let found = self.terms.roster().verifier(&self.seat.verifier_id);
-        found.is_some_and(|it| it.vote_key == self.seat.key.public_key() && it.identifier == self.seat.identifier)
+        let found = self.rules.roster().verifier(&self.seat.verifier_id);
+        found.is_some_and(|verifier| {
+            verifier.vote_key == self.seat.key.public_key() && verifier.identifier == self.seat.identifier
+        })
     }
 
     /// Checks that the intent has not expired, and belongs to the current autonomy epoch. The verifier knows
     /// time and epoch only from the proofs that it has received, so both may lag behind the journal.
-    fn check_in_force(&self, intent: &Intent) -> Result<(), Refused> {
+    fn check_in_force(&self, intent: &Intent) -> Result<(), BallotRefusal> {
         if intent.expires_at <= self.state_time {
-            return Err(Refused::Expired);
+            return Err(BallotRefusal::Expired);
         }
         if intent.autonomy_epoch < self.autonomy_epoch {
-            return Err(Refused::EpochFenced);
+            return Err(BallotRefusal::EpochFenced);
         }
         Ok(())
     }
 
     /// Returns whether this verifier has voted on the intent. If so, the ballot is in memory afterwards: it is loaded
     /// from `stored` if necessary. If not, there is room in memory for a new ballot.
-    fn recall(&mut self, digest: &IntentDigest, stored: Option<&BallotRecord>) -> Result<bool, Refused> {
+    fn load_ballot(&mut self, digest: &IntentDigest, stored: Option<&BallotRecord>) -> Result<bool, BallotRefusal> {
         self.requests += 1;
         if let Some(session) = self.sessions.get_mut(digest) {
             session.last_request = self.requests;
@@ -304,13 +309,13 @@ impl Verifier {
         let Some(record) = stored else {
             return Ok(false);
         };
-        let intent = Intent::from_canonical(&record.intent.0).map_err(|_| Refused::UnknownIntent)?;
-        let vote = VerifierVote::from_canonical(&record.vote.body.0).map_err(|_| Refused::UnknownIntent)?;
+        let intent = Intent::from_canonical(&record.intent.0).map_err(|_| BallotRefusal::UnknownIntent)?;
+        let vote = VerifierVote::from_canonical(&record.vote.body.0).map_err(|_| BallotRefusal::UnknownIntent)?;
         let mut record = record.clone();
         if Bug::SheetForgotten.planted() {
-            record.opened_sheet = None;
+            record.opened_seal_list = None;
         }
-        let session = Session {
+        let session = ActiveBallot {
             record,
             intent,
             vote,
@@ -339,8 +344,8 @@ impl Verifier {
         frozen: &FrozenIntent,
         evaluation: Evaluation,
         rng: &mut (impl RngCore + CryptoRng),
-    ) -> Result<VerifierVote, Refused> {
-        let key = self.terms.quorum_key().ok_or(Refused::StaleRoster)?;
+    ) -> Result<VerifierVote, BallotRefusal> {
+        let key = self.rules.quorum_key().ok_or(BallotRefusal::StaleRoster)?;
         let mut salt = Digest::ZERO;
         rng.fill_bytes(&mut salt.0);
         Ok(VerifierVote {
@@ -349,32 +354,36 @@ impl Verifier {
             verdict: evaluation.verdict,
             findings_digest: evaluation.findings_digest,
             salt,
-            roster_epoch: self.terms.roster().roster_epoch,
+            roster_epoch: self.rules.roster().roster_epoch,
             quorum_key_epoch: key.epoch,
         })
     }
 
-    /// Answers a repeated packet. The vote stays the same. The verifier issues fresh commitments if it has restarted
-    /// since the last issue, or if the packet has a higher term, but at most `ISSUES_MAX` times for one intent.
+    /// Answers a repeated vote request. The vote stays the same. The verifier generates fresh nonces if it has
+    /// restarted since the last batch, or if the request has a higher term, but at most `NONCE_BATCHES_MAX` times for
+    /// one intent.
     fn answer_again(
         &mut self,
         digest: &IntentDigest,
-        asked: CommitmentRequest,
+        request: CommitmentRequest,
         rng: &mut (impl RngCore + CryptoRng),
-    ) -> Result<Vec<VerifierEffect>, Refused> {
+    ) -> Result<Vec<VerifierEffect>, BallotRefusal> {
         let Some(mut session) = self.sessions.remove(digest) else {
-            return Err(Refused::UnknownIntent);
+            return Err(BallotRefusal::UnknownIntent);
         };
         if !self.vote_is_current(&session.vote) {
             self.sessions.insert(*digest, session);
-            return Err(Refused::StaleRoster);
+            return Err(BallotRefusal::StaleRoster);
         }
         // The nonces of an earlier boot are lost. A higher term asks for new ones.
-        let wants_fresh =
-            session.record.issues.last().is_none_or(|i| i.boot_generation != self.generation || i.term < asked.term);
-        let may_issue = session.record.issues.len() < ISSUES_MAX;
+        let wants_fresh = session
+            .record
+            .nonce_batches
+            .last()
+            .is_none_or(|batch| batch.boot_number != self.boot_number || batch.term < request.term);
+        let may_issue = session.record.nonce_batches.len() < NONCE_BATCHES_MAX;
         let effects = if wants_fresh && may_issue {
-            self.issue(&mut session, asked, rng).map(|()| self.persist_and_seal(&session))
+            self.generate_nonces(&mut session, request, rng).map(|()| self.persist_and_seal(&session))
         } else {
             Ok(vec![self.sealed_answer(&session)])
         };
@@ -384,30 +393,30 @@ impl Verifier {
 
     /// Whether the vote was cast under the roster and the quorum key that are in force.
     fn vote_is_current(&self, vote: &VerifierVote) -> bool {
-        vote.roster_epoch == self.terms.roster().roster_epoch
-            && Some(vote.quorum_key_epoch) == self.terms.quorum_key().map(|k| k.epoch)
+        vote.roster_epoch == self.rules.roster().roster_epoch
+            && Some(vote.quorum_key_epoch) == self.rules.quorum_key().map(|k| k.epoch)
     }
 
     /// Generates fresh nonces, one for each group of three signers with this verifier, and records their commitments.
     /// Earlier nonces are dropped.
-    fn issue(
+    fn generate_nonces(
         &self,
-        session: &mut Session,
-        asked: CommitmentRequest,
+        session: &mut ActiveBallot,
+        request: CommitmentRequest,
         rng: &mut (impl RngCore + CryptoRng),
-    ) -> Result<(), Refused> {
-        let share = self.current_share().ok_or(Refused::StaleRoster)?;
-        let number = session.record.issues.len() as u64 + 1;
+    ) -> Result<(), BallotRefusal> {
+        let share = self.current_share().ok_or(BallotRefusal::StaleRoster)?;
+        let number = session.record.nonce_batches.len() as u64 + 1;
         let vote = session.record.vote.digest();
         // The context is mixed into the nonces, so that they differ even if the random generator repeats itself.
         let context = if Bug::NonceDerived.planted() {
             vote
         } else {
-            Digest::of_parts(&[&vote.0, &self.generation.to_be_bytes(), &number.to_be_bytes(), &asked.fresh.0])
+            Digest::of_parts(&[&vote.0, &self.boot_number.to_be_bytes(), &number.to_be_bytes(), &request.fresh.0])
         };
         let mut nonces = BTreeMap::new();
-        for subset in Subset::of_member(self.seat.identifier) {
-            let nonce = Nonce::draw(share, subset, &context, rng).map_err(|_| Refused::BadPackage)?;
+        for subset in SignerSubset::of_member(self.seat.identifier) {
+            let nonce = Nonce::generate(share, subset, &context, rng).map_err(|_| BallotRefusal::BadPackage)?;
             nonces.insert(subset, nonce);
         }
         let commitments = SigningCommitments {
@@ -415,41 +424,41 @@ impl Verifier {
             verifier_id: self.seat.verifier_id.clone(),
             vote_digest: session.record.vote.digest(),
             quorum_key_epoch: share.epoch(),
-            boot_generation: self.generation,
-            issue: number,
+            boot_number: self.boot_number,
+            batch_number: number,
             commitments: nonces.values().map(|n| n.commitment().clone()).collect(),
         };
-        session.record.issues.push(NonceBatch {
-            boot_generation: self.generation,
-            term: asked.term,
-            commitments: Envelope::try_seal(self.terms.scope(), &self.seat.key, &commitments)?,
+        session.record.nonce_batches.push(NonceBatch {
+            boot_number: self.boot_number,
+            term: request.term,
+            commitments: Envelope::try_seal(self.rules.scope(), &self.seat.key, &commitments)?,
         });
         session.nonces = nonces;
         Ok(())
     }
 
-    fn persist_and_seal(&self, session: &Session) -> Vec<VerifierEffect> {
+    fn persist_and_seal(&self, session: &ActiveBallot) -> Vec<VerifierEffect> {
         vec![persist(&session.record), self.sealed_answer(session)]
     }
 
-    /// Builds the answer to a packet: the seal, the commitments if their nonces still exist, and the sheet if one was
-    /// opened.
-    fn sealed_answer(&self, session: &Session) -> VerifierEffect {
+    /// Builds the answer to a vote request: the seal, the commitments if their nonces still exist, and the seal list if
+    /// one was opened.
+    fn sealed_answer(&self, session: &ActiveBallot) -> VerifierEffect {
         let commitments = session
             .record
-            .issues
+            .nonce_batches
             .last()
-            .filter(|i| i.boot_generation == self.generation && !session.nonces.is_empty())
-            .map(|i| i.commitments.clone());
-        VerifierEffect::Send(Answer::Sealed(Box::new(SealedAnswer {
+            .filter(|batch| batch.boot_number == self.boot_number && !session.nonces.is_empty())
+            .map(|batch| batch.commitments.clone());
+        VerifierEffect::Send(BallotAnswer::Sealed(Box::new(SealedAnswer {
             sealed: SealedVote::of(&session.record.vote, self.seat.verifier_id.clone()),
             commitments,
-            opened_sheet: session.record.opened_sheet.clone(),
+            opened_seal_list: session.record.opened_seal_list.clone(),
         })))
     }
 }
 
-impl Session {
+impl ActiveBallot {
     fn ballot_intent(&self) -> BallotIntent<'_> {
         BallotIntent { intent: &self.intent, digest: self.record.intent_digest, frozen_at: self.record.frozen_at }
     }

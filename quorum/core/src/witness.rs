@@ -1,7 +1,7 @@
-//! The witness: cosigns a head of the journal only if it continues the last cosigned one.
+//! The witness: cosigns a tree head only if it continues the last cosigned one.
 //!
-//! The journal is a Merkle tree. A head is the signed size and root of that tree. A node sends a
-//! new head with a consistency proof from an older tree (size, root):
+//! A tree head is the signed size and root of the journal's Merkle tree. A node sends a
+//! new tree head with a consistency proof from an older tree (size, root):
 //!
 //! ```text
 //!   the proof begins at the last cosigned head    ─▶ store the new head, then cosign it
@@ -14,11 +14,11 @@
 //! its proof begins. So the witness can tell a damaged proof from a valid proof of another history. A damaged proof
 //! is only refused, and is never taken as evidence against the nodes.
 //!
-//! Three of four witnesses must cosign a head. Any two such groups share two witnesses. So one
+//! Three of four witnesses must cosign a tree head. Any two such groups share two witnesses. So one
 //! dishonest witness is not enough for two histories. A witness does not judge the content.
 //!
 //! After the loss of the journal, an act of the offline root begins a new history from the surviving leaves. `kept` is
-//! the head of those leaves. A witness *enters* the new history, which means that it switches to it, only by that act:
+//! the tree head of those leaves. A witness switches to the new history only by that act:
 //!
 //! ```text
 //!   earlier history   0 ─── kept ┄┄ lost leaves       its heads are refused from now on
@@ -40,78 +40,79 @@ use crate::planted::Bug;
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
 pub struct WitnessRecord {
-    /// The last cosigned head with the nodes' signatures, in text form (a signed note). Empty if the witness
-    /// has entered a history and has not cosigned any head.
+    /// The last cosigned tree head with the nodes' signatures, in text form (a signed note). Empty if the witness
+    /// has switched to a history and has not cosigned any tree head.
     #[n(0)]
     pub last: Bytes,
-    /// A head that contradicts the last one.
+    /// A tree head that contradicts the last one.
     #[n(1)]
     pub contradiction: Option<Bytes>,
-    /// The history that the witness has entered. Absent in a journal that was never recovered.
+    /// The history to which the witness has switched. Absent in a journal that was never recovered.
     #[n(2)]
-    pub entered: Option<EnteredHistory>,
+    pub current_history: Option<CurrentHistory>,
 }
 
-/// A history of the journal that a witness has entered by an act of the root.
+/// A history of the journal to which a witness has switched by an act of the root.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
-pub struct EnteredHistory {
+pub struct CurrentHistory {
     /// Number of the history.
     #[n(0)]
     pub history: u64,
     /// The first proof in this history must begin here.
     #[n(1)]
-    pub begin: JournalHead,
+    pub proof_start: JournalHead,
 }
 
-/// A head that a node submits for cosigning.
+/// A tree head that a node submits for cosigning.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Presented {
+pub struct CosignRequest {
     /// Size of the tree where the proof begins. 0 for the empty tree.
     pub old_size: u64,
-    /// The root at that size, in the history of the new head.
+    /// The root at that size, in the history of the new tree head.
     pub old_root: Digest,
-    /// Consistency proof from that tree to the new head (RFC 9162 §2.1.4).
+    /// Consistency proof from that tree to the new tree head (RFC 9162 §2.1.4).
     pub proof: Vec<Digest>,
-    /// The new head with the signatures of the nodes.
-    pub head: Note,
+    /// The new tree head with the signatures of the nodes.
+    pub tree_head: Note,
 }
 
-/// A witness's answer to a head.
+/// A witness's answer to a tree head.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Witnessing {
-    /// Cosign the head once the record is durable. `None` means that this witness has cosigned
-    /// the head before, so there is nothing to store.
+pub enum WitnessOutcome {
+    /// Cosign the tree head once the record is durable. `None` means that this witness has cosigned
+    /// the tree head before, so there is nothing to store.
     Cosign(Option<WitnessRecord>),
-    /// The head is not cosigned, because the proof must begin at the witness's last head. Contains that last head.
-    Last(Box<Note>),
-    /// The witness has not cosigned any head of this history. The proof must begin at this size.
-    Begin(u64),
+    /// The tree head is not cosigned, because the proof must begin at the witness's last tree head. Contains that last
+    /// tree head.
+    ProveFromLast(Box<Note>),
+    /// The witness has not cosigned any tree head of this history. The proof must begin at this size.
+    ProveFromSize(u64),
     /// The witness has seen two histories. Once the record is durable, tell the sentinel.
     Forked(WitnessRecord),
 }
 
-impl Witnessing {
+impl WitnessOutcome {
     /// The record that must be durable before the answer.
-    pub fn keeps(&self) -> Option<&WitnessRecord> {
+    pub fn record_to_store(&self) -> Option<&WitnessRecord> {
         match self {
-            Witnessing::Cosign(record) => record.as_ref(),
-            Witnessing::Forked(record) => Some(record),
-            Witnessing::Last(_) | Witnessing::Begin(_) => None,
+            WitnessOutcome::Cosign(record) => record.as_ref(),
+            WitnessOutcome::Forked(record) => Some(record),
+            WitnessOutcome::ProveFromLast(_) | WitnessOutcome::ProveFromSize(_) => None,
         }
     }
 }
 
-/// Why a head is refused.
+/// Why a tree head is refused.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum NotWitnessed {
+pub enum CosignRefusal {
     /// The nodes in force have not signed it.
     #[error(transparent)]
     Head(#[from] HeadError),
     /// The consistency proof is invalid.
     #[error("the consistency proof of the head is invalid: {0}")]
     Proof(#[from] ProofError),
-    /// The head belongs to a new history that does not contain the leaves that this witness knows.
+    /// The tree head belongs to a new history that does not contain the leaves that this witness knows.
     #[error("the new history does not contain the {0} leaves with which it must begin")]
     OtherBeginning(u64),
     /// This witness has seen two histories.
@@ -119,17 +120,17 @@ pub enum NotWitnessed {
     Forked,
 }
 
-/// Why a witness does not enter a new history. Nothing has changed.
+/// Why a witness does not switch to a new history. Nothing has changed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-pub enum NotEntered {
-    /// The act names another Merkle root for a head that this witness has cosigned.
+pub enum HistorySwitchError {
+    /// The act names another Merkle root for a tree head that this witness has cosigned.
     #[error(
         "the act of the root begins history {history} from other leaves: this witness has cosigned another head of size {size}"
     )]
     OtherLeaves {
         /// The new history.
         history: u64,
-        /// Number of leaves in the cosigned head.
+        /// Number of leaves in the cosigned tree head.
         size: u64,
     },
     /// This witness knows of so many more lost leaves than the act that they may have issued numbers above the act's
@@ -142,7 +143,7 @@ pub enum NotEntered {
         history: u64,
         /// Number of leaves that the act knows.
         last_seen: u64,
-        /// Number of leaves in the cosigned head.
+        /// Number of leaves in the cosigned tree head.
         size: u64,
     },
 }
@@ -152,21 +153,21 @@ pub enum NotEntered {
 #[error("the stored record of the last cosigned head cannot be read")]
 pub struct UnreadableRecord;
 
-/// The last cosigned head: decoded, and as the signed text.
+/// The last cosigned tree head: decoded, and as the signed text.
 #[derive(Debug, Clone)]
-struct Last {
-    head: Checkpoint,
+struct CosignedTreeHead {
+    tree_head: Checkpoint,
     note: Note,
 }
 
 /// A witness of one journal.
 #[derive(Debug, Clone, Default)]
 pub struct Witness {
-    last: Option<Last>,
+    last: Option<CosignedTreeHead>,
     contradiction: Option<Note>,
-    entered: Option<EnteredHistory>,
-    /// The head that the root has named as kept when it last replaced parties in this history.
-    kept_head: Option<JournalHead>,
+    current_history: Option<CurrentHistory>,
+    /// The tree head that the root named when it last replaced parties in this history.
+    required_tree_head: Option<JournalHead>,
 }
 
 impl Witness {
@@ -183,62 +184,62 @@ impl Witness {
             let text = str::from_utf8(&bytes.0).map_err(|_| UnreadableRecord)?;
             Note::parse(text).map_err(|_| UnreadableRecord)
         };
-        let last = if stored.last.0.is_empty() && stored.entered.is_some() {
+        let last = if stored.last.0.is_empty() && stored.current_history.is_some() {
             None
         } else {
             let last = note(&stored.last)?;
-            let head = Checkpoint::parse(last.text()).map_err(|_| UnreadableRecord)?;
-            Some(Last { head, note: last })
+            let tree_head = Checkpoint::parse(last.text()).map_err(|_| UnreadableRecord)?;
+            Some(CosignedTreeHead { tree_head, note: last })
         };
         Ok(Witness {
             last,
             contradiction: stored.contradiction.as_ref().map(note).transpose()?,
-            entered: stored.entered,
-            kept_head: None,
+            current_history: stored.current_history,
+            required_tree_head: None,
         })
     }
 
-    /// Sets the head that the root has named as kept when it last replaced parties in this history. If this witness has
-    /// never cosigned, its first head must extend that head. Without this rule, two new witnesses could cosign a
-    /// journal that lacks leaves which the lost witnesses had cosigned.
+    /// Sets the tree head that the root named when it last replaced parties in this history. If this witness has
+    /// never cosigned, its first tree head must extend that tree head. Without this rule, two new witnesses could
+    /// cosign a journal that lacks leaves which the lost witnesses had cosigned.
     #[must_use]
-    pub fn with_kept_head(self, kept_head: Option<JournalHead>) -> Witness {
-        Witness { kept_head, ..self }
+    pub fn with_required_tree_head(self, required_tree_head: Option<JournalHead>) -> Witness {
+        Witness { required_tree_head, ..self }
     }
 
-    /// The last cosigned head, with the nodes' signatures.
+    /// The last cosigned tree head, with the nodes' signatures.
     pub fn last(&self) -> Option<&Note> {
         self.last.as_ref().map(|last| &last.note)
     }
 
-    /// Size of the last cosigned head. 0 if there is none.
+    /// Size of the last cosigned tree head. 0 if there is none.
     pub fn size(&self) -> u64 {
-        self.last.as_ref().map_or(0, |last| last.head.size)
+        self.last.as_ref().map_or(0, |last| last.tree_head.size)
     }
 
-    /// Two heads that contradict each other, if the witness has seen any.
+    /// Two tree heads that contradict each other, if the witness has seen any.
     pub fn contradiction(&self) -> Option<(&Note, &Note)> {
         let last = self.last.as_ref()?;
         self.contradiction.as_ref().map(|other| (&last.note, other))
     }
 
-    /// Enters the history that an act of the root begins. From then on this witness refuses heads of
+    /// Switches to the history that an act of the root begins. From then on this witness refuses tree heads of
     /// earlier histories. The caller has proven the act, and calls this for several acts in their
     /// order. Returns the record that must be durable before the witness is used again, or `None` if
-    /// it has entered this history or a later one before.
+    /// it has switched to this history or a later one before.
     ///
     /// # Errors
-    /// [`NotEntered`]. Nothing has changed then.
-    pub fn enter(&mut self, recovery: &JournalRecovery) -> Result<Option<WitnessRecord>, NotEntered> {
+    /// [`HistorySwitchError`]. Nothing has changed then.
+    pub fn switch_history(&mut self, recovery: &JournalRecovery) -> Result<Option<WitnessRecord>, HistorySwitchError> {
         let history = recovery.history;
         if history <= self.history() {
             return Ok(None);
         }
-        let own_head = self.begin();
-        let size = own_head.size;
-        let contradicts = |it: &JournalHead| it.size == size && it.root != own_head.root;
+        let own_tree_head = self.proof_start();
+        let size = own_tree_head.size;
+        let contradicts = |named: &JournalHead| named.size == size && named.root != own_tree_head.root;
         if [recovery.kept, recovery.last_seen].iter().any(contradicts) {
-            return Err(NotEntered::OtherLeaves { history, size });
+            return Err(HistorySwitchError::OtherLeaves { history, size });
         }
         // The new history must not repeat a number, such as a marker, that a lost leaf has issued. The act reserves
         // a margin for lost leaves that it does not know, and each leaf raises a counter by at most one. So this
@@ -246,72 +247,82 @@ impl Witness {
         let last_seen = recovery.last_seen.size;
         let unreported = size.saturating_sub(last_seen);
         if unreported > recovery.margin() && !Bug::LostLeavesIgnored.planted() {
-            return Err(NotEntered::TooManyLost { history, last_seen, size });
+            return Err(HistorySwitchError::TooManyLost { history, last_seen, size });
         }
-        // If this witness's head is larger than the kept head, it covers lost leaves, and the new history cannot extend
-        // it. The first proof then begins at the kept head.
+        // If this witness's tree head is larger than the kept tree head, it covers lost leaves, and the new history
+        // cannot extend it. The first proof then begins at the kept tree head.
         let kept = recovery.kept;
-        let begin = if size > kept.size { kept } else { own_head };
-        self.entered = Some(EnteredHistory { history, begin });
+        let proof_start = if size > kept.size { kept } else { own_tree_head };
+        self.current_history = Some(CurrentHistory { history, proof_start });
         Ok(Some(self.record()))
     }
 
-    /// Checks a head, which the nodes of `policy` must have signed. After [`Witnessing::Cosign`], that head
-    /// is the witness's last head. If the returned record cannot be made durable, do not use the witness again.
+    /// Checks a tree head, which the nodes of `policy` must have signed. After [`WitnessOutcome::Cosign`], that tree
+    /// head is the witness's last tree head. If the returned record cannot be made durable, do not use the witness
+    /// again.
     ///
     /// # Errors
-    /// [`NotWitnessed`]. Nothing has changed then.
-    pub fn present(&mut self, policy: &Policy, presented: Presented) -> Result<Witnessing, NotWitnessed> {
+    /// [`CosignRefusal`]. Nothing has changed then.
+    pub fn check_tree_head(
+        &mut self,
+        policy: &Policy,
+        request: CosignRequest,
+    ) -> Result<WitnessOutcome, CosignRefusal> {
         if self.contradiction.is_some() {
-            return Err(NotWitnessed::Forked);
+            return Err(CosignRefusal::Forked);
         }
-        let accepted = policy.accept(&presented.head, RequiredSigners::Nodes)?;
-        let head = accepted.checkpoint;
-        self.check_origin(head.origin)?;
+        let accepted = policy.accept(&request.tree_head, RequiredSigners::Nodes)?;
+        let tree_head = accepted.checkpoint;
+        self.check_origin(tree_head.origin)?;
         let Some(last) = self.last_of_this_history() else {
-            return self.present_first(head, presented);
+            return self.check_first_tree_head(tree_head, request);
         };
-        let last_size = last.head.size;
-        let last_root = last.head.root;
-        let same_history = if head.size == last_size {
-            head.root == last_root
-        } else if head.size < last_size || presented.old_size != last_size {
-            // The proof does not lead from the last head to this head, so the two cannot be compared.
-            return Ok(Witnessing::Last(Box::new(last.note.clone())));
+        let last_size = last.tree_head.size;
+        let last_root = last.tree_head.root;
+        let same_history = if tree_head.size == last_size {
+            tree_head.root == last_root
+        } else if tree_head.size < last_size || request.old_size != last_size {
+            // The proof does not lead from the last tree head to this tree head, so the two cannot be compared.
+            return Ok(WitnessOutcome::ProveFromLast(Box::new(last.note.clone())));
         } else {
             // Verify against the root that the node names. A valid proof from another root shows a second history.
-            presented.verify_proof(last_size, &presented.old_root, &head)?;
-            presented.old_root == last_root || Bug::AnyHistoryWitnessed.planted()
+            request.verify_proof(last_size, &request.old_root, &tree_head)?;
+            request.old_root == last_root || Bug::AnyHistoryWitnessed.planted()
         };
         if !same_history {
-            self.contradiction = Some(presented.head);
-            return Ok(Witnessing::Forked(self.record()));
+            self.contradiction = Some(request.tree_head);
+            return Ok(WitnessOutcome::Forked(self.record()));
         }
-        if head.size == last_size {
-            return Ok(Witnessing::Cosign(None));
+        if tree_head.size == last_size {
+            return Ok(WitnessOutcome::Cosign(None));
         }
-        Ok(self.advance(head, presented.head))
+        Ok(self.advance(tree_head, request.tree_head))
     }
 
-    /// Checks the first head that this witness is to cosign in its current history.
-    fn present_first(&mut self, head: Checkpoint, presented: Presented) -> Result<Witnessing, NotWitnessed> {
-        let kept_head = self.kept_head.filter(|_| self.last.is_none() && !Bug::KeptHeadIgnored.planted());
-        let begin = kept_head.unwrap_or_else(|| self.begin());
-        if head.size < begin.size || presented.old_size != begin.size {
-            return Ok(Witnessing::Begin(begin.size));
+    /// Checks the first tree head that this witness is to cosign in its current history.
+    fn check_first_tree_head(
+        &mut self,
+        tree_head: Checkpoint,
+        request: CosignRequest,
+    ) -> Result<WitnessOutcome, CosignRefusal> {
+        let required_tree_head =
+            self.required_tree_head.filter(|_| self.last.is_none() && !Bug::KeptHeadIgnored.planted());
+        let proof_start = required_tree_head.unwrap_or_else(|| self.proof_start());
+        if tree_head.size < proof_start.size || request.old_size != proof_start.size {
+            return Ok(WitnessOutcome::ProveFromSize(proof_start.size));
         }
-        if begin.size > 0 && presented.old_root != begin.root {
-            return Err(NotWitnessed::OtherBeginning(begin.size));
+        if proof_start.size > 0 && request.old_root != proof_start.root {
+            return Err(CosignRefusal::OtherBeginning(proof_start.size));
         }
-        presented.verify_proof(begin.size, &begin.root, &head)?;
-        Ok(self.advance(head, presented.head))
+        request.verify_proof(proof_start.size, &proof_start.root, &tree_head)?;
+        Ok(self.advance(tree_head, request.tree_head))
     }
 
-    /// Refuses a head of another journal, or of a history that the witness has left or not entered.
+    /// Refuses a tree head of another journal, or of a history that the witness has left or not switched to.
     fn check_origin(&self, found: Origin) -> Result<(), HeadError> {
-        let last_origin = self.last.as_ref().map_or(found, |last| last.head.origin);
+        let last_origin = self.last.as_ref().map_or(found, |last| last.tree_head.origin);
         let history = if Bug::OldHistoryWitnessed.planted() { found.history } else { self.history() };
-        // The *stage* in the origin names the kind of organism, such as production or development. It may change only
+        // The stage in the origin, such as production or development, may change only
         // when an organism on one server grows to separate servers, which also begins a new history.
         let may_grow = history > last_origin.history && last_origin.stage.leads_to(found.stage);
         let stage = if may_grow { found.stage } else { last_origin.stage };
@@ -323,31 +334,31 @@ impl Witness {
         Err(NotMet::OtherOrigin { expected, found }.into())
     }
 
-    /// The history whose heads this witness cosigns.
+    /// The history whose tree heads this witness cosigns.
     fn history(&self) -> u64 {
-        self.entered.map_or(0, |it| it.history)
+        self.current_history.map_or(0, |it| it.history)
     }
 
-    /// The last cosigned head, unless it belongs to an earlier history.
-    fn last_of_this_history(&self) -> Option<&Last> {
+    /// The last cosigned tree head, unless it belongs to an earlier history.
+    fn last_of_this_history(&self) -> Option<&CosignedTreeHead> {
         let history = self.history();
         let last = self.last.as_ref();
-        last.filter(|last| last.head.origin.history == history)
+        last.filter(|last| last.tree_head.origin.history == history)
     }
 
     /// The tree where the next proof must begin.
-    fn begin(&self) -> JournalHead {
-        match (self.last_of_this_history(), &self.entered) {
-            (Some(last), _) => JournalHead { size: last.head.size, root: last.head.root },
-            (None, Some(entered)) => entered.begin,
+    fn proof_start(&self) -> JournalHead {
+        match (self.last_of_this_history(), &self.current_history) {
+            (Some(last), _) => JournalHead { size: last.tree_head.size, root: last.tree_head.root },
+            (None, Some(current_history)) => current_history.proof_start,
             (None, None) => JournalHead { size: 0, root: merkle::empty_root() },
         }
     }
 
-    /// Makes `head` the last one.
-    fn advance(&mut self, head: Checkpoint, note: Note) -> Witnessing {
-        self.last = Some(Last { head, note });
-        Witnessing::Cosign(Some(self.record()))
+    /// Makes `tree_head` the last one.
+    fn advance(&mut self, tree_head: Checkpoint, note: Note) -> WitnessOutcome {
+        self.last = Some(CosignedTreeHead { tree_head, note });
+        WitnessOutcome::Cosign(Some(self.record()))
     }
 
     fn record(&self) -> WitnessRecord {
@@ -355,15 +366,15 @@ impl Witness {
         WitnessRecord {
             last: self.last().map(bytes).unwrap_or_default(),
             contradiction: self.contradiction.as_ref().map(bytes),
-            entered: self.entered,
+            current_history: self.current_history,
         }
     }
 }
 
-impl Presented {
-    /// Verifies the proof from the tree of `size` leaves with this root to the head.
-    fn verify_proof(&self, size: u64, root: &Digest, head: &Checkpoint) -> Result<(), ProofError> {
-        merkle::verify_consistency(size, root, head.size, &head.root, &self.proof)
+impl CosignRequest {
+    /// Verifies the proof from the tree of `size` leaves with this root to the tree head.
+    fn verify_proof(&self, size: u64, root: &Digest, tree_head: &Checkpoint) -> Result<(), ProofError> {
+        merkle::verify_consistency(size, root, tree_head.size, &tree_head.root, &self.proof)
     }
 }
 

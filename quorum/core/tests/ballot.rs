@@ -1,6 +1,6 @@
 //! Tests complete ballots, from the packets to the journal's decision.
 
-use redlatch_ballot::coordinator::{Abstention, AnswerFault, Request};
+use redlatch_ballot::coordinator::{Abstention, AnswerFault, BallotRequestId};
 use redlatch_ballot::messages::*;
 use redlatch_ballot::tally::TallyFault;
 use redlatch_ballot::verifier::CommitmentRequest;
@@ -23,7 +23,7 @@ fn the_journal_accepts_a_decision_of_four_verifiers() {
     let authorization = verdicts.authorization.expect("a decision");
     assert_eq!(authorization.votes.len(), 4);
     let decision = &authorization.decision;
-    let group = quorum.terms.quorum_key().unwrap().group_key;
+    let group = quorum.rules.quorum_key().unwrap().group_key;
     assert_eq!(decision.key, group);
     let message = preimage(QuorumDecision::TYPE, &decision.scope, &decision.digest());
     assert_eq!(verify(&group, &message, &decision.signature), Ok(()));
@@ -65,11 +65,11 @@ fn advises_only_on_open_intents_that_persons_decide() {
     let change = quorum.world.freeze_change(change);
     let change = quorum.frozen(change);
     let verifier = quorum.voters[0].verifier.as_mut().unwrap();
-    let wrong = Err(Refused::WrongVariant);
+    let wrong = Err(BallotRefusal::WrongVariant);
     assert_eq!(verifier.check_advisable(&landing), wrong);
     assert_eq!(verifier.check_advisable(&change), Ok(()));
     verifier.observe(change.intent().expires_at);
-    assert_eq!(verifier.check_advisable(&change), Err(Refused::Expired));
+    assert_eq!(verifier.check_advisable(&change), Err(BallotRefusal::Expired));
     assert_eq!(verifier.sessions_open(), 0, "advice is no vote");
 }
 
@@ -121,7 +121,7 @@ fn asks_for_no_signature_without_a_green() {
     let mut asked_to_sign = 0;
     let mut script = Script {
         sentinel: false,
-        before: Box::new(|_, step| asked_to_sign += u32::from(matches!(step, Step::Sign { .. }))),
+        before: Box::new(|_, step| asked_to_sign += u32::from(matches!(step, CoordinatorStep::Sign { .. }))),
         ..Script::default()
     };
     let verdicts = quorum.drive(&frozen, &mut coordinator, steps, &mut script);
@@ -134,7 +134,7 @@ fn asks_for_no_signature_without_a_green() {
     record.verdict = Verdict::Withheld;
     let withheld = Envelope::seal(quorum.world.scope(), &key(SENTINEL), &record);
     let steps = coordinator.handle_verdict(&withheld, 0).unwrap();
-    assert_eq!(steps, [Step::Abstain(Abstention::SentinelRequired)]);
+    assert_eq!(steps, [CoordinatorStep::Abstain(Abstention::SentinelRequired)]);
     let by_another = Envelope::seal(quorum.world.scope(), &key(VERIFIERS[0].1), &record);
     let (mut coordinator, _) = quorum.coordinator(&frozen, 3);
     assert_eq!(coordinator.handle_verdict(&by_another, 0), Err(AnswerFault::NotAVerdict));
@@ -188,7 +188,7 @@ fn only_the_first_share_for_a_package_counts() {
         }
         last = coordinator.handle_share(&to, &share, 0).unwrap();
     }
-    let Some(Step::Blame(blame)) = last.first() else {
+    let Some(CoordinatorStep::Blame(blame)) = last.first() else {
         panic!("{last:?}");
     };
     assert_eq!(blame.verifier_id, name(1));
@@ -196,31 +196,31 @@ fn only_the_first_share_for_a_package_counts() {
     assert_eq!(evidence.record().package_digest, blame.package.digest());
 }
 
-/// Carries out steps until the coordinator sends signing packages, and returns the packages.
+/// Executes steps until the coordinator sends signing packages, and returns the packages.
 fn up_to_packages(
     quorum: &mut TestQuorum,
     frozen: &FrozenIntent,
     coordinator: &mut Coordinator,
-    mut steps: Vec<Step>,
+    mut steps: Vec<CoordinatorStep>,
 ) -> Vec<(VerifierId, SigningRequest)> {
     let mut packages = Vec::new();
     while let Some(step) = steps.pop() {
         steps.extend(match step {
-            Step::Ask { to, term } => {
+            CoordinatorStep::Ask { to, term } => {
                 let at = member(&to);
                 let answer = quorum.voters[at].packet(frozen, commitment_request(term), approve(at)).unwrap();
                 coordinator.handle_sealed(&to, answer, 0).unwrap()
             }
-            Step::Open { to, sheet } => {
-                let vote = quorum.voters[member(&to)].open(&sheet).unwrap();
-                let opened = coordinator.handle_opened(&to, sheet.digest(), &vote, 0);
+            CoordinatorStep::Open { to, seal_list } => {
+                let vote = quorum.voters[member(&to)].open(&seal_list).unwrap();
+                let opened = coordinator.handle_opened(&to, seal_list.digest(), &vote, 0);
                 opened.unwrap()
             }
-            Step::Sentinel => {
+            CoordinatorStep::Sentinel => {
                 let green = quorum.green(frozen.digest());
                 coordinator.handle_verdict(&green, 0).unwrap()
             }
-            Step::Sign { to, package } => {
+            CoordinatorStep::Sign { to, package } => {
                 packages.push((to, *package));
                 Vec::new()
             }
@@ -254,7 +254,7 @@ fn asks_for_fresh_commitments_after_all_signers_restarted() {
     let mut crashed = false;
     let mut script = Script {
         before: Box::new(|quorum, step| {
-            if matches!(step, Step::Sign { .. }) && !crashed {
+            if matches!(step, CoordinatorStep::Sign { .. }) && !crashed {
                 crashed = true;
                 (0..4).for_each(|i| quorum.crash(i));
             }
@@ -263,12 +263,12 @@ fn asks_for_fresh_commitments_after_all_signers_restarted() {
     };
     let verdicts = quorum.drive(&frozen, &mut coordinator, steps, &mut script);
     quorum.accept(verdicts.authorization.expect("after fresh commitments"));
-    let issues = quorum.voters[1].disk.ballot(&frozen.digest()).unwrap().issues;
-    assert_eq!(issues.len(), 2);
-    assert!(issues[0].boot_generation < issues[1].boot_generation);
+    let nonce_batches = quorum.voters[1].disk.ballot(&frozen.digest()).unwrap().nonce_batches;
+    assert_eq!(nonce_batches.len(), 2);
+    assert!(nonce_batches[0].boot_number < nonce_batches[1].boot_number);
 }
 
-/// Runs a ballot in which the members `closed` open no sheet, and the members `mute` answer no
+/// Runs a ballot in which the members `closed` open no seal list, and the members `mute` answer no
 /// package.
 fn with_silent(closed: &[usize], mute: &[usize]) -> (TestQuorum, Verdicts) {
     let mut quorum = TestQuorum::new();
@@ -332,10 +332,10 @@ fn records_a_late_dissent_only_within_the_waiting_time() {
         }
         let green = quorum.green(frozen.digest());
         assert_eq!(coordinator.handle_verdict(&green, 0), Ok(vec![]));
-        let sheet = coordinator.sheet().unwrap().clone();
+        let seal_list = coordinator.seal_list().unwrap().clone();
         let mut open = |coordinator: &mut Coordinator, at: usize, now| {
-            let vote = quorum.voters[at].open(&sheet).unwrap();
-            let opened = coordinator.handle_opened(&name(at), sheet.digest(), &vote, now);
+            let vote = quorum.voters[at].open(&seal_list).unwrap();
+            let opened = coordinator.handle_opened(&name(at), seal_list.digest(), &vote, now);
             opened.unwrap()
         };
         for at in 0..3 {
@@ -344,7 +344,7 @@ fn records_a_late_dissent_only_within_the_waiting_time() {
         let until = coordinator.next_timeout().unwrap();
         assert_eq!(until, 10 + DEADLINES.last_answer_wait_ms);
         let steps = if within { open(&mut coordinator, 3, until - 1) } else { coordinator.handle_timeout(until) };
-        let Some(Step::Sign { package, .. }) = steps.first() else {
+        let Some(CoordinatorStep::Sign { package, .. }) = steps.first() else {
             panic!("{steps:?}");
         };
         assert_eq!(package.votes.len(), if within { 4 } else { 3 });
@@ -381,19 +381,19 @@ fn waits_for_the_fourth_seal_as_long_again_as_the_others_took() {
 fn one_lying_verifier_cannot_stop_a_ballot() {
     type Lie = fn(&mut TestQuorum, &mut Coordinator, &SealList);
     let lies: [Lie; 3] = [
-        |_, coordinator, sheet| {
-            let mut other = sheet.clone();
+        |_, coordinator, seal_list| {
+            let mut other = seal_list.clone();
             other.seals.remove(1);
-            assert_eq!(coordinator.handle_other_sheet(&name(0), other, 0), []);
+            assert_eq!(coordinator.handle_other_seal_list(&name(0), other, 0), []);
         },
-        |_, coordinator, sheet| {
-            let request = Request::Sheet(sheet.digest());
+        |_, coordinator, seal_list| {
+            let request = BallotRequestId::Open(seal_list.digest());
             let refused = coordinator.handle_refusal(&name(0), request, Refusal::Expired, 0);
             assert_eq!(refused, []);
         },
-        |quorum, coordinator, sheet| {
-            let vote = quorum.voters[0].disk.ballot(&sheet.intent_digest).unwrap().vote;
-            let opened = coordinator.handle_opened(&name(0), sheet.digest(), &vote, 0);
+        |quorum, coordinator, seal_list| {
+            let vote = quorum.voters[0].disk.ballot(&seal_list.intent_digest).unwrap().vote;
+            let opened = coordinator.handle_opened(&name(0), seal_list.digest(), &vote, 0);
             let stale = AnswerFault::NotCounted(TallyFault::StaleRoster);
             assert_eq!(opened, Err(stale));
         },
@@ -418,12 +418,12 @@ fn one_lying_verifier_cannot_stop_a_ballot() {
         }
         let green = quorum.green(frozen.digest());
         coordinator.handle_verdict(&green, 0).unwrap();
-        let sheet = coordinator.sheet().unwrap().clone();
-        lie(&mut quorum, &mut coordinator, &sheet);
+        let seal_list = coordinator.seal_list().unwrap().clone();
+        lie(&mut quorum, &mut coordinator, &seal_list);
         let mut steps = Vec::new();
         for (at, voter) in quorum.voters.iter_mut().enumerate().skip(1) {
-            let vote = voter.open(&sheet).unwrap();
-            let opened = coordinator.handle_opened(&name(at), sheet.digest(), &vote, 0);
+            let vote = voter.open(&seal_list).unwrap();
+            let opened = coordinator.handle_opened(&name(at), seal_list.digest(), &vote, 0);
             steps = opened.unwrap();
         }
         assert_eq!(steps.len(), 3, "three verifiers must be asked to sign at once");
@@ -438,7 +438,7 @@ fn skips_a_restarted_signer_while_three_others_can_sign() {
     let mut crashed = false;
     let mut script = Script {
         before: Box::new(|quorum, step| {
-            if matches!(step, Step::Sign { .. }) && !crashed {
+            if matches!(step, CoordinatorStep::Sign { .. }) && !crashed {
                 crashed = true;
                 quorum.crash(2);
             }
@@ -447,8 +447,8 @@ fn skips_a_restarted_signer_while_three_others_can_sign() {
     };
     let verdicts = quorum.drive(&frozen, &mut coordinator, steps, &mut script);
     quorum.accept(verdicts.authorization.expect("the other three sign"));
-    let issues = quorum.voters[2].disk.ballot(&frozen.digest()).unwrap().issues;
-    assert_eq!(issues.len(), 1, "no verifier must be asked for new commitments");
+    let nonce_batches = quorum.voters[2].disk.ballot(&frozen.digest()).unwrap().nonce_batches;
+    assert_eq!(nonce_batches.len(), 1, "no verifier must be asked for new commitments");
 }
 
 #[test]
@@ -458,13 +458,13 @@ fn a_new_coordinator_adopts_an_opened_sheet() {
     // The first coordinator received three seals, had one vote opened, and crashed.
     let answers: Vec<_> =
         (0..3).map(|i| quorum.voters[i].packet(&frozen, commitment_request(1), approve(i)).unwrap()).collect();
-    let sheet = sheet_of(&frozen, &answers);
-    quorum.voters[1].open(&sheet).unwrap();
+    let seal_list = sheet_of(&frozen, &answers);
+    quorum.voters[1].open(&seal_list).unwrap();
     let (mut coordinator, steps) = quorum.coordinator(&frozen, 2);
     let mut script = Script::default();
     let verdicts = quorum.drive(&frozen, &mut coordinator, steps, &mut script);
     let authorization = verdicts.authorization.unwrap();
-    assert_eq!(authorization.sheet, sheet);
+    assert_eq!(authorization.sheet, seal_list);
     let late: Vec<_> = coordinator.late().map(|l| l.verifier_id.clone()).collect();
     assert_eq!(late, [name(3)], "the late fourth seal must be listed");
     quorum.accept(authorization);
@@ -493,7 +493,7 @@ fn changes_to_another_sheet_if_three_verifiers_cannot_open_the_current_one() {
     let mut raced = false;
     let mut script = Script {
         before: Box::new(|quorum, step| {
-            if let Step::Open { .. } = step
+            if let CoordinatorStep::Open { .. } = step
                 && !raced
             {
                 raced = true;
@@ -515,15 +515,15 @@ fn changes_to_another_sheet_if_three_verifiers_cannot_open_the_current_one() {
 fn a_changed_roster_ends_the_ballot_as_stale() {
     let mut quorum = TestQuorum::new();
     let frozen = quorum.freeze(1);
-    let mut roster = quorum.terms.roster().clone();
+    let mut roster = quorum.rules.roster().clone();
     roster.roster_epoch = RosterEpoch(2);
-    let later = quorum.terms.clone().with_roster(roster).unwrap();
+    let later = quorum.rules.clone().with_roster(roster).unwrap();
     let (mut coordinator, steps) = quorum.coordinator(&frozen, 1);
     let mut script = Script {
         before: Box::new(|quorum, step| {
-            if matches!(step, Step::Sign { .. }) {
+            if matches!(step, CoordinatorStep::Sign { .. }) {
                 for voter in &mut quorum.voters {
-                    let key = quorum.terms.quorum_key().unwrap().clone();
+                    let key = quorum.rules.quorum_key().unwrap().clone();
                     let share = voter.stored_share().unwrap().activate(&key).unwrap();
                     let verifier = voter.verifier.as_mut().unwrap();
                     verifier.adopt(later.clone(), Some(share));
@@ -536,12 +536,12 @@ fn a_changed_roster_ends_the_ballot_as_stale() {
     assert_eq!(verdicts.abstained, Some(Abstention::StaleRoster));
 }
 
-/// The terms in force in the test's journal.
+/// The rules in force in the test's journal.
 fn in_force(quorum: &TestQuorum) -> GovernanceInForce {
     let Event::Bootstrapped(genesis, _) = &quorum.world.events[0] else {
         panic!("the first event is the genesis");
     };
-    let key = quorum.terms.quorum_key().unwrap();
+    let key = quorum.rules.quorum_key().unwrap();
     GovernanceInForce {
         quorum_key: Some(ActiveKey {
             epoch: key.epoch,
@@ -574,14 +574,14 @@ fn votes_only_under_the_terms_in_force_and_in_its_own_seat() {
         let frozen = quorum.freeze(1);
         let mut known = in_force(&quorum);
         change(&mut known);
-        let terms = Terms::in_force(&known).unwrap();
+        let rules = BallotRules::in_force(&known).unwrap();
         let voter = &mut quorum.voters[0];
         let share = voter.stored_share().unwrap();
-        let share = share.activate(terms.quorum_key().unwrap()).unwrap();
-        voter.verifier.as_mut().unwrap().adopt(terms, Some(share));
+        let share = share.activate(rules.quorum_key().unwrap()).unwrap();
+        voter.verifier.as_mut().unwrap().adopt(rules, Some(share));
         let commitment_request = CommitmentRequest { term: 1, fresh: Digest::of(b"fresh") };
         let said = voter.packet(&frozen, commitment_request, approve(0));
-        let expected = (!votes).then_some(Refused::StaleRoster);
+        let expected = (!votes).then_some(BallotRefusal::StaleRoster);
         assert_eq!(said.err(), expected, "{what}");
     }
 }
@@ -592,7 +592,7 @@ fn the_public_key_package_must_be_the_one_in_force() {
     let frozen = quorum.freeze(1);
     let mut public = quorum.public.clone();
     public.verifying_shares.swap(0, 1);
-    let result = Coordinator::begin(quorum.terms.clone(), frozen, &public, 1, DEADLINES);
+    let result = Coordinator::begin(quorum.rules.clone(), frozen, &public, 1, DEADLINES);
     assert_eq!(result.err(), Some(AnswerFault::OtherKey));
 }
 
@@ -604,11 +604,14 @@ fn a_failed_token_casts_no_vote_and_its_nonce_stays_spent() {
     let frozen = quorum.freeze(1);
     token.set_removed(true);
     assert!(!quorum.voters[0].verifier.as_ref().unwrap().can_sign());
-    assert!(matches!(quorum.voters[0].packet(&frozen, commitment_request(1), approve(0)), Err(Refused::CannotSign(_))));
+    assert!(matches!(
+        quorum.voters[0].packet(&frozen, commitment_request(1), approve(0)),
+        Err(BallotRefusal::CannotSign(_))
+    ));
     token.set_removed(false);
-    let package = quorum.package(&frozen, Subset::without(4).unwrap(), approve);
+    let package = quorum.package(&frozen, SignerSubset::without(4).unwrap(), approve);
     token.set_removed(true);
-    assert!(matches!(quorum.voters[0].sign(&package), Err(Refused::CannotSign(_))));
+    assert!(matches!(quorum.voters[0].sign(&package), Err(BallotRefusal::CannotSign(_))));
     token.set_removed(false);
-    assert_eq!(quorum.voters[0].sign(&package), Err(Refused::AlreadySpent));
+    assert_eq!(quorum.voters[0].sign(&package), Err(BallotRefusal::AlreadySpent));
 }

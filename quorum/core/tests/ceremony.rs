@@ -13,7 +13,7 @@ use crate::world::journal::{AGENT, VERIFIERS, key};
 use crate::world::*;
 
 struct TestCeremony {
-    terms: Terms,
+    rules: BallotRules,
     voters: Vec<TestVerifier>,
     runs: Vec<Ceremony>,
     first: Vec<Envelope>,
@@ -22,15 +22,15 @@ struct TestCeremony {
 impl TestCeremony {
     fn new() -> TestCeremony {
         let (_, genesis) = journal_with(["east", "north", "south", "west"]);
-        let terms = Terms::of_genesis(&genesis).unwrap();
-        let mut voters = voters(&terms);
+        let rules = BallotRules::of_genesis(&genesis).unwrap();
+        let mut voters = voters(&rules);
         let (mut runs, mut first) = (Vec::new(), Vec::new());
         for voter in &mut voters {
-            let (run, said) = begin(&terms, voter, ceremony_id(1)).unwrap();
+            let (run, said) = begin(&rules, voter, ceremony_id(1)).unwrap();
             runs.push(run);
             first.push(said);
         }
-        TestCeremony { terms, voters, runs, first }
+        TestCeremony { rules, voters, runs, first }
     }
 
     /// Sends all messages of round 1 to all members. Returns the messages of round 2, with sender
@@ -40,7 +40,7 @@ impl TestCeremony {
         for (from, run) in self.runs.iter_mut().enumerate() {
             for said in &self.first {
                 for effect in run.handle_round1(said).unwrap() {
-                    if let CeremonyEffect::Tell { to, message } = effect {
+                    if let CeremonyEffect::SendTo { to, message } = effect {
                         told.push((from, to, message.to_vec()));
                     }
                 }
@@ -50,12 +50,12 @@ impl TestCeremony {
     }
 }
 
-fn begin(terms: &Terms, voter: &mut TestVerifier, id: CeremonyId) -> Result<(Ceremony, Envelope), CeremonyFault> {
+fn begin(rules: &BallotRules, voter: &mut TestVerifier, id: CeremonyId) -> Result<(Ceremony, Envelope), CeremonyFault> {
     let known = voter.disk.0.get(&Row::ceremony_key(&id));
     let known = known.map(|b| CeremonyRecord::from_canonical(b).unwrap());
     let boot = voter.verifier.as_ref().unwrap().boot_record(KeyEpoch(0));
     let (run, effects) =
-        Ceremony::begin(terms.clone(), voter.seat.clone(), id, known.as_ref(), boot, 1_000, &mut voter.rng)?;
+        Ceremony::begin(rules.clone(), voter.seat.clone(), id, known.as_ref(), boot, 1_000, &mut voter.rng)?;
     let mut said = None;
     for effect in effects {
         match effect {
@@ -79,7 +79,7 @@ fn every_subset_of_three_signs_under_the_one_group_key() {
     for left_out in 1..=4u16 {
         let mut quorum = TestQuorum::new();
         let frozen = quorum.freeze(1);
-        let subset = Subset::without(left_out).unwrap();
+        let subset = SignerSubset::without(left_out).unwrap();
         let package = quorum.package(&frozen, subset, approve);
         for m in subset.members() {
             quorum.voters[usize::from(m) - 1].sign(&package).unwrap();
@@ -96,9 +96,9 @@ fn every_subset_of_three_signs_under_the_one_group_key() {
 #[test]
 fn a_share_cannot_sign_before_the_journal_activates_its_key() {
     let (mut world, genesis) = journal_with(["east", "north", "south", "west"]);
-    let terms = Terms::of_genesis(&genesis).unwrap();
-    let mut voters = voters(&terms);
-    let confirmations = ceremony(&terms, &mut voters, 1);
+    let rules = BallotRules::of_genesis(&genesis).unwrap();
+    let mut voters = voters(&rules);
+    let confirmations = ceremony(&rules, &mut voters, 1);
     let sealed = voters[0].stored_share().unwrap();
     let confirmed = confirmations[0].open::<KeyConfirmation>().unwrap().record().clone();
     let key = QuorumKey::of(&confirmed);
@@ -114,7 +114,7 @@ fn a_share_cannot_sign_before_the_journal_activates_its_key() {
     // Three confirmations do not activate a key. All four do, even after a restart.
     let three = confirmations[..3].to_vec();
     assert_eq!(world.refused(RawCommand::ActivateQuorumKey(three)), Refusal::InsufficientQuorum);
-    let again: Vec<_> = voters.iter().map(|d| d.stored_share().unwrap().confirm(&terms, &d.seat).unwrap()).collect();
+    let again: Vec<_> = voters.iter().map(|d| d.stored_share().unwrap().confirm(&rules, &d.seat).unwrap()).collect();
     assert!(again.iter().all(|c| confirmations.contains(c)));
     world.ok(RawCommand::ActivateQuorumKey(again));
     assert!(sealed.activate(&key).is_ok());
@@ -123,9 +123,9 @@ fn a_share_cannot_sign_before_the_journal_activates_its_key() {
 #[test]
 fn four_confirmations_name_one_transcript_and_one_public_package() {
     let (_, genesis) = journal_with(["east", "north", "south", "west"]);
-    let terms = Terms::of_genesis(&genesis).unwrap();
-    let mut voters = voters(&terms);
-    let confirmations = ceremony(&terms, &mut voters, 1);
+    let rules = BallotRules::of_genesis(&genesis).unwrap();
+    let mut voters = voters(&rules);
+    let confirmations = ceremony(&rules, &mut voters, 1);
     let mut records: Vec<_> = confirmations
         .iter()
         .map(|c| {
@@ -135,7 +135,7 @@ fn four_confirmations_name_one_transcript_and_one_public_package() {
         .collect();
     records.dedup();
     assert_eq!(records.len(), 1);
-    let other = ceremony(&terms, &mut voters, 2);
+    let other = ceremony(&rules, &mut voters, 2);
     let other = other[0].open::<KeyConfirmation>().unwrap();
     assert_ne!(other.record().transcript_digest, records[0].0);
     // The share of the first ceremony is kept.
@@ -152,14 +152,14 @@ fn different_round_1_messages_end_the_ceremony() {
         verifier: None,
         rng: rng(99),
     };
-    liar.boot(&test_ceremony.terms);
-    let (_, other) = begin(&test_ceremony.terms, &mut liar, ceremony_id(1)).unwrap();
+    liar.boot(&test_ceremony.rules);
+    let (_, other) = begin(&test_ceremony.rules, &mut liar, ceremony_id(1)).unwrap();
     let mut told = Vec::new();
     for (at, run) in test_ceremony.runs.iter_mut().enumerate().take(3) {
         for (from, said) in test_ceremony.first.iter().enumerate() {
             let said = if at == 2 && from == 3 { &other } else { said };
             for effect in run.handle_round1(said).unwrap() {
-                if let CeremonyEffect::Tell { to, message } = effect {
+                if let CeremonyEffect::SendTo { to, message } = effect {
                     told.push((at, to, message.to_vec()));
                 }
             }
@@ -168,10 +168,10 @@ fn different_round_1_messages_end_the_ceremony() {
     let from_three = told.iter().find(|(at, to, _)| *at == 2 && *to == 1);
     let message = &from_three.unwrap().2;
     assert_eq!(fault(test_ceremony.runs[0].handle_round2(message)), CeremonyFault::OtherRound1(3));
-    assert!(test_ceremony.runs[0].is_dead());
+    assert!(test_ceremony.runs[0].has_failed());
     // One member receives both messages, so the ceremony fails at once.
     assert_eq!(fault(test_ceremony.runs[1].handle_round1(&other)), CeremonyFault::Equivocation(4));
-    assert!(test_ceremony.runs[1].is_dead());
+    assert!(test_ceremony.runs[1].has_failed());
     assert_eq!(fault(test_ceremony.runs[1].handle_round1(&test_ceremony.first[0])), CeremonyFault::Over);
 }
 
@@ -194,7 +194,7 @@ fn the_recipient_names_the_sender_of_a_bad_share() {
     }
     let named = fault(last);
     assert!(matches!(named, CeremonyFault::BadPackage(1) | CeremonyFault::BadResult), "{named:?}");
-    assert!(test_ceremony.runs[1].is_dead());
+    assert!(test_ceremony.runs[1].has_failed());
     assert!(test_ceremony.voters[1].disk.shares().is_empty(), "the bad share must not be stored");
 }
 
@@ -204,13 +204,13 @@ fn never_resumes_an_interrupted_ceremony() {
     assert_eq!(test_ceremony.runs[0].handle_timeout(999), Ok(()));
     assert_eq!(test_ceremony.runs[0].handle_timeout(1_000), Err(CeremonyFault::TimedOut));
     assert_eq!(fault(test_ceremony.runs[0].handle_round1(&test_ceremony.first[1])), CeremonyFault::Over);
-    let terms = test_ceremony.terms.clone();
-    let again = begin(&terms, &mut test_ceremony.voters[0], ceremony_id(1));
+    let rules = test_ceremony.rules.clone();
+    let again = begin(&rules, &mut test_ceremony.voters[0], ceremony_id(1));
     assert_eq!(again.err(), Some(CeremonyFault::BegunBefore));
-    test_ceremony.voters[1].boot(&terms);
-    let resumed = begin(&terms, &mut test_ceremony.voters[1], ceremony_id(1));
+    test_ceremony.voters[1].boot(&rules);
+    let resumed = begin(&rules, &mut test_ceremony.voters[1], ceremony_id(1));
     assert_eq!(resumed.err(), Some(CeremonyFault::BegunBefore));
-    assert!(begin(&terms, &mut test_ceremony.voters[1], ceremony_id(2)).is_ok());
+    assert!(begin(&rules, &mut test_ceremony.voters[1], ceremony_id(2)).is_ok());
 }
 
 #[test]
@@ -250,11 +250,11 @@ fn stores_share_and_boot_record_together_before_the_confirmation() {
 #[test]
 fn confirms_no_share_that_could_not_sign() {
     let (_, genesis) = journal_with(["east", "north", "south", "west"]);
-    let terms = Terms::of_genesis(&genesis).unwrap();
-    let mut voters = voters(&terms);
-    ceremony(&terms, &mut voters, 1);
+    let rules = BallotRules::of_genesis(&genesis).unwrap();
+    let mut voters = voters(&rules);
+    ceremony(&rules, &mut voters, 1);
     let (share, seat) = (voters[0].stored_share().unwrap(), &voters[0].seat);
-    assert!(share.confirm(&terms, seat).is_ok());
+    assert!(share.confirm(&rules, seat).is_ok());
     let bytes = share.to_bytes();
     // The public shares follow the header, the group key and the transcript. A checksum is at the
     // end.
@@ -264,9 +264,9 @@ fn confirms_no_share_that_could_not_sign() {
     };
     let cases = [
         (1, 2, ShareError::Contradiction),
-        (2, 3, ShareError::Subset(1)),
-        (3, 4, ShareError::Subset(1)),
-        (4, 2, ShareError::Subset(1)),
+        (2, 3, ShareError::NeedsMember(1)),
+        (3, 4, ShareError::NeedsMember(1)),
+        (4, 2, ShareError::NeedsMember(1)),
     ];
     for (member, other, error) in cases {
         let mut altered = bytes.to_vec();
@@ -274,9 +274,9 @@ fn confirms_no_share_that_could_not_sign() {
         let sum_at = altered.len() - 32;
         let sum = Digest::of(&altered[..sum_at]);
         altered[sum_at..].copy_from_slice(&sum.0);
-        let organism = terms.scope().organism_id;
+        let organism = rules.scope().organism_id;
         let altered = InactiveShare::from_bytes(&altered, organism, 1).unwrap();
-        assert_eq!(altered.confirm(&terms, seat).err(), Some(error), "{member}");
+        assert_eq!(altered.confirm(&rules, seat).err(), Some(error), "{member}");
     }
 }
 
@@ -285,11 +285,11 @@ fn never_uses_a_key_epoch_twice() {
     let (_, genesis) = journal_with(["east", "north", "south", "west"]);
     // The quorum had a key that is void now.
     let known = GovernanceInForce { last_key_epoch: KeyEpoch(1), ..GovernanceInForce::of_genesis(&genesis) };
-    let terms = Terms::in_force(&known).unwrap();
-    let mut voters = voters(&terms);
+    let rules = BallotRules::in_force(&known).unwrap();
+    let mut voters = voters(&rules);
     for (epoch, stale) in [(1, true), (2, false), (3, true)] {
         let id = CeremonyId { quorum_key_epoch: KeyEpoch(epoch), ..ceremony_id(4) };
-        let fault = begin(&terms, &mut voters[0], id).err();
+        let fault = begin(&rules, &mut voters[0], id).err();
         assert_eq!(fault, stale.then_some(CeremonyFault::StaleRoster), "{epoch}");
     }
 }
@@ -299,7 +299,7 @@ fn refuses_a_round_1_message_that_its_member_did_not_sign() {
     let mut test_ceremony = TestCeremony::new();
     let run = &mut test_ceremony.runs[0];
     let said = CeremonyRound1::from_canonical(&test_ceremony.first[1].body.0).unwrap();
-    let scope = test_ceremony.terms.scope();
+    let scope = test_ceremony.rules.scope();
     let by_a_client = Envelope::seal(scope, &key(AGENT), &said);
     assert_eq!(fault(run.handle_round1(&by_a_client)), CeremonyFault::NotAuthorised);
     let by_another_verifier = Envelope::seal(scope, &key(VERIFIERS[2].1), &said);
@@ -319,8 +319,8 @@ fn refuses_a_round_1_message_that_its_member_did_not_sign() {
 #[test]
 fn a_message_of_another_ceremony_does_not_block_the_valid_one() {
     let mut test_ceremony = TestCeremony::new();
-    let terms = test_ceremony.terms.clone();
-    let (_, other_ceremony) = begin(&terms, &mut test_ceremony.voters[1], ceremony_id(9)).unwrap();
+    let rules = test_ceremony.rules.clone();
+    let (_, other_ceremony) = begin(&rules, &mut test_ceremony.voters[1], ceremony_id(9)).unwrap();
     let run = &mut test_ceremony.runs[0];
     assert_eq!(fault(run.handle_round1(&other_ceremony)), CeremonyFault::OtherCeremony);
     assert!(run.handle_round1(&test_ceremony.first[1]).is_ok());
@@ -331,12 +331,12 @@ fn refuses_a_copied_proof_of_possession() {
     let mut test_ceremony = TestCeremony::new();
     let victim = CeremonyRound1::from_canonical(&test_ceremony.first[1].body.0).unwrap();
     let copied = CeremonyRound1 { verifier_id: name(2), identifier: 3, ..victim };
-    let copied = Envelope::seal(test_ceremony.terms.scope(), &key(VERIFIERS[2].1), &copied);
+    let copied = Envelope::seal(test_ceremony.rules.scope(), &key(VERIFIERS[2].1), &copied);
     let run = &mut test_ceremony.runs[0];
     run.handle_round1(&test_ceremony.first[1]).unwrap();
     run.handle_round1(&copied).unwrap();
     assert_eq!(fault(run.handle_round1(&test_ceremony.first[3])), CeremonyFault::BadPackage(3));
-    assert!(run.is_dead());
+    assert!(run.has_failed());
 }
 
 #[test]
@@ -345,7 +345,7 @@ fn no_message_can_change_threshold_or_members() {
     let mut test_ceremony = TestCeremony::new();
     let mut low = CeremonyRound1::from_canonical(&test_ceremony.first[2].body.0).unwrap();
     low.commitment.pop();
-    let low = Envelope::seal(test_ceremony.terms.scope(), &key(VERIFIERS[2].1), &low);
+    let low = Envelope::seal(test_ceremony.rules.scope(), &key(VERIFIERS[2].1), &low);
     let run = &mut test_ceremony.runs[0];
     run.handle_round1(&test_ceremony.first[1]).unwrap();
     run.handle_round1(&low).unwrap();
@@ -355,7 +355,7 @@ fn no_message_can_change_threshold_or_members() {
         CeremonyId { roster_epoch: RosterEpoch(2), ..ceremony_id(3) },
         CeremonyId { quorum_key_epoch: KeyEpoch(3), ..ceremony_id(3) },
     ] {
-        let begun = begin(&test_ceremony.terms, &mut test_ceremony.voters[0], id);
+        let begun = begin(&test_ceremony.rules, &mut test_ceremony.voters[0], id);
         assert_eq!(begun.err(), Some(CeremonyFault::StaleRoster));
     }
 }
@@ -388,9 +388,9 @@ fn refuses_a_round_2_message_that_its_member_did_not_sign() {
 #[test]
 fn refuses_a_secret_share_that_differs_from_its_public_share() {
     let (_, genesis) = journal_with(["east", "north", "south", "west"]);
-    let terms = Terms::of_genesis(&genesis).unwrap();
-    let mut voters = voters(&terms);
-    let confirmations = ceremony(&terms, &mut voters, 1);
+    let rules = BallotRules::of_genesis(&genesis).unwrap();
+    let mut voters = voters(&rules);
+    let confirmations = ceremony(&rules, &mut voters, 1);
     let confirmed = confirmations[0].open::<KeyConfirmation>().unwrap();
     let key = QuorumKey::of(confirmed.record());
     let mut bytes = voters[0].disk.shares().remove(0);
@@ -399,18 +399,18 @@ fn refuses_a_secret_share_that_differs_from_its_public_share() {
     bytes[sum_at - 32] ^= 1;
     let sum = Digest::of(&bytes[..sum_at]);
     bytes[sum_at..].copy_from_slice(&sum.0);
-    let share = InactiveShare::from_bytes(&bytes, terms.scope().organism_id, 1).unwrap();
+    let share = InactiveShare::from_bytes(&bytes, rules.scope().organism_id, 1).unwrap();
     assert_eq!(share.activate(&key).err(), Some(ShareError::Contradiction));
 }
 
 #[test]
 fn refuses_altered_share_bytes_and_shares_of_others() {
     let (_, genesis) = journal_with(["east", "north", "south", "west"]);
-    let terms = Terms::of_genesis(&genesis).unwrap();
-    let mut voters = voters(&terms);
-    ceremony(&terms, &mut voters, 1);
+    let rules = BallotRules::of_genesis(&genesis).unwrap();
+    let mut voters = voters(&rules);
+    ceremony(&rules, &mut voters, 1);
     let bytes = voters[0].disk.shares().remove(0);
-    let organism = terms.scope().organism_id;
+    let organism = rules.scope().organism_id;
     let read = |bytes: &[u8]| InactiveShare::from_bytes(bytes, organism, 1).err();
     assert_eq!(read(&bytes), None);
     assert_eq!(InactiveShare::from_bytes(&bytes, OrganismId(Digest::ZERO), 1).err(), Some(ShareError::OtherOrganism));

@@ -16,9 +16,9 @@ enum Case {
     Refuses,
     /// The copier never answers again.
     Silent,
-    /// The copier claims to have opened a sheet that lists the copy.
+    /// The copier claims to have opened a seal list that lists the copy.
     ClaimsSheet,
-    /// The victim has opened the sheet of an earlier coordinator.
+    /// The victim has opened the seal list of an earlier coordinator.
     VictimOpened,
 }
 
@@ -46,15 +46,15 @@ fn assert_decides(case: Case, copier: usize, victim: usize, order: [usize; 4]) {
         Case::ClaimsSheet => {
             let mut claimed = sheet_of(&frozen, &answers);
             claimed.seals.remove(victim);
-            answers[copier].opened_sheet = Some(claimed);
+            answers[copier].opened_seal_list = Some(claimed);
         }
         Case::VictimOpened => {
             quorum.voters[victim].open(&earlier_sheet).unwrap();
-            answers[victim].opened_sheet = Some(earlier_sheet);
+            answers[victim].opened_seal_list = Some(earlier_sheet);
         }
     }
     let (mut coordinator, _) = quorum.coordinator(&frozen, 1);
-    let (mut steps, mut faults) = (vec![Step::Sentinel], Vec::new());
+    let (mut steps, mut faults) = (vec![CoordinatorStep::Sentinel], Vec::new());
     for at in order {
         match coordinator.handle_sealed(&name(at), answers[at].clone(), 0) {
             Ok(more) => steps.extend(more),
@@ -122,7 +122,7 @@ fn abstains_if_neither_sender_opens_the_seal() {
     let mut answers = quorum.seals(&frozen, approve);
     answers[3] = copy(&answers, 3, 0);
     let (mut coordinator, _) = quorum.coordinator(&frozen, 1);
-    let mut steps = vec![Step::Sentinel];
+    let mut steps = vec![CoordinatorStep::Sentinel];
     for at in [3, 0, 1, 2] {
         let more = coordinator.handle_sealed(&name(at), answers[at].clone(), 0);
         steps.extend(more.unwrap_or_default());
@@ -132,6 +132,6 @@ fn abstains_if_neither_sender_opens_the_seal() {
     assert_eq!(verdicts.abstained, Some(Abstention::InsufficientQuorum));
     for at in [1, 2] {
         let ballot = quorum.voters[at].disk.ballot(&frozen.digest()).unwrap();
-        assert_eq!(ballot.opened_sheet, None);
+        assert_eq!(ballot.opened_seal_list, None);
     }
 }

@@ -3,8 +3,8 @@
 use redlatch_ballot::coordinator::AnswerFault;
 use redlatch_ballot::messages::*;
 use redlatch_ballot::tally::TallyFault;
-use redlatch_ballot::terms::{BadTerms, FreezeMismatch};
-use redlatch_ballot::verifier::{ISSUES_MAX, SESSIONS_OPEN_MAX};
+use redlatch_ballot::terms::{FreezeMismatch, InvalidBallotRules};
+use redlatch_ballot::verifier::{NONCE_BATCHES_MAX, SESSIONS_OPEN_MAX};
 use redlatch_ballot::*;
 use redlatch_types::records::*;
 use redlatch_types::*;
@@ -13,8 +13,8 @@ use crate::world::journal::{AGENT, SENTINEL, VERIFIERS, key};
 use crate::world::*;
 use redlatch_kit::tampers::{StolenKeys, no_subsets, resign, tampers};
 
-fn first_three() -> Subset {
-    Subset::without(4).unwrap()
+fn first_three() -> SignerSubset {
+    SignerSubset::without(4).unwrap()
 }
 
 #[test]
@@ -59,13 +59,13 @@ fn a_copied_seal_is_refused_by_coordinator_and_verifier() {
         &key(VERIFIERS[3].1),
         |_| {},
     );
-    let copy = SealedAnswer { sealed: SealedVote::of(&stolen, name(3)), commitments: None, opened_sheet: None };
+    let copy = SealedAnswer { sealed: SealedVote::of(&stolen, name(3)), commitments: None, opened_seal_list: None };
     assert_eq!(copy.sealed.seal, answers[0].sealed.seal);
     let copied = coordinator.handle_sealed(&name(3), copy.clone(), 0);
     assert_eq!(copied, Err(AnswerFault::CopiedSeal));
     answers[3] = copy;
-    let sheet = sheet_of(&frozen, &answers);
-    assert_eq!(quorum.voters[1].open(&sheet), Err(Refused::BadSheet));
+    let seal_list = sheet_of(&frozen, &answers);
+    assert_eq!(quorum.voters[1].open(&seal_list), Err(BallotRefusal::BadSealList));
 }
 
 #[test]
@@ -79,9 +79,9 @@ fn a_verifier_opens_one_sheet_and_only_with_its_own_seal_in_it() {
         ("two lines", sheet_of(&frozen, &answers[..2])),
     ];
     let mut change = |what, f: &dyn Fn(&mut SealList)| {
-        let mut sheet = good.clone();
-        f(&mut sheet);
-        cases.push((what, sheet));
+        let mut seal_list = good.clone();
+        f(&mut seal_list);
+        cases.push((what, seal_list));
     };
     change("the own seal changed", &|s| s.seals[0].seal = Digest::ZERO);
     change("order", &|s| s.seals.swap(1, 2));
@@ -89,18 +89,18 @@ fn a_verifier_opens_one_sheet_and_only_with_its_own_seal_in_it() {
     change("a stranger", &|s| {
         s.seals[3].verifier_id = "zz".parse().unwrap();
     });
-    for (what, sheet) in cases {
-        assert_eq!(quorum.voters[0].open(&sheet), Err(Refused::BadSheet), "{what}");
+    for (what, seal_list) in cases {
+        assert_eq!(quorum.voters[0].open(&seal_list), Err(BallotRefusal::BadSealList), "{what}");
     }
     let mut other_intent = good.clone();
     other_intent.intent_digest = IntentDigest(Digest::ZERO);
-    assert_eq!(quorum.voters[0].open(&other_intent), Err(Refused::UnknownIntent));
+    assert_eq!(quorum.voters[0].open(&other_intent), Err(BallotRefusal::UnknownIntent));
     let vote = quorum.voters[0].open(&good).unwrap();
     assert_eq!(quorum.voters[0].open(&good).unwrap(), vote, "a repeated request must get the same vote");
     quorum.crash(0);
     let smaller = sheet_of(&frozen, &answers[..3]);
     let refused = quorum.voters[0].open(&smaller);
-    assert_eq!(refused, Err(Refused::AlreadyOpened(Box::new(good.clone()))));
+    assert_eq!(refused, Err(BallotRefusal::AlreadyOpened(Box::new(good.clone()))));
     assert_eq!(quorum.voters[0].open(&good).unwrap(), vote, "a restart must not change the vote");
 }
 
@@ -113,13 +113,13 @@ fn refuses_a_vote_under_another_name() {
     for (i, answer) in answers.iter().enumerate() {
         coordinator.handle_sealed(&name(i), answer.clone(), 0).unwrap();
     }
-    let sheet = coordinator.sheet().unwrap().clone();
-    let own_vote = quorum.voters[0].open(&sheet).unwrap();
-    assert_eq!(coordinator.handle_opened(&name(1), sheet.digest(), &own_vote, 0), Err(AnswerFault::NotAuthorised));
+    let seal_list = coordinator.seal_list().unwrap().clone();
+    let own_vote = quorum.voters[0].open(&seal_list).unwrap();
+    assert_eq!(coordinator.handle_opened(&name(1), seal_list.digest(), &own_vote, 0), Err(AnswerFault::NotAuthorised));
     let changed = resign::<VerifierVote>(&own_vote, &key(VERIFIERS[0].1), |v| {
         v.verdict = VoteVerdict::Reject;
     });
-    assert_eq!(coordinator.handle_opened(&name(0), sheet.digest(), &changed, 0), Err(AnswerFault::NotTheSeal));
+    assert_eq!(coordinator.handle_opened(&name(0), seal_list.digest(), &changed, 0), Err(AnswerFault::NotTheSeal));
 }
 
 #[test]
@@ -144,18 +144,18 @@ fn a_repeated_request_never_changes_the_vote() {
 fn commitments_are_issued_at_most_eight_times_per_intent() {
     let mut quorum = TestQuorum::new();
     let frozen = quorum.freeze(1);
-    let mut seen = Vec::new();
+    let mut observations = Vec::new();
     for term in 1..20 {
         let answer = quorum.voters[0].packet(&frozen, commitment_request(term), approve(0)).unwrap();
         if term % 3 == 0 {
             quorum.crash(0);
         }
-        seen.extend(answer.commitments.map(|c| c.digest()));
+        observations.extend(answer.commitments.map(|c| c.digest()));
     }
-    seen.dedup();
-    assert_eq!(seen.len(), ISSUES_MAX);
-    let issues = quorum.voters[0].disk.ballot(&frozen.digest()).unwrap().issues;
-    assert_eq!(issues.len(), ISSUES_MAX);
+    observations.dedup();
+    assert_eq!(observations.len(), NONCE_BATCHES_MAX);
+    let nonce_batches = quorum.voters[0].disk.ballot(&frozen.digest()).unwrap().nonce_batches;
+    assert_eq!(nonce_batches.len(), NONCE_BATCHES_MAX);
 }
 
 #[test]
@@ -176,11 +176,11 @@ fn limits_the_ballots_in_memory_without_refusing_any() {
     let verifier = quorum.voters[0].verifier.as_ref().unwrap();
     assert_eq!(verifier.sessions_open(), SESSIONS_OPEN_MAX);
     // The ballot with the oldest request left memory. Only its nonces are lost.
-    assert_eq!(quorum.voters[0].sign(&second), Err(Refused::AlreadySpent));
-    let votes = &quorum.voters[0].open(&second.sheet).unwrap();
+    assert_eq!(quorum.voters[0].sign(&second), Err(BallotRefusal::AlreadySpent));
+    let votes = &quorum.voters[0].open(&second.seal_list).unwrap();
     assert_eq!(*votes, second.votes[0]);
     let fresh = quorum.voters[0].packet(&frozen[1], commitment_request(2), reject(0)).unwrap();
-    assert_eq!(fresh.sealed.seal, second.sheet.seals[0].seal);
+    assert_eq!(fresh.sealed.seal, second.seal_list.seals[0].seal);
 }
 
 /// A signature share is not stored, because its nonce does not survive a restart.
@@ -194,7 +194,7 @@ fn a_nonce_is_lost_after_a_crash_before_or_after_its_share() {
         let stored = voter.disk.ballot(&frozen.digest());
         let verifier = voter.verifier.as_mut().unwrap();
         let mut effects = verifier.sign(&package, stored.as_ref()).unwrap();
-        assert!(matches!(&effects[..], [VerifierEffect::Send(Answer::Share(_))]), "a share must need no write");
+        assert!(matches!(&effects[..], [VerifierEffect::Send(BallotAnswer::Share(_))]), "a share must need no write");
         if !is_sent {
             effects.clear();
         }
@@ -205,31 +205,31 @@ fn a_nonce_is_lost_after_a_crash_before_or_after_its_share() {
         assert_ne!(other.digest(), package.digest());
         for asked in [&other, &package] {
             let refused = quorum.voters[1].sign(asked);
-            assert_eq!(refused, Err(Refused::AlreadySpent), "sent: {is_sent}");
+            assert_eq!(refused, Err(BallotRefusal::AlreadySpent), "sent: {is_sent}");
         }
     }
 }
 
 /// Without this rule a coordinator could show a vote to a dishonest verifier that has not voted yet,
-/// wait for a crash, and then count both votes on another sheet.
+/// wait for a crash, and then count both votes on another seal list.
 #[test]
 fn a_verifier_whose_vote_is_open_opens_no_other_sheet_after_a_crash() {
     for kept in 0..=2 {
         let mut quorum = TestQuorum::new();
         let frozen = quorum.freeze(1);
         let answers = quorum.seals(&frozen, approve);
-        let (sheet, other) = (sheet_of(&frozen, &answers), sheet_of(&frozen, &answers[..3]));
+        let (seal_list, other) = (sheet_of(&frozen, &answers), sheet_of(&frozen, &answers[..3]));
         let voter = &mut quorum.voters[0];
         let stored = voter.disk.ballot(&frozen.digest());
         let verifier = voter.verifier.as_mut().unwrap();
-        let mut effects = verifier.open(&sheet, stored.as_ref()).unwrap();
+        let mut effects = verifier.open(&seal_list, stored.as_ref()).unwrap();
         effects.truncate(kept);
         let is_open = !voter.carry_out(effects).is_empty();
         assert_eq!(is_open, kept == 2, "the vote must leave last");
         quorum.crash(0);
         let asked = quorum.voters[0].open(&other);
         if is_open {
-            assert_eq!(asked, Err(Refused::AlreadyOpened(Box::new(sheet))));
+            assert_eq!(asked, Err(BallotRefusal::AlreadyOpened(Box::new(seal_list))));
         }
     }
 }
@@ -243,11 +243,13 @@ fn a_crash_before_the_vote_is_durable_leaves_no_vote_and_no_nonce() {
         let stored = voter.disk.ballot(&frozen.digest());
         let verifier = voter.verifier.as_mut().unwrap();
         let mut effects = match verifier
-            .handle_packet(&frozen, commitment_request(1), stored.as_ref(), &mut voter.rng)
+            .handle_vote_request(&frozen, commitment_request(1), stored.as_ref(), &mut voter.rng)
             .unwrap()
         {
-            Next::Evaluate => verifier.cast(&frozen, approve(0), commitment_request(1), None, &mut voter.rng).unwrap(),
-            Next::Effects(effects) => effects,
+            VoteProgress::Evaluate => {
+                verifier.cast(&frozen, approve(0), commitment_request(1), None, &mut voter.rng).unwrap()
+            }
+            VoteProgress::Effects(effects) => effects,
         };
         assert!(matches!(effects[0], VerifierEffect::Persist(_)));
         assert!(matches!(effects[1], VerifierEffect::Send(_)));
@@ -268,12 +270,12 @@ fn one_nonce_answers_one_package_while_running() {
     assert_eq!(quorum.voters[0].sign(&package), Ok(share), "a repeated package must get the same share");
     let mut other = package.clone();
     other.green = quorum.green(frozen.digest());
-    assert_eq!(quorum.voters[0].sign(&other), Err(Refused::AlreadySpent));
+    assert_eq!(quorum.voters[0].sign(&other), Err(BallotRefusal::AlreadySpent));
     // Another subset has its own nonce, which is still unused. But the members of that subset did
     // not commit.
     let mut moved = package;
-    moved.subset = Subset::without(3).unwrap();
-    assert_eq!(quorum.voters[0].sign(&moved), Err(Refused::BadSignature));
+    moved.subset = SignerSubset::without(3).unwrap();
+    assert_eq!(quorum.voters[0].sign(&moved), Err(BallotRefusal::BadSignature));
 }
 
 #[test]
@@ -296,7 +298,7 @@ fn an_altered_package_gets_no_share_and_uses_up_the_nonce() {
         assert_eq!(quorum.voters[0].sign(&changed), Err(expected), "{what}");
         // The nonce is burned, so the honest package gets no share either.
         let after = quorum.voters[0].sign(&package);
-        assert_eq!(after, Err(Refused::AlreadySpent), "{what}");
+        assert_eq!(after, Err(BallotRefusal::AlreadySpent), "{what}");
         let stored = quorum.voters[0].disk.ballot(&digest).unwrap();
         assert!(stored.released.is_empty(), "{what}");
     }
@@ -310,7 +312,7 @@ fn refuses_to_sign_for_a_group_that_is_not_three_of_four() {
     for subset in no_subsets() {
         let mut other = package.clone();
         other.subset = subset;
-        assert_eq!(quorum.voters[0].sign(&other), Err(Refused::AlreadySpent));
+        assert_eq!(quorum.voters[0].sign(&other), Err(BallotRefusal::AlreadySpent));
     }
     quorum.voters[0].sign(&package).expect("the refused packages must use no nonce");
 }
@@ -323,11 +325,11 @@ fn refuses_to_sign_for_an_intent_without_its_vote() {
     let eight = quorum.world.freeze_landing("refs/heads/eight", 0, 8);
     let mut moved = package.clone();
     moved.intent_digest = eight;
-    assert_eq!(quorum.voters[0].sign(&moved), Err(Refused::UnknownIntent));
+    assert_eq!(quorum.voters[0].sign(&moved), Err(BallotRefusal::UnknownIntent));
     // The verifier voted on both intents, but the package contains the votes on the other one.
     let eight = quorum.frozen(eight);
     quorum.package(&eight, first_three(), approve);
-    assert_eq!(quorum.voters[0].sign(&moved), Err(Refused::AlreadySpent));
+    assert_eq!(quorum.voters[0].sign(&moved), Err(BallotRefusal::AlreadySpent));
     quorum.voters[0].sign(&package).expect("the honest package must still get a share");
 }
 
@@ -337,9 +339,9 @@ fn a_verifier_that_rejected_never_signs() {
     let frozen = quorum.freeze(1);
     let dissent = |i: usize| if i == 0 { reject(i) } else { approve(i) };
     let package = quorum.package(&frozen, first_three(), dissent);
-    assert_eq!(quorum.voters[0].sign(&package), Err(Refused::NotApproved));
+    assert_eq!(quorum.voters[0].sign(&package), Err(BallotRefusal::NotApproved));
     let refused = quorum.voters[1].sign(&package);
-    let apart = Refused::Tally(TallyFault::InsufficientIndependence);
+    let apart = BallotRefusal::Tally(TallyFault::InsufficientIndependence);
     assert_eq!(refused, Err(apart), "a group with a verifier that rejected must be refused");
 }
 
@@ -351,7 +353,7 @@ fn two_approvals_get_no_share() {
     let package = quorum.package(&frozen, first_three(), dissent);
     for voter in &mut quorum.voters[..2] {
         let refused = voter.sign(&package);
-        let few = Refused::Tally(TallyFault::InsufficientQuorum);
+        let few = BallotRefusal::Tally(TallyFault::InsufficientQuorum);
         assert_eq!(refused, Err(few));
     }
 }
@@ -364,12 +366,12 @@ fn an_expired_green_and_an_expired_intent_get_no_share() {
     let green = package.green.open::<SentinelVerdict>().unwrap();
     let verifier = quorum.voters[0].verifier.as_mut().unwrap();
     verifier.observe(green.record().expires_at);
-    assert_eq!(quorum.voters[0].sign(&package), Err(Refused::SentinelRequired));
+    assert_eq!(quorum.voters[0].sign(&package), Err(BallotRefusal::SentinelRequired));
     let verifier = quorum.voters[1].verifier.as_mut().unwrap();
     verifier.observe(frozen.intent().expires_at);
-    assert_eq!(quorum.voters[1].sign(&package), Err(Refused::Expired));
+    assert_eq!(quorum.voters[1].sign(&package), Err(BallotRefusal::Expired));
     let late = quorum.voters[1].packet(&frozen, commitment_request(9), approve(1));
-    assert_eq!(late, Err(Refused::Expired));
+    assert_eq!(late, Err(BallotRefusal::Expired));
 }
 
 #[test]
@@ -379,9 +381,9 @@ fn an_intent_of_an_earlier_autonomy_epoch_gets_no_share() {
     let package = quorum.package(&frozen, first_three(), approve);
     let verifier = quorum.voters[0].verifier.as_mut().unwrap();
     verifier.observe_epoch(frozen.intent().autonomy_epoch.next());
-    assert_eq!(quorum.voters[0].sign(&package), Err(Refused::EpochFenced));
+    assert_eq!(quorum.voters[0].sign(&package), Err(BallotRefusal::EpochFenced));
     let again = quorum.voters[0].packet(&frozen, commitment_request(2), approve(0));
-    assert_eq!(again, Err(Refused::EpochFenced));
+    assert_eq!(again, Err(BallotRefusal::EpochFenced));
 }
 
 #[test]
@@ -403,21 +405,21 @@ fn refuses_an_invalid_roster() {
     let (_, genesis) = journal_with(["east", "north", "south", "west"]);
     let mut same = genesis.clone();
     same.roster.verifiers[2].vote_key = same.roster.verifiers[0].vote_key;
-    assert_eq!(Terms::of_genesis(&same).err(), Some(BadTerms::RepeatedKey));
+    assert_eq!(BallotRules::of_genesis(&same).err(), Some(InvalidBallotRules::RepeatedKey));
     let mut sentinel = genesis.clone();
     sentinel.roster.verifiers[2].vote_key = sentinel.roster.sentinel.key;
-    assert_eq!(Terms::of_genesis(&sentinel).err(), Some(BadTerms::RepeatedKey));
+    assert_eq!(BallotRules::of_genesis(&sentinel).err(), Some(InvalidBallotRules::RepeatedKey));
     let mut names = genesis.clone();
     names.roster.verifiers[1].verifier_id = names.roster.verifiers[0].verifier_id.clone();
-    assert_eq!(Terms::of_genesis(&names).err(), Some(BadTerms::RepeatedName));
+    assert_eq!(BallotRules::of_genesis(&names).err(), Some(InvalidBallotRules::RepeatedName));
     let mut three = genesis.clone();
     three.roster.verifiers.pop();
-    assert_eq!(Terms::of_genesis(&three).err(), Some(BadTerms::Seats));
+    assert_eq!(BallotRules::of_genesis(&three).err(), Some(InvalidBallotRules::Seats));
     let mut small = genesis;
     let mut identity = [0; 32];
     identity[0] = 1;
     small.roster.verifiers[0].vote_key = PublicKey(identity);
-    assert_eq!(Terms::of_genesis(&small).err(), Some(BadTerms::BadKey));
+    assert_eq!(BallotRules::of_genesis(&small).err(), Some(InvalidBallotRules::BadKey));
 }
 
 #[test]
@@ -428,9 +430,9 @@ fn a_verifier_with_a_role_in_the_intent_does_not_vote() {
     voter.seat.verifier_id = frozen.intent().proposer_subject_id.0.clone().into_verifier();
     voter.verifier = None;
     voter.disk = Disk::default();
-    voter.boot(&quorum.terms.clone());
+    voter.boot(&quorum.rules.clone());
     let refused = voter.packet(&frozen, commitment_request(1), approve(0));
-    assert_eq!(refused, Err(Refused::SelfAuthorization));
+    assert_eq!(refused, Err(BallotRefusal::SelfAuthorization));
 }
 
 trait IntoVerifier {
@@ -449,8 +451,8 @@ fn does_not_count_the_vote_of_a_verifier_with_a_role_in_the_intent() {
     let package = quorum.package(&frozen, first_three(), approve);
     let votes: Vec<Signed<VerifierVote>> = package.votes.iter().map(|v| v.open().unwrap()).collect();
     let count = |intent: &Intent| {
-        let sheet = &package.sheet;
-        redlatch_ballot::tally::count(&quorum.terms, intent, frozen.digest(), sheet, &votes)
+        let seal_list = &package.seal_list;
+        redlatch_ballot::tally::count(&quorum.rules, intent, frozen.digest(), seal_list, &votes)
     };
     assert_eq!(count(frozen.intent()).unwrap().len(), 4);
     for role in 0..4 {
@@ -493,8 +495,8 @@ fn refuses_an_answer_to_another_ballot() {
 #[test]
 fn refuses_to_vote_before_the_quorum_has_a_key() {
     let (mut world, genesis) = journal_with(["east", "north", "south", "west"]);
-    let terms = Terms::of_genesis(&genesis).unwrap();
-    let mut voters = voters(&terms);
+    let rules = BallotRules::of_genesis(&genesis).unwrap();
+    let mut voters = voters(&rules);
     // The journal freezes an intent, but the quorum has no active key.
     let digest = world.freeze_landing(journal::MAIN, 0, 1);
     let leaf = world.leaves.last().unwrap();
@@ -502,7 +504,7 @@ fn refuses_to_vote_before_the_quorum_has_a_key() {
     let bytes = world.intent(digest).to_canonical();
     let frozen = FrozenIntent::check(&proof, &bytes).unwrap();
     let refused = voters[0].packet(&frozen, commitment_request(1), approve(0));
-    assert_eq!(refused, Err(Refused::StaleRoster));
+    assert_eq!(refused, Err(BallotRefusal::StaleRoster));
     assert!(!voters[0].verifier.as_ref().unwrap().can_sign());
 }
 
@@ -518,7 +520,7 @@ fn copies_of_one_verifier_draw_different_nonces_for_different_requests() {
             verifier: None,
             rng: rng(7),
         };
-        copy.boot(&quorum.terms);
+        copy.boot(&quorum.rules);
         let commitment_request = redlatch_ballot::verifier::CommitmentRequest { term: 1, fresh: Digest::of(&[fresh]) };
         let answer = copy.packet(&frozen, commitment_request, approve(0)).unwrap();
         let signed = answer.commitments.unwrap();

@@ -1,12 +1,12 @@
 //! Tests properties over random hostile schedules with crashes.
 //!
-//! The coordinator knows every earlier message. It sends packets, sheets and packages in any order,
+//! The coordinator knows every earlier message. It sends packets, seal lists and packages in any order,
 //! and verifiers lose their memory between any two effects. The following must always hold:
 //!
 //! - No two released shares use the same nonce commitment.
 //! - A verifier releases a share only for an intent that it has approved.
-//! - A verifier casts one vote and opens one sheet for each intent.
-//! - A verifier releases a share only after the sheet is on its disk.
+//! - A verifier casts one vote and opens one seal list for each intent.
+//! - A verifier releases a share only after the seal list is on its disk.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -23,9 +23,9 @@ use crate::world::*;
 enum Act {
     /// Ask a verifier for its vote, with a term. The flag is the verdict of its evaluators.
     Ask(usize, u64, bool),
-    /// Ask a verifier to open its vote for one of the coordinator's sheets.
+    /// Ask a verifier to open its vote for one of the coordinator's seal lists.
     Open(usize, usize),
-    /// Ask a verifier to sign. Selects the subset, each member's commitments, the sheet and the
+    /// Ask a verifier to sign. Selects the subset, each member's commitments, the seal list and the
     /// GREEN.
     Sign(usize, usize, [usize; 3], usize, usize),
     /// Restart a verifier.
@@ -41,7 +41,7 @@ fn act() -> impl Strategy<Value = Timed> {
         4 => (member.clone(), 1..4u64, prop::bool::weighted(0.9)).prop_map(|(m, t, v)| Act::Ask(m, t, v)),
         4 => (member.clone(), 0..2usize).prop_map(|(m, s)| Act::Open(m, s)),
         6 => (member.clone(), 0..4usize, [0..8usize, 0..8, 0..8], 0..2usize, 0..2usize)
-            .prop_map(|(m, s, i, sheet, g)| Act::Sign(m, s, i, sheet, g)),
+            .prop_map(|(m, s, i, seal_list, g)| Act::Sign(m, s, i, seal_list, g)),
         1 => member.prop_map(Act::Crash),
     ];
     (act, prop::option::weighted(0.2, 0..3usize))
@@ -51,7 +51,7 @@ fn act() -> impl Strategy<Value = Timed> {
 struct Known {
     frozen: FrozenIntent,
     seals: BTreeMap<usize, SealedAnswer>,
-    issues: BTreeMap<usize, Vec<Envelope>>,
+    nonce_batches: BTreeMap<usize, Vec<Envelope>>,
     votes: BTreeMap<usize, Envelope>,
     opened: BTreeMap<usize, BTreeSet<Digest>>,
     greens: Vec<Envelope>,
@@ -59,28 +59,34 @@ struct Known {
 }
 
 impl Known {
-    /// One of two sheets: with all known seals, or with the first three.
-    fn sheet(&self, which: usize) -> Option<SealList> {
+    /// One of two seal lists: with all known seals, or with the first three.
+    fn seal_list(&self, which: usize) -> Option<SealList> {
         let take = if which == 0 { 4 } else { 3 };
         let answers: Vec<_> = self.seals.values().take(take).cloned().collect();
         (answers.len() >= 3).then(|| sheet_of(&self.frozen, &answers))
     }
 
-    fn package(&self, subset: usize, issues: [usize; 3], sheet: usize, green: usize) -> Option<SigningRequest> {
-        let subset = Subset::ALL[subset];
-        let sheet = self.sheet(sheet)?;
+    fn package(
+        &self,
+        subset: usize,
+        nonce_batches: [usize; 3],
+        seal_list: usize,
+        green: usize,
+    ) -> Option<SigningRequest> {
+        let subset = SignerSubset::ALL[subset];
+        let seal_list = self.seal_list(seal_list)?;
         let mut commitments = Vec::new();
-        for (m, pick) in subset.members().into_iter().zip(issues) {
-            let known = self.issues.get(&(usize::from(m) - 1))?;
+        for (m, pick) in subset.members().into_iter().zip(nonce_batches) {
+            let known = self.nonce_batches.get(&(usize::from(m) - 1))?;
             // Only the newest commitments can sign. Older ones are tried too.
             let at = known.len().checked_sub(1 + pick % 2 * usize::from(pick > 5))?;
             commitments.push(known[at].clone());
         }
-        let votes = sheet.seals.iter().filter_map(|l| self.votes.get(&member(&l.verifier_id)).cloned()).collect();
+        let votes = seal_list.seals.iter().filter_map(|l| self.votes.get(&member(&l.verifier_id)).cloned()).collect();
         Some(SigningRequest {
             intent_digest: self.frozen.digest(),
             subset,
-            sheet,
+            seal_list,
             votes,
             green: self.greens[green].clone(),
             commitments,
@@ -92,7 +98,7 @@ fn effects_of(
     quorum: &mut TestQuorum,
     known: &Known,
     act: &Act,
-) -> Option<(usize, Result<Vec<VerifierEffect>, Refused>)> {
+) -> Option<(usize, Result<Vec<VerifierEffect>, BallotRefusal>)> {
     let frozen = &known.frozen;
     let at = match act {
         Act::Ask(m, ..) | Act::Open(m, _) | Act::Sign(m, ..) | Act::Crash(m) => *m,
@@ -106,47 +112,49 @@ fn effects_of(
         Act::Ask(_, term, yes) => {
             let verdict = if *yes { VoteVerdict::Approve } else { VoteVerdict::Reject };
             let evaluation = Evaluation { verdict, findings_digest: Digest::of(&[u8::from(*yes)]) };
-            match verifier.handle_packet(frozen, commitment_request(*term), stored, &mut voter.rng) {
-                Ok(Next::Effects(effects)) => Ok(effects),
-                Ok(Next::Evaluate) => {
+            match verifier.handle_vote_request(frozen, commitment_request(*term), stored, &mut voter.rng) {
+                Ok(VoteProgress::Effects(effects)) => Ok(effects),
+                Ok(VoteProgress::Evaluate) => {
                     verifier.cast(frozen, evaluation, commitment_request(*term), stored, &mut voter.rng)
                 }
                 Err(refused) => Err(refused),
             }
         }
-        Act::Open(_, which) => verifier.open(&known.sheet(*which)?, stored),
-        Act::Sign(_, subset, issues, sheet, green) => {
-            verifier.sign(&known.package(*subset, *issues, *sheet, *green)?, stored)
+        Act::Open(_, which) => verifier.open(&known.seal_list(*which)?, stored),
+        Act::Sign(_, subset, nonce_batches, seal_list, green) => {
+            verifier.sign(&known.package(*subset, *nonce_batches, *seal_list, *green)?, stored)
         }
     };
     Some((at, result))
 }
 
-fn learn(known: &mut Known, at: usize, act: &Act, answer: Answer) {
+fn learn(known: &mut Known, at: usize, act: &Act, answer: BallotAnswer) {
     match answer {
-        Answer::Sealed(answer) => {
+        BallotAnswer::Sealed(answer) => {
             if let Some(before) = known.seals.get(&at) {
                 assert_eq!(before.sealed, answer.sealed, "a verifier must cast one vote per intent");
             }
             if let Some(commitments) = &answer.commitments {
-                let issues = known.issues.entry(at).or_default();
-                if issues.last() != Some(commitments) {
-                    issues.push(commitments.clone());
+                let nonce_batches = known.nonce_batches.entry(at).or_default();
+                if nonce_batches.last() != Some(commitments) {
+                    nonce_batches.push(commitments.clone());
                 }
             }
             known.seals.insert(at, *answer);
         }
-        Answer::Opened(vote) => {
+        BallotAnswer::Opened(vote) => {
             let Act::Open(_, which) = act else { panic!("only a sheet opens a vote") };
-            let sheet = known.sheet(*which).unwrap().digest();
+            let seal_list = known.seal_list(*which).unwrap().digest();
             let sheets = known.opened.entry(at).or_default();
-            sheets.insert(sheet);
+            sheets.insert(seal_list);
             assert_eq!(sheets.len(), 1, "a verifier must open one sheet per intent");
             known.votes.insert(at, vote);
         }
-        Answer::Share(share) => {
-            let Act::Sign(_, subset, issues, sheet, green) = act else { panic!("only a package gets a share") };
-            let package = known.package(*subset, *issues, *sheet, *green).unwrap();
+        BallotAnswer::Share(share) => {
+            let Act::Sign(_, subset, nonce_batches, seal_list, green) = act else {
+                panic!("only a package gets a share")
+            };
+            let package = known.package(*subset, *nonce_batches, *seal_list, *green).unwrap();
             known.released.push((at, package, share));
         }
     }
@@ -160,7 +168,7 @@ fn run(acts: &[Timed]) -> (TestQuorum, Known) {
     let mut known = Known {
         frozen,
         seals: BTreeMap::new(),
-        issues: BTreeMap::new(),
+        nonce_batches: BTreeMap::new(),
         votes: BTreeMap::new(),
         opened: BTreeMap::new(),
         greens,
@@ -183,15 +191,15 @@ fn run(acts: &[Timed]) -> (TestQuorum, Known) {
     (quorum, known)
 }
 
-/// Checks that the disk has the sheet of the last share, if this verifier released it. The check
-/// runs right after each answer, because a later write could hide that the sheet came too late.
+/// Checks that the disk has the seal list of the last share, if this verifier released it. The check
+/// runs right after each answer, because a later write could hide that the seal list came too late.
 fn sheet_is_durable(quorum: &TestQuorum, known: &Known, at: usize) {
     let Some((_, package, _)) = known.released.last().filter(|it| it.0 == at) else {
         return;
     };
     let stored = quorum.voters[at].disk.ballot(&package.intent_digest);
-    let sheet = stored.and_then(|it| it.opened_sheet);
-    assert_eq!(sheet.as_ref(), Some(&package.sheet), "a share must not leave before its sheet is durable");
+    let seal_list = stored.and_then(|it| it.opened_seal_list);
+    assert_eq!(seal_list.as_ref(), Some(&package.seal_list), "a share must not leave before its sheet is durable");
 }
 
 /// Checks that no two different shares of one verifier used the same nonce.
@@ -220,7 +228,7 @@ fn released_implies_approved(quorum: &TestQuorum, known: &Known) {
         let vote = VerifierVote::from_canonical(&stored.unwrap().vote.body.0).unwrap();
         assert_eq!(vote.verdict, VoteVerdict::Approve);
         assert_eq!(vote.intent_digest, package.intent_digest);
-        let line = package.sheet.seal_of(&name(*at));
+        let line = package.seal_list.seal_of(&name(*at));
         assert_eq!(line, Some(&Digest::of(&vote.to_canonical())));
     }
 }

@@ -7,16 +7,16 @@ use redlatch_ballot::FrozenIntent;
 use redlatch_types::records::{AutonomyGrant, CheckRule, Intent, PathRules, RefProtection, RepositoryBlock, Text};
 use redlatch_types::{Digest, Name, PublicKey};
 
-/// One intent to judge. Each field is either proven by the journal or is this verifier's own data. No field relies on
-/// the word of a single node.
+/// One intent to judge. Each field is either proven by the journal or is this verifier's own data. No field trusts a
+/// single node.
 #[derive(Clone, Debug)]
-pub struct Case {
+pub struct EvaluatorInput {
     /// The intent, as it is frozen in the journal.
     pub frozen: Arc<FrozenIntent>,
     /// The grant that the intent relies on. `None` if there is none, or if this verifier has not read it yet.
     pub grant: Option<AutonomyGrant>,
     /// Keys of revoked subjects and replaced keys, as far as this verifier has read the journal.
-    pub ended_keys: BTreeSet<PublicKey>,
+    pub invalid_keys: BTreeSet<PublicKey>,
     /// Path or URL of a landing's repository, if persons have added it.
     pub repository_url: Option<Text>,
     /// Keys of the runners that persons have admitted for a landing's repository.
@@ -37,13 +37,13 @@ pub struct Case {
     pub nonce: Digest,
 }
 
-impl Case {
-    /// A case with an intent and nothing else.
-    pub fn new(frozen: FrozenIntent) -> Case {
-        Case {
+impl EvaluatorInput {
+    /// An input with an intent and nothing else.
+    pub fn new(frozen: FrozenIntent) -> EvaluatorInput {
+        EvaluatorInput {
             frozen: Arc::new(frozen),
             grant: None,
-            ended_keys: BTreeSet::new(),
+            invalid_keys: BTreeSet::new(),
             repository_url: None,
             admitted_runners: BTreeSet::new(),
             checks: Vec::new(),
@@ -58,7 +58,7 @@ impl Case {
 
     /// Whether this ref of the landing's repository is unprotected, so that it can move without the journal's
     /// permission.
-    pub fn is_free(&self, reference: &str) -> bool {
+    pub fn is_unprotected(&self, reference: &str) -> bool {
         self.protection.as_ref().is_some_and(|it| !it.covers(reference))
     }
 
@@ -69,9 +69,9 @@ impl Case {
 }
 
 /// A landing that may soon be frozen. Only one node has announced it, without proof. So the verifier uses it for
-/// nothing but an early fetch.
+/// nothing but a prefetch.
 #[derive(Clone, Debug)]
-pub struct Upcoming {
+pub struct AnnouncedLanding {
     /// The repository.
     pub repository: Name,
     /// Its path or URL, if persons have added it. The verifier has proven this itself.

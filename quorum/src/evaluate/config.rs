@@ -1,5 +1,4 @@
-//! The section `[evaluate]` of the configuration. It selects the evaluators for each class of actions. The evaluators
-//! of a verifier together are its *panel*, which has nothing to do with a mission's panel of agents.
+//! The section `[evaluate]` of the configuration. It selects the evaluators for each class of actions.
 //!
 //! If an evaluator in use has an invalid setting, the verifier does not start and `config check` fails. So the mistake
 //! does not first show up in a vote. Settings of unused evaluators are not checked.
@@ -16,17 +15,17 @@ use redlatch_types::records::ActionClass;
 use serde::{Deserialize, Serialize};
 
 use super::cedar::CedarConfig;
-use super::command::{CommandConfig, Host, sandbox};
+use super::command::{CommandConfig, SandboxHost, sandbox};
 use super::evidence::EvidenceConfig;
 use super::git::{GitConfig, RequestEvaluator};
 use super::http::HttpConfig;
 use super::impact::ImpactConfig;
 use super::model::ModelEvaluator;
-use super::repositories::{Create, Exceptions, PerRepository, Repositories};
-use super::{Evaluator, Panel};
+use super::repositories::{ClonedRepositories, CreateEvaluator, Exceptions, PerRepository};
+use super::{Evaluator, EvaluatorSet};
 
 /// The valid names of evaluators.
-const KNOWN: &str = "git, evidence, impact, model, cedar, http, command/NAME";
+const EVALUATOR_NAMES: &str = "git, evidence, impact, model, cedar, http, command/NAME";
 
 /// The section `[evaluate]`.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
@@ -77,9 +76,14 @@ impl Default for EvaluateConfig {
 }
 
 impl EvaluateConfig {
-    /// Creates the panel. Clones are stored below `data`. The programs that evaluators run cannot read the paths in
-    /// `hidden`.
-    pub(crate) fn panel(&self, data: &Path, hidden: &[PathBuf], organism: OrganismId) -> Result<Panel, SetupFailure> {
+    /// Creates the evaluator set. Clones are stored below `data`. The programs that evaluators run cannot read the
+    /// paths in `hidden`.
+    pub(crate) fn evaluator_set(
+        &self,
+        data: &Path,
+        hidden: &[PathBuf],
+        organism: OrganismId,
+    ) -> Result<EvaluatorSet, SetupFailure> {
         if self.deadline_ms == 0 {
             let what = "must be above 0";
             return Err(SetupFailure::setting("evaluate.deadline_ms", what));
@@ -88,26 +92,27 @@ impl EvaluateConfig {
             config: self,
             organism,
             hidden,
-            repositories: Arc::new(Repositories::new(&self.git, &self.repositories, data.to_owned())),
+            repositories: Arc::new(ClonedRepositories::new(&self.git, &self.repositories, data.to_owned())),
             created: BTreeMap::new(),
         };
         let evaluators = factory.evaluators("evaluate.evaluators", &self.evaluators)?;
         let deadline = Duration::from_millis(self.deadline_ms);
-        // The builder is not configurable. It rebuilds the commit of a landing request, so that the git gate cannot
+        // This evaluator is not configurable. It rebuilds the commit of a landing request, so that the git gate cannot
         // swap it.
-        let builder =
-            factory.per_repository(Box::new(|it| Ok(Arc::new(RequestEvaluator(Arc::clone(&it.quarantine))))))?;
-        let mut panel = Panel::new(evaluators, deadline).with_builder(builder);
+        let request_evaluator = factory.per_repository(Box::new(|repository| {
+            Ok(Arc::new(RequestEvaluator(Arc::clone(&repository.quarantine))))
+        }))?;
+        let mut evaluator_set = EvaluatorSet::new(evaluators, deadline).with_request_evaluator(request_evaluator);
         let key = "evaluate.classes";
-        for (word, names) in &self.classes {
+        for (class_name, names) in &self.classes {
             let class: ActionClass =
-                word.parse().map_err(|error| SetupFailure::setting(key, format!("{word}: {error}")))?;
-            panel = panel.with_class(class, factory.evaluators(key, names)?);
+                class_name.parse().map_err(|error| SetupFailure::setting(key, format!("{class_name}: {error}")))?;
+            evaluator_set = evaluator_set.with_class(class, factory.evaluators(key, names)?);
         }
         if factory.created.is_empty() {
             tracing::warn!("no evaluator is configured: every intent will be rejected");
         }
-        Ok(panel)
+        Ok(evaluator_set)
     }
 }
 
@@ -116,7 +121,7 @@ struct EvaluatorFactory<'a> {
     config: &'a EvaluateConfig,
     organism: OrganismId,
     hidden: &'a [PathBuf],
-    repositories: Arc<Repositories>,
+    repositories: Arc<ClonedRepositories>,
     created: BTreeMap<&'a str, Arc<dyn Evaluator>>,
 }
 
@@ -157,30 +162,34 @@ impl<'a> EvaluatorFactory<'a> {
                     let name =
                         if config.git.has_only_hosts() && exceptions.source.is_empty() { "" } else { name.as_str() };
                     let git = exceptions.applied(&config.git, name, &config.git.source);
-                    git.evaluator(&self.repositories.first.quarantine)?;
+                    git.evaluator(&self.repositories.primary.quarantine)?;
                 }
-                self.per_repository(Box::new(|it| Ok(Arc::new(it.git.evaluator(&it.quarantine)?))))?
+                self.per_repository(Box::new(|repository| {
+                    Ok(Arc::new(repository.git.evaluator(&repository.quarantine)?))
+                }))?
             }
             "evidence" => {
                 let evidence = config.evidence.clone();
                 let organism = self.organism;
-                self.per_repository(Box::new(move |it| {
+                self.per_repository(Box::new(move |repository| {
                     // Evidence is fetched from the same repository as the candidates.
-                    it.git.check_source()?;
-                    Ok(Arc::new(evidence.evaluator(&it.quarantine, organism)?))
+                    repository.git.check_source()?;
+                    Ok(Arc::new(evidence.evaluator(&repository.quarantine, organism)?))
                 }))?
             }
             "impact" => self.impact()?,
             "model" => {
                 let model = config.model.clone();
-                self.per_repository(Box::new(move |it| Ok(Arc::new(ModelEvaluator::new(&model, &it.quarantine)?))))?
+                self.per_repository(Box::new(move |repository| {
+                    Ok(Arc::new(ModelEvaluator::new(&model, &repository.quarantine)?))
+                }))?
             }
             "cedar" => Arc::new(config.cedar.evaluator()?),
             "http" => Arc::new(config.http.evaluator(self.organism)?),
             _ => {
                 let command_name = name.strip_prefix("command/");
                 let Some((name, command)) = command_name.and_then(|it| config.command.get_key_value(it)) else {
-                    let what = format!("{name} is not an evaluator; the evaluators are {KNOWN}");
+                    let what = format!("{name} is not an evaluator; the evaluators are {EVALUATOR_NAMES}");
                     return Err(SetupFailure::setting(key, what));
                 };
                 self.command(name, command)?
@@ -189,7 +198,7 @@ impl<'a> EvaluatorFactory<'a> {
     }
 
     /// Returns an evaluator that passes each intent to a separate evaluator for its repository, which `create` builds.
-    fn per_repository(&self, create: Create) -> Result<Arc<dyn Evaluator>, SetupFailure> {
+    fn per_repository(&self, create: CreateEvaluator) -> Result<Arc<dyn Evaluator>, SetupFailure> {
         Ok(Arc::new(PerRepository::new(&self.repositories, create)?))
     }
 
@@ -204,12 +213,12 @@ impl<'a> EvaluatorFactory<'a> {
             impact.rules()?;
             exceptions.insert(name.clone(), impact);
         }
-        self.per_repository(Box::new(move |it| {
-            let impact = exceptions.get(&it.git.repository).unwrap_or(&defaults);
-            Ok(Arc::new(impact.evaluator(&Host {
+        self.per_repository(Box::new(move |repository| {
+            let impact = exceptions.get(&repository.git.repository).unwrap_or(&defaults);
+            Ok(Arc::new(impact.evaluator(&SandboxHost {
                 binary: Path::new(sandbox::OWN_BINARY),
                 hidden: &hidden,
-                quarantine: &it.quarantine,
+                quarantine: &repository.quarantine,
                 deadline: Duration::from_millis(impact.deadline_ms),
             })?))
         }))
@@ -221,16 +230,20 @@ impl<'a> EvaluatorFactory<'a> {
         let hidden = self.hidden.to_vec();
         let needs_clone = command.clone;
         let deadline = Duration::from_millis(self.config.deadline_ms);
-        let create: Create = Box::new(move |it| {
+        let create: CreateEvaluator = Box::new(move |repository| {
             if needs_clone {
-                it.git.check_source()?;
+                repository.git.check_source()?;
             }
-            let host =
-                Host { binary: Path::new(sandbox::OWN_BINARY), hidden: &hidden, quarantine: &it.quarantine, deadline };
+            let host = SandboxHost {
+                binary: Path::new(sandbox::OWN_BINARY),
+                hidden: &hidden,
+                quarantine: &repository.quarantine,
+                deadline,
+            };
             Ok(Arc::new(command.evaluator(&name, &host)?))
         });
         // A program that reads no clone does not depend on the repository, so one evaluator serves all repositories.
-        if needs_clone { self.per_repository(create) } else { create(&self.repositories.first) }
+        if needs_clone { self.per_repository(create) } else { create(&self.repositories.primary) }
     }
 }
 
@@ -255,8 +268,8 @@ mod tests {
         config
     }
 
-    fn panel(config: &EvaluateConfig) -> Result<Panel, SetupFailure> {
-        config.panel(Path::new("data"), &[], testing::scope().organism_id)
+    fn evaluator_set(config: &EvaluateConfig) -> Result<EvaluatorSet, SetupFailure> {
+        config.evaluator_set(Path::new("data"), &[], testing::scope().organism_id)
     }
 
     fn class(word: &str, names: &[&str]) -> BTreeMap<String, Vec<String>> {
@@ -266,7 +279,7 @@ mod tests {
 
     #[test]
     fn names_each_invalid_setting() {
-        assert!(panel(&config()).is_ok());
+        assert!(evaluator_set(&config()).is_ok());
         type Change = fn(&mut EvaluateConfig);
         let cases: [(Change, &str); 13] = [
             (|it| it.deadline_ms = 0, "evaluate.deadline_ms"),
@@ -286,7 +299,7 @@ mod tests {
         for (at, (change, key)) in cases.into_iter().enumerate() {
             let mut changed = config();
             change(&mut changed);
-            let failure = panel(&changed).err().expect("refused").to_string();
+            let failure = evaluator_set(&changed).err().expect("refused").to_string();
             assert!(failure.starts_with(&format!("`{key}`")), "{at}: {failure}");
         }
     }
@@ -294,14 +307,14 @@ mod tests {
     #[test]
     fn judges_only_added_repositories_if_the_settings_name_only_hosts() {
         let mut config = EvaluateConfig { git: GitConfig::default(), ..config() };
-        assert!(panel(&config).is_err());
+        assert!(evaluator_set(&config).is_err());
         config.git.hosts.push(HostConfig { prefix: "/srv/git/".into(), ..HostConfig::default() });
         config.repositories.insert("shop".into(), Exceptions::default());
         let added = [("web", "/etc/web.git"), ("shop", "/srv/git/shop.git")];
         let added = added.map(|(name, url)| (name.parse().expect("a name"), Text::lossy(url)));
-        assert_eq!(panel(&config).expect("a panel").repositories(&added.into()).expect("a list"), ["shop"]);
+        assert_eq!(evaluator_set(&config).expect("a panel").repositories(&added.into()).expect("a list"), ["shop"]);
         config.git.allowed_paths.push("../x".into());
-        assert!(panel(&config).is_err());
+        assert!(evaluator_set(&config).is_err());
     }
 
     #[test]
@@ -326,7 +339,7 @@ mod tests {
             let mut changed = config();
             changed.evaluators.push("impact".into());
             change(&mut changed);
-            let failure = panel(&changed).err().expect("refused").to_string();
+            let failure = evaluator_set(&changed).err().expect("refused").to_string();
             assert!(failure.contains(says), "{failure}");
         }
     }
@@ -340,18 +353,18 @@ mod tests {
         // The evaluator `http` needs a certificate, which the samples do not include.
         let for_releases = config.classes.remove("release_promote").expect("a sample");
         assert_eq!(for_releases, ["cedar", "http"]);
-        assert_eq!(panel(&config).expect("a panel").names().count(), 3);
+        assert_eq!(evaluator_set(&config).expect("a panel").names().count(), 3);
     }
 
     #[test]
     fn ignores_the_settings_of_unused_evaluators() {
         let mut bare = EvaluateConfig { evaluators: vec![], ..EvaluateConfig::default() };
-        assert_eq!(panel(&bare).expect("a panel").names().count(), 0);
+        assert_eq!(evaluator_set(&bare).expect("a panel").names().count(), 0);
         bare.classes = class("land", &["git"]);
-        assert!(panel(&bare).is_err());
+        assert!(evaluator_set(&bare).is_err());
         let mut one = config();
         one.classes = class("land", &["git"]);
-        assert_eq!(panel(&one).expect("a panel").names().count(), 2);
+        assert_eq!(evaluator_set(&one).expect("a panel").names().count(), 2);
     }
 
     #[test]
@@ -366,7 +379,7 @@ mod tests {
             let mut config = config();
             (config.evidence.receipts_min, config.evidence.attestations) = (0, attestations);
             config.evidence.runner_keys.clear();
-            panel(&config).map(drop)
+            evaluator_set(&config).map(drop)
         };
         with(vec![good()]).expect("valid without receipts");
         let failure = with(vec![]).expect_err("no evidence is required").to_string();
@@ -395,9 +408,9 @@ mod tests {
         let mut twice = config();
         let runner = twice.evidence.runner_keys[0].clone();
         twice.evidence.runner_keys.push(runner);
-        assert!(panel(&twice).is_err());
+        assert!(evaluator_set(&twice).is_err());
         let mut weak = config();
         weak.evidence.runner_keys = vec![format!("01{}", "00".repeat(31))];
-        assert!(panel(&weak).is_err());
+        assert!(evaluator_set(&weak).is_err());
     }
 }

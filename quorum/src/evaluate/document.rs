@@ -1,8 +1,8 @@
-//! Writes an intent, with what the verifier knows about it, as one JSON object: the *document*. The evaluator `command`
-//! passes the document to an external program. The evaluator `http` uses only the part that describes a guarded call.
+//! Writes an intent, with what the verifier knows about it, as one JSON document. The evaluator `command` passes it to
+//! an external program. The evaluator `http` uses only the part that describes a guarded call.
 //!
-//! A *form* is a function that converts one value to JSON. Most functions here are forms, and are named after the value
-//! that they convert. Records are destructured field by field, so a new field does not compile until it has a form.
+//! Most functions here convert one value to JSON, and are named after that value. Records are destructured field by
+//! field, so a new field does not compile until it is listed here.
 //!
 //! Users' programs read the members by name, so each name is a literal that never changes. A missing value is `null`.
 //! Integers of 64 bits, digests, keys and times are text, as in `docs/reference/output.md`.
@@ -17,83 +17,82 @@ use redlatch_types::records::*;
 use redlatch_types::time::rfc3339;
 use serde_json::{Map, Value, json};
 
-use super::{BallotCount, BallotHistory, Case};
+use super::{BallotCount, BallotHistory, EvaluatorInput};
 
 /// Version of the document. It rises when a field is removed or changes its meaning, not when a field is added.
 pub(super) const VERSION: u32 = 1;
 
-/// Expands to a closure that writes a record as a JSON object. The macro's input lists each field as
-/// `"member" = field: form`, or after `without` if the object leaves it out. So `fields!(Type { ... })(it)` builds the
-/// closure, and at once applies it to the record `it`.
-macro_rules! fields {
-    ($type:ident { $($member:literal = $field:ident: $form:expr),* $(,)? } $(without $($omitted:ident),+)?) => {
+/// Expands to a closure that converts a record to a JSON object. List each field as `"member" = field: to_json`, where
+/// `to_json` is the function that converts it, or after `without` if the object leaves it out.
+macro_rules! object_converter {
+    ($type:ident { $($member:literal = $field:ident: $to_json:expr),* $(,)? } $(without $($omitted:ident),+)?) => {
         |record: &$type| {
             let $type { $($field: _,)* $($($omitted: _,)+)? } = record;
-            let members = [$(($member.to_owned(), $form(&record.$field)),)*];
+            let members = [$(($member.to_owned(), $to_json(&record.$field)),)*];
             Value::Object(members.into_iter().collect())
         }
     };
 }
 
-// These modules use the macro `fields`, so they must be declared after it.
+// These modules use the macro `object_converter`, so they must be declared after it.
 mod declined;
 mod evidence;
 mod paths;
 mod queue;
 
-/// Returns the document for a case. The calling evaluator may add members of its own.
-pub(super) fn of(case: &Case) -> Map<String, Value> {
+/// Returns the document for an input. The calling evaluator may add members of its own.
+pub(super) fn of(input: &EvaluatorInput) -> Map<String, Value> {
     let members = [
         ("version", json!(VERSION)),
-        ("intent_digest", text(&case.frozen.digest())),
-        ("frozen_at", time(&case.frozen.state_time())),
-        ("intent", intent(case.intent())),
-        ("grant", optional(grant)(&case.grant)),
-        ("past", ballot_history(&case.past)),
+        ("intent_digest", text(&input.frozen.digest())),
+        ("frozen_at", time(&input.frozen.state_time())),
+        ("intent", intent(input.intent())),
+        ("grant", optional(grant)(&input.grant)),
+        ("past", ballot_history(&input.past)),
     ];
     let members = members.into_iter();
     members.map(|(name, value)| (name.to_owned(), value)).collect()
 }
 
-fn text(it: &impl Display) -> Value {
-    Value::String(it.to_string())
+fn text(value: &impl Display) -> Value {
+    Value::String(value.to_string())
 }
 
-fn hex(it: &Bytes) -> Value {
-    Value::String(hex::encode(&it.0))
+fn hex(value: &Bytes) -> Value {
+    Value::String(hex::encode(&value.0))
 }
 
-fn time(it: &u64) -> Value {
-    Value::String(rfc3339(*it))
+fn time(value: &u64) -> Value {
+    Value::String(rfc3339(*value))
 }
 
-fn number_or_flag<T: Copy + Into<Value>>(it: &T) -> Value {
-    (*it).into()
+fn number_or_flag<T: Copy + Into<Value>>(value: &T) -> Value {
+    (*value).into()
 }
 
-fn optional<T>(form: impl Fn(&T) -> Value) -> impl Fn(&Option<T>) -> Value {
-    move |it| it.as_ref().map_or(Value::Null, &form)
+fn optional<T>(to_json: impl Fn(&T) -> Value) -> impl Fn(&Option<T>) -> Value {
+    move |value| value.as_ref().map_or(Value::Null, &to_json)
 }
 
-fn list<T>(form: impl Fn(&T) -> Value) -> impl Fn(&Vec<T>) -> Value {
-    move |it| it.iter().map(&form).collect()
+fn list<T>(to_json: impl Fn(&T) -> Value) -> impl Fn(&Vec<T>) -> Value {
+    move |values| values.iter().map(&to_json).collect()
 }
 
-fn ballot_history(it: &BallotHistory) -> Value {
-    fields!(BallotHistory {
+fn ballot_history(record: &BallotHistory) -> Value {
+    object_converter!(BallotHistory {
         "proposer_hour" = proposer_hour: ballot_count,
         "proposer_day" = proposer_day: ballot_count,
         "resource_hour" = resource_hour: ballot_count,
         "resource_day" = resource_day: ballot_count,
-    })(it)
+    })(record)
 }
 
-fn ballot_count(it: &BallotCount) -> Value {
-    fields!(BallotCount { "ballots" = ballots: text, "approved" = approved: text })(it)
+fn ballot_count(record: &BallotCount) -> Value {
+    object_converter!(BallotCount { "ballots" = ballots: text, "approved" = approved: text })(record)
 }
 
-fn intent(it: &Intent) -> Value {
-    let mut written = fields!(Intent {
+fn intent(record: &Intent) -> Value {
+    let mut written = object_converter!(Intent {
         "intent_canonicalization_version" = intent_canonicalization_version: text,
         "issuer_subject_id" = issuer_subject_id: text,
         "decision_subject_id" = decision_subject_id: text,
@@ -144,14 +143,14 @@ fn intent(it: &Intent) -> Value {
         "waived_checks" = waived_checks: list(text),
         "redefined_checks" = redefined_checks: list(text),
         "blocks" = blocks: list(block_receipt),
-        "measured" = measured: optional(|it: &Box<_>| evidence::measured(it)),
-        "contents" = contents: optional(|it: &Box<_>| declined::contents(it)),
-        "request" = request: optional(|it: &Box<_>| queue::request(it)),
-        "change" = change: optional(|it: &Box<_>| queue::change(it)),
-        "declined" = declined: optional(|it: &Box<_>| declined::earlier(it)),
+        "measured" = measured: optional(|boxed: &Box<_>| evidence::measured(boxed)),
+        "contents" = contents: optional(|boxed: &Box<_>| declined::contents(boxed)),
+        "request" = request: optional(|boxed: &Box<_>| queue::request(boxed)),
+        "change" = change: optional(|boxed: &Box<_>| queue::change(boxed)),
+        "declined" = declined: optional(|boxed: &Box<_>| declined::earlier(boxed)),
         "pull_request" = pull_request: optional(pull_request),
-    } without marked_notes, typed_notes, feature_level, void_receipts)(it);
-    written["weakened_checks"] = warnings(it);
+    } without marked_notes, typed_notes, feature_level, void_receipts)(record);
+    written["weakened_checks"] = warnings(record);
     written
 }
 
@@ -160,12 +159,13 @@ fn intent(it: &Intent) -> Value {
 /// The notes that name owners, or only record an earlier failed run of a check, are left out. Otherwise a policy that
 /// refuses all warnings would refuse them.
 fn warnings(intent: &Intent) -> Value {
-    let warnings = intent.notes().into_iter().filter(|(_, it)| it.kind.is_warning() && it.kind != NoteKind::Owners);
-    warnings.map(|(name, it)| json!({ "check": text(&name), "reasons": [text(&it.text)] })).collect()
+    let warnings =
+        intent.notes().into_iter().filter(|(_, note)| note.kind.is_warning() && note.kind != NoteKind::Owners);
+    warnings.map(|(name, note)| json!({ "check": text(&name), "reasons": [text(&note.text)] })).collect()
 }
 
-fn rollback(it: &RollbackPlan) -> Value {
-    match it {
+fn rollback(plan: &RollbackPlan) -> Value {
+    match plan {
         RollbackPlan::MoveRefBack => json!("move_ref_back"),
         RollbackPlan::FreezeRef => json!("freeze_ref"),
         RollbackPlan::Revert => json!("revert"),
@@ -174,94 +174,94 @@ fn rollback(it: &RollbackPlan) -> Value {
 
 /// Converts the payload of an action. The result does not name the action, because the intent's member `action` does.
 /// If an action has several kinds of changes, the result is an object with one member, named after the kind.
-fn payload(it: &ActionPayload) -> Value {
-    match it {
-        ActionPayload::Land(it) => land(it),
-        ActionPayload::ReleasePromote(it)
-        | ActionPayload::BlockRatify(it)
-        | ActionPayload::BlockArchive(it)
-        | ActionPayload::ExternalEffect(it) => swap(it),
-        ActionPayload::Call(it) => {
-            let mut members = swap(&it.swap);
-            members["call"] = call(&it.call);
+fn payload(action: &ActionPayload) -> Value {
+    match action {
+        ActionPayload::Land(record) => land(record),
+        ActionPayload::ReleasePromote(record)
+        | ActionPayload::BlockRatify(record)
+        | ActionPayload::BlockArchive(record)
+        | ActionPayload::ExternalEffect(record) => swap(record),
+        ActionPayload::Call(record) => {
+            let mut members = swap(&record.swap);
+            members["call"] = call(&record.call);
             members
         }
-        ActionPayload::ConstitutionAmend(it) => fields!(AmendPayload {
+        ActionPayload::ConstitutionAmend(record) => object_converter!(AmendPayload {
             "constitution" = constitution: constitution,
-        })(it),
-        ActionPayload::ModeActivate(it) => fields!(ModePayload {
+        })(record),
+        ActionPayload::ModeActivate(record) => object_converter!(ModePayload {
             "mode" = mode: text,
             "activates_at" = activates_at: time,
             "gate_receipts_digest" = gate_receipts_digest: text,
             "rollback_plan_digest" = rollback_plan_digest: text,
-        })(it),
-        ActionPayload::GrantChange(it) => match &**it {
-            GrantPayload::Promote(it) => json!({ "promote": promotion(it) }),
+        })(record),
+        ActionPayload::GrantChange(change) => match &**change {
+            GrantPayload::Promote(record) => json!({ "promote": promotion(record) }),
             GrantPayload::Demote(grant, tier) => {
                 json!({ "demote": { "grant_id": text(grant), "max_tier": text(tier) } })
             }
             GrantPayload::Revoke(grant) => json!({ "revoke": { "grant_id": text(grant) } }),
-            GrantPayload::Renew(it) => json!({ "renew": renewal(it) }),
-            GrantPayload::Restore(it) => json!({ "restore": restoration(it) }),
+            GrantPayload::Renew(record) => json!({ "renew": renewal(record) }),
+            GrantPayload::Restore(record) => json!({ "restore": restoration(record) }),
         },
-        ActionPayload::SubjectChange(it) => subject_change(it),
-        ActionPayload::BlockChange(it) => block_change(it),
-        ActionPayload::EvidenceChange(it) => evidence::change(it.as_deref()),
-        ActionPayload::KeyChange(it) => match &**it {
-            KeyPayload::Enrol(it) => json!({ "enrol": human_key(it) }),
-            KeyPayload::Rotate(old, it) => {
-                json!({ "rotate": { "key_id": text(old), "key": human_key(it) } })
+        ActionPayload::SubjectChange(record) => subject_change(record),
+        ActionPayload::BlockChange(record) => block_change(record),
+        ActionPayload::EvidenceChange(record) => evidence::change(record.as_deref()),
+        ActionPayload::KeyChange(change) => match &**change {
+            KeyPayload::Enrol(record) => json!({ "enrol": human_key(record) }),
+            KeyPayload::Rotate(old, record) => {
+                json!({ "rotate": { "key_id": text(old), "key": human_key(record) } })
             }
             KeyPayload::Revoke(old) => json!({ "revoke": { "key_id": text(old) } }),
         },
-        ActionPayload::RosterChange(it) => roster_change(it),
-        ActionPayload::VerifierSetChange(it) => json!({ "verifiers": list(verifier)(it) }),
-        ActionPayload::ResetFrozen(it) => fields!(ResetPayload {
+        ActionPayload::RosterChange(record) => roster_change(record),
+        ActionPayload::VerifierSetChange(record) => json!({ "verifiers": list(verifier)(record) }),
+        ActionPayload::ResetFrozen(record) => object_converter!(ResetPayload {
             "grounds" = grounds: list(text),
             "cause" = cause: text,
-        })(it),
-        ActionPayload::AdoptHead(it) => {
-            json!({ "adopt": payload(&ActionPayload::Land(it.clone())) })
+        })(record),
+        ActionPayload::AdoptHead(record) => {
+            json!({ "adopt": payload(&ActionPayload::Land(record.clone())) })
         }
-        ActionPayload::ResolveEffect(it) => fields!(ResolvePayload {
+        ActionPayload::ResolveEffect(record) => object_converter!(ResolvePayload {
             "transaction_id" = transaction_id: text,
             "outcome" = outcome: text,
             "observed_head" = observed_head: hex,
-        })(it),
+        })(record),
     }
 }
 
 fn subject_change(change: &SubjectPayload) -> Value {
     match change {
-        SubjectPayload::Enrol(it) => json!({ "enrol": subject(it) }),
-        SubjectPayload::Rotate(it) => json!({ "rotate": subject(it) }),
-        SubjectPayload::Revoke(it) => json!({ "revoke": { "subject_id": text(it) } }),
-        SubjectPayload::Admit(it) => json!({ "admit": admit(it) }),
-        SubjectPayload::AddRepository(it) => json!({ "add_repository": repository(it) }),
+        SubjectPayload::Enrol(record) => json!({ "enrol": subject(record) }),
+        SubjectPayload::Rotate(record) => json!({ "rotate": subject(record) }),
+        SubjectPayload::Revoke(id) => json!({ "revoke": { "subject_id": text(id) } }),
+        SubjectPayload::Admit(record) => json!({ "admit": admit(record) }),
+        SubjectPayload::AddRepository(record) => json!({ "add_repository": repository(record) }),
         SubjectPayload::Rescope(id, scopes) => {
             json!({ "rescope": { "subject_id": text(id), "scopes": scopes.iter().map(text).collect::<Vec<_>>() } })
         }
-        SubjectPayload::Readmit(id, it) => {
-            json!({ "readmit": { "subject_id": text(id), "admission": admission(it) } })
+        SubjectPayload::Readmit(id, record) => {
+            json!({ "readmit": { "subject_id": text(id), "admission": admission(record) } })
         }
     }
 }
 
-fn land(it: &LandPayload) -> Value {
-    let resource = fields!(GitRef { "repository" = repository: text, "reference" = reference: text });
-    fields!(LandPayload { "resource" = resource: resource, "old" = old: hex, "new" = new: hex })(it)
+fn land(record: &LandPayload) -> Value {
+    let resource = object_converter!(GitRef { "repository" = repository: text, "reference" = reference: text });
+    object_converter!(LandPayload { "resource" = resource: resource, "old" = old: hex, "new" = new: hex })(record)
 }
 
-fn swap(it: &SwapPayload) -> Value {
-    let resource = fields!(ExternalResource { "realm" = realm: text, "path" = path: text });
-    fields!(SwapPayload { "resource" = resource: resource, "old" = old: hex, "new" = new: hex })(it)
+fn swap(record: &SwapPayload) -> Value {
+    let resource = object_converter!(ExternalResource { "realm" = realm: text, "path" = path: text });
+    object_converter!(SwapPayload { "resource" = resource: resource, "old" = old: hex, "new" = new: hex })(record)
 }
 
 /// Converts a guarded call as its action receives it, and so without its rule about repeats.
-pub(super) fn call(it: &GuardedCall) -> Value {
-    let GuardedCall { action, definition_digest, arguments, inputs, repeat_rule: _, is_again: _ } = it;
-    let argument = fields!(CallArgument { "name" = name: text, "value" = value: text });
-    let input = fields!(CallInput { "name" = name: text, "digest" = digest: text, "bytes" = bytes: text });
+pub(super) fn call(record: &GuardedCall) -> Value {
+    let GuardedCall { action, definition_digest, arguments, inputs, repeat_rule: _, is_again: _ } = record;
+    let argument = object_converter!(CallArgument { "name" = name: text, "value" = value: text });
+    let input = object_converter!(CallInput { "name" = name: text, "digest" = digest: text, "bytes" = bytes: text });
     json!({
         "action": text(action),
         "definition_digest": text(definition_digest),
@@ -270,8 +270,8 @@ pub(super) fn call(it: &GuardedCall) -> Value {
     })
 }
 
-fn constitution(it: &Constitution) -> Value {
-    let mut written = fields!(Constitution {
+fn constitution(record: &Constitution) -> Value {
+    let mut written = object_converter!(Constitution {
         "constitution_epoch" = constitution_epoch: text,
         "previous_constitution_digest" = previous_constitution_digest: text,
         "effective_at" = effective_at: time,
@@ -293,26 +293,26 @@ fn constitution(it: &Constitution) -> Value {
         "protections" = protections: list(paths::protection),
         "reserved_resources" = reserved_resources: list(scope),
         "blocks" = blocks: list(block),
-        "evidence" = evidence: optional(|it: &Box<_>| evidence::rule(it)),
+        "evidence" = evidence: optional(|boxed: &Box<_>| evidence::rule(boxed)),
         "served_paths" = served_paths: list(paths::served),
         "change_approvals" = change_approvals: list(text),
         "forges" = forges: list(queue::forge_rules),
-    } without policy)(it);
-    written["policy_clauses"] = it.policy_clauses().map(clause).collect();
-    written["owner_rules"] = it.owner_rules().iter().map(paths::owner_rule).collect();
+    } without policy)(record);
+    written["policy_clauses"] = record.policy_clauses().map(clause).collect();
+    written["owner_rules"] = record.owner_rules().iter().map(paths::owner_rule).collect();
     written
 }
 
-fn base(it: &BaseBranch) -> Value {
-    fields!(BaseBranch { "reference" = reference: text, "head" = head: hex })(it)
+fn base(record: &BaseBranch) -> Value {
+    object_converter!(BaseBranch { "reference" = reference: text, "head" = head: hex })(record)
 }
 
-fn pull_request(it: &PullRequestLink) -> Value {
-    fields!(PullRequestLink { "number" = number: text, "head" = head: hex })(it)
+fn pull_request(record: &PullRequestLink) -> Value {
+    object_converter!(PullRequestLink { "number" = number: text, "head" = head: hex })(record)
 }
 
-fn check(it: &CheckRule) -> Value {
-    fields!(CheckRule {
+fn check(record: &CheckRule) -> Value {
+    object_converter!(CheckRule {
         "repository" = repository: text,
         "name" = name: text,
         "ref_prefixes" = ref_prefixes: list(text),
@@ -322,47 +322,47 @@ fn check(it: &CheckRule) -> Value {
         "defining_paths" = defining_paths: list(text),
         "options" = options: check_options,
         "terms" = terms: check_terms,
-    })(it)
+    })(record)
 }
 
-fn check_options(it: &CheckOptions) -> Value {
-    fields!(CheckOptions {
+fn check_options(record: &CheckOptions) -> Value {
+    object_converter!(CheckOptions {
         "protection" = protection: text,
         "tries" = tries: optional(text),
         "allows_overlay" = allows_overlay: number_or_flag,
-    })(it)
+    })(record)
 }
 
-fn check_terms(it: &CheckTerms) -> Value {
-    fields!(CheckTerms {
+fn check_terms(record: &CheckTerms) -> Value {
+    object_converter!(CheckTerms {
         "setup" = setup: optional(text),
         "dependency_paths" = dependency_paths: list(text),
         "test_paths" = test_paths: list(text),
-        "old_tests_may_change" = old_tests_may_change: |it: &bool| json!(it),
-        "needs_lfs" = needs_lfs: |it: &bool| json!(it),
+        "old_tests_may_change" = old_tests_may_change: number_or_flag,
+        "needs_lfs" = needs_lfs: number_or_flag,
         "ci" = ci: optional(text),
         "hosts" = hosts: list(text),
         "setup_hosts" = setup_hosts: list(text),
         "exempt_paths" = exempt_paths: list(text),
-        "cannot_fail" = cannot_fail: |it: &bool| json!(it),
-    })(it)
+        "cannot_fail" = cannot_fail: number_or_flag,
+    })(record)
 }
 
-fn block_change(it: &BlockPayload) -> Value {
-    match it {
-        BlockPayload::Ratify(it) => json!({ "ratify_block": block(it) }),
+fn block_change(change: &BlockPayload) -> Value {
+    match change {
+        BlockPayload::Ratify(record) => json!({ "ratify_block": block(record) }),
         BlockPayload::Archive(repository, name) => {
             json!({ "archive_block": { "repository": text(repository), "name": text(name) } })
         }
     }
 }
 
-fn branch(it: &GitRef) -> Value {
-    json!({ "repository": text(&it.repository), "reference": text(&it.reference) })
+fn branch(record: &GitRef) -> Value {
+    json!({ "repository": text(&record.repository), "reference": text(&record.reference) })
 }
 
-fn block(it: &RepositoryBlock) -> Value {
-    fields!(RepositoryBlock {
+fn block(record: &RepositoryBlock) -> Value {
+    object_converter!(RepositoryBlock {
         "name" = name: text,
         "branch" = branch: branch,
         "paths" = paths: list(text),
@@ -370,63 +370,64 @@ fn block(it: &RepositoryBlock) -> Value {
         "boundary_version" = boundary_version: text,
         "contract_version" = contract_version: text,
         "risk" = risk: optional(text),
-    })(it)
+    })(record)
 }
 
 fn block_receipt(BlockReceipt { scope, checks }: &BlockReceipt) -> Value {
-    let scope = fields!(BlockScope {
+    let scope = object_converter!(BlockScope {
         "name" = name: text,
         "boundary_version" = boundary_version: text,
         "contract_version" = contract_version: text,
         "resolution_hash" = resolution_hash: text,
         "is_touched" = is_touched: number_or_flag,
     })(scope);
-    let checks = checks.iter().map(|(name, it)| (name.to_string(), text(it)));
+    let checks = checks.iter().map(|(name, value)| (name.to_string(), text(value)));
     json!({ "scope": scope, "checks": Value::Object(checks.collect()) })
 }
 
-fn relying_party(it: &PasskeySite) -> Value {
-    fields!(PasskeySite { "rp_id" = rp_id: text, "origins" = origins: list(text) })(it)
+fn relying_party(record: &PasskeySite) -> Value {
+    object_converter!(PasskeySite { "rp_id" = rp_id: text, "origins" = origins: list(text) })(record)
 }
 
-fn independence(it: &IndependenceRule) -> Value {
-    let seat = fields!(VerifierSeat { "verifier_id" = verifier_id: text, "failure_domain" = failure_domain: text });
-    fields!(IndependenceRule {
+fn independence(record: &IndependenceRule) -> Value {
+    let seat =
+        object_converter!(VerifierSeat { "verifier_id" = verifier_id: text, "failure_domain" = failure_domain: text });
+    object_converter!(IndependenceRule {
         "four_voting_verifier_principals" = four_voting_verifier_principals: list(seat),
         "quorum_threshold" = quorum_threshold: text,
         "minimum_failure_domains" = minimum_failure_domains: text,
         "blind_isolation_policy_digest" = blind_isolation_policy_digest: text,
         "nonvoting_sentinel_id" = nonvoting_sentinel_id: text,
         "proposer_executor_nonvoting" = proposer_executor_nonvoting: number_or_flag,
-    })(it)
+    })(record)
 }
 
-fn clause(it: &PolicyClause) -> Value {
-    fields!(PolicyClause {
+fn clause(record: &PolicyClause) -> Value {
+    object_converter!(PolicyClause {
         "clause_id" = clause_id: text,
         "action_classes" = action_classes: list(text),
         "risk_domains" = risk_domains: list(text),
         "resource_environment_scope" = resource_environment_scope: list(scope),
         "required_gates" = required_gates: list(text),
         "runners" = runners: list(text),
-    })(it)
+    })(record)
 }
 
-fn scope(it: &ResourceScope) -> Value {
-    fields!(ResourceScope { "repository" = repository: text, "ref_prefix" = ref_prefix: text })(it)
+fn scope(record: &ResourceScope) -> Value {
+    object_converter!(ResourceScope { "repository" = repository: text, "ref_prefix" = ref_prefix: text })(record)
 }
 
-fn promotion(it: &PromotionPayload) -> Value {
-    fields!(PromotionPayload {
+fn promotion(record: &PromotionPayload) -> Value {
+    object_converter!(PromotionPayload {
         "grant" = grant: grant,
         "replaces" = replaces: optional(text),
         "dataset_digest" = dataset_digest: text,
         "rollback_digest" = rollback_digest: text,
-    })(it)
+    })(record)
 }
 
-fn grant(it: &AutonomyGrant) -> Value {
-    fields!(AutonomyGrant {
+fn grant(record: &AutonomyGrant) -> Value {
+    object_converter!(AutonomyGrant {
         "subject_id" = subject_id: text,
         "role_id" = role_id: text,
         "mode" = mode: text,
@@ -443,11 +444,11 @@ fn grant(it: &AutonomyGrant) -> Value {
         "delegate_subject_ids" = delegate_subject_ids: list(text),
         "daily_budget" = daily_budget: optional(text),
         "restorable_tier" = restorable_tier: optional(text),
-    })(it)
+    })(record)
 }
 
-fn subject(it: &ClientIdentity) -> Value {
-    fields!(ClientIdentity {
+fn subject(record: &ClientIdentity) -> Value {
+    object_converter!(ClientIdentity {
         "subject_id" = subject_id: text,
         "actor_kind" = actor_kind: text,
         "public_key" = public_key: text,
@@ -458,12 +459,12 @@ fn subject(it: &ClientIdentity) -> Value {
         "created_at" = created_at: time,
         "revoked_at" = revoked_at: optional(time),
         "person" = person: optional(text),
-        "admission" = admission: optional(|it: &Box<_>| admission(it)),
-    })(it)
+        "admission" = admission: optional(|boxed: &Box<_>| admission(boxed)),
+    })(record)
 }
 
-fn human_key(it: &EnrolledKey) -> Value {
-    fields!(EnrolledKey {
+fn human_key(record: &EnrolledKey) -> Value {
+    object_converter!(EnrolledKey {
         "subject_id" = subject_id: text,
         "credential_id" = credential_id: hex,
         "public_key" = public_key: hex,
@@ -478,24 +479,24 @@ fn human_key(it: &EnrolledKey) -> Value {
         "counter" = counter: number_or_flag,
         "backup_eligible" = backup_eligible: number_or_flag,
         "relying_party" = relying_party: optional(text),
-    })(it)
+    })(record)
 }
 
-fn node(it: &RosterNode) -> Value {
-    fields!(RosterNode {
+fn node(record: &RosterNode) -> Value {
+    object_converter!(RosterNode {
         "node_id" = node_id: text,
         "name" = name: text,
         "seat" = seat: text,
         "log_key" = log_key: text,
         "cosigner_key" = cosigner_key: text,
         "record_key" = record_key: text,
-        "admission" = admission: optional(|it: &Box<_>| admission(it)),
+        "admission" = admission: optional(|boxed: &Box<_>| admission(boxed)),
         "joining" = joining: optional(joining),
-    })(it)
+    })(record)
 }
 
-fn verifier(it: &RosterVerifier) -> Value {
-    fields!(RosterVerifier {
+fn verifier(record: &RosterVerifier) -> Value {
+    object_converter!(RosterVerifier {
         "verifier_id" = verifier_id: text,
         "identifier" = identifier: number_or_flag,
         "failure_domain" = failure_domain: text,
@@ -503,47 +504,47 @@ fn verifier(it: &RosterVerifier) -> Value {
         "witness_key" = witness_key: text,
         "builds_digest" = builds_digest: text,
         "policy_digest" = policy_digest: text,
-        "admission" = admission: optional(|it: &Box<_>| admission(it)),
-    })(it)
+        "admission" = admission: optional(|boxed: &Box<_>| admission(boxed)),
+    })(record)
 }
 
-fn admission(it: &TlsAdmission) -> Value {
-    fields!(TlsAdmission {
+fn admission(record: &TlsAdmission) -> Value {
+    object_converter!(TlsAdmission {
         "tls_key" = tls_key: hex,
         "expires_at" = expires_at: time,
         "enrolment" = enrolment: hex,
         "address" = address: text,
         "peer_address" = peer_address: text,
-    })(it)
+    })(record)
 }
 
-fn joining(it: &NodeJoining) -> Value {
-    fields!(NodeJoining { "replaces" = replaces: optional(text) })(it)
+fn joining(record: &NodeJoining) -> Value {
+    object_converter!(NodeJoining { "replaces" = replaces: optional(text) })(record)
 }
 
-fn admit(it: &AdmitPayload) -> Value {
-    fields!(AdmitPayload {
+fn admit(record: &AdmitPayload) -> Value {
+    object_converter!(AdmitPayload {
         "subject" = subject: subject,
         "human_keys" = human_keys: list(human_key),
         "grant" = grant: optional(promotion),
-    })(it)
+    })(record)
 }
 
-fn repository(it: &RepositoryPayload) -> Value {
-    fields!(RepositoryPayload {
+fn repository(record: &RepositoryPayload) -> Value {
+    object_converter!(RepositoryPayload {
         "repository" = repository: location,
         "gate" = gate: subject,
         "subjects" = subjects: list(text),
-        "constitution" = constitution: |it: &Option<Box<_>>| it.as_deref().map_or(Value::Null, constitution),
-    })(it)
+        "constitution" = constitution: |boxed: &Option<Box<_>>| boxed.as_deref().map_or(Value::Null, constitution),
+    })(record)
 }
 
-fn location(it: &AddedRepository) -> Value {
-    fields!(AddedRepository { "name" = name: text, "url" = url: text })(it)
+fn location(record: &AddedRepository) -> Value {
+    object_converter!(AddedRepository { "name" = name: text, "url" = url: text })(record)
 }
 
-fn renewal(it: &RenewalPayload) -> Value {
-    fields!(RenewalPayload {
+fn renewal(record: &RenewalPayload) -> Value {
+    object_converter!(RenewalPayload {
         "grant_id" = grant_id: text,
         "subject_id" = subject_id: text,
         "budget" = budget: text,
@@ -551,29 +552,31 @@ fn renewal(it: &RenewalPayload) -> Value {
         "expires_at" = expires_at: time,
         "dataset_digest" = dataset_digest: text,
         "rollback_digest" = rollback_digest: text,
-    })(it)
+    })(record)
 }
 
-fn restoration(it: &RestorationPayload) -> Value {
-    fields!(RestorationPayload {
+fn restoration(record: &RestorationPayload) -> Value {
+    object_converter!(RestorationPayload {
         "grants" = grants: list(restored),
         "dataset_digest" = dataset_digest: text,
         "rollback_digest" = rollback_digest: text,
-    })(it)
+    })(record)
 }
 
-fn restored(it: &RestoredGrant) -> Value {
-    fields!(RestoredGrant { "grant_id" = grant_id: text, "subject_id" = subject_id: text, "tier" = tier: text })(it)
+fn restored(record: &RestoredGrant) -> Value {
+    object_converter!(RestoredGrant { "grant_id" = grant_id: text, "subject_id" = subject_id: text, "tier" = tier: text })(
+        record,
+    )
 }
 
-fn roster_change(it: &RosterPayload) -> Value {
-    match it {
-        RosterPayload::Join(it) => json!({ "join": node(it) }),
-        RosterPayload::Promote(it) => json!({ "promote": { "node_id": text(it) } }),
-        RosterPayload::Remove(it) => json!({ "remove": { "node_id": text(it) } }),
-        RosterPayload::Builds(it) => json!({ "builds": evidence::builds(it) }),
-        RosterPayload::Readmit(node, it) => {
-            json!({ "readmit": { "node_id": text(node), "admission": admission(it) } })
+fn roster_change(change: &RosterPayload) -> Value {
+    match change {
+        RosterPayload::Join(record) => json!({ "join": node(record) }),
+        RosterPayload::Promote(id) => json!({ "promote": { "node_id": text(id) } }),
+        RosterPayload::Remove(id) => json!({ "remove": { "node_id": text(id) } }),
+        RosterPayload::Builds(record) => json!({ "builds": evidence::builds(record) }),
+        RosterPayload::Readmit(node, record) => {
+            json!({ "readmit": { "node_id": text(node), "admission": admission(record) } })
         }
     }
 }

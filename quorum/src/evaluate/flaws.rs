@@ -1,5 +1,5 @@
-//! Finds path patterns in the evaluators' settings that probably do not match the files that the operator meant. Such a
-//! mistake is a *flaw*, and `config check` warns about it.
+//! Finds path patterns in the evaluators' settings that probably do not match the files that the operator meant.
+//! `config check` warns about them.
 
 use redlatch_base::flaw::Flaw;
 use redlatch_link::spelling::pattern_flaw;
@@ -27,7 +27,8 @@ impl EvaluateConfig {
         }
         let flaws = lists.iter().flat_map(|(key, list)| {
             let allows = key.ends_with("allowed_paths");
-            let flaw = move |it: &String| pattern_flaw(it).or_else(|| folder_flaw(it, list).filter(|_| allows));
+            let flaw =
+                move |pattern: &String| pattern_flaw(pattern).or_else(|| folder_flaw(pattern, list).filter(|_| allows));
             let texts = list.iter().filter_map(flaw);
             texts.map(move |text| Flaw { text: format!("`evaluate.{key}`: {text}"), is_tolerated: true })
         });
@@ -51,7 +52,8 @@ impl EvaluateConfig {
 /// last part of a pattern looks like a folder if it is `.github`, or has no capital letter, dot or wildcard.
 fn folder_flaw(pattern: &str, list: &[String]) -> Option<String> {
     let name = pattern.rsplit('/').next().unwrap_or(pattern);
-    let is_like_a_folder = name == ".github" || !name.contains(|it: char| it.is_uppercase() || ".*?".contains(it));
+    let is_like_a_folder =
+        name == ".github" || !name.contains(|character: char| character.is_uppercase() || ".*?".contains(character));
     let below = format!("{pattern}/**");
     (is_like_a_folder && !list.contains(&below))
         .then(|| format!("{pattern:?} matches only a file, and nothing in a folder of this name: add {below:?}"))

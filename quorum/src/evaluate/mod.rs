@@ -1,19 +1,16 @@
-//! Evaluators decide how this verifier votes. Each checks the proposed change (the candidate) in its own way.
+//! Evaluators decide how this verifier votes. Each checks the candidate in its own way.
 //!
 //! ```text
-//!   frozen intent ─┐              ┌▶ git · evidence · model · cedar · http · … ┐
-//!   its grant ─────┼▶ Case ▶ Panel┤  (those of the action's class)            ├▶ EvaluatorFindings ─▶ APPROVE if all approve
-//!   own ballots ───┘              └▶ none: one finding that rejects ──────────┘
+//!   frozen intent ─┐                 ┌▶ git · evidence · model · cedar · http · … ┐
+//!   its grant ─────┼▶ EvaluatorInput ┤  (those of the action's class)             ├▶ APPROVE if all approve
+//!   own ballots ───┘                 └▶ none: one finding that rejects ───────────┘
 //! ```
 //!
-//! A *case* is one intent, with what the verifier knows about it. The *panel* runs the evaluators on a case. Both words
-//! have another meaning in the glossary. A *finding* is the verdict of one evaluator, with its reasons.
-//!
-//! [`NoReport`] says whether an evaluator's failure rejects. An evaluator that hangs or panics gives no verdict.
+//! [`EvaluatorError`] says whether an evaluator's failure rejects. An evaluator that hangs or panics gives no verdict.
 //! No evaluator asks a node, another verifier or the proposer for an opinion.
 //!
 //! Each evaluator has its own folder with its settings. [`config`] assigns evaluators to action classes. The simulation
-//! uses the panel with evaluators of its own, because it has no files, processes or networks.
+//! has evaluators of its own, because it has no files, processes or networks.
 
 mod case;
 #[cfg(not(madsim))]
@@ -55,14 +52,14 @@ use redlatch_types::Name;
 use redlatch_types::checkpoint::Stage;
 use redlatch_types::records::{ActionClass, EvaluatorFinding, Text, VoteVerdict};
 
-pub use case::{BallotCount, BallotHistory, Case, Upcoming};
-pub(crate) use panel::Judgement;
-pub use panel::Panel;
+pub use case::{AnnouncedLanding, BallotCount, BallotHistory, EvaluatorInput};
+pub(crate) use panel::CombinedJudgement;
+pub use panel::EvaluatorSet;
 
 /// Maximum number of an evaluator's sentences in one finding.
 const SENTENCES_MAX: usize = 32;
 
-/// The name of a repository, and a future that tests whether its source (the path or URL to fetch from) can be read.
+/// The name of a repository, and a future that tests whether its path or URL can be read.
 /// The name is empty if all repositories have this source.
 pub type SourceProbe = (String, BoxFuture<'static, Result<(), String>>);
 
@@ -99,63 +96,64 @@ pub trait Evaluator: Send + Sync + 'static {
         None
     }
 
-    /// The time after which this evaluator gives up by itself. The panel treats a rejection that arrives after this
-    /// time as a timeout, and not as a verdict.
+    /// The time after which this evaluator gives up by itself. The evaluator set treats a rejection that arrives after
+    /// this time as a timeout, and not as a verdict.
     fn gives_up_after(&self) -> Option<Duration> {
         None
     }
 
-    /// Whether this evaluator reads [`Case::past`]. If no evaluator does, the verifier does not count its ballots.
+    /// Whether this evaluator reads [`EvaluatorInput::past`]. If no evaluator does, the verifier does not count its
+    /// ballots.
     fn reads_history(&self) -> bool {
         true
     }
 
     /// Fetches a landing before its ballot. `None` if this evaluator fetches nothing.
-    fn prefetch<'a>(&'a self, _landing: &'a Upcoming) -> Option<BoxFuture<'a, Result<(), String>>> {
+    fn prefetch<'a>(&'a self, _landing: &'a AnnouncedLanding) -> Option<BoxFuture<'a, Result<(), String>>> {
         None
     }
 
     /// Like [`Evaluator::prefetch`], with a pack that a git gate of the landing's repository has signed.
     fn receive_pack<'a>(
         &'a self,
-        landing: &'a Upcoming,
+        landing: &'a AnnouncedLanding,
         _pack: &'a SignedPack,
     ) -> Option<BoxFuture<'a, Result<(), String>>> {
         self.prefetch(landing)
     }
 
     /// Judges the candidate.
-    fn evaluate<'a>(&'a self, case: &'a Case) -> BoxFuture<'a, Result<Report, NoReport>>;
+    fn evaluate<'a>(&'a self, input: &'a EvaluatorInput) -> BoxFuture<'a, Result<EvaluatorReport, EvaluatorError>>;
 }
 
 /// Why an evaluator has no report.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum NoReport {
+pub enum EvaluatorError {
     /// The candidate, or the answer of an operator's evaluator, cannot be used. The verifier rejects the intent.
     #[error("{0}")]
-    Unfit(String),
+    Unusable(String),
     /// This verifier's own clone, disk or connection has failed. The verifier does not vote.
     #[error("{0}")]
     Trouble(String),
 }
 
-impl From<String> for NoReport {
-    fn from(reason: String) -> NoReport {
-        NoReport::Unfit(reason)
+impl From<String> for EvaluatorError {
+    fn from(reason: String) -> EvaluatorError {
+        EvaluatorError::Unusable(reason)
     }
 }
 
-impl From<&str> for NoReport {
-    fn from(reason: &str) -> NoReport {
-        NoReport::Unfit(reason.to_owned())
+impl From<&str> for EvaluatorError {
+    fn from(reason: &str) -> EvaluatorError {
+        EvaluatorError::Unusable(reason.to_owned())
     }
 }
 
-impl std::ops::Deref for NoReport {
+impl std::ops::Deref for EvaluatorError {
     type Target = str;
 
     fn deref(&self) -> &str {
-        let (NoReport::Unfit(reason) | NoReport::Trouble(reason)) = self;
+        let (EvaluatorError::Unusable(reason) | EvaluatorError::Trouble(reason)) = self;
         reason
     }
 }
@@ -165,38 +163,46 @@ const ONLY_TOO_LARGE: &str = "size: nothing else speaks against the change";
 
 /// The result of one evaluator.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Report {
+pub struct EvaluatorReport {
     /// What the evaluator has checked.
-    pub seen: Vec<String>,
+    pub observations: Vec<String>,
     /// Reasons to reject. If there are none, the evaluator approves.
-    pub against: Vec<String>,
+    pub objections: Vec<String>,
     /// Whether every reason to reject is the size of the change.
     pub is_only_too_large: bool,
 }
 
-impl Report {
+impl EvaluatorReport {
     /// A report with one reason to reject.
-    pub fn against(reason: impl Into<String>) -> Report {
-        Report { against: vec![reason.into()], ..Report::default() }
+    pub fn rejecting(reason: impl Into<String>) -> EvaluatorReport {
+        EvaluatorReport { objections: vec![reason.into()], ..EvaluatorReport::default() }
     }
 
     /// Converts the report to a finding. An evaluator that has checked nothing rejects.
-    fn finding(mut self, evaluator: Name, case: &Case) -> EvaluatorFinding {
+    fn finding(mut self, evaluator: Name, input: &EvaluatorInput) -> EvaluatorFinding {
         if self.is_only_too_large {
-            self.seen.push(ONLY_TOO_LARGE.to_owned());
+            self.observations.push(ONLY_TOO_LARGE.to_owned());
             // Shorten the reasons, so that the cut below keeps that sentence.
-            self.against.truncate(SENTENCES_MAX.saturating_sub(self.seen.len()));
+            self.objections.truncate(SENTENCES_MAX.saturating_sub(self.observations.len()));
         }
-        let verdict =
-            if self.against.is_empty() && !self.seen.is_empty() { VoteVerdict::Approve } else { VoteVerdict::Reject };
-        let count = self.against.len() + self.seen.len();
-        let mut sentences: Vec<Text> =
-            self.against.iter().chain(&self.seen).take(SENTENCES_MAX).map(|sentence| Text::lossy(sentence)).collect();
+        let verdict = if self.objections.is_empty() && !self.observations.is_empty() {
+            VoteVerdict::Approve
+        } else {
+            VoteVerdict::Reject
+        };
+        let count = self.objections.len() + self.observations.len();
+        let mut sentences: Vec<Text> = self
+            .objections
+            .iter()
+            .chain(&self.observations)
+            .take(SENTENCES_MAX)
+            .map(|sentence| Text::lossy(sentence))
+            .collect();
         if count > SENTENCES_MAX {
             sentences.push(Text::lossy(&format!("and {} more", count - SENTENCES_MAX)));
         }
         // A node of release 1.1.0 cannot read this member.
-        let is_only_too_large = self.is_only_too_large && case.intent().feature_level.is_some();
+        let is_only_too_large = self.is_only_too_large && input.intent().feature_level.is_some();
         EvaluatorFinding { evaluator, verdict, sentences, is_only_too_large }
     }
 }

@@ -1,11 +1,10 @@
 //! Runs the evaluators that are configured for a class of actions, all at the same time.
 //!
-//! An evaluator is a test by which this verifier judges, for example a Cedar policy or a program. The *panel* is the
-//! set of all its evaluators. The verifier approves an intent only if every evaluator does. If one evaluator runs out
-//! of time and no other rejects, the verifier does not vote.
+//! The verifier approves an intent only if every evaluator does. If one evaluator runs out of time and no other
+//! rejects, the verifier does not vote.
 //!
-//! Besides votes, the panel produces advice for persons, and confirms that a commit is the change that persons have
-//! approved. It also fetches a landing early if a node announces the landing (a *hint*).
+//! Besides votes, the evaluators produce advice for persons, and confirm that a commit is the change that persons have
+//! approved. They also prefetch a landing that a node announces.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, PoisonError};
@@ -20,15 +19,15 @@ use redlatch_types::records::{ActionClass, EvaluatorFinding, EvaluatorFindings, 
 use redlatch_types::{Name, VerifierId};
 use tokio::sync::Semaphore;
 
-use super::{Case, Evaluator, NoReport, Report, SourceProbe, Upcoming};
+use super::{AnnouncedLanding, Evaluator, EvaluatorError, EvaluatorInput, EvaluatorReport, SourceProbe};
 use crate::metrics::VerifierMetrics;
 
 /// Maximum number of intents that are evaluated at the same time. Changes of the organism and other actions are counted
 /// separately. Each evaluator's memory is limited, so this number limits the total memory.
 const CONCURRENT_INTENTS_MAX: usize = 16;
-/// Maximum number of early fetches that run or wait. Further hints are ignored.
+/// Maximum number of prefetches that run or wait. Further announcements are ignored.
 const PREFETCHES_MAX: usize = 8;
-/// How long a failed early fetch keeps its slot. This limits the useless fetches that a dishonest node can cause.
+/// How long a failed prefetch keeps its slot. This limits the useless fetches that a dishonest node can cause.
 const PREFETCH_FAILURE_PAUSE: Duration = Duration::from_secs(60);
 
 /// How long a trouble is reported if no landing follows it.
@@ -36,7 +35,7 @@ const TROUBLE_AGE_MAX: Duration = Duration::from_secs(5 * 60);
 
 /// What the evaluators say about an intent.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) struct Judgement {
+pub(crate) struct CombinedJudgement {
     pub(crate) findings: EvaluatorFindings,
     /// Whether an evaluator has rejected the change itself, and has not just failed.
     pub(crate) rejects_on_merits: bool,
@@ -44,7 +43,7 @@ pub(crate) struct Judgement {
 
 /// Why an evaluator does not approve, the weakest reason first.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Objection {
+enum ObjectionKind {
     /// The verifier does not vote.
     Timeout,
     /// The verifier rejects this intent.
@@ -55,37 +54,54 @@ enum Objection {
     Verdict,
 }
 
-impl Objection {
+impl ObjectionKind {
     fn prevents_vote(self) -> bool {
-        matches!(self, Objection::Timeout | Objection::Trouble)
+        matches!(self, ObjectionKind::Timeout | ObjectionKind::Trouble)
     }
+}
+
+struct EvaluatorOutcome {
+    report: EvaluatorReport,
+    /// Applies only if the report is a rejection.
+    objection: ObjectionKind,
+}
+
+struct CombinedOutcome {
+    findings: EvaluatorFindings,
+    /// The strongest objection among the findings that reject.
+    strongest: Option<ObjectionKind>,
+}
+
+struct RecentTrouble {
+    text: String,
+    at: Monotonic,
 }
 
 /// All evaluators of a verifier.
 #[derive(Clone)]
-pub struct Panel {
+pub struct EvaluatorSet {
     /// The evaluators for every action class that has no entry in `classes`.
     evaluators: Vec<Arc<dyn Evaluator>>,
     classes: BTreeMap<ActionClass, Vec<Arc<dyn Evaluator>>>,
     /// The evaluator that builds the commit of a landing request again, and checks the owners of changed paths. Without
-    /// it, the panel rejects every landing that needs one of these checks.
-    builder: Option<Arc<dyn Evaluator>>,
+    /// it, the evaluator set rejects every landing that needs one of these checks.
+    request_evaluator: Option<Arc<dyn Evaluator>>,
     deadline: Duration,
     slots: Arc<Semaphore>,
     /// Separate slots for changes of the organism, so that a reset never waits behind slow evaluations of landings.
     governance_slots: Arc<Semaphore>,
     prefetch_slots: Arc<Semaphore>,
-    /// The trouble that has prevented the last vote on a landing, and when.
-    trouble: Arc<std::sync::Mutex<Option<(String, Monotonic)>>>,
+    /// The trouble that has prevented the last vote on a landing.
+    trouble: Arc<std::sync::Mutex<Option<RecentTrouble>>>,
 }
 
-impl Panel {
-    /// A panel whose evaluators each get `deadline`. A panel without evaluators rejects everything.
-    pub fn new(evaluators: Vec<Arc<dyn Evaluator>>, deadline: Duration) -> Panel {
-        Panel {
+impl EvaluatorSet {
+    /// Each evaluator gets `deadline`. An empty set rejects everything.
+    pub fn new(evaluators: Vec<Arc<dyn Evaluator>>, deadline: Duration) -> EvaluatorSet {
+        EvaluatorSet {
             evaluators,
             classes: BTreeMap::new(),
-            builder: None,
+            request_evaluator: None,
             trouble: Arc::default(),
             deadline,
             slots: Arc::new(Semaphore::new(CONCURRENT_INTENTS_MAX)),
@@ -96,15 +112,15 @@ impl Panel {
 
     /// Sets the evaluators for one class of actions.
     #[must_use]
-    pub fn with_class(mut self, class: ActionClass, evaluators: Vec<Arc<dyn Evaluator>>) -> Panel {
+    pub fn with_class(mut self, class: ActionClass, evaluators: Vec<Arc<dyn Evaluator>>) -> EvaluatorSet {
         self.classes.insert(class, evaluators);
         self
     }
 
     /// Sets the evaluator that checks the commits which a gate has built.
     #[must_use]
-    pub fn with_builder(self, builder: Arc<dyn Evaluator>) -> Panel {
-        Panel { builder: Some(builder), ..self }
+    pub fn with_request_evaluator(self, request_evaluator: Arc<dyn Evaluator>) -> EvaluatorSet {
+        EvaluatorSet { request_evaluator: Some(request_evaluator), ..self }
     }
 
     /// The longest deadline of an evaluator.
@@ -128,12 +144,17 @@ impl Panel {
 
     /// Whether any evaluator reads the counts of earlier ballots.
     pub(crate) fn reads_history(&self) -> bool {
-        self.classes.values().flatten().chain(&self.evaluators).chain(&self.builder).any(|it| it.reads_history())
+        self.classes
+            .values()
+            .flatten()
+            .chain(&self.evaluators)
+            .chain(&self.request_evaluator)
+            .any(|it| it.reads_history())
     }
 
     /// Starts to fetch a landing in the background, or to take it from its gate's pack. Returns `false`, and does
-    /// nothing, if all slots for early fetches are in use.
-    pub(crate) fn prefetch(&self, landing: Upcoming, pack: Option<SignedPack>) -> bool {
+    /// nothing, if all slots for prefetches are in use.
+    pub(crate) fn prefetch(&self, landing: AnnouncedLanding, pack: Option<SignedPack>) -> bool {
         let Ok(slot) = Arc::clone(&self.prefetch_slots).try_acquire_owned() else {
             return false;
         };
@@ -142,9 +163,9 @@ impl Panel {
         world::spawn(async move {
             let _slot = slot;
             // All evaluators that fetch candidates share their clones, so one fetch is enough.
-            let fetch = evaluators.iter().find_map(|it| match &pack {
-                Some(pack) => it.receive_pack(&landing, pack),
-                None => it.prefetch(&landing),
+            let fetch = evaluators.iter().find_map(|evaluator| match &pack {
+                Some(pack) => evaluator.receive_pack(&landing, pack),
+                None => evaluator.prefetch(&landing),
             });
             let Some(fetch) = fetch else {
                 return;
@@ -165,34 +186,33 @@ impl Panel {
     /// Runs the evaluators of the intent's class. Returns `None` if only a timeout or a trouble prevents the approval.
     pub(crate) async fn evaluate(
         &self,
-        case: &Arc<Case>,
+        input: &Arc<EvaluatorInput>,
         verifier_id: &VerifierId,
         metrics: &VerifierMetrics,
-    ) -> Option<Judgement> {
-        let class = case.intent().action;
+    ) -> Option<CombinedJudgement> {
+        let class = input.intent().action;
         let evaluators = self.evaluators_of(class);
-        let (mut findings, objections) = self.run(evaluators, case, verifier_id, metrics).await;
+        let CombinedOutcome { mut findings, strongest } = self.run(evaluators, input, verifier_id, metrics).await;
         if evaluators.is_empty() {
-            findings.findings.push(no_evaluator(class, case));
+            findings.findings.push(no_evaluator(class, input));
         }
-        let strongest = objections.into_iter().max();
-        if strongest.is_some_and(Objection::prevents_vote) {
+        if strongest.is_some_and(ObjectionKind::prevents_vote) {
             tracing::warn!(
                 { INTENT_ID } = %findings.intent_digest,
                 "not voting, because an evaluator has run out of time, or this verifier has a trouble"
             );
             return None;
         }
-        Some(Judgement { findings, rejects_on_merits: strongest == Some(Objection::Verdict) })
+        Some(CombinedJudgement { findings, rejects_on_merits: strongest == Some(ObjectionKind::Verdict) })
     }
 
     /// Fails if a trouble or a timeout has lately prevented a vote, and no landing was judged since.
     pub(crate) fn health(&self) -> Result<(), String> {
         let trouble = self.trouble.lock().unwrap_or_else(PoisonError::into_inner);
-        trouble.clone().filter(|(_, at)| at.elapsed() < TROUBLE_AGE_MAX).map_or(Ok(()), |(text, _)| Err(text))
+        trouble.as_ref().filter(|it| it.at.elapsed() < TROUBLE_AGE_MAX).map_or(Ok(()), |it| Err(it.text.clone()))
     }
 
-    /// The only repositories whose landings this panel can approve. `None` if it can approve landings in every
+    /// The only repositories whose landings these evaluators can approve. `None` if they can approve landings in every
     /// repository.
     pub(crate) fn repositories(&self, added: &BTreeMap<Name, Text>) -> Option<Vec<String>> {
         match self.evaluators_of(ActionClass::Land) {
@@ -213,116 +233,129 @@ impl Panel {
         self.evaluators_of(class).iter().any(|it| it.judges(class))
     }
 
-    /// Like [`Panel::evaluate`], but produces advice for persons, and leaves out the evaluators that cannot judge the
-    /// action's class. Persons also decide classes that never reach a ballot. Those evaluators would reject every such
-    /// action, which would teach persons to ignore advice.
+    /// Like [`EvaluatorSet::evaluate`], but produces advice for persons, and leaves out the evaluators that cannot
+    /// judge the action's class. Persons also decide classes that never reach a ballot. Those evaluators would reject
+    /// every such action, which would teach persons to ignore advice.
     pub(crate) async fn advise(
         &self,
-        case: &Arc<Case>,
+        input: &Arc<EvaluatorInput>,
         verifier_id: &VerifierId,
         metrics: &VerifierMetrics,
     ) -> EvaluatorFindings {
-        let class = case.intent().action;
+        let class = input.intent().action;
         let judging = self.evaluators_of(class).iter();
         let judging: Vec<_> = judging.filter(|it| it.judges(class)).cloned().collect();
-        let (findings, _objections) = self.run(&judging, case, verifier_id, metrics).await;
-        findings
+        self.run(&judging, input, verifier_id, metrics).await.findings
     }
 
-    /// Runs only the builder, to find out whether an intent lands the change that persons have approved. A fault or a
-    /// timeout is returned as an error, and not as a rejection, so that an outage cannot void the approval.
-    pub(crate) async fn confirm(&self, case: &Case, verifier_id: &VerifierId) -> Result<EvaluatorFindings, String> {
-        let builder = self.builder.as_ref().ok_or("this verifier cannot build commits")?;
+    /// Runs only the evaluator `request`, to find out whether an intent lands the change that persons have approved. A
+    /// fault or a timeout is returned as an error, and not as a rejection, so that an outage cannot void the approval.
+    pub(crate) async fn confirm(
+        &self,
+        input: &EvaluatorInput,
+        verifier_id: &VerifierId,
+    ) -> Result<EvaluatorFindings, String> {
+        let request_evaluator = self.request_evaluator.as_ref().ok_or("this verifier cannot build commits")?;
         let _slot = self.slots.acquire().await;
-        let report = world::timeout(self.deadline, builder.evaluate(case)).await;
-        let report = report.unwrap_or_else(|_| Err(NoReport::Trouble("no result in time".to_owned())));
+        let report = world::timeout(self.deadline, request_evaluator.evaluate(input)).await;
+        let report = report.unwrap_or_else(|_| Err(EvaluatorError::Trouble("no result in time".to_owned())));
         self.note_trouble(
-            report.as_ref().err().filter(|it| matches!(it, NoReport::Trouble(_))).map(ToString::to_string),
+            report.as_ref().err().filter(|error| matches!(error, EvaluatorError::Trouble(_))).map(ToString::to_string),
         );
         let report = report.map_err(|it| it.to_string())?;
-        let findings = vec![report.finding(builder.name(), case)];
-        Ok(EvaluatorFindings { intent_digest: case.frozen.digest(), verifier_id: verifier_id.clone(), findings })
+        let findings = vec![report.finding(request_evaluator.name(), input)];
+        Ok(EvaluatorFindings { intent_digest: input.frozen.digest(), verifier_id: verifier_id.clone(), findings })
     }
 
     fn note_trouble(&self, trouble: Option<String>) {
-        *self.trouble.lock().unwrap_or_else(PoisonError::into_inner) = trouble.map(|it| (it, Monotonic::now()));
+        *self.trouble.lock().unwrap_or_else(PoisonError::into_inner) =
+            trouble.map(|text| RecentTrouble { text, at: Monotonic::now() });
     }
 
     /// Waits until fewer than [`CONCURRENT_INTENTS_MAX`] intents are being evaluated. Then runs these evaluators, and
-    /// the builder if the intent needs it. Returns the findings, and an `Objection` for each finding that rejects.
+    /// the evaluator `request` if the intent needs it.
     async fn run(
         &self,
         evaluators: &[Arc<dyn Evaluator>],
-        case: &Arc<Case>,
+        input: &Arc<EvaluatorInput>,
         verifier_id: &VerifierId,
         metrics: &VerifierMetrics,
-    ) -> (EvaluatorFindings, Vec<Objection>) {
+    ) -> CombinedOutcome {
         // This wait has no deadline of its own. It ends, because each evaluation ahead of it has one. The semaphore is
         // never closed.
-        let slots = if case.intent().action.is_operational() { &self.slots } else { &self.governance_slots };
+        let slots = if input.intent().action.is_operational() { &self.slots } else { &self.governance_slots };
         let _slot = slots.acquire().await;
-        let is_built = case.intent().request.as_ref().is_some_and(|it| it.method != LandingMethod::Exact);
-        let needs_builder = is_built || case.path_rules.has_owners();
-        let builder = if needs_builder { self.builder.as_ref() } else { None };
-        let running = evaluators.iter().chain(builder).map(|it| {
-            let deadline = it.deadline().unwrap_or(self.deadline);
-            let evaluation = run_evaluator(Arc::clone(it), Arc::clone(case), deadline);
+        let is_built = input.intent().request.as_ref().is_some_and(|it| it.method != LandingMethod::Exact);
+        let needs_request_evaluator = is_built || input.path_rules.has_owners();
+        let request_evaluator = if needs_request_evaluator { self.request_evaluator.as_ref() } else { None };
+        let running = evaluators.iter().chain(request_evaluator).map(|evaluator| {
+            let deadline = evaluator.deadline().unwrap_or(self.deadline);
+            let evaluation = run_evaluator(Arc::clone(evaluator), Arc::clone(input), deadline);
             async move {
                 let started = Monotonic::now();
-                let (report, objection) = evaluation.await;
-                metrics.record_evaluation(&it.name(), started.elapsed());
-                let trouble = report.against.first().filter(|_| objection.prevents_vote()).cloned();
+                let EvaluatorOutcome { report, objection } = evaluation.await;
+                metrics.record_evaluation(&evaluator.name(), started.elapsed());
+                let trouble = report.objections.first().filter(|_| objection.prevents_vote()).cloned();
                 if let Some(trouble) = &trouble {
-                    tracing::warn!(evaluator = %it.name(), trouble, "an evaluator has given no verdict");
+                    tracing::warn!(evaluator = %evaluator.name(), trouble, "an evaluator has given no verdict");
                 }
-                let finding = report.finding(it.name(), case);
+                let finding = report.finding(evaluator.name(), input);
                 let objection = (finding.verdict != VoteVerdict::Approve).then_some(objection);
-                ((finding, objection), trouble)
+                (finding, objection, trouble)
             }
         });
-        let (results, troubles): (Vec<_>, Vec<_>) = join_all(running).await.into_iter().unzip();
-        let (mut findings, mut objections): (Vec<_>, Vec<_>) = results.into_iter().unzip();
-        let trouble = troubles.into_iter().flatten().next();
+        let mut findings = Vec::new();
+        let mut strongest: Option<ObjectionKind> = None;
+        let mut trouble: Option<String> = None;
+        for (finding, objection, own_trouble) in join_all(running).await {
+            findings.push(finding);
+            strongest = strongest.max(objection);
+            trouble = trouble.or(own_trouble);
+        }
         // Only a landing uses the clone, so no other success shows that a trouble is over.
-        if trouble.is_some() || case.intent().payload.land().is_some() {
+        if trouble.is_some() || input.intent().payload.land().is_some() {
             self.note_trouble(trouble);
         }
-        if needs_builder && self.builder.is_none() {
-            findings.push(no_evaluator(if is_built { "a commit that a gate has built" } else { "owned paths" }, case));
-            objections.push(Some(Objection::Fault));
+        if needs_request_evaluator && self.request_evaluator.is_none() {
+            findings.push(no_evaluator(if is_built { "a commit that a gate has built" } else { "owned paths" }, input));
+            strongest = strongest.max(Some(ObjectionKind::Fault));
         }
-        let objections = objections.into_iter().flatten().collect();
-        (
-            EvaluatorFindings { intent_digest: case.frozen.digest(), verifier_id: verifier_id.clone(), findings },
-            objections,
-        )
+        let findings =
+            EvaluatorFindings { intent_digest: input.frozen.digest(), verifier_id: verifier_id.clone(), findings };
+        CombinedOutcome { findings, strongest }
     }
 }
 
 /// The finding for something that no evaluator judges.
-fn no_evaluator(what: impl std::fmt::Display, case: &Case) -> EvaluatorFinding {
+fn no_evaluator(what: impl std::fmt::Display, input: &EvaluatorInput) -> EvaluatorFinding {
     let name = Name::new("panel").expect("a name");
-    Report::against(format!("no evaluator is configured for {what}")).finding(name, case)
+    EvaluatorReport::rejecting(format!("no evaluator is configured for {what}")).finding(name, input)
 }
 
-/// Runs an evaluator in its own task, so that a panic becomes a report. Returns the report, and the kind of objection
-/// that applies if the report is a rejection.
-async fn run_evaluator(evaluator: Arc<dyn Evaluator>, case: Arc<Case>, deadline: Duration) -> (Report, Objection) {
+/// Runs an evaluator in its own task, so that a panic becomes a report.
+async fn run_evaluator(
+    evaluator: Arc<dyn Evaluator>,
+    input: Arc<EvaluatorInput>,
+    deadline: Duration,
+) -> EvaluatorOutcome {
     let started = Monotonic::now();
     let own_limit = evaluator.gives_up_after();
-    let mut task = world::spawn(async move { evaluator.evaluate(&case).await });
+    let mut task = world::spawn(async move { evaluator.evaluate(&input).await });
     let (report, objection) = match world::timeout(deadline, &mut task).await {
-        Ok(Ok(Ok(report))) => (report, Objection::Verdict),
-        Ok(Ok(Err(NoReport::Unfit(reason)))) => (Report::against(reason), Objection::Fault),
-        Ok(Ok(Err(NoReport::Trouble(reason)))) => (Report::against(reason), Objection::Trouble),
-        Ok(Err(_)) => (Report::against("an evaluator has panicked"), Objection::Trouble),
+        Ok(Ok(Ok(report))) => (report, ObjectionKind::Verdict),
+        Ok(Ok(Err(EvaluatorError::Unusable(reason)))) => (EvaluatorReport::rejecting(reason), ObjectionKind::Fault),
+        Ok(Ok(Err(EvaluatorError::Trouble(reason)))) => (EvaluatorReport::rejecting(reason), ObjectionKind::Trouble),
+        Ok(Err(_)) => (EvaluatorReport::rejecting("an evaluator has panicked"), ObjectionKind::Trouble),
         Err(world::DeadlinePassed) => {
             task.abort();
-            (Report::against(format!("no result within {} ms", deadline.as_millis())), Objection::Timeout)
+            (
+                EvaluatorReport::rejecting(format!("no result within {} ms", deadline.as_millis())),
+                ObjectionKind::Timeout,
+            )
         }
     };
     let has_given_up = own_limit.is_some_and(|it| started.elapsed() >= it);
-    (report, if has_given_up { Objection::Timeout } else { objection })
+    EvaluatorOutcome { report, objection: if has_given_up { ObjectionKind::Timeout } else { objection } }
 }
 
 #[cfg(all(test, not(madsim)))]
@@ -346,12 +379,14 @@ mod tests {
         fn gives_up_after(&self) -> Option<Duration> {
             (self.0 == "gives-up").then_some(Duration::ZERO)
         }
-        fn evaluate<'a>(&'a self, _: &'a Case) -> BoxFuture<'a, Result<Report, NoReport>> {
+        fn evaluate<'a>(&'a self, _: &'a EvaluatorInput) -> BoxFuture<'a, Result<EvaluatorReport, EvaluatorError>> {
             Box::pin(async move {
                 match self.0 {
-                    "approves" => Ok(Report { seen: vec!["looked".into()], ..Report::default() }),
-                    "rejects" | "elsewhere" => Ok(Report::against("too large")),
-                    "blind" => Ok(Report::default()),
+                    "approves" => {
+                        Ok(EvaluatorReport { observations: vec!["looked".into()], ..EvaluatorReport::default() })
+                    }
+                    "rejects" | "elsewhere" => Ok(EvaluatorReport::rejecting("too large")),
+                    "blind" => Ok(EvaluatorReport::default()),
                     "fails" | "gives-up" => Err("no disk".into()),
                     "hangs" => std::future::pending().await,
                     _ => panic!("as planned"),
@@ -362,11 +397,12 @@ mod tests {
 
     #[tokio::test]
     async fn ignores_hints_beyond_the_limit() {
-        let panel = Panel::new(Vec::new(), Duration::from_secs(1));
+        let evaluator_set = EvaluatorSet::new(Vec::new(), Duration::from_secs(1));
         let repository = "repo".parse().expect("a name");
-        let landing = Upcoming { repository, repository_url: None, candidate: vec![1; 20], evidence: Vec::new() };
+        let landing =
+            AnnouncedLanding { repository, repository_url: None, candidate: vec![1; 20], evidence: Vec::new() };
         // The runtime has one thread, so no fetch ends meanwhile.
-        assert_eq!((0..100).filter(|_| panel.prefetch(landing.clone(), None)).count(), PREFETCHES_MAX);
+        assert_eq!((0..100).filter(|_| evaluator_set.prefetch(landing.clone(), None)).count(), PREFETCHES_MAX);
     }
 
     #[tokio::test]
@@ -375,8 +411,9 @@ mod tests {
         for (name, verdict) in
             [("approves", Some(VoteVerdict::Approve)), ("rejects", Some(VoteVerdict::Reject)), ("fails", None)]
         {
-            let panel = Panel::new(Vec::new(), Duration::from_secs(600)).with_builder(Arc::new(Scripted(name)));
-            let confirmed = panel.confirm(&case, &"v1".parse().expect("a name")).await;
+            let evaluator_set = EvaluatorSet::new(Vec::new(), Duration::from_secs(600))
+                .with_request_evaluator(Arc::new(Scripted(name)));
+            let confirmed = evaluator_set.confirm(&case, &"v1".parse().expect("a name")).await;
             assert_eq!(confirmed.ok().map(|it| it.verdict()), verdict);
         }
     }
@@ -386,50 +423,52 @@ mod tests {
         evaluators.map(|it| it as Arc<dyn Evaluator>).collect()
     }
 
-    async fn vote(panel: &Panel, case: Case) -> Option<Judgement> {
-        let metrics = VerifierMetrics::new(&Registry::new(), panel.names());
-        panel.evaluate(&Arc::new(case), &"va".parse().expect("a name"), &metrics).await
+    async fn vote(evaluator_set: &EvaluatorSet, case: EvaluatorInput) -> Option<CombinedJudgement> {
+        let metrics = VerifierMetrics::new(&Registry::new(), evaluator_set.names());
+        evaluator_set.evaluate(&Arc::new(case), &"va".parse().expect("a name"), &metrics).await
     }
 
-    async fn judged_by(panel: Panel) -> EvaluatorFindings {
-        vote(&panel, land_case(&[], &[1; 20], vec![])).await.expect("a vote").findings
+    async fn judged_by(evaluator_set: EvaluatorSet) -> EvaluatorFindings {
+        vote(&evaluator_set, land_case(&[], &[1; 20], vec![])).await.expect("a vote").findings
     }
 
     async fn findings(names: &[&'static str]) -> EvaluatorFindings {
-        judged_by(Panel::new(scripted(names), Duration::from_millis(50))).await
+        judged_by(EvaluatorSet::new(scripted(names), Duration::from_millis(50))).await
     }
 
     #[tokio::test]
     async fn a_timeout_is_no_vote_unless_another_evaluator_rejects() {
-        let panel = Panel::new(scripted(&["approves", "hangs", "gives-up"]), Duration::from_millis(50));
-        assert_eq!(vote(&panel, land_case(&[], &[1; 20], vec![])).await, None);
+        let evaluator_set = EvaluatorSet::new(scripted(&["approves", "hangs", "gives-up"]), Duration::from_millis(50));
+        assert_eq!(vote(&evaluator_set, land_case(&[], &[1; 20], vec![])).await, None);
         assert_eq!(findings(&["rejects", "hangs"]).await.verdict(), VoteVerdict::Reject);
     }
 
     #[tokio::test]
     async fn a_timeout_shows_as_a_trouble() {
-        let panel = || Panel::new(scripted(&["hangs"]), Duration::ZERO).with_builder(Arc::new(Scripted("hangs")));
+        let evaluator_set = || {
+            EvaluatorSet::new(scripted(&["hangs"]), Duration::ZERO).with_request_evaluator(Arc::new(Scripted("hangs")))
+        };
         let case = || land_case(&[], &[1; 20], vec![]);
-        let voting = panel();
+        let voting = evaluator_set();
         assert_eq!(vote(&voting, case()).await, None);
         assert_eq!(voting.health(), Err("no result within 0 ms".to_owned()));
-        let confirming = panel();
+        let confirming = evaluator_set();
         let fault = confirming.confirm(&case(), &"v1".parse().expect("a name")).await.expect_err("no result");
         assert_eq!(confirming.health(), Err(fault));
     }
 
     #[tokio::test]
     async fn a_panic_is_no_vote_and_shows_as_a_trouble() {
-        let panel = Panel::new(scripted(&["approves", "panics"]), Duration::from_secs(600));
-        assert_eq!(vote(&panel, land_case(&[], &[1; 20], vec![])).await, None);
-        assert_eq!(panel.health(), Err("an evaluator has panicked".to_owned()));
+        let evaluator_set = EvaluatorSet::new(scripted(&["approves", "panics"]), Duration::from_secs(600));
+        assert_eq!(vote(&evaluator_set, land_case(&[], &[1; 20], vec![])).await, None);
+        assert_eq!(evaluator_set.health(), Err("an evaluator has panicked".to_owned()));
     }
 
     #[tokio::test]
     async fn a_failed_evaluator_does_not_reject_on_the_merits() {
         for (name, expected) in [("rejects", true), ("fails", false), ("approves", false)] {
-            let panel = Panel::new(scripted(&[name]), Duration::from_secs(600));
-            let judgement = vote(&panel, land_case(&[], &[1; 20], vec![])).await.expect("a vote");
+            let evaluator_set = EvaluatorSet::new(scripted(&[name]), Duration::from_secs(600));
+            let judgement = vote(&evaluator_set, land_case(&[], &[1; 20], vec![])).await.expect("a vote");
             assert_eq!(judgement.rejects_on_merits, expected, "{name}");
         }
     }
@@ -451,21 +490,21 @@ mod tests {
 
     #[tokio::test]
     async fn runs_only_the_evaluators_of_the_class() {
-        let panel = |own: &[&'static str], class| {
-            Panel::new(scripted(&["approves"]), Duration::from_millis(50)).with_class(class, scripted(own))
+        let evaluator_set = |own: &[&'static str], class| {
+            EvaluatorSet::new(scripted(&["approves"]), Duration::from_millis(50)).with_class(class, scripted(own))
         };
-        let others = judged_by(panel(&["rejects"], ActionClass::ReleasePromote)).await;
+        let others = judged_by(evaluator_set(&["rejects"], ActionClass::ReleasePromote)).await;
         assert_eq!(others.verdict(), VoteVerdict::Approve);
-        let own = judged_by(panel(&["rejects"], ActionClass::Land)).await;
+        let own = judged_by(evaluator_set(&["rejects"], ActionClass::Land)).await;
         assert_eq!(own.findings.len(), 1);
         assert_eq!(own.verdict(), VoteVerdict::Reject);
     }
 
     #[tokio::test]
     async fn advice_leaves_out_evaluators_that_cannot_judge_the_class() {
-        let panel = |names: &[&'static str]| Panel::new(scripted(names), Duration::from_secs(600));
-        assert!(!panel(&["elsewhere"]).can_advise(ActionClass::Land));
-        let both = panel(&["approves", "elsewhere"]);
+        let evaluator_set = |names: &[&'static str]| EvaluatorSet::new(scripted(names), Duration::from_secs(600));
+        assert!(!evaluator_set(&["elsewhere"]).can_advise(ActionClass::Land));
+        let both = evaluator_set(&["approves", "elsewhere"]);
         assert!(both.can_advise(ActionClass::Land));
         let case = Arc::new(land_case(&[], &[1; 20], vec![]));
         let metrics = VerifierMetrics::new(&Registry::new(), both.names());
@@ -477,12 +516,12 @@ mod tests {
 
     #[tokio::test]
     async fn rejects_if_no_evaluator_is_configured_for_the_class() {
-        let approving = Panel::new(scripted(&["approves"]), Duration::from_millis(50));
-        let none = Panel::new(vec![], Duration::from_millis(50));
+        let approving = EvaluatorSet::new(scripted(&["approves"]), Duration::from_millis(50));
+        let none = EvaluatorSet::new(vec![], Duration::from_millis(50));
         assert_eq!(approving.repositories(&BTreeMap::new()), None);
-        for panel in [approving.with_class(ActionClass::Land, vec![]), none] {
-            assert_eq!(panel.repositories(&BTreeMap::new()), Some(vec![]));
-            let found = judged_by(panel).await;
+        for evaluator_set in [approving.with_class(ActionClass::Land, vec![]), none] {
+            assert_eq!(evaluator_set.repositories(&BTreeMap::new()), Some(vec![]));
+            let found = judged_by(evaluator_set).await;
             assert_eq!(found.verdict(), VoteVerdict::Reject);
             let sentence = found.findings[0].sentences[0].to_string();
             assert_eq!(sentence, "no evaluator is configured for land");
@@ -491,9 +530,10 @@ mod tests {
 
     #[tokio::test]
     async fn a_change_of_the_organism_does_not_wait_for_the_evaluations_of_landings() {
-        let panel = Panel::new(scripted(&["approves"]), Duration::from_secs(3_600));
-        let _landings = panel.slots.acquire_many(panel.slots.available_permits().try_into().expect("few")).await;
+        let evaluator_set = EvaluatorSet::new(scripted(&["approves"]), Duration::from_secs(3_600));
+        let _landings =
+            evaluator_set.slots.acquire_many(evaluator_set.slots.available_permits().try_into().expect("few")).await;
         let reset = changed_case(&[], &[1; 20], vec![], |it, _| it.action = ActionClass::ResetFrozen);
-        assert_eq!(vote(&panel, reset).await.map(|it| it.findings.verdict()), Some(VoteVerdict::Approve));
+        assert_eq!(vote(&evaluator_set, reset).await.map(|it| it.findings.verdict()), Some(VoteVerdict::Approve));
     }
 }

@@ -4,8 +4,7 @@
 //!   [evaluate.git] ─▶ + [evaluate.repositories.NAME] ─▶ + the URL that persons added ─▶ clones and evaluator of NAME
 //! ```
 //!
-//! The *first* repository is the one that `[evaluate.git]` itself names. The others are set up when they are first
-//! needed. A repository's *source* is the path or URL from which the verifier fetches.
+//! The repository that `[evaluate.git]` itself names is set up at once, and the others when they are first needed.
 //!
 //! Each repository has clones of its own. Otherwise a candidate from one repository could be accepted for another.
 
@@ -23,7 +22,7 @@ use redlatch_types::{Digest, Name};
 use serde::{Deserialize, Serialize};
 
 use super::git::{GitConfig, Quarantine, Symlinks};
-use super::{Case, Evaluator, NoReport, Report, SourceProbe, Upcoming};
+use super::{AnnouncedLanding, Evaluator, EvaluatorError, EvaluatorInput, EvaluatorReport, SourceProbe};
 
 /// One section `[evaluate.repositories.NAME]`: what differs from `[evaluate.git]` for this repository.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
@@ -73,28 +72,32 @@ impl Exceptions {
 
 /// The settings and the clones of one repository.
 #[derive(Clone)]
-pub(super) struct Repository {
+pub(super) struct ClonedRepository {
     pub(super) git: Arc<GitConfig>,
     pub(super) quarantine: Arc<Quarantine>,
 }
 
 /// All repositories of a verifier.
-pub(super) struct Repositories {
+pub(super) struct ClonedRepositories {
     /// The one that `[evaluate.git]` names.
-    pub(super) first: Repository,
+    pub(super) primary: ClonedRepository,
     defaults: GitConfig,
     exceptions: BTreeMap<String, Exceptions>,
     data: PathBuf,
-    opened: Mutex<BTreeMap<Name, Repository>>,
+    opened: Mutex<BTreeMap<Name, ClonedRepository>>,
 }
 
-impl Repositories {
+impl ClonedRepositories {
     /// Creates no clone yet.
-    pub(super) fn new(defaults: &GitConfig, exceptions: &BTreeMap<String, Exceptions>, data: PathBuf) -> Repositories {
+    pub(super) fn new(
+        defaults: &GitConfig,
+        exceptions: &BTreeMap<String, Exceptions>,
+        data: PathBuf,
+    ) -> ClonedRepositories {
         let overrides = exceptions.get(&defaults.repository).cloned().unwrap_or_default();
         let git = overrides.applied(defaults, &defaults.repository, &defaults.source);
-        Repositories {
-            first: Repository { quarantine: git.quarantine(&data), git: Arc::new(git) },
+        ClonedRepositories {
+            primary: ClonedRepository { quarantine: git.quarantine(&data), git: Arc::new(git) },
             defaults: defaults.clone(),
             exceptions: exceptions.clone(),
             data,
@@ -105,23 +108,23 @@ impl Repositories {
     /// Whether the source in `[evaluate.git]` serves all repositories. That is so if the section names no repository,
     /// unless it only lists hosts.
     fn has_one_source(&self) -> bool {
-        self.first.git.repository.is_empty() && !self.first.git.has_only_hosts()
+        self.primary.git.repository.is_empty() && !self.primary.git.has_only_hosts()
     }
 
     /// Whether `[evaluate.git]` has the source of this repository.
-    fn is_first(&self, name: &Name) -> bool {
-        name.as_str() == self.first.git.repository || self.has_one_source()
+    fn is_primary(&self, name: &Name) -> bool {
+        name.as_str() == self.primary.git.repository || self.has_one_source()
     }
 
     /// The names of the repositories from which this verifier can fetch: those with a configured source, and the
     /// `added` ones whose URL it allows. `None` if one source serves all repositories.
     fn with_source(&self, added: &BTreeMap<Name, Text>) -> Option<Vec<String>> {
-        let first = Some(self.first.git.repository.as_str()).filter(|it| !it.is_empty());
+        let primary = Some(self.primary.git.repository.as_str()).filter(|it| !it.is_empty());
         let configured = self.exceptions.iter();
         let configured = configured.filter(|(_, it)| !it.source.is_empty());
         let allowed = added.iter().filter(|(_, url)| self.allows(url.as_str()));
         let others = configured.map(|(name, _)| name.as_str()).chain(allowed.map(|(name, _)| name.as_str()));
-        (!self.has_one_source()).then(|| others.chain(first).map(str::to_owned).collect())
+        (!self.has_one_source()).then(|| others.chain(primary).map(str::to_owned).collect())
     }
 
     fn allows(&self, url: &str) -> bool {
@@ -129,16 +132,16 @@ impl Repositories {
     }
 
     /// The repository of a landing that a node has announced. `None` if this verifier does not judge that repository.
-    fn of(&self, landing: &Upcoming) -> Option<Repository> {
-        if self.is_first(&landing.repository) {
-            return Some(self.first.clone());
+    fn of(&self, landing: &AnnouncedLanding) -> Option<ClonedRepository> {
+        if self.is_primary(&landing.repository) {
+            return Some(self.primary.clone());
         }
         self.open(&landing.repository, landing.repository_url.as_ref()).ok()
     }
 
-    /// Returns a repository other than the first one, and sets it up on first use. `url` is the URL that persons gave
+    /// Returns a repository other than the primary one, and sets it up on first use. `url` is the URL that persons gave
     /// when they added the repository.
-    fn open(&self, name: &Name, url: Option<&Text>) -> Result<Repository, String> {
+    fn open(&self, name: &Name, url: Option<&Text>) -> Result<ClonedRepository, String> {
         let mut opened = self.opened.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(repository) = opened.get(name) {
             return Ok(repository.clone());
@@ -155,28 +158,32 @@ impl Repositories {
         let git = exceptions.applied(&self.defaults, name.as_str(), url);
         let folder = Digest::of(name.as_str().as_bytes()).to_string();
         let quarantine = git.quarantine(&self.data.join("repositories").join(folder));
-        let repository = Repository { git: Arc::new(git), quarantine };
+        let repository = ClonedRepository { git: Arc::new(git), quarantine };
         opened.insert(name.clone(), repository.clone());
         Ok(repository)
     }
 }
 
 /// Creates an evaluator for one repository.
-pub(super) type Create = Box<dyn Fn(&Repository) -> Result<Arc<dyn Evaluator>, SetupFailure> + Send + Sync>;
+pub(super) type CreateEvaluator =
+    Box<dyn Fn(&ClonedRepository) -> Result<Arc<dyn Evaluator>, SetupFailure> + Send + Sync>;
 
 /// One evaluator, with an instance for each repository.
 pub(super) struct PerRepository {
-    first: Arc<dyn Evaluator>,
-    repositories: Arc<Repositories>,
-    create: Create,
+    primary: Arc<dyn Evaluator>,
+    repositories: Arc<ClonedRepositories>,
+    create: CreateEvaluator,
     created: Mutex<BTreeMap<Name, Arc<dyn Evaluator>>>,
 }
 
 impl PerRepository {
-    /// Creates the instance for the first repository at once, so that invalid settings are found at the start.
-    pub(super) fn new(repositories: &Arc<Repositories>, create: Create) -> Result<PerRepository, SetupFailure> {
+    /// Creates the instance for the primary repository at once, so that invalid settings are found at the start.
+    pub(super) fn new(
+        repositories: &Arc<ClonedRepositories>,
+        create: CreateEvaluator,
+    ) -> Result<PerRepository, SetupFailure> {
         Ok(PerRepository {
-            first: create(&repositories.first)?,
+            primary: create(&repositories.primary)?,
             repositories: Arc::clone(repositories),
             create,
             created: Mutex::default(),
@@ -184,17 +191,17 @@ impl PerRepository {
     }
 
     /// Returns the instance for the repository of a landing, and creates it on first use. For any other action, returns
-    /// the instance of the first repository.
-    fn instance(&self, case: &Case) -> Result<Arc<dyn Evaluator>, String> {
-        let name = case.intent().payload.land().map(|it| &it.resource.repository);
-        let Some(name) = name.filter(|it| !self.repositories.is_first(it)) else {
-            return Ok(Arc::clone(&self.first));
+    /// the instance of the primary repository.
+    fn instance(&self, input: &EvaluatorInput) -> Result<Arc<dyn Evaluator>, String> {
+        let name = input.intent().payload.land().map(|it| &it.resource.repository);
+        let Some(name) = name.filter(|it| !self.repositories.is_primary(it)) else {
+            return Ok(Arc::clone(&self.primary));
         };
         let mut created = self.created.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(instance) = created.get(name) {
             return Ok(Arc::clone(instance));
         }
-        let repository = self.repositories.open(name, case.repository_url.as_ref())?;
+        let repository = self.repositories.open(name, input.repository_url.as_ref())?;
         let instance = (self.create)(&repository).map_err(|error| error.to_string())?;
         created.insert(name.clone(), Arc::clone(&instance));
         Ok(instance)
@@ -203,15 +210,15 @@ impl PerRepository {
 
 impl Evaluator for PerRepository {
     fn name(&self) -> Name {
-        self.first.name()
+        self.primary.name()
     }
 
     fn remarks(&self) -> Vec<String> {
-        self.first.remarks()
+        self.primary.remarks()
     }
 
     fn judges(&self, class: ActionClass) -> bool {
-        self.first.judges(class)
+        self.primary.judges(class)
     }
 
     fn repositories(&self, added: &BTreeMap<Name, Text>) -> Option<Vec<String>> {
@@ -222,8 +229,8 @@ impl Evaluator for PerRepository {
         let all = &self.repositories;
         let probe = |name: String| -> Option<SourceProbe> {
             let repository = match name.parse::<Name>() {
-                Ok(name) if !all.is_first(&name) => all.open(&name, added.get(&name)).ok()?,
-                _ => all.first.clone(),
+                Ok(name) if !all.is_primary(&name) => all.open(&name, added.get(&name)).ok()?,
+                _ => all.primary.clone(),
             };
             let probe = async move {
                 repository.quarantine.probe(stage).await?;
@@ -238,36 +245,36 @@ impl Evaluator for PerRepository {
     }
 
     fn deadline(&self) -> Option<Duration> {
-        self.first.deadline()
+        self.primary.deadline()
     }
 
     fn gives_up_after(&self) -> Option<Duration> {
-        self.first.gives_up_after()
+        self.primary.gives_up_after()
     }
 
     fn reads_history(&self) -> bool {
-        self.first.reads_history()
+        self.primary.reads_history()
     }
 
-    fn prefetch<'a>(&'a self, landing: &'a Upcoming) -> Option<BoxFuture<'a, Result<(), String>>> {
+    fn prefetch<'a>(&'a self, landing: &'a AnnouncedLanding) -> Option<BoxFuture<'a, Result<(), String>>> {
         let repository = self.repositories.of(landing)?;
         Some(Box::pin(async move { repository.quarantine.prefetch(&landing.candidate, &landing.evidence).await }))
     }
 
     fn receive_pack<'a>(
         &'a self,
-        landing: &'a Upcoming,
+        landing: &'a AnnouncedLanding,
         pack: &'a SignedPack,
     ) -> Option<BoxFuture<'a, Result<(), String>>> {
         let repository = self.repositories.of(landing)?;
         Some(Box::pin(async move { repository.quarantine.receive(pack).await }))
     }
 
-    fn evaluate<'a>(&'a self, case: &'a Case) -> BoxFuture<'a, Result<Report, NoReport>> {
+    fn evaluate<'a>(&'a self, input: &'a EvaluatorInput) -> BoxFuture<'a, Result<EvaluatorReport, EvaluatorError>> {
         Box::pin(async move {
-            match self.instance(case) {
-                Ok(instance) => instance.evaluate(case).await,
-                Err(reason) => Ok(Report::against(reason)),
+            match self.instance(input) {
+                Ok(instance) => instance.evaluate(input).await,
+                Err(reason) => Ok(EvaluatorReport::rejecting(reason)),
             }
         })
     }
@@ -283,7 +290,7 @@ mod tests {
         let host = HostConfig { prefix: "/srv/git/".to_owned(), ..HostConfig::default() };
         let defaults = GitConfig { repository: "demo".to_owned(), hosts: vec![host], ..GitConfig::default() };
         let exceptions = Exceptions { commits_max: Some(3), ..Exceptions::default() };
-        let all = Repositories::new(&defaults, &[("web".to_owned(), exceptions)].into(), "data".into());
+        let all = ClonedRepositories::new(&defaults, &[("web".to_owned(), exceptions)].into(), "data".into());
         let open = |name: &str, url| all.open(&name.parse().unwrap(), Some(&Text::lossy(url))).map(|it| it.git);
         assert!(open("web", "/etc/web.git").unwrap_err().contains("does not allow /etc/web.git"));
         let (web, shop) = (open("web", "/srv/git/web.git").unwrap(), open("shop", "/srv/git/shop.git").unwrap());

@@ -9,7 +9,7 @@ use redlatch_types::event::Event;
 use redlatch_types::records::*;
 use redlatch_types::*;
 
-use super::Case;
+use super::EvaluatorInput;
 
 pub(crate) use redlatch_kit::key;
 
@@ -69,8 +69,8 @@ fn land(old: &[u8], new: &[u8]) -> LandPayload {
     }
 }
 
-/// A case whose intent moves `main` from `old` to `new`. It has only the intent: no grant, checks or earlier ballots.
-pub(crate) fn land_case(old: &[u8], new: &[u8], evidence: Vec<Digest>) -> Case {
+/// An input whose intent moves `main` from `old` to `new`. It has only the intent: no grant, checks or earlier ballots.
+pub(crate) fn land_case(old: &[u8], new: &[u8], evidence: Vec<Digest>) -> EvaluatorInput {
     changed_case(old, new, evidence, |_, _| {})
 }
 
@@ -80,7 +80,7 @@ pub(crate) fn changed_case(
     new: &[u8],
     evidence: Vec<Digest>,
     change: impl FnOnce(&mut Intent, &mut u64),
-) -> Case {
+) -> EvaluatorInput {
     let Event::Frozen(_, mut at, mut intent, origin) = land_frozen(old, new, evidence) else {
         panic!("no freeze");
     };
@@ -88,7 +88,7 @@ pub(crate) fn changed_case(
     let bytes = intent.to_canonical();
     let leaf = Event::Frozen(intent.digest(), at, intent, origin).to_canonical();
     let proof = FreezeProof::of_verified_leaf(&leaf).expect("a freeze");
-    Case::new(FrozenIntent::check(&proof, &bytes).expect("the same bytes"))
+    EvaluatorInput::new(FrozenIntent::check(&proof, &bytes).expect("the same bytes"))
 }
 
 /// Freezes an intent that moves `main` from `old` to `new`, and returns the event.
@@ -126,8 +126,8 @@ fn land_frozen(old: &[u8], new: &[u8], mut evidence: Vec<Digest>) -> Event {
     frozen.expect("frozen")
 }
 
-/// The case of a guarded call: `publish` with the argument `tag` and the input `package`.
-pub(crate) fn call_case() -> Case {
+/// The input for a guarded call: `publish` with the argument `tag` and the input `package`.
+pub(crate) fn call_case() -> EvaluatorInput {
     let call = GuardedCall::new(
         "publish".parse().expect("a name"),
         Digest::ZERO,
@@ -136,5 +136,7 @@ pub(crate) fn call_case() -> Case {
     );
     let resource = ExternalResource { realm: "ops".parse().expect("a name"), path: Text::lossy("calls/npm") };
     let payload = ActionPayload::Call(Box::new(CallPayload::new(resource, Bytes::default(), call)));
-    changed_case(&[1; 20], &[2; 20], vec![], |it, _| (it.action, it.payload) = (payload.class(), payload.clone()))
+    changed_case(&[1; 20], &[2; 20], vec![], |intent, _| {
+        (intent.action, intent.payload) = (payload.class(), payload.clone())
+    })
 }

@@ -9,7 +9,7 @@
 //! Advice is not a vote. It needs no key, and is neither signed nor stored. An intent that the quorum decides gets no
 //! advice, because the advice would reveal this verifier's vote.
 //!
-//! In two cases the answer is a signed *confirmation* in place of advice. If persons have approved a change, the
+//! In two cases the answer is a signed confirmation instead of advice. If persons have approved a change, the
 //! verifier confirms that the intent lands that change. Before persons decide a landing in a repository with owned
 //! paths, the leader asks the verifier to confirm that the intent names all owners.
 
@@ -26,18 +26,18 @@ use redlatch_types::{Digest, Envelope, IntentDigest, Refusal};
 use tokio::sync::{Mutex, Semaphore};
 
 use super::{Signer, VoteError};
-use crate::evaluate::Case;
+use crate::evaluate::EvaluatorInput;
 use crate::{ballot_history, freeze};
 
 /// Maximum number of intents whose advice is kept in memory. The oldest advice is dropped first.
 const ADVICE_MAX: usize = 64;
 /// Maximum number of intents that are evaluated for advice at the same time. So advice takes only this many of the
-/// panel's slots, and the other slots stay free for ballots.
+/// evaluators' slots, and the other slots stay free for ballots.
 const CONCURRENT_ADVICE_MAX: usize = 4;
 
 /// The findings on one intent, once they exist. The lock is held during the evaluation, so each intent is evaluated
 /// once.
-type Answer = Arc<Mutex<Option<EvaluatorFindings>>>;
+type SharedFindings = Arc<Mutex<Option<EvaluatorFindings>>>;
 
 /// What a verifier says about an intent that persons decide.
 pub(crate) enum Advice {
@@ -47,7 +47,7 @@ pub(crate) enum Advice {
 
 /// The advice that this process has given.
 pub(super) struct AdviceMemory {
-    answers: std::sync::Mutex<VecDeque<(IntentDigest, Answer)>>,
+    answers: std::sync::Mutex<VecDeque<(IntentDigest, SharedFindings)>>,
     slots: Semaphore,
 }
 
@@ -57,7 +57,7 @@ impl AdviceMemory {
     }
 
     /// The answer on an intent. It is empty if the intent is new.
-    fn answer(&self, intent: IntentDigest) -> Answer {
+    fn answer(&self, intent: IntentDigest) -> SharedFindings {
         let mut answers = self.answers.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some((_, known)) = answers.iter().find(|(digest, _)| *digest == intent) {
             return Arc::clone(known);
@@ -65,7 +65,7 @@ impl AdviceMemory {
         if answers.len() >= ADVICE_MAX {
             answers.pop_front();
         }
-        let answer = Answer::default();
+        let answer = SharedFindings::default();
         answers.push_back((intent, Arc::clone(&answer)));
         answer
     }
@@ -81,7 +81,7 @@ impl<S: Store> Signer<S> {
     ) -> Result<Advice, VoteError> {
         self.check_build()?;
         let policy = self.policy.now();
-        let frozen = freeze::frozen(&policy, receipt, intent).map_err(|error| {
+        let frozen = freeze::verify(&policy, receipt, intent).map_err(|error| {
             tracing::warn!(%error, "refused advice: the freeze of the intent is not proven");
             error.refusal()
         })?;
@@ -93,7 +93,7 @@ impl<S: Store> Signer<S> {
         if wants_confirmation || frozen.intent().approved_review().is_some() {
             return self.confirm(frozen).await;
         }
-        if !self.panel.can_advise(frozen.intent().action) {
+        if !self.evaluator_set.can_advise(frozen.intent().action) {
             return Err(Refusal::NotSupported.into());
         }
         let answer = self.advice.answer(frozen.digest());
@@ -104,8 +104,10 @@ impl<S: Store> Signer<S> {
         // The semaphore is never closed.
         let _slot = self.advice.slots.acquire().await;
         tracing::info!({ INTENT_ID } = %frozen.digest(), "advising persons");
-        let findings =
-            self.panel.advise(&Arc::new(self.advice_case(frozen).await?), &self.verifier_id, &self.metrics).await;
+        let findings = self
+            .evaluator_set
+            .advise(&Arc::new(self.advice_input(frozen).await?), &self.verifier_id, &self.metrics)
+            .await;
         *answer = Some(findings.clone());
         Ok(Advice::Findings(findings))
     }
@@ -115,31 +117,31 @@ impl<S: Store> Signer<S> {
     async fn confirm(&self, frozen: Arc<FrozenIntent>) -> Result<Advice, VoteError> {
         // Confirm only under the intent's own constitution. An earlier one may lack some of the rules about owners.
         let constitution = self.state.lock().await?.constitution.clone();
-        if constitution.is_none_or(|it| it.digest() != frozen.intent().constitution_digest) {
+        if constitution.is_none_or(|in_force| in_force.digest() != frozen.intent().constitution_digest) {
             return Err(VoteError::Unavailable("this verifier has another constitution than the intent"));
         }
-        let case = self.advice_case(frozen).await?;
-        let findings = self.panel.confirm(&case, &self.verifier_id).await.map_err(|fault| {
-            tracing::warn!({ INTENT_ID } = %case.frozen.digest(), fault, "cannot confirm an approved change yet");
+        let input = self.advice_input(frozen).await?;
+        let findings = self.evaluator_set.confirm(&input, &self.verifier_id).await.map_err(|fault| {
+            tracing::warn!({ INTENT_ID } = %input.frozen.digest(), fault, "cannot confirm an approved change yet");
             VoteError::Unavailable("cannot build the approved change")
         })?;
         if findings.verdict() != VoteVerdict::Approve {
             return Ok(Advice::Findings(findings));
         }
-        Ok(Advice::Confirmation(self.state.lock().await?.verifier.confirm_change(&case.frozen)?))
+        Ok(Advice::Confirmation(self.state.lock().await?.verifier.confirm_change(&input.frozen)?))
     }
 
-    async fn advice_case(&self, frozen: Arc<FrozenIntent>) -> Result<Case, VoteError> {
+    async fn advice_input(&self, frozen: Arc<FrozenIntent>) -> Result<EvaluatorInput, VoteError> {
         // A fresh value for the evaluators.
         let mut nonce = Digest::ZERO;
         self.state.lock().await?.rng.fill_bytes(&mut nonce.0);
         let store = self.store.clone();
         let constitution = self.state.lock().await?.constitution.clone();
-        let case = world::blocking(move || {
-            let case = ballot_history::advice_case(&store, frozen, nonce)?;
-            ballot_history::with_rules(&store, case, constitution.as_deref())
+        let input = world::blocking(move || {
+            let input = ballot_history::advice_input(&store, frozen, nonce)?;
+            ballot_history::with_rules(&store, input, constitution.as_deref())
         });
-        case.await.map_err(|error| self.failed(&error))
+        input.await.map_err(|error| self.stop_on_storage_error(&error))
     }
 }
 

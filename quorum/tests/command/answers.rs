@@ -1,6 +1,6 @@
 //! Tests the answers of programs, and their failures.
 
-use redlatch_verifier::evaluate::{Evaluator, NoReport};
+use redlatch_verifier::evaluate::{Evaluator, EvaluatorError};
 
 use crate::fixture::{APPROVE, with_fixture};
 
@@ -13,10 +13,10 @@ fn a_program_reads_the_intent_and_decides() {
             echo '{"verdict":"reject","reasons":["too late","on a Friday"]}'
         "#;
         let report = fixture.run(decide).await;
-        assert_eq!(report.against, ["too late", "on a Friday"]);
+        assert_eq!(report.objections, ["too late", "on a Friday"]);
         let report = fixture.run(APPROVE).await;
-        assert_eq!(report.seen, ["looked"]);
-        assert!(report.against.is_empty());
+        assert_eq!(report.observations, ["looked"]);
+        assert!(report.objections.is_empty());
         let evaluator = fixture.evaluator(&fixture.config).unwrap();
         assert_eq!(evaluator.name().as_str(), "command/test");
     });
@@ -34,13 +34,13 @@ fn rejects_an_invalid_answer_and_shows_the_end_of_its_standard_error() {
         ];
         for (script, why) in cases {
             let report = fixture.run(script).await;
-            assert_eq!(report.against.len(), 1, "{script}");
-            assert!(report.against[0].contains(why), "{script}: {report:?}");
+            assert_eq!(report.objections.len(), 1, "{script}");
+            assert!(report.objections[0].contains(why), "{script}: {report:?}");
         }
         let last = "for n in 1 2 3 4 5 6; do echo \"line $n\" >&2; done";
         let report = fixture.run(last).await;
-        assert_eq!(report.seen[0], "standard error: line 3");
-        assert_eq!(report.seen[3], "standard error: line 6");
+        assert_eq!(report.observations[0], "standard error: line 3");
+        assert_eq!(report.observations[3], "standard error: line 6");
     });
 }
 
@@ -56,7 +56,7 @@ fn a_program_that_fails_gives_no_verdict_unless_it_has_rejected() {
             assert!(trouble.contains(why), "{script}: {trouble}");
         }
         let report = fixture.run(r#"echo '{"verdict":"reject","reasons":["GPL"]}'; exit 1"#).await;
-        assert_eq!(report.against, ["GPL"]);
+        assert_eq!(report.objections, ["GPL"]);
     });
 }
 
@@ -69,6 +69,9 @@ fn a_missing_program_is_no_verdict() {
         let evaluator = fixture.evaluator(&config).unwrap();
         std::fs::remove_file(&config.program).unwrap();
         let failed = evaluator.evaluate(&crate::case()).await;
-        assert!(matches!(&failed, Err(NoReport::Trouble(it)) if it.contains("cannot run the program")), "{failed:?}");
+        assert!(
+            matches!(&failed, Err(EvaluatorError::Trouble(it)) if it.contains("cannot run the program")),
+            "{failed:?}"
+        );
     });
 }

@@ -29,11 +29,11 @@ fn the_documented_program_finds_a_private_key() {
         let key = "-----BEGIN OPENSSH PRIVATE KEY-----\n";
         let clean = testing::land_case(&[], &fixture.candidate(&[("notes", "none\n")]), vec![]);
         let report = evaluator.evaluate(&clean).await.unwrap();
-        assert_eq!(report.seen, ["no private key in the tree"], "{report:?}");
+        assert_eq!(report.observations, ["no private key in the tree"], "{report:?}");
         let leaky = testing::land_case(&[], &fixture.candidate(&[("notes", key)]), vec![]);
         let report = evaluator.evaluate(&leaky).await.unwrap();
-        assert_eq!(report.against.len(), 1, "{report:?}");
-        assert!(report.against[0].ends_with("notes holds a private key"));
+        assert_eq!(report.objections.len(), 1, "{report:?}");
+        assert!(report.objections[0].ends_with("notes holds a private key"));
         // If the candidate is missing, the program is not started.
         let gone = testing::land_case(&[], &[9; 20], vec![]);
         assert!(evaluator.evaluate(&gone).await.is_err());

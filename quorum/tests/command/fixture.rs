@@ -13,9 +13,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use redlatch_base::setup::SetupFailure;
-use redlatch_verifier::evaluate::command::{CommandConfig, CommandEvaluator, Host};
+use redlatch_verifier::evaluate::command::{CommandConfig, CommandEvaluator, SandboxHost};
 use redlatch_verifier::evaluate::git::{Quarantine, QuarantineConfig};
-use redlatch_verifier::evaluate::{Evaluator, NoReport, Report};
+use redlatch_verifier::evaluate::{Evaluator, EvaluatorError, EvaluatorReport};
 use rustix::process::{Gid, Uid, getuid};
 use rustix::thread::{
     CapabilitySet, CapabilitySets, configure_capability_in_ambient_set, set_capabilities, set_keep_capabilities,
@@ -107,9 +107,9 @@ impl Fixture {
     }
 
     /// Creates an evaluator with this fixture's binary, folders and clones.
-    pub(crate) fn on_host<T>(&self, create: impl FnOnce(&Host<'_>) -> T) -> T {
+    pub(crate) fn on_host<T>(&self, create: impl FnOnce(&SandboxHost<'_>) -> T) -> T {
         let binary = format!("/proc/self/fd/{}", self.binary.as_raw_fd());
-        let host = Host {
+        let host = SandboxHost {
             binary: binary.as_ref(),
             hidden: std::slice::from_ref(&self.hidden),
             quarantine: &self.quarantine,
@@ -134,7 +134,7 @@ impl Fixture {
         hex::decode(id).unwrap()
     }
 
-    async fn evaluate(&self, script: &str) -> Result<Report, NoReport> {
+    async fn evaluate(&self, script: &str) -> Result<EvaluatorReport, EvaluatorError> {
         let mut config = self.config.clone();
         config.arguments = vec!["-c".into(), script.into()];
         let evaluator = self.evaluator(&config).unwrap();
@@ -142,14 +142,14 @@ impl Fixture {
     }
 
     /// Runs a script in the sandbox.
-    pub(crate) async fn run(&self, script: &str) -> Report {
+    pub(crate) async fn run(&self, script: &str) -> EvaluatorReport {
         self.evaluate(script).await.unwrap()
     }
 
     /// Runs a script that must fail, and returns the verifier's trouble.
     pub(crate) async fn trouble_with(&self, script: &str) -> String {
         match self.evaluate(script).await {
-            Err(NoReport::Trouble(trouble)) => trouble,
+            Err(EvaluatorError::Trouble(trouble)) => trouble,
             other => panic!("{script} must fail without a verdict: {other:?}"),
         }
     }

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use redlatch_verifier::evaluate::impact::ImpactConfig;
-use redlatch_verifier::evaluate::{Evaluator, NoReport, Report};
+use redlatch_verifier::evaluate::{Evaluator, EvaluatorError, EvaluatorReport};
 
 use crate::fixture::{Fixture, with_fixture};
 use crate::testing::land_case;
@@ -21,20 +21,20 @@ fn config(program: PathBuf) -> ImpactConfig {
     ImpactConfig { program, guarded_paths: vec!["pay*".into()], deadline_ms: 299_000, ..ImpactConfig::default() }
 }
 
-async fn judge(fixture: &Fixture, config: &ImpactConfig, old: &[u8], new: &[u8]) -> Report {
+async fn judge(fixture: &Fixture, config: &ImpactConfig, old: &[u8], new: &[u8]) -> EvaluatorReport {
     let evaluator = fixture.on_host(|host| config.evaluator(host)).unwrap();
     let report = evaluator.evaluate(&land_case(old, new, vec![])).await;
-    report.unwrap_or_else(|why| Report::against(why.to_string()))
+    report.unwrap_or_else(|why| EvaluatorReport::rejecting(why.to_string()))
 }
 
 #[track_caller]
-fn assert_rejects(report: &Report, says: &str) {
-    assert!(report.against.concat().contains(says), "{report:?}");
+fn assert_rejects(report: &EvaluatorReport, says: &str) {
+    assert!(report.objections.concat().contains(says), "{report:?}");
 }
 
 #[track_caller]
-fn assert_approves(report: &Report) {
-    assert!(report.against.is_empty() && !report.seen.is_empty(), "{report:?}");
+fn assert_approves(report: &EvaluatorReport) {
+    assert!(report.objections.is_empty() && !report.observations.is_empty(), "{report:?}");
 }
 
 #[test]
@@ -102,8 +102,8 @@ fn does_not_approve_if_the_program_fails_and_lets_it_write_only_its_cache() {
         fs::write(&config.program, "#!/bin/sh\nexit 2\n").unwrap();
         assert_rejects(&evaluator.evaluate(&case).await.unwrap(), "has failed");
         fs::write(&config.program, format!("#!/bin/sh\n{cause}\n")).unwrap();
-        assert!(matches!(evaluator.evaluate(&case).await, Err(NoReport::Trouble(_))));
+        assert!(matches!(evaluator.evaluate(&case).await, Err(EvaluatorError::Trouble(_))));
         fs::remove_file(&config.program).unwrap();
-        assert!(matches!(evaluator.evaluate(&case).await, Err(NoReport::Trouble(_))));
+        assert!(matches!(evaluator.evaluate(&case).await, Err(EvaluatorError::Trouble(_))));
     });
 }

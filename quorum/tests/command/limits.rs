@@ -9,7 +9,7 @@ use crate::fixture::{APPROVE, Fixture, runs, with_fixture};
 async fn fails_only_with(mut fixture: Fixture, set: fn(&mut Fixture), script: &str, says: &str) {
     let script = format!("{script} && {APPROVE}");
     let report = fixture.run(&script).await;
-    assert_eq!(report.seen, ["looked"], "{report:?}");
+    assert_eq!(report.observations, ["looked"], "{report:?}");
     set(&mut fixture);
     let trouble = fixture.trouble_with(&script).await;
     assert!(trouble.contains(says), "{trouble}");
@@ -38,7 +38,7 @@ fn the_verifiers_threads_do_not_count_against_the_process_limit() {
         }
         let report = fixture.run(&format!("{fork} && {APPROVE}")).await;
         drop(release);
-        assert_eq!(report.seen, ["looked"], "{report:?}");
+        assert_eq!(report.observations, ["looked"], "{report:?}");
     });
 }
 
@@ -68,7 +68,7 @@ fn kills_a_hanging_program_with_all_its_processes() {
         fixture.config.deadline_ms = 500;
         let sleep = format!("sleep 7{}", std::process::id());
         let report = fixture.run(&format!("trap '' TERM; {sleep} & {sleep}")).await;
-        assert!(report.against[0].starts_with("no answer within "), "{report:?}");
+        assert!(report.objections[0].starts_with("no answer within "), "{report:?}");
         assert!(!runs(&sleep["sleep ".len()..]));
     });
 }
@@ -80,7 +80,7 @@ fn kills_background_processes_after_the_answer() {
         let away = "< /dev/null > /dev/null 2>&1 &";
         let script = format!("(sleep {sleep} {away}); (setsid -f sleep {sleep} {away}); {APPROVE}");
         let report = fixture.run(&script).await;
-        assert_eq!(report.seen, ["looked"], "{report:?}");
+        assert_eq!(report.observations, ["looked"], "{report:?}");
         assert!(!runs(&sleep));
     });
 }
@@ -98,7 +98,7 @@ fn limits_how_many_runs_are_active_at_once() {
         let evaluator = fixture.evaluator(&fixture.config).unwrap();
         let case = crate::case();
         let (one, two) = join(evaluator.evaluate(&case), evaluator.evaluate(&case)).await;
-        assert_eq!(one.unwrap().seen, ["looked"]);
-        assert_eq!(two.unwrap().seen, ["looked"]);
+        assert_eq!(one.unwrap().observations, ["looked"]);
+        assert_eq!(two.unwrap().observations, ["looked"]);
     });
 }

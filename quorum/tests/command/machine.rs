@@ -82,7 +82,7 @@ fn needs_each_protection_unless_the_settings_waive_it() {
         // Without the protection, the program can read the key.
         let read = format!("cat {} >&2 && {APPROVE}", fixture.key.display());
         let report = fixture.run(&read).await;
-        assert_eq!(report.seen, ["looked"]);
+        assert_eq!(report.observations, ["looked"]);
     });
 }
 

@@ -11,7 +11,7 @@ mod limits;
 mod machine;
 mod secrets;
 
-use redlatch_verifier::evaluate::Case;
+use redlatch_verifier::evaluate::EvaluatorInput;
 
 // Shared with the unit tests of the library.
 #[expect(dead_code, reason = "not every helper is needed here")]
@@ -19,6 +19,6 @@ use redlatch_verifier::evaluate::Case;
 mod testing;
 
 /// An intent that moves a branch to a new commit.
-fn case() -> Case {
+fn case() -> EvaluatorInput {
     testing::land_case(&[2; 20], &[1; 20], vec![])
 }

@@ -45,8 +45,8 @@ fn a_program_reads_configured_files_and_writes_to_a_temporary_folder() {
         fixture.config.read = vec![notes.clone()];
         let copy = format!("cat {} > own && mkdir -m 0 closed", notes.display());
         let report = fixture.run(&format!("{copy} && {}", says("$(cat own)"))).await;
-        assert_eq!(report.against, [""; 0], "{report:?}");
-        let (folder, copied) = report.seen[0].split_once(": ").unwrap();
+        assert_eq!(report.objections, [""; 0], "{report:?}");
+        let (folder, copied) = report.observations[0].split_once(": ").unwrap();
         assert_eq!(copied, "as agreed");
         assert!(!fs::exists(folder).unwrap());
         fixture.refuses(&format!("echo more >> {}", notes.display()), DENIED).await;
@@ -63,7 +63,7 @@ fn a_program_inherits_no_open_file_and_no_variable() {
         let names = says("$(env | cut -d= -f1 | sort | tr '\\n' ' ')");
         let report = fixture.run(&names).await;
         let usual = ": GIT_CONFIG_NOSYSTEM HOME LC_ALL PATH PWD SHLVL TMPDIR _ ";
-        assert!(report.seen[0].ends_with(usual), "{report:?}");
+        assert!(report.observations[0].ends_with(usual), "{report:?}");
     });
 }
 
@@ -81,10 +81,10 @@ fn connects_to_other_machines_only_if_allowed_and_never_to_local_sockets() {
         fixture.refuses(pair, NOT_PERMITTED).await;
         let stream = pair.replace("DGRAM", "STREAM");
         let report = fixture.run(&format!("{stream} && {APPROVE}")).await;
-        assert_eq!(report.seen, ["looked"], "{report:?}");
+        assert_eq!(report.observations, ["looked"], "{report:?}");
         fixture.config.network = true;
         let report = fixture.run(&format!("{connect} && {APPROVE}")).await;
-        assert_eq!(report.seen, ["looked"], "{report:?}");
+        assert_eq!(report.observations, ["looked"], "{report:?}");
         fixture.refuses(local, NOT_PERMITTED).await;
     });
 }
@@ -96,7 +96,7 @@ fn a_program_has_no_privileges() {
         let facts = "grep -E 'CapPrm|NoNewPrivs' /proc/self/status; cat /proc/self/oom_score_adj; ulimit -Hc";
         let report = fixture.run(&says(&format!("$(({facts}) | tr -s '\\t\\n' ' ')"))).await;
         let none = ": CapPrm: 0000000000000000 NoNewPrivs: 1 1000 0 ";
-        assert!(report.seen[0].ends_with(none), "{report:?}");
+        assert!(report.observations[0].ends_with(none), "{report:?}");
     });
 }
 
@@ -106,7 +106,7 @@ fn a_program_can_signal_only_its_own_processes() {
         // The parent is the keeper. Without it, there would be no answer.
         let script = format!("sleep 60 & kill $! && ! kill -9 $PPID && {APPROVE}");
         let report = fixture.run(&script).await;
-        assert_eq!(report.against, [""; 0], "{report:?}");
+        assert_eq!(report.objections, [""; 0], "{report:?}");
     });
 }
 
@@ -152,6 +152,6 @@ fn system_calls_that_bypass_the_sandbox_fail() {
         syscall($call, $whom + 0, 0, 0, 0, 0) == -1 && $!{EPERM} or die \"call $_: $!\\n\" }";
     with_fixture(async move |fixture| {
         let report = fixture.run(&format!("perl -MErrno -e '{each}' {all} && {APPROVE}")).await;
-        assert_eq!(report.against, [""; 0], "{report:?}");
+        assert_eq!(report.objections, [""; 0], "{report:?}");
     });
 }

@@ -41,7 +41,7 @@ async fn a_build_that_the_boot_policy_refuses_neither_advises_nor_votes() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_verifier_without_a_key_advises_and_evaluates_each_intent_once() {
     let mut quorum = Quorum::new().await;
-    quorum.against.insert("v1", "the file is too large");
+    quorum.objections.insert("v1", "the file is too large");
     quorum.start("v1").await.unwrap();
     let mut client = quorum.client(Role::Node, "n1", "v1");
     let (intent, receipt) = quorum.journal.freeze_for_persons(1);
@@ -119,7 +119,7 @@ async fn advice_leaves_evaluations_for_ballots() {
     let asked = packet(&intent, &receipt, 16);
     let ballot = world::spawn(async move { client.ballot(asked).await });
     quorum.barrier.arrived(usize::from(CONCURRENT_ADVICE) + 1).await;
-    let is_ballot = |case: &redlatch_verifier::evaluate::Case| case.intent() == &intent;
+    let is_ballot = |case: &redlatch_verifier::evaluate::EvaluatorInput| case.intent() == &intent;
     let evaluated = quorum.evaluated_cases.lock().unwrap().clone();
     assert!(evaluated.iter().any(is_ballot));
     assert_eq!(evaluated.len(), usize::from(CONCURRENT_ADVICE) + 1);

@@ -19,7 +19,7 @@ use crate::quorum::{NAMES, Quorum, id, packet};
 #[tokio::test(flavor = "multi_thread")]
 async fn the_journal_accepts_a_decision_with_one_dissent() {
     let mut quorum = Quorum::new().await;
-    quorum.against.insert("v4", "the file is too large");
+    quorum.objections.insert("v4", "the file is too large");
     for name in NAMES {
         quorum.start(name).await.unwrap();
     }
@@ -68,7 +68,7 @@ async fn decides_with_one_verifier_offline_and_abstains_with_two() {
 #[tokio::test(flavor = "multi_thread")]
 async fn repeats_a_rejection_in_the_same_request_after_a_restart() {
     let mut quorum = Quorum::new().await;
-    quorum.against.insert("v4", "the change is harmful");
+    quorum.objections.insert("v4", "the change is harmful");
     quorum.make_key().await;
     let (_, original) = quorum.journal.freeze(7);
     for (request, nonce, verdict) in
@@ -89,7 +89,7 @@ async fn repeats_a_rejection_in_the_same_request_after_a_restart() {
         let decided = quorum.ballot(&intent, &receipt, 16).await.unwrap();
         assert_eq!(decided.votes[3].open::<VerifierVote>().unwrap().record().verdict, verdict, "intent {nonce}");
         // After the first ballot, the verifier restarts with an evaluator that approves.
-        if quorum.against.remove("v4").is_some() {
+        if quorum.objections.remove("v4").is_some() {
             quorum.stop("v4").await;
             quorum.start("v4").await.unwrap();
             quorum.ready(&["v4"]).await;
@@ -124,7 +124,7 @@ async fn no_vote_and_no_share_leaves_before_its_sheet_is_durable() {
     let cause = quorum.ended("v3").await;
     let is_storage = matches!(cause, StartFailure::Fatal(FatalCause::Storage(_)));
     assert!(is_storage, "{cause}");
-    // The verifier has opened no sheet, so it can still open one.
+    // The verifier has opened no seal list, so it can still open one.
     quorum.start("v3").await.unwrap();
     quorum.ready(&["v3"]).await;
     quorum.ballot(&intent, &receipt, 32).await.unwrap();

@@ -7,11 +7,11 @@ use std::sync::{Arc, Mutex};
 
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
-use redlatch_ballot::coordinator::{Abstention, Deadlines, Request};
+use redlatch_ballot::coordinator::{Abstention, BallotRequestId, Deadlines};
 use redlatch_ballot::messages::{
     EncodedNonceCommitment, GroupKeyPackage, SealedAnswer, SignatureShare, SigningCommitments, SigningRequest,
 };
-use redlatch_ballot::{Coordinator, FreezeProof, FrozenIntent, Step, Terms};
+use redlatch_ballot::{BallotRules, Coordinator, CoordinatorStep, FreezeProof, FrozenIntent};
 use redlatch_proto::v1;
 use redlatch_proto::v1::voter_answer::Result as Wire;
 use redlatch_types::command::Authorization;
@@ -35,26 +35,26 @@ pub(crate) struct Released {
     pub(crate) share: Bytes,
 }
 
-/// Connections and terms of a coordinator. Clones share their records.
+/// Connections and rules of a coordinator. Clones share their records.
 #[derive(Clone)]
 pub(crate) struct TestCoordinator {
     clients: BTreeMap<VerifierId, Client>,
     keys: GroupKeyPackage,
-    terms: Terms,
+    rules: BallotRules,
     genesis: Genesis,
     released: Arc<Mutex<Vec<Released>>>,
 }
 
-type Answer = (VerifierId, Request, Result<v1::VoterAnswer, tonic::Status>);
+type Answer = (VerifierId, BallotRequestId, Result<v1::VoterAnswer, tonic::Status>);
 
 impl TestCoordinator {
     pub(crate) fn new(
         clients: BTreeMap<VerifierId, Client>,
         keys: GroupKeyPackage,
-        terms: Terms,
+        rules: BallotRules,
         genesis: Genesis,
     ) -> TestCoordinator {
-        TestCoordinator { clients, keys, terms, genesis, released: Arc::default() }
+        TestCoordinator { clients, keys, rules, genesis, released: Arc::default() }
     }
 
     /// All shares that this coordinator and its clones received.
@@ -68,7 +68,7 @@ impl TestCoordinator {
         let proof = FreezeProof::of_verified_leaf(&leaf).unwrap();
         let frozen = FrozenIntent::check(&proof, &intent.to_canonical()).unwrap();
         let green = green(&self.genesis, intent, frozen.state_time());
-        let begun = Coordinator::begin(self.terms.clone(), frozen, &self.keys, term, DEADLINES);
+        let begun = Coordinator::begin(self.rules.clone(), frozen, &self.keys, term, DEADLINES);
         let (mut coordinator, mut steps) = begun.unwrap();
         let mut asked = FuturesUnordered::new();
         let mut packages: BTreeMap<Digest, SigningRequest> = BTreeMap::new();
@@ -76,12 +76,12 @@ impl TestCoordinator {
         loop {
             while let Some(step) = steps.pop() {
                 match step {
-                    Step::Authorize(authorization) => return Ok(*authorization),
-                    Step::Abstain(why) => return Err(why),
-                    Step::Blame(blame) => panic!("{} was blamed, but is honest", blame.verifier_id),
-                    Step::Sentinel => steps.extend(coordinator.handle_verdict(&green, now).unwrap()),
+                    CoordinatorStep::Authorize(authorization) => return Ok(*authorization),
+                    CoordinatorStep::Abstain(why) => return Err(why),
+                    CoordinatorStep::Blame(blame) => panic!("{} was blamed, but is honest", blame.verifier_id),
+                    CoordinatorStep::Sentinel => steps.extend(coordinator.handle_verdict(&green, now).unwrap()),
                     step => {
-                        if let Step::Sign { package, .. } = &step {
+                        if let CoordinatorStep::Sign { package, .. } = &step {
                             packages.insert(package.digest(), (**package).clone());
                         }
                         asked.push(self.ask(step, packet(intent, receipt, term)));
@@ -90,7 +90,7 @@ impl TestCoordinator {
             }
             steps = match asked.next().await {
                 Some((from, request, answer)) => {
-                    if let (Request::Package(package), Ok(answer)) = (request, &answer) {
+                    if let (BallotRequestId::Sign(package), Ok(answer)) = (request, &answer) {
                         self.record_share(&from, &packages[&package], answer);
                     }
                     deliver(&mut coordinator, (from, request, answer), now)
@@ -103,21 +103,21 @@ impl TestCoordinator {
         }
     }
 
-    async fn ask(&self, step: Step, mut packet: v1::BallotRequest) -> Answer {
+    async fn ask(&self, step: CoordinatorStep, mut packet: v1::BallotRequest) -> Answer {
         let (to, request) = step.request().unwrap();
         let (to, mut client) = (to.clone(), self.clients[to].clone());
         let answer = match step {
-            Step::Ask { term, .. } => {
-                let mut changed = redlatch_ballot::messages::BallotPacket::from_canonical(&packet.packet).unwrap();
+            CoordinatorStep::Ask { term, .. } => {
+                let mut changed = redlatch_ballot::messages::SealedVoteRequest::from_canonical(&packet.packet).unwrap();
                 changed.term = term;
                 packet.packet = changed.to_canonical();
                 client.ballot(packet).await
             }
-            Step::Open { sheet, .. } => {
-                let sheet = sheet.to_canonical();
+            CoordinatorStep::Open { seal_list, .. } => {
+                let sheet = seal_list.to_canonical();
                 client.open(v1::OpenRequest { sheet }).await
             }
-            Step::Sign { package, .. } => {
+            CoordinatorStep::Sign { package, .. } => {
                 let package = package.to_canonical();
                 client.sign(v1::SignRequest { package }).await
             }
@@ -146,27 +146,27 @@ impl TestCoordinator {
 }
 
 /// Passes a verifier's answer to the coordinator's rules.
-fn deliver(coordinator: &mut Coordinator, answer: Answer, now: u64) -> Vec<Step> {
+fn deliver(coordinator: &mut Coordinator, answer: Answer, now: u64) -> Vec<CoordinatorStep> {
     let (from, request, answer) = answer;
     let (result, opened) = match answer {
         Ok(answer) => (answer.result.unwrap(), answer.opened_sheet),
         Err(_) => (Wire::Refusal(Refusal::InsufficientQuorum.code().to_owned()), None),
     };
     match (result, request) {
-        (Wire::Refusal(_), Request::Sheet(_)) if opened.is_some() => {
+        (Wire::Refusal(_), BallotRequestId::Open(_)) if opened.is_some() => {
             let sheet = SealList::from_canonical(&opened.unwrap()).unwrap();
-            coordinator.handle_other_sheet(&from, sheet, now)
+            coordinator.handle_other_seal_list(&from, sheet, now)
         }
         (Wire::Refusal(code), _) => coordinator.handle_refusal(&from, request, code.parse().unwrap(), now),
-        (Wire::Answer(bytes), Request::Packet(_)) => {
+        (Wire::Answer(bytes), BallotRequestId::Vote(_)) => {
             let answer = SealedAnswer::from_canonical(&bytes).unwrap();
             coordinator.handle_sealed(&from, answer, now).unwrap()
         }
-        (Wire::Answer(bytes), Request::Sheet(sheet)) => {
+        (Wire::Answer(bytes), BallotRequestId::Open(sheet)) => {
             let vote = Envelope::from_canonical(&bytes).unwrap();
             coordinator.handle_opened(&from, sheet, &vote, now).unwrap()
         }
-        (Wire::Answer(bytes), Request::Package(_)) => {
+        (Wire::Answer(bytes), BallotRequestId::Sign(_)) => {
             let share = Envelope::from_canonical(&bytes).unwrap();
             // A late share, if three others were faster, is an error.
             coordinator.handle_share(&from, &share, now).unwrap_or_default()

@@ -12,7 +12,7 @@ use crate::quorum::{NAMES, Quorum, key};
 pub(crate) async fn wait_for_restart_request(quorum: &mut Quorum, names: &[&'static str]) {
     for name in names {
         let cause = quorum.ended(name).await;
-        let other_terms = matches!(cause, StartFailure::Fatal(FatalCause::OtherTerms));
+        let other_terms = matches!(cause, StartFailure::Fatal(FatalCause::NeedsRestart));
         assert!(other_terms, "{name}: {cause}");
     }
 }
@@ -84,7 +84,7 @@ async fn a_wrong_passphrase_decrypts_no_share_and_counts_no_boot() {
 
     let right = std::mem::replace(&mut quorum.passphrase, "another passphrase");
     let refused = quorum.start("v1").await.expect_err("another passphrase");
-    let wrong = matches!(refused, StartFailure::Kept(StorageError::Vault(VaultError::WrongPassphrase)));
+    let wrong = matches!(refused, StartFailure::Storage(StorageError::Vault(VaultError::WrongPassphrase)));
     assert!(wrong, "{refused}");
 
     quorum.passphrase = right;

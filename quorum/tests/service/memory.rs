@@ -59,7 +59,7 @@ async fn refuses_to_start_from_an_incomplete_store() {
         assert!(matches!(refused, StartFailure::Start(found) if found == fault), "{name}: {refused}");
     }
     let refused = quorum.start("v4").await.expect_err("v4");
-    let gone = matches!(refused, StartFailure::Kept(StorageError::Vault(VaultError::Gone)));
+    let gone = matches!(refused, StartFailure::Storage(StorageError::Vault(VaultError::Gone)));
     assert!(gone, "{refused}");
 }
 

@@ -9,9 +9,9 @@ use std::time::Duration;
 use futures::future::BoxFuture;
 use rand_chacha::ChaCha20Rng;
 use rand_core::SeedableRng;
-use redlatch_ballot::Terms;
+use redlatch_ballot::BallotRules;
 use redlatch_ballot::coordinator::Abstention;
-use redlatch_ballot::messages::{BallotPacket, GroupKeyPackage};
+use redlatch_ballot::messages::{GroupKeyPackage, SealedVoteRequest};
 use redlatch_base::Ignore;
 use redlatch_base::transport::Dialer;
 use redlatch_base::world::JoinHandle;
@@ -25,7 +25,7 @@ use redlatch_service::store::SimDisk;
 use redlatch_types::command::Authorization;
 use redlatch_types::records::*;
 use redlatch_types::*;
-use redlatch_verifier::evaluate::{Case, Evaluator, NoReport, Panel, Report};
+use redlatch_verifier::evaluate::{Evaluator, EvaluatorError, EvaluatorInput, EvaluatorReport, EvaluatorSet};
 use redlatch_verifier::{StartFailure, StretchCost, VerifierParts, VerifierProcess};
 use tokio::sync::{oneshot, watch};
 
@@ -43,7 +43,7 @@ const LIGHT: StretchCost = StretchCost { memory_kib: 8, passes: 1 };
 pub(crate) type Client = client_type!(VerifierClient);
 
 /// The cases that evaluators received, in order.
-pub(crate) type EvaluatedCases = Arc<Mutex<Vec<Case>>>;
+pub(crate) type EvaluatedCases = Arc<Mutex<Vec<EvaluatorInput>>>;
 
 /// Blocks all evaluations while it is shut. Tests use it to keep ballots open.
 #[derive(Clone)]
@@ -82,7 +82,7 @@ impl EvaluationBarrier {
 
 /// Approves, or rejects with a fixed reason, when the barrier is open.
 struct FixedEvaluator {
-    against: Option<&'static str>,
+    objections: Option<&'static str>,
     evaluated_cases: EvaluatedCases,
     barrier: EvaluationBarrier,
 }
@@ -91,11 +91,11 @@ impl Evaluator for FixedEvaluator {
     fn name(&self) -> Name {
         id("opinion")
     }
-    fn evaluate<'a>(&'a self, case: &'a Case) -> BoxFuture<'a, Result<Report, NoReport>> {
+    fn evaluate<'a>(&'a self, case: &'a EvaluatorInput) -> BoxFuture<'a, Result<EvaluatorReport, EvaluatorError>> {
         self.evaluated_cases.lock().unwrap().push(case.clone());
-        let report = match self.against {
-            None => Report { seen: vec!["it is good".into()], ..Report::default() },
-            Some(reason) => Report::against(reason),
+        let report = match self.objections {
+            None => EvaluatorReport { observations: vec!["it is good".into()], ..EvaluatorReport::default() },
+            Some(reason) => EvaluatorReport::rejecting(reason),
         };
         Box::pin(async move {
             self.barrier.pass().await;
@@ -121,7 +121,7 @@ pub(crate) struct Quorum {
     pub(crate) disks: BTreeMap<&'static str, SimDisk>,
     running: BTreeMap<&'static str, Running>,
     /// Verifiers that reject, with their reason.
-    pub(crate) against: BTreeMap<&'static str, &'static str>,
+    pub(crate) objections: BTreeMap<&'static str, &'static str>,
     pub(crate) evaluated_cases: EvaluatedCases,
     seed: u8,
     /// Vote keys that differ from the genesis.
@@ -167,7 +167,7 @@ impl Quorum {
             addresses: addresses.collect(),
             disks: NAMES.iter().map(|name| (*name, SimDisk::new())).collect(),
             running: BTreeMap::new(),
-            against: BTreeMap::new(),
+            objections: BTreeMap::new(),
             evaluated_cases: EvaluatedCases::default(),
             seed: 0,
             vote_keys: BTreeMap::new(),
@@ -200,7 +200,7 @@ impl Quorum {
         let mut peers = self.addresses.clone();
         peers.remove(name);
         let evaluator = Arc::new(FixedEvaluator {
-            against: self.against.get(name).copied(),
+            objections: self.objections.get(name).copied(),
             evaluated_cases: Arc::clone(&self.evaluated_cases),
             barrier: self.barrier.clone(),
         });
@@ -213,7 +213,7 @@ impl Quorum {
             witness_key: key(self.witness_keys.get(name).copied().unwrap_or(30 + number)),
             passphrase: Passphrase::new(self.passphrase.into()),
             stretch_cost: LIGHT,
-            panel: Panel::new(vec![evaluator], TEST_TIMEOUT),
+            evaluator_set: EvaluatorSet::new(vec![evaluator], TEST_TIMEOUT),
             credentials: self.authority.credentials(Role::Verifier, name),
             address: self.addresses[name].parse().unwrap(),
             nodes: self.nodes.clone(),
@@ -224,7 +224,7 @@ impl Quorum {
             readiness: readiness.clone(),
         };
         let process = VerifierProcess::start(parts).await?;
-        let generation = process.generation();
+        let generation = process.boot_number();
         let (stop, stopped) = oneshot::channel();
         let ended = world::spawn(process.run(async move {
             stopped.await.ignore("a dropped sender ends the wait too");
@@ -313,8 +313,8 @@ impl Quorum {
     pub(crate) async fn coordinator(&self) -> TestCoordinator {
         let mut clients = self.clients();
         let keys = self.keys(&mut clients).await;
-        let terms = Terms::in_force(&self.journal.in_force()).unwrap();
-        TestCoordinator::new(clients, keys, terms, self.journal.genesis())
+        let rules = BallotRules::in_force(&self.journal.in_force()).unwrap();
+        TestCoordinator::new(clients, keys, rules, self.journal.genesis())
     }
 
     /// The public key package of any verifier that is online.
@@ -353,6 +353,7 @@ impl Quorum {
 }
 
 pub(crate) fn packet(intent: &Intent, receipt: &str, term: u64) -> v1::BallotRequest {
-    let packet = BallotPacket { intent: intent.to_canonical().into(), term, fresh: Digest::of(&term.to_be_bytes()) };
+    let packet =
+        SealedVoteRequest { intent: intent.to_canonical().into(), term, fresh: Digest::of(&term.to_be_bytes()) };
     v1::BallotRequest { packet: packet.to_canonical(), freeze_receipt: receipt.to_owned() }
 }

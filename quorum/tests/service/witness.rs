@@ -3,7 +3,7 @@
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::{Arc, Mutex};
 
-use redlatch_ballot::witness::Presented;
+use redlatch_ballot::witness::CosignRequest;
 use redlatch_base::Ignore;
 use redlatch_base::transport::{Limits, Listener, Routes};
 use redlatch_base::{Role, transport, world};
@@ -23,20 +23,20 @@ use tonic::{Request, Response, Status};
 use crate::quorum::{NAMES, Quorum, key};
 use redlatch_kit::history::History;
 
-fn request(presented: &Presented) -> v1::WitnessRequest {
-    let Presented { old_size, old_root, proof, head } = presented;
-    v1::WitnessRequest::new(*old_size, old_root, proof, head)
+fn request(presented: &CosignRequest) -> v1::WitnessRequest {
+    let CosignRequest { old_size, old_root, proof, tree_head } = presented;
+    v1::WitnessRequest::new(*old_size, old_root, proof, tree_head)
 }
 
 /// Sends a head to one witness.
-pub(crate) async fn present(quorum: &Quorum, witness: &str, presented: &Presented) -> Wire {
+pub(crate) async fn present(quorum: &Quorum, witness: &str, presented: &CosignRequest) -> Wire {
     let mut client = quorum.client(Role::Node, "n1", witness);
     let answer = client.witness(request(presented)).await.unwrap();
     answer.into_inner().result.unwrap()
 }
 
 /// Sends a head, and adds the cosignature to the note.
-async fn cosign(quorum: &Quorum, witness: &str, presented: &Presented, note: &mut Note) {
+async fn cosign(quorum: &Quorum, witness: &str, presented: &CosignRequest, note: &mut Note) {
     match present(quorum, witness, presented).await {
         Wire::Cosignature(line) => note.add(line.parse().unwrap()).unwrap(),
         other => panic!("{witness}: {other:?}"),
@@ -128,7 +128,7 @@ async fn three_cosignatures_make_a_witnessed_head_and_survive_a_restart() {
     let (mut quorum, policy, _alarms) = witnesses().await;
     let history = History::new(origin(&quorum), 40, 40, [1, 2]);
     let (first, next) = (history.presented(0, 9), history.presented(9, 40));
-    let mut note = first.head.clone();
+    let mut note = first.tree_head.clone();
     for (witness, missing) in [("v1", 1), ("v2", 2)] {
         cosign(&quorum, witness, &first, &mut note).await;
         let few = HeadError::NotMet(NotMet::WitnessesMissing { found: missing, needed: 3 });
@@ -141,9 +141,9 @@ async fn three_cosignatures_make_a_witnessed_head_and_survive_a_restart() {
     quorum.start("v4").await.unwrap();
     quorum.ready(&["v4"]).await;
     // The witness remembers its last head, and demands a proof that starts there.
-    let last = Wire::Last(first.head.to_string());
+    let last = Wire::Last(first.tree_head.to_string());
     assert_eq!(present(&quorum, "v4", &history.presented(0, 20)).await, last);
-    cosign(&quorum, "v4", &next, &mut next.head.clone()).await;
+    cosign(&quorum, "v4", &next, &mut next.tree_head.clone()).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -154,7 +154,7 @@ async fn witnesses_reject_a_forked_journal_and_report_the_node_that_signed_both(
     let red = History::new(origin(&quorum), 12, 7, [1, 2]);
     let commit = History::new(origin(&quorum), 15, 7, [1, 3]);
     let (red_head, commit_head) = (red.presented(0, 12), commit.presented(0, 15));
-    let (mut red_note, mut commit_note) = (red_head.head.clone(), commit_head.head.clone());
+    let (mut red_note, mut commit_note) = (red_head.tree_head.clone(), commit_head.tree_head.clone());
     cosign(&quorum, "v1", &red_head, &mut red_note).await;
     cosign(&quorum, "v2", &red_head, &mut red_note).await;
     cosign(&quorum, "v3", &commit_head, &mut commit_note).await;
@@ -165,7 +165,7 @@ async fn witnesses_reject_a_forked_journal_and_report_the_node_that_signed_both(
         assert_eq!(policy.accept(note, RequiredSigners::Quorum), Err(few));
     }
     // Neither head can get a third cosignature: the witness demands a proof from its last head, and there is none.
-    let last = Wire::Last(red_head.head.to_string());
+    let last = Wire::Last(red_head.tree_head.to_string());
     assert_eq!(present(&quorum, "v1", &commit_head).await, last);
     let forked = Wire::Refused(v1::Unwitnessed::Forked.into());
     let from_there = commit.presented(12, 15);
@@ -175,13 +175,13 @@ async fn witnesses_reject_a_forked_journal_and_report_the_node_that_signed_both(
     let envelope = alarms.recv().await.unwrap();
     let accusation = envelope.open::<ForkReport>().unwrap();
     assert_eq!(*accusation.key(), key(21).public_key(), "v1 must sign the report with its vote key");
-    let evidence = ForkReport::of(&red_head.head, &commit_head.head);
+    let evidence = ForkReport::of(&red_head.tree_head, &commit_head.tree_head);
     assert_eq!(*accusation.record(), evidence);
     let signers = |note: &Note| {
         let lines = note.signatures().iter();
         lines.map(|line| line.name.to_string()).collect::<Vec<_>>()
     };
-    let (one, other) = (signers(&red_head.head), signers(&commit_head.head));
+    let (one, other) = (signers(&red_head.tree_head), signers(&commit_head.tree_head));
     let both: Vec<_> = one.iter().filter(|name| other.contains(name)).collect();
     // One of the two is the journal's own name, which is on every head.
     assert_eq!(both.len(), 2);
@@ -213,9 +213,9 @@ async fn refuses_a_head_that_is_too_long_for_the_sentinel() {
     let (quorum, _, _alarms) = witnesses().await;
     let history = History::new(origin(&quorum), 9, 9, [1, 2]);
     let mut first = history.presented(0, 9);
-    let mut padding = first.head.signatures()[0].clone();
+    let mut padding = first.tree_head.signatures()[0].clone();
     padding.signature = vec![7; HEAD_BYTES_MAX];
-    first.head.add(padding).unwrap();
+    first.tree_head.add(padding).unwrap();
     let mut client = quorum.client(Role::Node, "n1", "v1");
     let refused = client.witness(request(&first)).await.expect_err("too long");
     assert_eq!(NoAnswer::of(&refused), Some(NoAnswer::Invalid));

@@ -10,7 +10,7 @@
 
 use std::collections::BTreeMap;
 
-use super::{Entry, MODE_FILE, MODE_KIND, MODE_SYMLINK, MODE_TREE, PathState, commit, entries};
+use super::{MODE_FILE, MODE_KIND, MODE_SYMLINK, MODE_TREE, PathState, RawTreeEntry, read_commit, read_tree};
 use crate::command::GitFault;
 use crate::names::is_git_folder;
 use crate::objects::{ObjectId, Objects};
@@ -27,28 +27,28 @@ const ENTRY_BYTES: u64 = 100;
 
 /// Where a link leads. A link can lead to further links, so `Ok` lists the path that is reached after each link of that
 /// chain. The repository's root is the empty path. `Err` says why the chain may leave the repository.
-pub(crate) type Target = Result<Vec<String>, String>;
+pub(crate) type LinkDestination = Result<Vec<String>, String>;
 
 /// Follows each link among `paths`. Older links are checked only if a changed link leads to them.
 pub(crate) async fn targets(
     objects: &mut Objects,
     new: &ObjectId,
     paths: &BTreeMap<String, PathState>,
-) -> Result<BTreeMap<String, Target>, GitFault> {
-    let (root, _) = commit(objects, new).await?;
-    let mut tree = Tree { objects, root, folders: BTreeMap::new(), bytes: 0 };
+) -> Result<BTreeMap<String, LinkDestination>, GitFault> {
+    let root = read_commit(objects, new).await?.tree;
+    let mut follower = LinkFollower { objects, root, folders: BTreeMap::new(), bytes: 0 };
     let mut targets = BTreeMap::new();
     for (path, _) in paths.iter().filter(|(_, state)| **state == PathState::Symlink) {
-        targets.insert(path.clone(), tree.follow(path).await?);
+        targets.insert(path.clone(), follower.follow(path).await?);
     }
     Ok(targets)
 }
 
-struct Tree<'a> {
+struct LinkFollower<'a> {
     objects: &'a mut Objects,
     root: ObjectId,
     /// Folders that were read. Links of one change often share them.
-    folders: BTreeMap<ObjectId, BTreeMap<Vec<u8>, Entry>>,
+    folders: BTreeMap<ObjectId, BTreeMap<Vec<u8>, RawTreeEntry>>,
     /// Memory of `folders`, in bytes.
     bytes: u64,
 }
@@ -57,15 +57,15 @@ struct Tree<'a> {
 enum FirstLink {
     /// No link. The path ends in this tree.
     Inside,
-    /// A link: its path, its target, and the rest of the path.
-    Link(String, Vec<u8>, String),
+    /// `rest` is the part of the path after the link.
+    Link { entry_path: String, target: Vec<u8>, rest: String },
     /// A commit of another repository at this path.
     Gitlink(String),
 }
 
-impl Tree<'_> {
+impl LinkFollower<'_> {
     /// Follows the link at `path`, and all further links, to the end.
-    async fn follow(&mut self, path: &str) -> Result<Target, GitFault> {
+    async fn follow(&mut self, path: &str) -> Result<LinkDestination, GitFault> {
         // In `path`, invalid UTF-8 has been replaced. So the text could name another link than the one that changed.
         if path.contains(char::REPLACEMENT_CHARACTER) {
             return Ok(Err("its path is not UTF-8".to_owned()));
@@ -74,7 +74,7 @@ impl Tree<'_> {
         let mut current = path.to_owned();
         for _ in 0..LINKS_MAX {
             let (entry_path, target, rest) = match self.first_link(&current).await? {
-                FirstLink::Link(entry_path, target, rest) => (entry_path, target, rest),
+                FirstLink::Link { entry_path, target, rest } => (entry_path, target, rest),
                 FirstLink::Inside => return Ok(Ok(targets)),
                 FirstLink::Gitlink(entry_path) => {
                     return Ok(Err(format!("{entry_path} is a commit of another repository")));
@@ -102,7 +102,7 @@ impl Tree<'_> {
             let (name, after) = rest.split_once('/').unwrap_or((rest, ""));
             entry_path = join(&entry_path, name);
             rest = after;
-            let Some(Entry { mode, id }) = self.entry(&folder, name).await? else {
+            let Some(RawTreeEntry { mode, id }) = self.entry(&folder, name).await? else {
                 return Ok(FirstLink::Inside);
             };
             match mode & MODE_KIND {
@@ -110,7 +110,7 @@ impl Tree<'_> {
                 MODE_FILE => return Ok(FirstLink::Inside),
                 MODE_SYMLINK => {
                     let target = self.objects.read("blob", &id, TARGET_BYTES_MAX).await?;
-                    return Ok(FirstLink::Link(entry_path, target, rest.to_owned()));
+                    return Ok(FirstLink::Link { entry_path, target, rest: rest.to_owned() });
                 }
                 _ => return Ok(FirstLink::Gitlink(entry_path)),
             }
@@ -119,9 +119,9 @@ impl Tree<'_> {
     }
 
     /// An entry of a folder. Keeps the folder in memory.
-    async fn entry(&mut self, folder: &ObjectId, name: &str) -> Result<Option<Entry>, GitFault> {
+    async fn entry(&mut self, folder: &ObjectId, name: &str) -> Result<Option<RawTreeEntry>, GitFault> {
         if !self.folders.contains_key(folder) {
-            let entries = entries(self.objects, Some(folder)).await?;
+            let entries = read_tree(self.objects, Some(folder)).await?;
             let names = entries.keys().map(|name| name.len() as u64 + ENTRY_BYTES);
             self.bytes += FOLDER_BYTES + names.sum::<u64>();
             if self.bytes > FOLDERS_BYTES_MAX {

@@ -1,5 +1,5 @@
-//! Why a message of a key ceremony is refused, or why the ceremony has failed. A *member* is one of the four verifiers.
-//! The number in a variant is the FROST identifier of the member that has caused the fault.
+//! Why a message of a key ceremony is refused, or why the ceremony has failed. The number in a variant is the FROST
+//! identifier of the verifier that has caused the fault.
 
 use redlatch_types::Refusal;
 use redlatch_types::sign::CannotSign;

@@ -1,30 +1,27 @@
-//! Collects the opened votes of the current seal sheet, and decides when they are enough.
+//! Collects the revealed votes of the current seal list, and decides when they are enough.
 //!
-//! A seal is the digest of a vote, and the sheet lists the seals that count. A verifier opens the
-//! sheet by revealing the vote behind its seal. Three opened approvals from three failure domains
-//! decide. The coordinator waits a little for the other votes, so that a dissent is recorded. The
-//! decision names the seals that stayed unopened. A vote that arrives later is still included in the next
-//! signing package.
+//! Three approvals from three failure domains decide. The coordinator waits a little for the other votes, so that a
+//! dissent is recorded. The decision names the seals that stayed unopened. A vote that arrives later is still included
+//! in the next signing package.
 //!
-//! A *line* of the sheet is one voter with its seal. A line is *disputed* if another verifier has sent the same seal.
-//! `sheet.rs` explains how such a dispute is settled.
+//! `sheet.rs` explains what happens if two verifiers have sent the same seal.
 
 use std::collections::BTreeMap;
 
 use redlatch_types::records::{CountedVote, SealLine, SealList, VerifierVote};
 use redlatch_types::{Digest, Envelope, Refusal, Signed, VerifierId};
 
-use super::{Abstention, AnswerFault, Coordinator, Step};
+use super::{Abstention, AnswerFault, Coordinator, CoordinatorStep};
 use crate::tally;
 
-/// The current sheet, and the answers of its voters.
-pub(super) struct Opening {
-    sheet: SealList,
+/// The current seal list, and the answers of its voters.
+pub(super) struct VoteOpening {
+    seal_list: SealList,
     /// A line with a seal that two verifiers have sent. The other voters are asked only after the
     /// voter of this line has opened the seal.
     disputed: Option<SealLine>,
     votes: BTreeMap<VerifierId, Signed<VerifierVote>>,
-    /// Verifiers that do not open the sheet, or whose opened vote does not count. The value is
+    /// Verifiers that do not open the seal list, or whose opened vote does not count. The value is
     /// their reason, if they gave one.
     not_counted: BTreeMap<VerifierId, Option<Refusal>>,
     /// When the coordinator asked for the votes.
@@ -34,31 +31,31 @@ pub(super) struct Opening {
     /// Until when the coordinator waits for the remaining votes. Set once the opened votes are enough for a decision.
     rest_deadline: Option<u64>,
     /// Whether the opened votes are enough for a decision, and the wait for the remaining votes has ended.
-    counted: bool,
+    is_counted: bool,
 }
 
-impl Opening {
-    pub(super) fn begin(sheet: SealList, disputed: Option<SealLine>, now: u64, timeout_ms: u64) -> Opening {
-        Opening {
-            sheet,
+impl VoteOpening {
+    pub(super) fn begin(seal_list: SealList, disputed: Option<SealLine>, now: u64, timeout_ms: u64) -> VoteOpening {
+        VoteOpening {
+            seal_list,
             disputed,
             votes: BTreeMap::new(),
             not_counted: BTreeMap::new(),
             asked_at: now,
             deadline: now.saturating_add(timeout_ms),
             rest_deadline: None,
-            counted: false,
+            is_counted: false,
         }
     }
 
     /// The `Open` requests to send: to each voter whose vote is missing, or during a dispute only to the voter of the
     /// disputed line.
-    pub(super) fn requests(&self) -> Vec<Step> {
-        let lines = self.sheet.seals.iter();
+    pub(super) fn requests(&self) -> Vec<CoordinatorStep> {
+        let lines = self.seal_list.seals.iter();
         lines
             .filter(|line| self.disputed.as_ref().is_none_or(|disputed| disputed == *line))
             .filter(|line| !self.votes.contains_key(&line.verifier_id))
-            .map(|line| Step::Open { to: line.verifier_id.clone(), sheet: self.sheet.clone() })
+            .map(|line| CoordinatorStep::Open { to: line.verifier_id.clone(), seal_list: self.seal_list.clone() })
             .collect()
     }
 
@@ -73,8 +70,8 @@ impl Opening {
         self.disputed.take()
     }
 
-    pub(super) fn sheet(&self) -> &SealList {
-        &self.sheet
+    pub(super) fn seal_list(&self) -> &SealList {
+        &self.seal_list
     }
 
     pub(super) fn votes(&self) -> impl Iterator<Item = &Signed<VerifierVote>> {
@@ -84,10 +81,10 @@ impl Opening {
     /// Whether the votes are enough, and the wait for the remaining votes has ended. This stays true, because a later
     /// vote cannot take an approval away.
     pub(super) fn is_counted(&self) -> bool {
-        self.counted
+        self.is_counted
     }
 
-    /// Whether a voter has opened the sheet, or may still open it.
+    /// Whether a voter has opened the seal list, or may still open it.
     pub(super) fn may_open(&self, voter: &VerifierId) -> bool {
         !self.not_counted.contains_key(voter)
     }
@@ -97,10 +94,10 @@ impl Opening {
         self.deadline = self.asked_at;
     }
 
-    /// Whether every voter has opened the sheet or will not.
+    /// Whether every voter has opened the seal list or will not.
     fn is_complete(&self) -> bool {
-        let mut lines = self.sheet.seals.iter().map(|line| &line.verifier_id);
-        lines.all(|it| self.votes.contains_key(it) || self.not_counted.contains_key(it))
+        let mut lines = self.seal_list.seals.iter().map(|line| &line.verifier_id);
+        lines.all(|voter| self.votes.contains_key(voter) || self.not_counted.contains_key(voter))
     }
 
     pub(super) fn next_timeout(&self) -> u64 {
@@ -113,7 +110,7 @@ impl Opening {
 }
 
 impl Coordinator {
-    /// Takes a verifier's opened vote. `asked` is the digest of the sheet that it was asked to
+    /// Takes a verifier's opened vote. `asked_digest` is the digest of the seal list that it was asked to
     /// open.
     ///
     /// # Errors
@@ -122,35 +119,35 @@ impl Coordinator {
     pub fn handle_opened(
         &mut self,
         from: &VerifierId,
-        asked: Digest,
+        asked_digest: Digest,
         vote: &Envelope,
         now: u64,
-    ) -> Result<Vec<Step>, AnswerFault> {
+    ) -> Result<Vec<CoordinatorStep>, AnswerFault> {
         let signed: Signed<VerifierVote> = vote.open().map_err(|_| AnswerFault::NotAuthorised)?;
         self.check_signer(from, &signed)?;
         let Some(opening) = &mut self.opening else {
             return Err(AnswerFault::NotTheSeal);
         };
-        let current = opening.sheet.digest();
-        if current != asked {
-            // The verifier opened an earlier sheet, so it will never open the current one.
+        let current = opening.seal_list.digest();
+        if current != asked_digest {
+            // The verifier opened an earlier seal list, so it will never open the current one.
             return Ok(self.record_unopened(from, current, None, now));
         }
-        let sealed = opening.sheet.seal_of(from);
+        let sealed = opening.seal_list.seal_of(from);
         if signed.record().verifier_id != *from || sealed != Some(&signed.digest()) {
             return Err(AnswerFault::NotTheSeal);
         }
         let intent = self.frozen.intent();
         let digest = self.frozen.digest();
-        if let Err(fault) = tally::count_one(&self.terms, intent, digest, &opening.sheet, &signed) {
+        if let Err(fault) = tally::count_one(&self.rules, intent, digest, &opening.seal_list, &signed) {
             let stale = fault == tally::TallyFault::StaleRoster;
             let why = stale.then_some(Refusal::StaleRoster);
             opening.not_counted.insert(from.clone(), why);
             return Err(AnswerFault::NotCounted(fault));
         }
         opening.votes.insert(from.clone(), signed);
-        self.claimed_sheets.entry(from.clone()).or_insert_with(|| opening.sheet.clone());
-        if self.over {
+        self.claimed_lists.entry(from.clone()).or_insert_with(|| opening.seal_list.clone());
+        if self.is_over {
             return Ok(Vec::new());
         }
         let settled = opening.disputed.take_if(|it| it.verifier_id == *from);
@@ -163,21 +160,21 @@ impl Coordinator {
         Ok(self.proceed(now))
     }
 
-    /// Records that a verifier does not open the sheet with the digest `asked`. If three verifiers
-    /// can no longer open it, the coordinator looks for another sheet.
+    /// Records that a verifier does not open the seal list with the digest `asked_digest`. If three verifiers
+    /// can no longer open it, the coordinator looks for another seal list.
     pub(super) fn record_unopened(
         &mut self,
         from: &VerifierId,
-        asked: Digest,
+        asked_digest: Digest,
         why: Option<Refusal>,
         now: u64,
-    ) -> Vec<Step> {
-        let current = self.opening.as_mut().filter(|it| it.sheet.digest() == asked);
+    ) -> Vec<CoordinatorStep> {
+        let current = self.opening.as_mut().filter(|opening| opening.seal_list.digest() == asked_digest);
         let Some(opening) = current.filter(|it| !it.votes.contains_key(from)) else {
             return Vec::new();
         };
         opening.not_counted.insert(from.clone(), why);
-        self.check_current_sheet(now)
+        self.check_current_list(now)
     }
 
     /// Returns the counted votes once they are enough for a decision, and the wait for the remaining votes has ended.
@@ -187,16 +184,16 @@ impl Coordinator {
         let votes: Vec<Signed<VerifierVote>> = opening.votes.values().cloned().collect();
         let intent = self.frozen.intent();
         let digest = self.frozen.digest();
-        let counted = tally::count(&self.terms, intent, digest, &opening.sheet, &votes)
-            .and_then(|c| tally::check_floors(self.terms.floors(), &c).map(|()| c));
+        let counted = tally::count(&self.rules, intent, digest, &opening.seal_list, &votes)
+            .and_then(|c| tally::check_minimums(self.rules.minimums(), &c).map(|()| c));
         let rest_deadline = self.last_answer_deadline(opening.asked_at, now);
         let opening = self.opening.as_mut()?;
         let is_complete = opening.is_complete();
         match counted {
             Ok(counted) => {
                 let rest_deadline = *opening.rest_deadline.get_or_insert(rest_deadline);
-                opening.counted |= is_complete || now >= rest_deadline;
-                opening.counted.then_some(Ok(counted))
+                opening.is_counted |= is_complete || now >= rest_deadline;
+                opening.is_counted.then_some(Ok(counted))
             }
             Err(_) if !is_complete && now < opening.deadline => None,
             Err(fault) => {

@@ -1,14 +1,13 @@
 //! Collects the quorum's signature for a decision: a FROST signature (RFC 9591) by any three of the
 //! four verifiers.
 //!
-//! A *subset* is such a group of three, and a *member* is a verifier, identified by its number in the roster. Together
-//! with its seal, each member has committed to one nonce for each subset to which it belongs. In an *attempt*, the
-//! coordinator sends a signing package to one subset, and each of the three members answers with its signature share.
-//! A nonce must not sign twice, so each subset gets only one attempt with the same commitments.
+//! Together with its seal, each verifier has committed to one nonce for each subset of three to which it belongs. The
+//! coordinator sends a signing package to one subset, and each of its members answers with a signature share. A nonce
+//! must not sign twice, so each subset gets only one attempt with the same commitments.
 //!
 //! If an attempt is slow, the coordinator also asks another subset. It leaves out members that gave a bad share or no
 //! share, and members whose nonces are used up. If no subset is left and nonces were used up, it asks for fresh
-//! commitments under a higher term, which is a *renewal*. It never asks for a second vote.
+//! commitments under a higher term. It never asks for a second vote.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,18 +16,18 @@ use redlatch_types::command::Authorization;
 use redlatch_types::records::{CountedVote, QuorumDecision, VoteVerdict};
 use redlatch_types::{Bytes, Digest, Envelope, Refusal, Signed, VerifierId};
 
-use super::{Abstention, AnswerFault, Blame, Coordinator, Step};
+use super::{Abstention, AnswerFault, Blame, Coordinator, CoordinatorStep};
 use crate::decision;
 use crate::group::{self, AggregateFault};
 use crate::messages::{EncodedNonceCommitment, SignatureShare, SigningRequest};
-use crate::tally::{self, Subset};
+use crate::tally::{self, SignerSubset};
 
-/// How often the coordinator may ask for fresh commitments in one ballot. This is less than `ISSUES_MAX`, the
+/// How often the coordinator may ask for fresh commitments in one ballot. This is less than `NONCE_BATCHES_MAX`, the
 /// verifiers' own limit.
 pub const RENEWALS_MAX: u32 = 4;
 
 /// A signing package that was sent to a subset, and the shares that have arrived.
-struct Attempt {
+struct SigningAttempt {
     package: SigningRequest,
     package_digest: Digest,
     decision: QuorumDecision,
@@ -38,7 +37,7 @@ struct Attempt {
     began_at: u64,
 }
 
-impl Attempt {
+impl SigningAttempt {
     /// Members whose share has not arrived.
     fn missing(&self) -> impl Iterator<Item = u16> {
         let members = self.package.subset.members().into_iter();
@@ -48,13 +47,13 @@ impl Attempt {
 
 /// The members that can still sign, and the running attempts.
 #[derive(Default)]
-pub(super) struct Signing {
+pub(super) struct SigningProgress {
     /// The running attempts, oldest first. Each asks a different subset.
-    attempts: Vec<Attempt>,
+    attempts: Vec<SigningAttempt>,
     /// When to ask another subset as well. `None` if no subset is left to ask.
-    next_at: Option<u64>,
+    next_attempt_at: Option<u64>,
     /// Subsets that were asked since the last request for fresh commitments.
-    tried: BTreeSet<Subset>,
+    tried: BTreeSet<SignerSubset>,
     /// Members whose nonces are used up.
     spent: BTreeSet<u16>,
     /// Members that were asked for fresh commitments. They must answer by `renew_by`.
@@ -68,13 +67,13 @@ pub(super) struct Signing {
     reasons: BTreeSet<Refusal>,
 }
 
-impl Signing {
+impl SigningProgress {
     /// The earliest time at which an attempt or a renewal times out, or another attempt should begin. `None` if nothing
     /// is running.
     pub(super) fn next_timeout(&self, share_ms: u64) -> Option<u64> {
         let attempt_deadline = self.attempts.first().map(|a| a.began_at.saturating_add(share_ms));
         let renewal_deadline = (!self.renewing.is_empty()).then_some(self.renew_by);
-        let next_attempt_at = self.next_at.filter(|_| !self.attempts.is_empty());
+        let next_attempt_at = self.next_attempt_at.filter(|_| !self.attempts.is_empty());
         [attempt_deadline, renewal_deadline, next_attempt_at].into_iter().flatten().min()
     }
 
@@ -94,13 +93,13 @@ impl Signing {
 
     /// Drops the running attempt whose package a member has refused. A member whose nonce was used up can sign again
     /// after a renewal. Any other refusal excludes the member. Refusals of earlier packages are ignored.
-    pub(super) fn refused(&mut self, member: u16, package: Digest, refusal: Refusal, now: u64) {
-        let is_refused = |a: &Attempt| a.package_digest == package && a.package.subset.contains(member);
+    pub(super) fn record_refusal(&mut self, member: u16, package: Digest, refusal: Refusal, now: u64) {
+        let is_refused = |a: &SigningAttempt| a.package_digest == package && a.package.subset.contains(member);
         let Some(at) = self.attempts.iter().position(is_refused) else {
             return;
         };
         self.attempts.remove(at);
-        self.next_at = Some(now);
+        self.next_attempt_at = Some(now);
         if refusal == Refusal::AlreadySpent {
             self.spent.insert(member);
         } else {
@@ -111,8 +110,8 @@ impl Signing {
 
     /// Leaves out members that have not answered in time.
     pub(super) fn give_up_silent(&mut self, now: u64, share_ms: u64) {
-        let is_late = |a: &&Attempt| now >= a.began_at.saturating_add(share_ms);
-        let mut silent: Vec<u16> = self.attempts.iter().filter(is_late).flat_map(Attempt::missing).collect();
+        let is_late = |a: &&SigningAttempt| now >= a.began_at.saturating_add(share_ms);
+        let mut silent: Vec<u16> = self.attempts.iter().filter(is_late).flat_map(SigningAttempt::missing).collect();
         if now >= self.renew_by {
             silent.extend(std::mem::take(&mut self.renewing));
         }
@@ -123,20 +122,20 @@ impl Signing {
     fn exclude(&mut self, members: impl IntoIterator<Item = u16>) {
         self.excluded.extend(members);
         let excluded = &self.excluded;
-        let can_finish = |a: &Attempt| a.package.subset.members().iter().all(|m| !excluded.contains(m));
+        let can_finish = |a: &SigningAttempt| a.package.subset.members().iter().all(|m| !excluded.contains(m));
         self.attempts.retain(can_finish);
     }
 
     /// Whether all three members of a subset can still sign.
-    fn can_sign(&self, subset: Subset) -> bool {
+    fn can_sign(&self, subset: SignerSubset) -> bool {
         let is_unavailable = |m: &u16| [&self.excluded, &self.spent, &self.renewing].iter().any(|set| set.contains(m));
         !subset.members().iter().any(is_unavailable)
     }
 
     /// How many members of `subset` have not answered a running attempt. The coordinator prefers the
     /// subset with the lowest number.
-    fn slow_members(&self, subset: Subset) -> usize {
-        let slow: BTreeSet<u16> = self.attempts.iter().flat_map(Attempt::missing).collect();
+    fn slow_member_count(&self, subset: SignerSubset) -> usize {
+        let slow: BTreeSet<u16> = self.attempts.iter().flat_map(SigningAttempt::missing).collect();
         subset.members().iter().filter(|m| slow.contains(m)).count()
     }
 }
@@ -146,11 +145,17 @@ impl Coordinator {
     ///
     /// # Errors
     /// [`AnswerFault`]. The share is then ignored.
-    pub fn handle_share(&mut self, from: &VerifierId, share: &Envelope, now: u64) -> Result<Vec<Step>, AnswerFault> {
+    pub fn handle_share(
+        &mut self,
+        from: &VerifierId,
+        share: &Envelope,
+        now: u64,
+    ) -> Result<Vec<CoordinatorStep>, AnswerFault> {
         let signed: Signed<SignatureShare> = share.open().map_err(|_| AnswerFault::NotAuthorised)?;
         let member = self.check_signer(from, &signed)?;
-        let is_answered =
-            |a: &Attempt| signed.record().package_digest == a.package_digest && a.package.subset.contains(member);
+        let is_answered = |a: &SigningAttempt| {
+            signed.record().package_digest == a.package_digest && a.package.subset.contains(member)
+        };
         let found = self.signing.attempts.iter().position(is_answered);
         let at = found.ok_or(AnswerFault::OtherPackage)?;
         let attempt = &mut self.signing.attempts[at];
@@ -165,10 +170,10 @@ impl Coordinator {
 
     /// Asks another subset to sign, if the GREEN has arrived and every running attempt has had time
     /// to answer. If no subset is left and nothing is running, asks for fresh commitments or ends the ballot.
-    pub(super) fn try_sign(&mut self, counted: &[CountedVote], now: u64) -> Vec<Step> {
+    pub(super) fn try_sign(&mut self, counted: &[CountedVote], now: u64) -> Vec<CoordinatorStep> {
         let is_waiting = !self.signing.attempts.is_empty();
-        let is_too_early = is_waiting && self.signing.next_at.is_none_or(|at| now < at);
-        if self.over || self.green.is_none() || is_too_early {
+        let is_too_early = is_waiting && self.signing.next_attempt_at.is_none_or(|at| now < at);
+        if self.is_over || self.green.is_none() || is_too_early {
             return Vec::new();
         }
         while let Some(subset) = self.next_subset(counted) {
@@ -176,11 +181,11 @@ impl Coordinator {
             if let Some(attempt) = self.attempt_with(subset, counted, now) {
                 let steps = self.sign_steps(&attempt.package);
                 self.signing.attempts.push(attempt);
-                self.signing.next_at = Some(now.saturating_add(self.deadlines.last_answer_wait_ms));
+                self.signing.next_attempt_at = Some(now.saturating_add(self.deadlines.last_answer_wait_ms));
                 return steps;
             }
         }
-        self.signing.next_at = None;
+        self.signing.next_attempt_at = None;
         if is_waiting || !self.signing.renewing.is_empty() {
             return Vec::new();
         }
@@ -192,10 +197,10 @@ impl Coordinator {
     }
 
     /// Asks all members that may still sign for fresh commitments, under a higher term.
-    fn renew(&mut self, counted: &[CountedVote], now: u64) -> Vec<Step> {
+    fn renew(&mut self, counted: &[CountedVote], now: u64) -> Vec<CoordinatorStep> {
         self.term += 1;
         let signing = &mut self.signing;
-        let signers = tally::signing_subsets(&self.terms, counted).into_iter().flat_map(Subset::members);
+        let signers = tally::signing_subsets(&self.rules, counted).into_iter().flat_map(SignerSubset::members);
         signing.renewing = signers.filter(|m| !signing.excluded.contains(m)).collect();
         signing.renew_by = now.saturating_add(self.deadlines.share_ms);
         signing.renewals += 1;
@@ -203,47 +208,47 @@ impl Coordinator {
         signing.tried.clear();
         let members = signing.renewing.iter();
         members
-            .filter_map(|m| self.terms.by_identifier(*m))
-            .map(|v| Step::Ask { to: v.verifier_id.clone(), term: self.term })
+            .filter_map(|m| self.rules.by_identifier(*m))
+            .map(|v| CoordinatorStep::Ask { to: v.verifier_id.clone(), term: self.term })
             .collect()
     }
 
     /// The subset to ask next: an untried one whose members can all sign, with the fewest slow members.
-    fn next_subset(&self, counted: &[CountedVote]) -> Option<Subset> {
-        let committed = |m: &u16| self.issues.contains_key(m);
-        tally::signing_subsets(&self.terms, counted)
+    fn next_subset(&self, counted: &[CountedVote]) -> Option<SignerSubset> {
+        let committed = |m: &u16| self.commitments_by_member.contains_key(m);
+        tally::signing_subsets(&self.rules, counted)
             .into_iter()
             .filter(|s| !self.signing.tried.contains(s) && self.signing.can_sign(*s))
             .filter(|s| s.members().iter().all(committed))
-            .min_by_key(|s| self.signing.slow_members(*s))
+            .min_by_key(|s| self.signing.slow_member_count(*s))
     }
 
     /// Builds the attempt for a subset, with its signing package. `None` if an input is missing or invalid, such as a
     /// member's commitment for this subset.
-    fn attempt_with(&self, subset: Subset, counted: &[CountedVote], now: u64) -> Option<Attempt> {
+    fn attempt_with(&self, subset: SignerSubset, counted: &[CountedVote], now: u64) -> Option<SigningAttempt> {
         let green = self.green.as_ref()?;
-        let sheet = self.sheet()?.clone();
+        let seal_list = self.seal_list()?.clone();
         let mut envelopes = Vec::new();
         let mut lines: Vec<(u16, EncodedNonceCommitment)> = Vec::new();
         for member in subset.members() {
-            let issued = self.issues.get(&member)?;
-            lines.push((member, issued.record().for_subset(subset)?.clone()));
-            envelopes.push(issued.envelope().clone());
+            let member_commitments = self.commitments_by_member.get(&member)?;
+            lines.push((member, member_commitments.record().for_subset(subset)?.clone()));
+            envelopes.push(member_commitments.envelope().clone());
         }
         let counted = counted.to_vec();
-        let decision = decision::build_decision(&self.terms, self.ballot_intent(), green, &sheet, counted, subset)?;
-        let message = decision::message(&self.terms, &decision);
+        let decision = decision::build_decision(&self.rules, self.ballot_intent(), green, &seal_list, counted, subset)?;
+        let message = decision::message(&self.rules, &decision);
         let lines: Vec<_> = lines.iter().map(|(m, c)| (*m, c)).collect();
         let signing = group::signing_package(&lines, None, &message).ok()?;
         let package = SigningRequest {
             intent_digest: self.frozen.digest(),
             subset,
-            sheet,
+            seal_list,
             votes: self.votes().map(|v| v.envelope().clone()).collect(),
             green: green.envelope().clone(),
             commitments: envelopes,
         };
-        Some(Attempt {
+        Some(SigningAttempt {
             package_digest: package.digest(),
             package,
             decision,
@@ -253,40 +258,40 @@ impl Coordinator {
         })
     }
 
-    fn sign_steps(&self, package: &SigningRequest) -> Vec<Step> {
+    fn sign_steps(&self, package: &SigningRequest) -> Vec<CoordinatorStep> {
         package
             .subset
             .members()
             .into_iter()
-            .filter_map(|m| self.terms.by_identifier(m))
-            .map(|v| Step::Sign { to: v.verifier_id.clone(), package: Box::new(package.clone()) })
+            .filter_map(|m| self.rules.by_identifier(m))
+            .map(|v| CoordinatorStep::Sign { to: v.verifier_id.clone(), package: Box::new(package.clone()) })
             .collect()
     }
 
-    /// Combines the three shares. A valid signature ends the ballot with `Step::Authorize`. Otherwise blames and
-    /// excludes the members with bad shares, and continues with another subset.
-    fn finish_attempt(&mut self, attempt: &Attempt, now: u64) -> Vec<Step> {
+    /// Combines the three shares. A valid signature ends the ballot with `CoordinatorStep::Authorize`. Otherwise blames
+    /// and excludes the members with bad shares, and continues with another subset.
+    fn finish_attempt(&mut self, attempt: &SigningAttempt, now: u64) -> Vec<CoordinatorStep> {
         let shares: BTreeMap<u16, Bytes> = attempt.shares.iter().map(|(m, s)| (*m, s.record().share.clone())).collect();
         let mut steps = Vec::new();
         match group::aggregate(&attempt.signing, &shares, &self.keys) {
             Ok(signature) => {
-                let envelope = decision::envelope(&self.terms, &attempt.decision, signature);
+                let envelope = decision::envelope(&self.rules, &attempt.decision, signature);
                 // The FROST library accepts this signature. Receivers verify more strictly, so
                 // check that too.
                 if let Some(envelope) = envelope
                     && envelope.open::<QuorumDecision>().is_ok()
                 {
-                    self.over = true;
-                    return vec![Step::Authorize(Box::new(self.authorization(&attempt.package, envelope)))];
+                    self.is_over = true;
+                    return vec![CoordinatorStep::Authorize(Box::new(self.authorization(&attempt.package, envelope)))];
                 }
             }
             Err(AggregateFault::Culprits(culprits)) => {
                 steps.extend(culprits.iter().filter_map(|m| self.blame(attempt, *m)));
                 self.signing.exclude(culprits);
             }
-            Err(AggregateFault::Nobody) => {}
+            Err(AggregateFault::NoCulprit) => {}
         }
-        self.signing.next_at = Some(now);
+        self.signing.next_attempt_at = Some(now);
         steps.extend(self.proceed(now));
         steps
     }
@@ -296,16 +301,16 @@ impl Coordinator {
             intent_digest: package.intent_digest,
             green: package.green.clone(),
             votes: package.votes.clone(),
-            sheet: package.sheet.clone(),
+            sheet: package.seal_list.clone(),
             decision,
         }
     }
 
     /// The evidence that a member gave a bad share.
-    fn blame(&self, attempt: &Attempt, member: u16) -> Option<Step> {
-        let verifier = self.terms.by_identifier(member)?;
+    fn blame(&self, attempt: &SigningAttempt, member: u16) -> Option<CoordinatorStep> {
+        let verifier = self.rules.by_identifier(member)?;
         let share = attempt.shares.get(&member)?;
-        Some(Step::Blame(Box::new(Blame {
+        Some(CoordinatorStep::Blame(Box::new(Blame {
             verifier_id: verifier.verifier_id.clone(),
             package: attempt.package.clone(),
             share: share.envelope().clone(),
@@ -329,14 +334,14 @@ impl Coordinator {
     /// Whether three approving verifiers are not excluded, but cannot sign because they are in too few failure domains.
     fn has_too_few_domains(&self, counted: &[CountedVote]) -> bool {
         let approved = |m: &u16| {
-            self.terms.by_identifier(*m).is_some_and(|v| {
+            self.rules.by_identifier(*m).is_some_and(|v| {
                 let mut votes = counted.iter().filter(|c| c.verifier_id == v.verifier_id);
                 votes.any(|c| c.verdict == VoteVerdict::Approve)
             })
         };
-        Subset::ALL.into_iter().any(|s| {
+        SignerSubset::ALL.into_iter().any(|s| {
             let is_available_approver = |m: &u16| !self.signing.excluded.contains(m) && approved(m);
-            s.members().iter().all(is_available_approver) && !tally::may_sign(&self.terms, counted, s)
+            s.members().iter().all(is_available_approver) && !tally::may_sign(&self.rules, counted, s)
         })
     }
 }

@@ -1,8 +1,4 @@
-//! The coordinator's instructions for its driver, and its reasons for ignoring an answer.
-//!
-//! The *driver* is the code on the leading node that sends the messages and keeps the clock. A verifier gets three
-//! requests in a ballot. The *packet* asks for its sealed vote. The *sheet* lists the seals that count, and asks it to
-//! reveal its vote. The *package* asks for its share of the quorum's signature.
+//! The coordinator's instructions for its caller, and its reasons for ignoring an answer.
 
 use redlatch_types::command::Authorization;
 use redlatch_types::records::SealList;
@@ -11,7 +7,7 @@ use redlatch_types::{Digest, Envelope, Refusal, VerifierId};
 use crate::messages::SigningRequest;
 use crate::tally::TallyFault;
 
-/// The coordinator's time limits in milliseconds. The driver's clock starts at 0 with the ballot.
+/// The coordinator's time limits in milliseconds. The caller's clock starts at 0 with the ballot.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Deadlines {
     /// When the coordinator stops waiting for seals. It then needs at least three.
@@ -24,11 +20,11 @@ pub struct Deadlines {
     pub last_answer_wait_ms: u64,
 }
 
-/// An instruction for the driver. The driver must not send an `Open` whose sheet has stopped being the
-/// current one ([`super::Coordinator::sheet`]).
+/// An instruction for the caller. The caller must not send an `Open` whose seal list has stopped being the
+/// current one ([`super::Coordinator::seal_list`]).
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Step {
-    /// Ask this verifier for its sealed vote. The request is called the packet.
+pub enum CoordinatorStep {
+    /// Ask this verifier for its sealed vote.
     Ask {
         /// The verifier.
         to: VerifierId,
@@ -37,12 +33,12 @@ pub enum Step {
     },
     /// Ask the sentinel for its verdict.
     Sentinel,
-    /// Ask this verifier to open the sheet, which means to reveal its vote.
+    /// Ask this verifier to reveal its vote.
     Open {
         /// The verifier.
         to: VerifierId,
-        /// The sheet.
-        sheet: SealList,
+        /// The seal list.
+        seal_list: SealList,
     },
     /// Ask this verifier for its signature share.
     Sign {
@@ -59,14 +55,17 @@ pub enum Step {
     Abstain(Abstention),
 }
 
-impl Step {
+impl CoordinatorStep {
     /// The verifier and the request of this step. `None` if the step asks no verifier.
-    pub fn request(&self) -> Option<(&VerifierId, Request)> {
+    pub fn request(&self) -> Option<(&VerifierId, BallotRequestId)> {
         match self {
-            Step::Ask { to, term } => Some((to, Request::Packet(*term))),
-            Step::Open { to, sheet } => Some((to, Request::Sheet(sheet.digest()))),
-            Step::Sign { to, package } => Some((to, Request::Package(package.digest()))),
-            Step::Sentinel | Step::Blame(_) | Step::Authorize(_) | Step::Abstain(_) => None,
+            CoordinatorStep::Ask { to, term } => Some((to, BallotRequestId::Vote(*term))),
+            CoordinatorStep::Open { to, seal_list } => Some((to, BallotRequestId::Open(seal_list.digest()))),
+            CoordinatorStep::Sign { to, package } => Some((to, BallotRequestId::Sign(package.digest()))),
+            CoordinatorStep::Sentinel
+            | CoordinatorStep::Blame(_)
+            | CoordinatorStep::Authorize(_)
+            | CoordinatorStep::Abstain(_) => None,
         }
     }
 }
@@ -74,13 +73,13 @@ impl Step {
 /// Identifies a request to a verifier. So the coordinator can tell whether a refusal answers the current request or an
 /// earlier one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Request {
-    /// The packet, with this term.
-    Packet(u64),
-    /// To open the sheet with this digest.
-    Sheet(Digest),
+pub enum BallotRequestId {
+    /// To send the sealed vote, with this term.
+    Vote(u64),
+    /// To open the seal list with this digest.
+    Open(Digest),
     /// To sign the package with this digest.
-    Package(Digest),
+    Sign(Digest),
 }
 
 /// Evidence for a bad share: the package and the signed share.
@@ -105,7 +104,7 @@ pub enum Abstention {
     SentinelRequired,
     /// The roster or the quorum key has changed during the ballot.
     StaleRoster,
-    /// A voter of the sheet has a role in the intent.
+    /// A voter of the seal list has a role in the intent.
     SelfAuthorization,
 }
 
@@ -128,9 +127,9 @@ impl From<TallyFault> for Abstention {
             TallyFault::InsufficientIndependence => Abstention::InsufficientIndependence,
             TallyFault::StaleRoster => Abstention::StaleRoster,
             TallyFault::SelfAuthorization => Abstention::SelfAuthorization,
-            TallyFault::BadSheet
+            TallyFault::BadSealList
             | TallyFault::Unauthorized
-            | TallyFault::NotOfTheSheet
+            | TallyFault::NotOnSealList
             | TallyFault::InsufficientQuorum => Abstention::InsufficientQuorum,
         }
     }
@@ -149,7 +148,7 @@ pub enum AnswerFault {
     /// The verifier has sealed another vote before.
     #[error("the verifier has sealed another vote before")]
     Equivocation,
-    /// The opened vote differs from the sealed one, or is not on the sheet.
+    /// The opened vote differs from the sealed one, or is not on the seal list.
     #[error("the opened vote does not match the seal on the seal list")]
     NotTheSeal,
     /// The opened vote does not count. Its seal stays unopened.

@@ -13,7 +13,7 @@ fn vote(name: &str, verdict: VoteVerdict, domain: &str) -> CountedVote {
     }
 }
 
-const FLOORS: Floors = Floors { threshold: 3, domains: 3 };
+const FLOORS: QuorumMinimums = QuorumMinimums { threshold: 3, domains: 3 };
 
 #[test]
 fn a_decision_needs_enough_approvals_from_enough_domains() {
@@ -42,7 +42,7 @@ fn a_decision_needs_enough_approvals_from_enough_domains() {
                 vote(name, verdict, &d.to_string())
             })
             .collect();
-        let found = check_floors(FLOORS, &counted);
+        let found = check_minimums(FLOORS, &counted);
         assert_eq!(found, *expected, "{verdicts} {domains}");
     }
 }
@@ -50,28 +50,28 @@ fn a_decision_needs_enough_approvals_from_enough_domains() {
 #[test]
 fn counts_each_verifier_once() {
     let same: Vec<_> = ["e", "n", "s"].iter().map(|d| vote("va", VoteVerdict::Approve, d)).collect();
-    assert_eq!(check_floors(FLOORS, &same), Err(TallyFault::InsufficientQuorum));
+    assert_eq!(check_minimums(FLOORS, &same), Err(TallyFault::InsufficientQuorum));
 }
 
 #[test]
 fn a_stricter_threshold_applies() {
     let three: Vec<_> =
         ["va", "vb", "vc"].iter().zip(["e", "n", "s"]).map(|(v, d)| vote(v, VoteVerdict::Approve, d)).collect();
-    let four = Floors { threshold: 4, domains: 3 };
-    assert_eq!(check_floors(four, &three), Err(TallyFault::InsufficientQuorum));
+    let four = QuorumMinimums { threshold: 4, domains: 3 };
+    assert_eq!(check_minimums(four, &three), Err(TallyFault::InsufficientQuorum));
 }
 
 #[test]
 fn a_subset_is_three_of_the_four_members() {
-    assert_eq!(Subset::ALL.map(Subset::members).concat().len(), 12);
+    assert_eq!(SignerSubset::ALL.map(SignerSubset::members).concat().len(), 12);
     for left_out in 1..=MEMBERS {
-        let subset = Subset::without(left_out).expect("a member");
+        let subset = SignerSubset::without(left_out).expect("a member");
         assert!(!subset.contains(left_out));
         assert_eq!(subset.members().len(), usize::from(THRESHOLD));
     }
-    assert_eq!(Subset::without(0), None);
-    assert_eq!(Subset::without(5), None);
+    assert_eq!(SignerSubset::without(0), None);
+    assert_eq!(SignerSubset::without(5), None);
     for identifier in 1..=MEMBERS {
-        assert_eq!(Subset::of_member(identifier).count(), 3);
+        assert_eq!(SignerSubset::of_member(identifier).count(), 3);
     }
 }

@@ -1,7 +1,4 @@
 //! Requests to a verifier, its answers, and its reasons to refuse.
-//!
-//! A coordinator sends three requests. The *packet* asks for the sealed vote. The *sheet* lists the seals that count,
-//! and asks the verifier to reveal its vote. The *package* asks for its share of the quorum's signature.
 
 use redlatch_types::records::{SealList, VoteVerdict};
 use redlatch_types::sign::CannotSign;
@@ -11,7 +8,7 @@ use crate::messages::SealedAnswer;
 use crate::records::VerifierEffect;
 use crate::tally::TallyFault;
 
-/// The result of the evaluators, which run between [`super::Verifier::handle_packet`] and
+/// The result of the evaluators, which run between [`super::Verifier::handle_vote_request`] and
 /// [`super::Verifier::cast`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Evaluation {
@@ -30,21 +27,21 @@ pub struct CommitmentRequest {
     pub fresh: Digest,
 }
 
-/// The next step after a packet.
-pub enum Next {
+/// The next step after a vote request.
+pub enum VoteProgress {
     /// There is no vote yet. Run the evaluators on the frozen intent, then call
     /// [`super::Verifier::cast`].
     Evaluate,
-    /// The vote exists. Carry out these effects.
+    /// The vote exists. Execute these effects.
     Effects(Vec<VerifierEffect>),
 }
 
 /// An answer to a coordinator.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Answer {
-    /// The answer to a packet.
+pub enum BallotAnswer {
+    /// The answer to a vote request.
     Sealed(Box<SealedAnswer>),
-    /// The answer to a sheet: the opened vote.
+    /// The answer to a seal list: the opened vote.
     Opened(Envelope),
     /// The answer to a package: the signed [`crate::messages::SignatureShare`].
     Share(Envelope),
@@ -52,7 +49,7 @@ pub enum Answer {
 
 /// Why a verifier refuses a request. It has stored and sent nothing then.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum Refused {
+pub enum BallotRefusal {
     /// The quorum does not decide this intent.
     #[error("the intent is not decided by the quorum")]
     WrongVariant,
@@ -72,10 +69,10 @@ pub enum Refused {
     /// This verifier has not voted on the intent.
     #[error("this verifier has not voted on the intent")]
     UnknownIntent,
-    /// The sheet is invalid, or lacks this verifier's seal.
+    /// The seal list is invalid, or lacks this verifier's seal.
     #[error("the seal list is invalid or lacks this verifier's seal")]
-    BadSheet,
-    /// The verifier has opened this other sheet before.
+    BadSealList,
+    /// The verifier has opened this other seal list before.
     #[error("this verifier has opened another seal list for this intent")]
     AlreadyOpened(Box<SealList>),
     /// The nonce was used for another package, or belonged to an earlier boot.
@@ -101,24 +98,28 @@ pub enum Refused {
     CannotSign(#[from] CannotSign),
 }
 
-impl Refused {
+impl BallotRefusal {
     /// The stable code for the wire.
     pub fn refusal(&self) -> Refusal {
         match self {
-            Refused::WrongVariant => Refusal::WrongVariant,
-            Refused::SelfAuthorization | Refused::Tally(TallyFault::SelfAuthorization) => Refusal::SelfAuthorization,
-            Refused::Expired => Refusal::Expired,
-            Refused::EpochFenced => Refusal::EpochFenced,
-            Refused::StaleRoster | Refused::Tally(TallyFault::StaleRoster) => Refusal::StaleRoster,
-            Refused::UnknownIntent => Refusal::UnknownIntent,
-            Refused::AlreadyOpened(_) | Refused::AlreadySpent => Refusal::AlreadySpent,
-            Refused::Tally(TallyFault::InsufficientIndependence) => Refusal::InsufficientIndependence,
-            Refused::Tally(TallyFault::Unauthorized) => Refusal::Unauthorized,
-            Refused::BadSheet | Refused::NotApproved | Refused::Tally(_) => Refusal::InsufficientQuorum,
-            Refused::SentinelRequired => Refusal::SentinelRequired,
-            Refused::BadSignature => Refusal::BadSignature,
-            Refused::BadPackage => Refusal::CandidateMismatch,
-            Refused::CannotSign(_) => Refusal::TooEarly,
+            BallotRefusal::WrongVariant => Refusal::WrongVariant,
+            BallotRefusal::SelfAuthorization | BallotRefusal::Tally(TallyFault::SelfAuthorization) => {
+                Refusal::SelfAuthorization
+            }
+            BallotRefusal::Expired => Refusal::Expired,
+            BallotRefusal::EpochFenced => Refusal::EpochFenced,
+            BallotRefusal::StaleRoster | BallotRefusal::Tally(TallyFault::StaleRoster) => Refusal::StaleRoster,
+            BallotRefusal::UnknownIntent => Refusal::UnknownIntent,
+            BallotRefusal::AlreadyOpened(_) | BallotRefusal::AlreadySpent => Refusal::AlreadySpent,
+            BallotRefusal::Tally(TallyFault::InsufficientIndependence) => Refusal::InsufficientIndependence,
+            BallotRefusal::Tally(TallyFault::Unauthorized) => Refusal::Unauthorized,
+            BallotRefusal::BadSealList | BallotRefusal::NotApproved | BallotRefusal::Tally(_) => {
+                Refusal::InsufficientQuorum
+            }
+            BallotRefusal::SentinelRequired => Refusal::SentinelRequired,
+            BallotRefusal::BadSignature => Refusal::BadSignature,
+            BallotRefusal::BadPackage => Refusal::CandidateMismatch,
+            BallotRefusal::CannotSign(_) => Refusal::TooEarly,
         }
     }
 }

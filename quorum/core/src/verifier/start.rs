@@ -3,8 +3,7 @@
 //! A store can be incomplete, rolled back or copied. Then it has forgotten votes and used nonces,
 //! so the verifier could vote twice or sign twice with one nonce. With such a store, it must never vote again.
 //!
-//! To detect this, a verifier numbers its starts, which are called *boots*, and other parties remember the numbers. In
-//! the code, the number of a boot is its *generation*.
+//! To detect this, a verifier numbers its boots, and other parties remember the numbers.
 
 use std::collections::BTreeMap;
 
@@ -13,18 +12,18 @@ use redlatch_types::{AutonomyEpoch, KeyEpoch};
 use super::Verifier;
 use crate::records::{BootRecord, Row, VerifierEffect};
 use crate::share::KeyShare;
-use crate::terms::{OwnSeat, Terms};
+use crate::terms::{BallotRules, OwnSeat};
 
 /// What the caller has found in the store, and has learned from other parties, before the start.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Stored {
+pub struct StartupState {
     /// The boot counter.
     pub boot: Option<BootRecord>,
     /// The highest epoch of a readable key share. 0 if there is none.
     pub share_epoch: KeyEpoch,
     /// The highest boot of this verifier that any party outside this disk remembers: a peer, the
     /// journal or a counter.
-    pub remembered_generation: Option<u64>,
+    pub remembered_boot_number: Option<u64>,
     /// Whether an earlier boot has learned from outside that the store was rolled back or copied.
     pub was_rolled_back: bool,
 }
@@ -59,29 +58,29 @@ pub enum StartFault {
 }
 
 impl Verifier {
-    /// Starts one boot. `share` is the share of the key in force, if it is active. Carry out the
+    /// Starts one boot. `share` is the share of the key in force, if it is active. Execute the
     /// effects before anything else, because they store the new boot number.
     ///
     /// # Errors
     /// [`StartFault`]. Stop the process. Do not delete anything to repair it.
     pub fn start(
-        terms: Terms,
+        rules: BallotRules,
         seat: OwnSeat,
         share: Option<KeyShare>,
-        stored: &Stored,
+        stored: &StartupState,
     ) -> Result<(Verifier, Vec<VerifierEffect>), StartFault> {
-        let generation = next_generation(&terms, &seat, stored)?;
+        let boot_number = next_boot_number(&rules, &seat, stored)?;
         let boot = BootRecord {
-            organism_id: terms.scope().organism_id,
+            organism_id: rules.scope().organism_id,
             verifier_id: seat.verifier_id.clone(),
-            generation,
+            boot_number,
             key_epoch: stored.share_epoch,
         };
         let verifier = Verifier {
-            terms,
+            rules,
             seat,
             share,
-            generation,
+            boot_number,
             state_time: 0,
             autonomy_epoch: AutonomyEpoch(0),
             sessions: BTreeMap::new(),
@@ -94,34 +93,34 @@ impl Verifier {
     /// The boot record to write together with a new share (see [`crate::ceremony`]).
     pub fn boot_record(&self, share_epoch: KeyEpoch) -> BootRecord {
         BootRecord {
-            organism_id: self.terms.scope().organism_id,
+            organism_id: self.rules.scope().organism_id,
             verifier_id: self.seat.verifier_id.clone(),
-            generation: self.generation,
+            boot_number: self.boot_number,
             key_epoch: share_epoch,
         }
     }
 }
 
 /// Returns the number of the new boot, or the reason why this store must not be used.
-fn next_generation(terms: &Terms, seat: &OwnSeat, stored: &Stored) -> Result<u64, StartFault> {
+fn next_boot_number(rules: &BallotRules, seat: &OwnSeat, stored: &StartupState) -> Result<u64, StartFault> {
     if stored.was_rolled_back {
         return Err(StartFault::WasRolledBack);
     }
-    let generation = stored.boot.as_ref().map_or(0, |b| b.generation);
-    if let Some(remembered) = stored.remembered_generation
-        && remembered > generation
+    let boot_number = stored.boot.as_ref().map_or(0, |b| b.boot_number);
+    if let Some(remembered) = stored.remembered_boot_number
+        && remembered > boot_number
     {
-        return Err(StartFault::RolledBack { stored: generation, remembered });
+        return Err(StartFault::RolledBack { stored: boot_number, remembered });
     }
     // A recovery of the journal raises the organism epoch above every number that was lost. Boot numbers
     // continue from that epoch at least, because the journal may have lost its record of the last boot.
-    let highest_lost = terms.scope().organism_epoch.saturating_sub(1);
-    let next = generation.max(highest_lost).saturating_add(1);
+    let highest_lost = rules.scope().organism_epoch.saturating_sub(1);
+    let next = boot_number.max(highest_lost).saturating_add(1);
     let Some(boot) = &stored.boot else {
         // Only a new store lacks the boot record, and a new store has no key share.
         return if stored.share_epoch == KeyEpoch(0) { Ok(next) } else { Err(StartFault::KeyWithoutState) };
     };
-    if boot.organism_id != terms.scope().organism_id || boot.verifier_id != seat.verifier_id {
+    if boot.organism_id != rules.scope().organism_id || boot.verifier_id != seat.verifier_id {
         return Err(StartFault::OtherOwner);
     }
     if boot.key_epoch < stored.share_epoch {

@@ -39,36 +39,36 @@ fn genesis() -> Genesis {
     })
 }
 
-fn terms_and_seat() -> (Terms, OwnSeat) {
-    let terms = Terms::of_genesis(&genesis()).expect("four verifiers");
-    let seat = OwnSeat::find(&terms, SigningKey::from_seed([1; 32])).expect("a seat");
-    (terms, seat)
+fn terms_and_seat() -> (BallotRules, OwnSeat) {
+    let rules = BallotRules::of_genesis(&genesis()).expect("four verifiers");
+    let seat = OwnSeat::find(&rules, SigningKey::from_seed([1; 32])).expect("a seat");
+    (rules, seat)
 }
 
-fn start(stored: &Stored) -> Result<u64, StartFault> {
-    let (terms, seat) = terms_and_seat();
-    start_under(terms, seat, stored)
+fn start(stored: &StartupState) -> Result<u64, StartFault> {
+    let (rules, seat) = terms_and_seat();
+    start_under(rules, seat, stored)
 }
 
-fn start_under(terms: Terms, seat: OwnSeat, stored: &Stored) -> Result<u64, StartFault> {
-    Verifier::start(terms, seat, None, stored).map(|(v, effects)| {
+fn start_under(rules: BallotRules, seat: OwnSeat, stored: &StartupState) -> Result<u64, StartFault> {
+    Verifier::start(rules, seat, None, stored).map(|(v, effects)| {
         let [VerifierEffect::Persist(rows)] = &effects[..] else {
             panic!("the only effect of a start must store the boot number");
         };
-        assert!(matches!(&rows[..], [Row::Boot(b)] if b.generation == v.generation()));
-        v.generation()
+        assert!(matches!(&rows[..], [Row::Boot(b)] if b.boot_number == v.boot_number()));
+        v.boot_number()
     })
 }
 
 /// A verifier starts only from a store that has forgotten nothing.
 #[test]
 fn the_start_table() {
-    let (terms, seat) = terms_and_seat();
-    let boot = |generation, key_epoch| {
+    let (rules, seat) = terms_and_seat();
+    let boot = |boot_number, key_epoch| {
         Some(BootRecord {
-            organism_id: terms.scope().organism_id,
+            organism_id: rules.scope().organism_id,
             verifier_id: seat.verifier_id.clone(),
-            generation,
+            boot_number,
             key_epoch: KeyEpoch(key_epoch),
         })
     };
@@ -88,10 +88,11 @@ fn the_start_table() {
         (boot(4, 1), 2, None, Err(StartFault::StateOlderThanKey)),
         (boot(4, 1), 0, None, Err(StartFault::ShareMissing)),
     ];
-    for (boot, share_epoch, remembered_generation, expected) in cases {
-        let stored = Stored { boot, share_epoch: KeyEpoch(share_epoch), remembered_generation, was_rolled_back: false };
+    for (boot, share_epoch, remembered_boot_number, expected) in cases {
+        let stored =
+            StartupState { boot, share_epoch: KeyEpoch(share_epoch), remembered_boot_number, was_rolled_back: false };
         assert_eq!(start(&stored), expected, "{stored:?}");
-        let proven = Stored { was_rolled_back: true, ..stored };
+        let proven = StartupState { was_rolled_back: true, ..stored };
         assert_eq!(start(&proven), Err(StartFault::WasRolledBack));
     }
 }
@@ -100,27 +101,27 @@ fn the_start_table() {
 fn boots_go_on_after_the_numbers_of_a_lost_journal() {
     let mut known = GovernanceInForce::of_genesis(&genesis());
     known.scope.organism_epoch = 1_001;
-    let terms = Terms::in_force(&known).expect("four verifiers");
+    let rules = BallotRules::in_force(&known).expect("four verifiers");
     let (_, seat) = terms_and_seat();
-    for (generation, next) in [(4, 1_001), (1_000, 1_001), (1_001, 1_002)] {
+    for (boot_number, next) in [(4, 1_001), (1_000, 1_001), (1_001, 1_002)] {
         let boot = BootRecord {
-            organism_id: terms.scope().organism_id,
+            organism_id: rules.scope().organism_id,
             verifier_id: seat.verifier_id.clone(),
-            generation,
+            boot_number,
             key_epoch: KeyEpoch(0),
         };
-        let stored = Stored { boot: Some(boot), ..Stored::default() };
-        assert_eq!(start_under(terms.clone(), seat.clone(), &stored), Ok(next));
+        let stored = StartupState { boot: Some(boot), ..StartupState::default() };
+        assert_eq!(start_under(rules.clone(), seat.clone(), &stored), Ok(next));
     }
 }
 
 #[test]
 fn refuses_the_store_of_another_organism_or_verifier() {
-    let (terms, seat) = terms_and_seat();
+    let (rules, seat) = terms_and_seat();
     let own = BootRecord {
-        organism_id: terms.scope().organism_id,
+        organism_id: rules.scope().organism_id,
         verifier_id: seat.verifier_id,
-        generation: 1,
+        boot_number: 1,
         key_epoch: KeyEpoch(0),
     };
     let mut other_organism = own.clone();
@@ -128,7 +129,7 @@ fn refuses_the_store_of_another_organism_or_verifier() {
     let mut other_verifier = own;
     other_verifier.verifier_id = "v2".parse().expect("a name");
     for boot in [other_organism, other_verifier] {
-        let stored = Stored { boot: Some(boot), ..Stored::default() };
+        let stored = StartupState { boot: Some(boot), ..StartupState::default() };
         assert_eq!(start(&stored), Err(StartFault::OtherOwner));
     }
 }
@@ -136,20 +137,20 @@ fn refuses_the_store_of_another_organism_or_verifier() {
 #[test]
 fn every_refusal_has_a_code() {
     let all = [
-        Refused::WrongVariant,
-        Refused::SelfAuthorization,
-        Refused::Expired,
-        Refused::StaleRoster,
-        Refused::UnknownIntent,
-        Refused::BadSheet,
-        Refused::AlreadySpent,
-        Refused::NotApproved,
-        Refused::SentinelRequired,
-        Refused::BadSignature,
-        Refused::BadPackage,
+        BallotRefusal::WrongVariant,
+        BallotRefusal::SelfAuthorization,
+        BallotRefusal::Expired,
+        BallotRefusal::StaleRoster,
+        BallotRefusal::UnknownIntent,
+        BallotRefusal::BadSealList,
+        BallotRefusal::AlreadySpent,
+        BallotRefusal::NotApproved,
+        BallotRefusal::SentinelRequired,
+        BallotRefusal::BadSignature,
+        BallotRefusal::BadPackage,
     ];
     for refused in all {
         assert!(!refused.refusal().code().is_empty(), "{refused}");
     }
-    assert_eq!(Refused::Tally(TallyFault::InsufficientIndependence).refusal(), Refusal::InsufficientIndependence);
+    assert_eq!(BallotRefusal::Tally(TallyFault::InsufficientIndependence).refusal(), Refusal::InsufficientIndependence);
 }

@@ -21,7 +21,7 @@ use rand_core::SeedableRng;
 use redlatch_ballot::coordinator::Deadlines;
 use redlatch_ballot::messages::*;
 use redlatch_ballot::records::*;
-use redlatch_ballot::verifier::{CommitmentRequest, Evaluation, Stored};
+use redlatch_ballot::verifier::{CommitmentRequest, Evaluation, StartupState};
 use redlatch_ballot::*;
 use redlatch_types::command::{Authorization, RawCommand};
 use redlatch_types::event::{Accepted, Event};
@@ -84,16 +84,16 @@ pub struct TestVerifier {
 
 impl TestVerifier {
     /// Starts the verifier from its disk.
-    pub fn boot(&mut self, terms: &Terms) {
+    pub fn boot(&mut self, rules: &BallotRules) {
         let sealed = self.stored_share();
-        let share = sealed.as_ref().zip(terms.quorum_key()).map(|(s, k)| s.activate(k).unwrap());
-        let stored = Stored {
+        let share = sealed.as_ref().zip(rules.quorum_key()).map(|(s, k)| s.activate(k).unwrap());
+        let stored = StartupState {
             boot: self.disk.boot(),
             share_epoch: sealed.map_or(KeyEpoch(0), |s| s.epoch()),
-            remembered_generation: None,
+            remembered_boot_number: None,
             was_rolled_back: false,
         };
-        let (verifier, effects) = Verifier::start(terms.clone(), self.seat.clone(), share, &stored).unwrap();
+        let (verifier, effects) = Verifier::start(rules.clone(), self.seat.clone(), share, &stored).unwrap();
         self.verifier = Some(verifier);
         assert!(self.carry_out(effects).is_empty());
     }
@@ -102,7 +102,7 @@ impl TestVerifier {
         let organism = self.disk.boot().unwrap().organism_id;
         Some(InactiveShare::from_bytes(&bytes, organism, self.seat.identifier).unwrap())
     }
-    pub fn carry_out(&mut self, effects: Vec<VerifierEffect>) -> Vec<Answer> {
+    pub fn carry_out(&mut self, effects: Vec<VerifierEffect>) -> Vec<BallotAnswer> {
         let mut answers = Vec::new();
         for effect in effects {
             match effect {
@@ -117,31 +117,33 @@ impl TestVerifier {
         frozen: &FrozenIntent,
         commitment_request: CommitmentRequest,
         evaluation: Evaluation,
-    ) -> Result<SealedAnswer, Refused> {
+    ) -> Result<SealedAnswer, BallotRefusal> {
         let stored = self.disk.ballot(&frozen.digest());
         let verifier = self.verifier.as_mut().unwrap();
-        let effects = match verifier.handle_packet(frozen, commitment_request, stored.as_ref(), &mut self.rng)? {
-            Next::Effects(effects) => effects,
-            Next::Evaluate => verifier.cast(frozen, evaluation, commitment_request, stored.as_ref(), &mut self.rng)?,
+        let effects = match verifier.handle_vote_request(frozen, commitment_request, stored.as_ref(), &mut self.rng)? {
+            VoteProgress::Effects(effects) => effects,
+            VoteProgress::Evaluate => {
+                verifier.cast(frozen, evaluation, commitment_request, stored.as_ref(), &mut self.rng)?
+            }
         };
         match self.carry_out(effects).pop() {
-            Some(Answer::Sealed(answer)) => Ok(*answer),
+            Some(BallotAnswer::Sealed(answer)) => Ok(*answer),
             other => panic!("{other:?}"),
         }
     }
-    pub fn open(&mut self, sheet: &SealList) -> Result<Envelope, Refused> {
-        let stored = self.disk.ballot(&sheet.intent_digest);
-        let effects = self.verifier.as_mut().unwrap().open(sheet, stored.as_ref())?;
+    pub fn open(&mut self, seal_list: &SealList) -> Result<Envelope, BallotRefusal> {
+        let stored = self.disk.ballot(&seal_list.intent_digest);
+        let effects = self.verifier.as_mut().unwrap().open(seal_list, stored.as_ref())?;
         match self.carry_out(effects).pop() {
-            Some(Answer::Opened(vote)) => Ok(vote),
+            Some(BallotAnswer::Opened(vote)) => Ok(vote),
             other => panic!("{other:?}"),
         }
     }
-    pub fn sign(&mut self, package: &SigningRequest) -> Result<Envelope, Refused> {
+    pub fn sign(&mut self, package: &SigningRequest) -> Result<Envelope, BallotRefusal> {
         let stored = self.disk.ballot(&package.intent_digest);
         let effects = self.verifier.as_mut().unwrap().sign(package, stored.as_ref())?;
         match self.carry_out(effects).pop() {
-            Some(Answer::Share(share)) => Ok(share),
+            Some(BallotAnswer::Share(share)) => Ok(share),
             other => panic!("{other:?}"),
         }
     }
@@ -150,7 +152,7 @@ impl TestVerifier {
 /// The journal and the four verifiers.
 pub struct TestQuorum {
     pub world: World,
-    pub terms: Terms,
+    pub rules: BallotRules,
     pub voters: Vec<TestVerifier>,
     pub public: GroupKeyPackage,
 }
@@ -172,28 +174,28 @@ pub fn journal_with(domains: [&str; 4]) -> (World, Genesis) {
     (world, genesis)
 }
 
-pub fn voters(terms: &Terms) -> Vec<TestVerifier> {
+pub fn voters(rules: &BallotRules) -> Vec<TestVerifier> {
     let voter = |(n, v): (u8, &(&str, u8, &str))| {
         let mut voter = TestVerifier {
-            seat: OwnSeat::find(terms, key(v.1)).unwrap(),
+            seat: OwnSeat::find(rules, key(v.1)).unwrap(),
             disk: Disk::default(),
             verifier: None,
             rng: rng(n),
         };
-        voter.boot(terms);
+        voter.boot(rules);
         voter
     };
     (50..).zip(VERIFIERS.iter()).map(voter).collect()
 }
 
 /// Runs a complete ceremony and returns the four confirmations.
-pub fn ceremony(terms: &Terms, voters: &mut [TestVerifier], n: u8) -> Vec<Envelope> {
+pub fn ceremony(rules: &BallotRules, voters: &mut [TestVerifier], n: u8) -> Vec<Envelope> {
     let mut runs = Vec::new();
     let mut round1 = Vec::new();
     for voter in voters.iter_mut() {
         let boot = voter.verifier.as_ref().unwrap().boot_record(KeyEpoch(0));
         let (run, effects) =
-            Ceremony::begin(terms.clone(), voter.seat.clone(), ceremony_id(n), None, boot, 1_000, &mut voter.rng)
+            Ceremony::begin(rules.clone(), voter.seat.clone(), ceremony_id(n), None, boot, 1_000, &mut voter.rng)
                 .unwrap();
         runs.push(run);
         for effect in effects {
@@ -209,7 +211,7 @@ pub fn ceremony(terms: &Terms, voters: &mut [TestVerifier], n: u8) -> Vec<Envelo
         for message in &round1 {
             for effect in run.handle_round1(message).unwrap() {
                 match effect {
-                    CeremonyEffect::Tell { to, message } => round2.push((to, message)),
+                    CeremonyEffect::SendTo { to, message } => round2.push((to, message)),
                     _ => panic!("round 1 must only lead to round 2"),
                 }
             }
@@ -237,18 +239,18 @@ impl TestQuorum {
 
     pub fn with_domains(domains: [&str; 4]) -> TestQuorum {
         let (mut world, genesis) = journal_with(domains);
-        let terms = Terms::of_genesis(&genesis).unwrap();
-        let mut voters = voters(&terms);
-        let confirmations = ceremony(&terms, &mut voters, 1);
+        let rules = BallotRules::of_genesis(&genesis).unwrap();
+        let mut voters = voters(&rules);
+        let confirmations = ceremony(&rules, &mut voters, 1);
         assert_eq!(confirmations.len(), 4);
         let confirmed = confirmations[0].open::<KeyConfirmation>().unwrap();
         world.ok(RawCommand::ActivateQuorumKey(confirmations));
-        let terms = terms.with_key(QuorumKey::of(confirmed.record()));
+        let rules = rules.with_key(QuorumKey::of(confirmed.record()));
         for voter in &mut voters {
-            voter.boot(&terms);
+            voter.boot(&rules);
         }
         let public = voters[0].stored_share().unwrap().public().clone();
-        TestQuorum { world, terms, voters, public }
+        TestQuorum { world, rules, voters, public }
     }
 
     pub fn freeze(&mut self, new: u8) -> FrozenIntent {
@@ -270,14 +272,14 @@ impl TestQuorum {
         Envelope::seal(self.world.scope(), &key(SENTINEL), &record)
     }
 
-    pub fn coordinator(&self, frozen: &FrozenIntent, term: u64) -> (Coordinator, Vec<Step>) {
-        Coordinator::begin(self.terms.clone(), frozen.clone(), &self.public, term, DEADLINES).unwrap()
+    pub fn coordinator(&self, frozen: &FrozenIntent, term: u64) -> (Coordinator, Vec<CoordinatorStep>) {
+        Coordinator::begin(self.rules.clone(), frozen.clone(), &self.public, term, DEADLINES).unwrap()
     }
 
     pub fn crash(&mut self, at: usize) {
         self.voters[at].verifier = None;
-        let terms = self.terms.clone();
-        self.voters[at].boot(&terms);
+        let rules = self.rules.clone();
+        self.voters[at].boot(&rules);
     }
 
     /// Collects the sealed votes of all members, with their commitments.
@@ -290,18 +292,18 @@ impl TestQuorum {
     pub fn package(
         &mut self,
         frozen: &FrozenIntent,
-        subset: Subset,
+        subset: SignerSubset,
         evaluate: impl Fn(usize) -> Evaluation,
     ) -> SigningRequest {
         let answers = self.seals(frozen, evaluate);
-        let sheet = sheet_of(frozen, &answers);
-        let votes = (0..4).map(|i| self.voters[i].open(&sheet).unwrap()).collect();
+        let seal_list = sheet_of(frozen, &answers);
+        let votes = (0..4).map(|i| self.voters[i].open(&seal_list).unwrap()).collect();
         let commitments =
             subset.members().iter().map(|m| answers[usize::from(*m) - 1].commitments.clone().unwrap()).collect();
         SigningRequest {
             intent_digest: frozen.digest(),
             subset,
-            sheet,
+            seal_list,
             votes,
             green: self.green(frozen.digest()),
             commitments,
@@ -325,14 +327,14 @@ pub struct Verdicts {
 }
 
 /// Called before a step.
-pub type Before<'a> = Box<dyn FnMut(&mut TestQuorum, &Step) + 'a>;
+pub type Before<'a> = Box<dyn FnMut(&mut TestQuorum, &CoordinatorStep) + 'a>;
 
 /// The behaviour of verifiers and sentinel during a ballot. Members are counted from 0.
 pub struct Script<'a> {
     pub evaluate: &'a dyn Fn(usize) -> Evaluation,
     /// Members that never answer.
     pub down: Vec<usize>,
-    /// Members that open no sheet.
+    /// Members that open no seal list.
     pub closed: Vec<usize>,
     /// Members that answer no package.
     pub mute: Vec<usize>,
@@ -359,15 +361,15 @@ impl Default for Script<'_> {
 }
 
 impl TestQuorum {
-    /// Carries out steps until none is left. When idle, the clock advances to the next deadline.
+    /// Executes steps until none is left. When idle, the clock advances to the next deadline.
     pub fn drive(
         &mut self,
         frozen: &FrozenIntent,
         coordinator: &mut Coordinator,
-        steps: Vec<Step>,
+        steps: Vec<CoordinatorStep>,
         script: &mut Script<'_>,
     ) -> Verdicts {
-        let mut queue: VecDeque<Step> = steps.into();
+        let mut queue: VecDeque<CoordinatorStep> = steps.into();
         let mut verdicts = Verdicts::default();
         let mut now = 0;
         loop {
@@ -388,24 +390,28 @@ impl TestQuorum {
         &mut self,
         frozen: &FrozenIntent,
         coordinator: &mut Coordinator,
-        step: Step,
+        step: CoordinatorStep,
         script: &mut Script<'_>,
         now: u64,
         verdicts: &mut Verdicts,
-    ) -> Vec<Step> {
+    ) -> Vec<CoordinatorStep> {
         let is_down = |to: &VerifierId| script.down.contains(&member(to));
         let request = step.request().map(|(_, request)| request);
-        let superseded = |s: &Step| matches!(s, Step::Open { sheet, .. } if coordinator.sheet() != Some(sheet));
+        let superseded = |s: &CoordinatorStep| matches!(s, CoordinatorStep::Open { seal_list, .. } if coordinator.seal_list() != Some(seal_list));
         if superseded(&step) {
             return Vec::new();
         }
-        let refuse = |coordinator: &mut Coordinator, to: &VerifierId, refused: &Refused| {
+        let refuse = |coordinator: &mut Coordinator, to: &VerifierId, refused: &BallotRefusal| {
             coordinator.handle_refusal(to, request.unwrap(), refused.refusal(), now)
         };
         match step {
-            Step::Ask { to, .. } | Step::Open { to, .. } | Step::Sign { to, .. } if is_down(&to) => Vec::new(),
-            Step::Sign { to, .. } if script.mute.contains(&member(&to)) => Vec::new(),
-            Step::Ask { to, term } => {
+            CoordinatorStep::Ask { to, .. } | CoordinatorStep::Open { to, .. } | CoordinatorStep::Sign { to, .. }
+                if is_down(&to) =>
+            {
+                Vec::new()
+            }
+            CoordinatorStep::Sign { to, .. } if script.mute.contains(&member(&to)) => Vec::new(),
+            CoordinatorStep::Ask { to, term } => {
                 let at = member(&to);
                 let evaluation = (script.evaluate)(at);
                 match self.voters[at].packet(frozen, commitment_request(term), evaluation) {
@@ -413,16 +419,18 @@ impl TestQuorum {
                     Err(refused) => refuse(coordinator, &to, &refused),
                 }
             }
-            Step::Open { to, .. } if script.closed.contains(&member(&to)) => Vec::new(),
-            Step::Open { to, sheet } => match self.voters[member(&to)].open(&sheet) {
+            CoordinatorStep::Open { to, .. } if script.closed.contains(&member(&to)) => Vec::new(),
+            CoordinatorStep::Open { to, seal_list } => match self.voters[member(&to)].open(&seal_list) {
                 Ok(vote) => {
-                    let opened = coordinator.handle_opened(&to, sheet.digest(), &vote, now);
+                    let opened = coordinator.handle_opened(&to, seal_list.digest(), &vote, now);
                     opened.unwrap()
                 }
-                Err(Refused::AlreadyOpened(sheet)) => coordinator.handle_other_sheet(&to, *sheet, now),
+                Err(BallotRefusal::AlreadyOpened(seal_list)) => {
+                    coordinator.handle_other_seal_list(&to, *seal_list, now)
+                }
                 Err(refused) => refuse(coordinator, &to, &refused),
             },
-            Step::Sign { to, package } => {
+            CoordinatorStep::Sign { to, package } => {
                 let at = member(&to);
                 match self.voters[at].sign(&package) {
                     Ok(share) => {
@@ -432,20 +440,20 @@ impl TestQuorum {
                     Err(refused) => refuse(coordinator, &to, &refused),
                 }
             }
-            Step::Sentinel if script.sentinel => {
+            CoordinatorStep::Sentinel if script.sentinel => {
                 let green = self.green(frozen.digest());
                 coordinator.handle_verdict(&green, now).unwrap()
             }
-            Step::Sentinel => Vec::new(),
-            Step::Blame(blame) => {
+            CoordinatorStep::Sentinel => Vec::new(),
+            CoordinatorStep::Blame(blame) => {
                 verdicts.blamed.push(blame.verifier_id);
                 Vec::new()
             }
-            Step::Authorize(authorization) => {
+            CoordinatorStep::Authorize(authorization) => {
                 verdicts.authorization = Some(*authorization);
                 Vec::new()
             }
-            Step::Abstain(why) => {
+            CoordinatorStep::Abstain(why) => {
                 verdicts.abstained = Some(why);
                 Vec::new()
             }

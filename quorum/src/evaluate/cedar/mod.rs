@@ -20,7 +20,7 @@ use redlatch_base::world;
 use redlatch_cedar::Policies;
 use redlatch_types::Name;
 
-use super::{Case, Evaluator, NoReport, Report};
+use super::{Evaluator, EvaluatorError, EvaluatorInput, EvaluatorReport};
 pub use settings::CedarConfig;
 
 /// Attributes that policies can use.
@@ -45,21 +45,21 @@ impl Evaluator for CedarEvaluator {
         self.0.remarks().to_vec()
     }
 
-    fn evaluate<'a>(&'a self, case: &'a Case) -> BoxFuture<'a, Result<Report, NoReport>> {
+    fn evaluate<'a>(&'a self, input: &'a EvaluatorInput) -> BoxFuture<'a, Result<EvaluatorReport, EvaluatorError>> {
         let policies = Arc::clone(&self.0);
-        let case = case.clone();
+        let input = input.clone();
         // On a thread for blocking calls, because policies can take long.
-        Box::pin(world::blocking(move || Ok(judge(&policies, &case)?)))
+        Box::pin(world::blocking(move || Ok(judge(&policies, &input)?)))
     }
 }
 
-/// Asks the policies about a case.
-fn judge(policies: &Policies, case: &Case) -> Result<Report, String> {
-    let answer = policies.ask(question::of(case)?)?;
-    let mut report = Report::default();
-    // Any entry in `against` rejects the intent. Entries in `seen` only say what was checked.
-    let sentences = if answer.permitted { &mut report.seen } else { &mut report.against };
+/// Asks the policies about an input.
+fn judge(policies: &Policies, input: &EvaluatorInput) -> Result<EvaluatorReport, String> {
+    let answer = policies.ask(question::of(input)?)?;
+    let mut report = EvaluatorReport::default();
+    // Any entry in `objections` rejects the intent. Entries in `observations` only say what was checked.
+    let sentences = if answer.permitted { &mut report.observations } else { &mut report.objections };
     sentences.push(answer.to_string());
-    report.against.extend(answer.failures);
+    report.objections.extend(answer.failures);
     Ok(report)
 }

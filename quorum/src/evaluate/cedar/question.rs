@@ -1,23 +1,23 @@
-//! Converts a case (an intent, and what this verifier knows about it) to a Cedar request. The names of the attributes
+//! Converts the evaluator's input to a Cedar request. The names of the attributes
 //! are those of `redlatch.cedarschema`.
 
 use redlatch_cedar::Question;
 use redlatch_cedar::value::{Value, number, record, subject, text, tier};
 use redlatch_types::records::AutonomyGrant;
 
-use crate::evaluate::{BallotCount, BallotHistory, Case};
+use crate::evaluate::{BallotCount, BallotHistory, EvaluatorInput};
 
-/// The request for a case.
+/// The request for an input.
 ///
 /// # Errors
 /// A sentence, if a number is too large for Cedar.
-pub(super) fn of(case: &Case) -> Result<Question<'_>, String> {
+pub(super) fn of(input: &EvaluatorInput) -> Result<Question<'_>, String> {
     // The facts that the verifier knows besides the intent.
-    let mut known = vec![("history", history(&case.past)?)];
-    if let Some(it) = &case.grant {
-        known.push(("grant", grant(it)?));
+    let mut known = vec![("history", history(&input.past)?)];
+    if let Some(applicable) = &input.grant {
+        known.push(("grant", grant(applicable)?));
     }
-    Ok(Question { digest: case.frozen.digest(), intent: case.intent(), frozen_at: case.frozen.state_time(), known })
+    Ok(Question { digest: input.frozen.digest(), intent: input.intent(), frozen_at: input.frozen.state_time(), known })
 }
 
 /// The type `Grant` of the schema.

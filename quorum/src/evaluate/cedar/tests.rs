@@ -7,8 +7,8 @@ use super::*;
 use crate::evaluate::testing::{call_case, changed_case, genesis_grants, land_case};
 use crate::evaluate::{BallotCount, BallotHistory};
 
-fn case() -> Case {
-    Case { grant: genesis_grants().into_iter().next(), ..land_case(&[1; 20], &[2; 20], vec![]) }
+fn case() -> EvaluatorInput {
+    EvaluatorInput { grant: genesis_grants().into_iter().next(), ..land_case(&[1; 20], &[2; 20], vec![]) }
 }
 
 fn policies(text: &str) -> Policies {
@@ -18,14 +18,14 @@ fn policies(text: &str) -> Policies {
     }
 }
 
-fn judged(text: &str, case: &Case) -> Report {
+fn judged(text: &str, case: &EvaluatorInput) -> EvaluatorReport {
     judge(&policies(text), case).expect("a question")
 }
 
 /// Whether a policy with this condition permits the case.
-fn permits(condition: &str, case: &Case) -> bool {
+fn permits(condition: &str, case: &EvaluatorInput) -> bool {
     let text = format!("permit(principal, action, resource) when {{ {condition} }};");
-    judged(&text, case).against.is_empty()
+    judged(&text, case).objections.is_empty()
 }
 
 #[test]
@@ -34,12 +34,12 @@ fn rejects_a_forbidden_intent_and_names_the_policy() {
     let permit = format!(r#"@id("landings") permit({scope});"#);
     let forbid = r#"@id("quiet-hours") forbid(principal, action, resource) when { context.risk != "high" };"#;
     let good = judged(&permit, &case());
-    assert_eq!(good.seen, ["permitted by landings"]);
-    assert_eq!(good.against, [""; 0]);
+    assert_eq!(good.observations, ["permitted by landings"]);
+    assert_eq!(good.objections, [""; 0]);
     let both = judged(&format!("{permit}{forbid}"), &case());
-    assert_eq!(both.against, ["forbidden by quiet-hours"]);
+    assert_eq!(both.objections, ["forbidden by quiet-hours"]);
     let neither = judged(&permit.replace("agent", "nobody"), &case());
-    assert_eq!(neither.against, ["no policy permits it"]);
+    assert_eq!(neither.objections, ["no policy permits it"]);
 }
 
 #[test]
@@ -135,8 +135,8 @@ fn rejects_if_a_policy_fails_even_if_another_permits() {
          @id(\"budget\") forbid(principal, action, resource) when {{ {overflow} }};"
     );
     let report = judged(&text, &case());
-    assert_eq!(report.against.len(), 1, "{report:?}");
-    assert!(report.against[0].contains("overflow"), "{report:?}");
+    assert_eq!(report.objections.len(), 1, "{report:?}");
+    assert!(report.objections[0].contains("overflow"), "{report:?}");
 }
 
 #[test]
@@ -256,7 +256,7 @@ fn warns_of_a_value_that_never_occurs() {
 async fn evaluates_policies_on_a_blocking_thread() {
     let evaluator = CedarEvaluator::new(policies("permit(principal, action, resource);"));
     let report = evaluator.evaluate(&case()).await.expect("a report");
-    assert_eq!(report.seen, ["permitted by policy0"]);
+    assert_eq!(report.observations, ["permitted by policy0"]);
 }
 
 #[test]

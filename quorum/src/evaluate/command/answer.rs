@@ -3,7 +3,7 @@
 use redlatch_types::records::Text;
 use serde::Deserialize;
 
-use crate::evaluate::{Report, SENTENCES_MAX, json};
+use crate::evaluate::{EvaluatorReport, SENTENCES_MAX, json};
 
 /// The complete standard output of a program.
 #[derive(Deserialize)]
@@ -29,9 +29,9 @@ pub(super) enum AnswerError {
     Reason(usize),
 }
 
-/// Converts the program's output to a report. The reasons of an approval become `seen`, and the reasons of a rejection
-/// become `against`.
-pub(super) fn read(bytes: &[u8]) -> Result<Report, AnswerError> {
+/// Converts the program's output to a report. The reasons of an approval become `observations`, and the reasons of a
+/// rejection become `objections`.
+pub(super) fn read(bytes: &[u8]) -> Result<EvaluatorReport, AnswerError> {
     if bytes.trim_ascii().is_empty() {
         return Err(AnswerError::Silence);
     }
@@ -39,18 +39,18 @@ pub(super) fn read(bytes: &[u8]) -> Result<Report, AnswerError> {
     if reasons.is_empty() || reasons.len() > SENTENCES_MAX {
         return Err(AnswerError::Reasons(reasons.len()));
     }
-    let is_invalid = |it: &String| it.trim().is_empty() || Text::new(it).is_err();
+    let is_invalid = |reason: &String| reason.trim().is_empty() || Text::new(reason).is_err();
     if let Some(at) = reasons.iter().position(is_invalid) {
         return Err(AnswerError::Reason(at + 1));
     }
-    let (seen, against) = match verdict.as_str() {
+    let (observations, objections) = match verdict.as_str() {
         "approve" => (reasons, vec![]),
         "reject" => (vec![], reasons),
         other => {
             return Err(AnswerError::Malformed(format!("{other:?} is not a verdict")));
         }
     };
-    Ok(Report { seen, against, ..Report::default() })
+    Ok(EvaluatorReport { observations, objections, ..EvaluatorReport::default() })
 }
 
 #[cfg(test)]
@@ -60,9 +60,9 @@ mod tests {
     #[test]
     fn reads_verdict_and_reasons() {
         let good = read(b" {\"reasons\":[\"read 3 files\"],\"verdict\":\"approve\"}\n");
-        assert_eq!(good.expect("read").seen, ["read 3 files"]);
+        assert_eq!(good.expect("read").observations, ["read 3 files"]);
         let bad = read(b"{\"verdict\":\"reject\",\"reasons\":[\"GPL\",\"too new\"]}");
-        assert_eq!(bad.expect("read").against, ["GPL", "too new"]);
+        assert_eq!(bad.expect("read").objections, ["GPL", "too new"]);
     }
 
     #[test]

@@ -1,9 +1,9 @@
 //! Evaluator `command/NAME`: runs a program of the operator in a sandbox.
 //!
 //! ```text
-//!   Case ─▶ JSON on standard input ─▶ the program ─▶ one JSON object on standard output ─▶ Report
-//!                                       │ reads: system programs, configured paths, the candidate's clone
-//!                                       └ writes: a folder that is deleted afterwards
+//!   input ─▶ JSON on standard input ─▶ the program ─▶ one JSON object on standard output ─▶ report
+//!                                        │ reads: system programs, configured paths, the candidate's clone
+//!                                        └ writes: a folder that is deleted afterwards
 //! ```
 //!
 //! The program approves only by a valid answer with exit code 0. An invalid answer rejects the intent. A program that
@@ -26,16 +26,16 @@ use serde_json::{Value, json};
 use tokio::sync::Semaphore;
 
 use super::git::{LandingRefs, ObjectId, Quarantine};
-use super::{Case, Evaluator, NoReport, Report, document};
-use sandbox::Plan;
+use super::{Evaluator, EvaluatorError, EvaluatorInput, EvaluatorReport, document};
 pub use sandbox::Protection;
-pub use settings::{CommandConfig, Host};
+use sandbox::SandboxPlan;
+pub use settings::{CommandConfig, SandboxHost};
 
 /// Longest answer, in bytes. It has room for the longest finding with JSON escapes.
 const ANSWER_BYTES_MAX: usize = 128 * 1024;
 
 /// What one run gets, in addition to the settings.
-pub(super) struct Job {
+pub(super) struct ProgramJob {
     pub(super) arguments: Vec<String>,
     /// A folder that the program may read.
     pub(super) read: Option<PathBuf>,
@@ -51,7 +51,7 @@ pub struct CommandEvaluator {
     name: Name,
     /// The binary that contains the sandbox.
     binary: PathBuf,
-    plan: Plan,
+    plan: SandboxPlan,
     /// The clones of candidates, if the program reads them.
     quarantine: Option<Arc<Quarantine>>,
     /// The total time to fetch the candidate, wait for a free run slot, and run the program.
@@ -61,15 +61,15 @@ pub struct CommandEvaluator {
 }
 
 impl CommandEvaluator {
-    async fn judge(&self, case: &Case) -> Result<Report, NoReport> {
+    async fn judge(&self, input: &EvaluatorInput) -> Result<EvaluatorReport, EvaluatorError> {
         let started = Monotonic::now();
-        let clone = world::timeout(self.deadline, self.clone_for(case));
+        let clone = world::timeout(self.deadline, self.clone_for(input));
         let clone = clone
             .await
             .map_err(|_| format!("the candidate was not fetched within {} ms", self.deadline.as_millis()))??;
-        let mut document = document::of(case);
+        let mut document = document::of(input);
         document.insert("clone".to_owned(), json!(clone));
-        let job = Job {
+        let job = ProgramJob {
             arguments: Vec::new(),
             read: clone,
             write: None,
@@ -78,9 +78,9 @@ impl CommandEvaluator {
         };
         let name = self.name.clone();
         let judge = move |status: ExitStatus, output: &[u8]| match answer::read(output) {
-            answer if status.success() => answer.map_err(|error| NoReport::Unfit(error.to_string())),
-            Ok(rejection) if !rejection.against.is_empty() => Ok(rejection),
-            _ => Err(NoReport::Trouble(format!("the program of {name} has failed: {status}"))),
+            answer if status.success() => answer.map_err(|error| EvaluatorError::Unusable(error.to_string())),
+            Ok(rejection) if !rejection.objections.is_empty() => Ok(rejection),
+            _ => Err(EvaluatorError::Trouble(format!("the program of {name} has failed: {status}"))),
         };
         self.run(started, job, judge).await
     }
@@ -89,14 +89,14 @@ impl CommandEvaluator {
     pub(super) async fn run(
         &self,
         started: Monotonic,
-        job: Job,
-        judge: impl FnOnce(ExitStatus, &[u8]) -> Result<Report, NoReport> + Send + 'static,
-    ) -> Result<Report, NoReport> {
+        job: ProgramJob,
+        judge: impl FnOnce(ExitStatus, &[u8]) -> Result<EvaluatorReport, EvaluatorError> + Send + 'static,
+    ) -> Result<EvaluatorReport, EvaluatorError> {
         let time_left = || self.deadline.saturating_sub(started.elapsed());
         let run_slot = world::timeout(time_left(), Arc::clone(&self.run_slots).acquire_owned());
         let Ok(Ok(run_slot)) = run_slot.await else {
             let waited = self.deadline.as_millis();
-            return Err(NoReport::Trouble(format!("no run was free within {waited} ms: runs_max is reached")));
+            return Err(EvaluatorError::Trouble(format!("no run was free within {waited} ms: runs_max is reached")));
         };
         let binary = self.binary.clone();
         let mut plan = self.plan.clone();
@@ -110,18 +110,18 @@ impl CommandEvaluator {
             drop(run_slot);
             report
         });
-        running.await.map_err(|error| NoReport::Trouble(error.to_string()))?
+        running.await.map_err(|error| EvaluatorError::Trouble(error.to_string()))?
     }
 
     /// Returns the bare clone with the candidate. `None` if the program does not read it, or the intent has no
     /// candidate.
-    async fn clone_for(&self, case: &Case) -> Result<Option<PathBuf>, NoReport> {
-        let (Some(quarantine), Some(land)) = (&self.quarantine, case.intent().payload.land()) else {
+    async fn clone_for(&self, input: &EvaluatorInput) -> Result<Option<PathBuf>, EvaluatorError> {
+        let (Some(quarantine), Some(land)) = (&self.quarantine, input.intent().payload.land()) else {
             return Ok(None);
         };
         let id = ObjectId::new(&land.new.0).ok_or("the candidate is not a full object id")?;
-        let landing = LandingRefs { candidate: &id, evidence: &case.intent().evidence };
-        quarantine.clone_with(landing).await.map(Some)
+        let landing = LandingRefs { candidate: &id, evidence: &input.intent().evidence };
+        quarantine.clone_with_candidate(landing).await.map(Some)
     }
 }
 
@@ -134,7 +134,7 @@ impl Evaluator for CommandEvaluator {
         Some(self.deadline)
     }
 
-    fn evaluate<'a>(&'a self, case: &'a Case) -> BoxFuture<'a, Result<Report, NoReport>> {
-        Box::pin(self.judge(case))
+    fn evaluate<'a>(&'a self, input: &'a EvaluatorInput) -> BoxFuture<'a, Result<EvaluatorReport, EvaluatorError>> {
+        Box::pin(self.judge(input))
     }
 }

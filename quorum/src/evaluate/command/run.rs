@@ -1,7 +1,6 @@
-//! Runs a program once: writes the document, reads the answer, and decides whose fault a failure is.
+//! Runs a program once: writes its standard input, reads the answer, and decides whose fault a failure is.
 //!
-//! The *document* is the program's standard input. The child process that this file starts is the *keeper*, which runs
-//! the program in the sandbox. When the output pipes are closed, the keeper kills the program (see [`super::sandbox`]).
+//! The child process is the sandbox's keeper, which kills the program when the output pipes close ([`super::sandbox`]).
 
 use std::io;
 use std::path::Path;
@@ -12,9 +11,9 @@ use redlatch_base::world;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt};
 use tokio::process::{Child, ChildStdin, Command};
 
-use super::Job;
-use super::sandbox::{self, Plan};
-use crate::evaluate::{NoReport, Report};
+use super::ProgramJob;
+use super::sandbox::{self, SandboxPlan};
+use crate::evaluate::{EvaluatorError, EvaluatorReport};
 
 /// A run fails if the program writes more bytes than this to standard error. Only the end of that output is shown.
 const ERROR_BYTES_MAX: usize = 1024 * 1024;
@@ -23,9 +22,14 @@ const TAIL_BYTES: usize = 2_048;
 /// Lines at the end of standard error that are shown.
 const TAIL_LINES: usize = 4;
 
+struct ProgramOutput {
+    status: ExitStatus,
+    answer: Vec<u8>,
+}
+
 /// Why a run returned no answer.
 #[derive(Debug, thiserror::Error)]
-enum Fault {
+enum ProgramFault {
     #[error("cannot start the sandbox: {0}")]
     Start(#[source] io::Error),
     #[error("no answer within {} ms", .0.as_millis())]
@@ -36,53 +40,59 @@ enum Fault {
     Unreadable(#[from] io::Error),
 }
 
-/// Runs a program for at most `time_left`, and lets `judge` convert its exit status and output to a report. An unfit
+/// Runs a program for at most `time_left`, and lets `judge` convert its exit status and output to a report. An unusable
 /// answer becomes the report's objection. That report and a trouble both show the end of standard error. Returns after
 /// all processes of the program have ended.
 pub(super) async fn run(
     binary: &Path,
-    plan: &Plan,
-    job: &Job,
+    plan: &SandboxPlan,
+    job: &ProgramJob,
     time_left: Duration,
-    judge: impl FnOnce(ExitStatus, &[u8]) -> Result<Report, NoReport>,
-) -> Result<Report, NoReport> {
+    judge: impl FnOnce(ExitStatus, &[u8]) -> Result<EvaluatorReport, EvaluatorError>,
+) -> Result<EvaluatorReport, EvaluatorError> {
     let mut tail = ErrorTail::default();
-    let report = match attempt(binary, plan, job, time_left, &mut tail).await {
-        Ok((status, answer)) => judge(status, &answer),
-        Err(fault @ (Fault::Start(_) | Fault::Unreadable(_))) => Err(NoReport::Trouble(fault.to_string())),
-        Err(fault) => Err(NoReport::Unfit(fault.to_string())),
+    let report = match run_in_sandbox(binary, plan, job, time_left, &mut tail).await {
+        Ok(ProgramOutput { status, answer }) => judge(status, &answer),
+        Err(fault @ (ProgramFault::Start(_) | ProgramFault::Unreadable(_))) => {
+            Err(EvaluatorError::Trouble(fault.to_string()))
+        }
+        Err(fault) => Err(EvaluatorError::Unusable(fault.to_string())),
     };
     match report {
-        Err(NoReport::Unfit(reason)) => Ok(Report { seen: tail.lines(), against: vec![reason], ..Report::default() }),
-        Err(NoReport::Trouble(reason)) => Err(NoReport::Trouble([vec![reason], tail.lines()].concat().join("; "))),
+        Err(EvaluatorError::Unusable(reason)) => {
+            Ok(EvaluatorReport { observations: tail.lines(), objections: vec![reason], ..EvaluatorReport::default() })
+        }
+        Err(EvaluatorError::Trouble(reason)) => {
+            Err(EvaluatorError::Trouble([vec![reason], tail.lines()].concat().join("; ")))
+        }
         report => report,
     }
 }
 
 /// Runs the program. `tail` receives the end of its standard error.
-async fn attempt(
+async fn run_in_sandbox(
     binary: &Path,
-    plan: &Plan,
-    job: &Job,
+    plan: &SandboxPlan,
+    job: &ProgramJob,
     time_left: Duration,
     tail: &mut ErrorTail,
-) -> Result<(ExitStatus, Vec<u8>), Fault> {
-    let command = sandbox::command(binary, plan).map_err(Fault::Start)?;
+) -> Result<ProgramOutput, ProgramFault> {
+    let command = sandbox::command(binary, plan).map_err(ProgramFault::Start)?;
     let mut keeper = Command::from(command)
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())
         .stderr(Stdio::piped())
         .spawn()
-        .map_err(Fault::Start)?;
+        .map_err(ProgramFault::Start)?;
     let exchanged = world::timeout(time_left, exchange(&mut keeper, job, tail)).await;
     // The pipes are closed now, so the keeper ends the program and then itself.
     let status = keeper.wait().await?;
-    let answer = exchanged.map_err(|_| Fault::Late(time_left))??;
-    Ok((status, answer))
+    let answer = exchanged.map_err(|_| ProgramFault::Late(time_left))??;
+    Ok(ProgramOutput { status, answer })
 }
 
-/// Writes the document and reads the answer. Owns the pipes, so that they close when this future ends or is dropped.
-async fn exchange(keeper: &mut Child, job: &Job, tail: &mut ErrorTail) -> Result<Vec<u8>, Fault> {
+/// Writes the input and reads the answer. Owns the pipes, so that they close when this future ends or is dropped.
+async fn exchange(keeper: &mut Child, job: &ProgramJob, tail: &mut ErrorTail) -> Result<Vec<u8>, ProgramFault> {
     let pipes = (keeper.stdin.take(), keeper.stdout.take(), keeper.stderr.take());
     let (Some(input), Some(output), Some(errors)) = pipes else {
         return Err(io::Error::from(io::ErrorKind::BrokenPipe).into());
@@ -91,24 +101,24 @@ async fn exchange(keeper: &mut Child, job: &Job, tail: &mut ErrorTail) -> Result
     let (answer, (), ()) = tokio::try_join!(
         read_answer(output, job.answer_bytes_max),
         tail.follow(errors),
-        write_document(input, &job.input),
+        write_input(input, &job.input),
     )?;
     Ok(answer)
 }
 
-/// Writes the document. The program may answer before it has read all of it.
-async fn write_document(mut input: ChildStdin, document: &[u8]) -> Result<(), Fault> {
-    match input.write_all(document).await {
+/// Writes the input. The program may answer before it has read all of it.
+async fn write_input(mut input: ChildStdin, bytes: &[u8]) -> Result<(), ProgramFault> {
+    match input.write_all(bytes).await {
         Err(error) if error.kind() != io::ErrorKind::BrokenPipe => Err(error.into()),
         _ => Ok(()),
     }
 }
 
-async fn read_answer(output: impl AsyncRead + Unpin, max: usize) -> Result<Vec<u8>, Fault> {
+async fn read_answer(output: impl AsyncRead + Unpin, max: usize) -> Result<Vec<u8>, ProgramFault> {
     let mut answer = Vec::new();
     let mut output = output.take(max as u64 + 1);
     output.read_to_end(&mut answer).await?;
-    if answer.len() > max { Err(Fault::TooMuch { stream: "output", max }) } else { Ok(answer) }
+    if answer.len() > max { Err(ProgramFault::TooMuch { stream: "output", max }) } else { Ok(answer) }
 }
 
 /// The end of a program's standard error.
@@ -117,7 +127,7 @@ struct ErrorTail(Vec<u8>);
 
 impl ErrorTail {
     /// Reads standard error to its end, and keeps the last `TAIL_BYTES`.
-    async fn follow(&mut self, mut errors: impl AsyncRead + Unpin) -> Result<(), Fault> {
+    async fn follow(&mut self, mut errors: impl AsyncRead + Unpin) -> Result<(), ProgramFault> {
         let mut total = 0;
         let mut buffer = [0; TAIL_BYTES];
         loop {
@@ -130,7 +140,7 @@ impl ErrorTail {
             self.0.drain(..surplus);
             total += count;
             if total > ERROR_BYTES_MAX {
-                return Err(Fault::TooMuch { stream: "error", max: ERROR_BYTES_MAX });
+                return Err(ProgramFault::TooMuch { stream: "error", max: ERROR_BYTES_MAX });
             }
         }
     }

@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::Semaphore;
 
 use super::CommandEvaluator;
-use super::sandbox::{self, Limits, Plan, Protection, SYSTEM};
+use super::sandbox::{self, ProgramLimits, Protection, SYSTEM_PATHS, SandboxPlan};
 use crate::evaluate::git::Quarantine;
 
 /// The section of all commands.
@@ -70,7 +70,7 @@ impl Default for CommandConfig {
 }
 
 /// What the verifier provides to a command evaluator, besides its settings.
-pub struct Host<'a> {
+pub struct SandboxHost<'a> {
     /// The binary that contains the sandbox: [`sandbox::OWN_BINARY`].
     pub binary: &'a Path,
     /// Folders and files that no program may read: the verifier's data and keys.
@@ -87,23 +87,27 @@ impl CommandConfig {
     /// # Errors
     /// [`SetupFailure::Setting`] if a setting is invalid, would expose a hidden file, or cannot be enforced on this
     /// machine.
-    pub fn evaluator(&self, name: &str, host: &Host<'_>) -> Result<CommandEvaluator, SetupFailure> {
+    pub fn evaluator(&self, name: &str, host: &SandboxHost<'_>) -> Result<CommandEvaluator, SetupFailure> {
         let refuse = |what: String| SetupFailure::setting(KEY, format!("{name}: {what}"));
         let full_name = Name::new(&format!("command/{name}")).map_err(|error| refuse(error.to_string()))?;
         self.sandboxed(full_name, host).map_err(refuse)
     }
 
     /// Like [`CommandConfig::evaluator`], with any name. The error is a sentence.
-    pub(in crate::evaluate) fn sandboxed(&self, name: Name, host: &Host<'_>) -> Result<CommandEvaluator, String> {
+    pub(in crate::evaluate) fn sandboxed(
+        &self,
+        name: Name,
+        host: &SandboxHost<'_>,
+    ) -> Result<CommandEvaluator, String> {
         self.check(host)?;
-        let plan = Plan {
+        let plan = SandboxPlan {
             program: self.program.clone(),
             arguments: self.arguments.clone(),
             read: self.read.clone(),
             write: Vec::new(),
             scratch: std::env::temp_dir(),
             network: self.network,
-            limits: Limits {
+            limits: ProgramLimits {
                 cpu_seconds: self.cpu_seconds_max,
                 memory_bytes: self.memory_bytes_max,
                 processes: self.processes_max,
@@ -122,7 +126,7 @@ impl CommandConfig {
         })
     }
 
-    fn check(&self, host: &Host<'_>) -> Result<(), String> {
+    fn check(&self, host: &SandboxHost<'_>) -> Result<(), String> {
         if !self.program.is_absolute() || !self.program.is_file() {
             return Err("program must be the absolute path of a file".to_owned());
         }
@@ -152,12 +156,12 @@ impl CommandConfig {
             }
             path.symlink_metadata().map_err(|error| format!("read: {}: {error}", path.display()))?;
         }
-        let system = SYSTEM.iter().map(PathBuf::from);
+        let system = SYSTEM_PATHS.iter().map(PathBuf::from);
         let readable = system.chain(self.read.iter().cloned()).chain([self.program.clone()]);
         for path in readable {
             let real = resolve_existing(&path);
             // The readable path must neither contain a hidden path, nor lie inside one.
-            let found = hidden.iter().find(|it| it.starts_with(&real) || real.starts_with(it));
+            let found = hidden.iter().find(|secret| secret.starts_with(&real) || real.starts_with(secret));
             if let Some(found) = found {
                 let path = path.display();
                 let found = found.display();

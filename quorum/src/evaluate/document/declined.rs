@@ -6,17 +6,17 @@ use serde_json::{Value, json};
 
 use super::{hex, list, optional, text};
 
-pub(super) fn contents(it: &LandingContents) -> Value {
+pub(super) fn contents(record: &LandingContents) -> Value {
     // The fingerprints of the lines, and the flags of the owner rules, would tell an evaluator nothing.
-    let LandingContents { tree, listing, rebased_from } = it;
-    let ancestors = optional(|it: &Listing| list(hex)(&it.ancestors))(listing);
+    let LandingContents { tree, listing, rebased_from } = record;
+    let ancestors = optional(|listed: &Listing| list(hex)(&listed.ancestors))(listing);
     json!({ "tree": hex(tree), "ancestors": ancestors, "rebased_from": optional(hex)(rebased_from) })
 }
 
-pub(super) fn earlier(it: &EarlierDecline) -> Value {
-    fields!(EarlierDecline { "relation" = relation: text, "decliner" = decliner: optional(decliner) })(it)
+pub(super) fn earlier(record: &EarlierDecline) -> Value {
+    object_converter!(EarlierDecline { "relation" = relation: text, "decliner" = decliner: optional(decliner) })(record)
 }
 
-fn decliner(it: &LandingDecline) -> Value {
-    fields!(LandingDecline { "person" = person: text, "intent_digest" = intent_digest: text })(it)
+fn decliner(record: &LandingDecline) -> Value {
+    object_converter!(LandingDecline { "person" = person: text, "intent_digest" = intent_digest: text })(record)
 }

@@ -1,17 +1,17 @@
 //! Converts the evidence rule, measurements of track records, and releases to JSON, for the document that external
-//! evaluators read. The parent module defines the macro `fields`, and explains the format.
+//! evaluators read. The parent module defines the macro `object_converter`, and explains the format.
 
 use redlatch_types::records::*;
 use serde_json::{Value, json};
 
 use super::{branch, hex, list, number_or_flag, optional, scope, text, time};
 
-pub(super) fn change(it: Option<&EvidenceRequirements>) -> Value {
-    json!({ "evidence": it.map(rule) })
+pub(super) fn change(record: Option<&EvidenceRequirements>) -> Value {
+    json!({ "evidence": record.map(rule) })
 }
 
-pub(super) fn rule(it: &EvidenceRequirements) -> Value {
-    fields!(EvidenceRequirements {
+pub(super) fn rule(record: &EvidenceRequirements) -> Value {
+    object_converter!(EvidenceRequirements {
         "runners" = runners: list(text),
         "agent_spec" = agent_spec: spec,
         "reviewer_spec" = reviewer_spec: spec,
@@ -22,52 +22,52 @@ pub(super) fn rule(it: &EvidenceRequirements) -> Value {
         "mode_delay_seconds" = mode_delay_seconds: text,
         "mode_release" = mode_release: optional(text),
         "releases" = releases: list(terms),
-    })(it)
+    })(record)
 }
 
-fn spec(it: &RequiredMetrics) -> Value {
-    fields!(RequiredMetrics {
+fn spec(record: &RequiredMetrics) -> Value {
+    object_converter!(RequiredMetrics {
         "cases_min" = cases_min: text,
         "approvals_min" = approvals_min: text,
         "high_risk_min" = high_risk_min: text,
         "error_ppm_max" = error_ppm_max: text,
         "reversal_seconds" = reversal_seconds: text,
         "valid_seconds" = valid_seconds: text,
-    })(it)
+    })(record)
 }
 
-pub(super) fn measured(it: &FrozenEvidence) -> Value {
-    fields!(FrozenEvidence {
+pub(super) fn measured(record: &FrozenEvidence) -> Value {
+    object_converter!(FrozenEvidence {
         "has_rule" = has_rule: number_or_flag,
         "measurements" = measurements: list(measurement),
         "manifest" = manifest: optional(manifest),
-    })(it)
+    })(record)
 }
 
-fn measurement(it: &CohortMeasurement) -> Value {
-    fields!(CohortMeasurement {
+fn measurement(record: &CohortMeasurement) -> Value {
+    object_converter!(CohortMeasurement {
         "cohort" = cohort: cohort,
         "spec_digest" = spec_digest: text,
         "request_id" = request_id: text,
         "first_leaf" = first_leaf: text,
-        "end" = end: head,
+        "end" = end: tree_head,
         "counts" = counts: list(counts),
         "expires_at" = expires_at: time,
-    })(it)
+    })(record)
 }
 
-fn cohort(it: &Cohort) -> Value {
-    fields!(Cohort {
+fn cohort(record: &Cohort) -> Value {
+    object_converter!(Cohort {
         "subject_id" = subject_id: text,
         "role" = role: text,
         "action_classes" = action_classes: list(text),
         "risk_domains" = risk_domains: list(text),
         "resources" = resources: list(scope),
-    })(it)
+    })(record)
 }
 
-fn counts(it: &CaseCounts) -> Value {
-    fields!(CaseCounts {
+fn counts(record: &CaseCounts) -> Value {
+    object_converter!(CaseCounts {
         "cases" = cases: text,
         "approvals" = approvals: text,
         "errors" = errors: text,
@@ -75,15 +75,15 @@ fn counts(it: &CaseCounts) -> Value {
         "pending" = pending: text,
         "recent" = recent: text,
         "recent_errors" = recent_errors: text,
-    })(it)
+    })(record)
 }
 
-fn head(it: &JournalHead) -> Value {
-    fields!(JournalHead { "size" = size: text, "root" = root: text })(it)
+fn tree_head(record: &JournalHead) -> Value {
+    object_converter!(JournalHead { "size" = size: text, "root" = root: text })(record)
 }
 
-fn manifest(it: &CandidateManifest) -> Value {
-    fields!(CandidateManifest {
+fn manifest(record: &CandidateManifest) -> Value {
+    object_converter!(CandidateManifest {
         "terms" = terms: terms,
         "version" = version: text,
         "commit" = commit: hex,
@@ -93,15 +93,15 @@ fn manifest(it: &CandidateManifest) -> Value {
         "rollback_plan" = rollback_plan: file,
         "definition_digest" = definition_digest: text,
         "created_at" = created_at: time,
-    })(it)
+    })(record)
 }
 
-fn terms(it: &ReleaseTerms) -> Value {
-    fields!(ReleaseTerms {
+fn terms(record: &ReleaseTerms) -> Value {
+    object_converter!(ReleaseTerms {
         "name" = name: text,
         "branch" = branch: branch,
         "realm" = realm: text,
-        "gates" = gates: list(gate),
+        "gates" = gates: list(release_test),
         "rehearsal" = rehearsal: text,
         "final_gate" = final_gate: text,
         "time_limit_seconds" = time_limit_seconds: text,
@@ -110,45 +110,45 @@ fn terms(it: &ReleaseTerms) -> Value {
         "hosts" = hosts: list(text),
         "build" = build: build,
         "threats" = threats: list(text),
-    })(it)
+    })(record)
 }
 
-fn gate(it: &ReleaseTest) -> Value {
-    fields!(ReleaseTest {
+fn release_test(record: &ReleaseTest) -> Value {
+    object_converter!(ReleaseTest {
         "name" = name: text,
         "about" = about: text,
         "command" = command: optional(text),
         "metric" = metric: optional(metric),
-    })(it)
+    })(record)
 }
 
-fn metric(it: &TestMetric) -> Value {
-    fields!(TestMetric {
+fn metric(record: &TestMetric) -> Value {
+    object_converter!(TestMetric {
         "name" = name: text,
         "min" = min: optional(text),
         "max" = max: optional(text),
-    })(it)
+    })(record)
 }
 
-fn build(it: &Option<Box<BuildRecipe>>) -> Value {
-    let form = fields!(BuildRecipe {
+fn build(record: &Option<Box<BuildRecipe>>) -> Value {
+    let to_json = object_converter!(BuildRecipe {
         "command" = command: text,
         "artifacts" = artifacts: list(text),
         "sbom" = sbom: text,
         "rollback_plan" = rollback_plan: text,
         "builders" = builders: text,
     });
-    it.as_deref().map_or(Value::Null, form)
+    record.as_deref().map_or(Value::Null, to_json)
 }
 
-fn file(it: &ManifestFile) -> Value {
-    fields!(ManifestFile { "name" = name: text, "digest" = digest: text, "bytes" = bytes: text })(it)
+fn file(record: &ManifestFile) -> Value {
+    object_converter!(ManifestFile { "name" = name: text, "digest" = digest: text, "bytes" = bytes: text })(record)
 }
 
-pub(super) fn builds(it: &AllowedBuilds) -> Value {
-    fields!(AllowedBuilds {
+pub(super) fn builds(record: &AllowedBuilds) -> Value {
+    object_converter!(AllowedBuilds {
         "nodes" = nodes: list(text),
         "verifiers" = verifiers: list(text),
         "services" = services: list(text),
-    })(it)
+    })(record)
 }

@@ -5,20 +5,20 @@ use serde_json::{Value, json};
 
 use super::{list, number_or_flag, text};
 
-pub(super) fn served(it: &ServedFiles) -> Value {
-    fields!(ServedFiles { "repository" = repository: text, "paths" = paths: list(text) })(it)
+pub(super) fn served(record: &ServedFiles) -> Value {
+    object_converter!(ServedFiles { "repository" = repository: text, "paths" = paths: list(text) })(record)
 }
 
-pub(super) fn protection(it: &RefProtection) -> Value {
-    fields!(RefProtection {
+pub(super) fn protection(record: &RefProtection) -> Value {
+    object_converter!(RefProtection {
         "repository" = repository: text,
         "ref_prefixes" = ref_prefixes: list(text),
         "allows_submodules" = allows_submodules: number_or_flag,
-    })(it)
+    })(record)
 }
 
-pub(super) fn owner_rule(it: &OwnerRule) -> Value {
-    let OwnerRule { realm, owned, owners } = it;
+pub(super) fn owner_rule(record: &OwnerRule) -> Value {
+    let OwnerRule { realm, owned, owners } = record;
     let owned = match owned {
         Owned::Realm => json!("realm"),
         Owned::Resources(prefix) => json!({ "resources": text(prefix) }),

@@ -4,10 +4,10 @@
 use redlatch_types::records::{ChangeApproval, ForgeRequester, PullRequestRules, RequestedLanding};
 use serde_json::{Value, json};
 
-use super::{hex, optional, text, time};
+use super::{hex, number_or_flag, optional, text, time};
 
-pub(super) fn request(it: &RequestedLanding) -> Value {
-    fields!(RequestedLanding {
+pub(super) fn request(record: &RequestedLanding) -> Value {
+    object_converter!(RequestedLanding {
         "request_id" = request_id: text,
         "method" = method: text,
         "base" = base: hex,
@@ -15,11 +15,11 @@ pub(super) fn request(it: &RequestedLanding) -> Value {
         "requested_at" = requested_at: time,
         "pull_request" = pull_request: optional(text),
         "asker" = asker: optional(asker),
-    })(it)
+    })(record)
 }
 
-pub(super) fn change(it: &ChangeApproval) -> Value {
-    let (digest, review) = match it {
+pub(super) fn change(record: &ChangeApproval) -> Value {
+    let (digest, review) = match record {
         ChangeApproval::Review(digest, _) => (digest, None),
         ChangeApproval::Approved(digest, review) => (digest, Some(text(&review.intent_digest))),
     };
@@ -27,21 +27,20 @@ pub(super) fn change(it: &ChangeApproval) -> Value {
 }
 
 /// Converts the account on a forge that has asked for a landing.
-fn asker(it: &ForgeRequester) -> Value {
-    let flag = |it: &bool| json!(it);
-    fields!(ForgeRequester {
+fn asker(record: &ForgeRequester) -> Value {
+    object_converter!(ForgeRequester {
         "account_id" = account_id: text,
         "account" = account: text,
         "message" = message: optional(text),
         "subject_id" = subject_id: text,
-        "is_mapped" = is_mapped: flag,
+        "is_mapped" = is_mapped: number_or_flag,
         "asked_at" = asked_at: time,
         "order_id" = order_id: text,
-    })(it)
+    })(record)
 }
 
-pub(super) fn forge_rules(it: &PullRequestRules) -> Value {
-    let PullRequestRules { repository, accounts, others, approvals } = it;
+pub(super) fn forge_rules(record: &PullRequestRules) -> Value {
+    let PullRequestRules { repository, accounts, others, approvals } = record;
     let accounts = Value::from_iter(accounts.iter().map(|(id, subject)| (id.to_string(), text(subject))));
     let others = optional(text)(others);
     json!({ "repository": text(repository), "accounts": accounts, "others": others, "approvals": approvals })

@@ -23,8 +23,8 @@ fn commit() -> ObjectId {
 }
 
 /// Test results by key 1 or 2, provenance by key 3.
-fn required() -> [Requirement; 2] {
-    [Requirement::new(TESTS, keys(&[1, 2])), Requirement::new(PROVENANCE, keys(&[3]))]
+fn required() -> [AttestationRequirement; 2] {
+    [AttestationRequirement::new(TESTS, keys(&[1, 2])), AttestationRequirement::new(PROVENANCE, keys(&[3]))]
 }
 
 fn statement(kind: &str, subject: Value, predicate: Value) -> Value {
@@ -61,11 +61,11 @@ fn sealed(statement: &Value, signers: &[u8]) -> Vec<u8> {
 }
 
 /// The predicate type that the file satisfies, or why it does not count or rejects.
-fn classified(required: &[Requirement], bytes: &[u8]) -> Result<String, String> {
+fn classified(required: &[AttestationRequirement], bytes: &[u8]) -> Result<String, String> {
     match classify(required, bytes, &commit()) {
-        Ok(EvidenceKind::Attestation(kind, _)) => Ok(kind.to_owned()),
-        Ok(EvidenceKind::NotCounted(text)) => Err(format!("nothing: {text}")),
-        Ok(EvidenceKind::Receipt(text, _)) => panic!("no receipt: {text}"),
+        Ok(ClassifiedEvidence::Attestation { predicate_type: kind, .. }) => Ok(kind.to_owned()),
+        Ok(ClassifiedEvidence::NotCounted(text)) => Err(format!("nothing: {text}")),
+        Ok(ClassifiedEvidence::Receipt(passed)) => panic!("no receipt: {}", passed.signer),
         Err(text) => Err(format!("against: {text}")),
     }
 }
@@ -128,7 +128,7 @@ fn only_the_digest_binds_an_attestation_to_a_commit() {
     let id = ObjectId::new(&[0xab; 32]).expect("an id");
     let required = required();
     let found = classify(&required, &about(long), &id);
-    assert!(matches!(found, Ok(EvidenceKind::Attestation(..))));
+    assert!(matches!(found, Ok(ClassifiedEvidence::Attestation { .. })));
 }
 
 #[test]
@@ -142,7 +142,7 @@ fn refuses_an_attestation_without_the_required_text() {
     }
     let mut required = required();
     let builder = ("/runDetails/builder/id", "https://ci.example/main");
-    required[1].says.insert(builder.0.into(), builder.1.into());
+    required[1].required_texts.insert(builder.0.into(), builder.1.into());
     let mut provenance = passed();
     provenance["predicateType"] = PROVENANCE.into();
     let text = classified(&required, &sealed(&provenance, &[3])).expect_err("refused");

@@ -14,19 +14,32 @@ use redlatch_link::attestation::{Envelope, Statement};
 use redlatch_types::PublicKey;
 use serde_json::Value;
 
-use super::EvidenceKind;
+use super::ClassifiedEvidence;
 use crate::evaluate::git::ObjectId;
 
-/// Predicate types that contain a verdict. For these a signature alone does not mean success. Each entry has the prefix
-/// of the type, the JSON pointer to the verdict, and the value that the verdict must have.
-const VERDICTS: [(&str, &str, &str); 2] = [
-    ("https://in-toto.io/attestation/test-result/", "/result", "PASSED"),
-    ("https://slsa.dev/verification_summary/", "/verificationResult", "PASSED"),
+/// A predicate type that contains a verdict, so that a signature alone does not mean success.
+struct VerdictField {
+    type_prefix: &'static str,
+    json_pointer: &'static str,
+    passing_value: &'static str,
+}
+
+const VERDICTS: [VerdictField; 2] = [
+    VerdictField {
+        type_prefix: "https://in-toto.io/attestation/test-result/",
+        json_pointer: "/result",
+        passing_value: "PASSED",
+    },
+    VerdictField {
+        type_prefix: "https://slsa.dev/verification_summary/",
+        json_pointer: "/verificationResult",
+        passing_value: "PASSED",
+    },
 ];
 
 /// One kind of attestation that a candidate must have.
 #[derive(Clone, Debug)]
-pub struct Requirement {
+pub struct AttestationRequirement {
     /// The exact predicate type.
     pub predicate_type: String,
     /// Keys whose signatures count.
@@ -34,18 +47,20 @@ pub struct Requirement {
     /// Minimum number of different signers.
     pub signatures_min: usize,
     /// Maps a JSON pointer (RFC 6901) to the text that the predicate must have at that position.
-    pub says: BTreeMap<String, String>,
+    pub required_texts: BTreeMap<String, String>,
 }
 
-impl Requirement {
-    /// Requires one signature by one of these keys. If the type contains a verdict, the verdict must be *passed*.
-    pub fn new(predicate_type: &str, keys: BTreeSet<PublicKey>) -> Requirement {
-        let verdict = VERDICTS.iter().filter(|(type_prefix, ..)| predicate_type.starts_with(type_prefix));
-        Requirement {
+impl AttestationRequirement {
+    /// Requires one signature by one of these keys. If the type contains a verdict, the verdict must be `PASSED`.
+    pub fn new(predicate_type: &str, keys: BTreeSet<PublicKey>) -> AttestationRequirement {
+        let verdict = VERDICTS.iter().filter(|field| predicate_type.starts_with(field.type_prefix));
+        AttestationRequirement {
             predicate_type: predicate_type.to_owned(),
             keys,
             signatures_min: 1,
-            says: verdict.map(|(_, pointer, value)| ((*pointer).to_owned(), (*value).to_owned())).collect(),
+            required_texts: verdict
+                .map(|field| (field.json_pointer.to_owned(), field.passing_value.to_owned()))
+                .collect(),
         }
     }
 }
@@ -56,33 +71,33 @@ impl Requirement {
 /// Returns a reason to reject if the file is not an attestation. Also returns a reason if a configured key has signed
 /// an attestation that is malformed, is about another commit, or lacks the required text.
 pub(super) fn classify<'a>(
-    required: &'a [Requirement],
+    required: &'a [AttestationRequirement],
     bytes: &[u8],
     commit: &ObjectId,
-) -> Result<EvidenceKind<'a>, String> {
+) -> Result<ClassifiedEvidence<'a>, String> {
     let envelope = Envelope::parse(bytes)?;
     envelope.check_type()?;
-    let has_signer = |it: &Requirement| !envelope.signers(&it.keys).is_empty();
+    let has_signer = |requirement: &AttestationRequirement| !envelope.signers(&requirement.keys).is_empty();
     if !required.iter().any(has_signer) {
         let text = "ignored an attestation: no configured key has signed it";
-        return Ok(EvidenceKind::NotCounted(text.to_owned()));
+        return Ok(ClassifiedEvidence::NotCounted(text.to_owned()));
     }
     let statement = Statement::read(&envelope.payload)?;
     let kind = &statement.predicate_type;
     let Some(requirement) = required.iter().find(|it| it.predicate_type == *kind) else {
-        return Ok(EvidenceKind::NotCounted(format!("ignored a {kind}: this type is not required")));
+        return Ok(ClassifiedEvidence::NotCounted(format!("ignored a {kind}: this type is not required")));
     };
     let signers = envelope.signers(&requirement.keys).len();
     if signers < requirement.signatures_min {
         let needed = requirement.signatures_min;
-        return Ok(EvidenceKind::NotCounted(format!(
+        return Ok(ClassifiedEvidence::NotCounted(format!(
             "ignored a {kind}: {signers} configured keys have signed it; {needed} are needed"
         )));
     }
     if !statement.is_about(&commit.to_string())? {
         return Err(format!("the {kind} is about another commit"));
     }
-    for (at, expected) in &requirement.says {
+    for (at, expected) in &requirement.required_texts {
         let found = statement.predicate.pointer(at);
         if found.and_then(Value::as_str) != Some(expected) {
             let found = found.map_or("nothing".to_owned(), Value::to_string);
@@ -90,7 +105,7 @@ pub(super) fn classify<'a>(
         }
     }
     let sentence = format!("{kind} signed by {signers} configured keys");
-    Ok(EvidenceKind::Attestation(&requirement.predicate_type, sentence))
+    Ok(ClassifiedEvidence::Attestation { predicate_type: &requirement.predicate_type, sentence })
 }
 
 #[cfg(test)]

@@ -24,9 +24,9 @@ use redlatch_types::records::GateReceipt;
 use redlatch_types::{Name, OrganismId, PublicKey, Scope};
 
 use super::git::{LandingRefs, ObjectId, Quarantine};
-use super::{Case, Evaluator, NoReport, Report};
-pub use attestations::Requirement;
-use receipts::Receipts;
+use super::{Evaluator, EvaluatorError, EvaluatorInput, EvaluatorReport};
+pub use attestations::AttestationRequirement;
+use receipts::ReceiptRules;
 pub use settings::{AttestationConfig, EvidenceConfig};
 
 /// Maximum number of evidence files that one intent may list.
@@ -36,16 +36,23 @@ const FILES_MAX: usize = 16;
 pub struct EvidenceEvaluator {
     quarantine: Arc<Quarantine>,
     organism: OrganismId,
-    receipts: Receipts,
-    attestations: Vec<Requirement>,
+    receipts: ReceiptRules,
+    attestations: Vec<AttestationRequirement>,
+}
+
+struct PassedReceipt {
+    signer: PublicKey,
+    receipt: GateReceipt,
 }
 
 /// What a valid file proves.
-enum EvidenceKind<'a> {
-    /// A passed gate receipt, and its signer.
-    Receipt(PublicKey, Box<GateReceipt>),
-    /// An attestation of a required type: its predicate type, and a sentence for the report.
-    Attestation(&'a str, String),
+enum ClassifiedEvidence<'a> {
+    Receipt(Box<PassedReceipt>),
+    /// An attestation of a required type. The sentence is for the report.
+    Attestation {
+        predicate_type: &'a str,
+        sentence: String,
+    },
     /// The file proves nothing and is ignored. The sentence says why.
     NotCounted(String),
 }
@@ -57,68 +64,71 @@ impl EvidenceEvaluator {
         organism: OrganismId,
         runners: BTreeSet<PublicKey>,
         receipts_min: usize,
-        attestations: Vec<Requirement>,
+        attestations: Vec<AttestationRequirement>,
     ) -> EvidenceEvaluator {
         EvidenceEvaluator {
             quarantine,
             organism,
-            receipts: Receipts { runners, admitted_runners: false, constitution_runners: false, min: receipts_min },
+            receipts: ReceiptRules { runners, admitted_runners: false, constitution_runners: false, min: receipts_min },
             attestations,
         }
     }
 
-    async fn judge(&self, case: &Case) -> Result<Report, NoReport> {
-        let Some(land) = case.intent().payload.land() else {
-            return Ok(Report::against("this evaluator judges landings only"));
+    async fn judge(&self, input: &EvaluatorInput) -> Result<EvaluatorReport, EvaluatorError> {
+        let Some(land) = input.intent().payload.land() else {
+            return Ok(EvaluatorReport::rejecting("this evaluator judges landings only"));
         };
-        let digests = &case.intent().evidence;
+        let digests = &input.intent().evidence;
         if digests.len() > FILES_MAX {
-            return Ok(Report::against(format!("more than {FILES_MAX} evidence files")));
+            return Ok(EvaluatorReport::rejecting(format!("more than {FILES_MAX} evidence files")));
         }
         let commit = ObjectId::new(&land.new.0).ok_or("the candidate is not a full object id")?;
         let landing = LandingRefs { candidate: &commit, evidence: digests };
         let candidate_digest = land.candidate_digest();
         // Receipts must be signed in the organism epoch in which the intent was frozen. So an act of the root that
         // starts a new epoch voids earlier receipts.
-        let scope = Scope { organism_id: self.organism, organism_epoch: case.intent().expected_store_epoch };
-        let mut report = Report::default();
+        let scope = Scope { organism_id: self.organism, organism_epoch: input.intent().expected_store_epoch };
+        let mut report = EvaluatorReport::default();
         let mut passed = Vec::new();
         let mut attested = BTreeSet::new();
         for digest in digests {
             let bytes = match self.quarantine.evidence(landing, digest).await {
                 Ok(bytes) => bytes,
-                Err(trouble @ NoReport::Trouble(_)) => return Err(trouble),
-                Err(NoReport::Unfit(reason)) => {
-                    report.against.push(reason);
+                Err(trouble @ EvaluatorError::Trouble(_)) => return Err(trouble),
+                Err(EvaluatorError::Unusable(reason)) => {
+                    report.objections.push(reason);
                     continue;
                 }
             };
             let found = if attestation::is_json(&bytes) {
                 attestations::classify(&self.attestations, &bytes, &commit)
             } else {
-                self.receipts.classify(&bytes, scope, &candidate_digest, case)
+                self.receipts.classify(&bytes, scope, &candidate_digest, input)
             };
             match found {
-                Ok(EvidenceKind::Receipt(key, it)) => {
-                    report.seen.push(format!("check \"{}\" passed on runner {key}: {}", it.gate_id, it.command));
-                    passed.push((key, *it));
+                Ok(ClassifiedEvidence::Receipt(accepted)) => {
+                    let PassedReceipt { signer, receipt } = &*accepted;
+                    report
+                        .observations
+                        .push(format!("check \"{}\" passed on runner {signer}: {}", receipt.gate_id, receipt.command));
+                    passed.push(*accepted);
                 }
-                Ok(EvidenceKind::Attestation(kind, sentence)) => {
-                    attested.insert(kind);
-                    report.seen.push(sentence);
+                Ok(ClassifiedEvidence::Attestation { predicate_type, sentence }) => {
+                    attested.insert(predicate_type);
+                    report.observations.push(sentence);
                 }
-                Ok(EvidenceKind::NotCounted(sentence)) => report.seen.push(sentence),
-                Err(reason) => report.against.push(format!("evidence {digest}: {reason}")),
+                Ok(ClassifiedEvidence::NotCounted(sentence)) => report.observations.push(sentence),
+                Err(reason) => report.objections.push(format!("evidence {digest}: {reason}")),
             }
         }
-        report.against.extend(self.receipts.missing(passed.len()));
-        if !case.checks.is_empty() {
-            checks::judge(&self.quarantine, case, land, landing, &passed, &mut report).await?;
+        report.objections.extend(self.receipts.missing(passed.len()));
+        if !input.checks.is_empty() {
+            checks::judge(&self.quarantine, input, land, landing, &passed, &mut report).await?;
         }
         let kinds = self.attestations.iter().map(|it| it.predicate_type.as_str());
         let missing = kinds.filter(|kind| !attested.contains(kind));
         let sentences = missing.map(|kind| format!("no valid {kind}; one is needed"));
-        report.against.extend(sentences);
+        report.objections.extend(sentences);
         Ok(report)
     }
 }
@@ -136,7 +146,7 @@ impl Evaluator for EvidenceEvaluator {
         false
     }
 
-    fn evaluate<'a>(&'a self, case: &'a Case) -> BoxFuture<'a, Result<Report, NoReport>> {
-        Box::pin(self.judge(case))
+    fn evaluate<'a>(&'a self, input: &'a EvaluatorInput) -> BoxFuture<'a, Result<EvaluatorReport, EvaluatorError>> {
+        Box::pin(self.judge(input))
     }
 }

@@ -5,10 +5,10 @@ use std::collections::BTreeSet;
 use redlatch_types::records::GateReceipt;
 use redlatch_types::{Canonical, Digest, Envelope, PublicKey, Scope};
 
-use super::{Case, EvidenceKind};
+use super::{ClassifiedEvidence, EvaluatorInput, PassedReceipt};
 
 /// Says whose receipts this verifier accepts, and how many receipts a landing needs.
-pub(super) struct Receipts {
+pub(super) struct ReceiptRules {
     /// Keys of the configured runners.
     pub(super) runners: BTreeSet<PublicKey>,
     /// Whether the runners that persons have admitted count too.
@@ -19,7 +19,7 @@ pub(super) struct Receipts {
     pub(super) min: usize,
 }
 
-impl Receipts {
+impl ReceiptRules {
     /// Checks what a file proves about a candidate. A receipt is ignored if its signer is not an accepted runner, or if
     /// the signer's key has been revoked or replaced, or if a stop has voided the receipt.
     ///
@@ -31,8 +31,8 @@ impl Receipts {
         bytes: &[u8],
         scope: Scope,
         candidate: &Digest,
-        case: &Case,
-    ) -> Result<EvidenceKind<'static>, String> {
+        input: &EvaluatorInput,
+    ) -> Result<ClassifiedEvidence<'static>, String> {
         let envelope = Envelope::from_canonical(bytes).map_err(|_| "it is not a signed record")?;
         let signed = envelope.open::<GateReceipt>().map_err(|error| error.to_string())?;
         if *signed.scope() != scope {
@@ -40,26 +40,27 @@ impl Receipts {
         }
         let receipt = signed.record();
         let key = signed.key();
-        let is_admitted = self.admitted_runners && case.admitted_runners.contains(key);
-        let is_named = self.constitution_runners && case.checks.iter().any(|(_, keys)| keys.contains(key));
+        let is_admitted = self.admitted_runners && input.admitted_runners.contains(key);
+        let is_named = self.constitution_runners && input.checks.iter().any(|(_, keys)| keys.contains(key));
         if !self.runners.contains(key) && !is_admitted && !is_named {
-            return Ok(EvidenceKind::NotCounted(format!("ignored a receipt: {key} is not a configured runner")));
+            return Ok(ClassifiedEvidence::NotCounted(format!("ignored a receipt: {key} is not a configured runner")));
         }
-        if case.ended_keys.contains(key) {
-            return Ok(EvidenceKind::NotCounted(format!(
+        if input.invalid_keys.contains(key) {
+            return Ok(ClassifiedEvidence::NotCounted(format!(
                 "ignored a receipt by {key}: its runner is revoked or has another key"
             )));
         }
-        // The journal itself voids the results of named checks, without a look at the runner's clock.
-        let is_of_named_check = receipt.check.is_some() && !case.checks.is_empty();
-        if !is_of_named_check && case.intent().void_receipts.iter().any(|it| it.covers(key, receipt.generated_at_clock))
+        // The journal itself voids the results of named checks, regardless of the runner's clock.
+        let is_of_named_check = receipt.check.is_some() && !input.checks.is_empty();
+        if !is_of_named_check
+            && input.intent().void_receipts.iter().any(|voided| voided.covers(key, receipt.generated_at_clock))
         {
-            return Ok(EvidenceKind::NotCounted(format!(
+            return Ok(ClassifiedEvidence::NotCounted(format!(
                 "ignored a receipt by {key}: a stop has named its runner, so attest again after the reset"
             )));
         }
         receipt.check(candidate).map_err(|error| error.to_string())?;
-        Ok(EvidenceKind::Receipt(*key, Box::new(receipt.clone())))
+        Ok(ClassifiedEvidence::Receipt(Box::new(PassedReceipt { signer: *key, receipt: receipt.clone() })))
     }
 
     /// The reason to reject, if there are too few passed receipts.
@@ -80,19 +81,19 @@ mod tests {
     fn ignores_the_receipts_of_a_revoked_runner() {
         let (runner, candidate) = (key(7), candidate(&[1; 20]));
         let bytes = Envelope::seal(scope(), &runner, &passed_receipt(candidate)).to_canonical();
-        let receipts = Receipts {
+        let receipts = ReceiptRules {
             runners: BTreeSet::from([runner.public_key()]),
             min: 1,
             admitted_runners: false,
             constitution_runners: false,
         };
         let classify = |ended: &BTreeSet<PublicKey>| {
-            let case = Case { ended_keys: ended.clone(), ..land_case(&[], &[1; 20], Vec::new()) };
+            let case = EvaluatorInput { invalid_keys: ended.clone(), ..land_case(&[], &[1; 20], Vec::new()) };
             receipts.classify(&bytes, scope(), &candidate, &case)
         };
         let other = BTreeSet::from([key(8).public_key()]);
-        assert!(matches!(classify(&other), Ok(EvidenceKind::Receipt(..))));
-        let Ok(EvidenceKind::NotCounted(sentence)) = classify(&receipts.runners) else {
+        assert!(matches!(classify(&other), Ok(ClassifiedEvidence::Receipt(..))));
+        let Ok(ClassifiedEvidence::NotCounted(sentence)) = classify(&receipts.runners) else {
             panic!("a receipt of a revoked runner must not count");
         };
         assert!(sentence.contains("its runner is revoked"), "{sentence}");
@@ -102,12 +103,15 @@ mod tests {
     fn an_admitted_runner_counts_only_if_the_operator_allows_it() {
         let (runner, candidate) = (key(7), candidate(&[1; 20]));
         let bytes = Envelope::seal(scope(), &runner, &passed_receipt(candidate)).to_canonical();
-        let case =
-            Case { admitted_runners: BTreeSet::from([runner.public_key()]), ..land_case(&[], &[1; 20], Vec::new()) };
+        let case = EvaluatorInput {
+            admitted_runners: BTreeSet::from([runner.public_key()]),
+            ..land_case(&[], &[1; 20], Vec::new())
+        };
         for admitted_runners in [true, false] {
-            let receipts = Receipts { runners: BTreeSet::new(), min: 1, admitted_runners, constitution_runners: false };
+            let receipts =
+                ReceiptRules { runners: BTreeSet::new(), min: 1, admitted_runners, constitution_runners: false };
             let kind = receipts.classify(&bytes, scope(), &candidate, &case);
-            assert_eq!(matches!(kind, Ok(EvidenceKind::Receipt(..))), admitted_runners);
+            assert_eq!(matches!(kind, Ok(ClassifiedEvidence::Receipt(..))), admitted_runners);
         }
     }
 }

@@ -7,7 +7,7 @@ use redlatch_base::setup::SetupFailure;
 use redlatch_types::OrganismId;
 use serde::{Deserialize, Serialize};
 
-use super::{EvidenceEvaluator, Requirement};
+use super::{AttestationRequirement, EvidenceEvaluator};
 use crate::evaluate::git::Quarantine;
 use crate::evaluate::keys;
 
@@ -100,7 +100,7 @@ impl EvidenceConfig {
     }
 }
 
-fn requirements(configs: &[AttestationConfig]) -> Result<Vec<Requirement>, SetupFailure> {
+fn requirements(configs: &[AttestationConfig]) -> Result<Vec<AttestationRequirement>, SetupFailure> {
     let key = "evaluate.evidence.attestations";
     let mut kinds = BTreeSet::new();
     let mut requirements = Vec::new();
@@ -120,9 +120,9 @@ fn requirements(configs: &[AttestationConfig]) -> Result<Vec<Requirement>, Setup
         if config.says.keys().any(|at| !at.starts_with('/')) {
             return refuse("each name in `says` is a JSON pointer and begins with /");
         }
-        let mut requirement = Requirement::new(kind, keys);
+        let mut requirement = AttestationRequirement::new(kind, keys);
         requirement.signatures_min = config.signatures_min;
-        requirement.says.extend(config.says.clone());
+        requirement.required_texts.extend(config.says.clone());
         requirements.push(requirement);
     }
     Ok(requirements)

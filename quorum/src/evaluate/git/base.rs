@@ -1,11 +1,11 @@
-//! Finds the base, which is the commit with which a candidate is compared. Also gives the evaluators the difference
+//! Finds the base commit, with which a candidate is compared. Also gives the evaluators the difference
 //! between base and candidate: as changed paths, as touched blocks, or as the text of a patch.
 
 use redlatch_types::records::{BlockScope, Intent, RepositoryBlock};
 
 use super::command::GitFault;
 use super::{LandingRefs, ObjectId, Quarantine, walk};
-use crate::evaluate::{Case, NoReport};
+use crate::evaluate::{EvaluatorError, EvaluatorInput};
 
 /// Maximum size of the listing of all files in a commit.
 pub(super) const LISTING_BYTES_MAX: u64 = 64 << 20;
@@ -31,34 +31,34 @@ impl Quarantine {
     /// proposer name any branch.
     pub(in crate::evaluate) async fn fork_point(
         &self,
-        case: &Case,
+        input: &EvaluatorInput,
         new: &ObjectId,
-    ) -> Result<Option<ObjectId>, NoReport> {
-        self.repairing(new.format(), || self.find_fork_point(case, new)).await
+    ) -> Result<Option<ObjectId>, EvaluatorError> {
+        self.repairing(new.format(), || self.find_fork_point(input, new)).await
     }
 
-    async fn find_fork_point(&self, case: &Case, new: &ObjectId) -> Result<Option<ObjectId>, GitFault> {
-        let named_base = case.intent().base.as_ref();
-        let named_base = named_base.filter(|_| !case.checks.is_empty());
+    async fn find_fork_point(&self, input: &EvaluatorInput, new: &ObjectId) -> Result<Option<ObjectId>, GitFault> {
+        let named_base = input.intent().base.as_ref();
+        let named_base = named_base.filter(|_| !input.checks.is_empty());
         let reference = match named_base {
             Some(base) => Some(base.reference.to_string()),
             // Only some refs are protected, so the test below needs the real name of the default branch.
-            None if case.protection.is_some() => self.default_branch(new.format()).await?,
+            None if input.protection.is_some() => self.default_branch(new.format()).await?,
             None => Some("HEAD".to_owned()),
         };
-        let Some(reference) = reference.filter(|it| !case.is_free(it)) else {
+        let Some(reference) = reference.filter(|it| !input.is_unprotected(it)) else {
             return Ok(None);
         };
-        let fetched_head = match self.branch(new.format(), &reference).await {
+        let fetched_tip = match self.branch(new.format(), &reference).await {
             Err(GitFault::NotFetched(_)) => return Ok(None),
             fetched => fetched?,
         };
-        let Some(head) = named_base.map_or(Some(fetched_head), |it| ObjectId::new(&it.head.0)) else {
+        let Some(tip) = named_base.map_or(Some(fetched_tip), |it| ObjectId::new(&it.head.0)) else {
             return Ok(None);
         };
-        let arguments = ["merge-base", &head.to_string(), &new.to_string()].map(str::to_owned);
+        let arguments = ["merge-base", &tip.to_string(), &new.to_string()].map(str::to_owned);
         match self.git(new.format()).await?.run("merge-base", &arguments).await {
-            // The commits have no common ancestor, or the branch has never had the named head.
+            // The commits have no common ancestor, or the branch has never had the named tip.
             Err(GitFault::Failed { .. }) => Ok(None),
             found => Ok(ObjectId::of_line(&found?.stdout)),
         }
@@ -70,15 +70,15 @@ impl Quarantine {
         intent: &Intent,
         landing: LandingRefs<'_>,
         base: &[u8],
-    ) -> Result<Vec<String>, NoReport> {
+    ) -> Result<Vec<String>, EvaluatorError> {
         let paths = || async {
-            let mut objects = self.candidate(landing).await?;
+            let mut objects = self.candidate_reader(landing).await?;
             // Fetch the branch of a named base, so that the clone has the base commit.
             if let Some(named_base) = &intent.base {
                 self.branch(landing.candidate.format(), named_base.reference.as_str()).await?;
             }
             let paths = walk::differing_paths(&mut objects, ObjectId::new(base).as_ref(), landing.candidate).await?;
-            self.keep(objects);
+            self.release_reader(objects);
             Ok(paths)
         };
         self.repairing(landing.candidate.format(), paths).await
@@ -94,7 +94,7 @@ impl Quarantine {
         blocks: &[RepositoryBlock],
         new: &ObjectId,
         changed: &[String],
-    ) -> Result<Vec<BlockScope>, NoReport> {
+    ) -> Result<Vec<BlockScope>, EvaluatorError> {
         if blocks.is_empty() {
             return Ok(Vec::new());
         }
@@ -106,24 +106,24 @@ impl Quarantine {
     }
 
     /// Returns the commit messages and the diff of a landing, or `None` if together they exceed `bytes_max` bytes.
-    /// `old` is the head of the branch before the landing, and is `None` for a new branch.
+    /// `old` is the tip of the branch before the landing, and is `None` for a new branch.
     pub(in crate::evaluate) async fn patch(
         &self,
-        case: &Case,
+        input: &EvaluatorInput,
         landing: LandingRefs<'_>,
         old: Option<ObjectId>,
         bytes_max: u64,
-    ) -> Result<Option<Patch>, NoReport> {
+    ) -> Result<Option<Patch>, EvaluatorError> {
         let new = landing.candidate;
-        self.clone_with(landing).await?;
+        self.clone_with_candidate(landing).await?;
         let old = match old {
             Some(old) => Some(old),
-            None => self.fork_point(case, new).await?,
+            None => self.fork_point(input, new).await?,
         };
         let patch = || async {
-            let mut objects = self.candidate(landing).await?;
+            let mut objects = self.candidate_reader(landing).await?;
             let paths = walk::differing_paths(&mut objects, old.as_ref(), new).await?;
-            self.keep(objects);
+            self.release_reader(objects);
             let git = self.git(new.format()).await?;
             let range = old.as_ref().map_or(new.to_string(), |old| format!("{old}..{new}"));
             let log = ["log", "--reverse", "--format=commit %H%n%B", &range, "--"];

@@ -70,9 +70,9 @@ impl HostConfig {
     /// Whether the URL is below the prefix. The rest of the URL must be a plain path, so that it cannot lead out of the
     /// prefix, as `..` would.
     pub(in crate::evaluate) fn allows(&self, url: &str) -> bool {
-        let is_plain = |it: char| it.is_ascii_alphanumeric() || "/._-".contains(it);
+        let is_plain = |character: char| character.is_ascii_alphanumeric() || "/._-".contains(character);
         let rest = url.strip_prefix(&self.prefix);
-        rest.is_some_and(|it| it.chars().all(is_plain) && !it.contains("..") && !it.starts_with(['/', '-']))
+        rest.is_some_and(|path| path.chars().all(is_plain) && !path.contains("..") && !path.starts_with(['/', '-']))
     }
 
     /// The configured files with secrets.
@@ -106,7 +106,7 @@ impl HostConfig {
         }
         if !self.ssh_key.as_os_str().is_empty() {
             let sharing_options =
-                connection.map(|it| format!(" {KEEP_SSH_CONNECTION} -o ControlPath={it}-%C")).unwrap_or_default();
+                connection.map(|name| format!(" {KEEP_SSH_CONNECTION} -o ControlPath={name}-%C")).unwrap_or_default();
             let ssh = format!("ssh -o BatchMode=yes -o IdentitiesOnly=yes -i \"$SSH_KEY\"{sharing_options}");
             variables.extend([("SSH_KEY", self.ssh_key.clone().into()), ("GIT_SSH_COMMAND", ssh.into())]);
         }

@@ -1,4 +1,4 @@
-//! Evaluator `git`: fetches the candidate (the commit that an agent wants to land), verifies its objects by hash, and
+//! Evaluator `git`: fetches the candidate commit, verifies its objects by hash, and
 //! checks the change against this verifier's rules.
 //!
 //! ```text
@@ -22,27 +22,27 @@ pub(crate) mod tests;
 use std::sync::Arc;
 
 use futures::future::BoxFuture;
-use redlatch_change::rules::Judgement;
+use redlatch_change::rules::ChangeJudgement;
 use redlatch_change::{command, objects, walk};
 use redlatch_link::changed_lines;
 use redlatch_types::Name;
 use redlatch_types::records::{ActionClass, LandPayload};
 
-use super::{Case, Evaluator, NoReport, Report};
+use super::{Evaluator, EvaluatorError, EvaluatorInput, EvaluatorReport};
 pub(super) use base::Patch;
 pub use hosts::HostConfig;
 pub use objects::{ObjectFormat, ObjectId};
 pub(super) use quarantine::LandingRefs;
 pub use quarantine::{Quarantine, QuarantineConfig};
-pub use redlatch_change::limits::Limits;
-pub use redlatch_change::rules::{Rules, Symlinks};
+pub use redlatch_change::limits::ChangeLimits;
+pub use redlatch_change::rules::{ChangeRules, Symlinks};
 pub(super) use request::RequestEvaluator;
 pub use settings::GitConfig;
 
-impl From<command::GitFault> for NoReport {
-    fn from(fault: command::GitFault) -> NoReport {
+impl From<command::GitFault> for EvaluatorError {
+    fn from(fault: command::GitFault) -> EvaluatorError {
         let reason = fault.to_string();
-        if fault.is_of_commit() { NoReport::Unfit(reason) } else { NoReport::Trouble(reason) }
+        if fault.is_caused_by_commit() { EvaluatorError::Unusable(reason) } else { EvaluatorError::Trouble(reason) }
     }
 }
 
@@ -51,21 +51,21 @@ pub struct GitEvaluator {
     quarantine: Arc<Quarantine>,
     /// The repository whose landings this evaluator judges. With `None`, it rejects every landing.
     repository: Option<Name>,
-    rules: Rules,
+    rules: ChangeRules,
 }
 
 impl GitEvaluator {
     /// Checks changes of `repository` by `rules`. `quarantine` must fetch from that repository.
-    pub fn new(quarantine: Arc<Quarantine>, repository: Name, rules: Rules) -> GitEvaluator {
+    pub fn new(quarantine: Arc<Quarantine>, repository: Name, rules: ChangeRules) -> GitEvaluator {
         GitEvaluator { quarantine, repository: Some(repository), rules }
     }
 
-    async fn judge(&self, case: &Case) -> Result<Report, NoReport> {
-        let Some(land) = case.intent().payload.land() else {
-            return Ok(Report::against("this evaluator judges landings only"));
+    async fn judge(&self, input: &EvaluatorInput) -> Result<EvaluatorReport, EvaluatorError> {
+        let Some(land) = input.intent().payload.land() else {
+            return Ok(EvaluatorReport::rejecting("this evaluator judges landings only"));
         };
         if Some(&land.resource.repository) != self.repository.as_ref() {
-            return Ok(Report::against(format!(
+            return Ok(EvaluatorReport::rejecting(format!(
                 "this verifier does not judge the repository {}",
                 land.resource.repository
             )));
@@ -76,33 +76,34 @@ impl GitEvaluator {
             bytes => Some(ObjectId::new(bytes).ok_or("the old head is not a full object id")?),
         };
         if old.as_ref().is_some_and(|old| old.format() != new.format()) {
-            return Ok(Report::against("old and new head have different object formats"));
+            return Ok(EvaluatorReport::rejecting("old and new head have different object formats"));
         }
-        let landing = LandingRefs { candidate: &new, evidence: &case.intent().evidence };
-        self.quarantine.clone_with(landing).await?;
+        let landing = LandingRefs { candidate: &new, evidence: &input.intent().evidence };
+        self.quarantine.clone_with_candidate(landing).await?;
         let is_new_ref = old.is_none();
         let base = match old {
             Some(old) => Some(old),
-            None => self.quarantine.fork_point(case, &new).await?,
+            None => self.quarantine.fork_point(input, &new).await?,
         };
         // A new branch that points at its own fork point adds no commit, so there is no change to judge.
         if is_new_ref && base.as_ref() == Some(&new) {
-            return Ok(Report {
-                seen: vec![format!("commit {new} has landed on another branch")],
-                ..Report::default()
+            return Ok(EvaluatorReport {
+                observations: vec![format!("commit {new} has landed on another branch")],
+                ..EvaluatorReport::default()
             });
         }
         let mut change = self.quarantine.repairing(new.format(), || self.read_change(landing, base.as_ref())).await?;
-        if case.allows_submodules {
+        if input.allows_submodules {
             change.allow_submodules();
         }
-        let Judgement { seen, against, is_only_too_large } = self.rules.judge(base.as_ref(), &new, &change);
-        let mut report = Report { seen, against, is_only_too_large };
+        let ChangeJudgement { observations, objections, is_only_too_large } =
+            self.rules.judge(base.as_ref(), &new, &change);
+        let mut report = EvaluatorReport { observations, objections, is_only_too_large };
         // Check the listed lines only if the change could still land. Persons can approve one that is only too large.
-        let could_land = report.against.is_empty() || report.is_only_too_large;
-        if could_land && !self.has_listed_lines(case, land, new.format()).await? {
+        let could_land = report.objections.is_empty() || report.is_only_too_large;
+        if could_land && !self.has_listed_lines(input, land, new.format()).await? {
             report.is_only_too_large = false;
-            report.against.push("the commit changes other lines than its proposal lists".to_owned());
+            report.objections.push("the commit changes other lines than its proposal lists".to_owned());
         }
         Ok(report)
     }
@@ -111,17 +112,22 @@ impl GitEvaluator {
         &self,
         landing: LandingRefs<'_>,
         base: Option<&ObjectId>,
-    ) -> Result<walk::Change, command::GitFault> {
-        let mut objects = self.quarantine.candidate(landing).await?;
+    ) -> Result<walk::CommitChange, command::GitFault> {
+        let mut objects = self.quarantine.candidate_reader(landing).await?;
         let change = self.rules.read(&mut objects, base, landing.candidate).await?;
-        self.quarantine.keep(objects);
+        self.quarantine.release_reader(objects);
         Ok(change)
     }
 
     /// Whether the changed lines that the intent lists are the lines that the commit really changes. Also `true` if the
     /// intent has no such list. The journal compares the list with refused work, so a false list could hide such work.
-    async fn has_listed_lines(&self, case: &Case, land: &LandPayload, format: ObjectFormat) -> Result<bool, NoReport> {
-        let Some(listed) = case.intent().contents.as_ref().and_then(|it| it.lines()) else {
+    async fn has_listed_lines(
+        &self,
+        input: &EvaluatorInput,
+        land: &LandPayload,
+        format: ObjectFormat,
+    ) -> Result<bool, EvaluatorError> {
+        let Some(listed) = input.intent().contents.as_ref().and_then(|it| it.lines()) else {
             return Ok(true);
         };
         let git = self.quarantine.git(format).await?;
@@ -145,7 +151,7 @@ impl Evaluator for GitEvaluator {
         false
     }
 
-    fn evaluate<'a>(&'a self, case: &'a Case) -> BoxFuture<'a, Result<Report, NoReport>> {
-        Box::pin(self.judge(case))
+    fn evaluate<'a>(&'a self, input: &'a EvaluatorInput) -> BoxFuture<'a, Result<EvaluatorReport, EvaluatorError>> {
+        Box::pin(self.judge(input))
     }
 }

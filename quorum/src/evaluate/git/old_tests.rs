@@ -5,10 +5,10 @@ use redlatch_old_tests::{Criteria, FILE_BYTES_MAX};
 use super::base::LISTING_BYTES_MAX;
 use super::command::GitFault;
 use super::{LandingRefs, ObjectId, Quarantine};
-use crate::evaluate::NoReport;
+use crate::evaluate::EvaluatorError;
 
 /// What the texts of a candidate and its base say about one check.
-pub(in crate::evaluate) struct Compared {
+pub(in crate::evaluate) struct CheckFilesComparison {
     /// Whether the runner must have run the base's tests too.
     pub(in crate::evaluate) needs_second_run: bool,
     /// The first weakened test.
@@ -26,7 +26,7 @@ impl Quarantine {
         criteria: Criteria<'_>,
         landing: LandingRefs<'_>,
         base: &ObjectId,
-    ) -> Result<Compared, NoReport> {
+    ) -> Result<CheckFilesComparison, EvaluatorError> {
         let compared = || async {
             let git = self.git(base.format()).await?;
             let mut listings = Vec::new();
@@ -37,15 +37,15 @@ impl Quarantine {
                 );
             }
             let mut files = criteria.files(&listings[0], &listings[1]).ok_or(GitFault::Unreadable("ls-tree"))?;
-            let mut objects = self.candidate(landing).await?;
+            let mut objects = self.candidate_reader(landing).await?;
             while let Some(name) = files.next_blob() {
                 let id = ObjectId::of_line(name.as_bytes()).ok_or(GitFault::Unreadable("ls-tree"))?;
                 if objects.size("blob", &id).await? <= FILE_BYTES_MAX {
                     files.supply(name, &objects.read("blob", &id, FILE_BYTES_MAX).await?);
                 }
             }
-            self.keep(objects);
-            Ok(Compared {
+            self.release_reader(objects);
+            Ok(CheckFilesComparison {
                 needs_second_run: files.needs_second_run(),
                 weakening: files.weakened(),
                 redefinition: files.redefinition(criteria.is_defining),

@@ -1,17 +1,17 @@
 //! The quarantine: the verifier's own clones of the repository. They are bare and without hooks, so nothing in them
 //! runs.
 //!
-//! The *source* is the repository from which the clones fetch. They fetch only the refs of candidates and of their
-//! evidence, the branch from which a new branch forks, and, once at the start, the default branch (the *history*). One
-//! fetch gets all refs of a landing, unless a git gate has already sent them ([`packs`]). Git checks the packs
-//! ([`checked_fetch`]), and the evaluator hashes each object again. A lost or damaged clone is created again ([`repair`]).
+//! The clones fetch only the refs of candidates and of their evidence, the branch from which a new branch forks, and,
+//! once at the start, the history of the default branch. One fetch gets all refs of a landing, unless a git gate has
+//! already sent them ([`packs`]). Git checks the packs ([`checked_fetch`]), and the evaluator hashes each object again.
+//! A lost or damaged clone is created again ([`repair`]).
 //!
 //! A few git processes stay ready to read refs and objects. So the evaluation of a candidate that is already in the
 //! clone starts no process, and the evaluation of a new candidate starts only a fetch.
 //!
-//! A node can announce a landing before its ballot. This *hint* starts an *early fetch*, which gets the same refs with
-//! the same checks. An early fetch runs in parallel with the fetches of ballots. A ballot waits for an early fetch only
-//! if the ballot needs every ref that the early fetch gets.
+//! A node can announce a landing before its ballot. This starts a prefetch, which gets the same refs with
+//! the same checks. A prefetch runs in parallel with the fetches of ballots. A ballot waits for a prefetch only
+//! if the ballot needs every ref that the prefetch gets.
 
 mod packs;
 mod repair;
@@ -31,21 +31,21 @@ use super::HostConfig;
 use super::command::{Git, GitFault};
 use super::objects::{FolderId, ObjectFormat, ObjectId, Objects};
 use super::upkeep::Upkeep;
-use crate::evaluate::NoReport;
+use crate::evaluate::EvaluatorError;
 use packs::ReceivedEvidence;
 
 /// Refs of candidates in the source.
 const CANDIDATES: &str = "refs/redlatch/candidate/";
 /// Refs of evidence in the source. Each points to one blob and is named by its SHA-256.
 const EVIDENCE: &str = "refs/redlatch/evidence/";
-/// A ref in the clone. It points to the head of the most recently fetched branch.
+/// A ref in the clone. It points to the tip of the most recently fetched branch.
 const BRANCH: &str = "refs/redlatch/branch";
-/// A ref in the clone. It points to the head that the default branch had before the first landing.
+/// A ref in the clone. It points to the tip that the default branch had before the first landing.
 const HISTORY: &str = "refs/redlatch/history";
 /// Name of the persistent ssh connection that the fetches for ballots share.
 const BALLOT_CONNECTION: &str = "ssh-ballot";
-/// Name of the ssh connection for early fetches. It is separate, so that their failure cannot break a ballot's fetch.
-const EARLY_CONNECTION: &str = "ssh-early";
+/// Name of the ssh connection for prefetches. It is separate, so that their failure cannot break a ballot's fetch.
+const PREFETCH_CONNECTION: &str = "ssh-early";
 /// Largest evidence file, in bytes.
 const EVIDENCE_BYTES_MAX: u64 = 64 * 1024;
 /// Maximum number of idle git processes. Evaluators and ballots run at the same time, and each evaluation needs its
@@ -111,6 +111,12 @@ impl LandingRefs<'_> {
     }
 }
 
+/// The id to which a ref points, and a reader of the clone that has it.
+struct FetchedRef {
+    objects: Objects,
+    id: ObjectId,
+}
+
 /// Whether a fetch into this clone has ever succeeded.
 fn has_packs(git: &Git) -> bool {
     let Ok(entries) = std::fs::read_dir(git.folder.join("objects/pack")) else {
@@ -120,7 +126,7 @@ fn has_packs(git: &Git) -> bool {
 }
 
 fn refspecs(references: &[String]) -> Vec<String> {
-    references.iter().map(|it| format!("+{it}:{it}")).collect()
+    references.iter().map(|reference| format!("+{reference}:{reference}")).collect()
 }
 
 fn candidate_ref(id: &ObjectId) -> String {
@@ -136,12 +142,12 @@ pub struct Quarantine {
     config: QuarantineConfig,
     /// How to log in at the source.
     host: HostConfig,
-    /// Held while git changes a clone, except for an early fetch. Contains the refs of the last early fetch.
-    fetching: Mutex<Vec<String>>,
-    /// Lets early fetches run one at a time.
-    early_turn: Mutex<()>,
-    /// Held while git runs for an early fetch.
-    pub(super) early_fetch: Mutex<()>,
+    /// Held while git changes a clone, except for a prefetch. Contains the refs of the last prefetch.
+    fetch_lock: Mutex<Vec<String>>,
+    /// Lets prefetches run one at a time.
+    prefetch_turn: Mutex<()>,
+    /// Held while git runs for a prefetch.
+    pub(super) running_prefetch: Mutex<()>,
     /// Held while git runs for the first fetch of a clone.
     pub(super) first_fetch: Arc<Mutex<()>>,
     /// Whether this process has tried to fetch the history. Held during that fetch.
@@ -158,9 +164,9 @@ impl Quarantine {
         Quarantine {
             config,
             host: HostConfig::default(),
-            fetching: Mutex::default(),
-            early_turn: Mutex::default(),
-            early_fetch: Mutex::default(),
+            fetch_lock: Mutex::default(),
+            prefetch_turn: Mutex::default(),
+            running_prefetch: Mutex::default(),
             first_fetch: Arc::default(),
             has_tried_history: Mutex::default(),
             received: ReceivedEvidence::default(),
@@ -175,16 +181,15 @@ impl Quarantine {
     }
 
     /// Fetches a candidate, and returns a git process that reads the clone's objects. After use, give the process back
-    /// with [`Quarantine::keep`].
-    pub(super) async fn candidate(&self, landing: LandingRefs<'_>) -> Result<Objects, GitFault> {
+    /// with [`Quarantine::release_reader`].
+    pub(super) async fn candidate_reader(&self, landing: LandingRefs<'_>) -> Result<Objects, GitFault> {
         let reference = candidate_ref(landing.candidate);
-        let (objects, _) = self.fetch(landing, &reference).await?;
-        Ok(objects)
+        Ok(self.fetch(landing, &reference).await?.objects)
     }
 
     /// Keeps git running for the next evaluation. Ends the process instead if it cannot be reused, for example after a
     /// failed or cancelled request, or if enough processes are idle.
-    pub(super) fn keep(&self, objects: Objects) {
+    pub(super) fn release_reader(&self, objects: Objects) {
         let mut idle = self.idle();
         if objects.is_reusable() && idle.len() < IDLE_MAX {
             idle.push(objects);
@@ -192,11 +197,14 @@ impl Quarantine {
     }
 
     /// Fetches a candidate and returns the absolute path of the bare clone that contains it.
-    pub(in crate::evaluate) async fn clone_with(&self, landing: LandingRefs<'_>) -> Result<PathBuf, NoReport> {
-        self.keep(self.repairing(landing.candidate.format(), || self.candidate(landing)).await?);
+    pub(in crate::evaluate) async fn clone_with_candidate(
+        &self,
+        landing: LandingRefs<'_>,
+    ) -> Result<PathBuf, EvaluatorError> {
+        self.release_reader(self.repairing(landing.candidate.format(), || self.candidate_reader(landing)).await?);
         let folder = self.folder_of(landing.candidate.format());
         let path = folder.canonicalize();
-        path.map_err(|error| NoReport::Trouble(format!("{}: {error}", folder.display())))
+        path.map_err(|error| EvaluatorError::Trouble(format!("{}: {error}", folder.display())))
     }
 
     /// Returns the evidence file with this digest. Fetches the file first, unless a git gate has sent it.
@@ -204,13 +212,13 @@ impl Quarantine {
         &self,
         landing: LandingRefs<'_>,
         digest: &Digest,
-    ) -> Result<Vec<u8>, NoReport> {
+    ) -> Result<Vec<u8>, EvaluatorError> {
         if let Some(bytes) = self.received.get(digest) {
             return Ok(bytes);
         }
         let format = landing.candidate.format();
         let bytes = match self.repairing(format, || self.fetch_evidence(landing, digest)).await {
-            Err(NoReport::Unfit(reason)) => return Err(format!("evidence {digest}: {reason}").into()),
+            Err(EvaluatorError::Unusable(reason)) => return Err(format!("evidence {digest}: {reason}").into()),
             found => found?,
         };
         if Digest::of(&bytes) == *digest {
@@ -222,29 +230,30 @@ impl Quarantine {
     }
 
     async fn fetch_evidence(&self, landing: LandingRefs<'_>, digest: &Digest) -> Result<Vec<u8>, GitFault> {
-        let (mut objects, id) = self.fetch(landing, &evidence_ref(digest)).await?;
+        let FetchedRef { mut objects, id } = self.fetch(landing, &evidence_ref(digest)).await?;
         let bytes = objects.read("blob", &id, EVIDENCE_BYTES_MAX).await?;
-        self.keep(objects);
+        self.release_reader(objects);
         Ok(bytes)
     }
 
     /// Fetches one ref of a landing, unless the clone has it. If the candidate is new, the same fetch brings all refs
-    /// of the landing. Returns the clone's objects, and the id to which the ref points.
-    async fn fetch(&self, landing: LandingRefs<'_>, reference: &str) -> Result<(Objects, ObjectId), GitFault> {
+    /// of the landing.
+    async fn fetch(&self, landing: LandingRefs<'_>, reference: &str) -> Result<FetchedRef, GitFault> {
         let format = landing.candidate.format();
-        let early_refs = self.fetching.lock().await;
-        // Do not wait for an early fetch that also gets other refs. A hint could combine the refs of this landing with
-        // a huge commit, and the ballot would then miss its deadline.
-        let needs_all_early_refs = early_refs.iter().all(|early| landing.all().any(|needed| needed == *early));
-        if needs_all_early_refs {
-            // Wait until the early fetch has ended.
-            drop(self.early_fetch.lock().await);
+        let prefetched_refs = self.fetch_lock.lock().await;
+        // Do not wait for a prefetch that also gets other refs. An announcement could combine the refs of this landing
+        // with a huge commit, and the ballot would then miss its deadline.
+        let needs_all_prefetched_refs =
+            prefetched_refs.iter().all(|prefetched| landing.all().any(|needed| needed == *prefetched));
+        if needs_all_prefetched_refs {
+            // Wait until the prefetch has ended.
+            drop(self.running_prefetch.lock().await);
         }
         let git = self.clone_of(format).await?;
         let mut objects = self.objects(&git, format)?;
         // A ref's name contains the hash of its content, so a ref that the clone already has needs no new fetch.
         if let Some(id) = objects.resolve(reference).await? {
-            return Ok((objects, id));
+            return Ok(FetchedRef { objects, id });
         }
         let mut missing = landing.missing_in(&mut objects).await?;
         // Move the requested ref to the front.
@@ -259,33 +268,33 @@ impl Quarantine {
         }
         // The running process finds refs and packs that were added after its start.
         let id = objects.resolve(reference).await?;
-        Ok((objects, id.ok_or(GitFault::Unreadable("fetch"))?))
+        Ok(FetchedRef { objects, id: id.ok_or(GitFault::Unreadable("fetch"))? })
     }
 
     /// Fetches the refs of a landing before its ballot. After a failure the ballot fetches them itself.
     pub(in crate::evaluate) async fn prefetch(&self, candidate: &[u8], evidence: &[Digest]) -> Result<(), String> {
         let candidate = &ObjectId::new(candidate).ok_or("the candidate is not a full object id")?;
-        self.fetch_early(LandingRefs { candidate, evidence }).await.map_err(|fault| fault.to_string())
+        self.run_prefetch(LandingRefs { candidate, evidence }).await.map_err(|fault| fault.to_string())
     }
 
-    async fn fetch_early(&self, landing: LandingRefs<'_>) -> Result<(), GitFault> {
+    async fn run_prefetch(&self, landing: LandingRefs<'_>) -> Result<(), GitFault> {
         let format = landing.candidate.format();
-        let _turn = self.early_turn.lock().await;
-        let mut early_refs = self.fetching.lock().await;
+        let _turn = self.prefetch_turn.lock().await;
+        let mut prefetched_refs = self.fetch_lock.lock().await;
         let git = self.clone_of(format).await?;
         let mut objects = self.objects(&git, format)?;
         let missing = landing.missing_in(&mut objects).await?;
-        self.keep(objects);
+        self.release_reader(objects);
         if missing.is_empty() {
             return Ok(());
         }
-        // Record which refs this early fetch gets. Then release `fetching`, so that ballots can fetch in the meantime.
-        early_refs.clone_from(&missing);
-        let running = self.early_fetch.lock().await;
-        drop(early_refs);
-        self.run_fetch(&git, refspecs(&missing), EARLY_CONNECTION).await?;
+        // Record which refs this prefetch gets. Then release `fetch_lock`, so that ballots can fetch in the meantime.
+        prefetched_refs.clone_from(&missing);
+        let running = self.running_prefetch.lock().await;
+        drop(prefetched_refs);
+        self.run_fetch(&git, refspecs(&missing), PREFETCH_CONNECTION).await?;
         drop(running);
-        let _guard = self.fetching.lock().await;
+        let _guard = self.fetch_lock.lock().await;
         self.upkeep.after_fetch(&git, &missing, [CANDIDATES, EVIDENCE]).await;
         Ok(())
     }
@@ -305,7 +314,8 @@ impl Quarantine {
             drop(first_fetch_lock);
             return fetch.await;
         }
-        // The first fetch runs in its own task, which keeps the lock even if the ballot or the hint runs out of time.
+        // The first fetch runs in its own task, which keeps the lock even if the ballot or the prefetch runs out of
+        // time.
         let task = world::spawn(async move {
             let _guard = first_fetch_lock;
             world::timeout(FIRST_FETCH_TIME, fetch).await
@@ -340,13 +350,14 @@ impl Quarantine {
         let listed = world::timeout(PROBE_TIMEOUT, git.run("ls-remote", &arguments)).await;
         let listed = listed.map_err(|_| GitFault::Unreadable("ls-remote"))??;
         let listed = String::from_utf8_lossy(&listed.stdout);
-        // An empty repository has no head yet.
-        let Some(head) = listed.lines().find_map(|it| ObjectId::of_line(it.strip_suffix("\tHEAD")?.as_bytes())) else {
+        // An empty repository has no `HEAD` yet.
+        let Some(tip) = listed.lines().find_map(|line| ObjectId::of_line(line.strip_suffix("\tHEAD")?.as_bytes()))
+        else {
             return Ok(());
         };
         *has_tried = true;
-        let git = self.git(head.format()).await?;
-        let fetch = self.run_fetch(&git, vec![format!("+HEAD:{HISTORY}")], EARLY_CONNECTION);
+        let git = self.git(tip.format()).await?;
+        let fetch = self.run_fetch(&git, vec![format!("+HEAD:{HISTORY}")], PREFETCH_CONNECTION);
         world::timeout(FIRST_FETCH_TIME, fetch).await.map_err(|_| GitFault::Unreadable("fetch"))?
     }
 
@@ -371,13 +382,13 @@ impl Quarantine {
         Ok(async move { git.run("fetch", &arguments).await.map(drop) })
     }
 
-    /// Fetches a branch, or `HEAD`, and returns its present head.
+    /// Fetches a branch, or `HEAD`, and returns its present tip.
     pub(super) async fn branch(&self, format: ObjectFormat, reference: &str) -> Result<ObjectId, GitFault> {
-        let _guard = self.fetching.lock().await;
+        let _guard = self.fetch_lock.lock().await;
         let git = self.clone_of(format).await?;
         self.fetch_specs(&git, vec![format!("+{reference}:{BRANCH}")], BALLOT_CONNECTION)?.await?;
-        let head = git.run("rev-parse", &["rev-parse", "--verify", BRANCH]).await?;
-        ObjectId::of_line(&head.stdout).ok_or(GitFault::Unreadable("rev-parse"))
+        let tip = git.run("rev-parse", &["rev-parse", "--verify", BRANCH]).await?;
+        ObjectId::of_line(&tip.stdout).ok_or(GitFault::Unreadable("rev-parse"))
     }
 
     /// The full name of the default branch. `None` if the source does not report that name.
@@ -385,7 +396,7 @@ impl Quarantine {
         let git = Git { variables: self.host.variables(None)?, ..self.git(format).await? };
         let listed = git.run("ls-remote", &["ls-remote", "--symref", "--", &self.config.source, "HEAD"]).await?;
         let listed = String::from_utf8_lossy(&listed.stdout);
-        Ok(listed.lines().find_map(|it| it.strip_prefix("ref: ")?.strip_suffix("\tHEAD")).map(str::to_owned))
+        Ok(listed.lines().find_map(|line| line.strip_prefix("ref: ")?.strip_suffix("\tHEAD")).map(str::to_owned))
     }
 
     /// Tests whether the verifier can log in at the source, and fetches nothing. The error omits git's own message,
@@ -406,7 +417,7 @@ impl Quarantine {
 
     /// Returns the settings that run git in the clone for an object format. Creates the clone if needed.
     pub(super) async fn git(&self, format: ObjectFormat) -> Result<Git, GitFault> {
-        let _guard = self.fetching.lock().await;
+        let _guard = self.fetch_lock.lock().await;
         self.clone_of(format).await
     }
 
@@ -417,7 +428,7 @@ impl Quarantine {
             let mut idle = self.idle();
             // Each process that the search skips is removed and dropped. That ends the processes of a deleted clone.
             let mut of_format = idle.extract_if(.., |it| it.format() == format);
-            of_format.find_map(|mut it| it.is_running_in(clone).then_some(it))
+            of_format.find_map(|mut reader| reader.is_running_in(clone).then_some(reader))
         };
         found.map_or_else(|| Objects::open(git, format, clone), Ok)
     }
@@ -427,7 +438,7 @@ impl Quarantine {
     }
 
     async fn delete_ref(&self, format: ObjectFormat, reference: &str) -> Result<(), GitFault> {
-        let _guard = self.fetching.lock().await;
+        let _guard = self.fetch_lock.lock().await;
         let git = self.clone_of(format).await?;
         let delete = ["update-ref", "-d", reference];
         git.run("update-ref", &delete).await.map(drop)

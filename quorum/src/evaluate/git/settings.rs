@@ -10,7 +10,7 @@ use redlatch_change::limits::{
 use redlatch_types::Name;
 use serde::{Deserialize, Serialize};
 
-use super::{GitEvaluator, HostConfig, Limits, Quarantine, QuarantineConfig, Rules, Symlinks};
+use super::{ChangeLimits, ChangeRules, GitEvaluator, HostConfig, Quarantine, QuarantineConfig, Symlinks};
 
 /// The section `[evaluate.git]`.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
@@ -92,7 +92,7 @@ impl GitConfig {
             .then(|| Name::new(&self.repository))
             .transpose()
             .map_err(|error| SetupFailure::setting("evaluate.git.repository", error.to_string()))?;
-        let limits = Limits {
+        let limits = ChangeLimits {
             file_bytes_max: self.file_bytes_max,
             changed_bytes_max: self.changed_bytes_max,
             changed_files_max: self.changed_files_max,
@@ -100,7 +100,7 @@ impl GitConfig {
         };
         let allowed = &self.allowed_paths;
         let forbidden = &self.forbidden_paths;
-        let rules = Rules::new(allowed, forbidden, self.symlinks, limits)
+        let rules = ChangeRules::new(allowed, forbidden, self.symlinks, limits)
             .map_err(|error| SetupFailure::setting("evaluate.git", error.to_string()))?;
         Ok(GitEvaluator { quarantine: Arc::clone(quarantine), repository, rules })
     }

@@ -19,7 +19,7 @@ use redlatch_types::records::{BaseBranch, CheckReport, GateReceipt, GateVerdict,
 use redlatch_types::{Bytes, Canonical, Digest, Envelope, EventId, Scope, SigningKey};
 
 use super::*;
-use crate::evaluate::NoReport;
+use crate::evaluate::EvaluatorError;
 use crate::evaluate::evidence::EvidenceConfig;
 use crate::evaluate::evidence::EvidenceEvaluator;
 use crate::evaluate::testing::{candidate, changed_case, key, land_case, passed_receipt, scope};
@@ -144,19 +144,19 @@ exec git "$@"
     }
 
     /// Evaluates a move of `main` from `old` to `new`.
-    async fn judge(&self, old: &str, new: &str) -> Result<Report, NoReport> {
+    async fn judge(&self, old: &str, new: &str) -> Result<EvaluatorReport, EvaluatorError> {
         self.judge_with(Symlinks::Reject, old, new).await
     }
 
-    async fn judge_with(&self, symlinks: Symlinks, old: &str, new: &str) -> Result<Report, NoReport> {
+    async fn judge_with(&self, symlinks: Symlinks, old: &str, new: &str) -> Result<EvaluatorReport, EvaluatorError> {
         judge_by(&evaluator(self.quarantine(), symlinks), old, new).await
     }
 }
 
 pub(super) fn evaluator(quarantine: Arc<Quarantine>, symlinks: Symlinks) -> GitEvaluator {
-    let limits = Limits { file_bytes_max: 100, changed_bytes_max: 1_000, changed_files_max: 3, commits_max: 5 };
+    let limits = ChangeLimits { file_bytes_max: 100, changed_bytes_max: 1_000, changed_files_max: 3, commits_max: 5 };
     let forbidden = ["ci/**".into(), "**/secret/**".into()];
-    let rules = Rules::new(&["**".into()], &forbidden, symlinks, limits);
+    let rules = ChangeRules::new(&["**".into()], &forbidden, symlinks, limits);
     let name = "repo".parse().expect("a name");
     GitEvaluator::new(quarantine, name, rules.expect("rules"))
 }
@@ -165,7 +165,7 @@ fn object_id(text: &str) -> ObjectId {
     ObjectId::new(&hex::decode(text).expect("hex")).expect("an id")
 }
 
-async fn judge_by(evaluator: &GitEvaluator, old: &str, new: &str) -> Result<Report, NoReport> {
+async fn judge_by(evaluator: &GitEvaluator, old: &str, new: &str) -> Result<EvaluatorReport, EvaluatorError> {
     let bytes = |id: &str| hex::decode(id).expect("hex");
     let case = land_case(&bytes(old), &bytes(new), vec![]);
     evaluator.evaluate(&case).await
@@ -173,7 +173,7 @@ async fn judge_by(evaluator: &GitEvaluator, old: &str, new: &str) -> Result<Repo
 
 pub(super) async fn expect_approval(evaluator: &GitEvaluator, old: &str, new: &str) {
     let report = judge_by(evaluator, old, new).await.expect("looked");
-    assert_eq!(report.against, [""; 0]);
+    assert_eq!(report.objections, [""; 0]);
 }
 
 #[tokio::test]
@@ -183,12 +183,12 @@ async fn approves_a_change_within_the_rules() {
     let new = world.commit(&[("a", b"one"), ("src/b", b"three"), ("src/c", b"")], &[&old]);
     world.offer(&new);
     let report = world.judge(&old, &new).await.expect("looked");
-    assert_eq!(report.against, [""; 0]);
-    assert!(report.seen[0].contains("changes 2 files (5 bytes"), "{:?}", report.seen);
+    assert_eq!(report.objections, [""; 0]);
+    assert!(report.observations[0].contains("changes 2 files (5 bytes"), "{:?}", report.observations);
     let first = world.judge("", &old).await;
     assert!(first.is_err(), "a commit that was never offered as a candidate must be refused");
     world.offer(&old);
-    assert_eq!(world.judge("", &old).await.expect("looked").against, [""; 0]);
+    assert_eq!(world.judge("", &old).await.expect("looked").objections, [""; 0]);
 }
 
 #[tokio::test]
@@ -213,7 +213,7 @@ async fn rejects_a_commit_that_violates_a_rule() {
     for (new, says) in cases {
         world.offer(&new);
         let report = world.judge(&old, &new).await.expect("looked");
-        assert!(report.against.iter().any(|it| it == says), "{says}: {report:?}");
+        assert!(report.objections.iter().any(|it| it == says), "{says}: {report:?}");
     }
 }
 
@@ -258,10 +258,10 @@ async fn approves_only_symbolic_links_inside_the_repository() {
         let new = world.commit_of(&format!("{before}{kept}{lines}"), &[&old]);
         world.offer(&new);
         let judged = world.judge_with(Symlinks::Inside, &old, &new).await;
-        let against = judged.expect("looked").against.join("; ");
+        let objections = judged.expect("looked").objections.join("; ");
         match says {
-            None => assert_eq!(against, "", "{lines}"),
-            Some(says) => assert!(against.contains(says), "{says}: {against}"),
+            None => assert_eq!(objections, "", "{lines}"),
+            Some(says) => assert!(objections.contains(says), "{says}: {objections}"),
         }
     }
 }
@@ -276,8 +276,8 @@ async fn rejects_a_symbolic_link_whose_path_is_not_text() {
     let new = world.commit_raw(&[harmless, ("120000", b"a\xff", b"/etc/passwd")], &old);
     world.offer(&new);
     let report = world.judge_with(Symlinks::Inside, &old, &new).await;
-    let against = report.expect("looked").against.join("; ");
-    assert!(against.contains("its path is not UTF-8"), "{against}");
+    let objections = report.expect("looked").objections.join("; ");
+    assert!(objections.contains("its path is not UTF-8"), "{objections}");
 }
 
 /// Git checks out such trees, so the evaluator must judge them as git does.
@@ -289,7 +289,7 @@ async fn detects_odd_file_modes_and_ambiguous_names() {
     world.offer(&link);
     let report = world.judge(&old, &link).await.expect("looked");
     let says = "path link is a symbolic link; evaluate.git.symlinks allows none";
-    assert!(report.against.iter().any(|it| it == says), "{report:?}");
+    assert!(report.objections.iter().any(|it| it == says), "{report:?}");
 
     let two = [("120000", &b"a\xfe"[..], &b"/etc/passwd"[..]), ("100644", b"a\xff", b"harmless")];
     let alike = world.commit_raw(&two, &old);
@@ -315,7 +315,7 @@ async fn rejects_a_missing_or_unrelated_commit() {
     let stranger = world.commit(&[("a", b"two")], &[]);
     world.offer(&stranger);
     let report = world.judge(&old, &stranger).await.expect("looked");
-    assert_eq!(report.against, [format!("commit {stranger} does not descend from {old}")]);
+    assert_eq!(report.objections, [format!("commit {stranger} does not descend from {old}")]);
     // Too many commits between the heads reject.
     let mut far = old.clone();
     for step in 0..7u8 {
@@ -323,7 +323,7 @@ async fn rejects_a_missing_or_unrelated_commit() {
     }
     world.offer(&far);
     let report = world.judge(&old, &far).await.expect("looked");
-    assert!(report.is_only_too_large && report.against[0].contains("more than 5 commits"), "{report:?}");
+    assert!(report.is_only_too_large && report.objections[0].contains("more than 5 commits"), "{report:?}");
 }
 
 #[tokio::test]
@@ -335,7 +335,7 @@ async fn ignores_replace_refs() {
     world.offer(&bad);
     world.git(&["update-ref", &format!("refs/replace/{bad}"), &harmless], b"");
     let report = world.judge(&old, &bad).await.expect("looked");
-    assert!(!report.against.is_empty(), "{report:?}");
+    assert!(!report.objections.is_empty(), "{report:?}");
 }
 
 #[tokio::test]
@@ -344,7 +344,7 @@ async fn detects_a_forged_object_by_its_hash() {
     let old = world.commit(&[("a", b"one")], &[]);
     let new = world.commit(&[("a", b"two")], &[&old]);
     world.offer(&new);
-    assert_eq!(world.judge(&old, &new).await.expect("looked").against, [""; 0]);
+    assert_eq!(world.judge(&old, &new).await.expect("looked").objections, [""; 0]);
     // An attacker with access to the clone replaces the content of a blob.
     let blob = world.git(&["rev-parse", &format!("{new}:a")], b"");
     let clone = world.folder.path().join("quarantine/sha1.git");
@@ -405,7 +405,7 @@ async fn fetches_a_candidate_together_with_its_evidence() {
     // The evaluators run at the same time, so any of them may be the first.
     let evidence = quarantine.evidence(landing, &two).await;
     assert_eq!(evidence.expect("fetched"), b"two");
-    quarantine.keep(quarantine.candidate(landing).await.expect("known"));
+    quarantine.release_reader(quarantine.candidate_reader(landing).await.expect("known"));
     let evidence = quarantine.evidence(landing, &one).await;
     assert_eq!(evidence.expect("known"), b"one");
     assert_eq!(world.starts(), ["init", "cat-file", "fetch"]);
@@ -419,7 +419,7 @@ async fn fetches_a_candidate_although_its_evidence_is_missing() {
     world.offer(&new);
     let (id, missing) = (object_id(&new), Digest::of(b"missing"));
     let landing = LandingRefs { candidate: &id, evidence: &[missing] };
-    quarantine.keep(quarantine.candidate(landing).await.expect("fetched"));
+    quarantine.release_reader(quarantine.candidate_reader(landing).await.expect("fetched"));
     let fault = quarantine.evidence(landing, &missing).await;
     let fault = fault.expect_err("the source lacks it");
     assert!(fault.contains("git fetch failed"), "{fault}");
@@ -435,15 +435,15 @@ async fn replaces_git_after_an_interrupted_read() {
     let quarantine = world.quarantine();
     let id = object_id(&new);
     let landing = LandingRefs { candidate: &id, evidence: &[] };
-    let mut objects = quarantine.candidate(landing).await.expect("fetched");
+    let mut objects = quarantine.candidate_reader(landing).await.expect("fetched");
     // Size 0 is exceeded, so the content stays unread.
     let fault = objects.read("commit", &id, 0).await.expect_err("too large");
     assert!(fault.to_string().contains("at most 0 are allowed"), "{fault}");
-    quarantine.keep(objects);
-    let mut objects = quarantine.candidate(landing).await.expect("known");
+    quarantine.release_reader(objects);
+    let mut objects = quarantine.candidate_reader(landing).await.expect("known");
     // Sends the request, and drops the future before the reply.
     drop(objects.read("commit", &id, 1_000).now_or_never());
-    quarantine.keep(objects);
+    quarantine.release_reader(objects);
     expect_approval(&evaluator(quarantine, Symlinks::Reject), &old, &new).await;
     assert_eq!(world.starts()[..4], ["init", "cat-file", "fetch", "cat-file"]);
 }
@@ -483,7 +483,7 @@ fn receipt(new: &str, runner: &SigningKey, change: impl FnOnce(&mut GateReceipt)
     Envelope::seal(scope(), runner, &receipt).to_canonical()
 }
 
-async fn judge_evidence(world: &World, new: &str, files: &[Vec<u8>]) -> Report {
+async fn judge_evidence(world: &World, new: &str, files: &[Vec<u8>]) -> EvaluatorReport {
     let digests: Vec<Digest> = files.iter().map(|bytes| Digest::of(bytes)).collect();
     let case = land_case(&[], &hex::decode(new).expect("hex"), digests);
     let runners = BTreeSet::from([key(7).public_key()]);
@@ -504,8 +504,8 @@ async fn counts_only_passed_receipts_of_configured_runners_for_this_commit() {
     let good = receipt(&new, &key(7), |_| {});
     attach(&world, &good);
     let report = judge_evidence(&world, &new, std::slice::from_ref(&good)).await;
-    assert_eq!(report.against, [""; 0]);
-    assert!(report.seen[0].contains(r#"check "unit" passed"#), "{report:?}");
+    assert_eq!(report.objections, [""; 0]);
+    assert!(report.observations[0].contains(r#"check "unit" passed"#), "{report:?}");
 
     let other_commit = receipt(&"22".repeat(20), &key(7), |_| {});
     let failed = receipt(&new, &key(7), |it| {
@@ -530,11 +530,11 @@ async fn counts_only_passed_receipts_of_configured_runners_for_this_commit() {
     ] {
         attach(&world, &bytes);
         let report = judge_evidence(&world, &new, &[bytes]).await;
-        assert!(report.against.join("; ").contains(says), "{says}: {report:?}");
+        assert!(report.objections.join("; ").contains(says), "{says}: {report:?}");
     }
     let report = judge_evidence(&world, &new, &[missing]).await;
-    assert!(report.against[0].contains("git fetch failed"), "{report:?}");
-    assert!(!judge_evidence(&world, &new, &[]).await.against.is_empty());
+    assert!(report.objections[0].contains("git fetch failed"), "{report:?}");
+    assert!(!judge_evidence(&world, &new, &[]).await.objections.is_empty());
 }
 
 #[tokio::test]
@@ -547,7 +547,7 @@ async fn rejects_evidence_whose_content_differs_from_its_digest() {
     let blob = world.blob(&good);
     world.git(&["update-ref", &reference, &blob], b"");
     let report = judge_evidence(&world, &new, &[named]).await;
-    assert!(report.against[0].contains("does not match its digest"), "{report:?}");
+    assert!(report.objections[0].contains("does not match its digest"), "{report:?}");
 }
 
 #[tokio::test]
@@ -558,19 +558,19 @@ async fn a_new_branch_is_compared_with_the_commit_at_which_it_left_the_default_b
     let new = world.commit(&files, &[&fork]);
     world.offer(&new);
     let whole_tree = world.judge("", &new).await.expect("looked");
-    assert_eq!(whole_tree.against, ["more than 3 files change (evaluate.git.changed_files_max)"]);
+    assert_eq!(whole_tree.objections, ["more than 3 files change (evaluate.git.changed_files_max)"]);
 
     world.git(&["update-ref", "HEAD", &world.commit(&[("z", b"1")], &[&fork])], b"");
     let report = world.judge("", &new).await.expect("looked");
-    assert!(report.against.is_empty() && report.seen[0].contains("changes 1 file "), "{report:?}");
+    assert!(report.objections.is_empty() && report.observations[0].contains("changes 1 file "), "{report:?}");
 
     world.offer(&fork);
     let unchanged = world.judge("", &fork).await.expect("looked");
-    assert_eq!(unchanged.against, [""; 0]);
+    assert_eq!(unchanged.objections, [""; 0]);
 
     std::fs::remove_dir_all(world.source()).expect("removed");
     let in_outage = world.judge("", &new).await;
-    assert!(matches!(in_outage, Err(NoReport::Trouble(_))), "{in_outage:?}");
+    assert!(matches!(in_outage, Err(EvaluatorError::Trouble(_))), "{in_outage:?}");
 }
 
 #[tokio::test]
@@ -586,11 +586,11 @@ async fn a_named_base_counts_only_for_a_branch_with_checks_and_no_free_branch_is
     });
     let evaluator = evaluator(world.quarantine(), Symlinks::Reject);
     let unchecked = evaluator.evaluate(&case).await.expect("looked");
-    assert_eq!(unchecked.against, ["path ci/run is forbidden by ci/**"]);
+    assert_eq!(unchecked.objections, ["path ci/run is forbidden by ci/**"]);
 
     case.checks = vec![(redlatch_kit::journal::unit_check(), BTreeSet::new())];
     let checked = evaluator.evaluate(&case).await.expect("looked");
-    assert_eq!(checked.against, [""; 0]);
+    assert_eq!(checked.objections, [""; 0]);
 
     // Anyone can push to a free branch, whether the intent names it or it is the default branch.
     world.git(&["symbolic-ref", "HEAD", "refs/heads/scratch"], b"");
@@ -603,7 +603,7 @@ async fn a_named_base_counts_only_for_a_branch_with_checks_and_no_free_branch_is
                 allows_submodules: false,
             });
             let report = evaluator.evaluate(&case).await.expect("looked");
-            assert_eq!(report.against.len(), findings, "{prefix}: {report:?}");
+            assert_eq!(report.objections.len(), findings, "{prefix}: {report:?}");
         }
     }
 }
@@ -637,13 +637,13 @@ async fn recomputes_whether_a_landing_changes_the_definition_of_its_check() {
             ..EvidenceConfig::default()
         };
         let evaluator = config.evaluator(&world.quarantine(), scope().organism_id).expect("valid");
-        evaluator.evaluate(&case).await.expect("looked").against.join("; ")
+        evaluator.evaluate(&case).await.expect("looked").objections.join("; ")
     };
     assert_eq!(judge(b"test", 7, false).await, "");
     // The journal can have recorded another receipt than the one that a verifier reads.
     for is_redefined in [false, true] {
-        let against = judge(b"true", 7, is_redefined).await;
-        assert!(against.contains("the runner has signed that it has not"));
+        let objections = judge(b"true", 7, is_redefined).await;
+        assert!(objections.contains("the runner has signed that it has not"));
     }
     assert!(judge(b"test", 8, false).await.contains("check unit has no passed receipt"));
 }

@@ -5,8 +5,8 @@ use redlatch_types::sign::{preimage, verify};
 use redlatch_types::{Digest, PublicKey, Scope, Signature};
 use serde::Deserialize;
 
-use super::exchange::Reply;
-use crate::evaluate::{Case, Report, json};
+use super::exchange::JudgeReply;
+use crate::evaluate::{EvaluatorInput, EvaluatorReport, json};
 
 /// Names the record type in the signed bytes, so that a signature cannot be used for another type.
 const RECORD_TYPE: &str = "http_judgement";
@@ -38,24 +38,24 @@ enum Verdict {
     Reject,
 }
 
-/// Returns the judge's verdict on this case.
+/// Returns the judge's verdict on this input.
 ///
 /// # Errors
 /// A sentence, if the answer is not authentic, answers another question, or is malformed.
 pub(super) fn read(
-    reply: &Reply,
+    reply: &JudgeReply,
     authentication: &Authentication,
-    case: &Case,
+    input: &EvaluatorInput,
     scope: Scope,
-) -> Result<Report, String> {
+) -> Result<EvaluatorReport, String> {
     if let Authentication::Signature(key) = authentication {
         check_signature(reply, key, scope)?;
     }
     let answer: Answer = json::read(&reply.body).map_err(|fault| format!("the judge's answer is invalid: {fault}"))?;
-    if answer.intent_digest != case.frozen.digest().to_string() {
+    if answer.intent_digest != input.frozen.digest().to_string() {
         return Err("the judge answered about another intent".to_owned());
     }
-    if answer.nonce != case.nonce.to_string() {
+    if answer.nonce != input.nonce.to_string() {
         return Err("the judge's answer was given to another question".to_owned());
     }
     if answer.reasons.len() > REASONS_MAX {
@@ -67,18 +67,18 @@ pub(super) fn read(
         Verdict::Approve if reasons.is_empty() => {
             Err("the judge approved without reasons: it must say what it checked".to_owned())
         }
-        Verdict::Approve => Ok(Report { seen: reasons, ..Report::default() }),
+        Verdict::Approve => Ok(EvaluatorReport { observations: reasons, ..EvaluatorReport::default() }),
         Verdict::Reject => {
-            let mut against = vec!["the judge rejects".to_owned()];
-            against.extend(reasons);
-            Ok(Report { against, ..Report::default() })
+            let mut objections = vec!["the judge rejects".to_owned()];
+            objections.extend(reasons);
+            Ok(EvaluatorReport { objections, ..EvaluatorReport::default() })
         }
     }
 }
 
 /// Checks that `key` has signed the reply. The signature covers the exact bytes of the body, so it does not depend on a
 /// canonical form of JSON.
-fn check_signature(reply: &Reply, key: &PublicKey, scope: Scope) -> Result<(), String> {
+fn check_signature(reply: &JudgeReply, key: &PublicKey, scope: Scope) -> Result<(), String> {
     let signature = reply.signature.as_deref().and_then(|it| hex::decode(it).ok());
     let signature = signature.and_then(|it| it.try_into().ok()).map(Signature);
     let signature = signature.ok_or("the judge's answer is not signed")?;

@@ -1,5 +1,5 @@
-//! Sends one question to the judge, the external service that the evaluator `http` asks, and reads one answer. This
-//! module has no timeout, because the `Panel` that runs the evaluators sets the deadline.
+//! Sends one question to the external judge of the evaluator `http`, and reads one answer. This
+//! module has no timeout, because the `EvaluatorSet` that runs the evaluators sets the deadline.
 
 use http::header::CONTENT_TYPE;
 use http::{HeaderMap, StatusCode, response};
@@ -10,25 +10,25 @@ const JSON: &str = "application/json";
 const SIGNATURE: &str = "redlatch-signature";
 
 /// The judge's URL, and the TLS settings to reach it.
-pub(super) struct Judge(pub(super) HttpService);
+pub(super) struct JudgeClient(pub(super) HttpService);
 
 /// An answer that is not authenticated yet.
 #[derive(Debug)]
-pub(super) struct Reply {
+pub(super) struct JudgeReply {
     /// The value of the signature header.
     pub(super) signature: Option<String>,
     pub(super) body: Vec<u8>,
 }
 
-impl Judge {
+impl JudgeClient {
     /// Sends a question.
     ///
     /// # Errors
     /// A sentence, if the judge cannot be reached or its answer cannot be read.
-    pub(super) async fn ask(&self, question: Vec<u8>) -> Result<Reply, String> {
+    pub(super) async fn ask(&self, question: Vec<u8>) -> Result<JudgeReply, String> {
         let answered = self.0.ask(question, check_head).await;
         let answer = answered.map_err(|fault| format!("the judge {fault}"))?;
-        Ok(Reply { signature: header(answer.headers(), SIGNATURE), body: answer.into_body() })
+        Ok(JudgeReply { signature: header(answer.headers(), SIGNATURE), body: answer.into_body() })
     }
 }
 

@@ -1,7 +1,7 @@
 //! Evaluator `http`: asks a judge, an external service that the operator has chosen, over HTTPS.
 //!
 //! ```text
-//!   Case ─▶ Question (JSON) ── POST ──▶ judge ── JSON ──▶ authentic? for this question? ─▶ verdict and reasons
+//!   input ─▶ question (JSON) ── POST ──▶ judge ── JSON ──▶ authentic? for this question? ─▶ verdict and reasons
 //! ```
 //!
 //! Answers are authenticated either by mutual TLS or by a signature. The configuration chooses the method, so an
@@ -18,24 +18,24 @@ mod tests;
 use futures::future::BoxFuture;
 use redlatch_types::{Name, OrganismId, Scope};
 
-use super::{Case, Evaluator, NoReport, Report};
+use super::{Evaluator, EvaluatorError, EvaluatorInput, EvaluatorReport};
 use answer::Authentication;
-use exchange::Judge;
+use exchange::JudgeClient;
 pub use settings::HttpConfig;
 
 /// The evaluator.
 pub struct HttpEvaluator {
-    judge: Judge,
+    judge: JudgeClient,
     authentication: Authentication,
     organism: OrganismId,
 }
 
 impl HttpEvaluator {
-    async fn judge(&self, case: &Case) -> Result<Report, NoReport> {
+    async fn judge(&self, input: &EvaluatorInput) -> Result<EvaluatorReport, EvaluatorError> {
         // The signature must be for the organism epoch in which the intent was frozen.
-        let scope = Scope { organism_id: self.organism, organism_epoch: case.intent().expected_store_epoch };
-        let reply = self.judge.ask(question::of(case, scope)).await.map_err(NoReport::Trouble)?;
-        Ok(answer::read(&reply, &self.authentication, case, scope)?)
+        let scope = Scope { organism_id: self.organism, organism_epoch: input.intent().expected_store_epoch };
+        let reply = self.judge.ask(question::of(input, scope)).await.map_err(EvaluatorError::Trouble)?;
+        Ok(answer::read(&reply, &self.authentication, input, scope)?)
     }
 }
 
@@ -44,7 +44,7 @@ impl Evaluator for HttpEvaluator {
         Name::new("http").expect("a name")
     }
 
-    fn evaluate<'a>(&'a self, case: &'a Case) -> BoxFuture<'a, Result<Report, NoReport>> {
-        Box::pin(self.judge(case))
+    fn evaluate<'a>(&'a self, input: &'a EvaluatorInput) -> BoxFuture<'a, Result<EvaluatorReport, EvaluatorError>> {
+        Box::pin(self.judge(input))
     }
 }

@@ -6,11 +6,11 @@ use redlatch_types::records::ResourceRef;
 use redlatch_types::{Digest, Scope};
 use serde::Serialize;
 
-use crate::evaluate::{Case, document};
+use crate::evaluate::{EvaluatorInput, document};
 
 /// The question. Digests and heads are in hex. Times are in milliseconds of state time.
 #[derive(Serialize)]
-struct Question<'a> {
+struct JudgeQuestion<'a> {
     /// Rises when a member is removed or changes its meaning, not when one is added.
     version: u32,
     organism: String,
@@ -20,7 +20,7 @@ struct Question<'a> {
     /// The answer must repeat it, so that no earlier answer can be replayed.
     nonce: String,
     action: &'static str,
-    resource: Resource<'a>,
+    resource: QuestionResource<'a>,
     /// `old` and `new` are the resource's heads before and after the action. They are `null` for changes of the
     /// organism itself.
     old: Option<String>,
@@ -47,22 +47,22 @@ struct Question<'a> {
 }
 
 #[derive(Serialize)]
-struct Resource<'a> {
+struct QuestionResource<'a> {
     realm: &'a str,
     path: &'a str,
 }
 
-/// The question about a case, as JSON.
-pub(super) fn of(case: &Case, scope: Scope) -> Vec<u8> {
-    let intent = case.intent();
+/// The question about an input, as JSON.
+pub(super) fn of(input: &EvaluatorInput, scope: Scope) -> Vec<u8> {
+    let intent = input.intent();
     let changed = intent.payload.resource();
     let heads = intent.payload.swap();
-    let question = Question {
+    let question = JudgeQuestion {
         version: 1,
         organism: scope.organism_id.to_string(),
         organism_epoch: scope.organism_epoch,
-        intent_digest: case.frozen.digest().to_string(),
-        nonce: case.nonce.to_string(),
+        intent_digest: input.frozen.digest().to_string(),
+        nonce: input.nonce.to_string(),
         action: intent.action.word(),
         resource: resource(&changed),
         old: heads.map(|(old, _)| hex::encode(&old.0)),
@@ -80,13 +80,13 @@ pub(super) fn of(case: &Case, scope: Scope) -> Vec<u8> {
         ingress: intent.ingress.word(),
         effects: intent.effects.iter().map(|it| it.word()).collect(),
         evidence: intent.evidence.iter().map(Digest::to_string).collect(),
-        frozen_at: case.frozen.state_time(),
+        frozen_at: input.frozen.state_time(),
         expires_at: intent.expires_at,
-        intent: BASE64_STANDARD.encode(&case.frozen.bytes().0),
+        intent: BASE64_STANDARD.encode(&input.frozen.bytes().0),
     };
     serde_json::to_vec(&question).expect("text and numbers are JSON")
 }
 
-fn resource(changed: &ResourceRef) -> Resource<'_> {
-    Resource { realm: changed.realm(), path: changed.path() }
+fn resource(changed: &ResourceRef) -> QuestionResource<'_> {
+    QuestionResource { realm: changed.realm(), path: changed.path() }
 }

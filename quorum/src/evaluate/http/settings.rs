@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use super::HttpEvaluator;
 use super::answer::Authentication;
-use super::exchange::Judge;
+use super::exchange::JudgeClient;
 use crate::evaluate::keys;
 
 /// The section `[evaluate.http]`. It needs either `certificate` and `key`, or `judge_key`.
@@ -47,7 +47,7 @@ impl HttpConfig {
                 .through_proxy(&self.proxy)
                 .map_err(|fault| SetupFailure::setting("evaluate.http.proxy", fault))?;
         }
-        Ok(HttpEvaluator { judge: Judge(service), authentication, organism })
+        Ok(HttpEvaluator { judge: JudgeClient(service), authentication, organism })
     }
 
     /// Builds the TLS settings for connections to the judge.

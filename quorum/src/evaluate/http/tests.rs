@@ -22,7 +22,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio_rustls::TlsAcceptor;
 
 use super::*;
-use crate::evaluate::Panel;
+use crate::evaluate::EvaluatorSet;
 use crate::evaluate::testing::{key, land_case, scope};
 use crate::metrics::VerifierMetrics;
 
@@ -189,11 +189,11 @@ fn approves(change: fn(&mut Value)) -> Answer {
     })
 }
 
-fn case() -> Case {
-    Case { nonce: Digest::of(b"drawn"), ..land_case(&[], &[1; 20], vec![]) }
+fn case() -> EvaluatorInput {
+    EvaluatorInput { nonce: Digest::of(b"drawn"), ..land_case(&[], &[1; 20], vec![]) }
 }
 
-async fn ask(config: &HttpConfig) -> Result<Report, String> {
+async fn ask(config: &HttpConfig) -> Result<EvaluatorReport, String> {
     let evaluator = config.evaluator(scope().organism_id).expect("it fits");
     evaluator.evaluate(&case()).await.map_err(|it| it.to_string())
 }
@@ -223,8 +223,8 @@ async fn sends_the_frozen_intent_and_reports_the_judges_verdict() {
     let judge = authority.judge("localhost", true, answer).await;
     let report = ask(&authority.asks_with_certificate(judge.url)).await;
     let report = report.expect("an answer");
-    assert_eq!(report.seen, ["change window is open"]);
-    assert_eq!(report.against, [""; 0]);
+    assert_eq!(report.observations, ["change window is open"]);
+    assert_eq!(report.objections, [""; 0]);
 
     let answer: Answer = Arc::new(|question| {
         let mut answer = approval(question);
@@ -233,8 +233,8 @@ async fn sends_the_frozen_intent_and_reports_the_judges_verdict() {
     });
     let judge = authority.judge("localhost", true, answer).await;
     let report = ask(&authority.asks_with_certificate(judge.url)).await;
-    let against = report.expect("an answer").against;
-    assert_eq!(against, ["the judge rejects", "change window is open"]);
+    let objections = report.expect("an answer").objections;
+    assert_eq!(objections, ["the judge rejects", "change window is open"]);
 }
 
 #[tokio::test]
@@ -318,7 +318,7 @@ async fn an_outage_of_the_judge_is_no_verdict_but_an_invalid_answer_is() {
     for (answer, is_trouble) in answers {
         let config = authority.asks_with_certificate(authority.judge("localhost", true, answer).await.url);
         let report = config.evaluator(scope().organism_id).expect("it fits").evaluate(&case()).await;
-        assert_eq!(matches!(report.expect_err("no report"), NoReport::Trouble(_)), is_trouble);
+        assert_eq!(matches!(report.expect_err("no report"), EvaluatorError::Trouble(_)), is_trouble);
     }
 }
 
@@ -354,7 +354,7 @@ async fn asks_a_judge_that_speaks_only_tls_1_2() {
     authority.version = &rustls::version::TLS12;
     let judge = authority.judge("localhost", true, approves(|_| {})).await;
     let report = ask(&authority.asks_with_certificate(judge.url)).await;
-    assert_eq!(report.expect("an answer").against, [""; 0]);
+    assert_eq!(report.expect("an answer").objections, [""; 0]);
 }
 
 #[tokio::test]
@@ -381,7 +381,7 @@ async fn reaches_the_judge_through_the_configured_proxy() {
             .await
             .ignore("the other side may close the connection early");
     });
-    assert_eq!(ask(&config).await.expect("an answer").against, [""; 0]);
+    assert_eq!(ask(&config).await.expect("an answer").objections, [""; 0]);
     assert_eq!(tunnels.load(Ordering::SeqCst), 1);
 }
 
@@ -412,7 +412,7 @@ async fn accepts_only_answers_signed_by_the_judge_for_this_organism() {
         let judge = authority.judge("localhost", false, answer).await;
         let report = ask(&authority.asks_for_signature(judge.url)).await;
         match says {
-            None => assert_eq!(report.expect("believed").seen, ["change window is open"]),
+            None => assert_eq!(report.expect("believed").observations, ["change window is open"]),
             Some(says) => {
                 let fault = report.expect_err(says);
                 assert!(fault.contains(says), "{says}: {fault}");
@@ -428,10 +428,10 @@ async fn gives_no_verdict_at_the_deadline_if_the_judge_does_not_answer() {
     let port = listener.local_addr().expect("bound").port();
     let config = authority.asks_with_certificate(format!("https://localhost:{port}/"));
     let evaluator = config.evaluator(scope().organism_id).expect("it fits");
-    let panel = Panel::new(vec![Arc::new(evaluator)], Duration::from_millis(50));
-    let metrics = VerifierMetrics::new(&Registry::new(), panel.names());
+    let evaluator_set = EvaluatorSet::new(vec![Arc::new(evaluator)], Duration::from_millis(50));
+    let metrics = VerifierMetrics::new(&Registry::new(), evaluator_set.names());
     let verifier = "va".parse().expect("a name");
-    assert_eq!(panel.evaluate(&Arc::new(case()), &verifier, &metrics).await, None);
+    assert_eq!(evaluator_set.evaluate(&Arc::new(case()), &verifier, &metrics).await, None);
 }
 
 #[test]

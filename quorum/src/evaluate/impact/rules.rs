@@ -1,32 +1,32 @@
-//! The operator's rules for the evaluator `impact`. The brain lists the files that a change *reaches*: unchanged files
-//! that depend on the changed ones. Each listed file is a *hit*, and its *hops* count the references between the file
-//! and the change. The rules reject a change that reaches a guarded path, or has too many dependants.
+//! The operator's rules for the evaluator `impact`. They reject a change that reaches a guarded path, or has too many
+//! dependants.
 
 use redlatch_brain_model::{Answer, Hit, HitKind, LimitKind, Verdict};
 use redlatch_types::pattern::Pattern;
 
-use crate::evaluate::Report;
+use crate::evaluate::EvaluatorReport;
 
 /// The rules. They come only from the verifier's configuration.
 #[derive(Debug)]
-pub(in crate::evaluate) struct Rules {
+pub(in crate::evaluate) struct ImpactRules {
     pub(super) guarded: Vec<Pattern>,
+    /// How many references may lie between the change and a file that counts as reached.
     pub(super) hops: u32,
     pub(super) dependants_max: usize,
 }
 
-impl Rules {
+impl ImpactRules {
     /// Checks the impact of the candidate `commit`, and reports all violations.
-    pub(super) fn judge(&self, commit: &str, answer: &Answer) -> Report {
+    pub(super) fn judge(&self, commit: &str, answer: &Answer) -> EvaluatorReport {
         if let Some(gap) = gap(commit, answer) {
-            return Report::against(format!("the impact is unknown: {gap}"));
+            return EvaluatorReport::rejecting(format!("the impact is unknown: {gap}"));
         }
         let reached = Vec::from_iter(answer.hits.iter().filter(|it| self.is_reached(it)));
-        let mut against = Vec::new();
+        let mut objections = Vec::new();
         for hit in &reached {
             let path = &hit.anchor.path;
             if let Some(pattern) = self.guarded.iter().find(|it| it.matches(path)) {
-                against.push(format!(
+                objections.push(format!(
                     "the change reaches {path}, which {} guards, and does not change it: it {}",
                     pattern.text(),
                     hit.reason
@@ -35,7 +35,7 @@ impl Rules {
         }
         let dependants = Vec::from_iter(reached.iter().filter(|it| it.kind == HitKind::Dependant));
         if dependants.len() > self.dependants_max {
-            against.push(format!(
+            objections.push(format!(
                 "the change has {} dependants; at most {} are allowed. The first is {}: it {}",
                 dependants.len(),
                 self.dependants_max,
@@ -50,7 +50,11 @@ impl Rules {
             self.hops
         );
         let limits = answer.limits.iter().map(|it| it.text.clone());
-        Report { seen: std::iter::once(counts).chain(limits).collect(), against, ..Report::default() }
+        EvaluatorReport {
+            observations: std::iter::once(counts).chain(limits).collect(),
+            objections,
+            ..EvaluatorReport::default()
+        }
     }
 
     /// Whether the change reaches this file. A file that the change itself edits (`Target`) does not count.
@@ -103,8 +107,9 @@ mod tests {
     }
 
     fn objections(answer: &Answer) -> Vec<String> {
-        let rules = Rules { guarded: vec![Pattern::new("pay/**").expect("a pattern")], hops: 2, dependants_max: 2 };
-        rules.judge("c1", answer).against
+        let rules =
+            ImpactRules { guarded: vec![Pattern::new("pay/**").expect("a pattern")], hops: 2, dependants_max: 2 };
+        rules.judge("c1", answer).objections
     }
 
     #[test]
@@ -118,8 +123,8 @@ mod tests {
             (HitKind::Target, None, false),
             (HitKind::CoChange, None, false),
         ] {
-            let against = objections(&answer(&[(kind, "pay/a.py", hops)]));
-            assert_eq!(against.len(), usize::from(is_rejected), "{kind:?} {hops:?}");
+            let objections = objections(&answer(&[(kind, "pay/a.py", hops)]));
+            assert_eq!(objections.len(), usize::from(is_rejected), "{kind:?} {hops:?}");
         }
     }
 
@@ -129,8 +134,8 @@ mod tests {
         hits.push((HitKind::Test, "a_test.py", Some(1)));
         assert!(objections(&answer(&hits)).is_empty());
         hits.push(hits[0]);
-        let against = objections(&answer(&hits));
-        assert!(against[0].contains("3 dependants; at most 2"), "{against:?}");
+        let objections = objections(&answer(&hits));
+        assert!(objections[0].contains("3 dependants; at most 2"), "{objections:?}");
     }
 
     #[test]

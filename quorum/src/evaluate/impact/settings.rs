@@ -10,10 +10,10 @@ use redlatch_types::limits::EVALUATION_MS_MAX;
 use redlatch_types::pattern::Pattern;
 use serde::{Deserialize, Serialize};
 
-use super::{FILES_MAX, ImpactEvaluator, Rules};
-use crate::evaluate::command::{CommandConfig, Host, Protection};
+use super::{FILES_MAX, ImpactEvaluator, ImpactRules};
+use crate::evaluate::command::{CommandConfig, Protection, SandboxHost};
 
-/// The time between the evaluator's own deadline and that of the panel.
+/// The time between the evaluator's own deadline and that of the evaluator set.
 pub(super) const MARGIN: Duration = Duration::from_secs(1);
 /// The longest chain of references that the brain follows.
 const HOPS_MAX: u32 = 3;
@@ -59,7 +59,7 @@ impl ImpactConfig {
     ///
     /// # Errors
     /// [`SetupFailure::Setting`] if a setting is invalid, or if this machine cannot enforce the sandbox.
-    pub fn evaluator(&self, host: &Host<'_>) -> Result<ImpactEvaluator, SetupFailure> {
+    pub fn evaluator(&self, host: &SandboxHost<'_>) -> Result<ImpactEvaluator, SetupFailure> {
         let rules = Arc::new(self.rules()?);
         let deadline = Duration::from_millis(self.deadline_ms);
         let longest = Duration::from_millis(EVALUATION_MS_MAX) - MARGIN;
@@ -72,14 +72,14 @@ impl ImpactConfig {
             deadline_ms: RUN_SECONDS_MAX * 1_000,
             cpu_seconds_max: RUN_SECONDS_MAX,
             memory_bytes_max: self.memory_bytes_max,
-            // An ingest has a thread and a parser for each core.
+            // Indexing uses a thread and a parser for each core.
             processes_max: 512,
             file_bytes_max: 4 << 30,
             may_lack: self.may_lack.clone(),
             ..CommandConfig::default()
         };
         // A run may outlast its ballot, so the deadline of the evaluator does not limit the program.
-        let host = Host { deadline: Duration::MAX, ..*host };
+        let host = SandboxHost { deadline: Duration::MAX, ..*host };
         let program = program.sandboxed(Name::new("impact").expect("a name"), &host);
         Ok(ImpactEvaluator {
             program: program.map_err(|what| SetupFailure::setting("evaluate.impact", what))?,
@@ -93,7 +93,7 @@ impl ImpactConfig {
     ///
     /// # Errors
     /// [`SetupFailure::Setting`] if a setting is invalid.
-    pub(in crate::evaluate) fn rules(&self) -> Result<Rules, SetupFailure> {
+    pub(in crate::evaluate) fn rules(&self) -> Result<ImpactRules, SetupFailure> {
         if !(1..=HOPS_MAX).contains(&self.hops) {
             let what = format!("must be 1 to {HOPS_MAX}");
             return Err(SetupFailure::setting("evaluate.impact.hops", what));
@@ -106,7 +106,11 @@ impl ImpactConfig {
         let guarded = guarded
             .collect::<Result<Vec<_>, _>>()
             .map_err(|error| SetupFailure::setting("evaluate.impact.guarded_paths", error.to_string()))?;
-        Ok(Rules { guarded: guarded.into_flattened(), hops: self.hops, dependants_max: self.dependants_max as usize })
+        Ok(ImpactRules {
+            guarded: guarded.into_flattened(),
+            hops: self.hops,
+            dependants_max: self.dependants_max as usize,
+        })
     }
 }
 

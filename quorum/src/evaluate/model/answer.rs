@@ -4,7 +4,7 @@ use redlatch_link::model::object_schema;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use crate::evaluate::{Report, json};
+use crate::evaluate::{EvaluatorReport, json};
 
 /// The complete answer.
 #[derive(Deserialize)]
@@ -45,20 +45,21 @@ pub(super) fn schema() -> Value {
 ///
 /// # Errors
 /// A sentence, if the answer is not in the schema, has no summary, or approves with a finding about another path.
-pub(super) fn read(bytes: &[u8], model: &str, paths: &[String]) -> Result<Report, String> {
+pub(super) fn read(bytes: &[u8], model: &str, paths: &[String]) -> Result<EvaluatorReport, String> {
     let answer: Answer = json::read(bytes).map_err(|fault| format!("the model's answer is invalid: {fault}"))?;
     if answer.summary.trim().is_empty() {
         return Err("the model's answer has no summary".to_owned());
     }
-    let findings = answer.findings.iter().map(|it| format!("{}:{}: {}", it.file, it.line, it.problem));
+    let findings =
+        answer.findings.iter().map(|finding| format!("{}:{}: {}", finding.file, finding.line, finding.problem));
     let summary = |verb| [format!("{model} {verb}: {}", answer.summary)];
     if answer.verdict == Verdict::Reject {
-        let against = summary("rejects").into_iter().chain(findings).collect();
-        return Ok(Report { against, ..Report::default() });
+        let objections = summary("rejects").into_iter().chain(findings).collect();
+        return Ok(EvaluatorReport { objections, ..EvaluatorReport::default() });
     }
     if let Some(other) = answer.findings.iter().find(|it| !paths.contains(&it.file)) {
         return Err(format!("the model's answer is about {:?}, which the change does not touch", other.file));
     }
-    let seen = summary("approves").into_iter().chain(findings).collect();
-    Ok(Report { seen, ..Report::default() })
+    let observations = summary("approves").into_iter().chain(findings).collect();
+    Ok(EvaluatorReport { observations, ..EvaluatorReport::default() })
 }

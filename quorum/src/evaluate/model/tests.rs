@@ -15,7 +15,10 @@ fn review(verdict: &str, file: &str) -> Value {
 }
 
 /// The result for a change of the file `a`, and the requests that the server got.
-async fn judged(config: ModelConfig, responses: Vec<Response>) -> (Result<Report, String>, Vec<(String, Value)>) {
+async fn judged(
+    config: ModelConfig,
+    responses: Vec<Response>,
+) -> (Result<EvaluatorReport, String>, Vec<(String, Value)>) {
     let world = World::new();
     let old = world.commit(&[("a", b"old\n")], &[]);
     let new = world.commit(&[("a", b"\0hidden line\n")], &[&old]);
@@ -38,7 +41,7 @@ fn anthropic() -> ModelConfig {
 async fn asks_in_the_format_of_openai_and_marks_the_change_as_data() {
     let approval = completion(&review("approve", "a").to_string(), "stop");
     let (result, requests) = judged(ModelConfig::default(), vec![approval]).await;
-    assert_eq!(result.expect("judged").seen, ["small approves: read", "a:1: a typo"]);
+    assert_eq!(result.expect("judged").observations, ["small approves: read", "a:1: a typo"]);
     let (head, body) = &requests[0];
     assert!(head.contains("authorization: Bearer secret\r\n"), "{head}");
     assert_eq!(body["response_format"]["json_schema"]["strict"], true);
@@ -51,7 +54,7 @@ async fn asks_in_the_format_of_openai_and_marks_the_change_as_data() {
 #[tokio::test]
 async fn asks_in_the_format_of_anthropic_and_reports_file_and_line() {
     let (result, requests) = judged(anthropic(), vec![message(&review("reject", "a"), "end_turn")]).await;
-    assert_eq!(result.expect("judged").against, ["small rejects: read", "a:1: a typo"]);
+    assert_eq!(result.expect("judged").objections, ["small rejects: read", "a:1: a typo"]);
     let (head, body) = &requests[0];
     assert!(head.contains("x-api-key: secret\r\n") && head.contains("anthropic-version: 2023-06-01"), "{head}");
     assert_eq!(body["tool_choice"], Value::Null);
@@ -82,7 +85,7 @@ async fn a_diff_that_does_not_fit_is_not_sent() {
     let config = ModelConfig { input_bytes_max: 100, ..anthropic() };
     let (result, requests) = judged(config, vec![message(&review("approve", "a"), "end_turn")]).await;
     let report = result.expect("a report");
-    assert!(report.is_only_too_large && report.against[0].contains("more than 100 bytes"), "{report:?}");
+    assert!(report.is_only_too_large && report.objections[0].contains("more than 100 bytes"), "{report:?}");
     assert!(requests.is_empty());
 }
 
@@ -91,7 +94,7 @@ async fn retries_unless_retry_after_is_beyond_the_deadline() {
     let approval = || message(&review("approve", "a"), "end_turn");
     let (result, requests) =
         judged(anthropic(), vec![("529 Overloaded\r\nretry-after: 1", json!({})), approval()]).await;
-    assert_eq!((result.expect("judged").against.len(), requests.len()), (0, 2));
+    assert_eq!((result.expect("judged").objections.len(), requests.len()), (0, 2));
     for late in ["429 Busy\r\nretry-after: 181", "503 Busy\r\nretry-after: Fri, 31 Dec 2100 23:59:59 GMT"] {
         let config = ModelConfig { deadline_ms: 2_000, ..anthropic() };
         let started = Monotonic::now();
@@ -105,6 +108,6 @@ async fn retries_unless_retry_after_is_beyond_the_deadline() {
 #[test]
 fn the_model_cannot_replace_git_or_evidence() {
     let config = EvaluateConfig { evaluators: vec!["model".into(), "git".into()], ..EvaluateConfig::default() };
-    let fault = config.panel(std::path::Path::new("."), &[], scope().organism_id).err().expect("refused");
+    let fault = config.evaluator_set(std::path::Path::new("."), &[], scope().organism_id).err().expect("refused");
     assert!(fault.to_string().contains("needs git and evidence"), "{fault}");
 }

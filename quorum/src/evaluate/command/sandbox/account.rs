@@ -2,7 +2,7 @@
 //! sandbox sets that limit to this count plus the number of processes that the program may have.
 //!
 //! The verifier counts its own threads and passes the number on, because the sandbox cannot see them. The verifier
-//! holds keys, and has therefore marked itself as not dumpable. As a result, root owns its files below `/proc`, and
+//! holds keys, and has therefore made itself not dumpable. As a result, root owns its files below `/proc`, and
 //! `ProtectProc=invisible` hides it from other processes of its user.
 
 use std::{fs, io};
@@ -23,12 +23,12 @@ impl VerifierThreads {
     }
 
     /// Formats both numbers as one argument for the sandbox's processes.
-    pub(super) fn word(self) -> String {
+    pub(super) fn argument(self) -> String {
         format!("{}/{}", self.pid, self.threads)
     }
 
-    pub(super) fn parse(word: &str) -> Option<VerifierThreads> {
-        let (pid, threads) = word.split_once('/')?;
+    pub(super) fn parse(argument: &str) -> Option<VerifierThreads> {
+        let (pid, threads) = argument.split_once('/')?;
         Some(VerifierThreads { pid: pid.parse().ok()?, threads: threads.parse().ok()? })
     }
 
@@ -77,7 +77,7 @@ mod tests {
     #[test]
     fn counts_the_verifiers_own_threads_once() {
         let verifier_threads = VerifierThreads::this_process().expect("/proc is mounted");
-        assert_eq!(VerifierThreads::parse(&verifier_threads.word()), Some(verifier_threads));
+        assert_eq!(VerifierThreads::parse(&verifier_threads.argument()), Some(verifier_threads));
         let nobody = Uid::from_raw(u32::MAX - 1);
         assert_eq!(verifier_threads.running(nobody).ok(), Some(verifier_threads.threads));
     }

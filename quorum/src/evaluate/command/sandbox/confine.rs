@@ -17,7 +17,7 @@ use rustix::process::{Resource, Rlimit, geteuid, getuid, setrlimit};
 use rustix::thread::clear_ambient_capability_set;
 
 use super::account::VerifierThreads;
-use super::{Fault, Limits, Plan, Protection, SYSTEM, system_calls};
+use super::{ProgramLimits, Protection, SYSTEM_PATHS, SandboxFault, SandboxPlan, system_calls};
 
 /// The devices that the program may read and write. They reveal nothing about the machine.
 const DEVICES: [&str; 5] = ["/dev/null", "/dev/zero", "/dev/full", "/dev/random", "/dev/urandom"];
@@ -25,7 +25,7 @@ const DEVICES: [&str; 5] = ["/dev/null", "/dev/zero", "/dev/full", "/dev/random"
 const SEARCH_PATH: &str = "/usr/local/bin:/usr/bin:/bin";
 
 /// Restricts this process and executes the program. Returns only on failure.
-pub(super) fn become_program(plan: &Plan, verifier_threads: VerifierThreads) -> Fault {
+pub(super) fn become_program(plan: &SandboxPlan, verifier_threads: VerifierThreads) -> SandboxFault {
     if let Err(fault) = confine(plan, verifier_threads) {
         return fault;
     }
@@ -40,20 +40,20 @@ pub(super) fn become_program(plan: &Plan, verifier_threads: VerifierThreads) -> 
         .env("GIT_CONFIG_NOSYSTEM", "1")
         .current_dir(&plan.scratch)
         .exec();
-    Fault::Step { what: "run the program", source }
+    SandboxFault::Step { what: "run the program", source }
 }
 
 /// Restricts this process, and all that it executes or starts, to the plan.
 ///
 /// # Errors
-/// [`Fault`] if a restriction cannot be applied.
-pub(super) fn confine(plan: &Plan, verifier_threads: VerifierThreads) -> Result<(), Fault> {
+/// [`SandboxFault`] if a restriction cannot be applied.
+pub(super) fn confine(plan: &SandboxPlan, verifier_threads: VerifierThreads) -> Result<(), SandboxFault> {
     // The kernel does not limit root's processes, and root could undo most restrictions.
     if getuid().is_root() || geteuid().is_root() {
-        return Err(Fault::Root);
+        return Err(SandboxFault::Root);
     }
-    clear_ambient_capability_set().map_err(Fault::step("drop capabilities"))?;
-    prefer_for_oom_kill().map_err(Fault::step("set the out-of-memory score"))?;
+    clear_ambient_capability_set().map_err(SandboxFault::step("drop capabilities"))?;
+    prefer_for_oom_kill().map_err(SandboxFault::step("set the out-of-memory score"))?;
     limit(&plan.limits, verifier_threads)?;
     restrict(plan)?;
     system_calls::refuse(plan.network)?;
@@ -70,8 +70,8 @@ fn prefer_for_oom_kill() -> io::Result<()> {
 }
 
 /// Limits processor time, file size and the number of processes, and disables core dumps.
-fn limit(limits: &Limits, verifier_threads: VerifierThreads) -> Result<(), Fault> {
-    let running = verifier_threads.running(getuid()).map_err(Fault::step("count this user's processes"))?;
+fn limit(limits: &ProgramLimits, verifier_threads: VerifierThreads) -> Result<(), SandboxFault> {
+    let running = verifier_threads.running(getuid()).map_err(SandboxFault::step("count this user's processes"))?;
     let processes = running.saturating_add(limits.processes);
     // At the soft limit the kernel sends SIGXCPU, which tells the keeper why the program has ended. The hard limit, one
     // second later, kills a program that ignores this signal.
@@ -81,21 +81,23 @@ fn limit(limits: &Limits, verifier_threads: VerifierThreads) -> Result<(), Fault
     lower_limit(Resource::Core, 0, 0)
 }
 
-fn lower_limit(resource: Resource, soft: u64, hard: u64) -> Result<(), Fault> {
+fn lower_limit(resource: Resource, soft: u64, hard: u64) -> Result<(), SandboxFault> {
     let limit = Rlimit { current: Some(soft), maximum: Some(hard) };
-    setrlimit(resource, limit).map_err(Fault::step("set a limit"))
+    setrlimit(resource, limit).map_err(SandboxFault::step("set a limit"))
 }
 
 /// Restricts files and signals with Landlock.
-fn restrict(plan: &Plan) -> Result<(), Fault> {
+fn restrict(plan: &SandboxPlan) -> Result<(), SandboxFault> {
     let level = |protection| {
         if plan.may_lack.contains(&protection) { CompatLevel::BestEffort } else { CompatLevel::HardRequirement }
     };
-    let lacks = |protection| move |_: RulesetError| Fault::Lacks(protection);
-    let failed =
-        |error: RulesetError| Fault::Step { what: "restrict files and signals", source: io::Error::other(error) };
+    let lacks = |protection| move |_: RulesetError| SandboxFault::Lacks(protection);
+    let failed = |error: RulesetError| SandboxFault::Step {
+        what: "restrict files and signals",
+        source: io::Error::other(error),
+    };
     let read = AccessFs::from_read(ABI::V3);
-    let readable_paths = SYSTEM.iter().map(Path::new);
+    let readable_paths = SYSTEM_PATHS.iter().map(Path::new);
     let readable_paths = readable_paths.chain(plan.read.iter().map(AsRef::as_ref));
     let readable_paths = readable_paths.chain([plan.program.as_path()]);
     let devices = AccessFs::ReadFile | AccessFs::WriteFile;

@@ -19,37 +19,37 @@ use rustix::process::{
 };
 
 use super::account::VerifierThreads;
-use super::{Fault, OWN_BINARY, Plan, Stage};
+use super::{OWN_BINARY, SandboxFault, SandboxPlan, SandboxStage};
 
 /// Runs the program and returns its exit code.
-pub(super) fn keep(mut plan: Plan, verifier_threads: VerifierThreads) -> Result<ExitCode, Fault> {
-    close_inherited().map_err(Fault::step("close inherited files"))?;
+pub(super) fn keep(mut plan: SandboxPlan, verifier_threads: VerifierThreads) -> Result<ExitCode, SandboxFault> {
+    close_inherited().map_err(SandboxFault::step("close inherited files"))?;
     // Detaches from the terminal in which the verifier may have been started.
-    setsid().map_err(Fault::step("begin a session"))?;
+    setsid().map_err(SandboxFault::step("begin a session"))?;
     // Orphans of the program become children of this process, and not of the verifier.
-    set_child_subreaper(Some(getpid())).map_err(Fault::step("become a reaper"))?;
+    set_child_subreaper(Some(getpid())).map_err(SandboxFault::step("become a reaper"))?;
     let folder = tempfile::Builder::new()
         .prefix("redlatch-command-")
         .tempdir_in(&plan.scratch)
-        .map_err(Fault::step("create the private folder"))?;
+        .map_err(SandboxFault::step("create the private folder"))?;
     folder.path().clone_into(&mut plan.scratch);
-    let mut program = Stage::Enter
+    let mut program = SandboxStage::Enter
         .command(Path::new(OWN_BINARY), &plan, verifier_threads)
         .process_group(0)
         .spawn()
-        .map_err(Fault::step("start the sandbox"))?;
+        .map_err(SandboxFault::step("start the sandbox"))?;
     let group = Pid::from_child(&program);
     let watched = wait_for_end(group);
     // Kill before the program is reaped: until then no other process can get its id, which is also the group's id.
     let killed = kill_process_group(group, Signal::KILL);
-    let status = program.wait().map_err(Fault::step("reap the program"))?;
+    let status = program.wait().map_err(SandboxFault::step("reap the program"))?;
     // Reap the orphans until no child is left.
     while wait(WaitOptions::empty()).is_ok() {}
-    watched.map_err(Fault::step("watch the program"))?;
-    killed.map_err(Fault::step("end the program"))?;
+    watched.map_err(SandboxFault::step("watch the program"))?;
+    killed.map_err(SandboxFault::step("end the program"))?;
     restore_permissions(folder.path())
         .and_then(|()| folder.close())
-        .map_err(Fault::step("delete the private folder"))?;
+        .map_err(SandboxFault::step("delete the private folder"))?;
     Ok(exit_code(status))
 }
 

@@ -31,17 +31,17 @@ use account::VerifierThreads;
 const SUBCOMMAND: &str = "sandbox";
 /// The binary of this process, even if an upgrade has replaced the file.
 pub const OWN_BINARY: &str = "/proc/self/exe";
-/// The exit code for a [`Fault`] of the sandbox itself, as with `env` and `timeout`.
+/// The exit code for a [`SandboxFault`] of the sandbox itself, as with `env` and `timeout`.
 const OWN_FAULT: u8 = 125;
 
 /// The restrictions of one run. The verifier passes them to the sandbox's processes on the command line.
 #[derive(Clone, Debug, Deserialize, Serialize)]
-pub(super) struct Plan {
+pub(super) struct SandboxPlan {
     /// Absolute path of the program.
     pub(super) program: PathBuf,
     /// Its arguments.
     pub(super) arguments: Vec<String>,
-    /// Files and folders that the program may read and execute, besides [`SYSTEM`].
+    /// Files and folders that the program may read and execute, besides [`SYSTEM_PATHS`].
     pub(super) read: Vec<PathBuf>,
     /// Folders that the program may change, besides its private folder. They outlive the run.
     #[serde(default)]
@@ -50,14 +50,14 @@ pub(super) struct Plan {
     pub(super) scratch: PathBuf,
     /// Whether the program may connect to other machines.
     pub(super) network: bool,
-    pub(super) limits: Limits,
+    pub(super) limits: ProgramLimits,
     /// Protections without which the program may still run, if the kernel lacks them.
     pub(super) may_lack: Vec<Protection>,
 }
 
 /// Resource limits of a program.
 #[derive(Clone, Copy, Debug, Deserialize, Serialize)]
-pub(super) struct Limits {
+pub(super) struct ProgramLimits {
     /// Seconds of processor time, for each process.
     pub(super) cpu_seconds: u64,
     /// Bytes of address space, for each process.
@@ -79,17 +79,17 @@ pub enum Protection {
 }
 
 /// Paths that every program may read and execute: the system's programs and libraries.
-pub(super) const SYSTEM: [&str; 8] =
+pub(super) const SYSTEM_PATHS: [&str; 8] =
     ["/usr", "/bin", "/sbin", "/lib", "/lib32", "/lib64", "/etc/alternatives", "/etc/ld.so.cache"];
 
 /// Why a program was not run.
 #[derive(Debug, thiserror::Error)]
-pub(super) enum Fault {
+pub(super) enum SandboxFault {
     /// A system call failed.
     #[error("cannot {what}: {source}")]
     Step { what: &'static str, source: io::Error },
     /// The kernel lacks a protection.
-    #[error("this kernel cannot stop a program from {}", .0.against())]
+    #[error("this kernel cannot stop a program from {}", .0.explanation())]
     Lacks(Protection),
     /// The process runs as root, to whom the limits do not apply.
     #[error("a program never runs as root: start the verifier as another user")]
@@ -100,8 +100,8 @@ pub(super) enum Fault {
 }
 
 impl Protection {
-    /// The end of the message of `Fault::Lacks`: what this protection prevents, and what the operator can do.
-    fn against(self) -> &'static str {
+    /// The end of the message of `SandboxFault::Lacks`: what this protection prevents, and what the operator can do.
+    fn explanation(self) -> &'static str {
         match self {
             Protection::Files => {
                 "reading other files: enable Landlock of Linux 6.2 or later, \
@@ -115,16 +115,16 @@ impl Protection {
     }
 }
 
-impl Fault {
+impl SandboxFault {
     /// Returns a function for `map_err` that reports the error as a failure to do `what`.
-    fn step<E: Into<io::Error>>(what: &'static str) -> impl Fn(E) -> Fault {
-        move |source| Fault::Step { what, source: source.into() }
+    fn step<E: Into<io::Error>>(what: &'static str) -> impl Fn(E) -> SandboxFault {
+        move |source| SandboxFault::Step { what, source: source.into() }
     }
 }
 
 /// The processes of the sandbox.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Stage {
+enum SandboxStage {
     /// Starts the program and ends it.
     Keep,
     /// Restricts itself and executes the program.
@@ -133,26 +133,26 @@ enum Stage {
     Try,
 }
 
-impl Stage {
-    const ALL: [Stage; 3] = [Stage::Keep, Stage::Enter, Stage::Try];
+impl SandboxStage {
+    const ALL: [SandboxStage; 3] = [SandboxStage::Keep, SandboxStage::Enter, SandboxStage::Try];
 
-    fn word(self) -> &'static str {
+    fn argument(self) -> &'static str {
         match self {
-            Stage::Keep => "keep",
-            Stage::Enter => "enter",
-            Stage::Try => "try",
+            SandboxStage::Keep => "keep",
+            SandboxStage::Enter => "enter",
+            SandboxStage::Try => "try",
         }
     }
 
     /// The command that starts this process.
-    fn command(self, binary: &Path, plan: &Plan, verifier_threads: VerifierThreads) -> Command {
+    fn command(self, binary: &Path, plan: &SandboxPlan, verifier_threads: VerifierThreads) -> Command {
         let mut command = Command::new(binary);
         command
             .arg(SUBCOMMAND)
-            .arg(self.word())
+            .arg(self.argument())
             // Encoding cannot fail, because all paths and texts come from a configuration in UTF-8.
             .arg(serde_json::to_string(plan).unwrap_or_default())
-            .arg(verifier_threads.word())
+            .arg(verifier_threads.argument())
             .current_dir("/");
         command
     }
@@ -162,15 +162,15 @@ impl Stage {
 ///
 /// # Errors
 /// [`io::Error`] if this process cannot count its own threads.
-pub(super) fn command(binary: &Path, plan: &Plan) -> io::Result<Command> {
-    Ok(Stage::Keep.command(binary, plan, VerifierThreads::this_process()?))
+pub(super) fn command(binary: &Path, plan: &SandboxPlan) -> io::Result<Command> {
+    Ok(SandboxStage::Keep.command(binary, plan, VerifierThreads::this_process()?))
 }
 
 /// Tests whether this machine can enforce `plan`.
-pub(super) fn probe(binary: &Path, plan: &Plan) -> Result<(), String> {
+pub(super) fn probe(binary: &Path, plan: &SandboxPlan) -> Result<(), String> {
     let verifier_threads =
         VerifierThreads::this_process().map_err(|error| format!("this process cannot count its threads: {error}"))?;
-    let output = Stage::Try
+    let output = SandboxStage::Try
         .command(binary, plan, verifier_threads)
         .stdin(Stdio::null())
         .output()
@@ -199,19 +199,19 @@ pub fn main(arguments: impl IntoIterator<Item = OsString>) -> Option<ExitCode> {
     }))
 }
 
-fn run_stage(arguments: &[OsString]) -> Result<ExitCode, Fault> {
-    let [word, plan, verifier_threads] = arguments else {
-        return Err(Fault::NotForPeople);
+fn run_stage(arguments: &[OsString]) -> Result<ExitCode, SandboxFault> {
+    let [stage, plan, verifier_threads] = arguments else {
+        return Err(SandboxFault::NotForPeople);
     };
-    let stage = Stage::ALL.into_iter().find(|it| word == it.word());
+    let stage = SandboxStage::ALL.into_iter().find(|known| stage == known.argument());
     let plan = plan.to_str().and_then(|it| serde_json::from_str(it).ok());
     let verifier_threads = verifier_threads.to_str().and_then(VerifierThreads::parse);
     let (Some(stage), Some(plan), Some(verifier_threads)) = (stage, plan, verifier_threads) else {
-        return Err(Fault::NotForPeople);
+        return Err(SandboxFault::NotForPeople);
     };
     match stage {
-        Stage::Keep => keeper::keep(plan, verifier_threads),
-        Stage::Enter => Err(confine::become_program(&plan, verifier_threads)),
-        Stage::Try => confine::confine(&plan, verifier_threads).map(|()| ExitCode::SUCCESS),
+        SandboxStage::Keep => keeper::keep(plan, verifier_threads),
+        SandboxStage::Enter => Err(confine::become_program(&plan, verifier_threads)),
+        SandboxStage::Try => confine::confine(&plan, verifier_threads).map(|()| ExitCode::SUCCESS),
     }
 }

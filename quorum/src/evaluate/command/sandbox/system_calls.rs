@@ -1,5 +1,4 @@
-//! The system calls that a program in the sandbox may not make. The kernel (seccomp) refuses them with *operation not
-//! permitted*.
+//! The system calls that a program in the sandbox may not make. The kernel (seccomp) refuses them with `EPERM`.
 //!
 //! Landlock restricts access to files by path. This filter covers what Landlock cannot express.
 
@@ -10,7 +9,7 @@ use seccompiler::{
     BpfProgram, SeccompAction, SeccompCmpArgLen, SeccompCmpOp, SeccompCondition, SeccompFilter, SeccompRule,
 };
 
-use super::Fault;
+use super::SandboxFault;
 
 /// Always refused.
 const ALWAYS_REFUSED: &[i64] = &[
@@ -70,9 +69,11 @@ const X32_BIT: Option<i64> = Some(0x4000_0000);
 const X32_BIT: Option<i64> = None;
 
 /// Installs the filter for this process. If `network` is set, Internet sockets are allowed.
-pub(super) fn refuse(network: bool) -> Result<(), Fault> {
-    let failed =
-        |error: seccompiler::Error| Fault::Step { what: "restrict system calls", source: io::Error::other(error) };
+pub(super) fn refuse(network: bool) -> Result<(), SandboxFault> {
+    let failed = |error: seccompiler::Error| SandboxFault::Step {
+        what: "restrict system calls",
+        source: io::Error::other(error),
+    };
     let filter = filter(network).map_err(|error| failed(error.into()))?;
     seccompiler::apply_filter(&filter).map_err(failed)
 }

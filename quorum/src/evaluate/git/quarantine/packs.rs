@@ -1,5 +1,5 @@
-//! Receives the objects of a landing without a fetch. Before a ballot, a git gate can send a signed *pack*, which holds
-//! the git objects of its candidates, and their evidence files. If the pack cannot be used, the candidates are fetched.
+//! Receives the objects of a landing without a fetch. Before a ballot, a git gate can send the git objects of its
+//! candidates as a signed pack, with their evidence files. If the pack cannot be used, the candidates are fetched.
 //!
 //! Git checks the pack at least as strictly as a fetched one, and the evaluators hash each object again. The clone gets
 //! the ref of a candidate only if it has all objects of that candidate.
@@ -59,19 +59,19 @@ impl Quarantine {
             Err(fault) => tracing::debug!(%fault, "cannot use the pack of a landing, so the verifier fetches it"),
         }
         for candidate in &candidates {
-            self.fetch_early(LandingRefs { candidate, evidence: &[] }).await.map_err(|fault| fault.to_string())?;
+            self.run_prefetch(LandingRefs { candidate, evidence: &[] }).await.map_err(|fault| fault.to_string())?;
         }
         Ok(())
     }
 
     /// Adds the pack's objects to the clone, and creates the refs of its candidates. Returns `true` if the clone then
-    /// has all candidates, and `false` if the caller must fetch them. Holds the lock `fetching`, so ballots wait
+    /// has all candidates, and `false` if the caller must fetch them. Holds the lock `fetch_lock`, so ballots wait
     /// meanwhile.
     async fn store_pack(&self, pack: &SignedPack, candidates: &[ObjectId]) -> Result<bool, GitFault> {
         let Some(format) = candidates.first().map(ObjectId::format) else {
             return Ok(true);
         };
-        let early_refs = self.fetching.lock().await;
+        let prefetched_refs = self.fetch_lock.lock().await;
         let git = self.clone_of(format).await?;
         let mut objects = self.objects(&git, format)?;
         let mut missing = Vec::new();
@@ -83,13 +83,14 @@ impl Quarantine {
                 missing.push(reference);
             }
         }
-        self.keep(objects);
+        self.release_reader(objects);
         if missing.is_empty() {
             return Ok(true);
         }
-        // Leave the refs to an early fetch that is already getting one of them. That fetch would fail if its ref
+        // Leave the refs to a prefetch that is already getting one of them. That fetch would fail if its ref
         // appeared in the meantime.
-        let is_being_fetched = self.early_fetch.try_lock().is_err() && missing.iter().any(|it| early_refs.contains(it));
+        let is_being_fetched =
+            self.running_prefetch.try_lock().is_err() && missing.iter().any(|it| prefetched_refs.contains(it));
         if is_being_fetched || pack.objects().is_empty() || !has_packs(&git) {
             return Ok(false);
         }
@@ -100,7 +101,7 @@ impl Quarantine {
             objects.size("commit", candidate).await?;
             create_ref(&git, candidate).map_err(|_| GitFault::Unreadable("refs"))?;
         }
-        self.keep(objects);
+        self.release_reader(objects);
         self.upkeep.after_fetch(&git, &missing, [CANDIDATES, EVIDENCE]).await;
         Ok(true)
     }

@@ -50,7 +50,7 @@ async fn rejects_a_hidden_block_and_a_wrong_resolution_hash() {
         case.blocks = vec![block];
         let config = EvidenceConfig { constitution_runners: Some(true), ..EvidenceConfig::default() };
         let evaluator = config.evaluator(&world.quarantine(), super::scope().organism_id).expect("valid");
-        evaluator.evaluate(&case).await.expect("looked").against.join("; ")
+        evaluator.evaluate(&case).await.expect("looked").objections.join("; ")
     };
     assert_eq!(judge("pay", 2, |_| {}).await, "");
     assert_eq!(judge("elsewhere", 1, |_| {}).await, "");

@@ -1,4 +1,4 @@
-//! Tests what a verifier has before a ballot: early fetches, and objects that it has checked.
+//! Tests what a verifier has before a ballot: prefetches, and objects that it has checked.
 
 use super::*;
 
@@ -37,7 +37,7 @@ async fn a_failed_or_stalled_early_fetch_decides_nothing() {
     world.offer(&new);
     expect_approval(&evaluator, &old, &new).await;
 
-    let _stalled = quarantine.early_fetch.lock().await;
+    let _stalled = quarantine.running_prefetch.lock().await;
     let next = world.commit(&[("a", b"three")], &[&new]);
     world.offer(&next);
     expect_approval(&evaluator, &new, &next).await;
@@ -49,7 +49,7 @@ async fn a_ballot_does_not_wait_for_a_hint_with_other_refs() {
     world.offer(&new);
     let quarantine = world.quarantine();
     quarantine.prefetch(&hex::decode(&new).expect("hex"), &[Digest::of(b"other")]).await.expect_err("not attached");
-    let _stalled = quarantine.early_fetch.lock().await;
+    let _stalled = quarantine.running_prefetch.lock().await;
     expect_approval(&evaluator(Arc::clone(&quarantine), Symlinks::Reject), &old, &new).await;
 }
 
@@ -63,7 +63,8 @@ async fn the_first_fetch_goes_on_after_its_hint() {
     cancel_first_fetch(true).await;
 }
 
-/// Cancels the ballot or the hint that has started the first fetch, and expects that the fetch still brings the commit.
+/// Cancels the ballot or the prefetch that has started the first fetch, and expects that the fetch still brings the
+/// commit.
 async fn cancel_first_fetch(is_hint: bool) {
     let (world, old, new) = landing();
     world.offer(&new);
@@ -96,7 +97,8 @@ async fn a_checked_object_keeps_its_kind_and_its_limit() {
     world.offer(&new);
     let (quarantine, id) = (world.quarantine(), object_id(&new));
     for (kind, max) in [("blob", 1_000), ("commit", 1)] {
-        let mut objects = quarantine.candidate(LandingRefs { candidate: &id, evidence: &[] }).await.expect("fetched");
+        let mut objects =
+            quarantine.candidate_reader(LandingRefs { candidate: &id, evidence: &[] }).await.expect("fetched");
         let content = objects.read("commit", &id, 1_000).await.expect("read");
         assert_eq!(objects.read("commit", &id, 1_000).now_or_never().and_then(Result::ok), Some(content));
         assert!(objects.read(kind, &id, max).await.is_err());

@@ -13,10 +13,10 @@ async fn judges_a_change_on_a_history_with_harmless_flaws() {
         world.offer(&new);
         world.judge(&old, &new).await
     };
-    assert_eq!(judge("src").await.expect("fetched").against, [""; 0]);
+    assert_eq!(judge("src").await.expect("fetched").objections, [""; 0]);
     // The mode `040000` is still a folder, so the rules see the file that the change deletes.
-    let against = judge("ci").await.expect("fetched").against.join("; ");
-    assert!(against.contains("ci/a"), "{against}");
+    let objections = judge("ci").await.expect("fetched").objections.join("; ");
+    assert!(objections.contains("ci/a"), "{objections}");
 }
 
 #[tokio::test]

@@ -20,7 +20,7 @@ async fn rejects_a_commit_that_changes_other_lines_than_its_proposal_lists() {
         let contents = LandingContents::new(new.clone(), Some(Vec::new()));
         let contents = Box::new(contents.with_lines(Some(&listed)));
         let case = changed_case(&old.0, &new.0, Vec::new(), |it, _| it.contents = Some(contents));
-        assert_eq!(evaluator.evaluate(&case).await.expect("looked").against.len(), objections);
+        assert_eq!(evaluator.evaluate(&case).await.expect("looked").objections.len(), objections);
     }
 }
 
@@ -58,6 +58,6 @@ async fn rejects_a_commit_that_restores_undone_work_unless_persons_decide() {
             it.required_authority_variant = variant;
             it.request = Some(Box::new(request.clone()));
         });
-        assert_eq!(evaluator.evaluate(&case).await.expect("looked").against.concat(), expected);
+        assert_eq!(evaluator.evaluate(&case).await.expect("looked").objections.concat(), expected);
     }
 }

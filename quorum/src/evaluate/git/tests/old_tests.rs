@@ -46,7 +46,7 @@ async fn rejects_what_a_runner_hides_about_the_old_tests() {
         case.checks = vec![(check, BTreeSet::from([key(7).public_key()]))];
         let config = EvidenceConfig { constitution_runners: Some(true), ..EvidenceConfig::default() };
         let evaluator = config.evaluator(&world.quarantine(), scope().organism_id).expect("valid");
-        evaluator.evaluate(&case).await.expect("looked").against.join("; ")
+        evaluator.evaluate(&case).await.expect("looked").objections.join("; ")
     };
     assert_eq!(judge(grown, false, |_| {}).await, "");
     assert_eq!(judge(changed, true, |_| {}).await, "");
@@ -87,7 +87,7 @@ async fn rejects_a_guarded_file_that_the_intent_does_not_declare() {
         case.checks = vec![(check, BTreeSet::from([key(7).public_key()]))];
         let config = EvidenceConfig { constitution_runners: Some(true), ..EvidenceConfig::default() };
         let evaluator = config.evaluator(&world.quarantine(), scope().organism_id).expect("valid");
-        evaluator.evaluate(&case).await.expect("looked").against.join("; ")
+        evaluator.evaluate(&case).await.expect("looked").objections.join("; ")
     };
     assert_eq!(judge(b"six==2\n", true, false).await, "");
     assert_eq!(judge(b"seven\n", true, true).await, "");

@@ -6,7 +6,7 @@ use redlatch_service::diagnostics::Registry;
 use redlatch_types::records::{IntentNote, Owned, OwnerRule, Owners, PathRules, VoteVerdict};
 
 use super::*;
-use crate::evaluate::Panel;
+use crate::evaluate::EvaluatorSet;
 use crate::metrics::VerifierMetrics;
 
 fn rule(pattern: &str, person: &str) -> OwnerRule {
@@ -19,9 +19,9 @@ async fn neither_votes_for_nor_confirms_a_landing_that_lacks_an_owner() {
     let world = World::new();
     let quarantine = world.quarantine();
     let by_rules: Arc<dyn Evaluator> = Arc::new(evaluator(Arc::clone(&quarantine), Symlinks::Reject));
-    let panel =
-        Panel::new(vec![by_rules], Duration::from_secs(600)).with_builder(Arc::new(RequestEvaluator(quarantine)));
-    let metrics = VerifierMetrics::new(&Registry::new(), panel.names());
+    let evaluator_set = EvaluatorSet::new(vec![by_rules], Duration::from_secs(600))
+        .with_request_evaluator(Arc::new(RequestEvaluator(quarantine)));
+    let metrics = VerifierMetrics::new(&Registry::new(), evaluator_set.names());
     let verifier = "va".parse().expect("a name");
     let pay = rule("/pay", "anna");
     let old = world.commit(&[("pay", b"one")], &[]);
@@ -44,8 +44,8 @@ async fn neither_votes_for_nor_confirms_a_landing_that_lacks_an_owner() {
             );
         });
         case.path_rules = PathRules::new([pay.clone(), rule("/web/", "ben")]);
-        assert_eq!(panel.confirm(&case, &verifier).await.expect("looked").verdict(), expected);
-        let vote = panel.evaluate(&Arc::new(case), &verifier, &metrics).await.expect("a vote");
+        assert_eq!(evaluator_set.confirm(&case, &verifier).await.expect("looked").verdict(), expected);
+        let vote = evaluator_set.evaluate(&Arc::new(case), &verifier, &metrics).await.expect("a vote");
         assert_eq!(vote.findings.verdict(), expected);
     }
 }
