@@ -30,21 +30,22 @@ use crate::authority::{
     Permit, QuorumKey, RecordedAnswer, Resource, TrackedIntent, Transaction, TransactionStage, intent_index,
 };
 use crate::planted::Bug;
-use crate::updates::{end_intent, raise_counter, release, release_challenges, store_first_outcome};
+use crate::updates::{end_intent, raise_counter, release_challenges, release_resource, store_first_outcome};
 use crate::{checks, declined, evidence_rules, gates, heads, mission, queue, repeats, review, revocations};
 
 use stops::{
-    attempt_prepared, attempt_stored, chained, grounds_reset, latch_claimed, latched, rollback_ordered, stop_finished,
+    attempt_prepared, attempt_stored, latch_claimed, red_chained, red_latched, rollback_ordered, stop_finished,
+    stops_reset,
 };
 
 /// Applies `event` to `state`.
 pub fn evolve(state: &mut Authority, event: &Event) {
     intent_index::refresh(state);
-    evidence_rules::follow(state, event);
-    review::follow(state, event);
-    revocations::follow_subject(state, event);
+    evidence_rules::void_stale(state, event);
+    review::update_due_answers(state, event);
+    revocations::before_event(state, event);
     dispatch(state, event);
-    revocations::follow(state, event);
+    revocations::after_event(state, event);
 }
 
 /// Hands an event to the function that applies it.
@@ -52,60 +53,62 @@ fn dispatch(state: &mut Authority, event: &Event) {
     match event {
         Event::Bootstrapped(genesis, _) => genesis_accepted(state, genesis),
         Event::Ticked(number, time, _) => ticked(state, *number, *time),
-        Event::Frozen(digest, _, intent, origin) => frozen(state, digest, intent, origin.as_deref()),
-        Event::Withdrawn(digest, origin) => withdrawn(state, digest, origin),
+        Event::Frozen(digest, _, intent, origin) => intent_frozen(state, digest, intent, origin.as_deref()),
+        Event::Withdrawn(digest, origin) => intent_withdrawn(state, digest, origin),
         Event::Refused(subject, ..) => *state.audits.entry(subject.clone()).or_default() += 1,
         Event::StateRoot(_) => {}
         Event::Mission(event) => mission::changed(state, event),
         Event::MissionsRecorded(count, origin) => mission::records_confirmed(state, *count, origin),
         Event::CheckRequested(job, origin) => checks::requested(state, job, origin),
-        Event::CheckReported(runner, it, envelope) => checks::reported(state, runner, it, envelope),
+        Event::CheckReported(runner, receipt, envelope) => checks::reported(state, runner, receipt, envelope),
         Event::GateReported(report, _) => gates::reported(state, report),
         Event::HeadAdopted(moved) => gates::adopted(state, moved),
         Event::Evidence(act, origin) => _ = evidence_rules::recorded(state, act, origin),
         Event::Queue(event, origin) => _ = queue::changed(state, event, origin.as_deref()),
         Event::ChallengeIssued(id, challenge, by) => challenge_issued(state, *id, challenge, by),
-        Event::ApprovalRecorded(intent, by, it) => answer_recorded(state, *intent, by, it, None),
-        Event::DeclineRecorded(intent, by, it) => decline_recorded(state, *intent, by, it),
+        Event::ApprovalRecorded(intent, person, approval) => answer_recorded(state, *intent, person, approval, None),
+        Event::DeclineRecorded(intent, person, decline) => decline_recorded(state, *intent, person, decline),
         Event::Declined(intent, ..) | Event::Voided(intent, _) => end_intent(state, intent),
         // Positive transactions.
-        Event::Authorized(body) => authorized(state, body),
+        Event::Authorized(body) => intent_authorized(state, body),
         Event::Prepared(id, transaction) => transaction_prepared(state, id, transaction),
         Event::Committed(marker) => committed(state, marker),
-        Event::Aborted(id, intent, _) => aborted(state, id, intent),
+        Event::Aborted(id, intent, _) => transaction_aborted(state, id, intent),
         Event::EffectClaimed(id, _, key, claim) => effect_claimed(state, id, claim, *key),
         Event::EffectReported(id, outcome, head, _) => outcome_recorded(state, id, *outcome, head),
         Event::EffectResolved(id, outcome, head) => outcome_recorded(state, id, *outcome, head),
         Event::EffectWithheld(id, _) => effect_withheld(state, id),
         Event::Activated(id, ..) => change_activated(state, id),
         // The stop path.
-        Event::RedLatched(receipt, place, ground, envelope) => latched(state, receipt, *place, ground, envelope),
-        Event::RedChained(number, root) => chained(&mut state.outbox, *number, *root),
+        Event::RedLatched(receipt, arrival, stop, envelope) => red_latched(state, receipt, *arrival, stop, envelope),
+        Event::RedChained(number, root) => red_chained(&mut state.outbox, *number, *root),
         Event::SafetyIntentStored(attempt) => attempt_stored(state, attempt),
-        Event::SafetyPrepared(id, it, _) => attempt_prepared(state, it.latch_epoch, *id),
+        Event::SafetyPrepared(id, capability, _) => attempt_prepared(state, capability.latch_epoch, *id),
         Event::LatchCommitting(number, id) => latch_claimed(state, *number, *id),
         Event::SafetyCommitted(marker) => state.issued.marker = marker.marker,
         Event::RollbackOrdered(order) => rollback_ordered(state, order),
         Event::SafetyTerminal(number, id) => stop_finished(state, *number, *id),
         Event::OutboxAcknowledged(number, _) => _ = state.latches.remove(number),
         Event::StopPathProven(as_of, ..) => state.stop_path_proven_at = *as_of,
-        Event::GroundsReset(grounds) => grounds_reset(state, grounds),
+        Event::GroundsReset(stops) => stops_reset(state, stops),
         // Parties and rules.
-        Event::RootActed(act, Some(ground), _) => root_acted(state, act, ground),
+        Event::RootActed(act, Some(stop), _) => root_acted(state, act, stop),
         Event::RootActed(act, None, _) => pins_added(state, act),
         Event::BootCounted(claim, envelope) => boot_counted(state, claim, envelope.key),
-        Event::QuorumKeyActivated(epoch, key, it, _) => key_activated(state, *epoch, *key, *it),
+        Event::QuorumKeyActivated(epoch, group_key, package_digest, _) => {
+            key_activated(state, *epoch, *group_key, *package_digest)
+        }
         Event::QuorumKeyVoided(_) => key_voided(state),
         Event::ConstitutionAmended(new) => constitution_amended(state, new),
         Event::RosterChanged(roster) | Event::NodeRejoined(roster, _) => roster_changed(state, roster),
         Event::FeatureLevelRaised(level, _) => level_raised(state, *level),
-        Event::EpochPublished(epoch) => govern(state, |it| it.epoch = (**epoch).clone()),
-        Event::SubjectChanged(subject) => govern(state, |it| subject_changed(it, subject)),
-        Event::HumanKeyChanged(key) => govern(state, |it| human_key_changed(it, key)),
-        Event::GrantGiven(old, grant) => govern(state, |it| grant_given(it, *old, grant)),
-        Event::GrantDemoted(old, grant) => govern(state, |it| grant_given(it, Some(*old), grant)),
-        Event::GrantRevoked(id) => govern(state, |it| _ = it.grants.remove(id)),
-        Event::RepositoryAdded(added) => govern(state, |it| repository_added(it, added)),
+        Event::EpochPublished(epoch) => change_governance(state, |it| it.epoch = (**epoch).clone()),
+        Event::SubjectChanged(subject) => change_governance(state, |it| subject_changed(it, subject)),
+        Event::HumanKeyChanged(key) => change_governance(state, |it| human_key_changed(it, key)),
+        Event::GrantGiven(old, grant) => change_governance(state, |it| grant_given(it, *old, grant)),
+        Event::GrantDemoted(old, grant) => change_governance(state, |it| grant_given(it, Some(*old), grant)),
+        Event::GrantRevoked(id) => change_governance(state, |it| _ = it.grants.remove(id)),
+        Event::RepositoryAdded(added) => change_governance(state, |it| repository_added(it, added)),
     }
 }
 
@@ -117,7 +120,7 @@ fn ticked(state: &mut Authority, tick: TickNumber, state_time: u64) {
     drop_expired_records(state);
 }
 
-fn frozen(state: &mut Authority, digest: &IntentDigest, intent: &Intent, origin: Option<&Origination>) {
+fn intent_frozen(state: &mut Authority, digest: &IntentDigest, intent: &Intent, origin: Option<&Origination>) {
     if let Some(origin) = origin {
         store_first_outcome(state, origin, Accepted::Frozen(*digest));
     }
@@ -128,7 +131,7 @@ fn frozen(state: &mut Authority, digest: &IntentDigest, intent: &Intent, origin:
         frozen_at: state.clock.state_time,
         stage: IntentStage::Frozen,
         deciders: Vec::new(),
-        lines: origin.and_then(|it| declined::lines_of_intent(state, intent, it)),
+        lines: origin.and_then(|origin| declined::lines_of_intent(state, intent, origin)),
     };
     state.intents.insert(*digest, live);
     intent_index::update(state, digest);
@@ -136,10 +139,10 @@ fn frozen(state: &mut Authority, digest: &IntentDigest, intent: &Intent, origin:
     queue::intent_frozen(state, *digest, intent);
 }
 
-fn withdrawn(state: &mut Authority, digest: &IntentDigest, origin: &Origination) {
+fn intent_withdrawn(state: &mut Authority, digest: &IntentDigest, origin: &Origination) {
     store_first_outcome(state, origin, Accepted::Withdrawn(*digest));
     // A waiting revocation can be withdrawn after its activation has lapsed. Its COMMIT still ends as each one does.
-    if state.intents.get(digest).is_some_and(|it| intent_index::is_open(state, &it.stage)) {
+    if state.intents.get(digest).is_some_and(|tracked| intent_index::is_open(state, &tracked.stage)) {
         end_intent(state, digest);
     }
 }
@@ -155,7 +158,7 @@ fn decline_recorded(state: &mut Authority, intent: IntentDigest, person: &Subjec
     answer_recorded(state, intent, person, &decline.assertion, reason);
 }
 
-fn authorized(state: &mut Authority, body: &Authorized) {
+fn intent_authorized(state: &mut Authority, body: &Authorized) {
     let digest = body.decision.binding.intent_digest;
     state.stepped.insert(digest);
     if let Basis::Human(_, approvals) = &body.basis {
@@ -217,8 +220,8 @@ fn committed(state: &mut Authority, marker: &CommitMarker) {
 }
 
 /// Ends a prepared transaction. The intent's challenges were released when it was decided.
-fn aborted(state: &mut Authority, id: &TransactionId, intent: &IntentDigest) {
-    release(state, id);
+fn transaction_aborted(state: &mut Authority, id: &TransactionId, intent: &IntentDigest) {
+    release_resource(state, id);
     state.transactions.remove(id);
     state.intents.remove(intent);
     intent_index::update(state, intent);
@@ -241,11 +244,11 @@ fn outcome_recorded(state: &mut Authority, id: &TransactionId, outcome: OutcomeK
 fn effect_withheld(state: &mut Authority, id: &TransactionId) {
     let now = state.clock.state_time;
     set_effect(state, id, EffectStage::Withheld(now));
-    release(state, id);
+    release_resource(state, id);
 }
 
 /// Changes the governance in force. Does nothing before the genesis.
-fn govern(state: &mut Authority, change: impl FnOnce(&mut Governance)) {
+fn change_governance(state: &mut Authority, change: impl FnOnce(&mut Governance)) {
     if let Some(governance) = &mut state.governance {
         change(governance);
     }
@@ -253,19 +256,21 @@ fn govern(state: &mut Authority, change: impl FnOnce(&mut Governance)) {
 
 fn constitution_amended(state: &mut Authority, next: &Constitution) {
     checks::amended(state, next);
-    heads::forget_free(state);
+    heads::forget_unprotected(state);
 }
 
 fn level_raised(state: &mut Authority, level: u64) {
     // Below level 11, the state does not record that a recovery has lost leaves. But such leaves may have raised the
     // level and contained guarded calls. So after any earlier recovery, assume that calls were lost.
-    let may_have_lost_calls =
-        state.governance.as_ref().is_some_and(|it| it.feature_level < TEAM_LEVEL && it.history > 0);
-    govern(state, |it| it.feature_level = level);
+    let may_have_lost_calls = state
+        .governance
+        .as_ref()
+        .is_some_and(|governance| governance.feature_level < TEAM_LEVEL && governance.history > 0);
+    change_governance(state, |it| it.feature_level = level);
     if may_have_lost_calls {
         repeats::leaves_lost(state);
     }
-    heads::forget_free(state);
+    heads::forget_unprotected(state);
 }
 
 fn key_activated(state: &mut Authority, epoch: KeyEpoch, group_key: PublicKey, package: Digest) {
@@ -280,11 +285,11 @@ fn key_activated(state: &mut Authority, epoch: KeyEpoch, group_key: PublicKey, p
 /// Removes the quorum's key. `epoch.quorum_key_epoch` needs no change here: an `EpochPublished` event in the same entry
 /// resets it.
 fn key_voided(state: &mut Authority) {
-    govern(state, |it| it.quorum_key = None);
+    change_governance(state, |it| it.quorum_key = None);
 }
 
 fn roster_changed(state: &mut Authority, roster: &Roster) {
-    govern(state, |it| it.roster = roster.clone());
+    change_governance(state, |it| it.roster = roster.clone());
 }
 
 fn subject_changed(governance: &mut Governance, subject: &ClientIdentity) {
@@ -338,10 +343,10 @@ fn genesis_accepted(state: &mut Authority, genesis: &Genesis) {
         constitution: genesis.constitution.clone(),
         roster: genesis.roster.clone(),
         epoch: EpochRecord {
-            autonomy_epoch: last.map(|r| r.activated_autonomy_epoch).unwrap_or_default(),
-            active_mode: last.map_or(Mode::HumanGated, |r| r.activated_mode),
-            activation_receipt_id: last.map_or(Digest::ZERO, |r| r.id()),
-            grants_digest: last.map_or(Digest::ZERO, |r| r.grants_digest),
+            autonomy_epoch: last.map(|receipt| receipt.activated_autonomy_epoch).unwrap_or_default(),
+            active_mode: last.map_or(Mode::HumanGated, |receipt| receipt.activated_mode),
+            activation_receipt_id: last.map_or(Digest::ZERO, |receipt| receipt.id()),
+            grants_digest: last.map_or(Digest::ZERO, |receipt| receipt.grants_digest),
             issuance_frozen: false,
             constitution_epoch: genesis.constitution.constitution_epoch,
             quorum_key_epoch: KeyEpoch(0),
@@ -352,14 +357,14 @@ fn genesis_accepted(state: &mut Authority, genesis: &Genesis) {
         grants: genesis
             .grants
             .iter()
-            .map(|g| {
-                let stored = Grant { grant: g.clone(), committed: 0, today: None, canary: None };
-                (g.id(), stored)
+            .map(|grant| {
+                let stored = Grant { grant: grant.clone(), committed: 0, today: None, canary: None };
+                (grant.id(), stored)
             })
             .collect(),
-        subjects: genesis.subjects.iter().map(|s| (s.subject_id.clone(), s.clone())).collect(),
+        subjects: genesis.subjects.iter().map(|subject| (subject.subject_id.clone(), subject.clone())).collect(),
         quorum_key: None,
-        human_keys: genesis.human_keys.iter().map(enrolled).collect(),
+        human_keys: genesis.human_keys.iter().map(human_key_entry).collect(),
         feature_level: genesis.feature_level,
         root_acts: 0,
         repositories: BTreeMap::new(),
@@ -368,16 +373,16 @@ fn genesis_accepted(state: &mut Authority, genesis: &Genesis) {
     });
 }
 
-fn enrolled(key: &EnrolledKey) -> (HumanKeyId, HumanKey) {
+fn human_key_entry(key: &EnrolledKey) -> (HumanKeyId, HumanKey) {
     let stored = HumanKey { key: key.clone(), counter: key.counter };
     (key.id(), stored)
 }
 
 /// Puts new pins, new parties and a new organism epoch into force. Everything issued earlier is
-/// void, and everything is frozen until persons reset it.
-fn root_acted(state: &mut Authority, act: &RootAct, ground: &Ground) {
-    state.issued.ground = ground.number;
-    state.grounds.insert(ground.number, ground.clone());
+/// void, and everything is stopped until persons reset it.
+fn root_acted(state: &mut Authority, act: &RootAct, stop: &Ground) {
+    state.issued.stop = stop.number;
+    state.grounds.insert(stop.number, stop.clone());
     let Some(governance) = &mut state.governance else {
         return;
     };
@@ -389,8 +394,9 @@ fn root_acted(state: &mut Authority, act: &RootAct, ground: &Ground) {
         let is_terminal = |latch: &Latch| matches!(latch.state, LatchState::Terminal(_));
         state.latches.retain(|_, latch| !is_terminal(latch));
     }
-    let replaces_verifier =
-        act.replacement().is_some_and(|it| it.parties.iter().any(|it| it.role == PartyRole::Verifier));
+    let replaces_verifier = act
+        .replacement()
+        .is_some_and(|replacement| replacement.parties.iter().any(|party| party.role == PartyRole::Verifier));
     governance.awaits_key |= replaces_verifier && governance.feature_level >= REPLACEMENT_LEVEL;
     if governance.roster.verifiers != act.roster.verifiers && !Bug::OldQuorumKeyKept.planted() {
         governance.quorum_key = None;
@@ -504,8 +510,8 @@ fn change_activated(state: &mut Authority, id: &TransactionId) {
         return;
     };
     state.stepped.insert(intent);
-    release(state, id);
-    let resource = state.intents.get(&intent).map(|i| i.intent.payload.resource().id());
+    release_resource(state, id);
+    let resource = state.intents.get(&intent).map(|it| it.intent.payload.resource().id());
     if let Some(resource) = resource.and_then(|id| state.resources.get_mut(&id)) {
         resource.store_version += 1;
     }
@@ -568,9 +574,9 @@ fn effect_reported(state: &mut Authority, id: &TransactionId, outcome: OutcomeKi
         checks::landed(state, &intent);
         declined::landed(state, &intent);
         heads::landed(state, id);
-        repeats::done(state, &intent);
+        repeats::remember_done(state, &intent);
     }
-    release(state, id);
+    release_resource(state, id);
     let Some(intent) = state.intents.get(&intent) else {
         return;
     };
@@ -589,7 +595,7 @@ fn rolled_back(state: &mut Authority, id: &TransactionId, outcome: OutcomeKind, 
     let order = rollback.order.clone();
     declined::rollback_answered(state, &order, outcome);
     if outcome == OutcomeKind::Done {
-        release(state, &order.compensates);
+        release_resource(state, &order.compensates);
         if let Some(transaction) = state.transactions.get_mut(&order.compensates)
             && let TransactionStage::Committed(_, effect) = &mut transaction.stage
             && matches!(effect, EffectStage::Done(_) | EffectStage::Unknown)
@@ -599,7 +605,7 @@ fn rolled_back(state: &mut Authority, id: &TransactionId, outcome: OutcomeKind, 
         }
         heads::moved(state, &order.resource.id(), head);
     }
-    // Persons have already reset the ground, so the order is not needed after this answer.
+    // Persons have already reset the stop, so the order is not needed after this answer.
     if !state.is_frozen_by(order.latch_epoch) {
         state.rollbacks.remove(id);
     }
@@ -631,7 +637,7 @@ fn is_expired(state: &Authority, intent: &TrackedIntent, now: u64) -> bool {
     match &intent.stage {
         IntentStage::Frozen => now >= intent.intent.expires_at,
         IntentStage::Authorized(permit) => now >= permit.capability.expires_at,
-        IntentStage::InTransaction(id) => match state.transactions.get(id).map(|t| &t.stage) {
+        IntentStage::InTransaction(id) => match state.transactions.get(id).map(|it| &it.stage) {
             None => true,
             // A prepared transaction waits for its Abort. It is dropped here only after its intent
             // has expired.

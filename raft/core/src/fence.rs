@@ -1,11 +1,7 @@
-//! The fence: the one place where a latch, a freeze or a newer epoch stops positive commands.
+//! The fence: the one check that refuses positive commands after a stop or in a newer epoch.
 //!
-//! A *latch* is a RED of the sentinel whose stop is not complete yet. A *ground* records what is frozen and why, and
-//! stays until persons reset it. An *act* is something that a command would permit. Its *reach* is the set of places
-//! and parties that it involves, and a stop covers the act if one of the stop's scopes meets that reach.
-//!
-//! The fence judges a command at its position in the journal, and not at the time when it was
-//! proposed. [`crate::scope`] says what a stop covers.
+//! The fence judges a command at its position in the journal, and not at the time when it was proposed. A stop blocks
+//! commands first through its pending latch, and then until persons reset it. [`crate::scope`] says what a stop covers.
 
 use std::cell::LazyCell;
 use std::collections::BTreeSet;
@@ -20,24 +16,24 @@ use crate::admit::Command;
 use crate::authority::{Authority, TrackedIntent};
 use crate::guard::{ensure, governance, require};
 use crate::planted::Bug;
-use crate::scope::{Act, acts_of};
+use crate::scope::{PositiveAct, acts_of};
 
 impl Authority {
     /// Returns the refusal if a stop covers the act now. This applies the rules of the latest feature level, whatever
     /// the organism's level is. So a node can hold back a job even if its journal would still accept the result.
-    pub fn stop_of(&self, act: Act<'_>) -> Option<Refusal> {
+    pub fn stop_of(&self, act: PositiveAct<'_>) -> Option<Refusal> {
         check_stops(self, act, LATEST_LEVEL).err()
     }
 }
 
-/// Refuses a positive act if a latch or freeze covers it, or if the epoch's flag `issuance_frozen` is set.
+/// Refuses a positive act if a stop covers it, or if the epoch's flag `issuance_frozen` is set.
 ///
 /// A step of an intent is also refused if an earlier effect on its resource must still be undone, if its block versions
 /// or its autonomy epoch are not those in force, or if the quorum awaits a new key.
-pub(crate) fn fence(state: &Authority, act: Act<'_>) -> Result<(), Refusal> {
+pub(crate) fn fence(state: &Authority, act: PositiveAct<'_>) -> Result<(), Refusal> {
     let governance = governance(state)?;
     check_stops(state, act, governance.feature_level)?;
-    let Act::Intent(TrackedIntent { intent, .. }) = act else {
+    let PositiveAct::Intent(TrackedIntent { intent, .. }) = act else {
         return Ok(());
     };
     // An open rollback closes its resource for every subject, also for those that the stop does not name.
@@ -64,49 +60,49 @@ pub(crate) fn fence_command(state: &Authority, command: &Command) -> Result<(), 
     acts.try_for_each(|it| check_stops(state, it, level))
 }
 
-/// Refuses an act that a latch or freeze covers, by the rules of a feature level. Every stop covers a change of the
-/// organism. The exception is a reset: it passes the freezes if `names_every_ground` accepts it, but it passes no
-/// latch.
-fn check_stops(state: &Authority, act: Act<'_>, level: u64) -> Result<(), Refusal> {
-    let intent = if let Act::Intent(live) = act { Some(&live.intent) } else { None };
-    let changes_organism = matches!(act, Act::Organism) || intent.is_some_and(|it| !it.action.is_operational());
+/// Refuses an act that a latch or a stop in force covers, by the rules of a feature level. Every stop covers a change
+/// of the organism, except a reset that `names_every_stop` accepts. Even that reset passes no latch.
+fn check_stops(state: &Authority, act: PositiveAct<'_>, level: u64) -> Result<(), Refusal> {
+    let intent = if let PositiveAct::Intent(live) = act { Some(&live.intent) } else { None };
+    let changes_organism = matches!(act, PositiveAct::Organism) || intent.is_some_and(|it| !it.action.is_operational());
     // A stop of everything does not cover a person's approval (`Consent`). Otherwise persons could never end that stop.
-    let is_consent = matches!(act, Act::Consent(..));
-    let scope_applies = |it: &&RedScope| !is_consent || **it != RedScope::Everything;
+    let is_consent = matches!(act, PositiveAct::Consent { .. });
+    let scope_applies = |scope: &&RedScope| !is_consent || **scope != RedScope::Everything;
     let reach = LazyCell::new(|| state.reach(act, level));
 
     // While a latch is pending, the reach also includes the subjects that the act only lists, such as a check's
     // runners.
-    let latched = state.pending_latches().any(|latch| {
+    let is_latched = state.pending_latches().any(|latch| {
         let scopes = latch.receipt.mandate.scopes.iter().filter(scope_applies);
         changes_organism || Reach::clone(&reach).while_pending().meets(scopes)
     });
-    require(!latched, Refusal::RedLatched, Bug::LatchUnseen)?;
-    let mut grounds = state.grounds.values();
-    let frozen = if let Some(ActionPayload::ResetFrozen(reset)) = intent.map(|it| &it.payload) {
-        !names_every_ground(grounds, reset)
+    require(!is_latched, Refusal::RedLatched, Bug::LatchUnseen)?;
+    let mut stops = state.grounds.values();
+    let is_stopped = if let Some(ActionPayload::ResetFrozen(reset)) = intent.map(|it| &it.payload) {
+        !names_every_stop(stops, reset)
     } else {
         let is_issuance_frozen = governance(state)?.epoch.issuance_frozen && !is_consent;
-        is_issuance_frozen || grounds.any(|it| changes_organism || reach.meets(it.scopes.iter().filter(scope_applies)))
+        is_issuance_frozen
+            || stops.any(|stop| changes_organism || reach.meets(stop.scopes.iter().filter(scope_applies)))
     };
-    require(!frozen, Refusal::Frozen, Bug::FreezeUnseen)
+    require(!is_stopped, Refusal::Frozen, Bug::FreezeUnseen)
 }
 
-/// Whether all grounds that the reset names are in force, and no other ground shares a scope with them. `grounds` are
-/// the grounds in force.
-pub fn names_every_ground<'a>(grounds: impl Iterator<Item = &'a Ground> + Clone, reset: &ResetPayload) -> bool {
-    let is_named = |ground: &Ground| reset.grounds.contains(&ground.number);
-    let scopes = grounds.clone().filter(|it| is_named(it));
+/// Whether all stops that the reset names are in `stops`, the stops in force, and no other stop shares a scope
+/// with them.
+pub fn names_every_stop<'a>(stops: impl Iterator<Item = &'a Ground> + Clone, reset: &ResetPayload) -> bool {
+    let is_named = |stop: &Ground| reset.grounds.contains(&stop.number);
+    let scopes = stops.clone().filter(|it| is_named(it));
     let scopes: Vec<&RedScope> = scopes.flat_map(|it| &it.scopes).collect();
-    let live: BTreeSet<GroundNumber> = grounds.clone().map(|it| it.number).collect();
+    let live: BTreeSet<GroundNumber> = stops.clone().map(|it| it.number).collect();
     let all_live = reset.grounds.iter().all(|number| live.contains(number));
     let overlaps_named_scopes = |scope: &RedScope| {
         *scope == RedScope::Everything || scopes.contains(&&RedScope::Everything) || scopes.contains(&scope)
     };
-    let mut others = grounds.filter(|it| !is_named(it));
-    let no_ground_remains = others.all(|it| !it.scopes.iter().any(overlaps_named_scopes));
-    // `check_payload` refuses a reset that names no ground.
-    all_live && (no_ground_remains || Bug::ResetForgetsGrounds.planted())
+    let mut others = stops.filter(|it| !is_named(it));
+    let no_stop_remains = others.all(|stop| !stop.scopes.iter().any(overlaps_named_scopes));
+    // `check_payload` refuses a reset that names no stop.
+    all_live && (no_stop_remains || Bug::ResetForgetsGrounds.planted())
 }
 
 /// Refuses a second positive step of one intent in the same entry. Each step needs an entry of its

@@ -1,12 +1,11 @@
-//! The genesis of a new organism, from its parties and their terms.
+//! Builds the genesis of a new organism, from its parties and their terms.
 //!
 //! ```text
-//!   Terms ─▶ kernel ─▶ constitution ─▶ activations ─▶ Genesis
+//!   FoundingTerms ─▶ kernel ─▶ constitution ─▶ activation receipts of the modes ─▶ Genesis
 //! ```
 //!
-//! An *activation* is a receipt that puts a mode into force. Development and production organisms differ only in their
-//! terms and in their activations. This module does not check the terms: the journal does that when it gets the genesis
-//! as its first command.
+//! Development and production organisms differ only in their terms and in their activations. This module does not check
+//! the terms: the journal does that when it gets the genesis as its first command.
 
 use std::collections::BTreeSet;
 
@@ -24,7 +23,7 @@ use crate::registry::registry_digest;
 
 /// The parties of a new organism, and the terms on which it starts.
 #[derive(Debug, Clone)]
-pub struct Terms {
+pub struct FoundingTerms {
     /// Name for people.
     pub organism_name: Name,
     /// Production or development.
@@ -70,7 +69,7 @@ pub struct Terms {
 }
 
 /// Builds the genesis.
-pub fn genesis(terms: Terms) -> Genesis {
+pub fn genesis(terms: FoundingTerms) -> Genesis {
     let mut kernel = kernel(&terms);
     if terms.feature_level >= TEAM_LEVEL && needs_served_passkeys(&terms.human_keys, terms.human_approvals_required) {
         kernel.set_allowance(Allowance::ServedPasskeys, true);
@@ -118,18 +117,17 @@ pub fn on_one_server(mut genesis: Genesis, allowances: &[Allowance]) -> Genesis 
     genesis
 }
 
-/// Whether too few persons have a local passkey to reach `approvals`, while some passkey is *served*: made for a
-/// console on a server, and not for `localhost`. The genesis then allows served passkeys to decide changes of the
-/// organism.
+/// Whether too few persons have a passkey for `localhost` to reach `approvals`, while some passkey is for a console on
+/// a server. The genesis then allows such passkeys to decide changes of the organism.
 pub fn needs_served_passkeys(keys: &[EnrolledKey], approvals: u64) -> bool {
     let is_local = |key: &EnrolledKey| key.relying_party.as_ref().is_none_or(|it| it.as_str() == "localhost");
     let persons_with_local_key = BTreeSet::from_iter(keys.iter().filter(|it| is_local(it)).map(|it| &it.subject_id));
     (persons_with_local_key.len() as u64) < approvals && !keys.iter().all(is_local)
 }
 
-fn kernel(terms: &Terms) -> SafetyKernel {
+fn kernel(terms: &FoundingTerms) -> SafetyKernel {
     let roster = &terms.roster;
-    let builds: Vec<Digest> = roster.verifiers.iter().map(|v| v.builds_digest).collect();
+    let builds: Vec<Digest> = roster.verifiers.iter().map(|it| it.builds_digest).collect();
     SafetyKernel {
         kernel_id: KernelName::default(),
         verifier_binary_digest: Digest::of(&builds.to_canonical()),
@@ -155,13 +153,15 @@ fn kernel(terms: &Terms) -> SafetyKernel {
 
 /// Returns the repositories in which persons approve a change, rather than one exact commit. From `QUEUE_LEVEL` on,
 /// these are all scopes of the subjects with the role `gate`.
-fn gated_repositories(terms: &Terms) -> Vec<Name> {
-    let gates =
-        terms.subjects.iter().filter(|it| it.actor_kind == ActorKind::Gate && terms.feature_level >= QUEUE_LEVEL);
+fn gated_repositories(terms: &FoundingTerms) -> Vec<Name> {
+    let gates = terms
+        .subjects
+        .iter()
+        .filter(|subject| subject.actor_kind == ActorKind::Gate && terms.feature_level >= QUEUE_LEVEL);
     Vec::from_iter(BTreeSet::from_iter(gates.flat_map(|it| it.scopes.clone())))
 }
 
-fn constitution(terms: &Terms, kernel: &SafetyKernel) -> Constitution {
+fn constitution(terms: &FoundingTerms, kernel: &SafetyKernel) -> Constitution {
     Constitution {
         constitution_epoch: ConstitutionEpoch(1),
         previous_constitution_digest: Digest::ZERO,
@@ -201,7 +201,11 @@ fn constitution(terms: &Terms, kernel: &SafetyKernel) -> Constitution {
 
 /// Returns the activations of a genesis. The first is HUMAN_GATED at epoch 1. A development organism continues with
 /// POLICY_AUTONOMOUS at epoch 2.
-fn activations(terms: &Terms, kernel: &SafetyKernel, constitution: &Constitution) -> Vec<AutonomyActivationReceipt> {
+fn activations(
+    terms: &FoundingTerms,
+    kernel: &SafetyKernel,
+    constitution: &Constitution,
+) -> Vec<AutonomyActivationReceipt> {
     let receipt = |previous: Digest, epoch: u64, mode: Mode, grants_digest: Digest| AutonomyActivationReceipt {
         previous_mode_epoch_digest: previous,
         previous_constitution_epoch: ConstitutionEpoch(epoch - 1),

@@ -1,8 +1,5 @@
-//! The journal's rules about git gates: their reports, the landings that they can carry out, and the adoption of a
-//! head.
-//!
-//! A gate's *report* says whether the gate is a relay, and lists the refs that have moved without permission. Each
-//! report names the digest of the previous one. With an *adoption*, persons accept the new head of such a ref.
+//! The journal's rules about git gates: their reports, the landings that they can perform, and the adoption of a ref
+//! that has moved without permission.
 
 use redlatch_types::event::{Accepted, Event};
 use redlatch_types::limits::{FORGE_LEVEL, MOVED_REFS_MAX};
@@ -22,27 +19,31 @@ impl Authority {
     /// Whether the gate may be moving a ref: a claim has no outcome, or a rollback is neither done nor reset.
     pub fn is_moving(&self, reference: &GitRef) -> bool {
         let id = reference.id();
-        let reserving = self.resources.get(&id).and_then(|it| self.transactions.get(&it.reserved_by?));
-        let is_claimed = reserving.is_some_and(|it| {
-            matches!(it.stage, TransactionStage::Committed(_, EffectStage::Claimed(..) | EffectStage::Unknown))
+        let reserving = self.resources.get(&id).and_then(|resource| self.transactions.get(&resource.reserved_by?));
+        let is_claimed = reserving.is_some_and(|transaction| {
+            matches!(transaction.stage, TransactionStage::Committed(_, EffectStage::Claimed(..) | EffectStage::Unknown))
         });
-        is_claimed || self.rollbacks.values().any(|it| !it.is_done() && it.order.resource.git_ref() == Some(reference))
+        is_claimed
+            || self
+                .rollbacks
+                .values()
+                .any(|rollback| !rollback.is_done() && rollback.order.resource.git_ref() == Some(reference))
     }
 }
 
-/// Records a gate's report. This permits nothing, so no RED stops it.
+/// Records a gate's report, which must name the digest of the previous one. This permits nothing, so no RED stops it.
 pub(crate) fn report(state: &Authority, signed: &Signed<GateReport>) -> Decision {
     let governance = governance(state)?;
     let report = signed.record();
     check_scope(governance, signed.scope())?;
     let gate = governance.subject_by_key(signed.key()).filter(|it| it.actor_kind == ActorKind::Gate);
-    let refs_are_in_repository = report.moved.iter().all(|it| it.resource.repository == report.repository);
+    let refs_are_in_repository = report.moved.iter().all(|moved| moved.resource.repository == report.repository);
     ensure(
-        refs_are_in_repository && gate.is_some_and(|it| it.scopes.contains(&report.repository)),
+        refs_are_in_repository && gate.is_some_and(|gate| gate.scopes.contains(&report.repository)),
         Refusal::Unauthorized,
     )?;
-    let is_small =
-        report.moved.len() <= MOVED_REFS_MAX && report.moved.iter().all(|it| is_head(&it.old) && is_head(&it.new));
+    let is_small = report.moved.len() <= MOVED_REFS_MAX
+        && report.moved.iter().all(|moved| is_tip_id(&moved.old) && is_tip_id(&moved.new));
     ensure(is_small, Refusal::LimitExceeded)?;
     let last = state.gates.get(&report.repository);
     let accepted = Accepted::GateReported(report.digest());
@@ -54,13 +55,12 @@ pub(crate) fn report(state: &Authority, signed: &Signed<GateReport>) -> Decision
 }
 
 /// Whether the id is SHA-1, SHA-256, or empty for a ref that does not exist.
-fn is_head(id: &Bytes) -> bool {
+fn is_tip_id(id: &Bytes) -> bool {
     matches!(id.0.len(), 0 | 20 | 32)
 }
 
-/// Refuses a landing that moves an existing tag, or that targets a *fence*, which is a relay's helper branch on its
-/// forge.
-/// Also refuses a rollback plan or a pull request that the repository's gate cannot handle. FREEZE calls this.
+/// Refuses a landing that moves an existing tag, or that targets one of a relay's helper branches (`FENCES`). Also
+/// refuses a rollback plan or a pull request that the repository's gate cannot handle. FREEZE calls this.
 pub(crate) fn check_landing(
     state: &Authority,
     governance: &Governance,
@@ -85,15 +85,17 @@ pub(crate) fn check_landing(
         RollbackPlan::Revert => !is_tag && is_relayed,
         RollbackPlan::FreezeRef => true,
     };
-    let pull_request_fits =
-        proposal.pull_request.as_ref().is_none_or(|it| is_relayed && it.head.0.len() == land.new.0.len());
+    let pull_request_fits = proposal
+        .pull_request
+        .as_ref()
+        .is_none_or(|pull_request| is_relayed && pull_request.head.0.len() == land.new.0.len());
     ensure(is_rollback_possible && pull_request_fits, Refusal::NotSupported)
 }
 
-/// Checks that an adoption begins at the journal's head, and that the gate is not moving the ref.
+/// Checks that an adoption begins at the tip that the journal has recorded, and that the gate is not moving the ref.
 pub(crate) fn check_adoption(state: &Authority, moved: &LandPayload) -> Result<(), Refusal> {
-    ensure(moved.old != moved.new && is_head(&moved.new), Refusal::UnlandableCandidate)?;
-    require(state.head_of(&moved.resource) == Some(&moved.old), Refusal::StaleHead, Bug::AnyHeadAdopted)?;
+    ensure(moved.old != moved.new && is_tip_id(&moved.new), Refusal::UnlandableCandidate)?;
+    require(state.tip_of(&moved.resource) == Some(&moved.old), Refusal::StaleHead, Bug::AnyHeadAdopted)?;
     ensure(!state.is_moving(&moved.resource), Refusal::ResourceReserved)
 }
 
@@ -102,10 +104,10 @@ pub(crate) fn reported(state: &mut Authority, report: &GateReport) {
     state.gates.insert(report.repository.clone(), report.clone());
 }
 
-/// Gives a ref its adopted head.
+/// Gives a ref its adopted tip.
 pub(crate) fn adopted(state: &mut Authority, moved: &LandPayload) {
     crate::heads::moved(state, &moved.resource.id(), &moved.new);
-    // The adopted head may lack any earlier landing, so no request may take one as its parent.
+    // The adopted tip may lack any earlier landing, so no request may take one as its parent.
     if state.feature_level() >= redlatch_types::limits::STOP_LEVEL {
         state.rewritten.retain(|it| it.branch != moved.resource);
     }

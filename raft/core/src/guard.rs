@@ -24,9 +24,9 @@ pub(crate) fn governance(state: &Authority) -> Result<&Governance, Refusal> {
     state.governance.as_ref().ok_or(Refusal::NoGenesis)
 }
 
-/// Refuses a record that was signed for another organism or another organism epoch. Here `Scope` is that pair, which
-/// every signature covers. It is unrelated to the scope of a stop or of a subject.
-pub(crate) fn check_scope(governance: &Governance, scope: &Scope) -> Result<(), Refusal> {
-    let is_current = scope.organism_id == governance.organism_id && scope.organism_epoch == governance.organism_epoch;
+/// Refuses a record that was signed for another organism or another organism epoch.
+pub(crate) fn check_scope(governance: &Governance, signed_for: &Scope) -> Result<(), Refusal> {
+    let is_current =
+        signed_for.organism_id == governance.organism_id && signed_for.organism_epoch == governance.organism_epoch;
     ensure(is_current, Refusal::WrongOrganism)
 }

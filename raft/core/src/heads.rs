@@ -1,7 +1,7 @@
-//! Which commits count as landed: the heads that protected refs have reached, unless a stop has undone them.
+//! Tracks which commits count as landed: the tips that protected refs have reached, unless a stop has undone them.
 //!
-//! A *free* ref is one that is not protected, so anyone can push to it. From [`SCOPE_LEVEL`] on the journal keeps no
-//! head for it. The decision to protect a ref accepts the commit that the ref has at that time.
+//! Anyone can push to an unprotected ref, so from [`SCOPE_LEVEL`] on the journal keeps no tip for it. The decision to
+//! protect a ref accepts the commit that the ref has at that time.
 //!
 //! Functions return `Option<()>` only to leave early with `?`. There, `None` is not an error.
 
@@ -16,28 +16,28 @@ use crate::planted::Bug;
 const UNDONE_MAX: usize = 1_024;
 
 impl Governance {
-    /// Whether the ref is free, so that the journal keeps no head for it. Always `false` below `SCOPE_LEVEL`.
-    pub(crate) fn is_free(&self, reference: &GitRef) -> bool {
+    /// Whether the ref is unprotected, so that the journal keeps no tip for it. Always `false` below `SCOPE_LEVEL`.
+    pub(crate) fn is_unprotected(&self, reference: &GitRef) -> bool {
         self.feature_level >= SCOPE_LEVEL && !self.constitution.protects(reference) && !Bug::FreeHeadIsBase.planted()
     }
 
-    fn is_free_resource(&self, resource: &ResourceRef) -> bool {
-        resource.git_ref().is_some_and(|it| self.is_free(it))
+    fn is_unprotected_resource(&self, resource: &ResourceRef) -> bool {
+        resource.git_ref().is_some_and(|it| self.is_unprotected(it))
     }
 }
 
 impl Authority {
-    /// The journal's head of a ref. `None` before its first landing, and for a free ref.
-    pub fn head_of(&self, reference: &GitRef) -> Option<&Bytes> {
+    /// The tip that the journal has recorded for a ref. `None` before its first landing, and for an unprotected ref.
+    pub fn tip_of(&self, reference: &GitRef) -> Option<&Bytes> {
         self.resources.get(&reference.id())?.head.as_ref()
     }
 
-    /// Returns a value that changes with each landing on the resource. That is its head or, for a free ref, which has
-    /// no head, its version number.
+    /// Returns a value that changes with each landing on the resource: its head, or the version number of an
+    /// unprotected ref.
     pub(crate) fn fingerprint_of(&self, id: &ResourceId) -> Option<Bytes> {
         let resource = self.resources.get(id)?;
         let governance = self.governance.as_ref()?;
-        if governance.is_free_resource(&resource.resource) && resource.store_version > 0 {
+        if governance.is_unprotected_resource(&resource.resource) && resource.store_version > 0 {
             Some(Bytes(resource.store_version.to_be_bytes().to_vec()))
         } else {
             resource.head.clone()
@@ -54,19 +54,19 @@ impl Authority {
 pub(crate) fn moved(state: &mut Authority, id: &ResourceId, head: &Bytes) -> Option<()> {
     let resource = state.resources.get_mut(id)?;
     let governance = state.governance.as_ref()?;
-    let is_free = governance.is_free_resource(&resource.resource);
-    resource.head = (!is_free).then(|| head.clone());
+    let is_unprotected = governance.is_unprotected_resource(&resource.resource);
+    resource.head = (!is_unprotected).then(|| head.clone());
     resource.store_version += 1;
     Some(())
 }
 
-/// Forgets the heads of the refs that are free now.
-pub(crate) fn forget_free(state: &mut Authority) {
+/// Forgets the tips of the refs that are unprotected now.
+pub(crate) fn forget_unprotected(state: &mut Authority) {
     let Some(governance) = &state.governance else {
         return;
     };
     for resource in state.resources.values_mut() {
-        if governance.is_free_resource(&resource.resource) {
+        if governance.is_unprotected_resource(&resource.resource) {
             resource.head = None;
         }
     }
@@ -85,8 +85,8 @@ pub(crate) fn rollback_ordered(state: &mut Authority, order: &RollbackOrder) {
     state.undone.push(undone);
     state.undone.drain(..state.undone.len().saturating_sub(UNDONE_MAX));
 
-    // The journal knows the landing's new head, but not which other commits the landing has added. Only the old head is
-    // certainly not among them. So the open candidate is void unless it was built from that old head.
+    // The journal knows the landing's new tip, but not which other commits the landing has added. Only the old tip is
+    // certainly not among them. So the open candidate is void unless it was built from that old tip.
     let open_mission = state.mission_in_slot();
     for candidate in state.evidence.candidates.values_mut() {
         let commit = &candidate.manifest.commit;

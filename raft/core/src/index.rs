@@ -39,8 +39,13 @@ pub enum IndexKey {
     Latch(LatchNumber),
     /// The end of a latch.
     Terminal(LatchNumber),
-    /// The event that a client's command has caused, by the sender and the command's event id.
-    Origin(SubjectId, EventId),
+    /// The event that a client's command has caused.
+    Origin {
+        /// The client.
+        sender: SubjectId,
+        /// The id that the client gave its command.
+        event_id: EventId,
+    },
     /// The last `StateRoot`, a leaf with the digest of the state.
     StateRoot,
     /// The activation of a committed change.
@@ -49,22 +54,51 @@ pub enum IndexKey {
     RootAct(u64),
     /// The last rollback order for a transaction's effect.
     Rollback(TransactionId),
-    /// An event of a mission, by its number in the mission.
-    Mission(MissionNumber, u64),
+    /// An event of a mission.
+    Mission {
+        /// The mission.
+        mission: MissionNumber,
+        /// The number of the event in the mission.
+        event_number: u64,
+    },
     /// The end of a mission. The number counts the missions in the order in which they have ended.
     MissionEnd(u64),
-    /// The freeze of a landing, by the digest of its candidate. One commit can have many intents.
-    Candidate(Digest, IntentDigest),
-    /// A person's recorded decline, by the intent and the digest of the person's name. If the decline ends the intent,
-    /// that end is a separate leaf under `Ended`.
-    Decline(IntentDigest, Digest),
+    /// The freeze of a landing. One commit can have many intents.
+    Candidate {
+        /// The digest of the landing's candidate.
+        candidate: Digest,
+        /// The frozen intent.
+        intent: IntentDigest,
+    },
+    /// A person's recorded decline. If the decline ends the intent, that end is a separate leaf under `Ended`.
+    Decline {
+        /// The declined intent.
+        intent: IntentDigest,
+        /// The digest of the person's name.
+        person: Digest,
+    },
 
-    /// A result of a named check, by the digest of its candidate and of the receipt.
-    CheckResult(Digest, Digest),
-    /// The last result of a gate of this mission's release.
-    ReleaseGate(MissionNumber, Name),
-    /// The last verdict of a reviewer on this mission's release.
-    ReleaseReview(MissionNumber, SubjectId),
+    /// A result of a named check.
+    CheckResult {
+        /// The digest of the checked candidate.
+        candidate: Digest,
+        /// The digest of the receipt's envelope.
+        receipt: Digest,
+    },
+    /// The last result of a release test.
+    ReleaseTest {
+        /// The mission of the release.
+        mission: MissionNumber,
+        /// The name of the test.
+        test: Name,
+    },
+    /// The last verdict of a reviewer on a release.
+    ReleaseReview {
+        /// The mission of the release.
+        mission: MissionNumber,
+        /// The reviewer.
+        reviewer: SubjectId,
+    },
     /// The last statement of a person that this action was wrong.
     MarkedWrong(IntentDigest),
     /// A landing request.
@@ -73,8 +107,13 @@ pub enum IndexKey {
     RequestEnded(Digest),
     /// The order to build a release.
     BuildOrder(Digest),
-    /// A runner's statement that it has built the manifest with this digest.
-    ReleaseBuild(Digest, SubjectId),
+    /// A runner's statement that it has built a release.
+    ReleaseBuild {
+        /// The digest of the release's manifest.
+        manifest: Digest,
+        /// The runner.
+        runner: SubjectId,
+    },
 }
 
 impl IndexKey {
@@ -82,39 +121,45 @@ impl IndexKey {
     pub fn to_bytes(&self) -> Vec<u8> {
         let (tag, rest): (u8, Vec<u8>) = match self {
             IndexKey::Genesis => (1, Vec::new()),
-            IndexKey::Tick(n) => (2, n.0.to_be_bytes().to_vec()),
-            IndexKey::Frozen(d) => (3, d.0.0.to_vec()),
-            IndexKey::Authorized(d) => (4, d.0.0.to_vec()),
-            IndexKey::Capability(d) => (5, d.0.0.to_vec()),
-            IndexKey::Prepared(d) => (6, d.0.0.to_vec()),
-            IndexKey::Committed(d) => (7, d.0.0.to_vec()),
-            IndexKey::Ended(d) => (8, d.0.0.to_vec()),
-            IndexKey::Marker(n) => (9, n.0.to_be_bytes().to_vec()),
-            IndexKey::Effect(d) => (10, d.0.0.to_vec()),
-            IndexKey::Latch(n) => (11, n.0.to_be_bytes().to_vec()),
-            IndexKey::Terminal(n) => (12, n.0.to_be_bytes().to_vec()),
-            IndexKey::Origin(subject, event) => {
-                let mut rest = event.0.0.to_vec();
-                rest.extend_from_slice(subject.as_str().as_bytes());
+            IndexKey::Tick(number) => (2, number.0.to_be_bytes().to_vec()),
+            IndexKey::Frozen(digest) => (3, digest.0.0.to_vec()),
+            IndexKey::Authorized(digest) => (4, digest.0.0.to_vec()),
+            IndexKey::Capability(digest) => (5, digest.0.0.to_vec()),
+            IndexKey::Prepared(digest) => (6, digest.0.0.to_vec()),
+            IndexKey::Committed(digest) => (7, digest.0.0.to_vec()),
+            IndexKey::Ended(digest) => (8, digest.0.0.to_vec()),
+            IndexKey::Marker(number) => (9, number.0.to_be_bytes().to_vec()),
+            IndexKey::Effect(digest) => (10, digest.0.0.to_vec()),
+            IndexKey::Latch(number) => (11, number.0.to_be_bytes().to_vec()),
+            IndexKey::Terminal(number) => (12, number.0.to_be_bytes().to_vec()),
+            IndexKey::Origin { sender, event_id } => {
+                let mut rest = event_id.0.0.to_vec();
+                rest.extend_from_slice(sender.as_str().as_bytes());
                 (13, rest)
             }
             IndexKey::StateRoot => (14, Vec::new()),
-            IndexKey::Activated(d) => (15, d.0.0.to_vec()),
-            IndexKey::RootAct(n) => (16, n.to_be_bytes().to_vec()),
-            IndexKey::Rollback(d) => (17, d.0.0.to_vec()),
-            IndexKey::Mission(n, head) => (18, [n.0.to_be_bytes(), head.to_be_bytes()].concat()),
-            IndexKey::MissionEnd(n) => (19, n.to_be_bytes().to_vec()),
-            IndexKey::Candidate(candidate, intent) => (20, [candidate.0, intent.0.0].concat()),
-            IndexKey::Decline(intent, person) => (21, [intent.0.0, person.0].concat()),
+            IndexKey::Activated(digest) => (15, digest.0.0.to_vec()),
+            IndexKey::RootAct(number) => (16, number.to_be_bytes().to_vec()),
+            IndexKey::Rollback(digest) => (17, digest.0.0.to_vec()),
+            IndexKey::Mission { mission, event_number } => {
+                (18, [mission.0.to_be_bytes(), event_number.to_be_bytes()].concat())
+            }
+            IndexKey::MissionEnd(number) => (19, number.to_be_bytes().to_vec()),
+            IndexKey::Candidate { candidate, intent } => (20, [candidate.0, intent.0.0].concat()),
+            IndexKey::Decline { intent, person } => (21, [intent.0.0, person.0].concat()),
 
-            IndexKey::CheckResult(candidate, receipt) => (22, [candidate.0, receipt.0].concat()),
-            IndexKey::ReleaseGate(n, it) => (23, [&n.0.to_be_bytes(), it.as_str().as_bytes()].concat()),
-            IndexKey::ReleaseReview(n, it) => (24, [&n.0.to_be_bytes(), it.as_str().as_bytes()].concat()),
-            IndexKey::MarkedWrong(d) => (25, d.0.0.to_vec()),
+            IndexKey::CheckResult { candidate, receipt } => (22, [candidate.0, receipt.0].concat()),
+            IndexKey::ReleaseTest { mission, test } => {
+                (23, [&mission.0.to_be_bytes(), test.as_str().as_bytes()].concat())
+            }
+            IndexKey::ReleaseReview { mission, reviewer } => {
+                (24, [&mission.0.to_be_bytes(), reviewer.as_str().as_bytes()].concat())
+            }
+            IndexKey::MarkedWrong(digest) => (25, digest.0.0.to_vec()),
             IndexKey::Requested(id) => (26, id.0.to_vec()),
             IndexKey::RequestEnded(id) => (27, id.0.to_vec()),
-            IndexKey::BuildOrder(d) => (28, d.0.to_vec()),
-            IndexKey::ReleaseBuild(d, it) => (29, [&d.0[..], it.as_str().as_bytes()].concat()),
+            IndexKey::BuildOrder(digest) => (28, digest.0.to_vec()),
+            IndexKey::ReleaseBuild { manifest, runner } => (29, [&manifest.0[..], runner.as_str().as_bytes()].concat()),
         };
         let mut bytes = vec![tag];
         bytes.extend(rest);
@@ -125,34 +170,36 @@ impl IndexKey {
     pub fn of(event: &Event) -> Vec<IndexKey> {
         match event {
             Event::Bootstrapped(..) => vec![IndexKey::Genesis],
-            Event::Ticked(n, ..) => vec![IndexKey::Tick(*n)],
-            Event::Frozen(d, _, intent, o) => of_freeze(*d, intent, o.as_deref()),
-            Event::Authorized(a) => of_decision(a),
+            Event::Ticked(number, ..) => vec![IndexKey::Tick(*number)],
+            Event::Frozen(digest, _, intent, origination) => of_freeze(*digest, intent, origination.as_deref()),
+            Event::Authorized(authorization) => of_decision(authorization),
             Event::Prepared(id, _) => vec![IndexKey::Prepared(*id)],
-            Event::Committed(m) => of_marker(m.transaction_id, m.marker),
+            Event::Committed(marker) => of_marker(marker.transaction_id, marker.marker),
             Event::Aborted(_, intent, _) | Event::Declined(intent, ..) | Event::Voided(intent, _) => {
                 vec![IndexKey::Ended(*intent)]
             }
             Event::DeclineRecorded(intent, person, _) => vec![of_decline(*intent, person)],
-            Event::Withdrawn(intent, o) => vec![IndexKey::Ended(*intent), origin(o)],
+            Event::Withdrawn(intent, origination) => vec![IndexKey::Ended(*intent), of_command(origination)],
             Event::EffectClaimed(id, ..)
             | Event::EffectReported(id, ..)
             | Event::EffectResolved(id, ..)
             | Event::EffectWithheld(id, ..) => vec![IndexKey::Effect(*id)],
             Event::RedLatched(receipt, ..) => vec![IndexKey::Latch(receipt.latch_epoch)],
-            Event::SafetyCommitted(m) => of_marker(m.transaction_id, m.marker),
+            Event::SafetyCommitted(marker) => of_marker(marker.transaction_id, marker.marker),
             Event::RollbackOrdered(order) => {
                 vec![IndexKey::Committed(order.transaction_id), IndexKey::Rollback(order.compensates)]
             }
             Event::SafetyTerminal(latch, _) => vec![IndexKey::Terminal(*latch)],
             Event::StateRoot(_) => vec![IndexKey::StateRoot],
-            Event::ChallengeIssued(.., o) | Event::MissionsRecorded(_, o) | Event::CheckRequested(_, o) => {
-                vec![origin(o)]
+            Event::ChallengeIssued(.., origination)
+            | Event::MissionsRecorded(_, origination)
+            | Event::CheckRequested(_, origination) => {
+                vec![of_command(origination)]
             }
-            Event::Queue(event, o) => of_request(event, o.as_deref()),
+            Event::Queue(event, origination) => of_request(event, origination.as_deref()),
             Event::CheckReported(_, receipt, envelope) => vec![of_result(receipt, envelope)],
             Event::Mission(event) => of_mission(event),
-            Event::Evidence(act, o) => of_evidence(act, o),
+            Event::Evidence(act, origination) => of_evidence(act, origination),
             Event::Activated(id, ..) => vec![IndexKey::Effect(*id), IndexKey::Activated(*id)],
             Event::RootActed(act, ..) => vec![IndexKey::RootAct(act.number)],
             Event::QuorumKeyActivated(..)
@@ -189,18 +236,18 @@ fn of_decision(body: &Authorized) -> Vec<IndexKey> {
 }
 
 fn of_decline(intent: IntentDigest, person: &SubjectId) -> IndexKey {
-    IndexKey::Decline(intent, Digest::of(person.as_str().as_bytes()))
+    IndexKey::Decline { intent, person: Digest::of(person.as_str().as_bytes()) }
 }
 
 fn of_result(receipt: &GateReceipt, envelope: &Envelope) -> IndexKey {
-    IndexKey::CheckResult(receipt.release_candidate_digest, envelope.digest())
+    IndexKey::CheckResult { candidate: receipt.release_candidate_digest, receipt: envelope.digest() }
 }
 
 /// The keys under which an event of a mission can be found.
 fn of_mission(event: &MissionEventRecord) -> Vec<IndexKey> {
-    let mut keys = vec![IndexKey::Mission(event.mission, event.head)];
-    if let MissionBasis::Command(o) = &event.basis {
-        keys.push(origin(o));
+    let mut keys = vec![IndexKey::Mission { mission: event.mission, event_number: event.head }];
+    if let MissionBasis::Command(origination) = &event.basis {
+        keys.push(of_command(origination));
     }
     if let MissionChange::Closed(packet) = &event.change {
         keys.push(IndexKey::MissionEnd(packet.end_number));
@@ -209,39 +256,43 @@ fn of_mission(event: &MissionEventRecord) -> Vec<IndexKey> {
 }
 
 /// The key of the client's command that an event answers.
-fn origin(origination: &Origination) -> IndexKey {
-    IndexKey::Origin(origination.subject_id.clone(), origination.event_id)
+fn of_command(origination: &Origination) -> IndexKey {
+    IndexKey::Origin { sender: origination.subject_id.clone(), event_id: origination.event_id }
 }
 
-fn of_freeze(digest: IntentDigest, intent: &Intent, by: Option<&Origination>) -> Vec<IndexKey> {
+fn of_freeze(digest: IntentDigest, intent: &Intent, origination: Option<&Origination>) -> Vec<IndexKey> {
     let land = intent.payload.land();
-    let candidate = land.map(|it| IndexKey::Candidate(it.candidate_digest(), digest));
-    [IndexKey::Frozen(digest)].into_iter().chain(by.map(origin)).chain(candidate).collect()
+    let candidate = land.map(|land| IndexKey::Candidate { candidate: land.candidate_digest(), intent: digest });
+    [IndexKey::Frozen(digest)].into_iter().chain(origination.map(of_command)).chain(candidate).collect()
 }
 
 fn of_marker(id: TransactionId, marker: MarkerNumber) -> Vec<IndexKey> {
     vec![IndexKey::Committed(id), IndexKey::Marker(marker)]
 }
 
-fn of_evidence(act: &EvidenceAct, by: &Origination) -> Vec<IndexKey> {
+fn of_evidence(act: &EvidenceAct, origination: &Origination) -> Vec<IndexKey> {
     let key_of_kind = match act {
-        EvidenceAct::Gate(mission, it) => IndexKey::ReleaseGate(*mission, it.gate_id.clone()),
-        EvidenceAct::Review(mission, ..) => IndexKey::ReleaseReview(*mission, by.subject_id.clone()),
+        EvidenceAct::Gate(mission, it) => IndexKey::ReleaseTest { mission: *mission, test: it.gate_id.clone() },
+        EvidenceAct::Review(mission, ..) => {
+            IndexKey::ReleaseReview { mission: *mission, reviewer: origination.subject_id.clone() }
+        }
         EvidenceAct::MarkWrong(intent, ..) => IndexKey::MarkedWrong(*intent),
         EvidenceAct::OrderBuild(it) => IndexKey::BuildOrder(it.digest()),
-        EvidenceAct::Build(it) => IndexKey::ReleaseBuild(it.digest(), by.subject_id.clone()),
+        EvidenceAct::Build(it) => {
+            IndexKey::ReleaseBuild { manifest: it.digest(), runner: origination.subject_id.clone() }
+        }
         EvidenceAct::FailBuild(..)
         | EvidenceAct::Request(_)
         | EvidenceAct::Measure(_)
         | EvidenceAct::Seal(..)
         | EvidenceAct::Reveal(..) => {
-            return vec![origin(by)];
+            return vec![of_command(origination)];
         }
     };
-    vec![origin(by), key_of_kind]
+    vec![of_command(origination), key_of_kind]
 }
 
-fn of_request(event: &QueueEvent, by: Option<&Origination>) -> Vec<IndexKey> {
+fn of_request(event: &QueueEvent, origination: Option<&Origination>) -> Vec<IndexKey> {
     let key_of_kind = match event.change {
         QueueChange::Requested(_) => Some(IndexKey::Requested(event.request_id)),
         QueueChange::Ended(_) => Some(IndexKey::RequestEnded(event.request_id)),
@@ -255,5 +306,12 @@ fn of_request(event: &QueueEvent, by: Option<&Origination>) -> Vec<IndexKey> {
         | QueueChange::TooLarge(..)
         | QueueChange::MovedToFront => None,
     };
-    event.ended_intents.iter().copied().map(IndexKey::Ended).chain(key_of_kind).chain(by.map(origin)).collect()
+    event
+        .ended_intents
+        .iter()
+        .copied()
+        .map(IndexKey::Ended)
+        .chain(key_of_kind)
+        .chain(origination.map(of_command))
+        .collect()
 }

@@ -91,4 +91,4 @@ pub use authority::Authority;
 pub use decide::{Outcome, check_approval, decide, explain_answer};
 pub use evolve::evolve;
 pub use index::IndexKey;
-pub use state::{Applied, EntryId, Log, State, TreeHead};
+pub use state::{EntryId, EntryResults, Log, State, TreeHead};

@@ -1,6 +1,6 @@
-//! The rule that keeps a change of the nodes from hurting the journal.
+//! Checks that a change of the nodes leaves a working majority.
 //!
-//! The journal cannot know which nodes run, so this is no rule of `decide`. The leader applies it just before it makes a
+//! The journal cannot know which nodes run, so `decide` has no such rule. The leader applies it just before it makes a
 //! change take effect, and the tool applies it before it proposes one.
 
 use std::collections::BTreeSet;
@@ -24,11 +24,11 @@ pub fn voters(roster: &Roster) -> BTreeSet<NodeId> {
     roster.voters().map(|it| it.node_id).collect()
 }
 
-/// Checks that a majority of `voters` is `whole`: running, and with every leaf.
+/// Checks that a majority of `voters` is running and has every leaf.
 ///
 /// # Errors
 /// The other voters, if they leave no such majority.
-pub fn check(voters: &BTreeSet<NodeId>, whole: &BTreeSet<NodeId>) -> Result<(), Vec<NodeId>> {
-    let lacking = Vec::from_iter(voters.difference(whole).copied());
-    if voters.len() - lacking.len() > voters.len() / 2 { Ok(()) } else { Err(lacking) }
+pub fn check(voters: &BTreeSet<NodeId>, caught_up: &BTreeSet<NodeId>) -> Result<(), Vec<NodeId>> {
+    let lagging = Vec::from_iter(voters.difference(caught_up).copied());
+    if voters.len() - lagging.len() > voters.len() / 2 { Ok(()) } else { Err(lagging) }
 }

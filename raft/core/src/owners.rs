@@ -1,8 +1,7 @@
 //! Finds the owners who must approve an action. docs/internals/owners.md has the rules.
 //!
-//! An *owner rule* names a realm, a prefix of resources or a pattern of paths, and a *group*: some persons, and how
-//! many of them must approve. FREEZE writes the needed groups into the intent, as notes. Any change of a rule or a
-//! person voids the intent, so no later step has to look for owners again.
+//! FREEZE writes each needed group of owners into the intent, as a note. Any change of a rule or a person voids the
+//! intent, so no later step has to look for owners again.
 
 use std::collections::BTreeSet;
 
@@ -15,35 +14,38 @@ use redlatch_types::{IntentDigest, Name, Refusal, SubjectId, TransactionId};
 
 use crate::authority::{Authority, Governance, IntentStage};
 use crate::guard::ensure;
-use crate::persons::{Tally, able_persons, is_usable_key, may_approve, members_among};
-use crate::scope::Act;
+use crate::persons::{GroupTally, able_persons, is_usable_key, may_approve, members_among};
+use crate::scope::PositiveAct;
 
 impl Authority {
     /// The approvals that a live intent still lacks, given those that are recorded.
-    fn tally(&self, digest: IntentDigest) -> Option<Tally> {
+    fn tally(&self, digest: IntentDigest) -> Option<GroupTally> {
         let approvers = Vec::from_iter(self.approvals_of(digest).map(|(person, _)| person));
-        Some(Tally::of(self.governance.as_ref()?, &self.intents.get(&digest)?.intent, &approvers))
+        Some(GroupTally::of(self.governance.as_ref()?, &self.intents.get(&digest)?.intent, &approvers))
     }
 
     /// The least number of approvals that an intent needs in total, including those already recorded. The intent is
     /// approved exactly when its recorded approvals reach this number.
     pub fn approvals_needed(&self, digest: IntentDigest) -> u64 {
-        let usual = self.governance.as_ref().map_or(u64::MAX, |it| it.constitution.human_approvals_required.max(1));
+        let usual = self
+            .governance
+            .as_ref()
+            .map_or(u64::MAX, |governance| governance.constitution.human_approvals_required.max(1));
         let recorded = self.approvals_of(digest).count() as u64;
         let tally = self.tally(digest).filter(|_| self.feature_level() >= TEAM_LEVEL);
-        tally.map_or(usual, |it| recorded.saturating_add(it.missing()))
+        tally.map_or(usual, |tally| recorded.saturating_add(tally.missing()))
     }
 
     /// The persons who have not answered about an undecided intent, and whose approval would still help, ascending.
     pub fn awaited_persons(&self, digest: IntentDigest) -> Vec<SubjectId> {
         let undecided = self.intents.get(&digest).filter(|it| it.stage == IntentStage::Frozen).map(|it| &it.intent);
-        let intent = undecided.filter(|it| it.required_authority_variant == AuthorityVariant::Human);
+        let intent = undecided.filter(|intent| intent.required_authority_variant == AuthorityVariant::Human);
         let Some((intent, governance)) = intent.zip(self.governance.as_ref()) else {
             return Vec::new();
         };
         let mut persons = able_persons(governance, intent);
         persons.retain(|person| {
-            self.stop_of(Act::Consent(person, Some(intent))).is_none()
+            self.stop_of(PositiveAct::Consent { subject: person, intent: Some(intent) }).is_none()
                 && self.answers_of(digest).all(|(it, _)| it != *person)
         });
         self.tally(digest).into_iter().flat_map(|it| it.awaited(&persons)).collect()
@@ -60,7 +62,7 @@ pub(crate) fn notes(state: &Authority, governance: &Governance, proposal: &Actio
     };
     // Several rules can name the same group in one realm. Keep only the first of them.
     let mut groups = BTreeSet::new();
-    rules.retain(|it| groups.insert((it.realm.clone(), it.owners.clone())));
+    rules.retain(|rule| groups.insert((rule.realm.clone(), rule.owners.clone())));
     rules.into_iter().map(IntentNote::Owners).collect()
 }
 
@@ -70,8 +72,8 @@ pub(crate) fn notes(state: &Authority, governance: &Governance, proposal: &Actio
 /// whose paths have owners. A policy asks no verifier, so the proposer's list of touched paths would go unchecked.
 pub(crate) fn needs_persons(governance: &Governance, payload: &ActionPayload, variant: AuthorityVariant) -> bool {
     let current = &governance.constitution;
-    let changes_rules = matches!(payload, ActionPayload::ConstitutionAmend(it)
-        if governance.feature_level >= TEAM_LEVEL && it.constitution.owner_rules() != current.owner_rules());
+    let changes_rules = matches!(payload, ActionPayload::ConstitutionAmend(amendment)
+        if governance.feature_level >= TEAM_LEVEL && amendment.constitution.owner_rules() != current.owner_rules());
     changes_rules || (variant == AuthorityVariant::Policy && current.has_owned_paths(payload))
 }
 
@@ -83,16 +85,21 @@ pub(crate) fn check_intent(governance: &Governance, intent: &Intent) -> Result<(
     let needed = intent.needed_owners();
     if !needed.is_empty() {
         let able = able_persons(governance, intent);
-        ensure(needed.iter().all(|it| members_among(it, able.iter().copied()) >= it.approvals), Refusal::NoApprover)?;
+        ensure(
+            needed.iter().all(|group| members_among(group, able.iter().copied()) >= group.approvals),
+            Refusal::NoApprover,
+        )?;
     }
     let ActionPayload::ConstitutionAmend(amendment) = &intent.payload else { return Ok(()) };
-    let keys = governance.human_keys.values().map(|it| &it.key).filter(|it| may_approve(governance, intent, it));
+    let keys = governance.human_keys.values().map(|it| &it.key).filter(|key| may_approve(governance, intent, key));
     let key_holders = BTreeSet::from_iter(keys.map(|it| &it.subject_id));
     let current = governance.constitution.owner_rules();
     for rule in amendment.constitution.owner_rules().iter().filter(|it| !current.contains(it)) {
         let enrolled = rule.owners.persons.iter().filter_map(|it| governance.enrolled(it));
         let persons = Vec::from_iter(enrolled.filter(|it| is_person(it)));
-        let able = persons.iter().filter(|it| it.scopes.contains(&rule.realm) && key_holders.contains(&it.subject_id));
+        let able = persons
+            .iter()
+            .filter(|person| person.scopes.contains(&rule.realm) && key_holders.contains(&person.subject_id));
         let are_enough = able.count() as u64 >= rule.owners.approvals;
         ensure(persons.len() == rule.owners.persons.len() && are_enough, Refusal::NoApprover)?;
     }
@@ -138,7 +145,7 @@ impl RulesInForce<'_> {
     fn of_part(&self, payload: &ActionPayload) -> Vec<OwnerRule> {
         if let ActionPayload::ConstitutionAmend(amendment) = payload {
             let realms = BTreeSet::from_iter(self.rules.iter().map(|it| &it.realm));
-            realms.into_iter().flat_map(|it| self.of_amendment(it, &amendment.constitution)).collect()
+            realms.into_iter().flat_map(|realm| self.of_amendment(realm, &amendment.constitution)).collect()
         } else if let ActionPayload::SubjectChange(change) = payload {
             self.of_subject_change(change)
         } else if let ActionPayload::AdoptHead(moved) = payload {
@@ -149,7 +156,7 @@ impl RulesInForce<'_> {
             && let KeyPayload::Enrol(key) | KeyPayload::Rotate(_, key) = &**change
         {
             // The holder of a new key can approve in the owner's name. So each rule that names this owner is concerned.
-            self.matching(|it| it.owners.persons.contains(&key.subject_id))
+            self.matching(|rule| rule.owners.persons.contains(&key.subject_id))
         } else {
             Vec::new()
         }
@@ -180,7 +187,7 @@ impl RulesInForce<'_> {
         }
         let next_rules = next.owner_rules();
         // The rules that are changed or removed, and the rules for paths that may lose files to another rule.
-        let mut rules = self.matching(|it| it.realm == *realm && !next_rules.contains(it));
+        let mut rules = self.matching(|rule| rule.realm == *realm && !next_rules.contains(rule));
         rules.extend(current.path_rules(realm).narrowed_by(&next.path_rules(realm)).into_iter().cloned());
         // Forge rules map accounts to subjects. So they decide which requests count as an owner's own, which that owner
         // may not approve.
@@ -194,7 +201,7 @@ impl RulesInForce<'_> {
     /// rule could then approve for the realm in place of its present owners.
     fn adds_owners(&self, realm: &Name, next: &[OwnerRule]) -> bool {
         let present_owners = self.enrolled_owners(realm);
-        let mut added = next.iter().filter(|it| it.realm == *realm && !self.rules.contains(it));
+        let mut added = next.iter().filter(|rule| rule.realm == *realm && !self.rules.contains(rule));
         added
             .any(|rule| rule.owned == Owned::Realm || rule.owners.persons.iter().any(|it| !present_owners.contains(it)))
     }
@@ -203,7 +210,7 @@ impl RulesInForce<'_> {
         // A revocation concerns the rules that it leaves with too few owners.
         if let SubjectPayload::Revoke(revoked) = change {
             return self.matching(|OwnerRule { owners, .. }| {
-                let remaining = owners.persons.iter().filter(|it| *it != revoked && self.is_enrolled(it));
+                let remaining = owners.persons.iter().filter(|person| *person != revoked && self.is_enrolled(person));
                 owners.persons.contains(revoked) && (remaining.count() as u64) < owners.approvals
             });
         }
@@ -223,7 +230,7 @@ impl RulesInForce<'_> {
     /// Returns the rules for the whole realm. If those rules have no enrolled owner, returns a substitute rule, under
     /// which any one owner of a part of the realm can approve.
     fn of_realm(&self, realm: &Name) -> Vec<OwnerRule> {
-        let whole = self.matching(|it| it.realm == *realm && it.owned == Owned::Realm);
+        let whole = self.matching(|rule| rule.realm == *realm && rule.owned == Owned::Realm);
         if whole.iter().flat_map(|it| &it.owners.persons).any(|it| self.is_enrolled(it)) {
             return whole;
         }

@@ -21,7 +21,7 @@ redlatch_types::planted_bugs! {
         ResultOutlivesStop,
         /// A commit is released after a stop has undone its landing.
         UndoneIsReleased,
-        /// The head of an unprotected branch counts as a base.
+        /// The tip of an unprotected branch counts as a base.
         FreeHeadIsBase,
         /// Declined work lands without persons.
         DeclinedWorkLands,
@@ -35,7 +35,7 @@ redlatch_types::planted_bugs! {
         AnyReadingCounts,
         /// A repeated command is refused, although its first run succeeded.
         RepeatRefused,
-        /// An activation ignores latches and freezes.
+        /// An activation ignores stops.
         ActivationUnfenced,
         /// A change is activated before its time.
         ActivatedBeforeItsTime,
@@ -45,11 +45,11 @@ redlatch_types::planted_bugs! {
         ClaimedAfterItsTime,
         /// A reset does not lower the grants in its scope.
         ResetKeepsTiers,
-        /// A reset is accepted although it leaves out grounds.
+        /// A reset is accepted although it leaves out stops.
         ResetForgetsGrounds,
         /// A latch does not stop positive commands.
         LatchUnseen,
-        /// A freeze does not stop positive commands.
+        /// A stop in force does not refuse positive commands.
         FreezeUnseen,
         /// Records of an earlier epoch stay valid.
         EpochUnfenced,
@@ -205,11 +205,11 @@ redlatch_types::planted_bugs! {
         MovedHeadUnseen,
         /// A mission takes steps under a RED.
         MissionIgnoresRed,
-        /// A command about a mission may name any head.
+        /// A command about a mission may name any event number.
         MissionHeadIgnored,
         /// Any client acts on a mission.
         MissionOfAnybody,
-        /// A mission uses places that its scope does not list.
+        /// A mission uses repositories or hosts that its scope does not list.
         PlacesUnchecked,
         /// A mission spends more than its budget.
         SpendsTooMuch,
@@ -273,7 +273,7 @@ redlatch_types::planted_bugs! {
         DeliversUnchecked,
         /// A landing moves a tag.
         TagsMove,
-        /// Persons adopt a head, although the journal's recorded head differs from the one that they have seen.
+        /// Persons adopt a tip, although the journal's recorded tip differs from the one that they have seen.
         AnyHeadAdopted,
         /// A run is dispatched, and goes on, under a RED.
         RunIgnoresRed,
@@ -357,7 +357,7 @@ redlatch_types::planted_bugs! {
         CommitCountsTwice,
         /// A landing is a case before its reversal window has ended.
         WindowIgnored,
-        /// An agent marks a landing as wrong.
+        /// An agent reports a landing as wrong.
         AnybodyMarks,
         /// A grant that has risen has its whole budget at once.
         CanarySkipped,
@@ -381,19 +381,19 @@ redlatch_types::planted_bugs! {
         ReleasePicksItsGates,
         /// A receipt or review of another candidate counts.
         OtherCandidateCounts,
-        /// A gate passes on other files than those of the manifest.
+        /// A release test passes on other files than those of the manifest.
         OtherBytesTested,
         /// A promotion names another digest than that of the tested manifest.
         OtherBytesPromoted,
         /// An unlisted party or an author checks or reviews a release.
         AnybodyAttests,
-        /// A release is promoted although a required gate has not passed.
+        /// A release is promoted although a required test has not passed.
         ReleaseUngated,
         /// A release is promoted without a review.
         SilenceApproves,
         /// A release reaches stable without canary.
         StableBeforeCanary,
-        /// The final gate is claimed although other gates have not run, or before the ratification.
+        /// The final gate is claimed although other tests have not run, or before the ratification.
         FinalGateClaimedEarly,
         /// A landing request goes on after a stop in its scope.
         RequestOutlivesStop,

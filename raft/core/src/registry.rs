@@ -5,9 +5,8 @@
 //!                                └─▶ POLICY instead, where the mode allows it and a clause matches
 //! ```
 //!
-//! The *ingress* is the way by which a proposal arrives, such as the command line or a hook. The *variant* is the kind
-//! of authority that decides: persons, the verifiers' quorum, or a policy clause. The journal classifies each proposal
-//! here when it freezes the intent.
+//! The journal classifies each proposal here when it freezes the intent. The `AuthorityVariant` says who decides:
+//! persons, the verifiers' quorum, or a policy clause.
 //!
 //! An action without a complete set of effects is refused.
 
@@ -34,7 +33,7 @@ pub struct Classification {
 }
 
 /// The rules for one class of actions. They are the same for every ingress.
-struct Row {
+struct RegistryRow {
     action: ActionClass,
     tier: Tier,
     risk: RiskClass,
@@ -70,15 +69,15 @@ const fn row(
     revision: u64,
     autonomous: [AuthorityVariant; 2],
     effects: &'static [Effect],
-) -> Row {
-    Row { action, tier, risk, revision, autonomous, effects }
+) -> RegistryRow {
+    RegistryRow { action, tier, risk, revision, autonomous, effects }
 }
 
 /// All actions. An action without a row is refused. Persons decide about persons' keys, the
 /// verifiers, resets and unresolved effects in every mode. In FULL_AUTONOMY the quorum decides the
 /// remaining governance, if the proposal uses a grant.
 #[rustfmt::skip]
-const ROWS: &[Row] = &[
+const ROWS: &[RegistryRow] = &[
     row(ActionClass::Land,              Tier::A3, RiskClass::Low,    1, [QUORUM, QUORUM], LAND),
     row(ActionClass::ReleasePromote,    Tier::A4, RiskClass::High,   2, [HUMAN,  QUORUM], RELEASE),
     row(ActionClass::BlockRatify,       Tier::A3, RiskClass::Medium, 2, [QUORUM, QUORUM], EXTERNAL),
@@ -104,17 +103,26 @@ pub fn mode_allows(mode: Mode, action: ActionClass, variant: AuthorityVariant) -
         (Mode::PolicyAutonomous, _) => action.is_operational(),
         (Mode::FullAutonomy, AuthorityVariant::Policy) => action.is_operational(),
         (Mode::FullAutonomy, AuthorityVariant::AgentQuorum) => {
-            ROWS.iter().any(|r| r.action == action && r.autonomous[1] == QUORUM)
+            ROWS.iter().any(|row| row.action == action && row.autonomous[1] == QUORUM)
         }
     }
 }
 
-/// The lowest tier and mode at which no person decides an action. `None` if persons always do.
-pub fn alone_from(action: ActionClass) -> Option<(Tier, Mode)> {
+/// The lowest tier and mode at which no person decides an action.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct AutonomyThreshold {
+    /// The tier that the agent's grant must reach.
+    pub tier: Tier,
+    /// The mode that the organism must reach.
+    pub mode: Mode,
+}
+
+/// From where on an agent may take this action alone. `None` if persons always decide it.
+pub fn autonomy_threshold(action: ActionClass) -> Option<AutonomyThreshold> {
     let row = ROWS.iter().find(|it| it.action == action)?;
     match row.autonomous {
-        [QUORUM, _] => Some((row.tier, Mode::PolicyAutonomous)),
-        [_, QUORUM] => Some((row.tier, Mode::FullAutonomy)),
+        [QUORUM, _] => Some(AutonomyThreshold { tier: row.tier, mode: Mode::PolicyAutonomous }),
+        [_, QUORUM] => Some(AutonomyThreshold { tier: row.tier, mode: Mode::FullAutonomy }),
         _ => None,
     }
 }
@@ -143,7 +151,7 @@ pub fn classify(
     let action = payload.class();
     let row = ROWS
         .iter()
-        .find(|r| r.action == action)
+        .find(|it| it.action == action)
         .filter(|_| ingress_allows(ingress, action) || Bug::AnyIngressServes.planted())
         .ok_or(Refusal::UnknownAction)?;
     let default_variant = match mode {
@@ -163,9 +171,9 @@ pub fn classify(
 }
 
 /// The highest tier among an action and its parts: the other actions that it bundles.
-fn tier_with_parts(row: &Row, payload: &ActionPayload) -> Tier {
+fn tier_with_parts(row: &RegistryRow, payload: &ActionPayload) -> Tier {
     let parts = payload.parts();
-    let rows = ROWS.iter().filter(|it| parts.iter().any(|part| part.class() == it.action));
+    let rows = ROWS.iter().filter(|row| parts.iter().any(|part| part.class() == row.action));
     rows.map(|it| it.tier).fold(row.tier, Tier::max)
 }
 

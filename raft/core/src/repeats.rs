@@ -1,8 +1,8 @@
 //! Keeps a guarded call from running twice by accident. docs/internals/calls.md has the rules.
 //!
-//! Each call carries a *rule*, which says when two calls are the same, and for how long (its *window*) a done call may
-//! not be repeated. FREEZE refuses a forbidden repeat. If persons decide a possible repeat, the intent gets a note that
-//! warns them. The state's *memory* keeps each done call until its window has passed.
+//! Each call's `RepeatRule` says when two calls are the same, and within which time window a done call may not be
+//! repeated. The state remembers the call for that long, and FREEZE refuses a forbidden repeat. If persons decide a
+//! possible repeat, the intent gets a note that warns them.
 //!
 //! Functions return `Option<()>` only to leave early with `?`. `None` is no error.
 
@@ -45,10 +45,12 @@ impl Authority {
         let window = rule.window_ms().unwrap_or(COMPENSATION_WINDOW_MS);
         let is_same = |live: &TrackedIntent| live.intent.payload.call().is_some_and(|it| rule.are_same(payload, it));
         let live = self.intents.iter().filter(|(_, it)| is_same(it));
-        let live = live.filter_map(|(intent, it)| Some(EarlierCall { stage: self.call_stage(it)?, intent: *intent }));
+        let live = live
+            .filter_map(|(intent, tracked)| Some(EarlierCall { stage: self.call_stage(tracked)?, intent: *intent }));
         let remembered = self.calls.done.get(&rule.identity(payload));
-        let remembered = remembered.map(|it| EarlierCall { stage: CallStage::Done(it.done_at), intent: it.intent });
-        let counts = |it: &EarlierCall| match it.stage {
+        let remembered =
+            remembered.map(|done| EarlierCall { stage: CallStage::Done(done.done_at), intent: done.intent });
+        let counts = |earlier: &EarlierCall| match earlier.stage {
             CallStage::Done(at) => self.clock.state_time < at.saturating_add(window),
             CallStage::Open | CallStage::Unknown => true,
         };
@@ -79,7 +81,7 @@ impl Authority {
 }
 
 /// Why a call may be a repeat.
-pub(crate) struct Warning {
+pub(crate) struct RepeatWarning {
     /// Whether persons decide the call for this reason alone.
     pub(crate) needs_persons: bool,
     /// The note for the intent, if persons decide.
@@ -88,8 +90,8 @@ pub(crate) struct Warning {
 
 /// Refuses a call that its rule forbids, or that the memory has no room for. Returns a warning if the call is allowed
 /// but may be a repeat, and `None` if there is nothing to warn of.
-pub(crate) fn check_proposal(state: &Authority, proposal: &ActionProposal) -> Result<Option<Warning>, Refusal> {
-    let Some(payload) = proposal.payload.call().filter(|it| state.feature_level() >= TEAM_LEVEL && it.is_valid())
+pub(crate) fn check_proposal(state: &Authority, proposal: &ActionProposal) -> Result<Option<RepeatWarning>, Refusal> {
+    let Some(payload) = proposal.payload.call().filter(|call| state.feature_level() >= TEAM_LEVEL && call.is_valid())
     else {
         return Ok(None);
     };
@@ -120,20 +122,20 @@ pub(crate) fn check_proposal(state: &Authority, proposal: &ActionProposal) -> Re
     let note = LandingNote::new(NoteKind::Repeat, &text, None);
     let needs_persons =
         (asks_second_run && !Bug::GrantDecidesSecondRun.planted()) || (may_be_lost && !Bug::LostCallsRepeat.planted());
-    Ok(Some(Warning { needs_persons, note: IntentNote::Remark(payload.call.action.clone(), note) }))
+    Ok(Some(RepeatWarning { needs_persons, note: IntentNote::Remark(payload.call.action.clone(), note) }))
 }
 
 /// Whether the memory can take one more call, even if all unfinished ones are done first.
 fn has_room(state: &Authority) -> bool {
-    let unfinished = state.unfinished_intents().filter(|(_, it)| {
-        it.intent.payload.call().is_some_and(|it| it.call.repeat_rule.window_ms().is_some())
-            && matches!(state.call_stage(it), Some(CallStage::Open | CallStage::Unknown))
+    let unfinished = state.unfinished_intents().filter(|(_, tracked)| {
+        tracked.intent.payload.call().is_some_and(|payload| payload.call.repeat_rule.window_ms().is_some())
+            && matches!(state.call_stage(tracked), Some(CallStage::Open | CallStage::Unknown))
     });
     state.calls.done.len() + unfinished.count() < CALLS_REMEMBERED_MAX
 }
 
 /// Adds an intent that has just been done to the memory, if the intent is a call whose rule has a window.
-pub(crate) fn done(state: &mut Authority, intent: &IntentDigest) -> Option<()> {
+pub(crate) fn remember_done(state: &mut Authority, intent: &IntentDigest) -> Option<()> {
     let payload = state.intents.get(intent)?.intent.payload.call()?;
     let rule = &payload.call.repeat_rule;
     let done_at = state.clock.state_time;
@@ -159,5 +161,5 @@ pub(crate) fn ticked(state: &mut Authority) {
     let memory = &mut state.calls;
     memory.done.retain(|_, it| now < it.expires_at);
     let lost_until = memory.lost_until.map(|it| it.min(now));
-    memory.lost_until = lost_until.filter(|it| now - it < CALL_MEMORY_SECONDS_MAX * 1_000);
+    memory.lost_until = lost_until.filter(|lost_at| now - lost_at < CALL_MEMORY_SECONDS_MAX * 1_000);
 }

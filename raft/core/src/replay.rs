@@ -14,8 +14,8 @@
 //! cannot notice three faults: two steps in one entry, a missing leaf about a refused command, and a missing step that
 //! was due for a mission or request.
 //!
-//! A replay needs no more memory than a node. It does not check the tree's head against any
-//! signature: the caller compares [`State::head`] with a signed one.
+//! A replay needs no more memory than a node. It does not check the tree head against any
+//! signature: the caller compares [`State::tree_head`] with a signed one.
 
 use std::collections::VecDeque;
 
@@ -60,29 +60,38 @@ pub enum LeafFault {
     Incomplete(&'static str),
 }
 
+/// The first leaf at which a replay fails.
+#[derive(Clone, Debug, Eq, PartialEq)]
+pub struct BadLeaf {
+    /// Its position in the journal.
+    pub position: usize,
+    /// What is wrong with it.
+    pub fault: LeafFault,
+}
+
 /// A leaf whose signatures hold. Threads can check many leaves at the same time.
 #[derive(Clone, Debug)]
 pub struct CheckedLeaf {
     event: Event,
     hash: Digest,
-    cause: Cause<Command>,
+    cause: EventCause<Command>,
 }
 
 /// What causes an event. The replay uses the cause only if it does not already expect the event as a further result of
 /// the previous command.
 #[derive(Clone, Debug)]
-enum Cause<C> {
+enum EventCause<C> {
     /// This command.
     Command(C),
     /// The state. The leaves do not contain a command for it.
-    State(Derived),
+    State(DerivedEvent),
     /// No cause of its own. This kind of event is never the first event of a command, and only follows another event.
     EarlierEvent,
 }
 
 /// An event that the replay compares with the state, because it has no command to decide.
 #[derive(Clone, Debug)]
-enum Derived {
+enum DerivedEvent {
     StateRoot(EntryId),
     MissionStep,
     RequestEnd,
@@ -97,9 +106,9 @@ impl CheckedLeaf {
     pub fn of(leaf: &[u8]) -> Result<CheckedLeaf, LeafFault> {
         let event = Event::from_canonical(leaf)?;
         let cause = match cause_of(&event) {
-            Cause::Command(raw) => Cause::Command(open_command(raw).map_err(LeafFault::BadEvidence)?),
-            Cause::State(derived) => Cause::State(derived),
-            Cause::EarlierEvent => Cause::EarlierEvent,
+            EventCause::Command(raw) => EventCause::Command(open_command(raw).map_err(LeafFault::BadEvidence)?),
+            EventCause::State(derived) => EventCause::State(derived),
+            EventCause::EarlierEvent => EventCause::EarlierEvent,
         };
         Ok(CheckedLeaf { cause, hash: leaf_hash(leaf), event })
     }
@@ -134,9 +143,9 @@ impl Replay {
         let CheckedLeaf { event, hash, cause } = leaf;
         if self.expected.is_empty() {
             let events = match cause {
-                Cause::Command(command) => self.decide(command)?,
-                Cause::State(derived) => self.due(derived, &event).into_iter().collect(),
-                Cause::EarlierEvent => Vec::new(),
+                EventCause::Command(command) => self.decide(command)?,
+                EventCause::State(derived) => self.due(derived, &event).into_iter().collect(),
+                EventCause::EarlierEvent => Vec::new(),
             };
             self.expected.extend(events);
         }
@@ -177,7 +186,7 @@ impl Replay {
             && act.record().recovery.is_some()
         {
             // A recovery is no ordinary command: it also depends on the tree of the leaves so far.
-            let begun = recovery::begin(state, self.state.kept(), act);
+            let begun = recovery::begin(state, self.state.size_and_root(), act);
             return begun.map(|(events, _)| events).map_err(LeafFault::Refused);
         }
         if let Command::AuthorizeHuman(submitted) = &mut command
@@ -196,15 +205,15 @@ impl Replay {
 
     /// Returns the event of this kind that follows from the state alone, or `None` if no such event is due. The caller
     /// compares the result with `event`.
-    fn due(&mut self, derived: Derived, event: &Event) -> Option<Event> {
+    fn due(&mut self, derived: DerivedEvent, event: &Event) -> Option<Event> {
         let state = &mut self.state.authority;
         let is_due = match derived {
-            Derived::StateRoot(at) => {
+            DerivedEvent::StateRoot(at) => {
                 state.stepped.clear();
                 let digest = self.state.digest();
                 return Some(Event::StateRoot(self.state.state_root(at, digest)));
             }
-            Derived::MissionStep => {
+            DerivedEvent::MissionStep => {
                 let next = mission::due(state);
                 return next.or_else(|| {
                     // No step is due in this entry. The leaf may begin the next entry, so try again as if it did.
@@ -212,13 +221,13 @@ impl Replay {
                     mission::due(state)
                 });
             }
-            Derived::RequestEnd => return queue::due(state),
-            Derived::Revocation => return due_revocation(state),
-            Derived::Refused(subject) => can_be_audited(state, &subject),
-            Derived::RedChained(number, root) => {
+            DerivedEvent::RequestEnd => return queue::due(state),
+            DerivedEvent::Revocation => return due_revocation(state),
+            DerivedEvent::Refused(subject) => can_be_audited(state, &subject),
+            DerivedEvent::RedChained(number, root) => {
                 number == state.outbox.number.next() && state.outbox.early.get(&number) == Some(&root)
             }
-            Derived::EffectWithheld(id, marker) => claims::is_withheld(state, &id, marker),
+            DerivedEvent::EffectWithheld(id, marker) => claims::is_withheld(state, &id, marker),
         };
         is_due.then(|| event.clone())
     }
@@ -237,14 +246,14 @@ impl Replay {
 /// Decides all leaves of a journal again. Returns the state after them.
 ///
 /// # Errors
-/// The position of the first bad leaf, and its fault.
-pub fn decide_again(leaves: &[Vec<u8>]) -> Result<State, (usize, LeafFault)> {
+/// The first [`BadLeaf`].
+pub fn decide_again(leaves: &[Vec<u8>]) -> Result<State, BadLeaf> {
     let mut replay = Replay::default();
     for (position, leaf) in leaves.iter().enumerate() {
         let taken = CheckedLeaf::of(leaf).and_then(|leaf| replay.take(leaf));
-        taken.map_err(|fault| (position, fault))?;
+        taken.map_err(|fault| BadLeaf { position, fault })?;
     }
-    replay.finish().map_err(|fault| (leaves.len(), fault))
+    replay.finish().map_err(|fault| BadLeaf { position: leaves.len(), fault })
 }
 
 /// Whether the journal would write a leaf about a refused command of this subject now. The subject must be enrolled,
@@ -256,17 +265,21 @@ fn can_be_audited(state: &Authority, subject: &SubjectId) -> bool {
 }
 
 /// Returns the cause of an event. If the event is the first event of a command, this rebuilds that command.
-fn cause_of(event: &Event) -> Cause<RawCommand> {
-    Cause::Command(match event {
+fn cause_of(event: &Event) -> EventCause<RawCommand> {
+    EventCause::Command(match event {
         Event::Bootstrapped(_, genesis) => RawCommand::Bootstrap(genesis.clone()),
         Event::Ticked(number, _, readings) => RawCommand::Tick(*number, readings.clone()),
         Event::QuorumKeyActivated(_, _, _, confirmations) => RawCommand::ActivateQuorumKey(confirmations.clone()),
-        Event::Frozen(.., None) => return Cause::State(Derived::Revocation),
-        Event::Frozen(_, _, it, Some(by)) if it.request.is_none() => client_command(RawCommand::FreezeIntent, by),
-        Event::Withdrawn(_, by) => client_command(RawCommand::Withdraw, by),
-        Event::ChallengeIssued(_, _, by) => client_command(RawCommand::OpenChallenge, by),
+        Event::Frozen(.., None) => return EventCause::State(DerivedEvent::Revocation),
+        Event::Frozen(_, _, intent, Some(origination)) if intent.request.is_none() => {
+            client_command(RawCommand::FreezeIntent, origination)
+        }
+        Event::Withdrawn(_, origination) => client_command(RawCommand::Withdraw, origination),
+        Event::ChallengeIssued(_, _, origination) => client_command(RawCommand::OpenChallenge, origination),
         Event::Authorized(body) => authorization_of(body),
-        Event::Prepared(_, it) => RawCommand::Prepare(it.binding.intent_digest, it.capability_id),
+        Event::Prepared(_, transaction) => {
+            RawCommand::Prepare(transaction.binding.intent_digest, transaction.capability_id)
+        }
         Event::Committed(marker) => RawCommand::Commit(marker.transaction_id),
         Event::Aborted(id, _, reason) => RawCommand::Abort(*id, reason.clone()),
         Event::EffectClaimed(_, _, _, claim) => RawCommand::ClaimEffect(claim.clone()),
@@ -286,19 +299,23 @@ fn cause_of(event: &Event) -> Cause<RawCommand> {
         Event::BootCounted(_, claim) => RawCommand::CountBoot(claim.clone()),
         Event::ApprovalRecorded(_, _, approval) => RawCommand::RecordApproval(approval.clone()),
         Event::DeclineRecorded(_, _, decline) => RawCommand::RecordDecline(decline.clone()),
-        Event::CheckRequested(it, by) if it.requested.is_some() => client_command(RawCommand::Queue, by),
-        Event::CheckRequested(_, by) => client_command(RawCommand::RequestCheck, by),
-        Event::Frozen(.., Some(by)) | Event::Queue(_, Some(by)) => client_command(RawCommand::Queue, by),
-        Event::Queue(_, None) => return Cause::State(Derived::RequestEnd),
-        Event::Evidence(_, by) => client_command(RawCommand::Evidence, by),
+        Event::CheckRequested(job, origination) if job.requested.is_some() => {
+            client_command(RawCommand::Queue, origination)
+        }
+        Event::CheckRequested(_, origination) => client_command(RawCommand::RequestCheck, origination),
+        Event::Frozen(.., Some(origination)) | Event::Queue(_, Some(origination)) => {
+            client_command(RawCommand::Queue, origination)
+        }
+        Event::Queue(_, None) => return EventCause::State(DerivedEvent::RequestEnd),
+        Event::Evidence(_, origination) => client_command(RawCommand::Evidence, origination),
         Event::CheckReported(_, _, receipt) => RawCommand::ReportCheck(receipt.clone()),
         Event::GateReported(_, report) => RawCommand::ReportGate(report.clone()),
-        Event::MissionsRecorded(_, by) => client_command(RawCommand::Mission, by),
+        Event::MissionsRecorded(_, origination) => client_command(RawCommand::Mission, origination),
         Event::Mission(event) => return cause_of_mission_event(&event.basis),
-        Event::StateRoot(root) => return Cause::State(Derived::StateRoot(entry_of(root))),
-        Event::Refused(subject, ..) => return Cause::State(Derived::Refused(subject.clone())),
-        Event::RedChained(number, root) => return Cause::State(Derived::RedChained(*number, *root)),
-        Event::EffectWithheld(id, marker) => return Cause::State(Derived::EffectWithheld(*id, *marker)),
+        Event::StateRoot(root) => return EventCause::State(DerivedEvent::StateRoot(entry_of(root))),
+        Event::Refused(subject, ..) => return EventCause::State(DerivedEvent::Refused(subject.clone())),
+        Event::RedChained(number, root) => return EventCause::State(DerivedEvent::RedChained(*number, *root)),
+        Event::EffectWithheld(id, marker) => return EventCause::State(DerivedEvent::EffectWithheld(*id, *marker)),
         Event::GrantRevoked(..)
         | Event::GrantDemoted(..)
         | Event::SafetyCommitted(..)
@@ -314,21 +331,21 @@ fn cause_of(event: &Event) -> Cause<RawCommand> {
         | Event::GroundsReset(..)
         | Event::EffectResolved(..)
         | Event::HeadAdopted(..)
-        | Event::Declined(..) => return Cause::EarlierEvent,
+        | Event::Declined(..) => return EventCause::EarlierEvent,
     })
 }
 
-fn cause_of_mission_event(basis: &MissionBasis) -> Cause<RawCommand> {
-    Cause::Command(match basis {
-        MissionBasis::Journal => return Cause::State(Derived::MissionStep),
-        MissionBasis::Command(by) => client_command(RawCommand::Mission, by),
+fn cause_of_mission_event(basis: &MissionBasis) -> EventCause<RawCommand> {
+    EventCause::Command(match basis {
+        MissionBasis::Journal => return EventCause::State(DerivedEvent::MissionStep),
+        MissionBasis::Command(origination) => client_command(RawCommand::Mission, origination),
         MissionBasis::Reading(reading) => RawCommand::VerifyMission(reading.clone()),
         MissionBasis::Answer(answer) => RawCommand::AnswerMission(answer.clone()),
     })
 }
 
-fn client_command(kind: fn(Envelope, Bytes) -> RawCommand, by: &Origination) -> RawCommand {
-    kind(by.envelope.clone(), by.payload.clone())
+fn client_command(kind: fn(Envelope, Bytes) -> RawCommand, origination: &Origination) -> RawCommand {
+    kind(origination.envelope.clone(), origination.payload.clone())
 }
 
 /// The entry that a state root names. The leaf does not contain the leader, so 0 is a placeholder.

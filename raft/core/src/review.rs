@@ -1,5 +1,7 @@
-//! Earlier releases had defaults that are unsafe, and persons or the root have signed them. The journal never
-//! reinterprets what is signed. It remembers, from the raise to [`STOP_LEVEL`] on, who still has to answer about them.
+//! Tracks whether persons and the root still have to answer about the unsafe defaults of earlier releases.
+//!
+//! They have signed those defaults, and the journal never reinterprets what is signed. The answers are due from the
+//! raise to [`STOP_LEVEL`] on.
 
 use redlatch_types::builds::BootPolicy;
 use redlatch_types::event::Event;
@@ -9,10 +11,10 @@ use redlatch_types::records::{ActionPayload, Constitution, OrganismKind};
 use crate::authority::Authority;
 
 /// Updates the due answers. Must run before the event is applied, while a declined intent is still in the state.
-pub(crate) fn follow(state: &mut Authority, event: &Event) {
+pub(crate) fn update_due_answers(state: &mut Authority, event: &Event) {
     if let Event::FeatureLevelRaised(level, _) = event
         && let Some(governance) =
-            state.governance.as_ref().filter(|it| (it.feature_level + 1..=*level).contains(&STOP_LEVEL))
+            state.governance.as_ref().filter(|governance| (governance.feature_level + 1..=*level).contains(&STOP_LEVEL))
     {
         let kernel = &governance.kernel;
         let is_strict = BootPolicy::of(kernel) == BootPolicy::Refuse && kernel.evidence_rule_required;

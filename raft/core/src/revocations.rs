@@ -18,7 +18,7 @@ use redlatch_types::{EventId, IntentDigest, Name, Refusal, SubjectId};
 use crate::authority::revocations::WaitingRevocation;
 use crate::authority::{Authority, Governance, IntentStage, TransactionStage};
 use crate::guard::{ensure, governance};
-use crate::persons::{Tally, able_persons};
+use crate::persons::{GroupTally, able_persons};
 use crate::planted::Bug;
 use crate::updates::end_intent;
 
@@ -50,8 +50,13 @@ impl Authority {
         let governs =
             matches!(subject.actor_kind, ActorKind::Human | ActorKind::Operator) && subject.has_scope(ORGANISM_REALM);
         let is_enrolled = |id| self.governance.as_ref().is_some_and(|it| it.enrolled(id).is_some());
-        let mut without_intent = self.revocations.iter().filter(|it| it.intent == intent && !self.has_open_intent(it));
-        without_intent.any(|it| it.proposer == subject.subject_id || (governs && !is_enrolled(&it.proposer)))
+        let mut without_intent = self
+            .revocations
+            .iter()
+            .filter(|revocation| revocation.intent == intent && !self.has_open_intent(revocation));
+        without_intent.any(|revocation| {
+            revocation.proposer == subject.subject_id || (governs && !is_enrolled(&revocation.proposer))
+        })
     }
 }
 
@@ -64,13 +69,13 @@ fn takes_power_away(governance: &Governance, payload: &ActionPayload) -> bool {
         && let KeyPayload::Revoke(id) | KeyPayload::Rotate(id, _) = &**change
     {
         let key = governance.human_keys.get(id).map(|it| &it.key);
-        key.is_some_and(|it| it.revoked_at.is_none() && governance.enrolled(&it.subject_id).is_some())
+        key.is_some_and(|key| key.revoked_at.is_none() && governance.enrolled(&key.subject_id).is_some())
     } else if let ActionPayload::GrantChange(change) = payload {
         match &**change {
             GrantPayload::Revoke(id) => governance.grants.contains_key(id),
             GrantPayload::Demote(id, tier) => {
                 let grant = governance.grants.get(id).map(|it| &it.grant);
-                grant.is_some_and(|it| *tier < it.restorable_tier.unwrap_or(it.max_tier))
+                grant.is_some_and(|grant| *tier < grant.restorable_tier.unwrap_or(grant.max_tier))
             }
             GrantPayload::Promote(_) | GrantPayload::Renew(_) | GrantPayload::Restore(_) => false,
         }
@@ -88,7 +93,7 @@ fn takes_from_subject(governance: &Governance, change: &SubjectPayload) -> bool 
         }
         SubjectPayload::Rotate(next) => governance
             .enrolled(&next.subject_id)
-            .is_some_and(|it| it.public_key != next.public_key || loses_scope(it, &next.scopes)),
+            .is_some_and(|current| current.public_key != next.public_key || loses_scope(current, &next.scopes)),
         SubjectPayload::Enrol(_)
         | SubjectPayload::Admit(_)
         | SubjectPayload::AddRepository(_)
@@ -111,12 +116,13 @@ pub(crate) fn is_declined(governance: &Governance, intent: &Intent, decliners: &
         None
     };
     let remaining = Vec::from_iter(able_persons(governance, intent).difference(decliners).copied());
-    decliners.iter().any(|it| Some(*it) != revoked_person) && !Tally::of(governance, intent, &remaining).is_complete()
+    decliners.iter().any(|it| Some(*it) != revoked_person)
+        && !GroupTally::of(governance, intent, &remaining).is_complete()
 }
 
 /// Refuses a further revocation of a proposer who has too many waiting, so that the state stays bounded.
 pub(crate) fn check_room(state: &Authority, intent: &Intent) -> Result<(), Refusal> {
-    let of_proposer = state.revocations.iter().filter(|it| it.proposer == intent.proposer_subject_id);
+    let of_proposer = state.revocations.iter().filter(|revocation| revocation.proposer == intent.proposer_subject_id);
     let others = of_proposer.filter(|it| it.payload != intent.payload).count();
     let has_room = others < INTENTS_OPEN_PER_SUBJECT_MAX || !takes_power_away(governance(state)?, &intent.payload);
     ensure(has_room, Refusal::LimitExceeded)
@@ -124,17 +130,17 @@ pub(crate) fn check_room(state: &Authority, intent: &Intent) -> Result<(), Refus
 
 /// Keeps a waiting change of a subject from undoing the change in this event: it gives back neither a scope that the
 /// subject loses now, nor a key that is superseded. Must run before the event is applied.
-pub(crate) fn follow_subject(state: &mut Authority, event: &Event) {
+pub(crate) fn before_event(state: &mut Authority, event: &Event) {
     let (Event::SubjectChanged(next), Some(governance)) = (event, &state.governance) else { return };
     let Some(current) = governance.subjects.get(&next.subject_id) else { return };
     let is_kept = |scope: &Name| next.scopes.contains(scope) || !current.scopes.contains(scope);
     for revocation in &mut state.revocations {
         let ActionPayload::SubjectChange(change) = &mut revocation.payload else { continue };
-        if let SubjectPayload::Rotate(it) = &**change
-            && it.subject_id == next.subject_id
+        if let SubjectPayload::Rotate(rotated) = &**change
+            && rotated.subject_id == next.subject_id
             && current.public_key != next.public_key
         {
-            **change = SubjectPayload::Rescope(it.subject_id.clone(), it.scopes.clone());
+            **change = SubjectPayload::Rescope(rotated.subject_id.clone(), rotated.scopes.clone());
         }
         if let SubjectPayload::Rescope(subject_id, scopes)
         | SubjectPayload::Rotate(ClientIdentity { subject_id, scopes, .. }) = &mut **change
@@ -146,7 +152,7 @@ pub(crate) fn follow_subject(state: &mut Authority, event: &Event) {
 }
 
 /// Updates the waiting revocations after an event has been applied.
-pub(crate) fn follow(state: &mut Authority, event: &Event) {
+pub(crate) fn after_event(state: &mut Authority, event: &Event) {
     if let Event::Frozen(digest, ..) = event {
         remember(state, *digest);
     } else if let Event::FeatureLevelRaised(..) = event {
@@ -155,7 +161,9 @@ pub(crate) fn follow(state: &mut Authority, event: &Event) {
     } else if let Event::Withdrawn(digest, _) = event {
         state.revocations.retain(|it| it.intent != *digest);
     } else if let Event::Declined(digest, ..) = event {
-        state.revocations.retain_mut(|it| it.intent != *digest || drop_new_passkey(&mut it.payload));
+        state
+            .revocations
+            .retain_mut(|revocation| revocation.intent != *digest || drop_new_passkey(&mut revocation.payload));
     } else if let Event::GrantGiven(Some(old), grant) | Event::GrantDemoted(old, grant) = event {
         // A grant's id is its digest, so a reset or a renewal gives the grant another id.
         for revocation in &mut state.revocations {
@@ -174,7 +182,7 @@ pub(crate) fn follow(state: &mut Authority, event: &Event) {
 
 fn forget_those_in_force(state: &mut Authority) {
     if let Some(governance) = &state.governance {
-        state.revocations.retain(|it| takes_power_away(governance, &it.payload));
+        state.revocations.retain(|revocation| takes_power_away(governance, &revocation.payload));
     }
 }
 
@@ -198,7 +206,8 @@ fn remember(state: &mut Authority, digest: IntentDigest) {
     }
     let proposer = live.intent.proposer_subject_id.clone();
     let revocation = WaitingRevocation { payload: live.intent.payload.clone(), proposer, intent: digest };
-    let is_same = |it: &WaitingRevocation| it.payload == revocation.payload && it.proposer == revocation.proposer;
+    let is_same =
+        |other: &WaitingRevocation| other.payload == revocation.payload && other.proposer == revocation.proposer;
     if let Some(index) = state.revocations.iter().position(is_same) {
         let earlier = state.revocations.remove(index);
         // A stop leaves its void intents in the state, where they would fill the proposer's quota.
@@ -212,20 +221,21 @@ fn remember(state: &mut Authority, digest: IntentDigest) {
 
 /// The revocations that need a new intent now. None does during a stop, because the reset would void that intent.
 pub(crate) fn without_intent(state: &Authority) -> impl Iterator<Item = &WaitingRevocation> {
-    state.revocations.iter().filter(|it| state.grounds.is_empty() && !state.has_open_intent(it))
+    state.revocations.iter().filter(|revocation| state.grounds.is_empty() && !state.has_open_intent(revocation))
 }
 
-/// The proposal for the next intent of a revocation, and its event id. It names no grant, so persons decide.
-pub(crate) fn proposal(
-    state: &Authority,
-    revocation: &WaitingRevocation,
-) -> Result<(ActionProposal, EventId), Refusal> {
+/// The proposal for the next intent of a revocation. It names no grant, so persons decide.
+pub(crate) fn proposal(state: &Authority, revocation: &WaitingRevocation) -> Result<ActionProposal, Refusal> {
     let payload = revocation.payload.clone();
     let realm = Name::new(ORGANISM_REALM).map_err(|_| Refusal::NotCanonical)?;
     let expires_at = state.clock.state_time.saturating_add(LIFETIME_MS);
-    let proposal = ActionProposal {
+    Ok(ActionProposal {
         expected_store_version: state.resources.get(&payload.resource().id()).map_or(0, |it| it.store_version),
         ..ActionProposal::new(realm, payload, RollbackPlan::FreezeRef, expires_at, ACTIVATION_MS)
-    };
-    Ok((proposal, EventId(revocation.intent.0)))
+    })
+}
+
+/// The event id for the next intent of a revocation.
+pub(crate) fn event_id(revocation: &WaitingRevocation) -> EventId {
+    EventId(revocation.intent.0)
 }

@@ -24,14 +24,14 @@ pub(crate) struct RulesDigests {
 }
 
 /// Rules with their digests.
-struct KnownRules {
+struct CachedRules {
     constitution: Constitution,
     kernel: SafetyKernel,
     digests: RulesDigests,
 }
 
 thread_local! {
-    static LAST: RefCell<Option<KnownRules>> = const { RefCell::new(None) };
+    static LAST: RefCell<Option<CachedRules>> = const { RefCell::new(None) };
 }
 
 impl RulesDigests {
@@ -39,14 +39,14 @@ impl RulesDigests {
     pub(crate) fn of(governance: &Governance) -> RulesDigests {
         let Governance { constitution, kernel, .. } = governance;
         LAST.with_borrow_mut(|last| {
-            if let Some(known) = last
-                && known.constitution == *constitution
-                && known.kernel == *kernel
+            if let Some(cached) = last
+                && cached.constitution == *constitution
+                && cached.kernel == *kernel
             {
-                return known.digests;
+                return cached.digests;
             }
             let digests = RulesDigests::computed(constitution, kernel);
-            *last = Some(KnownRules { constitution: constitution.clone(), kernel: kernel.clone(), digests });
+            *last = Some(CachedRules { constitution: constitution.clone(), kernel: kernel.clone(), digests });
             digests
         })
     }

@@ -1,12 +1,10 @@
 //! The one definition of what a stop covers.
 //!
 //! ```text
-//!   command ─acts_of─▶ acts ─reach─▶ places and parties ◀─ the scopes of latches and grounds
+//!   command ─acts_of─▶ PositiveAct ─reach─▶ realms, missions and parties ◀─ the scopes of latches and stops
 //! ```
 //!
-//! An *act* is anything that a command does and that a stop can forbid. Its *reach* is everything that the act
-//! involves, such as realms, missions and parties. A stop covers the act if the stop's scope names one of those.
-//! A *latch* is a stop that is not complete yet, and a *ground* is a stop that lasts until persons reset it.
+//! A stop covers an act if the stop's scope names a realm, mission or party that the act involves.
 //!
 //! The fence, the dispatch of jobs and the status for gates all ask [`Authority::reach`]. A new command does not compile
 //! until `main_act` says what it does. A command without an act only records, declines or stops something.
@@ -25,55 +23,97 @@ use crate::authority::{Authority, TrackedIntent};
 use crate::persons::needs_stopped_persons;
 use crate::planted::Bug;
 
-/// Something positive, which a stop can cover.
+/// Something that a command would permit, and that a stop can forbid.
 #[derive(Debug, Clone, Copy)]
-pub enum Act<'a> {
+pub enum PositiveAct<'a> {
     /// A step of an intent. If the intent changes the organism, every stop covers it, even a narrow one.
     Intent(&'a TrackedIntent),
     /// A change of the organism without an intent. Every stop covers it.
     Organism,
-    /// A step of a mission, or a gate or review of its release, by this party.
-    Mission(MissionNumber, &'a SubjectId),
-    /// This runner's evidence about a mission's claim.
-    Proof(MissionNumber, &'a SubjectId),
-    /// This party's work in a run or panel of a mission, in this repository.
-    Run(MissionNumber, &'a Name, &'a SubjectId),
-    /// A named check in a repository, with its proposer or its runner.
-    Check(&'a Name, &'a SubjectId),
-    /// This agent's landing request, alone or with one of its intents.
-    Request(&'a SubjectId, &'a LandingRequest, Option<&'a Intent>),
-    /// The build of a release: its terms, its agent, and the subject that orders or reports it.
-    Build(&'a ReleaseTerms, &'a SubjectId, &'a SubjectId),
+    /// A step of a mission, or a test or review of its release.
+    Mission {
+        /// The mission.
+        mission: MissionNumber,
+        /// The subject that acts.
+        party: &'a SubjectId,
+    },
+    /// A runner's evidence about a mission's claim.
+    Proof {
+        /// The mission.
+        mission: MissionNumber,
+        /// The runner.
+        runner: &'a SubjectId,
+    },
+    /// Work in a run or panel of a mission.
+    Run {
+        /// The mission.
+        mission: MissionNumber,
+        /// The repository.
+        repository: &'a Name,
+        /// The subject that works.
+        party: &'a SubjectId,
+    },
+    /// A named check.
+    Check {
+        /// The repository.
+        repository: &'a Name,
+        /// The check's proposer or its runner.
+        party: &'a SubjectId,
+    },
+    /// A landing request.
+    Request {
+        /// The agent that asks for the landing.
+        agent: &'a SubjectId,
+        /// The request.
+        request: &'a LandingRequest,
+        /// One of its intents, or `None` for the request alone.
+        intent: Option<&'a Intent>,
+    },
+    /// The build of a release.
+    Build {
+        /// The terms of the release.
+        terms: &'a ReleaseTerms,
+        /// The agent of the release.
+        agent: &'a SubjectId,
+        /// The subject that orders or reports the build.
+        party: &'a SubjectId,
+    },
     /// This party's measurement, its request for a measurement, or its receipt for a policy's decision.
     Statement(&'a SubjectId),
-    /// This subject's proposal, or this person's yes to an intent or in a mission. Only a stop that names the subject
-    /// covers it.
-    Consent(&'a SubjectId, Option<&'a Intent>),
+    /// A proposal, or a person's yes to an intent or in a mission. Only a stop that names the subject covers it.
+    Consent {
+        /// The proposer or the person.
+        subject: &'a SubjectId,
+        /// The intent that the person approves, if any.
+        intent: Option<&'a Intent>,
+    },
 }
 
 impl Authority {
-    /// The places and parties of an act, by the rules of a feature level.
-    pub fn reach<'a>(&self, act: Act<'a>, level: u64) -> Reach<'a> {
+    /// The realms, missions and parties that an act involves, by the rules of a feature level.
+    pub fn reach<'a>(&self, act: PositiveAct<'a>, level: u64) -> Reach<'a> {
         let has_scope_level = level >= SCOPE_LEVEL;
         let only = |party: &SubjectId| Reach { parties: vec![party.clone()], ..Reach::default() };
         let mut reach = match act {
-            Act::Intent(live) => self.reach_of_intent(live, level),
+            PositiveAct::Intent(live) => self.reach_of_intent(live, level),
             // The fence refuses this act under every stop, so it needs no reach.
-            Act::Organism => Reach::default(),
-            Act::Proof(number, _) if Bug::StoppedRunnerProves.planted() => self.reach_of_mission(number, level),
-            Act::Mission(number, party) | Act::Proof(number, party) => {
-                let mut reach = self.reach_of_mission(number, level);
+            PositiveAct::Organism => Reach::default(),
+            PositiveAct::Proof { mission, .. } if Bug::StoppedRunnerProves.planted() => {
+                self.reach_of_mission(mission, level)
+            }
+            PositiveAct::Mission { mission, party } | PositiveAct::Proof { mission, runner: party } => {
+                let mut reach = self.reach_of_mission(mission, level);
                 reach.add(only(party));
                 reach
             }
-            Act::Run(number, repository, party) => {
-                let mut reach = self.reach_of_mission(number, level);
+            PositiveAct::Run { mission, repository, party } => {
+                let mut reach = self.reach_of_mission(mission, level);
                 reach.add(Reach::of_landing_work(std::slice::from_ref(repository), party));
-                reach.parties.extend(self.mission(number).and_then(|it| it.work.principal.clone()));
+                reach.parties.extend(self.mission(mission).and_then(|it| it.work.principal.clone()));
                 reach
             }
-            Act::Check(repository, party) => Reach::of_landing_work(std::slice::from_ref(repository), party),
-            Act::Request(agent, request, intent) => {
+            PositiveAct::Check { repository, party } => Reach::of_landing_work(std::slice::from_ref(repository), party),
+            PositiveAct::Request { agent, request, intent } => {
                 let mut reach = Reach::of_landing_work(std::slice::from_ref(&request.land.resource.repository), agent);
                 reach.add(only(&request.executor_subject_id));
                 if let Some(number) = request.mission_id.as_ref().and_then(|it| it.number()) {
@@ -81,11 +121,11 @@ impl Authority {
                 }
                 Reach { intent, ..reach }
             }
-            Act::Build(terms, agent, party) => {
+            PositiveAct::Build { terms, agent, party } => {
                 Reach { parties: vec![agent.clone(), party.clone()], ..Reach::of_release(terms) }
             }
-            Act::Statement(runner) => only(runner),
-            Act::Consent(person, intent) => {
+            PositiveAct::Statement(runner) => only(runner),
+            PositiveAct::Consent { subject: person, intent } => {
                 // An exempt yes has an empty reach, so it counts even from a stopped person.
                 let is_exempt = !has_scope_level
                     || intent.is_some_and(|it| needs_stopped_persons(self, it))
@@ -117,9 +157,9 @@ impl Authority {
             }
         }
         let number = intent.mission_id.as_ref().and_then(|it| it.number());
-        if let Some((number, mission)) = number.and_then(|it| Some((it, self.mission(it)?))) {
+        if let Some((number, mission)) = number.and_then(|number| Some((number, self.mission(number)?))) {
             let run = mission.open_run().into_iter();
-            let reviewer_and_worker = run.flat_map(|it| it.approver.iter().chain([&it.worker]));
+            let reviewer_and_worker = run.flat_map(|run| run.approver.iter().chain([&run.worker]));
             reach.listed.extend(reviewer_and_worker.chain(&mission.work.principal).cloned());
             reach.add(self.reach_of_mission(number, level));
         }
@@ -129,8 +169,8 @@ impl Authority {
         reach
     }
 
-    /// The reach of a mission. The state does not record which place each step uses, so every place in the brief counts
-    /// for all steps.
+    /// The reach of a mission. The state does not record which repository or host each step uses, so every one in the
+    /// brief counts for all steps.
     fn reach_of_mission<'a>(&self, number: MissionNumber, level: u64) -> Reach<'a> {
         let mut reach = Reach { missions: vec![number.id()], ..Reach::default() };
         if let Some(mission) = self.mission(number).filter(|_| level >= SCOPE_LEVEL) {
@@ -147,15 +187,15 @@ impl Authority {
 }
 
 /// The acts of a command that `decide` has accepted.
-pub(crate) fn acts_of<'a>(state: &'a Authority, command: &'a Command) -> Vec<Act<'a>> {
+pub(crate) fn acts_of<'a>(state: &'a Authority, command: &'a Command) -> Vec<PositiveAct<'a>> {
     let mut acts = Vec::from_iter(main_act(state, command));
-    if let Command::AuthorizePolicy(it) = command {
+    if let Command::AuthorizePolicy(authorization) = command {
         // A policy relies on runners' receipts, so a stop of one of those runners also blocks the decision.
-        let runners = it.receipts.iter().filter_map(|receipt| signer(state, receipt.key()));
-        acts.extend(runners.map(Act::Statement));
+        let runners = authorization.receipts.iter().filter_map(|receipt| signer(state, receipt.key()));
+        acts.extend(runners.map(PositiveAct::Statement));
     }
     if state.feature_level() >= STOP_LEVEL && !Bug::StoppedSubjectProposes.planted() {
-        acts.extend(proposer(state, command).map(|it| Act::Consent(it, None)));
+        acts.extend(proposer(state, command).map(|subject| PositiveAct::Consent { subject, intent: None }));
     }
     acts
 }
@@ -165,10 +205,10 @@ pub(crate) fn acts_of<'a>(state: &'a Authority, command: &'a Command) -> Vec<Act
 fn proposer<'a>(state: &'a Authority, command: &Command) -> Option<&'a SubjectId> {
     let caller = state.governance.as_ref()?.subject_by_key(command.client()?.key())?;
     let is_person = matches!(caller.actor_kind, ActorKind::Human | ActorKind::Operator);
-    let proposes = if let Command::FreezeIntent(it) = command {
-        !(is_person && matches!(it.payload.payload, ActionPayload::ResetFrozen(_)))
-    } else if let Command::Mission(it) = command {
-        matches!(it.payload.act, MissionAct::New(_) | MissionAct::Ready(_) | MissionAct::Branch(_))
+    let proposes = if let Command::FreezeIntent(freeze) = command {
+        !(is_person && matches!(freeze.payload.payload, ActionPayload::ResetFrozen(_)))
+    } else if let Command::Mission(mission) = command {
+        matches!(mission.payload.act, MissionAct::New(_) | MissionAct::Ready(_) | MissionAct::Branch(_))
     } else {
         matches!(command, Command::Queue(it) if matches!(it.payload, QueueAct::Front(_)))
     };
@@ -179,17 +219,19 @@ fn signer<'a>(state: &'a Authority, key: &PublicKey) -> Option<&'a SubjectId> {
     Some(&state.governance.as_ref()?.subject_by_key(key)?.subject_id)
 }
 
-fn step_of<'a>(state: &'a Authority, id: &TransactionId) -> Option<Act<'a>> {
+fn step_of<'a>(state: &'a Authority, id: &TransactionId) -> Option<PositiveAct<'a>> {
     let binding = &state.transactions.get(id)?.transaction.binding;
-    state.intents.get(&binding.intent_digest).map(Act::Intent)
+    state.intents.get(&binding.intent_digest).map(PositiveAct::Intent)
 }
 
 /// The act that a command performs. `None` if `fence_command` has nothing to check. The command's own checks can still
 /// refuse it during a stop, as those of `GiveUp` do.
-fn main_act<'a>(state: &'a Authority, command: &'a Command) -> Option<Act<'a>> {
+fn main_act<'a>(state: &'a Authority, command: &'a Command) -> Option<PositiveAct<'a>> {
     let signer = |key: &PublicKey| signer(state, key);
-    let step = |digest: &IntentDigest| state.intents.get(digest).map(Act::Intent);
-    let check = |land: &'a LandPayload, key| Some(Act::Check(&land.resource.repository, signer(key)?));
+    let step = |digest: &IntentDigest| state.intents.get(digest).map(PositiveAct::Intent);
+    let check = |land: &'a LandPayload, key| {
+        Some(PositiveAct::Check { repository: &land.resource.repository, party: signer(key)? })
+    };
     match command {
         Command::Authorize(it) => step(&it.intent_digest),
         Command::AuthorizeHuman(it) => step(&it.intent_digest),
@@ -199,21 +241,23 @@ fn main_act<'a>(state: &'a Authority, command: &'a Command) -> Option<Act<'a>> {
         Command::Commit(id) | Command::Activate(id) => step_of(state, id),
         Command::ClaimEffect(it) => step_of(state, &it.record().transaction_id),
         Command::ActivateQuorumKey(_) | Command::AdvanceRoster(_) | Command::RaiseFeatureLevel(_) => {
-            Some(Act::Organism)
+            Some(PositiveAct::Organism)
         }
-        Command::RecordApproval(it) => {
-            let challenge = state.challenges.get(&it.record().challenge_id)?;
+        Command::RecordApproval(approval) => {
+            let challenge = state.challenges.get(&approval.record().challenge_id)?;
             let live = state.intents.get(&challenge.binding.intent_digest)?;
             let person = &challenge.approver_subject_id;
-            Some(Act::Consent(person, Some(&live.intent)))
+            Some(PositiveAct::Consent { subject: person, intent: Some(&live.intent) })
         }
         Command::RequestCheck(it) => check(&it.payload.land, it.envelope.key()),
-        Command::ReportCheck(it) => {
-            let job = state.checks.get(&it.record().job_id()?)?;
-            check(&job.request.land, it.key())
+        Command::ReportCheck(receipt) => {
+            let job = state.checks.get(&receipt.record().job_id()?)?;
+            check(&job.request.land, receipt.key())
         }
         Command::Mission(it) => act_in_mission(state, &it.payload, signer(it.envelope.key())?),
-        Command::VerifyMission(it) => Some(Act::Proof(it.record.mission, signer(it.statement.key())?)),
+        Command::VerifyMission(it) => {
+            Some(PositiveAct::Proof { mission: it.record.mission, runner: signer(it.statement.key())? })
+        }
         Command::AnswerMission(it) => act_of_answer(state, &it.record),
         Command::Evidence(it) => act_about_evidence(state, &it.payload, signer(it.envelope.key())?),
         Command::Queue(it) => act_in_queue(state, &it.payload, signer(it.envelope.key())?),
@@ -244,19 +288,25 @@ fn main_act<'a>(state: &'a Authority, command: &'a Command) -> Option<Act<'a>> {
     }
 }
 
-fn act_in_queue<'a>(state: &'a Authority, act: &'a QueueAct, caller: &'a SubjectId) -> Option<Act<'a>> {
+fn act_in_queue<'a>(state: &'a Authority, act: &'a QueueAct, caller: &'a SubjectId) -> Option<PositiveAct<'a>> {
     match act {
-        QueueAct::Request(request) => Some(Act::Request(request.agent(caller), request, None)),
+        QueueAct::Request(request) => {
+            Some(PositiveAct::Request { agent: request.agent(caller), request, intent: None })
+        }
         QueueAct::Build(id, _)
         | QueueAct::Advance(id)
         | QueueAct::Forge(id, _)
         | QueueAct::List(id, ..)
-        | QueueAct::Front(id) => state.request(id).map(|it| Act::Request(&it.agent, &it.request, None)),
+        | QueueAct::Front(id) => state.request(id).map(|entry| PositiveAct::Request {
+            agent: &entry.agent,
+            request: &entry.request,
+            intent: None,
+        }),
         QueueAct::Retry(..) | QueueAct::TooLarge(..) | QueueAct::End(..) => None,
     }
 }
 
-fn act_of_answer<'a>(state: &'a Authority, answer: &MissionAnswer) -> Option<Act<'a>> {
+fn act_of_answer<'a>(state: &'a Authority, answer: &MissionAnswer) -> Option<PositiveAct<'a>> {
     match answer.decision {
         MissionDecision::Confirm
         | MissionDecision::Approve
@@ -265,22 +315,34 @@ fn act_of_answer<'a>(state: &'a Authority, answer: &MissionAnswer) -> Option<Act
         | MissionDecision::WaiveReadiness => {
             let keys = &state.governance.as_ref()?.human_keys;
             let person = &keys.get(&answer.assertion.key_id)?.key.subject_id;
-            Some(Act::Consent(person, None))
+            Some(PositiveAct::Consent { subject: person, intent: None })
         }
         MissionDecision::Decline | MissionDecision::Close(_) => None,
     }
 }
 
-fn act_in_mission<'a>(state: &'a Authority, command: &MissionCommand, caller: &'a SubjectId) -> Option<Act<'a>> {
+fn act_in_mission<'a>(
+    state: &'a Authority,
+    command: &MissionCommand,
+    caller: &'a SubjectId,
+) -> Option<PositiveAct<'a>> {
     if Bug::MissionIgnoresRed.planted() || Bug::RunIgnoresRed.planted() {
         return None;
     }
     let number = command.mission;
-    let act_in_run = || Some(Act::Run(number, state.mission(number).and_then(Mission::repository_of_work)?, caller));
+    let act_in_run = || {
+        Some(PositiveAct::Run {
+            mission: number,
+            repository: state.mission(number).and_then(Mission::repository_of_work)?,
+            party: caller,
+        })
+    };
     match &command.act {
-        MissionAct::Spend(..) | MissionAct::Complete(_) => Some(Act::Mission(number, caller)),
+        MissionAct::Spend(..) | MissionAct::Complete(_) => {
+            Some(PositiveAct::Mission { mission: number, party: caller })
+        }
         // Founders and operators may take a stopped mission from its agent, so only a stop of the caller counts here.
-        MissionAct::Assign(_) => Some(Act::Consent(caller, None)),
+        MissionAct::Assign(_) => Some(PositiveAct::Consent { subject: caller, intent: None }),
         MissionAct::Run(_, act) => match &**act {
             RunAct::Review(_, _, answer) if answer.verdict != ReviewVerdict::Approve => None,
             RunAct::Start(_)
@@ -291,8 +353,8 @@ fn act_in_mission<'a>(state: &'a Authority, command: &MissionCommand, caller: &'
             | RunAct::Reveal(..)
             | RunAct::Choose(_) => act_in_run(),
             // A program can also reserve without a run or panel, for example in the review of a release.
-            RunAct::Reserve(_) => act_in_run().or(Some(Act::Mission(number, caller))),
-            RunAct::Ready => Some(Act::Mission(number, caller)),
+            RunAct::Reserve(_) => act_in_run().or(Some(PositiveAct::Mission { mission: number, party: caller })),
+            RunAct::Ready => Some(PositiveAct::Mission { mission: number, party: caller }),
             RunAct::Fail(..)
             | RunAct::Unready(_)
             | RunAct::Clean
@@ -313,18 +375,26 @@ fn act_in_mission<'a>(state: &'a Authority, command: &MissionCommand, caller: &'
     }
 }
 
-fn act_about_evidence<'a>(state: &'a Authority, act: &'a EvidenceAct, signer: &'a SubjectId) -> Option<Act<'a>> {
+fn act_about_evidence<'a>(
+    state: &'a Authority,
+    act: &'a EvidenceAct,
+    signer: &'a SubjectId,
+) -> Option<PositiveAct<'a>> {
     match act {
-        EvidenceAct::Request(_) | EvidenceAct::Measure(_) => Some(Act::Statement(signer)),
+        EvidenceAct::Request(_) | EvidenceAct::Measure(_) => Some(PositiveAct::Statement(signer)),
         EvidenceAct::Seal(intent, _) => {
             let land = state.intents.get(intent)?.intent.payload.land()?;
-            Some(Act::Check(&land.resource.repository, signer))
+            Some(PositiveAct::Check { repository: &land.resource.repository, party: signer })
         }
-        EvidenceAct::Gate(mission, _) | EvidenceAct::Review(mission, ..) => Some(Act::Mission(*mission, signer)),
-        EvidenceAct::OrderBuild(it) => Some(Act::Build(&it.terms, signer, signer)),
-        EvidenceAct::Build(it) => {
-            Some(Act::Build(&it.terms, &state.evidence.builds.get(&it.order().digest())?.agent, signer))
+        EvidenceAct::Gate(mission, _) | EvidenceAct::Review(mission, ..) => {
+            Some(PositiveAct::Mission { mission: *mission, party: signer })
         }
+        EvidenceAct::OrderBuild(it) => Some(PositiveAct::Build { terms: &it.terms, agent: signer, party: signer }),
+        EvidenceAct::Build(manifest) => Some(PositiveAct::Build {
+            terms: &manifest.terms,
+            agent: &state.evidence.builds.get(&manifest.order().digest())?.agent,
+            party: signer,
+        }),
         EvidenceAct::FailBuild(..) | EvidenceAct::MarkWrong(..) | EvidenceAct::Reveal(..) => None,
     }
 }

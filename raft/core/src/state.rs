@@ -1,5 +1,4 @@
-//! Defines `State`, which every node replicates, and applies one Raft entry to it. The state has two parts:
-//! the *authority*, which is all that `decide` sees, and the *log*.
+//! Defines `State`, which every node replicates, and applies one Raft entry to it.
 //!
 //! ```text
 //!   entry ──▶ clear stepped ──▶ for each command: admit ▸ decide ▸ evolve ▸ leaf ▸ missions
@@ -9,8 +8,8 @@
 //! `stepped` lists the intents and missions that made a step in the current entry, because each of their steps needs an
 //! entry of its own. After each command, the missions make the steps that are due.
 //!
-//! The log holds the id of the last entry, and the *frontier* of the Merkle tree: the few hashes that are needed to
-//! append a leaf. The caller stores the leaves, the tree nodes and the archive index.
+//! The state keeps only the few hashes of the Merkle tree that are needed to append a leaf. The caller stores the
+//! leaves, the tree nodes and the archive index.
 //!
 //! A `StateRoot` leaf records the digest of the authority. It ends an entry in which a command asks for a checkpoint,
 //! or in which the number of leaves reaches a multiple of `STATE_ROOT_EVERY_LEAVES`.
@@ -68,7 +67,7 @@ pub struct State {
     pub log: Log,
 }
 
-/// Size and root of the tree after an entry, and the state time that its signature carries.
+/// Size and root of the tree after an entry, and the state time that its signature covers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
 pub struct TreeHead {
@@ -85,19 +84,19 @@ pub struct TreeHead {
 
 /// The results of one entry. The caller stores them in one write and answers the clients from them.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct Applied {
+pub struct EntryResults {
     /// One outcome per command, in order.
     pub outcomes: Vec<Outcome>,
     /// Position of the first new leaf.
     pub first_leaf: u64,
-    /// The canonical bytes of [`Applied::events`].
+    /// The canonical bytes of [`EntryResults::events`].
     pub leaves: Vec<Vec<u8>>,
     /// Tree nodes that this entry completed.
     pub nodes: Vec<(NodeIndex, Digest)>,
     /// New rows of the archive index: key and leaf position.
     pub index: Vec<(IndexKey, u64)>,
-    /// The head that nodes must sign after this entry. `None` if no event of the entry needs a signed head.
-    pub head: Option<TreeHead>,
+    /// The tree head that nodes must sign after this entry. `None` if no event of the entry needs one.
+    pub tree_head: Option<TreeHead>,
     /// The last event, if it is a `StateRoot`. A snapshot can be taken only at such a leaf.
     pub state_root: Option<Event>,
     /// The canonical bytes of the authority, if the last leaf is a `StateRoot`. Pass them to
@@ -105,7 +104,7 @@ pub struct Applied {
     pub authority: Vec<u8>,
 }
 
-impl Applied {
+impl EntryResults {
     /// The events, in order. Each is a leaf.
     pub fn events(&self) -> impl Iterator<Item = &Event> {
         let decided = self.outcomes.iter().flat_map(|outcome| &outcome.events);
@@ -120,15 +119,15 @@ impl State {
     }
 
     /// Admits and applies the commands of one entry.
-    pub fn apply(&mut self, at: EntryId, commands: &[Vec<u8>]) -> Applied {
-        let admitted: Vec<_> = commands.iter().map(|c| admit(c)).collect();
+    pub fn apply(&mut self, at: EntryId, commands: &[Vec<u8>]) -> EntryResults {
+        let admitted: Vec<_> = commands.iter().map(|it| admit(it)).collect();
         self.apply_admitted(at, &admitted)
     }
 
     /// Applies the commands of one entry. `admitted` holds the results of [`admit`], which the
     /// caller may have computed in parallel or cached. This function never fails.
-    pub fn apply_admitted(&mut self, at: EntryId, admitted: &[Result<Command, Refusal>]) -> Applied {
-        let mut applied = Applied { first_leaf: self.log.frontier.size(), ..Applied::default() };
+    pub fn apply_admitted(&mut self, at: EntryId, admitted: &[Result<Command, Refusal>]) -> EntryResults {
+        let mut applied = EntryResults { first_leaf: self.log.frontier.size(), ..EntryResults::default() };
         self.authority.stepped.clear();
         let mut asks_for_checkpoint = false;
         for command in admitted {
@@ -137,14 +136,14 @@ impl State {
                 Err(refusal) => Outcome { events: Vec::new(), reply: Err(*refusal) },
             };
             asks_for_checkpoint |= outcome.reply == Ok(Accepted::Checkpointed);
-            self.carry_out(outcome, &mut applied);
+            self.apply_outcome(outcome, &mut applied);
         }
         self.log.last = at;
         if asks_for_checkpoint || self.needs_state_root(applied.first_leaf) {
             self.append_state_root(&mut applied);
         }
         if applied.events().any(Event::needs_head) {
-            applied.head = Some(self.head());
+            applied.tree_head = Some(self.tree_head());
         }
         applied
     }
@@ -154,20 +153,20 @@ impl State {
     ///
     /// # Errors
     /// [`Refusal`] if the act does not follow these leaves. The state is then unchanged.
-    pub fn begin_history(&mut self, act: &Signed<RootAct>) -> Result<Applied, Refusal> {
-        let mut applied = Applied { first_leaf: self.log.frontier.size(), ..Applied::default() };
-        let (events, accepted) = recovery::begin(&self.authority, self.kept(), act)?;
+    pub fn begin_history(&mut self, act: &Signed<RootAct>) -> Result<EntryResults, Refusal> {
+        let mut applied = EntryResults { first_leaf: self.log.frontier.size(), ..EntryResults::default() };
+        let (events, accepted) = recovery::begin(&self.authority, self.size_and_root(), act)?;
         self.authority.stepped.clear();
         let outcome = Outcome { events, reply: Ok(accepted) };
-        self.carry_out(outcome, &mut applied);
+        self.apply_outcome(outcome, &mut applied);
         self.log.last = EntryId::default();
         self.append_state_root(&mut applied);
-        applied.head = Some(self.head());
+        applied.tree_head = Some(self.tree_head());
         Ok(applied)
     }
 
     /// Size and root of the leaves so far, in the form in which a recovery names the leaves that it keeps.
-    pub fn kept(&self) -> JournalHead {
+    pub fn size_and_root(&self) -> JournalHead {
         JournalHead { size: self.log.frontier.size(), root: self.log.frontier.root() }
     }
 
@@ -175,7 +174,7 @@ impl State {
     /// new history continues its numbering above this number.
     pub fn highest_number(&self) -> u64 {
         let governance = self.authority.governance.as_ref();
-        governance.map_or(0, |it| recovery::highest_number(&self.authority, it))
+        governance.map_or(0, |governance| recovery::highest_number(&self.authority, governance))
     }
 
     /// Applies one stored leaf, as a replay does. The tree grows by that leaf, as it does in `apply`.
@@ -197,7 +196,7 @@ impl State {
     }
 
     /// The head of the tree as it is now.
-    pub fn head(&self) -> TreeHead {
+    pub fn tree_head(&self) -> TreeHead {
         TreeHead {
             size: self.log.frontier.size(),
             root: self.log.frontier.root(),
@@ -216,7 +215,7 @@ impl State {
     }
 
     /// The bytes of [`State::to_bytes`]. `authority` must be the canonical bytes of this state's
-    /// authority, as in [`Applied::authority`].
+    /// authority, as in [`EntryResults::authority`].
     pub fn to_bytes_with(&self, authority: &[u8]) -> Vec<u8> {
         let log = self.log.to_canonical();
         let mut bytes = Vec::with_capacity(authority.len() + log.len() + 3);
@@ -232,13 +231,13 @@ impl State {
     ///
     /// # Errors
     /// [`NotCanonical`] if the bytes are not canonical. The caller must prove the state against a
-    /// cosigned head.
+    /// cosigned tree head.
     pub fn from_bytes(bytes: &[u8]) -> Result<State, NotCanonical> {
         State::from_canonical(bytes)
     }
 
     /// Applies the events of a decision, and then the events of missions and requests that follow without a command.
-    fn carry_out(&mut self, mut outcome: Outcome, applied: &mut Applied) {
+    fn apply_outcome(&mut self, mut outcome: Outcome, applied: &mut EntryResults) {
         for event in &outcome.events {
             evolve(&mut self.authority, event);
             self.append(event, applied);
@@ -250,7 +249,7 @@ impl State {
 
     /// Applies and returns the events of missions, requests and revocations that follow from a command's events, or
     /// that are due in this state.
-    fn derive_events(&mut self, decided: &[Event], applied: &mut Applied) -> Vec<Event> {
+    fn derive_events(&mut self, decided: &[Event], applied: &mut EntryResults) -> Vec<Event> {
         let mut derived = Vec::new();
         for event in decided {
             for event in mission::consequences(&self.authority, event) {
@@ -269,16 +268,16 @@ impl State {
         derived
     }
 
-    fn append(&mut self, event: &Event, applied: &mut Applied) {
+    fn append(&mut self, event: &Event, applied: &mut EntryResults) {
         let leaf = event.to_canonical();
         let position = self.log.frontier.size();
         self.log.frontier.append(merkle::leaf_hash(&leaf), &mut applied.nodes);
-        applied.index.extend(IndexKey::of(event).into_iter().map(|k| (k, position)));
+        applied.index.extend(IndexKey::of(event).into_iter().map(|key| (key, position)));
         applied.leaves.push(leaf);
     }
 
     /// Ends the last entry with a `StateRoot` leaf.
-    fn append_state_root(&mut self, applied: &mut Applied) {
+    fn append_state_root(&mut self, applied: &mut EntryResults) {
         self.authority.stepped.clear();
         let authority = self.authority.to_canonical();
         let root = self.state_root(self.log.last, Digest::of(&authority));
@@ -301,7 +300,7 @@ impl State {
             authority_digest,
             term: at.term,
             index: at.index,
-            roster_epoch: self.authority.governance.as_ref().map_or(RosterEpoch(0), |g| g.roster.roster_epoch),
+            roster_epoch: self.authority.governance.as_ref().map_or(RosterEpoch(0), |it| it.roster.roster_epoch),
             size: self.log.frontier.size(),
         }
     }

@@ -7,8 +7,7 @@
 //!                    └──▶ tile/1/004.p/44    the roots of 44 such tiles
 //! ```
 //!
-//! A *tile* is a file with up to 256 hashes, and a *bundle* is a file with up to 256 leaves. The tiles form *rows*: row
-//! 0 has the hashes of the leaves, and each higher row has the roots of the full tiles below it.
+//! A tile has up to 256 hashes, and a bundle has up to 256 leaves.
 //!
 //! A full tile never changes. The last tile of a row is partial until it is full. The path of a partial tile contains
 //! its width, so the same tile in a larger tree is a different file.
@@ -34,7 +33,7 @@ const DIGEST_LEN: usize = 32;
 
 /// What the elements of a tile are.
 #[derive(Clone, Copy, Debug, Eq, Hash, Ord, PartialEq, PartialOrd)]
-pub enum Content {
+pub enum TileContent {
     /// Hashes. Row 0 has the hashes of leaves. Each further row has the roots of the full tiles
     /// below it.
     Hashes(u8),
@@ -48,7 +47,7 @@ pub enum Content {
 #[derive(Clone, Copy, Debug, Eq, Hash, Ord, PartialEq, PartialOrd)]
 pub struct Tile {
     /// What the tile contains.
-    pub content: Content,
+    pub content: TileContent,
     /// Position in its row.
     pub index: u64,
     /// Number of elements: [`TILE_WIDTH`], or fewer in the last tile of a row.
@@ -96,8 +95,8 @@ impl Tile {
     /// [`BadTile`] if the file does not have exactly the bundle's leaves.
     pub fn read_leaves<'a>(&self, bytes: &'a [u8]) -> Result<Vec<&'a [u8]>, BadTile> {
         let prefix_len = match self.content {
-            Content::LongLeaves => 4,
-            Content::Leaves | Content::Hashes(_) => 2,
+            TileContent::LongLeaves => 4,
+            TileContent::Leaves | TileContent::Hashes(_) => 2,
         };
         let mut leaves = Vec::new();
         let mut rest = bytes;
@@ -122,9 +121,9 @@ impl Tile {
 impl fmt::Display for Tile {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.content {
-            Content::Hashes(row) => write!(f, "tile/{row}/")?,
-            Content::Leaves => f.write_str("tile/entries/")?,
-            Content::LongLeaves => f.write_str("tile/large/")?,
+            TileContent::Hashes(row) => write!(f, "tile/{row}/")?,
+            TileContent::Leaves => f.write_str("tile/entries/")?,
+            TileContent::LongLeaves => f.write_str("tile/large/")?,
         }
         // Three digits at a time. All parts but the last begin with an `x`.
         let mut parts = vec![self.index % 1000];
@@ -145,9 +144,9 @@ impl fmt::Display for Tile {
 }
 
 /// The bundles that are new when the journal grows from `before` to `size` leaves. All are returned with the content
-/// `Leaves`. The file of a bundle with a long leaf has [`Content::LongLeaves`] instead.
+/// `Leaves`. The file of a bundle with a long leaf has [`TileContent::LongLeaves`] instead.
 pub fn bundles(before: u64, size: u64) -> impl Iterator<Item = Tile> {
-    new_in_row(Content::Leaves, before, size)
+    new_in_row(TileContent::Leaves, before, size)
 }
 
 /// The tiles of hashes that are new when the journal grows from `before` to `size` leaves.
@@ -155,14 +154,14 @@ pub fn hash_tiles(before: u64, size: u64) -> impl Iterator<Item = Tile> {
     (0..ROWS).flat_map(move |row| {
         let before = row_len(row, before);
         let len = row_len(row, size);
-        new_in_row(Content::Hashes(row), before, len)
+        new_in_row(TileContent::Hashes(row), before, len)
     })
 }
 
 /// All partial tiles of a journal. A larger journal no longer needs these files.
 pub fn partial_tiles(size: u64) -> impl Iterator<Item = Tile> {
-    let rows = (0..ROWS).map(move |row| (Content::Hashes(row), row_len(row, size)));
-    let bundles = [Content::Leaves, Content::LongLeaves].map(|content| (content, size));
+    let rows = (0..ROWS).map(move |row| (TileContent::Hashes(row), row_len(row, size)));
+    let bundles = [TileContent::Leaves, TileContent::LongLeaves].map(|content| (content, size));
     let last =
         rows.chain(bundles).map(|(content, len)| Tile { content, index: len / TILE_WIDTH, width: len % TILE_WIDTH });
     last.filter(|tile| tile.width > 0)
@@ -174,7 +173,7 @@ fn row_len(row: u8, size: u64) -> u64 {
 }
 
 /// The tiles that are new when one row grows from `before` to `len` elements. A partial tile that grows counts as new.
-fn new_in_row(content: Content, before: u64, len: u64) -> impl Iterator<Item = Tile> {
+fn new_in_row(content: TileContent, before: u64, len: u64) -> impl Iterator<Item = Tile> {
     let end = len.div_ceil(TILE_WIDTH);
     let first = if before < len { before / TILE_WIDTH } else { end };
     (first..end).map(move |index| Tile { content, index, width: (len - index * TILE_WIDTH).min(TILE_WIDTH) })
@@ -185,18 +184,27 @@ pub fn hashes_to_bytes(hashes: &[Digest]) -> Vec<u8> {
     hashes.iter().flat_map(|hash| hash.0).collect()
 }
 
-/// The file of a bundle, and its content: [`Content::LongLeaves`] if a leaf needs it.
-pub fn leaves_to_bytes(leaves: &[Vec<u8>]) -> (Content, Vec<u8>) {
+/// The encoded leaves of a bundle.
+#[derive(Clone, Debug, Eq, PartialEq)]
+pub struct BundleFile {
+    /// [`TileContent::LongLeaves`] if a leaf needs it.
+    pub content: TileContent,
+    /// Each leaf after its length.
+    pub bytes: Vec<u8>,
+}
+
+/// Encodes the leaves of a bundle.
+pub fn leaves_to_bytes(leaves: &[Vec<u8>]) -> BundleFile {
     let is_long = |leaf: &Vec<u8>| u16::try_from(leaf.len()).is_err();
     let (content, prefix_len) =
-        if leaves.iter().any(is_long) { (Content::LongLeaves, 4) } else { (Content::Leaves, 2) };
+        if leaves.iter().any(is_long) { (TileContent::LongLeaves, 4) } else { (TileContent::Leaves, 2) };
     let mut bytes = Vec::new();
     for leaf in leaves {
         let length = u32::try_from(leaf.len()).expect("a leaf has less than 4 GiB");
         bytes.extend_from_slice(&length.to_be_bytes()[4 - prefix_len..]);
         bytes.extend_from_slice(leaf);
     }
-    (content, bytes)
+    BundleFile { content, bytes }
 }
 
 /// The hash of a complete subtree, from the tiles of a journal of `size` leaves. `read` yields the
@@ -213,7 +221,7 @@ pub fn stored_hash(size: u64, node: NodeIndex, read: &mut dyn FnMut(Tile) -> Opt
     let first = node.index.checked_mul(1 << height)?;
     let index = first / TILE_WIDTH;
     let width = row_len(row, size).checked_sub(index * TILE_WIDTH)?;
-    let hashes = read(Tile { content: Content::Hashes(row), index, width: width.min(TILE_WIDTH) })?;
+    let hashes = read(Tile { content: TileContent::Hashes(row), index, width: width.min(TILE_WIDTH) })?;
     let start = usize::try_from(first % TILE_WIDTH).ok()?;
     let mut hashes = hashes.get(start..start + (1 << height))?.to_vec();
     while hashes.len() > 1 {
@@ -238,7 +246,7 @@ impl TileWriter {
         let frontier = Frontier::restore(size, &mut |node| stored_hash(size, node, read))?;
         let mut partial: [Vec<Digest>; ROWS as usize] = Default::default();
         for tile in partial_tiles(size) {
-            if let Content::Hashes(row) = tile.content {
+            if let TileContent::Hashes(row) = tile.content {
                 partial[usize::from(row)] = read(tile)?;
             }
         }
@@ -263,7 +271,8 @@ impl TileWriter {
             let hashes = &mut self.partial[usize::from(row)];
             hashes.push(hash);
             if node.index % TILE_WIDTH == TILE_WIDTH - 1 {
-                let tile = Tile { content: Content::Hashes(row), index: node.index / TILE_WIDTH, width: TILE_WIDTH };
+                let tile =
+                    Tile { content: TileContent::Hashes(row), index: node.index / TILE_WIDTH, width: TILE_WIDTH };
                 full.push((tile, std::mem::take(hashes)));
             }
         }
@@ -273,8 +282,8 @@ impl TileWriter {
     /// The partial tiles, with their hashes.
     pub fn partial(&self) -> impl Iterator<Item = (Tile, &[Digest])> {
         partial_tiles(self.frontier.size()).filter_map(move |tile| match tile.content {
-            Content::Hashes(row) => Some((tile, self.partial[usize::from(row)].as_slice())),
-            Content::Leaves | Content::LongLeaves => None,
+            TileContent::Hashes(row) => Some((tile, self.partial[usize::from(row)].as_slice())),
+            TileContent::Leaves | TileContent::LongLeaves => None,
         })
     }
 }

@@ -27,7 +27,7 @@ pub(crate) fn raise_counter(state: &mut Authority, assertion: &HumanApproval) {
 pub(crate) fn end_intent(state: &mut Authority, digest: &IntentDigest) {
     let stage = state.intents.get(digest).map(|i| i.stage.clone());
     if let Some(IntentStage::InTransaction(id)) = stage {
-        release(state, &id);
+        release_resource(state, &id);
         state.transactions.remove(&id);
     }
     state.intents.remove(digest);
@@ -36,7 +36,7 @@ pub(crate) fn end_intent(state: &mut Authority, digest: &IntentDigest) {
 }
 
 /// Frees the resource of the transaction's intent, if this transaction holds its reservation.
-pub(crate) fn release(state: &mut Authority, id: &TransactionId) {
+pub(crate) fn release_resource(state: &mut Authority, id: &TransactionId) {
     let Some(transaction) = state.transactions.get(id) else {
         return;
     };

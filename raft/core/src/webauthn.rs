@@ -1,9 +1,9 @@
-//! Checks a WebAuthn *assertion*: the signed answer of a passkey. A valid assertion shows that a person was present,
+//! Checks a passkey's WebAuthn assertion. A valid assertion shows that a person was present,
 //! was verified by the authenticator, and signed the expected challenge.
 //!
 //! ```text
 //!   clientDataJSON ──json──▶ type, challenge, origin ──┐
-//!   authenticatorData ─────▶ rpIdHash, flags, counter ─┼─▶ Verified | AssertionRefused
+//!   authenticatorData ─────▶ rpIdHash, flags, counter ─┼─▶ VerifiedAssertion | AssertionRefused
 //!   signature ──CredentialKey── over both ─────────────┘
 //! ```
 //!
@@ -32,7 +32,7 @@ pub use registration::{Registration, RegistrationRefused, read_registration};
 
 use authenticator_data::AuthenticatorData;
 
-/// Longest credential id (WebAuthn §4, *Credential ID*).
+/// Longest credential id (WebAuthn §4, "Credential ID").
 pub const CREDENTIAL_ID_LEN_MAX: usize = 1_023;
 /// Longest clientDataJSON that is read.
 pub const CLIENT_DATA_LEN_MAX: usize = 4_096;
@@ -72,7 +72,7 @@ pub struct Assertion<'a> {
 
 /// The result of an accepted assertion.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Verified {
+pub struct VerifiedAssertion {
     /// The counter to keep with the credential.
     pub counter: u32,
     /// Whether the credential may be copied to other devices.
@@ -136,11 +136,11 @@ pub fn verify(
     credential: &Credential<'_>,
     challenge: &Digest,
     assertion: &Assertion<'_>,
-) -> Result<Verified, AssertionRefused> {
+) -> Result<VerifiedAssertion, AssertionRefused> {
     let data = check_statements(credential, challenge, assertion)?;
     credential.key.verify(&signed_bytes(assertion), assertion.signature)?;
     check_counter(credential.counter, data.counter)?;
-    Ok(Verified::of(&data))
+    Ok(VerifiedAssertion::of(&data))
 }
 
 /// Checks the parts of authenticator data that [`verify`] ignores. Below feature level 7 an
@@ -176,10 +176,10 @@ pub fn check_claims(
     credential: &Credential<'_>,
     challenge: &Digest,
     assertion: &Assertion<'_>,
-) -> Result<Verified, AssertionRefused> {
+) -> Result<VerifiedAssertion, AssertionRefused> {
     let data = check_statements(credential, challenge, assertion)?;
     check_counter(credential.counter, data.counter)?;
-    Ok(Verified::of(&data))
+    Ok(VerifiedAssertion::of(&data))
 }
 
 /// Checks everything except the signature and the counter, and returns the authenticator's data.
@@ -207,9 +207,9 @@ fn check_lengths(assertion: &Assertion<'_>) -> Result<(), AssertionRefused> {
     Ok(())
 }
 
-impl Verified {
-    fn of(data: &AuthenticatorData) -> Verified {
-        Verified {
+impl VerifiedAssertion {
+    fn of(data: &AuthenticatorData) -> VerifiedAssertion {
+        VerifiedAssertion {
             counter: data.counter,
             backup_eligible: data.flags.backup_eligible(),
             backed_up: data.flags.backed_up(),

@@ -85,7 +85,7 @@ fn reverts_leave_the_journal_at_the_new_commit() {
         assert_eq!(world.refused(unmoved), Refusal::CandidateMismatch);
         let revert = world.moved(MAIN, 0, new);
         world.ok(world.rollback_report(order, OutcomeKind::Done, &revert.new, GATE));
-        assert_eq!(world.state.authority.head_of(&revert.resource), Some(&revert.new));
+        assert_eq!(world.state.authority.tip_of(&revert.resource), Some(&revert.new));
     }
     assert_replays(&world);
 }

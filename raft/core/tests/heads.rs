@@ -45,7 +45,7 @@ pub(super) fn a_free_branch_has_no_head_and_is_no_base() {
     land_checked(&mut world, SCRATCH, NO_COMMIT, 1);
     assert!(!is_base(&mut world));
     land_checked(&mut world, SCRATCH, 7, 1);
-    assert_eq!(world.state.authority.head_of(&branch(SCRATCH)), None);
+    assert_eq!(world.state.authority.tip_of(&branch(SCRATCH)), None);
 
     protect(&mut world, &[NEW, SCRATCH]);
     assert!(!is_base(&mut world), "the branch has reached its head while it was free");

@@ -210,7 +210,7 @@ fn check_command(state: &State, command: &[u8]) {
         before.replay(leaf).expect("a new leaf must decode");
     }
     assert_eq!(before.authority, after.authority, "the leaves must lead to the same state");
-    assert_eq!(before.head(), after.head());
+    assert_eq!(before.tree_head(), after.tree_head());
 }
 
 #[cfg(test)]

@@ -14,8 +14,8 @@ pub(super) mod reviews;
 pub(super) mod stacks;
 pub(super) mod tries;
 
-use redlatch_journal::queue::Step;
-use redlatch_journal::replay::{LeafFault, decide_again};
+use redlatch_journal::queue::QueueStep;
+use redlatch_journal::replay::{BadLeaf, LeafFault, decide_again};
 use redlatch_types::command::RawCommand;
 use redlatch_types::event::{Accepted, Event};
 use redlatch_types::limits::*;
@@ -46,7 +46,7 @@ fn a_replay_refuses_an_end_that_is_not_due_and_a_snapshot_keeps_the_queue() {
     let mut leaves = world.leaves.clone();
     world.carry_to(request, "landed");
     leaves.extend(world.leaves.last().cloned());
-    assert_eq!(decide_again(&leaves).err(), Some((leaves.len() - 1, LeafFault::NotDue)));
+    assert_eq!(decide_again(&leaves).err(), Some(BadLeaf { position: leaves.len() - 1, fault: LeafFault::NotDue }));
 }
 
 #[test]

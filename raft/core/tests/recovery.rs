@@ -28,7 +28,7 @@ fn a_recovery_freezes_everything_and_goes_on_after_all_numbers() {
     world.sends_pulses = false;
     let applied = recover(&mut world, |_| {}).expect("the act must follow");
     assert!(matches!(applied.state_root, Some(Event::StateRoot(_))));
-    assert_eq!(applied.head, Some(world.state.head()));
+    assert_eq!(applied.tree_head, Some(world.state.tree_head()));
     let after = world.governance();
     assert_eq!((after.history, after.organism_epoch), (1, LAST_NUMBER + 1));
     assert_eq!(after.root_acts, LAST_NUMBER + 1);
@@ -51,7 +51,7 @@ fn the_leaves_alone_lead_into_the_new_history() {
     recover(&mut world, |_| {}).expect("the act must follow");
     let again = decide_again(&world.leaves).expect("every leaf must follow");
     assert_eq!(again.authority, world.state.authority);
-    assert_eq!(again.head(), world.state.head());
+    assert_eq!(again.tree_head(), world.state.tree_head());
 }
 
 #[test]

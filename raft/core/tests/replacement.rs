@@ -101,7 +101,7 @@ fn a_recovery_replaces_verifiers_at_its_own_kept_head() {
     let sealed = |act: &RootAct| Envelope::seal(*signed.scope(), &key(ROOT), act).open().expect("signed");
     let mut act = signed.record().clone();
     replace_server(&mut act.roster);
-    act.name_replacement(&world.governance().roster, world.state.kept(), None, None);
+    act.name_replacement(&world.governance().roster, world.state.size_and_root(), None, None);
     let other_head: Signed<RootAct> = sealed(&restated(act.clone(), |it| it.kept.size -= 1));
     assert_eq!(world.state.begin_history(&other_head).err(), Some(Refusal::KernelFloor));
     world.state.begin_history(&sealed(&act)).expect("the act must follow");
@@ -114,7 +114,7 @@ fn the_root_reads_the_new_sentinel_and_later_acts_keep_its_pin() {
     let before = world.governance().roster;
     let new_key = key(NEXT_SENTINEL).public_key();
     let admitted = *admission("sentinel", before.sentinel.name.as_str(), &[new_key], DAY_MS);
-    let kept = world.state.kept();
+    let kept = world.state.size_and_root();
     let act = root_act(&world, |it| it.name_replacement(&before, kept, Some(admitted.clone()), None));
     let text = root_act_text(&act);
     for shown in [before.sentinel.key.to_string(), new_key.to_string(), kept.root.to_string(), admitted.fingerprint()] {

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 use super::world::*;
 use proptest::prelude::*;
-use redlatch_journal::replay::{CheckedLeaf, LeafFault, decide_again};
+use redlatch_journal::replay::{BadLeaf, CheckedLeaf, LeafFault, decide_again};
 use redlatch_journal::{EntryId, State};
 use redlatch_types::command::RawCommand;
 use redlatch_types::event::Event;
@@ -64,7 +64,7 @@ fn evolving_over_the_leaves_gives_the_same_authority_and_tree() {
     }
     assert_eq!(roots, 1);
     assert_eq!(replayed.authority, world.state.authority);
-    assert_eq!(replayed.head(), world.state.head());
+    assert_eq!(replayed.tree_head(), world.state.tree_head());
 }
 
 /// The numbers of all kinds of events. They come from the decoder, so a new kind cannot be missing.
@@ -106,7 +106,7 @@ fn names_the_first_leaf_that_does_not_follow() {
         let mut leaves = world.leaves.clone();
         leaves.remove(omitted);
         let found = decide_again(&leaves).expect_err("a leaf is missing");
-        assert!(found.0 >= omitted, "{omitted}: {found:?}");
+        assert!(found.position >= omitted, "{omitted}: {found:?}");
     }
     let committed = position("committed");
     let Event::Committed(mut marker) = world.events[committed].clone() else { panic!("another event") };
@@ -114,18 +114,18 @@ fn names_the_first_leaf_that_does_not_follow() {
     let mut leaves = world.leaves.clone();
     leaves[committed] = Event::Committed(marker).to_canonical();
     let found = decide_again(&leaves).err();
-    assert_eq!(found, Some((committed, LeafFault::OtherEvent("committed"))));
+    assert_eq!(found, Some(BadLeaf { position: committed, fault: LeafFault::OtherEvent("committed") }));
     // No command leads to a grant without a decision.
     let grant = world.governance().grants.into_values().next();
     let given = Event::GrantGiven(None, Box::new(grant.expect("a grant").grant));
     let mut leaves = world.leaves.clone();
     leaves.push(given.to_canonical());
     let found = decide_again(&leaves).err();
-    assert_eq!(found, Some((world.leaves.len(), LeafFault::NotDue)));
+    assert_eq!(found, Some(BadLeaf { position: world.leaves.len(), fault: LeafFault::NotDue }));
     let cut = position("safety_committed");
     let found = decide_again(&world.leaves[..cut]).err();
     let incomplete = LeafFault::Incomplete("safety_committed");
-    assert_eq!(found, Some((cut, incomplete)));
+    assert_eq!(found, Some(BadLeaf { position: cut, fault: incomplete }));
 }
 
 #[test]
@@ -200,9 +200,9 @@ fn asks_for_a_signed_head_only_after_events_that_need_one() {
     let readings = world.readings(&[(1, START + 9_000), (2, START + 9_000)]);
     let tick = RawCommand::Tick(number, readings).to_canonical();
     let applied = world.state.apply(entry_id(100), &[tick]);
-    assert_eq!(applied.head, Some(world.state.head()));
+    assert_eq!(applied.tree_head, Some(world.state.tree_head()));
     let undecodable = world.state.apply(entry_id(101), &[vec![0xff]]);
-    assert_eq!(undecodable.head, None);
+    assert_eq!(undecodable.tree_head, None);
     assert!(undecodable.leaves.is_empty());
 }
 

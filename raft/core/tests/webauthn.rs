@@ -1,7 +1,7 @@
 //! Checks WebAuthn assertions that `frozen/make_webauthn.py` built without redlatch.
 //! `frozen/webauthn.txt` also has the verdicts of two other programs that check assertions.
 
-use redlatch_journal::webauthn::{Assertion, AssertionRefused, Credential, CredentialKey, Verified, verify};
+use redlatch_journal::webauthn::{Assertion, AssertionRefused, Credential, CredentialKey, VerifiedAssertion, verify};
 
 /// Reasons for which redlatch refuses assertions that the other programs accept
 /// (docs/internals/approvals.md).
@@ -21,7 +21,7 @@ struct Line {
     /// Whether the authenticator data has or announces extensions. redlatch ignores them, and the
     /// other programs read them.
     has_extensions: bool,
-    verdict: Result<Verified, AssertionRefused>,
+    verdict: Result<VerifiedAssertion, AssertionRefused>,
 }
 
 fn from_hex(text: &str) -> Vec<u8> {

@@ -1,9 +1,5 @@
-//! Keeps the state's evidence up to date. `evolve` calls `recorded` for a client's act about evidence. It calls
-//! `follow` for every event, which voids the evidence that the event makes stale.
-//!
-//! The evidence consists of measurements, sealed verdicts, builds and release candidates. A *measurement* is a count of
-//! one subject's cases and errors, and a `Measuring` holds the request for it with the runners' answers. An *error* is
-//! an action that was declined, rolled back or marked as wrong.
+//! Keeps the state's measurements, sealed verdicts, builds and release candidates up to date. `recorded` applies a
+//! client's act, and `void_stale` drops the evidence that any event makes stale.
 //!
 //! Functions return `Option<()>` only to leave early with `?`. There, `None` is not a failure.
 
@@ -15,6 +11,7 @@ use redlatch_types::records::{
 };
 use redlatch_types::{Digest, IntentDigest, SubjectId, TransactionId};
 
+use super::ladder::ReportedViolation;
 use super::{Missing, build};
 use crate::authority::evidence::{Candidate, Measuring};
 use crate::authority::{Authority, EffectStage, TransactionStage};
@@ -28,28 +25,28 @@ pub(crate) fn recorded(state: &mut Authority, act: &EvidenceAct, origin: &Origin
     match act {
         EvidenceAct::Request(cohort) => {
             let expires_at = state.evidence_rule()?.spec(cohort.role).expiry(state.clock.state_time);
-            let measurings = &mut state.evidence.measurings;
+            let requests = &mut state.evidence.measurings;
             // An earlier agreed measurement stays valid while the new request is open.
-            let measuring = Measuring {
+            let request = Measuring {
                 cohort: cohort.clone(),
                 request_id: origin.event_id,
                 expires_at,
                 reports: Vec::new(),
-                agreed: measurings.remove(&cohort.digest()).and_then(|it| it.agreed),
+                agreed: requests.remove(&cohort.digest()).and_then(|it| it.agreed),
             };
-            measurings.insert(cohort.digest(), measuring);
+            requests.insert(cohort.digest(), request);
         }
-        EvidenceAct::Measure(it) => {
-            let measuring = state.evidence.measurings.get_mut(&it.cohort.digest())?;
+        EvidenceAct::Measure(measurement) => {
+            let request = state.evidence.measurings.get_mut(&measurement.cohort.digest())?;
             let is_same = |(_, first): &(SubjectId, Digest)| *first == origin.payload_digest;
-            let agrees = measuring.reports.first().map(is_same);
+            let agrees = request.reports.first().map(is_same);
             // `agrees` is `None` for the first report, which alone decides nothing. An equal second report makes the
             // measurement agreed. A different second report voids the agreed measurement.
             let agrees = if Bug::OneRunnerSuffices.planted() { Some(true) } else { agrees };
             if let Some(agrees) = agrees {
-                measuring.agreed = agrees.then(|| (**it).clone());
+                request.agreed = agrees.then(|| (**measurement).clone());
             }
-            measuring.reports.push((signer, origin.payload_digest));
+            request.reports.push((signer, origin.payload_digest));
         }
         EvidenceAct::MarkWrong(_, agent, _) => record_error(state, agent, None),
         EvidenceAct::Seal(intent, seal) => {
@@ -79,10 +76,10 @@ fn open_candidate(state: &mut Authority) -> Option<&mut Candidate> {
 /// Returns the agent that this event demotes from an earned tier, which is a tier above A1. That agent loses its cases
 /// too.
 ///
-/// A revocation counts only while a stop is being carried out. A reset does not count, because persons can restore the
+/// A revocation counts only while a stop is in progress. A reset does not count, because persons can restore the
 /// tier afterwards.
 pub(crate) fn demoted<'a>(before: &'a Authority, event: &Event) -> Option<&'a SubjectId> {
-    let highest = |it: &AutonomyGrant| it.restorable_tier.unwrap_or(it.max_tier);
+    let highest = |grant: &AutonomyGrant| grant.restorable_tier.unwrap_or(grant.max_tier);
     let (id, tier) = if let Event::GrantDemoted(id, new) = event {
         (id, highest(new))
     } else if let Event::GrantRevoked(id) = event
@@ -97,11 +94,14 @@ pub(crate) fn demoted<'a>(before: &'a Authority, event: &Event) -> Option<&'a Su
 }
 
 /// Updates the evidence for an event. `evolve` calls this before the event changes anything else in the state.
-pub(crate) fn follow(state: &mut Authority, event: &Event) -> Option<()> {
+pub(crate) fn void_stale(state: &mut Authority, event: &Event) -> Option<()> {
     let agent_of = |intent| Some(state.intents.get(intent)?.intent.measured_subject().clone());
     match event {
         Event::Ticked(_, now, _) => {
-            state.evidence.measurings.retain(|_, it| *now < it.expires_at || Bug::MeasurementNeverEnds.planted());
+            state
+                .evidence
+                .measurings
+                .retain(|_, request| *now < request.expires_at || Bug::MeasurementNeverEnds.planted());
             state.evidence.builds.retain(|_, it| *now < it.expires_at);
             state.evidence.seals.retain(|_, (_, expires_at)| *now < *expires_at);
         }
@@ -109,9 +109,9 @@ pub(crate) fn follow(state: &mut Authority, event: &Event) -> Option<()> {
             let agent = agent_of(intent)?;
             record_error(state, &agent, Some(*intent));
         }
-        Event::Queue(it, _) => {
-            let (intent, _) = it.sent_back()?;
-            record_error(state, &state.request(&it.request_id)?.agent.clone(), Some(intent));
+        Event::Queue(record, _) => {
+            let (intent, _) = record.sent_back()?;
+            record_error(state, &state.request(&record.request_id)?.agent.clone(), Some(intent));
         }
         Event::RollbackOrdered(order) if state.is_drill(&order.intent_digest) => {}
         Event::RollbackOrdered(order) => {
@@ -128,8 +128,8 @@ pub(crate) fn follow(state: &mut Authority, event: &Event) -> Option<()> {
         Event::ConstitutionAmended(next) if next.evidence.as_deref() != state.evidence_rule() => {
             rule_changed(state, next.evidence.as_deref())?
         }
-        Event::RedLatched(_, _, ground, _) => {
-            distrust(state, |it| ground.scopes.contains(&RedScope::Subject(it.clone())))
+        Event::RedLatched(_, _, stop, _) => {
+            distrust(state, |subject| stop.scopes.contains(&RedScope::Subject(subject.clone())))
         }
         Event::SubjectChanged(new) => {
             let old = state.governance.as_ref()?.subjects.get(&new.subject_id)?;
@@ -138,13 +138,13 @@ pub(crate) fn follow(state: &mut Authority, event: &Event) -> Option<()> {
             }
         }
         Event::RootActed(_, Some(_), _) => {
-            // This act freezes everything. It may have replaced a part of the stop path, so rollbacks must be proven
+            // This act stops everything. It may have replaced a part of the stop path, so rollbacks must be proven
             // again.
             state.evidence.drill = None;
             distrust(state, |_| true);
         }
         Event::EffectReported(id, OutcomeKind::Done, ..) => count_drill(state, id)?,
-        Event::Mission(event) => follow_mission(state, event)?,
+        Event::Mission(event) => apply_mission_event(state, event)?,
         Event::Authorized(..)
         | Event::EffectReported(..)
         | Event::EffectResolved(..)
@@ -162,7 +162,7 @@ fn rule_changed(state: &mut Authority, rule: Option<&EvidenceRequirements>) -> O
     if !Bug::SpecFollowsCases.planted() {
         state.evidence.measurings.clear();
     }
-    state.evidence.builds.retain(|_, build| rule.is_some_and(|it| it.releases.contains(&build.order.terms)));
+    state.evidence.builds.retain(|_, build| rule.is_some_and(|rule| rule.releases.contains(&build.order.terms)));
     if rule.is_none() {
         state.governance.as_mut()?.grants.values_mut().for_each(|it| it.canary = None);
     }
@@ -177,15 +177,18 @@ fn count_drill(state: &mut Authority, id: &TransactionId) -> Option<()> {
     }
     let order = &state.rollbacks.get(id)?.order;
     let stage = &state.transactions.get(&order.compensates)?.stage;
-    let mut others =
-        state.rollbacks.iter().filter(|(other, it)| *other != id && it.order.latch_epoch == order.latch_epoch);
+    let mut others = state
+        .rollbacks
+        .iter()
+        .filter(|(other, rollback)| *other != id && rollback.order.latch_epoch == order.latch_epoch);
     if matches!(stage, TransactionStage::Committed(_, EffectStage::Done(_))) && others.all(|(_, it)| it.is_done()) {
         state.evidence.drill = Some(order.latch_epoch);
     }
     Some(())
 }
 
-/// Handles a new error of `agent`. Voids the measurements that the error would change, and closes the agent's canaries.
+/// Handles an action of `agent` that was declined, rolled back or reported as wrong. Voids the measurements that this
+/// error would change, and closes the agent's canaries.
 ///
 /// `declined` is the intent if the error is a decline. The state then still has the sealed verdicts on that intent, so
 /// only those reviewers lose their measurements. For any other error, all reviewers lose them.
@@ -194,10 +197,10 @@ fn record_error(state: &mut Authority, agent: &SubjectId, declined: Option<Inten
         return;
     }
     let seals = &state.evidence.seals;
-    state.evidence.measurings.retain(|_, it| match it.cohort.role {
-        CaseRole::Agent => it.cohort.subject_id != *agent,
+    state.evidence.measurings.retain(|_, request| match request.cohort.role {
+        CaseRole::Agent => request.cohort.subject_id != *agent,
         CaseRole::Reviewer => {
-            declined.is_some_and(|intent| !seals.contains_key(&(it.cohort.subject_id.clone(), intent)))
+            declined.is_some_and(|intent| !seals.contains_key(&(request.cohort.subject_id.clone(), intent)))
         }
     });
     let grants = state.governance.iter_mut().flat_map(|it| it.grants.values_mut());
@@ -206,9 +209,9 @@ fn record_error(state: &mut Authority, agent: &SubjectId, declined: Option<Inten
     }
 }
 
-/// Voids the evidence of the signers for which `is_suspect` is true: builds, passed gates and approvals. Their failed
-/// gates and objections stay. If a runner of the evidence rule is suspect, all measurements are void. A released
-/// candidate keeps its results, and from `FOUNDED_RULE_LEVEL` on is marked as distrusted instead.
+/// Voids the evidence of the signers for which `is_suspect` is true: builds, passed tests and approvals. Their failed
+/// tests and objections stay. If a runner of the evidence rule is suspect, all measurements are void. A released
+/// candidate keeps its results, and from `FOUNDED_RULE_LEVEL` on becomes distrusted instead.
 fn distrust(state: &mut Authority, is_suspect: impl Fn(&SubjectId) -> bool) {
     if Bug::StoppedSignerCounts.planted() {
         return;
@@ -216,24 +219,29 @@ fn distrust(state: &mut Authority, is_suspect: impl Fn(&SubjectId) -> bool) {
     if state.evidence_rule().is_some_and(|it| it.runners.iter().any(&is_suspect)) {
         state.evidence.measurings.clear();
     }
-    state.evidence.builds.retain(|_, it| !it.builders.iter().any(&is_suspect));
-    let marks_released = state.feature_level() >= FOUNDED_RULE_LEVEL;
-    for it in state.evidence.candidates.values_mut().filter(|it| marks_released && it.is_released()) {
-        let runners = it.gates.values().map(|(runner, _)| runner);
-        it.is_distrusted |= runners.chain(&it.builders).chain(it.reviews.keys()).any(&is_suspect);
+    state.evidence.builds.retain(|_, build| !build.builders.iter().any(&is_suspect));
+    let distrusts_released = state.feature_level() >= FOUNDED_RULE_LEVEL;
+    for candidate in
+        state.evidence.candidates.values_mut().filter(|candidate| distrusts_released && candidate.is_released())
+    {
+        let runners = candidate.gates.values().map(|(runner, _)| runner);
+        candidate.is_distrusted |= runners.chain(&candidate.builders).chain(candidate.reviews.keys()).any(&is_suspect);
     }
     for candidate in state.evidence.candidates.values_mut().filter(|it| !it.is_released()) {
         candidate.builders.retain(|it| !is_suspect(it));
         candidate.gates.retain(|_, (runner, has_passed)| !(*has_passed && is_suspect(runner)));
-        candidate.reviews.retain(|it, verdict| !(*verdict == ReviewVerdict::Approve && is_suspect(it)));
+        candidate.reviews.retain(|reviewer, verdict| !(*verdict == ReviewVerdict::Approve && is_suspect(reviewer)));
     }
 }
 
 /// Updates the evidence for an event of a mission. A violation voids the agent's measurements. When the mission of a
 /// release opens, its candidate is stored. When a promotion takes effect, the candidate records the channel.
-fn follow_mission(state: &mut Authority, event: &MissionEventRecord) -> Option<()> {
-    if let Some((agent, _)) = super::violation(state, event) {
-        state.evidence.measurings.retain(|_, it| it.cohort.role != CaseRole::Agent || it.cohort.subject_id != *agent);
+fn apply_mission_event(state: &mut Authority, event: &MissionEventRecord) -> Option<()> {
+    if let Some(ReportedViolation { agent, .. }) = super::violation(state, event) {
+        state
+            .evidence
+            .measurings
+            .retain(|_, request| request.cohort.role != CaseRole::Agent || request.cohort.subject_id != *agent);
     }
     if event.change == MissionChange::Opened {
         let manifest = state.mission(event.mission)?.manifest()?.clone();

@@ -1,7 +1,7 @@
 //! The tier ladder, from feature level 11 on: what a promotion must show, and what takes a tier away.
 //!
 //! ```text
-//!   tier   gate, besides the lower ones                    cause of a demotion
+//!   tier   evidence, besides that of lower tiers           cause of a demotion
 //!   A1     persons, or else the grant's cases              a stop or a revocation of the agent
 //!   A2     the grant's cases, since the last violation     Setback::Scope, Setback::Budget
 //!   A3     the same cases, and then the canary             too many errors
@@ -9,11 +9,9 @@
 //!   A5     the reviewer and proofs of FULL_AUTONOMY        Setback::Drift, Setback::Quorum
 //! ```
 //!
-//! Here a *gate* is the evidence that a promotion to a tier needs. A *cohort* selects one subject's cases, and a *spec*
-//! gives the numbers that they must reach. `demand.rs` enforces the gates, and `evidence/cases/setbacks.rs` finds the
-//! causes of demotions in the events.
+//! `demand.rs` requires this evidence, and `evidence/cases/setbacks.rs` finds the causes of demotions in the events.
 //!
-//! Only a promotion must pass the gates. A renewal and a restoration need just the grant's cases, as they do below
+//! Only a promotion needs this evidence. A renewal and a restoration need just the grant's cases, as they do below
 //! level 11. So raising the feature level takes no tier away.
 
 use minicbor::{Decode, Encode};
@@ -72,39 +70,42 @@ impl Setback {
 
 /// A track record that a tier demands in addition to the cases of the promoted grant. At least one of the cohorts must
 /// meet the spec for the action.
-struct Record {
+struct RequiredTrackRecord {
     cohorts: Vec<Cohort>,
     action: ActionClass,
     spec: RequiredMetrics,
     /// What is missing if there is no cohort.
-    absent: Missing,
+    error_if_empty: Missing,
 }
 
-/// Returns everything that `counts` lacks for one *part* of a cohort: one action on one set of resources.
-fn lacks_of_part(
+/// Returns everything that `counts` lacks for one action of a cohort on one set of resources.
+fn missing_for_action(
     cohort: &Cohort,
-    (action, scope): (ActionClass, &ResourceScope),
+    action: ActionClass,
+    scope: &ResourceScope,
     spec: &RequiredMetrics,
     counts: &CaseCounts,
 ) -> Vec<Missing> {
     let part = format!("{action} on {}:{}", scope.repository, scope.ref_prefix);
     let all = shortfall(spec, cohort.role, counts).into_iter();
-    all.map(|it| Missing::Cases(cohort.subject_id.clone(), part.clone(), it)).collect()
+    all.map(|shortfall| Missing::Cases(cohort.subject_id.clone(), part.clone(), shortfall)).collect()
 }
 
-impl Record {
+impl RequiredTrackRecord {
     /// Passes if the cohort meets the spec for this record's action on at least one set of resources. `counts` has one
-    /// element for each part of the cohort.
+    /// element for each of `cohort.parts()`.
     fn check(&self, cohort: &Cohort, counts: &[CaseCounts]) -> Result<(), Missing> {
         let parts = cohort.parts().zip(counts).filter(|((action, _), _)| *action == self.action);
-        let results =
-            parts.map(|(part, it)| lacks_of_part(cohort, part, &self.spec, it).into_iter().next().map_or(Ok(()), Err));
-        results.reduce(Result::or).unwrap_or_else(|| Err(self.absent.clone()))
+        let results = parts.map(|((action, scope), counts)| {
+            let missing = missing_for_action(cohort, action, scope, &self.spec, counts);
+            missing.into_iter().next().map_or(Ok(()), Err)
+        });
+        results.reduce(Result::or).unwrap_or_else(|| Err(self.error_if_empty.clone()))
     }
 
     /// The result of the first cohort that passes, or else the error of the last one.
     fn first_passed<T>(&self, check: impl Fn(&Cohort) -> Result<T, Missing>) -> Result<T, Missing> {
-        self.cohorts.iter().map(check).reduce(Result::or).unwrap_or_else(|| Err(self.absent.clone()))
+        self.cohorts.iter().map(check).reduce(Result::or).unwrap_or_else(|| Err(self.error_if_empty.clone()))
     }
 }
 
@@ -127,58 +128,62 @@ impl Governance {
 
     /// Like `mode_of_tier`, for the tier to which an action promotes a grant. `None` if the action is not a promotion.
     pub(super) fn mode_of_promotion(&self, payload: &ActionPayload) -> Option<Mode> {
-        self.mode_of_tier(promoted(payload)?.max_tier)
+        self.mode_of_tier(promoted_grant(payload)?.max_tier)
     }
 
     /// Returns the further track records that a promotion of `agent` to `tier` needs, including those of lower tiers.
-    fn records_of_tier(&self, agent: &SubjectId, tier: Tier) -> Vec<Record> {
+    fn records_of_tier(&self, agent: &SubjectId, tier: Tier) -> Vec<RequiredTrackRecord> {
         let Some(rule) = self.ladder_rule() else {
             return Vec::new();
         };
         let record_of_agent = |action, high_risk_min| {
-            let grants = self.grants.values().map(|it| &it.grant).filter(|it| {
-                it.subject_id == *agent && it.action_classes.contains(&action) && it.delegate_subject_ids.is_empty()
+            let grants = self.grants.values().map(|it| &it.grant).filter(|grant| {
+                grant.subject_id == *agent
+                    && grant.action_classes.contains(&action)
+                    && grant.delegate_subject_ids.is_empty()
             });
-            Record {
+            RequiredTrackRecord {
                 cohorts: grants.map(Cohort::of_grant).collect(),
                 action,
                 spec: RequiredMetrics {
                     high_risk_min: rule.agent_spec.high_risk_min.max(high_risk_min),
                     ..rule.agent_spec.clone()
                 },
-                absent: Missing::Record(agent.clone(), action),
+                error_if_empty: Missing::Record(agent.clone(), action),
             }
         };
-        let reviewer = Record {
+        let reviewer = RequiredTrackRecord {
             cohorts: self.reviewer_cohorts(),
             action: ActionClass::Land,
             spec: rule.reviewer_spec.clone(),
-            absent: Missing::Reviewer,
+            error_if_empty: Missing::Reviewer,
         };
-        let gates = [
+        let required = [
             (Tier::A4, record_of_agent(ActionClass::ReleasePromote, 0)),
             // Landings in blocks of high risk show the agent's record with the architecture. It needs as many such
             // cases as a reviewer does, and at least one.
             (Tier::A4, record_of_agent(ActionClass::Land, rule.reviewer_spec.high_risk_min.max(1))),
             (Tier::A5, reviewer),
         ];
-        gates.into_iter().filter(|(from, _)| *from <= tier).map(|(_, it)| it).collect()
+        required.into_iter().filter(|(from, _)| *from <= tier).map(|(_, it)| it).collect()
     }
 }
 
-fn promoted(payload: &ActionPayload) -> Option<&AutonomyGrant> {
+fn promoted_grant(payload: &ActionPayload) -> Option<&AutonomyGrant> {
     if let ActionPayload::GrantChange(change) = payload
-        && let GrantPayload::Promote(it) = &**change
+        && let GrantPayload::Promote(promotion) = &**change
     {
-        return Some(&it.grant);
+        return Some(&promotion.grant);
     }
     None
 }
 
 impl Authority {
-    fn records_for(&self, payload: &ActionPayload) -> Vec<Record> {
-        let promotion = self.governance.as_ref().zip(promoted(payload));
-        promotion.map(|(governance, it)| governance.records_of_tier(&it.subject_id, it.max_tier)).unwrap_or_default()
+    fn records_for(&self, payload: &ActionPayload) -> Vec<RequiredTrackRecord> {
+        let promotion = self.governance.as_ref().zip(promoted_grant(payload));
+        promotion
+            .map(|(governance, grant)| governance.records_of_tier(&grant.subject_id, grant.max_tier))
+            .unwrap_or_default()
     }
 
     /// The cohorts that a promotion can use, besides that of its own grant.
@@ -206,7 +211,7 @@ impl Authority {
 
     /// Returns all evidence that is missing before persons can promote a grant to `tier`. It uses `counts` in place of
     /// the runners' measurements, so that a tool can show the result before any measurement is requested.
-    pub(crate) fn lacks_for_tier(
+    pub(crate) fn missing_for_tier(
         &self,
         grant: &AutonomyGrant,
         tier: Tier,
@@ -215,43 +220,57 @@ impl Authority {
         let (Some(governance), Some(rule)) = (&self.governance, self.evidence_rule()) else {
             return Vec::new();
         };
-        let mut lacks = Vec::new();
+        let mut missing = Vec::new();
         let by_persons = true;
         if tier >= governance.lowest_measured_tier(by_persons) {
             let cohort_of_grant = Cohort::of_grant(grant);
-            for (part, it) in cohort_of_grant.parts().zip(counts(&cohort_of_grant)) {
-                lacks.extend(lacks_of_part(&cohort_of_grant, part, rule.spec(CaseRole::Agent), &it));
+            for ((action, scope), counts) in cohort_of_grant.parts().zip(counts(&cohort_of_grant)) {
+                missing.extend(missing_for_action(
+                    &cohort_of_grant,
+                    action,
+                    scope,
+                    rule.spec(CaseRole::Agent),
+                    &counts,
+                ));
             }
             if !grant.delegate_subject_ids.is_empty() {
-                lacks.push(Missing::Delegates(grant.subject_id.clone()));
+                missing.push(Missing::Delegates(grant.subject_id.clone()));
             }
         }
         for record in governance.records_of_tier(&grant.subject_id, tier) {
-            let lack = record.first_passed(|it| record.check(it, &counts(it))).err();
-            lacks.extend(lack.filter(|it| !lacks.contains(it)));
+            let unmet = record.first_passed(|cohort| record.check(cohort, &counts(cohort))).err();
+            missing.extend(unmet.filter(|it| !missing.contains(it)));
         }
         if let Some(mode) = governance.mode_of_tier(tier) {
-            lacks.extend(self.needs_drill().then_some(Missing::Rollback));
+            missing.extend(self.needs_drill().then_some(Missing::Rollback));
             let candidate = self.candidate_for_mode(governance, mode);
-            let lack = candidate.and_then(|it| self.check_candidate(governance, it)).err();
-            lacks.extend(lack.filter(|it| !matches!(it, Missing::Drill | Missing::Rollback)));
+            let unmet = candidate.and_then(|candidate| self.check_candidate(governance, candidate)).err();
+            missing.extend(unmet.filter(|evidence| !matches!(evidence, Missing::Drill | Missing::Rollback)));
         }
-        lacks
+        missing
     }
 }
 
-/// Returns the agent and its setback, if this event reports a violation: a change outside the permitted paths, or
-/// spending above both the reservation and the mission's budget. Only the agent's own service can sign such a report.
-pub(crate) fn violation<'a>(before: &Authority, event: &'a MissionEventRecord) -> Option<(&'a SubjectId, Setback)> {
+/// A change outside the permitted paths, or spending above both the reservation and the mission's budget.
+pub(crate) struct ReportedViolation<'a> {
+    /// The agent whose own service has signed the report.
+    pub(crate) agent: &'a SubjectId,
+    /// What the agent has done.
+    pub(crate) setback: Setback,
+}
+
+/// The violation that this event reports, if any.
+pub(crate) fn violation<'a>(before: &Authority, event: &'a MissionEventRecord) -> Option<ReportedViolation<'a>> {
     before.governance.as_ref()?.ladder_rule()?;
     let (MissionChange::Run(_, change), MissionBasis::Command(origin)) = (&event.change, &event.basis) else {
         return None;
     };
-    if let RunChange::Settled(service, meter) = change {
+    if let RunChange::Settled(service, report) = change {
         let mission = before.mission(event.mission)?;
-        let unreserved = meter.cost.saturating_sub(mission.work.meters.get(service)?.cost);
+        let unreserved = report.cost.saturating_sub(mission.work.meters.get(service)?.cost);
         let is_overspent = unreserved > 0 && mission.spent.saturating_add(unreserved) > mission.budget;
-        return is_overspent.then_some((service, Setback::Budget));
+        return is_overspent.then_some(ReportedViolation { agent: service, setback: Setback::Budget });
     }
-    matches!(change, RunChange::Ended(RunEnd::ForbiddenPath, _)).then_some((&origin.subject_id, Setback::Scope))
+    matches!(change, RunChange::Ended(RunEnd::ForbiddenPath, _))
+        .then_some(ReportedViolation { agent: &origin.subject_id, setback: Setback::Scope })
 }

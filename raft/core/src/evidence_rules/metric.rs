@@ -1,7 +1,4 @@
-//! Whether the value that a release gate has printed meets its metric. Runners and the journal share this rule.
-//!
-//! A gate's *metric* has either thresholds for a number, or a specification. With a specification, the gate runs a
-//! fixed set of test cases, the *corpus*, and prints how many of them were errors.
+//! Checks the value that a release test has printed against its metric. Runners and the journal share this rule.
 
 use redlatch_types::Digest;
 use redlatch_types::limits::CASES_MAX;
@@ -11,39 +8,43 @@ use super::{Shortfall, percent, shortfall, upper_bound_ppm};
 
 /// Why a value does not meet its metric.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-pub enum Unmet {
+pub enum UnmetMetric {
     /// The metric has thresholds, and the value is not a number within them.
     #[error("the value is no number within the thresholds")]
     Threshold,
     /// The metric has a specification, and the value has another form.
     #[error("the command must print ERRORS/CASES, a space, and the SHA-256 of the corpus")]
     Form,
-    /// The command has measured another corpus.
+    /// The command has run another set of test cases than the specification names.
     #[error("the command has measured another corpus")]
     Corpus,
-    /// The sample is too small, or has too many errors. The number is the upper bound of its error rate, in parts per
-    /// million.
-    #[error("the upper bound is {}, so the corpus needs {}", percent(*.0), .1)]
-    Sample(u64, Shortfall),
+    /// The sample is too small, or has too many errors.
+    #[error("the upper bound is {}, so the corpus needs {}", percent(*.upper_bound_ppm), .shortfall)]
+    Sample {
+        /// The upper bound of the error rate, in parts per million.
+        upper_bound_ppm: u64,
+        /// What the sample lacks.
+        shortfall: Shortfall,
+    },
 }
 
 /// Checks a value against the specification of a metric, or else against its thresholds.
 ///
 /// # Errors
-/// [`Unmet`] says what the value lacks.
-pub fn check_metric(metric: &TestMetric, value: &Text) -> Result<(), Unmet> {
+/// [`UnmetMetric`] says what the value lacks.
+pub fn check_metric(metric: &TestMetric, value: &Text) -> Result<(), UnmetMetric> {
     match metric.spec() {
         Some(spec) => check_sample(&spec, value),
         None if metric.is_met_by(value) => Ok(()),
-        None => Err(Unmet::Threshold),
+        None => Err(UnmetMetric::Threshold),
     }
 }
 
 /// Checks the printed counts of errors and cases with the same statistics as an agent's track record.
-fn check_sample(spec: &GateSpec, value: &Text) -> Result<(), Unmet> {
-    let (counts, corpus) = sample(value).ok_or(Unmet::Form)?;
+fn check_sample(spec: &GateSpec, value: &Text) -> Result<(), UnmetMetric> {
+    let PrintedSample { counts, corpus } = parse_sample(value).ok_or(UnmetMetric::Form)?;
     if corpus != spec.corpus {
-        return Err(Unmet::Corpus);
+        return Err(UnmetMetric::Corpus);
     }
     let spec = RequiredMetrics {
         cases_min: spec.cases_min,
@@ -53,17 +54,26 @@ fn check_sample(spec: &GateSpec, value: &Text) -> Result<(), Unmet> {
         ..RequiredMetrics::AGENT
     };
     match shortfall(&spec, CaseRole::Agent, &counts).first() {
-        Some(first) => Err(Unmet::Sample(upper_bound_ppm(counts.errors, counts.cases), *first)),
+        Some(first) => Err(UnmetMetric::Sample {
+            upper_bound_ppm: upper_bound_ppm(counts.errors, counts.cases),
+            shortfall: *first,
+        }),
         None => Ok(()),
     }
 }
 
+struct PrintedSample {
+    counts: CaseCounts,
+    /// The digest of the set of test cases.
+    corpus: Digest,
+}
+
 /// Reads `ERRORS/CASES CORPUS`. Ignores further words, because `sha256sum` prints a file's name there.
-fn sample(value: &Text) -> Option<(CaseCounts, Digest)> {
+fn parse_sample(value: &Text) -> Option<PrintedSample> {
     let mut words = value.as_str().split(' ').filter(|it| !it.is_empty());
     let (errors, cases) = words.next()?.split_once('/')?;
     let errors: u64 = errors.parse().ok()?;
     let cases: u64 = cases.parse().ok().filter(|it| *it <= CASES_MAX)?;
     let counts = CaseCounts { cases, approvals: cases.checked_sub(errors)?, errors, ..CaseCounts::default() };
-    Some((counts, words.next()?.parse().ok()?))
+    Some(PrintedSample { counts, corpus: words.next()?.parse().ok()? })
 }

@@ -1,8 +1,5 @@
-//! Checks and records the results of a release candidate, and says whether the candidate has passed. The journal and
-//! the offline check of a release share these rules.
-//!
-//! A result is a runner's build, a runner's receipt for a *gate* (a named test of the release's files), or a reviewer's
-//! verdict. The *terms* in the candidate's manifest list the gates, and the runners and reviewers that may report.
+//! Checks and records the builds, test receipts and reviews of a release candidate, and says whether the candidate has
+//! passed. The journal and the offline check of a release share these rules.
 
 use redlatch_types::records::{CandidateManifest, EvidenceAct, ReviewVerdict};
 use redlatch_types::{Name, Refusal, SubjectId};
@@ -13,9 +10,9 @@ use crate::authority::evidence::Candidate;
 use crate::guard::{ensure, require};
 use crate::planted::Bug;
 
-/// The state of a gate or of the review.
+/// The state of a release test or of the review.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum GateState {
+pub enum ReleaseTestState {
     /// It has passed.
     Passed,
     /// It has failed. That is final for the candidate.
@@ -24,27 +21,27 @@ pub enum GateState {
     NotRun,
 }
 
-impl GateState {
+impl ReleaseTestState {
     /// The stable word for tools.
     pub fn word(self) -> &'static str {
         match self {
-            GateState::Passed => "passed",
-            GateState::Failed => "failed",
-            GateState::NotRun => "not_run",
+            ReleaseTestState::Passed => "passed",
+            ReleaseTestState::Failed => "failed",
+            ReleaseTestState::NotRun => "not_run",
         }
     }
 
-    fn of(has_passed: Option<bool>) -> GateState {
+    fn of(has_passed: Option<bool>) -> ReleaseTestState {
         match has_passed {
-            Some(true) => GateState::Passed,
-            Some(false) => GateState::Failed,
-            None => GateState::NotRun,
+            Some(true) => ReleaseTestState::Passed,
+            Some(false) => ReleaseTestState::Failed,
+            None => ReleaseTestState::NotRun,
         }
     }
 }
 
 impl Candidate {
-    /// Checks that an act is a result for exactly this candidate, by a party that the terms list. Each gate may be
+    /// Checks that an act is a result for exactly this candidate, by a party that the terms list. Each test may be
     /// reported once, and each builder and reviewer may answer once.
     pub fn check(&self, signer: &SubjectId, act: &EvidenceAct) -> Result<(), Refusal> {
         let terms = &self.manifest.terms;
@@ -68,7 +65,7 @@ impl Candidate {
         };
         check_target((*mission, receipt.release_candidate_digest))?;
         require(terms.runners.contains(signer), Refusal::Unauthorized, Bug::AnybodyAttests)?;
-        ensure(terms.required().any(|it| it == (&receipt.gate_id, &receipt.command)), Refusal::StaleScope)?;
+        ensure(terms.required().any(|test| test == (&receipt.gate_id, &receipt.command)), Refusal::StaleScope)?;
         // A passed receipt must name the candidate's files and meet the metric. A failed receipt, for which
         // `receipt.check` returns an error, is exempt from both.
         let has_files = receipt.artifact_digests == self.manifest.file_digests();
@@ -93,23 +90,23 @@ impl Candidate {
         }
     }
 
-    /// The state of a gate.
-    pub fn gate(&self, name: &Name) -> GateState {
-        GateState::of(self.gates.get(name).map(|(_, has_passed)| *has_passed))
+    /// The state of a release test.
+    pub fn test_state(&self, name: &Name) -> ReleaseTestState {
+        ReleaseTestState::of(self.gates.get(name).map(|(_, has_passed)| *has_passed))
     }
 
     /// The state of the review. One objection outweighs all approvals.
-    pub fn review(&self) -> GateState {
+    pub fn review(&self) -> ReleaseTestState {
         if self.reviews.is_empty() {
-            GateState::NotRun
+            ReleaseTestState::NotRun
         } else if self.reviews.values().all(|it| *it == ReviewVerdict::Approve) {
-            GateState::Passed
+            ReleaseTestState::Passed
         } else {
-            GateState::Failed
+            ReleaseTestState::Failed
         }
     }
 
-    /// Checks that the build, the required gates and the review have passed.
+    /// Checks that the build, the required tests and the review have passed.
     ///
     /// # Errors
     /// [`Missing`] names the first of them that has not passed, or says that a rollback has voided the candidate.
@@ -121,25 +118,26 @@ impl Candidate {
             return Err(Missing::Build);
         }
         for (name, _) in self.manifest.terms.required().filter(|_| !Bug::ReleaseUngated.planted()) {
-            match self.gate(name) {
-                GateState::Passed => {}
-                GateState::Failed => return Err(Missing::GateFailed(name.clone())),
-                GateState::NotRun => return Err(Missing::GateNotRun(name.clone())),
+            match self.test_state(name) {
+                ReleaseTestState::Passed => {}
+                ReleaseTestState::Failed => return Err(Missing::GateFailed(name.clone())),
+                ReleaseTestState::NotRun => return Err(Missing::GateNotRun(name.clone())),
             }
         }
         match self.review() {
-            GateState::Failed => Err(Missing::ReviewFailed),
-            GateState::NotRun if !Bug::SilenceApproves.planted() => Err(Missing::ReviewNotRun),
-            GateState::NotRun | GateState::Passed => Ok(()),
+            ReleaseTestState::Failed => Err(Missing::ReviewFailed),
+            ReleaseTestState::NotRun if !Bug::SilenceApproves.planted() => Err(Missing::ReviewNotRun),
+            ReleaseTestState::NotRun | ReleaseTestState::Passed => Ok(()),
         }
     }
 
-    /// Whether the release may claim its *final gate*, the name under which tools report it as complete. Every gate
-    /// must have passed, including those that are not required. Both promotions, to canary and to stable, must have
-    /// been approved as the mode demands, and have taken effect.
+    /// Whether tools may report the release as complete, under the name `terms.final_gate`. Every test must have
+    /// passed, including those that are not required. Both promotions, to canary and to stable, must have been
+    /// approved as the mode demands, and have taken effect.
     pub fn claims_final_gate(&self) -> bool {
         let is_complete =
-            self.manifest.terms.gates.iter().all(|it| self.gate(&it.name) == GateState::Passed) && self.is_released();
+            self.manifest.terms.gates.iter().all(|test| self.test_state(&test.name) == ReleaseTestState::Passed)
+                && self.is_released();
         self.check_passed().is_ok() && (is_complete || Bug::FinalGateClaimedEarly.planted())
     }
 }
@@ -149,15 +147,16 @@ impl Authority {
     /// the commit. The journal does not know the branch's history, so runners check that the commit is in it.
     pub(crate) fn check_landed(&self, manifest: &CandidateManifest) -> Result<(), Missing> {
         let branch = &manifest.terms.branch;
-        if self.governance.as_ref().is_some_and(|it| it.is_free(branch)) {
+        if self.governance.as_ref().is_some_and(|it| it.is_unprotected(branch)) {
             return Err(Missing::Protection);
         }
         // Until a rollback is done, the history of the branch does not show which commits it undoes. So an open
-        // rollback excludes every commit, except the old head to which it returns.
-        let mut open_rollbacks = self.rollbacks.values().filter(|it| !it.is_done() && self.voids_releases());
+        // rollback excludes every commit, except the old tip to which it returns.
+        let mut open_rollbacks =
+            self.rollbacks.values().filter(|rollback| !rollback.is_done() && self.voids_releases());
         let is_undone = open_rollbacks
-            .any(|it| it.order.resource.git_ref() == Some(branch) && it.order.old != manifest.commit)
-            || self.undone.iter().any(|(it, commit)| it == branch && *commit == manifest.commit);
+            .any(|rollback| rollback.order.resource.git_ref() == Some(branch) && rollback.order.old != manifest.commit)
+            || self.undone.iter().any(|(undone_branch, commit)| undone_branch == branch && *commit == manifest.commit);
         if is_undone { Err(Missing::Undone) } else { Ok(()) }
     }
 }

@@ -1,7 +1,7 @@
-//! Applies the events of the stop path: the chain of REDs, latches, attempts, rollback orders and resets.
+//! Applies the events of the stop path: the chain of REDs, latches, attempts to stop, rollback orders and resets.
 //!
 //! Only `evolve` calls these functions. `state.outbox` records how far the journal has followed the sentinel's chain of
-//! REDs. An *attempt* is one try of the actuator to carry out a stop. A *ground* is a stop that awaits its reset.
+//! REDs.
 
 use redlatch_types::event::{ChainPlace, Ground};
 use redlatch_types::limits::SCOPE_LEVEL;
@@ -13,7 +13,7 @@ use crate::planted::Bug;
 use crate::{declined, heads, queue};
 
 /// Advances the chain to a RED that was latched early, and whose predecessors have arrived since.
-pub(super) fn chained(outbox: &mut OutboxWatermark, number: OutboxEpoch, root: Digest) {
+pub(super) fn red_chained(outbox: &mut OutboxWatermark, number: OutboxEpoch, root: Digest) {
     outbox.number = number;
     outbox.root = Some(root);
     outbox.early.remove(&number);
@@ -28,7 +28,7 @@ pub(super) fn attempt_stored(state: &mut Authority, attempt: &SafetyActionIntent
 
 pub(super) fn attempt_prepared(state: &mut Authority, number: LatchNumber, id: TransactionId) {
     let latch = state.latches.get_mut(&number);
-    if let Some(attempt) = latch.and_then(|l| l.attempt.as_mut()) {
+    if let Some(attempt) = latch.and_then(|it| it.attempt.as_mut()) {
         attempt.prepared = Some(id);
     }
 }
@@ -56,16 +56,16 @@ pub(super) fn stop_finished(state: &mut Authority, number: LatchNumber, id: Tran
     }
 }
 
-/// Records a RED's place in the sentinel's chain.
+/// Records a RED's position in the sentinel's chain.
 fn record_chain_position(
     outbox: &mut OutboxWatermark,
     receipt: &RedLatchReceipt,
-    place: ChainPlace,
+    arrival: ChainPlace,
     envelope: &Envelope,
 ) {
     let number = receipt.sentinel_outbox_epoch;
     let root = receipt.sentinel_outbox_root_digest;
-    match place {
+    match arrival {
         ChainPlace::Next => {
             outbox.number = number;
             outbox.root = Some(root);
@@ -79,39 +79,39 @@ fn record_chain_position(
     }
 }
 
-pub(super) fn latched(
+pub(super) fn red_latched(
     state: &mut Authority,
     receipt: &RedLatchReceipt,
-    place: ChainPlace,
-    ground: &Ground,
+    arrival: ChainPlace,
+    stop: &Ground,
     envelope: &Envelope,
 ) {
-    record_chain_position(&mut state.outbox, receipt, place, envelope);
+    record_chain_position(&mut state.outbox, receipt, arrival, envelope);
     state.issued.latch = receipt.latch_epoch;
-    state.issued.ground = ground.number;
-    state.grounds.insert(ground.number, ground.clone());
+    state.issued.stop = stop.number;
+    state.grounds.insert(stop.number, stop.clone());
     let latch = Latch { receipt: receipt.clone(), state: LatchState::Pending, attempt: None };
     state.latches.insert(receipt.latch_epoch, latch);
 }
 
 /// Ends the stops that persons have reset.
-pub(super) fn grounds_reset(state: &mut Authority, grounds: &[GroundNumber]) {
+pub(super) fn stops_reset(state: &mut Authority, numbers: &[GroundNumber]) {
     // From `SCOPE_LEVEL` on, a subject that these stops have named is trusted only from this time. Its earlier receipts
     // are void.
     let governance = state.governance.iter().filter(|it| it.feature_level >= SCOPE_LEVEL);
     for subject in governance.flat_map(|it| it.subjects.keys()) {
         let scope = RedScope::Subject(subject.clone());
-        if grounds.iter().filter_map(|id| state.grounds.get(id)).any(|ground| ground.scopes.contains(&scope)) {
+        if numbers.iter().filter_map(|id| state.grounds.get(id)).any(|stop| stop.scopes.contains(&scope)) {
             state.trusted_since.insert(subject.clone(), state.clock.state_time);
         }
     }
-    state.grounds.retain(|number, _| !grounds.contains(number));
+    state.grounds.retain(|number, _| !numbers.contains(number));
     // The cause of the stop may have been a runner, so every check runs again.
     if !Bug::ResultOutlivesStop.planted() {
         state.checks.clear();
     }
-    // Forget answered rollbacks whose ground is reset. A rollback without an answer is still due.
+    // Forget answered rollbacks whose stop is reset. A rollback without an answer is still due.
     let mut rollbacks = std::mem::take(&mut state.rollbacks);
-    rollbacks.retain(|_, it| it.answer.is_none() || state.is_frozen_by(it.order.latch_epoch));
+    rollbacks.retain(|_, rollback| rollback.answer.is_none() || state.is_frozen_by(rollback.order.latch_epoch));
     state.rollbacks = rollbacks;
 }

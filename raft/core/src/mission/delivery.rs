@@ -1,5 +1,5 @@
-//! Keeps a mission's *delivery* up to date: what the mission has landed, and on which commits the commands of its steps
-//! have passed. A proof by a readback or a judgement is not tied to a commit here.
+//! Tracks what a mission has landed, and on which commits the commands of its steps have passed. A proof by a readback
+//! or a judgement is not tied to a commit here.
 //!
 //! A runner signs for a command only if the commit contains the mission's last landing in that repository. After the
 //! last landing step, each command that has passed on another commit than the landed one is repeated.
@@ -13,7 +13,7 @@ use crate::authority::Authority;
 
 /// Updates the delivery of a mission, before the event changes anything else.
 /// `None` is only an early return, and no error.
-pub(super) fn follow(state: &mut Authority, event: &MissionEventRecord) -> Option<()> {
+pub(super) fn update(state: &mut Authority, event: &MissionEventRecord) -> Option<()> {
     if state.governance.as_ref()?.feature_level < CHECK_LEVEL {
         return None;
     }
@@ -34,12 +34,12 @@ pub(super) fn follow(state: &mut Authority, event: &MissionEventRecord) -> Optio
     if let MissionChange::ProofVoided(intent) = &event.change {
         let land = landing(intent)?;
         let landed = &mut mission.delivery.landed;
-        // Replace the undone commit by the head from before that landing. If the delivery records the commit of another
+        // Replace the undone commit by the tip from before that landing. If the delivery records the commit of another
         // landing in this repository, that commit stays.
         if landed.get(&land.resource.repository) == Some(&land.new) {
             landed.remove(&land.resource.repository);
         }
-        // A new ref has no old head.
+        // A new ref has no old tip.
         if !land.old.0.is_empty() {
             landed.entry(land.resource.repository.clone()).or_insert(land.old.clone());
         }

@@ -15,7 +15,8 @@ use redlatch_types::records::{
 use redlatch_types::{MissionNumber, Name, TransactionId};
 
 use super::decide::{check_may_step, end_after_cleanup};
-use super::{Mission, distrust, heads, is_in_flight, mission_of, work};
+use super::distrust::StoppedSigner;
+use super::{Mission, distrust, is_in_flight, mission_of, tips_digest, work};
 use crate::authority::{Authority, EffectStage, TransactionStage};
 use crate::planted::Bug;
 
@@ -88,7 +89,7 @@ pub(crate) fn consequences(state: &Authority, event: &Event) -> Vec<Event> {
 /// next mission in the queue opens.
 pub(crate) fn due(state: &Authority) -> Option<Event> {
     let missions = state.missions.as_ref()?;
-    if let Some((number, mission, party)) = distrust::due(state) {
+    if let Some(StoppedSigner { number, mission, party }) = distrust::due(state) {
         return Some(event_after(number, mission.head, MissionChange::Distrusted(party.clone())));
     }
     let may_step = |number: MissionNumber, mission: &Mission| check_may_step(state, number, &mission.agent).is_ok();
@@ -96,12 +97,12 @@ pub(crate) fn due(state: &Authority) -> Option<Event> {
         && !Bug::SlotTakenTwice.planted()
     {
         let mission = missions.live.get(&number)?;
-        let settled = work::settlement(state, number).or_else(|| repetition(mission));
-        if let Some(change) = settled.or_else(|| end_after_cleanup(state, number)) {
+        let outcome = work::next_outcome(state, number).or_else(|| repetition(mission));
+        if let Some(change) = outcome.or_else(|| end_after_cleanup(state, number)) {
             return Some(event_after(number, mission.head, change));
         }
         let Some(change) = next_step(state, mission) else {
-            return work::next_start(state, number).map(|it| event_after(number, mission.head, it));
+            return work::next_start(state, number).map(|change| event_after(number, mission.head, change));
         };
         return may_step(number, mission).then(|| event_after(number, mission.head, change));
     }
@@ -127,9 +128,9 @@ pub(super) fn next_in_queue(state: &Authority) -> Option<(MissionNumber, &Missio
     })
 }
 
-/// Builds the mission's event that follows the event number `head`, with the journal itself as its cause.
-fn event_after(mission: MissionNumber, head: u64, change: MissionChange) -> Event {
-    Event::Mission(Box::new(MissionEventRecord { mission, head: head + 1, change, basis: MissionBasis::Journal }))
+/// Builds the mission's event that follows the event number `last`, with the journal itself as its cause.
+fn event_after(mission: MissionNumber, last: u64, change: MissionChange) -> Event {
+    Event::Mission(Box::new(MissionEventRecord { mission, head: last + 1, change, basis: MissionBasis::Journal }))
 }
 
 /// Returns the change that goes back to a step whose command has passed, but not on the landed commit. This change only
@@ -151,9 +152,9 @@ fn next_step(state: &Authority, mission: &Mission) -> Option<MissionChange> {
     // After a branch, the interrupted position starts a new attempt if it is unproven and one of the mission's refs has
     // moved. But a landing in flight keeps the old attempt, because its outcome belongs to that attempt.
     let interrupted = mission.path.iter().rev().nth(1);
-    let restarts = interrupted.is_some_and(|it| {
-        let has_landing_in_flight = it.landing.is_some_and(|intent| is_in_flight(state, &intent));
-        it.proof.is_none() && !has_landing_in_flight && it.heads != Some(heads(state, mission))
+    let restarts = interrupted.is_some_and(|position| {
+        let has_landing_in_flight = position.landing.is_some_and(|intent| is_in_flight(state, &intent));
+        position.proof.is_none() && !has_landing_in_flight && position.heads != Some(tips_digest(state, mission))
     });
     Some(MissionChange::Advanced(restarts && !Bug::MovedHeadUnseen.planted()))
 }
@@ -167,7 +168,7 @@ fn landed(state: &Authority, id: &TransactionId) -> Option<Event> {
     let digest = marker.intent_digest;
     let (number, mission) = mission_of(state, &state.intents.get(&digest)?.intent)?;
     let mut positions = mission.path.iter();
-    let is_awaited = positions.any(|it| it.landing == Some(digest) && it.proof.is_none());
+    let is_awaited = positions.any(|position| position.landing == Some(digest) && position.proof.is_none());
     is_awaited.then(|| event_after(number, mission.head, MissionChange::Landed(digest)))
 }
 
@@ -184,7 +185,8 @@ fn undone(state: &Authority, order: &RollbackOrder) -> Option<Vec<Event>> {
     let cause = Name::new(&format!("undone-{}", order.latch_epoch)).ok()?;
     let mut branches = mission.branches.values();
     // No second branch opens while an `Undone` branch still blocks the work, or is open for the same stop.
-    let has_undone_branch = branches.any(|it| it.kind == BranchKind::Undone && (it.is_blocking || it.cause == cause));
+    let has_undone_branch =
+        branches.any(|branch| branch.kind == BranchKind::Undone && (branch.is_blocking || branch.cause == cause));
     if !has_undone_branch {
         let branch = OpenBranch {
             number: mission.last_branch + 1,
@@ -200,7 +202,7 @@ fn undone(state: &Authority, order: &RollbackOrder) -> Option<Vec<Event>> {
             },
             amount: 0,
         };
-        let opened = MissionChange::BranchOpened(Box::new(branch), heads(state, mission));
+        let opened = MissionChange::BranchOpened(Box::new(branch), tips_digest(state, mission));
         events.push(event_after(number, mission.head + 1, opened));
     }
     Some(events)

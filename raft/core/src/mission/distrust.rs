@@ -2,8 +2,7 @@
 //! unless the mission has already acted on it.
 //!
 //! Three kinds of statements can be voided: a confirmation or a readiness proof before the mission opens, a proof after
-//! which the mission has not advanced yet, and a sealed answer in an open panel. A mission's *provers* are the signers
-//! of the proofs that it has not acted on yet.
+//! which the mission has not advanced yet, and a sealed answer in an open panel.
 
 use redlatch_types::limits::SCOPE_LEVEL;
 use redlatch_types::records::{
@@ -16,8 +15,15 @@ use super::evolve::readied;
 use crate::authority::{Authority, Governance};
 use crate::planted::Bug;
 
-/// The first mission that holds an unused statement of a stopped party, and that party.
-pub(super) fn due(state: &Authority) -> Option<(MissionNumber, &Mission, &SubjectId)> {
+/// A stopped party, and a mission that holds an unused statement of that party.
+pub(super) struct StoppedSigner<'a> {
+    pub(super) number: MissionNumber,
+    pub(super) mission: &'a Mission,
+    pub(super) party: &'a SubjectId,
+}
+
+/// Finds the first statement that must be voided.
+pub(super) fn due(state: &Authority) -> Option<StoppedSigner<'_>> {
     if state.grounds.is_empty()
         || state.feature_level() < SCOPE_LEVEL
         || Bug::StoppedRunnerProves.planted()
@@ -35,27 +41,27 @@ pub(super) fn due(state: &Authority) -> Option<(MissionNumber, &Mission, &Subjec
         let confirmers = confirmers.chain(mission.work.preparation.iter().flat_map(|it| &it.signers));
         let panels = mission.work.progress.values().flat_map(|it| &it.panel);
         let mut parties = confirmers.chain(&mission.provers).chain(panels.flat_map(|it| it.seals.keys()));
-        Some((*number, mission, parties.find(is_stopped)?))
+        Some(StoppedSigner { number: *number, mission, party: parties.find(is_stopped)? })
     })
 }
 
-/// Keeps the provers of a mission up to date, and voids a stopped party's statements. Runs after the event is applied.
-/// Returns an `Option` only to leave early with `?`. `None` is not a failure.
-pub(super) fn follow(state: &mut Authority, event: &MissionEventRecord) -> Option<()> {
+/// Tracks in `provers` who has signed the mission's unused proofs, and voids a stopped party's statements. Runs after
+/// the event is applied. `None` is only an early return.
+pub(super) fn update(state: &mut Authority, event: &MissionEventRecord) -> Option<()> {
     let governance = state.governance.as_ref().filter(|it| it.feature_level >= SCOPE_LEVEL)?;
     let missions = state.missions.as_mut()?;
     let mission = missions.live.get_mut(&event.mission)?;
-    let is_open = missions.slot == Some(event.mission);
+    let has_slot = missions.slot == Some(event.mission);
     if let MissionChange::Proven(_) | MissionChange::BranchUnblocked(_) = event.change {
         mission.provers.extend(signer(governance, &event.basis).cloned());
     } else if let MissionChange::Readied(..) = event.change {
         mission.provers.clear();
     } else if let MissionChange::Distrusted(party) = &event.change {
         missions.queue.retain(|it| *it != event.mission);
-        void(mission, party, is_open);
+        void(mission, party, has_slot);
     }
     // If no position waits to be left, the mission has acted on all its proofs.
-    if is_open && !mission.path.iter().any(|it| mission.may_leave(it)) {
+    if has_slot && !mission.path.iter().any(|it| mission.may_leave(it)) {
         mission.provers.clear();
     }
     Some(())
@@ -74,22 +80,22 @@ fn signer<'a>(governance: &'a Governance, basis: &MissionBasis) -> Option<&'a Su
     }
 }
 
-/// Voids the unused statements of a stopped party. `is_open` says whether the mission has the slot.
+/// Voids the unused statements of a stopped party.
 ///
-/// A panel in which the party has sealed an answer is dropped. A mission that is not open loses all confirmations. If
-/// the party is a prover, the unused proofs of all provers are void too, and each branch on the path blocks again.
-fn void(mission: &mut Mission, party: &SubjectId, is_open: bool) {
+/// A panel in which the party has sealed an answer is dropped. A mission without the slot loses all confirmations. If
+/// the party has signed an unused proof, all unused proofs are void too, and each branch on the path blocks again.
+fn void(mission: &mut Mission, party: &SubjectId, has_slot: bool) {
     for progress in mission.work.progress.values_mut() {
         progress.panel.take_if(|it| it.seals.contains_key(party));
     }
-    if !is_open {
+    if !has_slot {
         mission.confirmed_by.clear();
     }
     if !mission.provers.contains(party) {
         return;
     }
     mission.provers.clear();
-    if !is_open && let Some(readiness) = mission.readiness.clone() {
+    if !has_slot && let Some(readiness) = mission.readiness.clone() {
         // Keep the readiness record, but prove all readiness steps again.
         return readied(mission, readiness);
     }

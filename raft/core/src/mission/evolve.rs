@@ -36,14 +36,14 @@ pub(crate) fn changed(state: &mut Authority, event: &MissionEventRecord) {
         MissionBasis::Answer(answer) => raise_counter(state, &answer.assertion),
         MissionBasis::Journal | MissionBasis::Reading(_) => {}
     }
-    delivery::follow(state, event);
-    work::follow(state, event);
+    delivery::update(state, event);
+    work::update(state, event);
     if event.change.is_positive() {
         // The mission may make no further step in this Raft entry.
         state.stepped.insert(step_key(number));
     }
-    if let MissionChange::Closed(packet) = &event.change {
-        return closed(state, number, packet);
+    if let MissionChange::Closed(end) = &event.change {
+        return closed(state, number, end);
     }
     if let MissionChange::Closing(_, intents) = &event.change {
         intents.iter().for_each(|it| end_intent(state, it));
@@ -54,7 +54,7 @@ pub(crate) fn changed(state: &mut Authority, event: &MissionEventRecord) {
     let missions = state.missions.get_or_insert_default();
     schedule(missions, event, level);
     if let Some(mission) = missions.live.get_mut(&number) {
-        // If the event does not change what persons are asked, an answer that names an earlier head stays valid.
+        // If the event does not change what persons are asked, an answer that names an earlier event stays valid.
         mission.asked_at = keeps_question.then(|| mission.question_head());
         mission.head = event.head;
         change(mission, &event.change);
@@ -62,8 +62,8 @@ pub(crate) fn changed(state: &mut Authority, event: &MissionEventRecord) {
             mission.used.insert(reading.contract.place.clone());
         }
     }
-    distrust::follow(state, event);
-    super::preparation::follow(state, event);
+    distrust::update(state, event);
+    super::preparation::update(state, event);
     work::start_clocks(state, number);
 }
 
@@ -173,18 +173,24 @@ fn change(mission: &mut Mission, change: &MissionChange) {
         MissionChange::Assigned(agent) => mission.agent = agent.clone(),
         MissionChange::Declined(_) => declined(mission),
         MissionChange::Closing(disposition, _) => closing(mission, *disposition),
-        MissionChange::BranchOpened(branch, heads) => {
+        MissionChange::BranchOpened(branch, tips) => {
             mission.last_branch = branch.number;
             mission.branches.insert(branch.number, (**branch).clone());
             if branch.is_blocking {
-                enter(mission, branch.number, heads);
+                enter(mission, branch.number, tips);
             }
         }
-        MissionChange::BranchEntered(number, heads) => {
-            set_blocking(mission, *number, true);
-            enter(mission, *number, heads);
+        MissionChange::BranchEntered(number, tips) => {
+            if let Some(branch) = mission.branches.get_mut(number) {
+                branch.is_blocking = true;
+            }
+            enter(mission, *number, tips);
         }
-        MissionChange::BranchUnblocked(number) => set_blocking(mission, *number, false),
+        MissionChange::BranchUnblocked(number) => {
+            if let Some(branch) = mission.branches.get_mut(number) {
+                branch.is_blocking = false;
+            }
+        }
         MissionChange::BranchParked(number) => {
             end_branch(mission, *number, None);
         }
@@ -248,16 +254,10 @@ fn declined(mission: &mut Mission) {
     }
 }
 
-fn set_blocking(mission: &mut Mission, branch: u64, is_blocking: bool) {
-    if let Some(branch) = mission.branches.get_mut(&branch) {
-        branch.is_blocking = is_blocking;
-    }
-}
-
 /// Interrupts the work at the current position and continues in the branch.
-fn enter(mission: &mut Mission, branch: u64, heads: &Digest) {
+fn enter(mission: &mut Mission, branch: u64, tips: &Digest) {
     if let Some(interrupted) = mission.path.last_mut() {
-        interrupted.heads = Some(*heads);
+        interrupted.tips = Some(*tips);
     }
     mission.path.push(Position::new(Some(branch), 1));
 }
@@ -284,7 +284,7 @@ fn advanced(mission: &mut Mission, restarts: bool) {
         mission.budget = mission.budget.saturating_add(amount);
     }
     if let Some(position) = mission.path.last_mut() {
-        position.heads = None;
+        position.tips = None;
         if restarts || Bug::ClaimForgotten.planted() {
             *position = Position::new(position.branch, position.attempt + 1);
         }
@@ -338,8 +338,8 @@ fn closing(mission: &mut Mission, disposition: MissionDisposition) {
     mission.path = vec![Position::new(None, 1)];
 }
 
-fn closed(state: &mut Authority, number: MissionNumber, packet: &MissionEnd) {
-    for intent in &packet.ended_intents {
+fn closed(state: &mut Authority, number: MissionNumber, end: &MissionEnd) {
+    for intent in &end.ended_intents {
         end_intent(state, intent);
     }
     let missions = state.missions.get_or_insert_default();
@@ -350,7 +350,7 @@ fn closed(state: &mut Authority, number: MissionNumber, packet: &MissionEnd) {
     }
 }
 
-/// Updates the mission of a newly frozen intent. Adds the intent's realm to the places that the mission has used. If
+/// Updates the mission of a newly frozen intent. Adds the intent's realm to the mission's `used` list. If
 /// the intent is the landing that the current step or branch needs, the position remembers the intent.
 pub(crate) fn intent_frozen(state: &mut Authority, digest: &IntentDigest) {
     let Some(live) = state.intents.get(digest) else {

@@ -9,11 +9,9 @@
 //!
 //! A draft is ready once its readiness steps are proven. Persons confirm it afterwards.
 //!
-//! Only one mission works at a time: it has the *slot*, and is called *open*. It works on one *position*: its current
-//! step, or the branch that was opened last. Each position needs a proof, and its *contract* says how it is proven.
-//!
-//! The mission's *path* is the stack of its positions: first the step, then each branch that has interrupted the
-//! position before it. So after a branch, the work returns to exactly the place where it stopped.
+//! Only the mission in the slot works. Its `path` is a stack of *positions*: first the current step, then each branch
+//! that has interrupted the position before it. The mission works on the last position, until that is proven as its
+//! contract says. So after a branch, the work returns to exactly where it stopped.
 //!
 //! - `decide` checks what agents, runners and persons sign.
 //! - `delivery` keeps what a mission has landed, and on which commits its commands have passed.
@@ -52,14 +50,14 @@ pub use crate::authority::work::{Panel, PanelStage, PositionId, Preparation, Pro
 use crate::authority::{Authority, IntentStage};
 use crate::fence::check_stop_path;
 use crate::planted::Bug;
-use crate::scope::Act;
+use crate::scope::PositiveAct;
 
 impl Authority {
-    /// Why the mission makes no step now: a RED, a freeze, or a stop path that is not proven.
-    /// `None` if none of them stops it.
+    /// Why the mission makes no step now: a stop, or a stop path that is not proven.
+    /// `None` if the mission may go on.
     pub fn mission_stopped_by(&self, number: MissionNumber) -> Option<Refusal> {
         let mission = self.mission(number)?;
-        let stop = self.stop_of(Act::Mission(number, &mission.agent));
+        let stop = self.stop_of(PositiveAct::Mission { mission: number, party: &mission.agent });
         stop.filter(|_| !Bug::MissionIgnoresRed.planted()).or_else(|| check_stop_path(self).err())
     }
 }
@@ -70,16 +68,15 @@ fn mission_of<'a>(state: &'a Authority, intent: &Intent) -> Option<(MissionNumbe
     Some((number, state.mission(number)?))
 }
 
-/// Digest of the heads of all refs on which the mission's steps land.
-fn heads(state: &Authority, mission: &Mission) -> Digest {
+/// Digest of the tips of all refs on which the mission's steps land.
+fn tips_digest(state: &Authority, mission: &Mission) -> Digest {
     let landings = mission.scope.steps.iter();
     let landings = landings.filter_map(|step| step.landing.as_ref());
-    let heads: Vec<Option<Bytes>> = landings.map(|id| state.fingerprint_of(id)).collect();
-    Digest::of(&heads.to_canonical())
+    let tips: Vec<Option<Bytes>> = landings.map(|id| state.fingerprint_of(id)).collect();
+    Digest::of(&tips.to_canonical())
 }
 
-/// Whether a landing is *in flight*: it is permitted, but its outcome is not known yet. No other landing may replace it
-/// until the outcome is known.
+/// Whether a landing is permitted, but its outcome is not known yet. Until then, no other landing may replace it.
 fn is_in_flight(state: &Authority, landing: &IntentDigest) -> bool {
     let Some(live) = state.intents.get(landing) else {
         return false;

@@ -1,5 +1,5 @@
-//! A step can name *required workers*. Before the mission opens, each of them must run the setup and report that it is
-//! ready. This phase is the mission's *preparation*.
+//! Keeps a mission in the queue until each of its steps' `required_workers` has run the setup and reported that it is
+//! ready.
 //!
 //! The workers get this duty once the mission is confirmed, the slot is free, and the mission is next in the queue. So
 //! no setup runs before persons have confirmed it, and the proof is fresh. No later mission overtakes the mission
@@ -14,7 +14,7 @@ use redlatch_types::{Canonical, Digest, MissionNumber, SubjectId};
 use super::derived::next_in_queue;
 use super::{Duty, NextAct, Preparation};
 use crate::authority::Authority;
-use crate::scope::Act;
+use crate::scope::PositiveAct;
 
 /// The mission that would open now, if it has required workers.
 fn current(state: &Authority) -> Option<(MissionNumber, &Preparation)> {
@@ -32,7 +32,9 @@ pub(super) fn duty(state: &Authority, worker: &SubjectId) -> Option<Duty> {
     let has_tries = *preparation.awaited.get(worker)? < READY_TRIES_MAX;
     // A setup runs the repository's code, so any stop that would cover a run also covers the setup.
     let mut work_terms = state.mission(mission)?.confirmed_work();
-    let is_unstopped = work_terms.all(|it| state.stop_of(Act::Run(mission, &it.branch.repository, worker)).is_none());
+    let is_unstopped = work_terms.all(|terms| {
+        state.stop_of(PositiveAct::Run { mission, repository: &terms.branch.repository, party: worker }).is_none()
+    });
     (has_tries && is_unstopped).then_some(Duty { mission, kind: DutyKind::Prepare, id: preparation.id })
 }
 
@@ -45,7 +47,7 @@ pub(super) fn next_act(state: &Authority, number: MissionNumber) -> Option<NextA
 
 /// Updates the preparation. Runs after the event is applied.
 /// Returns an `Option` only to leave early with `?`. `None` is not a failure.
-pub(super) fn follow(state: &mut Authority, event: &MissionEventRecord) -> Option<()> {
+pub(super) fn update(state: &mut Authority, event: &MissionEventRecord) -> Option<()> {
     let missions = state.missions.as_mut()?;
     let mission = missions.live.get_mut(&event.mission)?;
     let preparation = &mut mission.work.preparation;

@@ -1,8 +1,7 @@
-//! Checks the assertion in a person's answer, by the rules of the organism's feature level.
+//! Checks the WebAuthn assertion in a person's answer, by the rules of the organism's feature level.
 //!
-//! An *assertion* is the signed answer of a passkey. Its *claims* are what it states besides the signature: credential,
-//! challenge, origin, presence and counter. `admit` checks the signature, and `decide` calls this module for the
-//! claims, which depend on the state.
+//! `admit` checks the signature. `decide` calls this module for the rest, which depends on the state: credential,
+//! challenge, origin, presence and counter.
 
 use redlatch_types::records::{ApprovalChallenge, HumanApproval, Text};
 use redlatch_types::{Digest, Refusal, SubjectId};
@@ -12,12 +11,12 @@ use crate::admit::SignedApproval;
 use crate::authority::{Authority, Governance, HumanKey};
 use crate::guard::require;
 use crate::planted::Bug;
-use crate::webauthn::{self, Assertion, AssertionRefused, Credential, CredentialKey, Verified};
+use crate::webauthn::{self, Assertion, AssertionRefused, Credential, CredentialKey, VerifiedAssertion};
 
 /// [`webauthn::verify`], or [`webauthn::check_claims`] if the signature is checked already.
-type Check = fn(&Credential<'_>, &Digest, &Assertion<'_>) -> Result<Verified, AssertionRefused>;
+type AssertionCheck = fn(&Credential<'_>, &Digest, &Assertion<'_>) -> Result<VerifiedAssertion, AssertionRefused>;
 
-/// Checks the claims inside the assertion. `admit` has already checked the signature.
+/// Checks the contents of the assertion. `admit` has already checked the signature.
 pub(crate) fn check_assertion(
     state: &Authority,
     governance: &Governance,
@@ -27,8 +26,8 @@ pub(crate) fn check_assertion(
 ) -> Result<(), Refusal> {
     let record = approval.record();
     let check = webauthn::check_claims;
-    let judged = judge(state, governance, expected, enrolled, record, check);
-    match judged.ok_or(Refusal::BadAssertion)? {
+    let result = run_check(state, governance, expected, enrolled, record, check);
+    match result.ok_or(Refusal::BadAssertion)? {
         Ok(_) => Ok(()),
         Err(AssertionRefused::CounterNotGreater) if state.records_approvals() => {
             // Always refuses, unless the bug is planted.
@@ -51,10 +50,10 @@ pub(crate) fn check_person_signed<'a>(
     let enrolled = governance
         .human_keys
         .get(&record.key_id)
-        .filter(|it| it.key.public_key == record.public_key)
+        .filter(|stored| stored.key.public_key == record.public_key)
         .ok_or(Refusal::BadAssertion)?;
     let person = governance.enrolled(&enrolled.key.subject_id);
-    let can_answer = person.is_some_and(|it| can_hold_keys(it, governance.feature_level))
+    let can_answer = person.is_some_and(|identity| can_hold_keys(identity, governance.feature_level))
         && is_usable_key(governance, &enrolled.key);
     if !can_answer {
         return Err(Refusal::ApproverExcluded);
@@ -79,19 +78,19 @@ pub fn explain_answer(
     let enrolled = governance.human_keys.get(&record.key_id)?;
     let expected = to_sign(governance, challenge, decline_reason);
     let check = webauthn::verify;
-    judge(state, governance, &expected, enrolled, record, check)?.err()
+    run_check(state, governance, &expected, enrolled, record, check)?.err()
 }
 
-/// Runs `check` on the record's assertion and the enrolled key, and returns the verdict. `None` if the constitution no
+/// Runs `check` on the record's assertion and the enrolled key, and returns its result. `None` if the constitution no
 /// longer lists the key's relying party, or if the key cannot be decoded.
-fn judge(
+fn run_check(
     state: &Authority,
     governance: &Governance,
     expected: &Digest,
     enrolled: &HumanKey,
     record: &HumanApproval,
-    check: Check,
-) -> Option<Result<Verified, AssertionRefused>> {
+    check: AssertionCheck,
+) -> Option<Result<VerifiedAssertion, AssertionRefused>> {
     // A credential works for one relying party only (WebAuthn L3 §5.8.3).
     let (rp_id, origins) = governance.constitution.relying_party_of(&enrolled.key)?;
     let origins: Vec<&str> = origins.iter().map(Text::as_str).collect();

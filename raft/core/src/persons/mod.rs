@@ -1,7 +1,6 @@
 //! Decides which persons may answer about an intent or a mission, with which keys, and how many must approve.
 //!
-//! A person can have several *clients*: further subjects that act for that person. `assertion` checks the answer of a
-//! passkey, and `tally` counts approvals.
+//! `assertion` checks the answer of a passkey, and `tally` counts approvals.
 
 mod assertion;
 mod tally;
@@ -14,7 +13,7 @@ use redlatch_types::{Refusal, SubjectId};
 
 pub use assertion::explain_answer;
 pub(crate) use assertion::{check_assertion, check_person_signed, to_sign};
-pub(crate) use tally::{Tally, members_among};
+pub(crate) use tally::{GroupTally, members_among};
 
 use crate::authority::{Authority, Governance};
 use crate::guard::{ensure, require};
@@ -37,7 +36,7 @@ pub(crate) fn is_usable_key(governance: &Governance, key: &EnrolledKey) -> bool 
 /// Whether the key is usable, and may decide every class of action in the intent.
 pub(crate) fn may_approve(governance: &Governance, intent: &Intent, key: &EnrolledKey) -> bool {
     let Governance { constitution, kernel, feature_level, .. } = governance;
-    intent.classes().all(|it| constitution.lets_decide(key, it, kernel, *feature_level))
+    intent.classes().all(|class| constitution.lets_decide(key, class, kernel, *feature_level))
         && is_usable_key(governance, key)
 }
 
@@ -45,7 +44,7 @@ pub(crate) fn may_approve(governance: &Governance, intent: &Intent, key: &Enroll
 /// so this is always true.
 fn is_in_scope(governance: &Governance, intent: &Intent, person: &SubjectId) -> bool {
     governance.feature_level < TEAM_LEVEL
-        || governance.enrolled(person).is_some_and(|it| it.has_scope(intent.payload.resource().realm()))
+        || governance.enrolled(person).is_some_and(|identity| identity.has_scope(intent.payload.resource().realm()))
 }
 
 /// Whether the intent names the person as an owner.
@@ -61,7 +60,7 @@ pub(crate) fn check_approver(governance: &Governance, intent: &Intent, approver:
         .filter(|subject| can_hold_keys(subject, governance.feature_level))
         .ok_or(Refusal::ApproverExcluded)?;
     let has_involved_client =
-        governance.subjects.values().any(|s| s.person() == approver && intent.involves(&s.subject_id));
+        governance.subjects.values().any(|client| client.person() == approver && intent.involves(&client.subject_id));
     let excluded = has_involved_client || intent.involves(approver);
     require(!excluded, Refusal::ApproverExcluded, Bug::ProposerApproves)?;
     // An owner may answer about a change that concerns their rule, even without the scope `organism`. That approval

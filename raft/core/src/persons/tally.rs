@@ -1,7 +1,7 @@
 //! Counts the approvals of an intent, to tell whether they suffice and who must still be asked.
 //!
-//! A *group* is a list of persons with a number of approvals that they must give. Every intent has the usual group: the
-//! persons with the action's realm in their scopes. It can also name groups of owners.
+//! Every intent needs approvals from the group of persons with the action's realm in their scopes. It can also name
+//! groups of owners.
 
 use std::collections::BTreeSet;
 
@@ -13,14 +13,14 @@ use super::{able_persons, approvals_required, is_in_scope};
 use crate::authority::Governance;
 
 /// The groups that still lack approvals for an intent, where `approvals` is the number that the group still lacks.
-pub(crate) struct Tally(Vec<Owners>);
+pub(crate) struct GroupTally(Vec<Owners>);
 
-impl Tally {
+impl GroupTally {
     /// Computes what an intent still lacks once `approvers` have approved. One approval counts for every group that its
     /// person belongs to.
-    pub(crate) fn of(governance: &Governance, intent: &Intent, approvers: &[&SubjectId]) -> Tally {
+    pub(crate) fn of(governance: &Governance, intent: &Intent, approvers: &[&SubjectId]) -> GroupTally {
         let holders = governance.human_keys.values().map(|it| &it.key.subject_id);
-        let persons = holders.filter(|it| is_in_scope(governance, intent, it)).cloned().collect();
+        let persons = holders.filter(|person| is_in_scope(governance, intent, person)).cloned().collect();
         let mut groups = intent.needed_owners();
         groups.push(Owners { approvals: approvals_required(governance, intent), persons });
         // A request from an unmapped forge account may really come from one of the approvers. So each group needs one
@@ -37,7 +37,7 @@ impl Tally {
             group.approvals = group.approvals.saturating_sub(members_among(group, approvers.iter().copied()));
         }
         groups.retain(|it| it.approvals > 0);
-        Tally(groups)
+        GroupTally(groups)
     }
 
     /// Whether the approvals suffice.
@@ -56,8 +56,8 @@ impl Tally {
         let mut awaited = BTreeSet::new();
         for Owners { approvals, persons } in &self.0 {
             let smaller = self.0.iter().filter(|it| it.persons.len() < persons.len());
-            let subgroups = smaller.filter(|it| it.persons.iter().all(|person| persons.contains(person)));
-            if Tally(subgroups.cloned().collect()).missing() < *approvals {
+            let subgroups = smaller.filter(|group| group.persons.iter().all(|person| persons.contains(person)));
+            if GroupTally(subgroups.cloned().collect()).missing() < *approvals {
                 awaited.extend(persons.iter().cloned());
             }
         }

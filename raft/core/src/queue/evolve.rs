@@ -63,7 +63,7 @@ pub(crate) fn changed(state: &mut Authority, event: &QueueEvent, origin: Option<
             if let Some((person, _)) = end.remarks.last().filter(|_| end.cause == RequestEnd::Removed) {
                 declined::remember_removal(state, id, person);
             }
-            stack::ending(state, id, end.cause);
+            stack::request_ending(state, id, end.cause);
             take(state, id);
         }
     }
@@ -84,7 +84,7 @@ pub(crate) fn intent_frozen(state: &mut Authority, digest: IntentDigest, intent:
 }
 
 /// Moves a request to the end of the queue when a person answers its review, so that the builds of the other entries
-/// stay valid. A request whose review is already approved keeps its place, so call this before the answer is recorded.
+/// stay valid. A request whose review is already approved does not move, so call this before the answer is recorded.
 pub(crate) fn answered(state: &mut Authority, intent: IntentDigest) -> Option<()> {
     let review = &state.intents.get(&intent)?.intent;
     if !review.is_review() || state.is_approved(intent) {
@@ -134,36 +134,43 @@ fn take(state: &mut Authority, id: Digest) -> Option<Entry> {
 }
 
 fn is_for_persons(state: &Authority, intent: IntentDigest) -> bool {
-    state.intents.get(&intent).is_some_and(|it| it.intent.required_authority_variant == AuthorityVariant::Human)
+    state
+        .intents
+        .get(&intent)
+        .is_some_and(|tracked| tracked.intent.required_authority_variant == AuthorityVariant::Human)
 }
 
 /// Inserts a new entry so that the agents of a ref take turns.
 ///
-/// An agent's first entry on the ref has *turn* 1, its second entry has turn 2, and so on. The new entry goes behind
-/// all entries of the same agent, and from there in front of the first entry with a later turn. If there is no such
-/// entry, it goes to the end. Entries that persons decide are ignored.
+/// Suppose that the new entry is its agent's n-th on the ref. It goes behind all entries of that agent, and from there
+/// in front of the first entry that has n or more entries of its own agent before it. If there is no such entry, it
+/// goes to the end. Entries that persons decide are ignored.
 fn join(state: &mut Authority, new: Entry) {
-    let takes_turns = |it: &Entry| {
-        it.request.land.resource == new.request.land.resource
-            && !it.intents().any(|intent| is_for_persons(state, intent))
+    let takes_turns = |entry: &Entry| {
+        entry.request.land.resource == new.request.land.resource
+            && !entry.intents().any(|intent| is_for_persons(state, intent))
     };
-    let is_of_same_agent = |it: &Entry| takes_turns(it) && it.agent == new.agent;
+    let is_of_same_agent = |entry: &Entry| takes_turns(entry) && entry.agent == new.agent;
     let new_turn = state.queue.iter().filter(|it| is_of_same_agent(it)).count() + 1;
     let last_of_same_agent = state.queue.iter().rposition(is_of_same_agent);
     let mut turns: BTreeMap<&SubjectId, usize> = BTreeMap::new();
-    let first_with_later_turn = state.queue.iter().enumerate().filter(|(_, it)| takes_turns(it)).find(|(index, it)| {
-        let entry_turn = turns.entry(&it.agent).or_default();
+    let mut insert_at = state.queue.len();
+    for (index, entry) in state.queue.iter().enumerate().filter(|(_, it)| takes_turns(it)) {
+        let entry_turn = turns.entry(&entry.agent).or_default();
         *entry_turn += 1;
-        *entry_turn > new_turn && last_of_same_agent.is_none_or(|last| *index > last)
-    });
-    state.queue.insert(first_with_later_turn.map_or(state.queue.len(), |(index, _)| index), new);
+        if *entry_turn > new_turn && last_of_same_agent.is_none_or(|last| index > last) {
+            insert_at = index;
+            break;
+        }
+    }
+    state.queue.insert(insert_at, new);
 }
 
-/// Takes an intent or a review away from its entry. If the entry was waiting for persons, outside the line of entries
-/// that build on each other, it rejoins at the end of the queue.
+/// Takes an intent or a review away from its entry. If the entry was waiting for persons, outside the merge train,
+/// it rejoins at the end of the queue.
 fn drop_intent(state: &mut Authority, id: Digest, intent: IntentDigest) -> Option<()> {
     let was_waiting_for_persons = is_for_persons(state, intent) && !state.is_approved(intent);
-    let has_failed = matches!(state.effect_of(intent), Some((EffectStage::Failed(_), _)));
+    let has_failed = matches!(state.effect_of(intent), Some(EffectStage::Failed(_)));
     let entry = entry_mut(state, id)?;
     entry.push_retries += u32::from(has_failed);
     if entry.intent == Some(intent) {

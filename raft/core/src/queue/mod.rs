@@ -1,8 +1,8 @@
 //! The landing queue. docs/internals/queue.md has its rules.
 //!
-//! An agent's landing *request* is one *entry* of the queue. The git gate builds the request's commit, asks for checks,
-//! and freezes an intent. A request can need several intents, one after the other. It can also have a *review*: an
-//! intent by which persons approve the change, whichever commit finally lands it.
+//! The git gate builds the commit of each landing request, asks for checks, and freezes an intent. A request can need
+//! several intents, one after the other. It can also have a *review*: an intent by which persons approve the change,
+//! whichever commit finally lands it.
 //!
 //! - `plan` gives each request its next step.
 //! - `proposal` composes what a request proposes.
@@ -23,10 +23,10 @@ use redlatch_types::records::{EndedRequest, LandingRequest, QueueChange, QueueEv
 use redlatch_types::{IntentDigest, Refusal};
 
 pub(crate) use evolve::{answered, changed, committed, intent_frozen};
-pub use plan::Step;
-pub(crate) use plan::is_pinned;
+pub use plan::QueueStep;
+pub(crate) use plan::needs_named_base;
 pub(crate) use proposal::{approves_change, check_request, proposal};
-pub(crate) use review::{kept_reviews, warns_of_more};
+pub(crate) use review::{has_new_warning, kept_reviews};
 pub use stack::REWRITTEN_COMMITS_MAX;
 pub(crate) use stack::rollback_ordered;
 
@@ -35,18 +35,24 @@ pub use crate::authority::queue::{Built, Entry, RequestFacts, Rewritten};
 use crate::authority::intent_index::is_open;
 use crate::authority::{Authority, EffectStage, Governance, IntentStage, TransactionStage};
 use crate::planted::Bug;
-use crate::scope::Act;
+use crate::scope::PositiveAct;
 
 impl Authority {
-    /// The state of a committed intent's effect, and the deadline of its claim.
-    pub(crate) fn effect_of(&self, intent: IntentDigest) -> Option<(&EffectStage, u64)> {
-        let IntentStage::InTransaction(id) = &self.intents.get(&intent)?.stage else {
-            return None;
-        };
-        match &self.transactions.get(id)?.stage {
-            TransactionStage::Committed(marker, effect) => Some((effect, marker.effect_deadline)),
-            TransactionStage::Prepared => None,
-        }
+    fn transaction_stage(&self, intent: IntentDigest) -> Option<&TransactionStage> {
+        let IntentStage::InTransaction(id) = &self.intents.get(&intent)?.stage else { return None };
+        Some(&self.transactions.get(id)?.stage)
+    }
+
+    /// The stage of a committed intent's effect.
+    pub(crate) fn effect_of(&self, intent: IntentDigest) -> Option<&EffectStage> {
+        let TransactionStage::Committed(_, effect) = self.transaction_stage(intent)? else { return None };
+        Some(effect)
+    }
+
+    /// The time until which the gate can claim a committed intent.
+    fn claim_deadline(&self, intent: IntentDigest) -> Option<u64> {
+        let TransactionStage::Committed(marker, _) = self.transaction_stage(intent)? else { return None };
+        Some(marker.effect_deadline)
     }
 
     /// Whether an intent is live and from the epoch in force.
@@ -77,14 +83,14 @@ pub(crate) fn ended(state: &Authority, entry: &Entry, end: EndedRequest) -> Queu
     // gate could still claim the landing.
     let forbids_claim = matches!(end.cause, RequestEnd::Refused | RequestEnd::Withdrawn)
         || (end.cause == RequestEnd::Stopped && escapes_stop(state, entry));
-    let ends_all_intents = forbids_claim
-        && matches!(entry.intent.and_then(|it| state.effect_of(it)), None | Some((EffectStage::Unclaimed, _)));
+    let ends_all_intents =
+        forbids_claim && matches!(entry.intent.and_then(|it| state.effect_of(it)), None | Some(EffectStage::Unclaimed));
     QueueEvent {
         request_id: entry.id,
         change: QueueChange::Ended(Box::new(end)),
         ended_intents: entry
             .intents()
-            .filter(|it| ends_all_intents || state.is_uncommitted(it) || Some(*it) == spent)
+            .filter(|intent| ends_all_intents || state.is_uncommitted(intent) || Some(*intent) == spent)
             .collect(),
     }
 }
@@ -93,7 +99,8 @@ pub(crate) fn ended(state: &Authority, entry: &Entry, end: EndedRequest) -> Queu
 /// on, when a RED names only the review of a committed landing.
 fn escapes_stop(state: &Authority, entry: &Entry) -> bool {
     let live = entry.intent.and_then(|it| state.intents.get(&it));
-    state.feature_level() >= TEAM_LEVEL && live.is_some_and(|it| state.stop_of(Act::Intent(it)).is_none())
+    state.feature_level() >= TEAM_LEVEL
+        && live.is_some_and(|tracked| state.stop_of(PositiveAct::Intent(tracked)).is_none())
 }
 
 /// The event after which a request goes on without one of its intents.
@@ -124,17 +131,16 @@ fn retries_push(state: &Authority, entry: &Entry) -> bool {
 /// Whether the constitution maps the request's forge account to the subject that the request names. True for a request
 /// that comes from no forge account.
 pub(crate) fn has_decided_asker(governance: &Governance, request: &LandingRequest) -> bool {
-    request.asker.as_ref().is_none_or(|it| {
+    request.asker.as_ref().is_none_or(|asker| {
         let rules = governance.constitution.forge_rules_of(&request.land.resource.repository);
-        rules.subject_of(it.account_id) == Some((&it.subject_id, it.is_mapped))
+        rules.subject_of(asker.account_id) == Some((&asker.subject_id, asker.is_mapped))
     })
 }
 
 /// The event for the first request that must end now without a command. `None` if all requests can go on.
 pub(crate) fn due(state: &Authority) -> Option<Event> {
     state.queue.iter().find_map(|entry| {
-        let own_end = cause_of_end(state, entry).map(|(cause, refusal)| end(entry, cause, refusal));
-        let end = own_end.or_else(|| end_with_parent(state, entry))?;
+        let end = own_end(state, entry).or_else(|| end_with_parent(state, entry))?;
         Some(Event::Queue(Box::new(ended(state, entry, end)), None))
     })
 }
@@ -150,43 +156,46 @@ fn end_with_parent(state: &Authority, entry: &Entry) -> Option<EndedRequest> {
     Some(EndedRequest { remarks, ..end(entry, RequestEnd::Refused, None) })
 }
 
-/// Returns why the request must end now, and the refusal to report with that end. `None` if the request goes on.
-fn cause_of_end(state: &Authority, entry: &Entry) -> Option<(RequestEnd, Option<Refusal>)> {
+/// The end of a request that must end now, whatever its parent does. `None` if the request goes on.
+fn own_end(state: &Authority, entry: &Entry) -> Option<EndedRequest> {
     let governance = state.governance.as_ref()?;
     let request = &entry.request;
     let now = state.clock.state_time;
     // A final outcome ends the request at once, and a claimed landing always waits for its outcome. In all other cases,
     // `claimable_until` is the deadline for the gate's claim, or `None` if the gate has nothing to claim.
     let claimable_until = match entry.intent.and_then(|it| state.effect_of(it)) {
-        Some((EffectStage::Done(_), _)) => return Some((RequestEnd::Landed, None)),
-        Some((EffectStage::Failed(_), _)) if retries_push(state, entry) => None,
-        Some((EffectStage::Failed(_) | EffectStage::Unknown | EffectStage::RolledBack(_), _)) => {
-            return Some((RequestEnd::NotMoved, None));
+        Some(EffectStage::Done(_)) => return Some(end(entry, RequestEnd::Landed, None)),
+        Some(EffectStage::Failed(_)) if retries_push(state, entry) => None,
+        Some(EffectStage::Failed(_) | EffectStage::Unknown | EffectStage::RolledBack(_)) => {
+            return Some(end(entry, RequestEnd::NotMoved, None));
         }
-        Some((EffectStage::Claimed(..), _)) => return None,
-        Some((EffectStage::Unclaimed, _)) if state.has_lapsed(entry) => None,
-        Some((EffectStage::Unclaimed, deadline)) => entry.intent.filter(|it| state.is_current(*it)).map(|_| deadline),
-        Some((EffectStage::Withheld(_), _)) | None => None,
+        Some(EffectStage::Claimed(..)) => return None,
+        Some(EffectStage::Unclaimed) if state.has_lapsed(entry) => None,
+        Some(EffectStage::Unclaimed) => {
+            entry.intent.filter(|it| state.is_current(*it)).and_then(|it| state.claim_deadline(it))
+        }
+        Some(EffectStage::Withheld(_)) | None => None,
     };
-    let intents = entry.intents().filter_map(|it| Some(&state.intents.get(&it)?.intent));
+    let intents = entry.intents().filter_map(|digest| Some(&state.intents.get(&digest)?.intent));
     // A stop can cover the request through one of its intents, or cover the request itself (the final `None`).
-    let mut acts = intents.map(Some).chain([None]).map(|it| Act::Request(&entry.agent, request, it));
+    let mut acts =
+        intents.map(Some).chain([None]).map(|intent| PositiveAct::Request { agent: &entry.agent, request, intent });
     if let Some(stop) = acts.find_map(|it| state.stop_of(it)).filter(|_| !Bug::RequestOutlivesStop.planted()) {
-        return Some((RequestEnd::Stopped, Some(stop)));
+        return Some(end(entry, RequestEnd::Stopped, Some(stop)));
     }
     let are_enrolled = [&entry.agent, &request.executor_subject_id].iter().all(|it| governance.enrolled(it).is_some());
     if !are_enrolled || governance.subject_by_key(&entry.key).is_none() || !has_decided_asker(governance, request) {
-        return Some((RequestEnd::Revoked, Some(Refusal::Unauthorized)));
+        return Some(end(entry, RequestEnd::Revoked, Some(Refusal::Unauthorized)));
     }
     let has_mission_ended = request.mission_id.as_ref().is_some_and(|id| {
         let mission = id.number().and_then(|number| state.mission(number));
         mission.is_none_or(|it| it.closing.is_some())
     });
     if claimable_until.is_none() && has_mission_ended {
-        return Some((RequestEnd::Refused, Some(Refusal::UnknownMission)));
+        return Some(end(entry, RequestEnd::Refused, Some(Refusal::UnknownMission)));
     }
     match claimable_until {
-        Some(deadline) => (now >= deadline).then_some((RequestEnd::NotMoved, Some(Refusal::EffectLapsed))),
-        None => (now >= request.expires_at).then_some((RequestEnd::Expired, Some(Refusal::Expired))),
+        Some(deadline) => (now >= deadline).then(|| end(entry, RequestEnd::NotMoved, Some(Refusal::EffectLapsed))),
+        None => (now >= request.expires_at).then(|| end(entry, RequestEnd::Expired, Some(Refusal::Expired))),
     }
 }

@@ -124,8 +124,11 @@ pub(super) fn decider(state: &Authority, governance: &Governance, entry: &Entry)
         return Decider::default();
     }
     let agents_grants = governance.grants.iter().filter(|(_, it)| it.grant.subject_id == entry.agent);
-    let mut covering_grants = agents_grants.filter(|(_, it)| covers(governance, &it.grant, &payload, &classified));
-    if let Some((id, _)) = covering_grants.clone().find(|(_, it)| now < it.grant.expires_at && it.left(now) > 0) {
+    let mut covering_grants =
+        agents_grants.filter(|(_, stored)| covers(governance, &stored.grant, &payload, &classified));
+    if let Some((id, _)) =
+        covering_grants.clone().find(|(_, stored)| now < stored.grant.expires_at && stored.left(now) > 0)
+    {
         let is_autonomous = classified.variant != AuthorityVariant::Human
             && state.waived_checks(entry).is_empty()
             && state.size_note(entry).is_none();
@@ -136,7 +139,8 @@ pub(super) fn decider(state: &Authority, governance: &Governance, entry: &Entry)
     }
     // Any grant that covers the landing has expired, or has no action left.
     let unusable_grant = covering_grants.next();
-    let is_canary_spent = unusable_grant.is_some_and(|(_, it)| it.left(now) == 0 && it.budget_left(now) > 0);
+    let is_canary_spent =
+        unusable_grant.is_some_and(|(_, stored)| stored.left(now) == 0 && stored.budget_left(now) > 0);
     let asks_persons = request.asks_persons || is_canary_spent;
     // Unless persons are asked, name the unusable grant anyway. The refusal then says what is wrong with that grant.
     Decider { grant: unusable_grant.map(|(id, _)| *id).filter(|_| !asks_persons), asks_persons, is_autonomous: false }

@@ -1,8 +1,7 @@
 //! Decides how long an approved review stays valid.
 //!
-//! A *review* is an intent by which persons approve the change of a landing request, and not one commit. A new autonomy
-//! epoch voids the review, unless the epoch comes from a harmless change of the organism. A new warning needs a new
-//! review. From [`TEAM_LEVEL`] on, COMMIT does not use the approval up: only the end of the request does.
+//! A new autonomy epoch voids the review, unless the epoch comes from a harmless change of the organism. A new warning
+//! needs a new review. From [`TEAM_LEVEL`] on, COMMIT does not use the approval up: only the end of the request does.
 
 use redlatch_types::event::Event;
 use redlatch_types::limits::TEAM_LEVEL;
@@ -16,16 +15,16 @@ use crate::authority::{Authority, EffectStage};
 use crate::planted::Bug;
 
 impl Authority {
-    /// Whether a review from an earlier epoch has been carried into the current epoch.
+    /// Whether a review from an earlier epoch has been kept for the current epoch.
     pub fn keeps_review(&self, review: &Intent) -> bool {
-        let facts = review.request.as_ref().and_then(|it| self.request_facts.get(&it.request_id));
+        let facts = review.request.as_ref().and_then(|request| self.request_facts.get(&request.request_id));
         let Some(governance) = &self.governance else { return false };
         let kept = facts.and_then(|it| it.kept_review);
         kept.is_some_and(|kept| kept == (review.digest(), governance.epoch.autonomy_epoch))
     }
 
-    /// Whether a review is live, and is either from the current epoch or has been carried into it.
-    pub(super) fn holds(&self, review: IntentDigest) -> bool {
+    /// Whether a review is live, and is either from the current epoch or has been kept for it.
+    pub(super) fn is_review_valid(&self, review: IntentDigest) -> bool {
         self.is_current(review) || self.intents.get(&review).is_some_and(|it| self.keeps_review(&it.intent))
     }
 
@@ -39,7 +38,7 @@ impl Authority {
     /// Whether the gate has claimed the landing of a request, or still can.
     pub(crate) fn is_committed(&self, entry: &Entry) -> bool {
         match entry.intent.and_then(|it| self.effect_of(it)) {
-            None | Some((EffectStage::Failed(_) | EffectStage::Withheld(_), _)) => false,
+            None | Some(EffectStage::Failed(_) | EffectStage::Withheld(_)) => false,
             Some(_) => !self.has_lapsed(entry),
         }
     }
@@ -48,16 +47,18 @@ impl Authority {
     /// Always false below [`TEAM_LEVEL`], where the missed deadline ends the request.
     pub(super) fn has_lapsed(&self, entry: &Entry) -> bool {
         let effect = entry.intent.and_then(|it| self.effect_of(it));
+        let deadline = entry.intent.and_then(|it| self.claim_deadline(it));
         self.feature_level() >= TEAM_LEVEL
-            && matches!(effect, Some((EffectStage::Unclaimed, deadline)) if self.clock.state_time >= deadline)
+            && matches!(effect, Some(EffectStage::Unclaimed))
+            && deadline.is_some_and(|it| self.clock.state_time >= it)
     }
 }
 
 /// Whether a change of the organism is harmless for a review. It must not touch what the approving persons have relied
 /// on: checks, rules, keys and persons. Only promoting or renewing a grant, and adding an agent, are harmless.
 fn is_harmless(change: &ActionPayload) -> bool {
-    if let ActionPayload::GrantChange(it) = change {
-        return matches!(**it, GrantPayload::Promote(_) | GrantPayload::Renew(_));
+    if let ActionPayload::GrantChange(grant_change) = change {
+        return matches!(**grant_change, GrantPayload::Promote(_) | GrantPayload::Renew(_));
     }
     let ActionPayload::SubjectChange(change) = change else { return false };
     match &**change {
@@ -71,7 +72,7 @@ fn is_harmless(change: &ActionPayload) -> bool {
     }
 }
 
-/// The approved reviews that survive a change of the organism, each with the event that carries it into the next epoch.
+/// The approved reviews that survive a change of the organism, each with the event that keeps it for the next epoch.
 pub(crate) fn kept_reviews(
     state: &Authority,
     change: &ActionPayload,
@@ -84,34 +85,35 @@ pub(crate) fn kept_reviews(
         let review = entry.review.as_ref()?.intent_digest;
         let event =
             QueueEvent { request_id: entry.id, change: QueueChange::ReviewKept(next), ended_intents: Vec::new() };
-        (state.holds(review) && state.is_approved(review)).then(|| (review, Event::Queue(Box::new(event), None)))
+        (state.is_review_valid(review) && state.is_approved(review))
+            .then(|| (review, Event::Queue(Box::new(event), None)))
     };
     state.queue.iter().filter_map(kept).collect()
 }
 
 /// Whether an intent has a warning that persons have not read in the review.
-pub(crate) fn warns_of_more(state: &Authority, intent: &Intent, review: &Intent) -> bool {
-    let decliner = |it: &Intent| it.declined.as_ref().map(|decline| decline.decliner.clone());
-    // These warnings end for all later landings once persons approve one landing that carries them. So the review
+pub(crate) fn has_new_warning(state: &Authority, intent: &Intent, review: &Intent) -> bool {
+    let decliner = |intent: &Intent| intent.declined.as_ref().map(|decline| decline.decliner.clone());
+    // These warnings end for all later landings once persons approve one landing that shows them. So the review
     // must have shown the same warning.
-    let one_time_warning = |it: &Intent| {
-        let relation = it.declined.as_ref().map(|decline| decline.relation);
+    let one_time_warning = |intent: &Intent| {
+        let relation = intent.declined.as_ref().map(|decline| decline.relation);
         relation.filter(|relation| {
             matches!(relation, DeclineRelation::Forgotten | DeclineRelation::Unread | DeclineRelation::NotUndone)
         })
     };
     decliner(intent).is_some_and(|it| Some(it) != decliner(review))
-        || one_time_warning(intent).is_some_and(|it| Some(it) != one_time_warning(review))
-        || intent.redefined_checks.iter().any(|it| !review.redefined_checks.contains(it))
+        || one_time_warning(intent).is_some_and(|warning| Some(warning) != one_time_warning(review))
+        || intent.redefined_checks.iter().any(|check| !review.redefined_checks.contains(check))
         || !has_read_notes(state, intent, review)
 }
 
 /// Whether the review has shown every warning among the intent's notes. From [`TEAM_LEVEL`] on, only the kind and the
-/// sentence of a warning are compared, because its log differs on each head.
+/// sentence of a warning are compared, because its log differs on each tip.
 fn has_read_notes(state: &Authority, intent: &Intent, review: &Intent) -> bool {
     if state.feature_level() < TEAM_LEVEL {
-        let reasons = |it: &Intent| {
-            Vec::from_iter(it.only_old_tests().into_iter().flatten().map(|(name, tests)| (name, tests.reasons())))
+        let reasons = |intent: &Intent| {
+            Vec::from_iter(intent.only_old_tests().into_iter().flatten().map(|(name, tests)| (name, tests.reasons())))
         };
         let shown = reasons(review);
         return reasons(intent).iter().all(|it| shown.contains(it));
@@ -119,8 +121,8 @@ fn has_read_notes(state: &Authority, intent: &Intent, review: &Intent) -> bool {
     let shown = review.notes();
     // Skip the notes about redefined checks. The digest of the change already covers the files that define a check.
     let mut warnings =
-        intent.notes().into_iter().filter(|(_, it)| it.kind.is_warning() && it.kind != NoteKind::Redefined);
+        intent.notes().into_iter().filter(|(_, note)| note.kind.is_warning() && note.kind != NoteKind::Redefined);
     warnings.all(|(check, note)| {
-        shown.iter().any(|(name, it)| *name == check && it.kind == note.kind && it.text == note.text)
+        shown.iter().any(|(name, seen)| *name == check && seen.kind == note.kind && seen.text == note.text)
     })
 }

@@ -1,9 +1,9 @@
 //! Tracks stacked requests: landing requests that build on the commits of another request. They exist from
 //! [`TEAM_LEVEL`] on.
 //!
-//! The git gate first *lists* a request's commits. If one of them belongs to another request, that request is
-//! the *parent*, and only the commits above it are the child's *own*. A parent is either still open, or *rewritten*: it
-//! has landed as a rebase or squash, so the branch has its change but not its commits.
+//! The git gate first lists a request's commits. If one of them belongs to another request, that request is the parent,
+//! and only the commits above it are the child's own. The parent may still be open. Or it has landed as a rebase or
+//! squash, which has rewritten its commits.
 //!
 //! ```text
 //!   branch ◀─ parent's commits ◀─ own commits        the child waits, and ends unless the parent lands
@@ -27,7 +27,7 @@ use crate::planted::Bug;
 /// How many commits of rebased and squashed requests the state keeps.
 pub const REWRITTEN_COMMITS_MAX: usize = 4_096;
 
-/// The listed commits below a head, the newest first.
+/// The listed commits below a tip, the newest first.
 fn commits_in(contents: &LandingContents) -> impl Iterator<Item = &Bytes> {
     // The list has each commit and then its tree.
     contents.ancestors().unwrap_or_default().iter().step_by(2)
@@ -39,7 +39,7 @@ impl Authority {
         self.request_facts.get(id)?.parent.as_ref()
     }
 
-    /// The description of a request that its checks and intents carry. If the request has a parent and is not exact,
+    /// The description of a request that its checks and intents contain. If the request has a parent and is not exact,
     /// the base is the parent's commit, so that the change covers only the request's own commits.
     pub fn requested(&self, entry: &Entry) -> RequestedLanding {
         match self.parent_of(&entry.id).filter(|_| entry.request.method != LandingMethod::Exact) {
@@ -62,7 +62,7 @@ impl Authority {
         (parent.landed_as.is_none() && self.request(&parent.request_id).is_none()).then_some(parent)
     }
 
-    /// The head of a request, and its other own commits as far as they are listed.
+    /// The tip of a request, and its other own commits as far as they are listed.
     fn own_commits<'a>(&'a self, entry: &'a Entry) -> impl Iterator<Item = &'a Bytes> {
         let own = self.request_facts.get(&entry.id).and_then(|it| it.own.as_ref());
         [&entry.request.land.new].into_iter().chain(own.into_iter().flat_map(commits_in))
@@ -70,7 +70,7 @@ impl Authority {
 
     /// Whether the request `id` is `ancestor` itself, or waits for `ancestor` through its chain of parents.
     fn descends_from(&self, id: Digest, ancestor: Digest) -> bool {
-        let chain = std::iter::successors(Some(id), |it| Some(self.parent_of(it)?.request_id));
+        let chain = std::iter::successors(Some(id), |id| Some(self.parent_of(id)?.request_id));
         chain.take(self.queue.len()).any(|it| it == ancestor)
     }
 
@@ -79,20 +79,20 @@ impl Authority {
     pub(crate) fn find_parent(&self, entry: &Entry, contents: &LandingContents) -> Option<ParentRequest> {
         let land = &entry.request.land;
         let commits = Vec::from_iter([&land.new].into_iter().chain(commits_in(contents)));
-        // A commit's depth is its index in that list: 0 for the head, and higher for older commits.
+        // A commit's depth is its index in that list: 0 for the tip, and higher for older commits.
         let depths = BTreeMap::from_iter(commits.iter().enumerate().map(|(depth, it)| (*it, depth)));
         // Each possible parent is a tuple: the depth of its newest shared commit, its id, and the commit as which it
         // has landed.
-        let landed = self.rewritten.iter().rev().filter(|it| it.branch == land.resource).filter_map(|it| {
-            let depth = it.commits.iter().filter_map(|commit| depths.get(commit)).min()?;
-            Some((*depth, it.request_id, Some(&it.landed_as)))
+        let landed = self.rewritten.iter().rev().filter(|it| it.branch == land.resource).filter_map(|landing| {
+            let depth = landing.commits.iter().filter_map(|commit| depths.get(commit)).min()?;
+            Some((*depth, landing.request_id, Some(&landing.landed_as)))
         });
-        let others = self.queue.iter().filter(|it| it.request.land.resource == land.resource);
-        let open = others.filter(|it| !self.descends_from(it.id, entry.id)).filter_map(|it| {
-            // At depth 0 the other request contains this request's head, and so its whole change. It is then no parent.
+        let others = self.queue.iter().filter(|other| other.request.land.resource == land.resource);
+        let open = others.filter(|other| !self.descends_from(other.id, entry.id)).filter_map(|other| {
+            // At depth 0 the other request contains this request's tip, and so its whole change. It is then no parent.
             let depth =
-                self.own_commits(it).filter_map(|commit| depths.get(commit)).min().filter(|depth| **depth > 0)?;
-            Some((*depth, it.id, None))
+                self.own_commits(other).filter_map(|commit| depths.get(commit)).min().filter(|depth| **depth > 0)?;
+            Some((*depth, other.id, None))
         });
         let (depth, request_id, landed_as) = landed.chain(open).min_by_key(|(depth, ..)| *depth)?;
         Some(ParentRequest { request_id, commit: commits[depth].clone(), landed_as: landed_as.cloned() })
@@ -106,19 +106,19 @@ impl Authority {
 /// commits must be listed again.
 ///
 /// `None` is only an early return, and no error.
-pub(super) fn ending(state: &mut Authority, id: Digest, cause: RequestEnd) -> Option<()> {
+pub(super) fn request_ending(state: &mut Authority, id: Digest, cause: RequestEnd) -> Option<()> {
     if state.feature_level() < TEAM_LEVEL {
         return None;
     }
     let entry = state.request(&id)?.clone();
     // A stop can order the rollback while the gate still moves the ref.
-    let is_undone = state.rollbacks.values().any(|it| Some(it.order.intent_digest) == entry.intent);
+    let is_undone = state.rollbacks.values().any(|rollback| Some(rollback.order.intent_digest) == entry.intent);
     let landed_as = entry.landing().map(|it| it.new).filter(|_| cause == RequestEnd::Landed && !is_undone);
     let commits = Vec::from_iter(state.own_commits(&entry).cloned());
     let is_rewritten = entry.request.method != LandingMethod::Merge
         && landed_as.as_ref().is_some_and(|it| *it != entry.request.land.new);
     let mut to_list_again = Vec::new();
-    for other in state.queue.iter().filter(|it| it.request.land.resource == entry.request.land.resource) {
+    for other in state.queue.iter().filter(|other| other.request.land.resource == entry.request.land.resource) {
         let is_child = state.parent_of(&other.id).is_some_and(|it| it.request_id == id);
         let shares_commits = || state.own_commits(other).any(|it| commits.contains(it));
         let is_list_stale = if is_child { cause == RequestEnd::Empty } else { is_rewritten && shares_commits() };
@@ -155,8 +155,8 @@ pub(crate) fn rollback_ordered(state: &mut Authority, order: &RollbackOrder) {
     let ResourceRef::GitRef(branch) = &order.resource else {
         return;
     };
-    state.rewritten.retain(|it| it.branch != *branch || it.landed_as != order.new);
-    for entry in state.queue.iter().filter(|it| it.request.land.resource == *branch) {
+    state.rewritten.retain(|landing| landing.branch != *branch || landing.landed_as != order.new);
+    for entry in state.queue.iter().filter(|entry| entry.request.land.resource == *branch) {
         if let Some(parent) = state.request_facts.get_mut(&entry.id).and_then(|it| it.parent.as_mut()) {
             parent.landed_as.take_if(|it| *it == order.new);
         }

@@ -1,38 +1,37 @@
 //! Renders named checks, blocks and the notes of a landing, for the summary that persons read before they decide.
 //!
-//! A *term* is one line of that summary: a name and a value. Persons sign the text, so the wording of a line must not
-//! change.
+//! Persons sign the text, so the wording of a line must not change.
 
 use redlatch_types::endpoint::as_typed;
 use redlatch_types::limits::NOTE_LEVEL;
 use redlatch_types::records::{BlockReceipt, CheckOptions, CheckRule, CheckTerms, Intent, NoteKind, RepositoryBlock};
 
-use super::terms::{Term, list, term};
+use super::terms::{SummaryLine, line, list};
 
 /// The name of a setup without hosts below feature level 12, where a runner could give it the host's network.
 const SETUP_WITH_NETWORK: &str = "  setup, with the network";
 const SETUP: &str = "  setup";
 const SETUP_HOSTS: &str = "  setup may reach";
 
-/// Words the terms for an intent of this feature level. From level 12 on, they say that a setup without hosts reaches
+/// Words the lines for an intent of this feature level. From level 12 on, they say that a setup without hosts reaches
 /// no host. Earlier intents keep the text that their approvals cover.
-pub(super) fn at_level(terms: Vec<Term>, feature_level: Option<u64>) -> Vec<Term> {
+pub(super) fn at_level(lines: Vec<SummaryLine>, feature_level: Option<u64>) -> Vec<SummaryLine> {
     if feature_level.is_none_or(|it| it < NOTE_LEVEL) {
-        return terms;
+        return lines;
     }
-    let reword = |(name, value): Term| match name {
-        SETUP_WITH_NETWORK => vec![(SETUP, value), reach_term(SETUP_HOSTS, "no host")],
+    let reword = |(name, value): SummaryLine| match name {
+        SETUP_WITH_NETWORK => vec![(SETUP, value), network_line(SETUP_HOSTS, "no host")],
         _ => vec![(name, value)],
     };
-    terms.into_iter().flat_map(reword).collect()
+    lines.into_iter().flat_map(reword).collect()
 }
 
-fn reach_term(name: &'static str, hosts: &str) -> Term {
-    term(name, format!("{hosts} (any host on a runner with network = true)"))
+fn network_line(name: &'static str, hosts: &str) -> SummaryLine {
+    line(name, format!("{hosts} (any host on a runner with network = true)"))
 }
 
-/// The terms of one named check.
-pub(super) fn check(it: &CheckRule) -> Vec<Term> {
+/// The lines of one named check.
+pub(super) fn check(rule: &CheckRule) -> Vec<SummaryLine> {
     let CheckRule {
         repository,
         name,
@@ -43,36 +42,39 @@ pub(super) fn check(it: &CheckRule) -> Vec<Term> {
         defining_paths,
         options,
         terms,
-    } = it;
+    } = rule;
     let mut shown = vec![
-        term("check", format!("{name} in {repository}")),
-        term("  for refs", list(ref_prefixes)),
-        term("  command", command),
-        term("  seconds", time_limit_seconds),
-        term("  runners", list(runners)),
-        term("  defined by", list(defining_paths)),
+        line("check", format!("{name} in {repository}")),
+        line("  for refs", list(ref_prefixes)),
+        line("  command", command),
+        line("  seconds", time_limit_seconds),
+        line("  runners", list(runners)),
+        line("  defined by", list(defining_paths)),
     ];
-    shown.extend(check_terms(terms));
+    shown.extend(terms_lines(terms));
     let CheckOptions { protection, tries, allows_overlay } = *options;
-    if it.reads_sources() {
-        shown.push(term("  protection", format!("{protection}: {}", protection.meaning())));
+    if rule.reads_sources() {
+        shown.push(line("  protection", format!("{protection}: {}", protection.meaning())));
     }
-    shown.extend(tries.map(|tries| term("  tries", format!("{tries} for each tree; persons decide a later pass"))));
-    shown.extend(allows_overlay.then(|| term("  checkout", "an overlay, if the runner can mount one")));
+    shown.extend(tries.map(|tries| line("  tries", format!("{tries} for each tree; persons decide a later pass"))));
+    shown.extend(allows_overlay.then(|| line("  checkout", "an overlay, if the runner can mount one")));
     shown
 }
 
 /// The lines about the redefined checks of a landing, and about its notes.
-pub(super) fn notes(intent: &Intent) -> Vec<Term> {
+pub(super) fn notes(intent: &Intent) -> Vec<SummaryLine> {
     // A redefined check gets a bare line only if no note explains the redefinition.
-    let unexplained = intent.redefined_checks.iter().filter(|it| !intent.has_note(it.as_str(), NoteKind::Redefined));
-    let mut lines = Vec::from_iter(unexplained.map(|it| term(NoteKind::Redefined.label(), it)));
+    let unexplained =
+        intent.redefined_checks.iter().filter(|check| !intent.has_note(check.as_str(), NoteKind::Redefined));
+    let mut lines = Vec::from_iter(unexplained.map(|check| line(NoteKind::Redefined.label(), check)));
     let Some(statements) = intent.only_old_tests() else {
-        lines.extend(intent.notes().into_iter().map(|(name, it)| term(it.kind.label(), format!("{name}: {it}"))));
+        lines.extend(intent.notes().into_iter().map(|(name, note)| line(note.kind.label(), format!("{name}: {note}"))));
         return lines;
     };
     for (name, tests) in statements {
-        lines.extend(tests.reasons().into_iter().map(|it| term(NoteKind::Weakened.label(), format!("{name}: {it}"))));
+        lines.extend(
+            tests.reasons().into_iter().map(|reason| line(NoteKind::Weakened.label(), format!("{name}: {reason}"))),
+        );
     }
     lines
 }
@@ -81,10 +83,10 @@ pub(super) fn notes(intent: &Intent) -> Vec<Term> {
 /// level 11 do not count either, because their summaries must stay as they are.
 pub(super) fn has_warning(intent: &Intent) -> bool {
     intent.only_old_tests().is_none()
-        && intent.notes().iter().any(|(_, it)| it.kind.is_warning() && it.kind != NoteKind::Owners)
+        && intent.notes().iter().any(|(_, note)| note.kind.is_warning() && note.kind != NoteKind::Owners)
 }
 
-fn check_terms(it: &CheckTerms) -> Vec<Term> {
+fn terms_lines(terms: &CheckTerms) -> Vec<SummaryLine> {
     let CheckTerms {
         setup,
         dependency_paths,
@@ -96,37 +98,37 @@ fn check_terms(it: &CheckTerms) -> Vec<Term> {
         setup_hosts,
         exempt_paths,
         cannot_fail,
-    } = it;
-    let paths_term = |name, paths: &Vec<_>| (!paths.is_empty()).then(|| term(name, list(paths)));
-    let hosts_term = |name, hosts: &Vec<_>| (!hosts.is_empty()).then(|| reach_term(name, &list(&as_typed(hosts))));
+    } = terms;
+    let paths_line = |name, paths: &Vec<_>| (!paths.is_empty()).then(|| line(name, list(paths)));
+    let hosts_line = |name, hosts: &Vec<_>| (!hosts.is_empty()).then(|| network_line(name, &list(&as_typed(hosts))));
     let setup_label = if setup_hosts.is_empty() { SETUP_WITH_NETWORK } else { SETUP };
-    let terms = [
-        hosts_term("  command may reach", hosts),
-        ci.as_ref().map(|it| term("  passes by", it)),
-        setup.as_ref().map(|it| term(setup_label, it)),
-        hosts_term(SETUP_HOSTS, setup_hosts),
-        paths_term("  setup cached by", dependency_paths),
-        paths_term("  tests", test_paths),
-        paths_term("  may change untested", exempt_paths),
-        cannot_fail.then(|| term("  cannot fail", "it counts as having tested no file")),
-        old_tests_may_change.then(|| term("  old tests", "may change without persons, if the commit passes them")),
-        needs_lfs.then(|| term("  Git LFS files", "have their content")),
+    let lines = [
+        hosts_line("  command may reach", hosts),
+        ci.as_ref().map(|it| line("  passes by", it)),
+        setup.as_ref().map(|it| line(setup_label, it)),
+        hosts_line(SETUP_HOSTS, setup_hosts),
+        paths_line("  setup cached by", dependency_paths),
+        paths_line("  tests", test_paths),
+        paths_line("  may change untested", exempt_paths),
+        cannot_fail.then(|| line("  cannot fail", "it counts as having tested no file")),
+        old_tests_may_change.then(|| line("  old tests", "may change without persons, if the commit passes them")),
+        needs_lfs.then(|| line("  Git LFS files", "have their content")),
     ];
-    terms.into_iter().flatten().collect()
+    lines.into_iter().flatten().collect()
 }
 
-pub(super) fn block(it: &RepositoryBlock) -> Vec<Term> {
-    let RepositoryBlock { name, branch, paths, checks, boundary_version, contract_version, risk } = it;
-    let mut terms = vec![
-        term("block", format!("{name} in {}", branch.repository)),
-        term("  paths", list(paths)),
-        term("  receipts kept for", &branch.reference),
-        term("  boundary version", boundary_version),
-        term("  contract version", contract_version),
+pub(super) fn block(block: &RepositoryBlock) -> Vec<SummaryLine> {
+    let RepositoryBlock { name, branch, paths, checks, boundary_version, contract_version, risk } = block;
+    let mut lines = vec![
+        line("block", format!("{name} in {}", branch.repository)),
+        line("  paths", list(paths)),
+        line("  receipts kept for", &branch.reference),
+        line("  boundary version", boundary_version),
+        line("  contract version", contract_version),
     ];
-    terms.extend(risk.map(|it| term("  risk of its cases", it)));
-    terms.extend(checks.iter().flat_map(check));
-    terms
+    lines.extend(risk.map(|it| line("  risk of its cases", it)));
+    lines.extend(checks.iter().flat_map(check));
+    lines
 }
 
 /// One line about a block that a landing touches: the block's versions, and the checks that have passed.

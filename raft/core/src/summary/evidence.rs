@@ -1,8 +1,4 @@
 //! Renders an evidence rule, measurements and releases, for the summary that persons read before they decide.
-//!
-//! A *term* is one line of that summary: a name and a value. A *measurement* is a runner's count of the cases and
-//! errors of one agent or reviewer, whose *cohort* says which actions and resources are counted. A *spec* is the track
-//! record that the evidence rule requires.
 
 use redlatch_types::records::{
     AllowedBuilds, BuildRecipe, CandidateManifest, CaseRole, CohortMeasurement, EvidenceRequirements, FrozenEvidence,
@@ -10,11 +6,11 @@ use redlatch_types::records::{
 };
 use redlatch_types::time::rfc3339;
 
-use super::terms::{Term, hex, list, term, yes_or_no};
+use super::terms::{SummaryLine, hex, line, list, yes_or_no};
 use crate::evidence_rules::{percent, upper_bound_ppm};
 
-pub(super) fn rule(it: Option<&EvidenceRequirements>) -> Vec<Term> {
-    let Some(it) = it else {
+pub(super) fn rule(rule: Option<&EvidenceRequirements>) -> Vec<SummaryLine> {
+    let Some(rule) = rule else {
         return Vec::new();
     };
     let EvidenceRequirements {
@@ -28,37 +24,37 @@ pub(super) fn rule(it: Option<&EvidenceRequirements>) -> Vec<Term> {
         mode_delay_seconds,
         mode_release,
         releases,
-    } = it;
-    let mut terms = vec![
-        term("measured by two of", list(runners)),
-        term("measured reviewers", list(reviewers)),
-        term("verdicts hidden from persons", yes_or_no(*hides_verdicts)),
-        term("actions of a canary", canary_actions),
-        term("seconds after a canary", canary_seconds),
-        term("seconds before a higher mode", mode_delay_seconds),
+    } = rule;
+    let mut lines = vec![
+        line("measured by two of", list(runners)),
+        line("measured reviewers", list(reviewers)),
+        line("verdicts hidden from persons", yes_or_no(*hides_verdicts)),
+        line("actions of a canary", canary_actions),
+        line("seconds after a canary", canary_seconds),
+        line("seconds before a higher mode", mode_delay_seconds),
     ];
-    terms.extend(mode_release.iter().map(|it| term("a higher mode needs release", it)));
-    terms.extend(spec(CaseRole::Agent, agent_spec));
-    terms.extend(spec(CaseRole::Reviewer, reviewer_spec));
-    terms.extend(releases.iter().flat_map(release));
-    terms
+    lines.extend(mode_release.iter().map(|release| line("a higher mode needs release", release)));
+    lines.extend(spec(CaseRole::Agent, agent_spec));
+    lines.extend(spec(CaseRole::Reviewer, reviewer_spec));
+    lines.extend(releases.iter().flat_map(release));
+    lines
 }
 
-fn spec(role: CaseRole, it: &RequiredMetrics) -> Vec<Term> {
+fn spec(role: CaseRole, required: &RequiredMetrics) -> Vec<SummaryLine> {
     let RequiredMetrics { cases_min, approvals_min, high_risk_min, error_ppm_max, reversal_seconds, valid_seconds } =
-        it;
+        required;
     vec![
-        term("required of each", role),
-        term("  cases", cases_min),
-        term("  approvals", approvals_min),
-        term("  cases of high risk", high_risk_min),
-        term("  upper bound of errors below", percent(*error_ppm_max)),
-        term("  seconds before a case counts", reversal_seconds),
-        term("  seconds that a measurement counts", valid_seconds),
+        line("required of each", role),
+        line("  cases", cases_min),
+        line("  approvals", approvals_min),
+        line("  cases of high risk", high_risk_min),
+        line("  upper bound of errors below", percent(*error_ppm_max)),
+        line("  seconds before a case counts", reversal_seconds),
+        line("  seconds that a measurement counts", valid_seconds),
     ]
 }
 
-fn release(it: &ReleaseTerms) -> Vec<Term> {
+fn release(release: &ReleaseTerms) -> Vec<SummaryLine> {
     let ReleaseTerms {
         name,
         branch,
@@ -72,41 +68,41 @@ fn release(it: &ReleaseTerms) -> Vec<Term> {
         hosts,
         build,
         threats,
-    } = it;
-    let mut terms = vec![
-        term("release", format!("{name} in {realm}")),
-        term("  from", format!("{} {}", branch.repository, branch.reference)),
+    } = release;
+    let mut lines = vec![
+        line("release", format!("{name} in {realm}")),
+        line("  from", format!("{} {}", branch.repository, branch.reference)),
     ];
     if let Some(BuildRecipe { command, artifacts, sbom, rollback_plan, builders }) = build.as_deref() {
-        terms.extend([
-            term("  runners build it with", command),
-            term("  runners that must get the same bytes", builders),
+        lines.extend([
+            line("  runners build it with", command),
+            line("  runners that must get the same bytes", builders),
         ]);
-        terms.extend(artifacts.iter().map(|it| term("  path of artifacts", it)));
-        terms.extend([term("  path of the SBOM", sbom), term("  path of the rollback plan", rollback_plan)]);
+        lines.extend(artifacts.iter().map(|it| line("  path of artifacts", it)));
+        lines.extend([line("  path of the SBOM", sbom), line("  path of the rollback plan", rollback_plan)]);
     }
-    terms.extend(threats.iter().map(|it| term("  threat that the review answers", it)));
+    lines.extend(threats.iter().map(|threat| line("  threat that the review answers", threat)));
     for ReleaseTest { name, about, command, metric } in gates {
-        terms.push(match command {
-            Some(command) => term("  required gate", format!("{name}: {command}")),
-            None => term("  gate that is NOT RUN", name),
+        lines.push(match command {
+            Some(command) => line("  required gate", format!("{name}: {command}")),
+            None => line("  gate that is NOT RUN", name),
         });
-        terms.extend(metric.iter().map(|it| term("  metric", format!("{name}: {it}"))));
-        terms.extend((!about.as_str().is_empty()).then(|| term("  about", format!("{name}: {about}"))));
+        lines.extend(metric.iter().map(|metric| line("  metric", format!("{name}: {metric}"))));
+        lines.extend((!about.as_str().is_empty()).then(|| line("  about", format!("{name}: {about}"))));
     }
-    terms.extend([
-        term("  rehearsal", rehearsal),
-        term("  name of the final gate", final_gate),
-        term("  seconds", time_limit_seconds),
-        term("  runners", list(runners)),
-        term("  reviewers", list(reviewers)),
-        term("  hosts that see the code", list(hosts)),
+    lines.extend([
+        line("  rehearsal", rehearsal),
+        line("  name of the final gate", final_gate),
+        line("  seconds", time_limit_seconds),
+        line("  runners", list(runners)),
+        line("  reviewers", list(reviewers)),
+        line("  hosts that see the code", list(hosts)),
     ]);
-    terms
+    lines
 }
 
-/// The terms that show a release candidate to persons, each as a name and a value.
-pub fn manifest_terms(it: &CandidateManifest) -> Vec<(&'static str, String)> {
+/// The lines that show a release candidate to persons, each as a name and a value.
+pub fn manifest_lines(manifest: &CandidateManifest) -> Vec<(&'static str, String)> {
     let CandidateManifest {
         terms,
         version,
@@ -117,73 +113,73 @@ pub fn manifest_terms(it: &CandidateManifest) -> Vec<(&'static str, String)> {
         rollback_plan,
         definition_digest,
         created_at,
-    } = it;
+    } = manifest;
     let file = |kind, ManifestFile { name, digest, bytes }: &ManifestFile| {
-        term(kind, format!("{name}, {bytes} bytes, SHA-256 {digest}"))
+        line(kind, format!("{name}, {bytes} bytes, SHA-256 {digest}"))
     };
-    let mut terms = release(terms);
-    terms.extend([
-        term("manifest", it.digest()),
-        term("  version", version),
-        term("  commit", hex(commit)),
-        term("  written", rfc3339(*created_at)),
+    let mut lines = release(terms);
+    lines.extend([
+        line("manifest", manifest.digest()),
+        line("  version", version),
+        line("  commit", hex(commit)),
+        line("  written", rfc3339(*created_at)),
     ]);
-    terms.extend(artifacts.iter().map(|it| file("  artifact", it)));
-    terms.extend([
+    lines.extend(artifacts.iter().map(|it| file("  artifact", it)));
+    lines.extend([
         file("  SBOM", sbom),
         file("  provenance", provenance),
         file("  rollback plan", rollback_plan),
-        term("  promoted by definition", definition_digest),
+        line("  promoted by definition", definition_digest),
     ]);
-    terms
+    lines
 }
 
-/// The terms that show the evidence of an intent to persons, each as a name and a value.
-pub fn measured_terms(it: &FrozenEvidence) -> Vec<(&'static str, String)> {
-    let FrozenEvidence { has_rule, measurements, manifest } = it;
+/// The lines that show the evidence of an intent to persons, each as a name and a value.
+pub fn evidence_lines(evidence: &FrozenEvidence) -> Vec<(&'static str, String)> {
+    let FrozenEvidence { has_rule, measurements, manifest } = evidence;
     let has_no_evidence = measurements.is_empty() && manifest.is_none();
     let verdict = match (has_rule, has_no_evidence) {
         (false, _) => "not measured, because the constitution has no evidence rule",
         (true, true) => "not measured, because persons still decide each action",
         (true, false) => "meets the evidence rule",
     };
-    let mut terms = vec![term("evidence", verdict)];
-    terms.extend(measurements.iter().flat_map(measurement));
+    let mut lines = vec![line("evidence", verdict)];
+    lines.extend(measurements.iter().flat_map(measurement));
     if let Some(manifest) = manifest {
-        terms.push(term("required gates and review", "passed"));
-        terms.extend(manifest_terms(manifest));
+        lines.push(line("required gates and review", "passed"));
+        lines.extend(manifest_lines(manifest));
     }
-    terms
+    lines
 }
 
-fn measurement(it: &CohortMeasurement) -> Vec<Term> {
-    let cohort = &it.cohort;
-    let end = &it.end;
-    let mut terms = vec![
-        term("measured", format!("{} as {}", cohort.subject_id, cohort.role)),
-        term("  leaves", format!("from {} before {}, root {}", it.first_leaf, end.size, end.root)),
-        term("  counts until", rfc3339(it.expires_at)),
+fn measurement(measurement: &CohortMeasurement) -> Vec<SummaryLine> {
+    let cohort = &measurement.cohort;
+    let end = &measurement.end;
+    let mut lines = vec![
+        line("measured", format!("{} as {}", cohort.subject_id, cohort.role)),
+        line("  leaves", format!("from {} before {}, root {}", measurement.first_leaf, end.size, end.root)),
+        line("  counts until", rfc3339(measurement.expires_at)),
     ];
-    for ((action, scope), counts) in cohort.parts().zip(&it.counts) {
-        terms.extend([
-            term("  for", format!("{action} on {} {}*", scope.repository, scope.ref_prefix)),
-            term("  cases", counts.cases),
-            term("  approvals", counts.approvals),
-            term("  errors", counts.errors),
-            term("  upper bound", percent(upper_bound_ppm(counts.errors, counts.trials(cohort.role)))),
+    for ((action, scope), counts) in cohort.parts().zip(&measurement.counts) {
+        lines.extend([
+            line("  for", format!("{action} on {} {}*", scope.repository, scope.ref_prefix)),
+            line("  cases", counts.cases),
+            line("  approvals", counts.approvals),
+            line("  errors", counts.errors),
+            line("  upper bound", percent(upper_bound_ppm(counts.errors, counts.trials(cohort.role)))),
         ]);
-        terms.push(match cohort.role {
+        lines.push(match cohort.role {
             CaseRole::Agent => {
-                term("  errors in the latest actions", format!("{} of {}", counts.recent_errors, counts.recent))
+                line("  errors in the latest actions", format!("{} of {}", counts.recent_errors, counts.recent))
             }
-            CaseRole::Reviewer => term("  cases of high risk", counts.high_risk),
+            CaseRole::Reviewer => line("  cases of high risk", counts.high_risk),
         });
     }
-    terms
+    lines
 }
 
-pub(super) fn listed_builds(AllowedBuilds { nodes, verifiers, services }: &AllowedBuilds) -> Vec<Term> {
-    let nodes = nodes.iter().map(|it| term("build of a node", it));
-    let verifiers = verifiers.iter().map(|it| term("build of a verifier", it));
-    nodes.chain(verifiers).chain(services.iter().map(|it| term("build of a service", it))).collect()
+pub(super) fn listed_builds(AllowedBuilds { nodes, verifiers, services }: &AllowedBuilds) -> Vec<SummaryLine> {
+    let nodes = nodes.iter().map(|it| line("build of a node", it));
+    let verifiers = verifiers.iter().map(|it| line("build of a verifier", it));
+    nodes.chain(verifiers).chain(services.iter().map(|it| line("build of a service", it))).collect()
 }

@@ -2,8 +2,8 @@
 //!
 //! The challenge that the authenticator signs covers these bytes. So an approval does not count if
 //! a page or tool has shown a different text. The text first names the action and its proposer. It then
-//! lists every term that the action would put into force, so that a person approves what they have
-//! read and not a digest. A *term* is one line of that list: a name and a value.
+//! lists everything that the action would put into force, so that a person approves what they have
+//! read and not a digest.
 
 mod checks;
 mod class;
@@ -20,7 +20,7 @@ use redlatch_types::records::{
 use redlatch_types::time::rfc3339;
 use redlatch_types::{Bytes, IntentDigest};
 
-pub use evidence::{manifest_terms, measured_terms};
+pub use evidence::{evidence_lines, manifest_lines};
 pub use trial::TrialVerdict;
 
 /// The text about `intent`: one fact on each line, and a line feed at the end.
@@ -41,13 +41,13 @@ pub fn summary(intent: &Intent, digest: &IntentDigest) -> String {
         line("concerns", target);
     }
     if let Some(base) = &intent.base {
-        line("new branch from", &format!("{} at {}", base.reference, head(&base.head)));
+        line("new branch from", &format!("{} at {}", base.reference, head_text(&base.head)));
     }
     if let Some(request) = &intent.pull_request {
-        line("pull request", &format!("{} at {}", request.number, head(&request.head)));
+        line("pull request", &format!("{} at {}", request.number, head_text(&request.head)));
     }
-    for it in &intent.blocks {
-        line("block", &checks::block_receipt(it));
+    for block in &intent.blocks {
+        line("block", &checks::block_receipt(block));
     }
     for name in &intent.waived_checks {
         line("WAIVED check", name);
@@ -58,12 +58,12 @@ pub fn summary(intent: &Intent, digest: &IntentDigest) -> String {
     if let Some(earlier) = &intent.declined {
         line(if earlier.closed_rollback().is_some() { "OPEN rollback" } else { "DECLINED before" }, earlier);
     }
-    let measured = intent.measured.iter().flat_map(|it| measured_terms(it));
-    for (name, value) in queue::terms(intent).into_iter().chain(measured) {
+    let measured = intent.measured.iter().flat_map(|it| evidence_lines(it));
+    for (name, value) in queue::lines(intent).into_iter().chain(measured) {
         line(name, &value);
     }
-    for it in trial::lines(intent) {
-        line("tried by the proposer", &it);
+    for verdict in trial::lines(intent) {
+        line("tried by the proposer", &verdict);
     }
     if checks::has_warning(intent) {
         line("risk", &"not rated, because of the warnings in this text");
@@ -76,23 +76,23 @@ pub fn summary(intent: &Intent, digest: &IntentDigest) -> String {
     line("constitution", &intent.constitution_epoch);
     line("void after", &rfc3339(intent.expires_at));
     line("intent", digest);
-    for (name, value) in terms_of(&intent.payload, intent.feature_level) {
+    for (name, value) in action_lines(&intent.payload, intent.feature_level) {
         line(name, &value);
     }
     text
 }
 
-/// The terms that an action would put into force, each as a name and a value. They are the last lines of its summary.
+/// The last lines of a summary: what the action would put into force, each as a name and a value.
 /// `feature_level` is the level that the intent names.
-pub fn terms_of(payload: &ActionPayload, feature_level: Option<u64>) -> Vec<(&'static str, String)> {
+pub fn action_lines(payload: &ActionPayload, feature_level: Option<u64>) -> Vec<(&'static str, String)> {
     checks::at_level(terms::of(payload), feature_level)
 }
 
 /// The text about an act of the root, for the owner of the root key. It lists every field of the
 /// record, each on its own line.
 pub fn root_act(act: &RootAct) -> String {
-    let terms = terms::of_root_act(act);
-    terms.iter().fold(String::new(), |mut text, (name, value)| {
+    let lines = terms::of_root_act(act);
+    lines.iter().fold(String::new(), |mut text, (name, value)| {
         #[expect(clippy::let_underscore_must_use, reason = "writing into a string cannot fail")]
         let _ = writeln!(text, "{name}: {value}");
         text
@@ -125,7 +125,7 @@ pub fn what(payload: &ActionPayload) -> String {
         ActionPayload::EvidenceChange(None) => "REMOVE the evidence rule".to_owned(),
         ActionPayload::RosterChange(change) => roster_change(change),
         ActionPayload::VerifierSetChange(verifiers) => {
-            let names: Vec<String> = verifiers.iter().map(|v| v.verifier_id.to_string()).collect();
+            let names: Vec<String> = verifiers.iter().map(|it| it.verifier_id.to_string()).collect();
             format!("the verifiers become {}", names.join(", "))
         }
         ActionPayload::ResetFrozen(reset) => {
@@ -136,23 +136,23 @@ pub fn what(payload: &ActionPayload) -> String {
             "adopt UNDECIDED commits on {} of {}: from {} to {}",
             moved.resource.reference,
             moved.resource.repository,
-            head(&moved.old),
-            head(&moved.new)
+            head_text(&moved.old),
+            head_text(&moved.new)
         ),
         ActionPayload::Call(it) => format!("run the action {}", it.call.action),
         ActionPayload::ResolveEffect(resolve) => format!(
             "the effect of {} is {}, head {}",
             resolve.transaction_id,
             resolve.outcome,
-            head(&resolve.observed_head)
+            head_text(&resolve.observed_head)
         ),
         ActionPayload::Land(_)
         | ActionPayload::ReleasePromote(_)
         | ActionPayload::BlockRatify(_)
         | ActionPayload::BlockArchive(_)
-        | ActionPayload::ExternalEffect(_) => {
-            payload.swap().map_or_else(String::new, |(old, new)| format!("from {} to {}", head(old), head(new)))
-        }
+        | ActionPayload::ExternalEffect(_) => payload
+            .swap()
+            .map_or_else(String::new, |(old, new)| format!("from {} to {}", head_text(old), head_text(new))),
     }
 }
 
@@ -173,15 +173,15 @@ fn roster_change(change: &RosterPayload) -> String {
             format!("node {} ({}) {step}{}", node.node_id, node.name, fingerprint_clause(node.admission.as_deref()))
         }
         RosterPayload::Readmit(id, it) => format!("admit node {id} again, with the fingerprint {}", it.fingerprint()),
-        RosterPayload::Builds(it) => {
-            let services = match it.services.len() {
+        RosterPayload::Builds(builds) => {
+            let services = match builds.services.len() {
                 0 => String::new(),
                 count => format!(", {count} for services"),
             };
             format!(
                 "replace the lists of builds: {} for nodes, {} for verifiers{services}",
-                it.nodes.len(),
-                it.verifiers.len()
+                builds.nodes.len(),
+                builds.verifiers.len()
             )
         }
         RosterPayload::Promote(id) => format!("node {id} becomes a voter"),
@@ -190,7 +190,7 @@ fn roster_change(change: &RosterPayload) -> String {
 }
 
 /// A resource's head as text.
-pub fn head(bytes: &Bytes) -> String {
+pub fn head_text(bytes: &Bytes) -> String {
     if bytes.0.is_empty() { "nothing".to_owned() } else { terms::hex(bytes) }
 }
 
@@ -211,8 +211,9 @@ fn grant(change: &GrantPayload) -> String {
         GrantPayload::Demote(id, tier) => format!("lower grant {id} to {tier}"),
         GrantPayload::Revoke(id) => format!("revoke grant {id}"),
         GrantPayload::Renew(it) => format!("{} may act {} more times", it.subject_id, it.budget),
-        GrantPayload::Restore(it) => {
-            let tiers = it.grants.iter().map(|it| format!("{} to {}", it.subject_id, it.tier));
+        GrantPayload::Restore(restoration) => {
+            let tiers =
+                restoration.grants.iter().map(|restored| format!("{} to {}", restored.subject_id, restored.tier));
             format!("restore {}", tiers.collect::<Vec<_>>().join(", "))
         }
     }
@@ -220,43 +221,43 @@ fn grant(change: &GrantPayload) -> String {
 
 fn subject_change(change: &SubjectPayload) -> String {
     match change {
-        SubjectPayload::Enrol(s) => format!("enrol {} with key {}", s.subject_id, s.public_key),
+        SubjectPayload::Enrol(subject) => format!("enrol {} with key {}", subject.subject_id, subject.public_key),
         SubjectPayload::Readmit(id, it) => format!("admit {id} again, with the fingerprint {}", it.fingerprint()),
         SubjectPayload::Rescope(id, scopes) => {
             format!("the scopes of {id} become {}", terms::list(scopes))
         }
-        SubjectPayload::Rotate(s) => {
-            format!("give {} the key {}", s.subject_id, s.public_key)
+        SubjectPayload::Rotate(subject) => {
+            format!("give {} the key {}", subject.subject_id, subject.public_key)
         }
         SubjectPayload::Revoke(subject) => format!("revoke {subject}"),
-        SubjectPayload::Admit(it) => {
-            let subject = &it.subject;
+        SubjectPayload::Admit(admit) => {
+            let subject = &admit.subject;
             let mut text = format!(
                 "admit {} as {}{}",
                 subject.subject_id,
                 subject.actor_kind,
                 fingerprint_clause(subject.admission.as_deref())
             );
-            for key in &it.human_keys {
+            for key in &admit.human_keys {
                 text += &format!(", and the passkey {}", key.fingerprint());
             }
-            if let Some(promotion) = &it.grant {
+            if let Some(promotion) = &admit.grant {
                 text += &format!(", and a first grant at {}", promotion.grant.max_tier);
             }
             text
         }
-        SubjectPayload::AddRepository(it) if it.repository.effector_address().is_some() => format!(
+        SubjectPayload::AddRepository(added) if added.repository.effector_address().is_some() => format!(
             "add realm {} with effector {}{}",
-            it.repository.name,
-            it.gate.subject_id,
-            fingerprint_clause(it.gate.admission.as_deref())
+            added.repository.name,
+            added.gate.subject_id,
+            fingerprint_clause(added.gate.admission.as_deref())
         ),
-        SubjectPayload::AddRepository(it) => format!(
+        SubjectPayload::AddRepository(added) => format!(
             "add repository {}{} with gate {}{}",
-            it.repository.name,
-            if it.constitution.is_some() { " and its rules" } else { "" },
-            it.gate.subject_id,
-            fingerprint_clause(it.gate.admission.as_deref())
+            added.repository.name,
+            if added.constitution.is_some() { " and its rules" } else { "" },
+            added.gate.subject_id,
+            fingerprint_clause(added.gate.admission.as_deref())
         ),
     }
 }
@@ -264,5 +265,5 @@ fn subject_change(change: &SubjectPayload) -> String {
 /// A clause for the end of a sentence, with the fingerprint that persons compare with the newcomer's own. Empty without
 /// an admission.
 fn fingerprint_clause(admission: Option<&TlsAdmission>) -> String {
-    admission.map_or_else(String::new, |it| format!(", with the fingerprint {}", it.fingerprint()))
+    admission.map_or_else(String::new, |admission| format!(", with the fingerprint {}", admission.fingerprint()))
 }

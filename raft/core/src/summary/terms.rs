@@ -1,5 +1,5 @@
-//! Renders the terms that a change would put into force, for the person who decides. Each term is one line of the
-//! summary. Most functions are named after the record that they render.
+//! Renders what a change would put into force, for the person who decides. Most functions are named after the record
+//! that they render.
 //!
 //! The functions destructure each record field by field. So a new field does not compile until it
 //! has a text here.
@@ -22,12 +22,12 @@ use super::evidence::{listed_builds, rule};
 
 const PEER_ADDRESS: &str = "address for nodes";
 
-/// A term: its name and its value.
-pub(super) type Term = (&'static str, String);
+/// A name and its value.
+pub(super) type SummaryLine = (&'static str, String);
 
-/// The terms of `payload`, in the order of its record. Empty if the first lines of the summary
+/// The lines of `payload`, in the order of its record. Empty if the first lines of the summary
 /// already say everything.
-pub(super) fn of(payload: &ActionPayload) -> Vec<Term> {
+pub(super) fn of(payload: &ActionPayload) -> Vec<SummaryLine> {
     match payload {
         ActionPayload::ConstitutionAmend(amend) => constitution(&amend.constitution),
         ActionPayload::ModeActivate(mode) => activation(mode),
@@ -41,7 +41,7 @@ pub(super) fn of(payload: &ActionPayload) -> Vec<Term> {
             SubjectPayload::Enrol(it) | SubjectPayload::Rotate(it) => subject(it),
             SubjectPayload::Admit(it) => admit(it),
             SubjectPayload::AddRepository(it) => repository(it),
-            SubjectPayload::Readmit(_, it) => admission_terms(Some(it)),
+            SubjectPayload::Readmit(_, it) => admission_lines(Some(it)),
             SubjectPayload::Revoke(_) | SubjectPayload::Rescope(..) => Vec::new(),
         },
         ActionPayload::KeyChange(change) => match &**change {
@@ -51,7 +51,7 @@ pub(super) fn of(payload: &ActionPayload) -> Vec<Term> {
         ActionPayload::RosterChange(change) => match &**change {
             RosterPayload::Join(it) => node(it),
             RosterPayload::Builds(it) => listed_builds(it),
-            RosterPayload::Readmit(_, it) => admission_terms(Some(it)),
+            RosterPayload::Readmit(_, it) => admission_lines(Some(it)),
             RosterPayload::Promote(_) | RosterPayload::Remove(_) => Vec::new(),
         },
         ActionPayload::VerifierSetChange(set) => set.iter().flat_map(verifier).collect(),
@@ -72,7 +72,7 @@ pub(super) fn of(payload: &ActionPayload) -> Vec<Term> {
     }
 }
 
-fn constitution(it: &Constitution) -> Vec<Term> {
+fn constitution(constitution: &Constitution) -> Vec<SummaryLine> {
     let Constitution {
         constitution_epoch,
         previous_constitution_digest,
@@ -100,75 +100,76 @@ fn constitution(it: &Constitution) -> Vec<Term> {
         served_paths,
         change_approvals,
         forges,
-    } = it;
-    let mut terms = vec![
-        term("version", constitution_epoch),
-        term("follows", previous_constitution_digest),
-        term("in force from", rfc3339(*effective_at)),
-        term("ends", expires_at.map_or_else(|| "never".to_owned(), rfc3339)),
-        term("modes allowed", list(allowed_autonomy_modes)),
+    } = constitution;
+    let mut lines = vec![
+        line("version", constitution_epoch),
+        line("follows", previous_constitution_digest),
+        line("in force from", rfc3339(*effective_at)),
+        line("ends", expires_at.map_or_else(|| "never".to_owned(), rfc3339)),
+        line("modes allowed", list(allowed_autonomy_modes)),
     ];
-    terms.extend(objectives_non_goals.iter().map(|it| term("objective", it)));
-    terms.push(term("action registry", budgets_risk_actions_digest));
-    terms.extend(independence(independence_spec));
-    terms.extend(amendment_rules.iter().map(|it| term("amended by", it)));
-    terms.extend([
-        term("approved before", old_runtime_approval_digest),
-        term("kernel", safety_kernel_digest),
-        term("group signature", yes_or_no(*quorum_signature_required)),
+    lines.extend(objectives_non_goals.iter().map(|it| line("objective", it)));
+    lines.push(line("action registry", budgets_risk_actions_digest));
+    lines.extend(independence(independence_spec));
+    lines.extend(amendment_rules.iter().map(|it| line("amended by", it)));
+    lines.extend([
+        line("approved before", old_runtime_approval_digest),
+        line("kernel", safety_kernel_digest),
+        line("group signature", yes_or_no(*quorum_signature_required)),
     ]);
-    terms.extend(policy.iter().flat_map(policy_entry));
-    terms.push(term("persons who must approve", human_approvals_required));
-    terms.extend([term("relying party", webauthn_rp_id), term("asked at", list(webauthn_origins))]);
-    terms.extend(relying_parties.iter().flat_map(relying_party));
-    terms.extend(restriction("only missions land on", mission_refs));
-    terms.extend(restriction("only persons decide on", reserved_resources));
-    terms.extend(checks.iter().flat_map(check));
-    terms.extend(protections.iter().flat_map(protection));
-    terms.extend(blocks.iter().flat_map(block));
-    terms.extend(served_paths.iter().flat_map(served));
-    terms.extend(change_approvals.iter().map(|it| term("an approval holds on a later head in", it)));
-    terms.extend(forges.iter().flat_map(super::queue::forge_rules));
-    terms.extend(rule(evidence.as_deref()));
-    terms
+    lines.extend(policy.iter().flat_map(policy_entry));
+    lines.push(line("persons who must approve", human_approvals_required));
+    lines.extend([line("relying party", webauthn_rp_id), line("asked at", list(webauthn_origins))]);
+    lines.extend(relying_parties.iter().flat_map(relying_party));
+    lines.extend(restriction("only missions land on", mission_refs));
+    lines.extend(restriction("only persons decide on", reserved_resources));
+    lines.extend(checks.iter().flat_map(check));
+    lines.extend(protections.iter().flat_map(protection));
+    lines.extend(blocks.iter().flat_map(block));
+    lines.extend(served_paths.iter().flat_map(served));
+    lines.extend(change_approvals.iter().map(|repository| line("an approval holds on a later head in", repository)));
+    lines.extend(forges.iter().flat_map(super::queue::forge_rules));
+    lines.extend(rule(evidence.as_deref()));
+    lines
 }
 
-/// The term of a restriction. `None` if it covers no resource.
-fn restriction(name: &'static str, resources: &[ResourceScope]) -> Option<Term> {
-    (!resources.is_empty()).then(|| term(name, scopes(resources)))
+/// The line of a restriction. `None` if it covers no resource.
+fn restriction(name: &'static str, resources: &[ResourceScope]) -> Option<SummaryLine> {
+    (!resources.is_empty()).then(|| line(name, scopes(resources)))
 }
 
-fn call(it: &GuardedCall) -> Vec<Term> {
+fn call(call: &GuardedCall) -> Vec<SummaryLine> {
     // The first lines of the summary name the action. The definition has the rule about repeats, and a note shows a
     // request for a second run.
-    let GuardedCall { action: _, definition_digest, arguments, inputs, repeat_rule: _, is_again: _ } = it;
-    let arguments = arguments.iter().map(|it| term("argument", format!("{} = {}", it.name, it.value)));
-    let inputs =
-        inputs.iter().map(|it| term("input", format!("{}, {} bytes, SHA-256 {}", it.name, it.bytes, it.digest)));
-    arguments.chain(inputs).chain([term("definition", definition_digest)]).collect()
+    let GuardedCall { action: _, definition_digest, arguments, inputs, repeat_rule: _, is_again: _ } = call;
+    let arguments =
+        arguments.iter().map(|argument| line("argument", format!("{} = {}", argument.name, argument.value)));
+    let inputs = inputs
+        .iter()
+        .map(|input| line("input", format!("{}, {} bytes, SHA-256 {}", input.name, input.bytes, input.digest)));
+    arguments.chain(inputs).chain([line("definition", definition_digest)]).collect()
 }
 
-fn served(it: &ServedFiles) -> impl Iterator<Item = Term> {
-    let ServedFiles { repository, paths } = it;
-    let line = move |path| term("the brain serves", format!("{path} in {repository}"));
-    paths.iter().map(line)
+fn served(files: &ServedFiles) -> impl Iterator<Item = SummaryLine> {
+    let ServedFiles { repository, paths } = files;
+    paths.iter().map(move |path| line("the brain serves", format!("{path} in {repository}")))
 }
 
-fn protection(it: &RefProtection) -> Vec<Term> {
-    let RefProtection { repository, ref_prefixes, allows_submodules } = it;
+fn protection(protection: &RefProtection) -> Vec<SummaryLine> {
+    let RefProtection { repository, ref_prefixes, allows_submodules } = protection;
     let refs = if ref_prefixes.is_empty() { "all".to_owned() } else { format!("ONLY {}", list(ref_prefixes)) };
     vec![
-        term("protected refs", format!("{refs} in {repository}")),
-        term("  submodules", if *allows_submodules { "allowed" } else { "refused" }),
+        line("protected refs", format!("{refs} in {repository}")),
+        line("  submodules", if *allows_submodules { "allowed" } else { "refused" }),
     ]
 }
 
-fn relying_party(it: &PasskeySite) -> Vec<Term> {
-    let PasskeySite { rp_id, origins } = it;
-    vec![term("another relying party", rp_id), term("  asked at", list(origins))]
+fn relying_party(site: &PasskeySite) -> Vec<SummaryLine> {
+    let PasskeySite { rp_id, origins } = site;
+    vec![line("another relying party", rp_id), line("  asked at", list(origins))]
 }
 
-fn independence(it: &IndependenceRule) -> Vec<Term> {
+fn independence(rule: &IndependenceRule) -> Vec<SummaryLine> {
     let IndependenceRule {
         four_voting_verifier_principals,
         quorum_threshold,
@@ -176,65 +177,65 @@ fn independence(it: &IndependenceRule) -> Vec<Term> {
         blind_isolation_policy_digest,
         nonvoting_sentinel_id,
         proposer_executor_nonvoting,
-    } = it;
-    let seat = |it: &VerifierSeat| {
-        let VerifierSeat { verifier_id, failure_domain } = it;
-        term("votes", format!("{verifier_id} in {failure_domain}"))
+    } = rule;
+    let seat = |seat: &VerifierSeat| {
+        let VerifierSeat { verifier_id, failure_domain } = seat;
+        line("votes", format!("{verifier_id} in {failure_domain}"))
     };
-    let mut terms: Vec<Term> = four_voting_verifier_principals.iter().map(seat).collect();
-    terms.extend([
-        term("votes needed", quorum_threshold),
-        term("failure domains needed", minimum_failure_domains),
-        term("isolation policy", blind_isolation_policy_digest),
-        term("sentinel", nonvoting_sentinel_id),
-        term("proposer and executor kept from voting", yes_or_no(*proposer_executor_nonvoting)),
+    let mut lines: Vec<SummaryLine> = four_voting_verifier_principals.iter().map(seat).collect();
+    lines.extend([
+        line("votes needed", quorum_threshold),
+        line("failure domains needed", minimum_failure_domains),
+        line("isolation policy", blind_isolation_policy_digest),
+        line("sentinel", nonvoting_sentinel_id),
+        line("proposer and executor kept from voting", yes_or_no(*proposer_executor_nonvoting)),
     ]);
-    terms
+    lines
 }
 
-fn policy_entry(it: &PolicyEntry) -> Vec<Term> {
-    match it {
+fn policy_entry(entry: &PolicyEntry) -> Vec<SummaryLine> {
+    match entry {
         PolicyEntry::Clause(it) => clause(it),
-        PolicyEntry::Owners(rule) => vec![term("owners of", rule)],
+        PolicyEntry::Owners(rule) => vec![line("owners of", rule)],
     }
 }
 
-fn clause(it: &PolicyClause) -> Vec<Term> {
+fn clause(clause: &PolicyClause) -> Vec<SummaryLine> {
     let PolicyClause { clause_id, action_classes, risk_domains, resource_environment_scope, required_gates, runners } =
-        it;
+        clause;
     vec![
-        term("policy clause", clause_id),
-        term("  decides", list(action_classes)),
-        term("  at risk", list(risk_domains)),
-        term("  about", scopes(resource_environment_scope)),
-        term("  after gates", list(required_gates)),
-        term("  run by", list(runners)),
+        line("policy clause", clause_id),
+        line("  decides", list(action_classes)),
+        line("  at risk", list(risk_domains)),
+        line("  about", scopes(resource_environment_scope)),
+        line("  after gates", list(required_gates)),
+        line("  run by", list(runners)),
     ]
 }
 
-fn activation(it: &ModePayload) -> Vec<Term> {
-    let ModePayload { mode, activates_at, gate_receipts_digest, rollback_plan_digest } = it;
+fn activation(payload: &ModePayload) -> Vec<SummaryLine> {
+    let ModePayload { mode, activates_at, gate_receipts_digest, rollback_plan_digest } = payload;
     vec![
-        term("mode to be", mode),
-        term("active from", rfc3339(*activates_at)),
-        term("shown by gate receipts", gate_receipts_digest),
-        term("taken back by", rollback_plan_digest),
+        line("mode to be", mode),
+        line("active from", rfc3339(*activates_at)),
+        line("shown by gate receipts", gate_receipts_digest),
+        line("taken back by", rollback_plan_digest),
     ]
 }
 
-fn promotion(it: &PromotionPayload) -> Vec<Term> {
-    let PromotionPayload { grant: new_grant, replaces, dataset_digest, rollback_digest } = it;
-    let mut terms = grant(new_grant);
+fn promotion(payload: &PromotionPayload) -> Vec<SummaryLine> {
+    let PromotionPayload { grant: new_grant, replaces, dataset_digest, rollback_digest } = payload;
+    let mut lines = grant(new_grant);
     let replaces = replaces.map_or_else(|| "none".to_owned(), |id| id.to_string());
-    terms.extend([
-        term("replaces grant", replaces),
-        term("on the data", dataset_digest),
-        term("taken back by", rollback_digest),
+    lines.extend([
+        line("replaces grant", replaces),
+        line("on the data", dataset_digest),
+        line("taken back by", rollback_digest),
     ]);
-    terms
+    lines
 }
 
-fn grant(it: &AutonomyGrant) -> Vec<Term> {
+fn grant(grant: &AutonomyGrant) -> Vec<SummaryLine> {
     let AutonomyGrant {
         subject_id,
         role_id,
@@ -252,29 +253,29 @@ fn grant(it: &AutonomyGrant) -> Vec<Term> {
         delegate_subject_ids,
         daily_budget,
         restorable_tier,
-    } = it;
-    let mut terms = vec![
-        term("given to", subject_id),
-        term("as", role_id),
-        term("in mode", mode),
-        term("up to tier", max_tier),
-        term("for", list(action_classes)),
-        term("at risk", list(risk_domains)),
-        term("about", scopes(resource_environment_scope)),
-        term("how often", budget),
-        term("promoted by", promotion_receipt_id),
-        term("from", rfc3339(*issued_at)),
-        term("until", rfc3339(*expires_at)),
-        term("under constitution", constitution_epoch),
-        term("with autonomy epoch", autonomy_epoch),
-        term("may be used for them by", list(delegate_subject_ids)),
+    } = grant;
+    let mut lines = vec![
+        line("given to", subject_id),
+        line("as", role_id),
+        line("in mode", mode),
+        line("up to tier", max_tier),
+        line("for", list(action_classes)),
+        line("at risk", list(risk_domains)),
+        line("about", scopes(resource_environment_scope)),
+        line("how often", budget),
+        line("promoted by", promotion_receipt_id),
+        line("from", rfc3339(*issued_at)),
+        line("until", rfc3339(*expires_at)),
+        line("under constitution", constitution_epoch),
+        line("with autonomy epoch", autonomy_epoch),
+        line("may be used for them by", list(delegate_subject_ids)),
     ];
-    terms.extend(daily_budget.map(|it| term("how often on one day", it)));
-    terms.extend(restorable_tier.map(|it| term("can be restored to", it)));
-    terms
+    lines.extend(daily_budget.map(|it| line("how often on one day", it)));
+    lines.extend(restorable_tier.map(|it| line("can be restored to", it)));
+    lines
 }
 
-fn subject(it: &ClientIdentity) -> Vec<Term> {
+fn subject(identity: &ClientIdentity) -> Vec<SummaryLine> {
     let ClientIdentity {
         subject_id,
         actor_kind,
@@ -287,24 +288,24 @@ fn subject(it: &ClientIdentity) -> Vec<Term> {
         revoked_at,
         person,
         admission,
-    } = it;
+    } = identity;
     let person = person.as_ref().unwrap_or(subject_id);
-    let terms = vec![
-        term("subject", subject_id),
-        term("kind", actor_kind),
-        term("key", public_key),
-        term("host", app_host_identity),
-        term("evidence", enrollment_evidence),
-        term("acts in", list(scopes)),
-        term("issued by", issuer),
-        term("from", rfc3339(*created_at)),
-        term("revoked", time_or_no(*revoked_at)),
-        term("client of", person),
+    let lines = vec![
+        line("subject", subject_id),
+        line("kind", actor_kind),
+        line("key", public_key),
+        line("host", app_host_identity),
+        line("evidence", enrollment_evidence),
+        line("acts in", list(scopes)),
+        line("issued by", issuer),
+        line("from", rfc3339(*created_at)),
+        line("revoked", time_or_no(*revoked_at)),
+        line("client of", person),
     ];
-    [admission_terms(admission.as_deref()), terms].concat()
+    [admission_lines(admission.as_deref()), lines].concat()
 }
 
-fn human_key(it: &EnrolledKey) -> Vec<Term> {
+fn human_key(key: &EnrolledKey) -> Vec<SummaryLine> {
     let EnrolledKey {
         subject_id,
         credential_id,
@@ -320,48 +321,48 @@ fn human_key(it: &EnrolledKey) -> Vec<Term> {
         counter,
         backup_eligible,
         relying_party,
-    } = it;
-    let mut terms = vec![
-        term("key id", it.id()),
-        term("key of", subject_id),
-        term("credential", hex(credential_id)),
-        term("public key", hex(public_key)),
-        term("platform", platform),
-        term("kept in", attestation_class),
-        term("host", app_host_identity),
-        term("evidence", enrollment_evidence),
-        term("decides", list(scopes)),
-        term("from", rfc3339(*created_at)),
-        term("rotated", time_or_no(*rotated_at)),
-        term("revoked", time_or_no(*revoked_at)),
-        term("counter", counter),
-        term("may be copied", yes_or_no(*backup_eligible)),
+    } = key;
+    let mut lines = vec![
+        line("key id", key.id()),
+        line("key of", subject_id),
+        line("credential", hex(credential_id)),
+        line("public key", hex(public_key)),
+        line("platform", platform),
+        line("kept in", attestation_class),
+        line("host", app_host_identity),
+        line("evidence", enrollment_evidence),
+        line("decides", list(scopes)),
+        line("from", rfc3339(*created_at)),
+        line("rotated", time_or_no(*rotated_at)),
+        line("revoked", time_or_no(*revoked_at)),
+        line("counter", counter),
+        line("may be copied", yes_or_no(*backup_eligible)),
     ];
     // A key of the first relying party gets no such line, so that its text is the same as in earlier builds.
     let other_relying_party = relying_party.iter();
-    terms.extend(other_relying_party.map(|rp_id| term("made for", rp_id)));
-    terms
+    lines.extend(other_relying_party.map(|rp_id| line("made for", rp_id)));
+    lines
 }
 
-fn node(it: &RosterNode) -> Vec<Term> {
-    let RosterNode { node_id, name, seat, log_key, cosigner_key, record_key, admission, joining } = it;
-    let mut terms = vec![
-        term("node", node_id),
-        term("name", name),
-        term("as", seat),
-        term("log key", log_key),
-        term("cosigner key", cosigner_key),
-        term("record key", record_key),
+fn node(node: &RosterNode) -> Vec<SummaryLine> {
+    let RosterNode { node_id, name, seat, log_key, cosigner_key, record_key, admission, joining } = node;
+    let mut lines = vec![
+        line("node", node_id),
+        line("name", name),
+        line("as", seat),
+        line("log key", log_key),
+        line("cosigner key", cosigner_key),
+        line("record key", record_key),
     ];
-    terms.extend(admission_terms(admission.as_deref()));
+    lines.extend(admission_lines(admission.as_deref()));
     if let Some(NodeJoining { replaces }) = joining {
-        terms.push(term("becomes a voter", "when it has caught up"));
-        terms.extend(replaces.map(|it| term("then leaves: node", it)));
+        lines.push(line("becomes a voter", "when it has caught up"));
+        lines.extend(replaces.map(|it| line("then leaves: node", it)));
     }
-    terms
+    lines
 }
 
-fn verifier(it: &RosterVerifier) -> Vec<Term> {
+fn verifier(verifier: &RosterVerifier) -> Vec<SummaryLine> {
     let RosterVerifier {
         verifier_id,
         identifier,
@@ -371,82 +372,83 @@ fn verifier(it: &RosterVerifier) -> Vec<Term> {
         builds_digest,
         policy_digest,
         admission,
-    } = it;
-    let terms = vec![
-        term("verifier", verifier_id),
-        term("  share", identifier),
-        term("  failure domain", failure_domain),
-        term("  vote key", vote_key),
-        term("  witness key", witness_key),
-        term("  builds", builds_digest),
-        term("  policy", policy_digest),
+    } = verifier;
+    let lines = vec![
+        line("verifier", verifier_id),
+        line("  share", identifier),
+        line("  failure domain", failure_domain),
+        line("  vote key", vote_key),
+        line("  witness key", witness_key),
+        line("  builds", builds_digest),
+        line("  policy", policy_digest),
     ];
-    [terms, admission_terms(admission.as_deref())].concat()
+    [lines, admission_lines(admission.as_deref())].concat()
 }
 
-/// The terms of an admission. Empty for `None`, so that the text is the same as in earlier builds.
-fn admission_terms(it: Option<&TlsAdmission>) -> Vec<Term> {
-    let Some(it) = it else {
+/// The lines of an admission. Empty for `None`, so that the text is the same as in earlier builds.
+fn admission_lines(admission: Option<&TlsAdmission>) -> Vec<SummaryLine> {
+    let Some(admission) = admission else {
         return Vec::new();
     };
-    let TlsAdmission { tls_key: _, expires_at, enrolment: _, address, peer_address } = it;
-    let mut terms = vec![
-        term("fingerprint", it.fingerprint()),
-        term("TLS key", it.pin()),
-        term("admitted until", rfc3339(*expires_at)),
+    let TlsAdmission { tls_key: _, expires_at, enrolment: _, address, peer_address } = admission;
+    let mut lines = vec![
+        line("fingerprint", admission.fingerprint()),
+        line("TLS key", admission.pin()),
+        line("admitted until", rfc3339(*expires_at)),
     ];
     let addresses = [("address", address), (PEER_ADDRESS, peer_address)];
     let addresses = addresses.into_iter().filter(|(_, it)| !it.as_str().is_empty());
-    terms.extend(addresses.map(|(name, it)| term(name, it)));
-    terms
+    lines.extend(addresses.map(|(name, it)| line(name, it)));
+    lines
 }
 
-fn admit(it: &AdmitPayload) -> Vec<Term> {
-    let AdmitPayload { subject: admitted, human_keys, grant } = it;
-    let mut terms = subject(admitted);
-    terms.extend(human_keys.iter().flat_map(human_key));
-    terms.extend(grant.iter().flat_map(promotion));
-    terms
+fn admit(payload: &AdmitPayload) -> Vec<SummaryLine> {
+    let AdmitPayload { subject: admitted, human_keys, grant } = payload;
+    let mut lines = subject(admitted);
+    lines.extend(human_keys.iter().flat_map(human_key));
+    lines.extend(grant.iter().flat_map(promotion));
+    lines
 }
 
-fn repository(it: &RepositoryPayload) -> Vec<Term> {
-    let RepositoryPayload { repository: AddedRepository { name, url }, gate, subjects, constitution } = it;
-    let mut terms = vec![term("repository", name), term("found at", url), term("open to", list(subjects))];
+fn repository(payload: &RepositoryPayload) -> Vec<SummaryLine> {
+    let RepositoryPayload { repository: AddedRepository { name, url }, gate, subjects, constitution } = payload;
+    let mut lines = vec![line("repository", name), line("found at", url), line("open to", list(subjects))];
     // Show only the new repository's rules. The journal refuses a bundled constitution that changes anything else.
     if let Some(next) = constitution {
-        terms.extend(next.protections.iter().filter(|it| it.repository == *name).flat_map(protection));
-        terms.extend(next.checks.iter().filter(|it| it.repository == *name).flat_map(check));
-        terms.extend(next.change_approvals.contains(name).then(|| term("an approval holds on a later head in", name)));
+        lines.extend(next.protections.iter().filter(|it| it.repository == *name).flat_map(protection));
+        lines.extend(next.checks.iter().filter(|it| it.repository == *name).flat_map(check));
+        lines.extend(next.change_approvals.contains(name).then(|| line("an approval holds on a later head in", name)));
     }
-    [terms, subject(gate)].concat()
+    [lines, subject(gate)].concat()
 }
 
-fn renewal(it: &RenewalPayload) -> Vec<Term> {
-    let RenewalPayload { grant_id, subject_id, budget, daily_budget, expires_at, dataset_digest, rollback_digest } = it;
+fn renewal(payload: &RenewalPayload) -> Vec<SummaryLine> {
+    let RenewalPayload { grant_id, subject_id, budget, daily_budget, expires_at, dataset_digest, rollback_digest } =
+        payload;
     vec![
-        term("renews grant", grant_id),
-        term("given to", subject_id),
-        term("how often from now on", budget),
-        term("how often on one day", daily_budget.unwrap_or(*budget)),
-        term("until", rfc3339(*expires_at)),
-        term("on the data", dataset_digest),
-        term("taken back by", rollback_digest),
+        line("renews grant", grant_id),
+        line("given to", subject_id),
+        line("how often from now on", budget),
+        line("how often on one day", daily_budget.unwrap_or(*budget)),
+        line("until", rfc3339(*expires_at)),
+        line("on the data", dataset_digest),
+        line("taken back by", rollback_digest),
     ]
 }
 
-fn restoration(it: &RestorationPayload) -> Vec<Term> {
-    let RestorationPayload { grants, dataset_digest, rollback_digest } = it;
-    let restored = |it: &RestoredGrant| {
-        let RestoredGrant { grant_id, subject_id, tier } = it;
-        [term("restores grant", grant_id), term("  of", subject_id), term("  to tier", tier)]
+fn restoration(payload: &RestorationPayload) -> Vec<SummaryLine> {
+    let RestorationPayload { grants, dataset_digest, rollback_digest } = payload;
+    let restored = |grant: &RestoredGrant| {
+        let RestoredGrant { grant_id, subject_id, tier } = grant;
+        [line("restores grant", grant_id), line("  of", subject_id), line("  to tier", tier)]
     };
-    let mut terms: Vec<Term> = grants.iter().flat_map(restored).collect();
-    terms.extend([term("on the data", dataset_digest), term("taken back by", rollback_digest)]);
-    terms
+    let mut lines: Vec<SummaryLine> = grants.iter().flat_map(restored).collect();
+    lines.extend([line("on the data", dataset_digest), line("taken back by", rollback_digest)]);
+    lines
 }
 
-/// The terms of an act of the root.
-pub(super) fn of_root_act(it: &RootAct) -> Vec<Term> {
+/// The lines of an act of the root.
+pub(super) fn of_root_act(act: &RootAct) -> Vec<SummaryLine> {
     let RootAct {
         number,
         previous_kernel_digest,
@@ -458,46 +460,46 @@ pub(super) fn of_root_act(it: &RootAct) -> Vec<Term> {
         added_builds,
         added_policies,
         recovery,
-    } = it;
+    } = act;
     let Roster { roster_epoch, nodes, verifiers, sentinel, actuator, builds } = roster;
-    let mut terms =
-        vec![term("act of the root", number), term("reason", reason), term("follows kernel", previous_kernel_digest)];
-    terms.extend(recovery.iter().flat_map(recovery_terms));
-    terms.extend(it.replacement().iter().flat_map(replacement));
-    terms.extend(added_builds.iter().flat_map(builds_to_add));
-    terms.extend(added_policies.iter().flat_map(repositories_to_add));
-    terms.extend(kernel(next));
-    terms.push(term("roster", roster_epoch));
-    terms.extend(nodes.iter().flat_map(node));
-    terms.extend(verifiers.iter().flat_map(verifier));
-    terms.extend(party("sentinel", sentinel));
-    terms.extend(admission_terms(roster.sentinel_admission().as_ref()));
-    terms.extend(party("actuator", actuator));
+    let mut lines =
+        vec![line("act of the root", number), line("reason", reason), line("follows kernel", previous_kernel_digest)];
+    lines.extend(recovery.iter().flat_map(recovery_lines));
+    lines.extend(act.replacement().iter().flat_map(replacement));
+    lines.extend(added_builds.iter().flat_map(builds_to_add));
+    lines.extend(added_policies.iter().flat_map(repositories_to_add));
+    lines.extend(kernel(next));
+    lines.push(line("roster", roster_epoch));
+    lines.extend(nodes.iter().flat_map(node));
+    lines.extend(verifiers.iter().flat_map(verifier));
+    lines.extend(party("sentinel", sentinel));
+    lines.extend(admission_lines(roster.sentinel_admission().as_ref()));
+    lines.extend(party("actuator", actuator));
     // The actuator's admission stores its address for REDs in the field for the peer address, so rename that line.
-    let lines = admission_terms(roster.actuator_admission().as_ref()).into_iter();
-    terms.extend(lines.map(|(name, value)| (if name == PEER_ADDRESS { "address for REDs" } else { name }, value)));
-    terms.extend(listed_builds(builds));
+    let admission = admission_lines(roster.actuator_admission().as_ref()).into_iter();
+    lines.extend(admission.map(|(name, value)| (if name == PEER_ADDRESS { "address for REDs" } else { name }, value)));
+    lines.extend(listed_builds(builds));
     let old_outbox_root = old_outbox_root.map_or_else(|| "none".to_owned(), |it| it.to_string());
-    terms.push(term("end of the old outbox", old_outbox_root));
-    terms.extend(persons.iter().flat_map(replaced_persons));
-    terms
+    lines.push(line("end of the old outbox", old_outbox_root));
+    lines.extend(persons.iter().flat_map(replaced_persons));
+    lines
 }
 
 /// The old and new keys of the replaced parties. The admissions of sentinel and actuator are left out here, because
 /// `of_root_act` prints them with those parties.
-fn replacement(it: &Replacement) -> Vec<Term> {
-    let Replacement { roster_epoch: _, kept, parties, sentinel: _, actuator: _ } = it;
-    let mut terms = vec![term("last kept head", format!("{} leaves, root {}", kept.size, kept.root))];
+fn replacement(replacement: &Replacement) -> Vec<SummaryLine> {
+    let Replacement { roster_epoch: _, kept, parties, sentinel: _, actuator: _ } = replacement;
+    let mut lines = vec![line("last kept head", format!("{} leaves, root {}", kept.size, kept.root))];
     for ReplacedParty { role, name, old_keys, new_keys } in parties {
-        terms.push(term("replaces", format!("{role}/{name}")));
-        terms.extend(old_keys.iter().map(|key| term("  old key", key)));
-        terms.extend(new_keys.iter().map(|key| term("  new key", key)));
+        lines.push(line("replaces", format!("{role}/{name}")));
+        lines.extend(old_keys.iter().map(|key| line("  old key", key)));
+        lines.extend(new_keys.iter().map(|key| line("  new key", key)));
     }
-    terms
+    lines
 }
 
-/// The terms of a recovery: which leaves the new history keeps, and what it takes over from the lost leaves.
-fn recovery_terms(it: &JournalRecovery) -> Vec<Term> {
+/// The lines of a recovery: which leaves the new history keeps, and what it takes over from the lost leaves.
+fn recovery_lines(recovery: &JournalRecovery) -> Vec<SummaryLine> {
     let JournalRecovery {
         history,
         kept,
@@ -509,62 +511,62 @@ fn recovery_terms(it: &JournalRecovery) -> Vec<Term> {
         earlier_acts,
         subjects,
         revoked_keys,
-    } = it;
+    } = recovery;
     let lost = last_seen.size.saturating_sub(kept.size);
     let (revoked, changed): (Vec<_>, Vec<_>) = subjects.iter().partition(|subject| subject.revoked_at.is_some());
-    let mut terms = vec![
-        term("new history of the journal", history),
-        term("  leaves that it keeps", kept.size),
-        term("  root of these leaves", kept.root),
-        term("  leaves that are lost", lost),
-        term("  last known root", last_seen.root),
-        term("  numbers go on after", last_number),
-        term("  last stop of the sentinel", outbox_epoch),
-        term("  root of its outbox", outbox_root),
-        term("  acts of the root before", root_acts),
+    let mut lines = vec![
+        line("new history of the journal", history),
+        line("  leaves that it keeps", kept.size),
+        line("  root of these leaves", kept.root),
+        line("  leaves that are lost", lost),
+        line("  last known root", last_seen.root),
+        line("  numbers go on after", last_number),
+        line("  last stop of the sentinel", outbox_epoch),
+        line("  root of its outbox", outbox_root),
+        line("  acts of the root before", root_acts),
     ];
     let acts = earlier_acts.iter();
-    terms.extend(acts.map(|act| term("  act that the backup lacks", act.digest())));
-    terms.extend(revoked.iter().map(|it| term("  revoked", &it.subject_id)));
-    terms.extend(revoked_keys.iter().map(|key| term("  revoked key", key)));
-    terms.extend(changed.into_iter().flat_map(subject));
-    terms
+    lines.extend(acts.map(|act| line("  act that the backup lacks", act.digest())));
+    lines.extend(revoked.iter().map(|it| line("  revoked", &it.subject_id)));
+    lines.extend(revoked_keys.iter().map(|key| line("  revoked key", key)));
+    lines.extend(changed.into_iter().flat_map(subject));
+    lines
 }
 
-/// The terms for adding builds to a party's list. They show the builds that only the later list has.
-fn builds_to_add(it: &AddedPin) -> Vec<Term> {
-    let AddedPin { party, earlier, later } = it;
+/// The lines for adding builds to a party's list. They show the builds that only the later list has.
+fn builds_to_add(pin: &AddedPin) -> Vec<SummaryLine> {
+    let AddedPin { party, earlier, later } = pin;
     let earlier_builds = builds::parse(&earlier.0).unwrap_or_default();
     let later_builds = builds::parse(&later.0).unwrap_or_default();
     let new = later_builds.iter().filter(|build| !earlier_builds.contains(build));
-    let mut terms = vec![term("more builds for", party)];
-    terms.extend(new.map(|build| term("  new build", build)));
-    terms.push(term("  list before", Digest::of(&earlier.0)));
-    terms.push(term("  list after", Digest::of(&later.0)));
-    terms
+    let mut lines = vec![line("more builds for", party)];
+    lines.extend(new.map(|build| line("  new build", build)));
+    lines.push(line("  list before", Digest::of(&earlier.0)));
+    lines.push(line("  list after", Digest::of(&later.0)));
+    lines
 }
 
-/// The terms for adding repositories to a party's policy. They show the entries of the policy's list `allowed` that
+/// The lines for adding repositories to a party's policy. They show the entries of the policy's list `allowed` that
 /// only the later policy has.
-fn repositories_to_add(it: &AddedPin) -> Vec<Term> {
-    let AddedPin { party, earlier, later } = it;
-    let new = it.added_repositories().unwrap_or_default();
-    let mut terms = vec![term("more repositories for", party)];
-    terms.extend(new.iter().map(|entry| term("  new repository", entry)));
-    terms.push(term("  policy before", Digest::of(&earlier.0)));
-    terms.push(term("  policy after", Digest::of(&later.0)));
-    terms
+fn repositories_to_add(pin: &AddedPin) -> Vec<SummaryLine> {
+    let AddedPin { party, earlier, later } = pin;
+    let new = pin.added_repositories().unwrap_or_default();
+    let mut lines = vec![line("more repositories for", party)];
+    lines.extend(new.iter().map(|entry| line("  new repository", entry)));
+    lines.push(line("  policy before", Digest::of(&earlier.0)));
+    lines.push(line("  policy after", Digest::of(&later.0)));
+    lines
 }
 
-fn replaced_persons(it: &ReplacedPersons) -> Vec<Term> {
-    let ReplacedPersons { subjects, human_keys } = it;
-    let mut terms = vec![term("earlier approval keys", "all are revoked")];
-    terms.extend(subjects.iter().flat_map(subject));
-    terms.extend(human_keys.iter().flat_map(human_key));
-    terms
+fn replaced_persons(persons: &ReplacedPersons) -> Vec<SummaryLine> {
+    let ReplacedPersons { subjects, human_keys } = persons;
+    let mut lines = vec![line("earlier approval keys", "all are revoked")];
+    lines.extend(subjects.iter().flat_map(subject));
+    lines.extend(human_keys.iter().flat_map(human_key));
+    lines
 }
 
-fn kernel(it: &SafetyKernel) -> Vec<Term> {
+fn kernel(kernel: &SafetyKernel) -> Vec<SummaryLine> {
     let SafetyKernel {
         kernel_id: _,
         verifier_binary_digest,
@@ -584,45 +586,45 @@ fn kernel(it: &SafetyKernel) -> Vec<Term> {
         required_sentinel_unavailable_fail_closed,
         human_attestation_classes,
         evidence_rule_required,
-    } = it;
+    } = kernel;
     let classes = human_attestation_classes.iter();
-    let classes = joined(classes.map(|it| format!("{it} ({})", it.location())));
-    let boot = match builds::BootPolicy::of(it) {
+    let classes = joined(classes.map(|class| format!("{class} ({})", class.location())));
+    let boot = match builds::BootPolicy::of(kernel) {
         builds::BootPolicy::Alarm => "allows",
         builds::BootPolicy::Refuse => "refuses",
     };
     let floors = vec![
-        term("root key", pinned_external_root_key),
-        term("persons' keys kept in", classes),
-        term("verified boot", format!("{verified_boot_policy_digest} ({boot} unlisted builds)")),
-        term("invariants", immutable_invariants_digest),
-        term("evidence rule required", yes_or_no(*evidence_rule_required)),
-        term("canonicalization", canonicalization_version),
-        term("verifier builds", verifier_binary_digest),
-        term("sentinel pin", sentinel_identity_binary_policy_digest),
-        term("actuator pin", safety_actuator_identity_binary_policy_digest),
-        term("seats at least", minimum_verifier_seats),
-        term("votes at least", minimum_quorum_threshold),
-        term("failure domains at least", minimum_failure_domains),
-        term("proposer and executor kept from voting", yes_or_no(*proposer_executor_nonvoting)),
-        term("sentinel required and not voting", yes_or_no(*sentinel_required_and_nonvoting)),
-        term("RED is an absolute veto", yes_or_no(*sentinel_red_absolute_veto)),
-        term("outbox kept from rollback", yes_or_no(*sentinel_outbox_antirollback_required)),
-        term("nothing without the sentinel", yes_or_no(*required_sentinel_unavailable_fail_closed)),
+        line("root key", pinned_external_root_key),
+        line("persons' keys kept in", classes),
+        line("verified boot", format!("{verified_boot_policy_digest} ({boot} unlisted builds)")),
+        line("invariants", immutable_invariants_digest),
+        line("evidence rule required", yes_or_no(*evidence_rule_required)),
+        line("canonicalization", canonicalization_version),
+        line("verifier builds", verifier_binary_digest),
+        line("sentinel pin", sentinel_identity_binary_policy_digest),
+        line("actuator pin", safety_actuator_identity_binary_policy_digest),
+        line("seats at least", minimum_verifier_seats),
+        line("votes at least", minimum_quorum_threshold),
+        line("failure domains at least", minimum_failure_domains),
+        line("proposer and executor kept from voting", yes_or_no(*proposer_executor_nonvoting)),
+        line("sentinel required and not voting", yes_or_no(*sentinel_required_and_nonvoting)),
+        line("RED is an absolute veto", yes_or_no(*sentinel_red_absolute_veto)),
+        line("outbox kept from rollback", yes_or_no(*sentinel_outbox_antirollback_required)),
+        line("nothing without the sentinel", yes_or_no(*required_sentinel_unavailable_fail_closed)),
     ];
-    [super::class::terms(it), floors].concat()
+    [super::class::lines(kernel), floors].concat()
 }
 
-fn party(role: &'static str, it: &PinnedParty) -> Vec<Term> {
-    let PinnedParty { name, key, builds_digest, policy_digest, added_builds, added_policies, replacement: _ } = it;
-    let mut terms = vec![term(role, name), term("  key", key), term("  builds", builds_digest)];
-    terms.extend(added_builds.iter().map(|it| term("  or builds", it)));
-    terms.push(term("  policy", policy_digest));
-    terms.extend(added_policies.iter().map(|it| term("  or policy", it)));
-    terms
+fn party(role: &'static str, party: &PinnedParty) -> Vec<SummaryLine> {
+    let PinnedParty { name, key, builds_digest, policy_digest, added_builds, added_policies, replacement: _ } = party;
+    let mut lines = vec![line(role, name), line("  key", key), line("  builds", builds_digest)];
+    lines.extend(added_builds.iter().map(|it| line("  or builds", it)));
+    lines.push(line("  policy", policy_digest));
+    lines.extend(added_policies.iter().map(|it| line("  or policy", it)));
+    lines
 }
 
-pub(super) fn term(name: &'static str, value: impl Display) -> Term {
+pub(super) fn line(name: &'static str, value: impl Display) -> SummaryLine {
     (name, value.to_string())
 }
 

@@ -1,6 +1,6 @@
-//! Shows persons the result of the *trial* of a proposed check.
+//! Shows persons the result of trying out a proposed check.
 //!
-//! In a trial, the proposer runs the check on the head of the default branch, and on a copy whose source files are
+//! The proposer runs the check on the tip of the default branch, and on a copy whose source files are
 //! broken on purpose. The proposer states the verdict by adding a digest of it to the intent's evidence. The summary
 //! finds the verdict again by computing the digest of each possible verdict.
 
@@ -10,15 +10,15 @@ use redlatch_types::records::{ActionPayload, CheckOptions, CheckRule, Intent};
 /// What the trial of a check has shown.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TrialVerdict {
-    /// The head passes, and a copy with broken source files fails.
+    /// The tip passes, and a copy with broken source files fails.
     Sound,
-    /// The head passes, and has no source file to break.
+    /// The tip passes, and has no source file to break.
     NoSources,
-    /// The head fails.
+    /// The tip fails.
     HeadFails,
     /// The copy with broken source files passes.
     BrokenPasses,
-    /// The head passes and the broken copy fails, but the check's report has no test.
+    /// The tip passes and the broken copy fails, but the check's report has no test.
     NoTests,
 }
 
@@ -51,11 +51,12 @@ pub(super) fn lines(intent: &Intent) -> Vec<String> {
     let ActionPayload::ConstitutionAmend(amend) = &intent.payload else {
         return Vec::new();
     };
-    let checks = amend.constitution.checks.iter().filter(|it| !it.terms.is_empty() && !intent.evidence.is_empty());
+    let checks =
+        amend.constitution.checks.iter().filter(|check| !check.terms.is_empty() && !intent.evidence.is_empty());
     let all_verdicts =
         checks.flat_map(|check| [Sound, NoSources, HeadFails, BrokenPasses, NoTests].map(|it| (check, it)));
     // `NoTests` is recognised only for a check with options, which exist from feature level 11 on.
-    let possible = all_verdicts.filter(|(check, it)| *it != NoTests || check.options != CheckOptions::NONE);
-    let stated = possible.filter(|(check, it)| intent.evidence.contains(&it.evidence(check)));
-    stated.map(|(check, it)| format!("check {} {}", check.name, it.text())).collect()
+    let possible = all_verdicts.filter(|(check, verdict)| *verdict != NoTests || check.options != CheckOptions::NONE);
+    let stated = possible.filter(|(check, verdict)| intent.evidence.contains(&verdict.evidence(check)));
+    stated.map(|(check, verdict)| format!("check {} {}", check.name, verdict.text())).collect()
 }

@@ -14,12 +14,12 @@ fn paths(tiles: impl Iterator<Item = Tile>) -> Vec<String> {
 #[test]
 fn paths_are_those_of_the_specification() {
     let path = |content, index, width| Tile { content, index, width }.to_string();
-    let hashes = Content::Hashes;
+    let hashes = TileContent::Hashes;
     assert_eq!(path(hashes(0), 5, 256), "tile/0/005");
     assert_eq!(path(hashes(3), 1_234_067, 256), "tile/3/x001/x234/067");
     assert_eq!(path(hashes(0), 1_000, 7), "tile/0/x001/000.p/7");
-    assert_eq!(path(Content::Leaves, 273, 112), "tile/entries/273.p/112");
-    assert_eq!(path(Content::LongLeaves, 0, 1), "tile/large/000.p/1");
+    assert_eq!(path(TileContent::Leaves, 273, 112), "tile/entries/273.p/112");
+    assert_eq!(path(TileContent::LongLeaves, 0, 1), "tile/large/000.p/1");
 }
 
 /// The example of C2SP tlog-tiles: a tree of 70,000 leaves.
@@ -27,7 +27,7 @@ fn paths_are_those_of_the_specification() {
 fn a_tree_has_the_tiles_of_the_specification() {
     let tiles: Vec<Tile> = hash_tiles(0, 70_000).collect();
     let row = |row| {
-        let tiles = tiles.iter().filter(|it| it.content == Content::Hashes(row));
+        let tiles = tiles.iter().filter(|it| it.content == TileContent::Hashes(row));
         let widths: Vec<u64> = tiles.map(|it| it.width).collect();
         let full = widths.iter().filter(|width| **width == TILE_WIDTH).count();
         (full, widths.last().copied())
@@ -57,8 +57,8 @@ fn leaves_come_back_from_their_bundle() {
     let short = vec![b"one".to_vec(), Vec::new(), vec![7; 65_535]];
     let mut long = short.clone();
     long.push(vec![8; 65_536]);
-    for (leaves, expected) in [(short, Content::Leaves), (long, Content::LongLeaves)] {
-        let (content, bytes) = leaves_to_bytes(&leaves);
+    for (leaves, expected) in [(short, TileContent::Leaves), (long, TileContent::LongLeaves)] {
+        let BundleFile { content, bytes } = leaves_to_bytes(&leaves);
         assert_eq!(content, expected);
         let width = leaves.len() as u64;
         let bundle = Tile { content, index: 0, width };
@@ -76,7 +76,7 @@ fn leaves_come_back_from_their_bundle() {
 fn hashes_come_back_from_their_tile() {
     let hashes = [leaf_hash(b"a"), leaf_hash(b"b")];
     let bytes = hashes_to_bytes(&hashes);
-    let tile = Tile { content: Content::Hashes(0), index: 0, width: 2 };
+    let tile = Tile { content: TileContent::Hashes(0), index: 0, width: 2 };
     assert_eq!(tile.read_hashes(&bytes).as_deref(), Ok(&hashes[..]));
     assert_eq!(tile.read_hashes(&bytes[1..]), Err(BadTile::CutOff));
     let one = tile.read_hashes(&bytes[DIGEST_LEN..]);

@@ -1,13 +1,10 @@
 //! Checks whether bytes are one CBOR map in the CTAP2 canonical form, without interpreting them.
 //!
-//! WebAuthn §2 lets every decoder refuse other forms. Canonical means: shortest heads, definite
-//! lengths, no tags, ascending and unique keys, and at most four levels. Below feature level 7 the
-//! extensions of an assertion must have this form. From that level on they are ignored.
-//!
-//! Each CBOR item begins with a *head*: a major type in the top three bits of the first byte, and an *argument*, such
-//! as a number or a length.
+//! WebAuthn §2 lets every decoder refuse other forms. That form has shortest item headers, definite lengths, no tags,
+//! ascending and unique keys, and at most four levels. Below feature level 7 the extensions of an assertion must have
+//! this form. From that level on they are ignored.
 
-/// Levels of nesting (CTAP 2.1 §8, *Message Encoding*).
+/// Levels of nesting (CTAP 2.1 §8, "Message Encoding").
 const DEPTH_MAX: u8 = 4;
 
 // Major types of CBOR.
@@ -21,12 +18,12 @@ const SIMPLE_OR_FLOAT: u8 = 7;
 
 /// `true` if all of `bytes` is one canonical map whose keys are text.
 pub(super) fn is_map_by_name(bytes: &[u8]) -> bool {
-    let Some((major, pairs, mut rest)) = head(bytes) else {
+    let Some(ItemHeader { major, argument: pairs, mut rest }) = read_header(bytes) else {
         return false;
     };
     let mut previous_key: &[u8] = &[];
     for _ in 0..pairs {
-        let Some((key, after)) = pair(rest, 1) else {
+        let Some((key, after)) = split_map_entry(rest, 1) else {
             return false;
         };
         // Each key must be text, and its encoding must be greater than that of the previous key.
@@ -40,16 +37,16 @@ pub(super) fn is_map_by_name(bytes: &[u8]) -> bool {
 }
 
 /// Reads one key and value of a map. Returns the encoded key, and the bytes after the value.
-fn pair(bytes: &[u8], depth: u8) -> Option<(&[u8], &[u8])> {
-    let after_key = item(bytes, depth)?;
+fn split_map_entry(bytes: &[u8], depth: u8) -> Option<(&[u8], &[u8])> {
+    let after_key = skip_item(bytes, depth)?;
     let key = &bytes[..bytes.len() - after_key.len()];
-    Some((key, item(after_key, depth)?))
+    Some((key, skip_item(after_key, depth)?))
 }
 
 /// Skips one item, and returns the bytes after it. `None` if the item is not canonical. Each item takes at least one
 /// byte, so the loop over an array that claims a huge length still ends with the input.
-fn item(bytes: &[u8], depth: u8) -> Option<&[u8]> {
-    let (major, argument, rest) = head(bytes)?;
+fn skip_item(bytes: &[u8], depth: u8) -> Option<&[u8]> {
+    let ItemHeader { major, argument, rest } = read_header(bytes)?;
     if matches!(major, ARRAY | MAP) && depth >= DEPTH_MAX {
         return None;
     }
@@ -61,22 +58,30 @@ fn item(bytes: &[u8], depth: u8) -> Option<&[u8]> {
             std::str::from_utf8(text).ok()?;
             Some(rest)
         }
-        ARRAY => (0..argument).try_fold(rest, |rest, _| item(rest, depth + 1)),
+        ARRAY => (0..argument).try_fold(rest, |rest, _| skip_item(rest, depth + 1)),
         MAP => {
-            // The fold carries the previous key, because the keys must ascend.
+            // The fold keeps the previous key, because the keys must ascend.
             let empty: &[u8] = &[];
-            let (_, rest) = (0..argument)
-                .try_fold((empty, rest), |(last, rest), _| pair(rest, depth + 1).filter(|(key, _)| *key > last))?;
+            let (_, rest) = (0..argument).try_fold((empty, rest), |(last, rest), _| {
+                split_map_entry(rest, depth + 1).filter(|(key, _)| *key > last)
+            })?;
             Some(rest)
         }
         _ => None,
     }
 }
 
-/// Reads the head of an item. Returns its major type, its argument and the bytes after the head. `None` unless the
-/// argument has its shortest form.
-/// For simple values and floats the argument has no meaning.
-fn head(bytes: &[u8]) -> Option<(u8, u64, &[u8])> {
+struct ItemHeader<'a> {
+    /// The major type, from the top three bits of the first byte.
+    major: u8,
+    /// A number or a length. It has no meaning for simple values and floats.
+    argument: u64,
+    /// The bytes after the header.
+    rest: &'a [u8],
+}
+
+/// `None` unless the argument has its shortest form.
+fn read_header(bytes: &[u8]) -> Option<ItemHeader<'_>> {
     let (&first, rest) = bytes.split_first()?;
     let major = first >> 5;
     let info = first & 0x1f;
@@ -100,7 +105,7 @@ fn head(bytes: &[u8]) -> Option<(u8, u64, &[u8])> {
         (_, 27) => argument > 0xffff_ffff,
         _ => true,
     };
-    canonical.then_some((major, argument, rest))
+    canonical.then_some(ItemHeader { major, argument, rest })
 }
 
 #[cfg(test)]

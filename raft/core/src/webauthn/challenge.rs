@@ -4,9 +4,9 @@
 use redlatch_types::records::Text;
 use redlatch_types::{Digest, IntentDigest, Scope, SubjectId};
 
-/// The prefix (*domain*) that sets an approval's hash apart. No other hash uses it.
+/// The domain separator of an approval's hash. No other hash uses it.
 const DOMAIN: &[u8] = b"redlatch/v1/human-challenge\0";
-/// The domain of a decline. No other hash uses it.
+/// The domain separator of a decline. No other hash uses it.
 const DECLINE_DOMAIN: &[u8] = b"redlatch/v1/human-decline\0";
 
 /// Binds an approval to everything that it is about: the organism and its epoch, the nonce that

@@ -6,7 +6,7 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use redlatch_types::Digest;
 
 use super::AssertionRefused;
-use super::json::{self, Fault, Value};
+use super::json::{self, JsonFault, Value};
 
 /// `type` of an assertion.
 pub(super) const ASSERTION: &str = "webauthn.get";
@@ -22,8 +22,8 @@ pub(super) fn check(
     origins: &[&str],
 ) -> Result<(), AssertionRefused> {
     let mut members = json::object(bytes).map_err(|fault| match fault {
-        Fault::Malformed => AssertionRefused::ClientDataMalformed,
-        Fault::DuplicateName => AssertionRefused::DuplicateName,
+        JsonFault::Malformed => AssertionRefused::ClientDataMalformed,
+        JsonFault::DuplicateName => AssertionRefused::DuplicateName,
     })?;
     let mut take_text = |name: &str| match members.remove(name) {
         Some(Value::Text(text)) => Ok(text),

@@ -23,7 +23,7 @@ pub(super) enum Value {
 
 /// Why bytes are refused.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Fault {
+pub(super) enum JsonFault {
     /// Not JSON, not an object, or nested too deeply.
     Malformed,
     /// An object names a member twice.
@@ -31,34 +31,34 @@ pub(super) enum Fault {
 }
 
 /// Reads `bytes` as one object and returns its members.
-pub(super) fn object(bytes: &[u8]) -> Result<BTreeMap<String, Value>, Fault> {
-    let text = std::str::from_utf8(bytes).map_err(|_| Fault::Malformed)?;
-    let mut reader = Reader { text, position: 0 };
+pub(super) fn object(bytes: &[u8]) -> Result<BTreeMap<String, Value>, JsonFault> {
+    let text = std::str::from_utf8(bytes).map_err(|_| JsonFault::Malformed)?;
+    let mut reader = JsonReader { text, position: 0 };
     reader.skip_space();
     let mut members = BTreeMap::new();
     reader.members(1, |name, value| members.insert(name, value).is_none())?;
     reader.skip_space();
-    if reader.position == text.len() { Ok(members) } else { Err(Fault::Malformed) }
+    if reader.position == text.len() { Ok(members) } else { Err(JsonFault::Malformed) }
 }
 
-struct Reader<'a> {
+struct JsonReader<'a> {
     text: &'a str,
     position: usize,
 }
 
-impl Reader<'_> {
+impl JsonReader<'_> {
     fn peek(&self) -> Option<u8> {
         self.text.as_bytes().get(self.position).copied()
     }
 
-    fn next(&mut self) -> Result<u8, Fault> {
-        let byte = self.peek().ok_or(Fault::Malformed)?;
+    fn next(&mut self) -> Result<u8, JsonFault> {
+        let byte = self.peek().ok_or(JsonFault::Malformed)?;
         self.position += 1;
         Ok(byte)
     }
 
-    fn expect(&mut self, byte: u8) -> Result<(), Fault> {
-        if self.next()? == byte { Ok(()) } else { Err(Fault::Malformed) }
+    fn expect(&mut self, byte: u8) -> Result<(), JsonFault> {
+        if self.next()? == byte { Ok(()) } else { Err(JsonFault::Malformed) }
     }
 
     /// Skips `byte` if it comes next. Returns whether it did.
@@ -74,8 +74,8 @@ impl Reader<'_> {
         }
     }
 
-    fn value(&mut self, depth: u8) -> Result<Value, Fault> {
-        match self.peek().ok_or(Fault::Malformed)? {
+    fn value(&mut self, depth: u8) -> Result<Value, JsonFault> {
+        match self.peek().ok_or(JsonFault::Malformed)? {
             b'"' => self.string().map(Value::Text),
             b't' => self.literal("true", Value::Bool(true)),
             b'f' => self.literal("false", Value::Bool(false)),
@@ -90,16 +90,16 @@ impl Reader<'_> {
         }
     }
 
-    fn literal(&mut self, literal: &str, value: Value) -> Result<Value, Fault> {
+    fn literal(&mut self, literal: &str, value: Value) -> Result<Value, JsonFault> {
         if !self.text[self.position..].starts_with(literal) {
-            return Err(Fault::Malformed);
+            return Err(JsonFault::Malformed);
         }
         self.position += literal.len();
         Ok(value)
     }
 
     /// Reads an object at the nesting level `depth`. `keep` takes each member and returns whether its name is new.
-    fn members(&mut self, depth: u8, mut keep: impl FnMut(String, Value) -> bool) -> Result<(), Fault> {
+    fn members(&mut self, depth: u8, mut keep: impl FnMut(String, Value) -> bool) -> Result<(), JsonFault> {
         self.open(b'{', depth)?;
         if self.skip_byte(b'}') {
             return Ok(());
@@ -112,7 +112,7 @@ impl Reader<'_> {
             self.skip_space();
             let value = self.value(depth)?;
             if !keep(name, value) {
-                return Err(Fault::DuplicateName);
+                return Err(JsonFault::DuplicateName);
             }
             if self.reached_end(b'}')? {
                 return Ok(());
@@ -120,7 +120,7 @@ impl Reader<'_> {
         }
     }
 
-    fn array(&mut self, depth: u8) -> Result<(), Fault> {
+    fn array(&mut self, depth: u8) -> Result<(), JsonFault> {
         self.open(b'[', depth)?;
         if self.skip_byte(b']') {
             return Ok(());
@@ -134,9 +134,9 @@ impl Reader<'_> {
         }
     }
 
-    fn open(&mut self, bracket: u8, depth: u8) -> Result<(), Fault> {
+    fn open(&mut self, bracket: u8, depth: u8) -> Result<(), JsonFault> {
         if depth > DEPTH_MAX {
-            return Err(Fault::Malformed);
+            return Err(JsonFault::Malformed);
         }
         self.expect(bracket)?;
         self.skip_space();
@@ -144,16 +144,16 @@ impl Reader<'_> {
     }
 
     /// Reads what follows an element: `false` for a comma, `true` for the closing bracket.
-    fn reached_end(&mut self, bracket: u8) -> Result<bool, Fault> {
+    fn reached_end(&mut self, bracket: u8) -> Result<bool, JsonFault> {
         self.skip_space();
         match self.next()? {
             b',' => Ok(false),
             byte if byte == bracket => Ok(true),
-            _ => Err(Fault::Malformed),
+            _ => Err(JsonFault::Malformed),
         }
     }
 
-    fn string(&mut self) -> Result<String, Fault> {
+    fn string(&mut self) -> Result<String, JsonFault> {
         self.expect(b'"')?;
         let mut decoded = String::new();
         loop {
@@ -167,12 +167,12 @@ impl Reader<'_> {
             match self.next()? {
                 b'"' => return Ok(decoded),
                 b'\\' => decoded.push(self.escape()?),
-                _ => return Err(Fault::Malformed),
+                _ => return Err(JsonFault::Malformed),
             }
         }
     }
 
-    fn escape(&mut self) -> Result<char, Fault> {
+    fn escape(&mut self) -> Result<char, JsonFault> {
         Ok(match self.next()? {
             b'"' => '"',
             b'\\' => '\\',
@@ -183,38 +183,38 @@ impl Reader<'_> {
             b'r' => '\r',
             b't' => '\t',
             b'u' => return self.unicode(),
-            _ => return Err(Fault::Malformed),
+            _ => return Err(JsonFault::Malformed),
         })
     }
 
     /// Reads the character after `\u`. It may be written as a pair of surrogates. A single
     /// surrogate is refused, because it is not a character and readers treat it differently.
-    fn unicode(&mut self) -> Result<char, Fault> {
+    fn unicode(&mut self) -> Result<char, JsonFault> {
         let first = self.hex4()?;
         let code = if (0xd800..0xdc00).contains(&first) {
             self.expect(b'\\')?;
             self.expect(b'u')?;
             let second = self.hex4()?;
             if !(0xdc00..0xe000).contains(&second) {
-                return Err(Fault::Malformed);
+                return Err(JsonFault::Malformed);
             }
             0x10000 + ((first - 0xd800) << 10) + (second - 0xdc00)
         } else {
             first
         };
-        char::from_u32(code).ok_or(Fault::Malformed)
+        char::from_u32(code).ok_or(JsonFault::Malformed)
     }
 
-    fn hex4(&mut self) -> Result<u32, Fault> {
+    fn hex4(&mut self) -> Result<u32, JsonFault> {
         let mut code = 0;
         for _ in 0..4 {
             let digit = char::from(self.next()?).to_digit(16);
-            code = code << 4 | digit.ok_or(Fault::Malformed)?;
+            code = code << 4 | digit.ok_or(JsonFault::Malformed)?;
         }
         Ok(code)
     }
 
-    fn number(&mut self) -> Result<(), Fault> {
+    fn number(&mut self) -> Result<(), JsonFault> {
         self.skip_byte(b'-');
         if !self.skip_byte(b'0') {
             self.digits()?;
@@ -230,9 +230,9 @@ impl Reader<'_> {
     }
 
     /// Reads one digit or more.
-    fn digits(&mut self) -> Result<(), Fault> {
+    fn digits(&mut self) -> Result<(), JsonFault> {
         if !self.next()?.is_ascii_digit() {
-            return Err(Fault::Malformed);
+            return Err(JsonFault::Malformed);
         }
         while matches!(self.peek(), Some(b'0'..=b'9')) {
             self.position += 1;

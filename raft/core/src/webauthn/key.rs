@@ -47,10 +47,10 @@ pub struct BadCredentialKey;
 
 /// The public key of a credential: a valid point of its curve, or an RSA modulus.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct CredentialKey(Kind);
+pub struct CredentialKey(KeyAlgorithm);
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-enum Kind {
+enum KeyAlgorithm {
     Es256(VerifyingKey),
     EdDsa(PublicKey),
     /// The modulus, big-endian.
@@ -103,7 +103,7 @@ impl CredentialKey {
             return Err(BadCredentialKey);
         }
         let key = VerifyingKey::from_sec1_bytes(sec1).map_err(|_| BadCredentialKey)?;
-        Ok(CredentialKey(Kind::Es256(key)))
+        Ok(CredentialKey(KeyAlgorithm::Es256(key)))
     }
 
     /// The EdDSA key with these Ed25519 bytes.
@@ -113,7 +113,7 @@ impl CredentialKey {
     /// order. A signature under such a key could be valid for many messages.
     pub fn ed_dsa(key: PublicKey) -> Result<CredentialKey, BadCredentialKey> {
         sign::check_key(&key).map_err(|_| BadCredentialKey)?;
-        Ok(CredentialKey(Kind::EdDsa(key)))
+        Ok(CredentialKey(KeyAlgorithm::EdDsa(key)))
     }
 
     /// The RS256 key with this modulus, big-endian, and the exponent 65537.
@@ -124,30 +124,30 @@ impl CredentialKey {
         let has_top_bit = modulus.first().is_some_and(|it| it & 0x80 != 0);
         let is_odd = modulus.last().is_some_and(|it| it & 1 != 0);
         (has_top_bit && is_odd && RSA_MODULUS_LEN.contains(&modulus.len()))
-            .then(|| CredentialKey(Kind::Rs256(modulus.to_vec())))
+            .then(|| CredentialKey(KeyAlgorithm::Rs256(modulus.to_vec())))
             .ok_or(BadCredentialKey)
     }
 
     /// The lowest feature level at which a key of this kind may be enrolled.
     pub fn feature_level(&self) -> u64 {
         match &self.0 {
-            Kind::Es256(_) | Kind::EdDsa(_) => 1,
-            Kind::Rs256(_) => APPROVAL_LEVEL,
+            KeyAlgorithm::Es256(_) | KeyAlgorithm::EdDsa(_) => 1,
+            KeyAlgorithm::Rs256(_) => APPROVAL_LEVEL,
         }
     }
 
     /// The key's COSE encoding, as it is stored.
     pub fn to_cose(&self) -> Vec<u8> {
         match &self.0 {
-            Kind::Es256(key) => {
+            KeyAlgorithm::Es256(key) => {
                 let point = key.to_sec1_point(false);
                 // The bytes are tag, x and y. A verifying key is never the identity, which would
                 // have one byte.
                 let (x, y) = point.as_bytes()[1..].split_at(32);
                 [&ES256_X, x, &ES256_Y, y].concat()
             }
-            Kind::EdDsa(key) => [EDDSA_X.as_slice(), key.as_bytes()].concat(),
-            Kind::Rs256(modulus) => {
+            KeyAlgorithm::EdDsa(key) => [EDDSA_X.as_slice(), key.as_bytes()].concat(),
+            KeyAlgorithm::Rs256(modulus) => {
                 // The constructor limits the length, so it always fits into two bytes.
                 let length = u16::try_from(modulus.len()).unwrap_or(u16::MAX);
                 let length = length.to_be_bytes();
@@ -160,7 +160,7 @@ impl CredentialKey {
     pub(super) fn verify(&self, message: &[u8], signature: &[u8]) -> Result<(), AssertionRefused> {
         let malformed = AssertionRefused::SignatureMalformed;
         let holds = match &self.0 {
-            Kind::Es256(key) => {
+            KeyAlgorithm::Es256(key) => {
                 let parsed = ecdsa::Signature::from_der(signature).map_err(|_| malformed)?;
                 // The decoder may accept other encodings. Only the canonical one counts.
                 if parsed.to_der().as_bytes() != signature {
@@ -168,12 +168,12 @@ impl CredentialKey {
                 }
                 key.verify(message, &parsed).is_ok()
             }
-            Kind::EdDsa(key) => {
+            KeyAlgorithm::EdDsa(key) => {
                 let parsed = Signature(signature.try_into().map_err(|_| malformed)?);
                 sign::verify(key, message, &parsed).is_ok()
             }
-            Kind::Rs256(modulus) if signature.len() != modulus.len() => return Err(malformed),
-            Kind::Rs256(modulus) => rs256_holds(modulus, message, signature),
+            KeyAlgorithm::Rs256(modulus) if signature.len() != modulus.len() => return Err(malformed),
+            KeyAlgorithm::Rs256(modulus) => rs256_holds(modulus, message, signature),
         };
         if holds { Ok(()) } else { Err(AssertionRefused::BadSignature) }
     }

@@ -91,7 +91,7 @@ impl Case {
     }
 
     /// Signs the case with a key of this kind, and verifies the assertion.
-    pub(super) fn verdict_for(&self, algorithm: Algorithm) -> Result<Verified, AssertionRefused> {
+    pub(super) fn verdict_for(&self, algorithm: Algorithm) -> Result<VerifiedAssertion, AssertionRefused> {
         let id = self.credential_id.clone();
         let authenticator = match algorithm {
             Algorithm::Es256 => SoftAuthenticator::es256(&[9; 32], id, 0).unwrap(),
@@ -112,7 +112,7 @@ impl Case {
     }
 
     /// The result, which must be equal for both algorithms.
-    pub(super) fn verdict(&self) -> Result<Verified, AssertionRefused> {
+    pub(super) fn verdict(&self) -> Result<VerifiedAssertion, AssertionRefused> {
         let first = self.verdict_for(Algorithm::Es256);
         assert_eq!(first, self.verdict_for(Algorithm::EdDsa));
         first
@@ -261,7 +261,7 @@ fn stray_bits(text: &str) -> String {
 
 #[test]
 fn a_good_assertion_is_accepted() {
-    let verified = Verified { counter: 5, backup_eligible: false, backed_up: false };
+    let verified = VerifiedAssertion { counter: 5, backup_eligible: false, backed_up: false };
     assert_eq!(Case::good().verdict(), Ok(verified));
 }
 

@@ -54,7 +54,7 @@ fn a_mission_continues_from_a_snapshot_after_any_entry() {
             apply(&mut next, position, entry);
         }
         assert_eq!(next.digest(), world.state.digest());
-        assert_eq!(next.head(), world.state.head());
+        assert_eq!(next.tree_head(), world.state.tree_head());
     }
 }
 

@@ -44,7 +44,7 @@ fn a_mapped_account_uses_its_grant_and_persons_decide_for_any_other() {
             world.carry_to(request, "persons");
             world.carry(request).unwrap();
             let (review, mut bob) = (world.intent_of(request), bob());
-            assert_eq!(world.step_of(request), Some(Step::Persons(review, vec![id("bob")])));
+            assert_eq!(world.step_of(request), Some(QueueStep::Persons { intent: review, persons: vec![id("bob")] }));
             let challenge = world.challenge(review, &bob);
             world.ok(record(&world.approve(challenge, &mut bob)));
         }
@@ -89,7 +89,10 @@ fn the_person_of_an_account_cannot_approve_its_landing() {
     world.governance_mut().subjects.get_mut(&id("bob")).unwrap().scopes.push(id("repo"));
     let request = world.ask_with("gate", 2, for_account(MAPPED, "bob", true)).unwrap();
     world.carry_to(request, "persons");
-    assert_eq!(world.step_of(request), Some(Step::Persons(world.intent_of(request), vec![id("alice")])));
+    assert_eq!(
+        world.step_of(request),
+        Some(QueueStep::Persons { intent: world.intent_of(request), persons: vec![id("alice")] })
+    );
 }
 
 #[test]

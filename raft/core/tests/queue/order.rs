@@ -35,7 +35,7 @@ pub(crate) fn an_entry_is_not_blamed_for_the_failure_of_an_earlier_one() {
     world.carry_to(first, "checks");
     world.carry_to(second, "checks");
     world.run_check(second, failure).unwrap();
-    assert_eq!(world.step_of(second), Some(Step::Behind(first)));
+    assert_eq!(world.step_of(second), Some(QueueStep::Behind(first)));
     world.run_check(first, failure).unwrap();
     world.carry_to(first, "check_failed");
     assert!(world.end_of(first).receipt.is_some());

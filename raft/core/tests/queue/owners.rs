@@ -191,14 +191,17 @@ fn a_review_waits_for_its_owners_and_covers_no_further_owner() {
     let [owned, free] = [2, 4].map(|it| world.ask("agent", it));
     build(&mut world, owned, "web/a");
     world.carry_to(owned, "persons");
-    assert_eq!(world.step_of(owned), Some(Step::Persons(world.intent_of(owned), vec![id("alice")])));
+    assert_eq!(
+        world.step_of(owned),
+        Some(QueueStep::Persons { intent: world.intent_of(owned), persons: vec![id("alice")] })
+    );
     build(&mut world, free, "a");
     assert!(!world.carry_to(free, "landed").contains("persons"));
     build(&mut world, owned, "web/a pay/a");
     world.carry_to(owned, "persons");
     world.carry(owned).unwrap();
     let review = world.intent_of(owned);
-    assert_eq!(world.step_of(owned), Some(Step::Persons(review, vec![id("bob")])));
+    assert_eq!(world.step_of(owned), Some(QueueStep::Persons { intent: review, persons: vec![id("bob")] }));
     approve(&mut world, review, bob());
     world.carry_to(owned, "landed");
     assert_replays(&world);

@@ -68,7 +68,7 @@ impl World {
     }
 
     pub(crate) fn main_head(&self) -> u8 {
-        self.state.authority.head_of(&main_ref()).map_or(BASE, |it| it.0[0])
+        self.state.authority.tip_of(&main_ref()).map_or(BASE, |it| it.0[0])
     }
 
     pub(crate) fn queue_command(&mut self, subject: &str, act: &QueueAct) -> RawCommand {
@@ -130,7 +130,7 @@ impl World {
         end.expect("the request must have ended")
     }
 
-    pub(crate) fn step_of(&self, request: Digest) -> Option<Step> {
+    pub(crate) fn step_of(&self, request: Digest) -> Option<QueueStep> {
         self.state.authority.queue_plan(|_| true).into_iter().find(|it| it.0.id == request).map(|it| it.1)
     }
 
@@ -138,18 +138,20 @@ impl World {
     pub(crate) fn phase(&self, request: Digest) -> String {
         let word = match self.step_of(request) {
             None => return self.end_of(request).cause.to_string(),
-            Some(Step::List(_)) => "list",
-            Some(Step::Build(..) | Step::BuildChild(..)) => "build",
-            Some(Step::RequestCheck(_)) => "request_check",
-            Some(Step::Checks(_)) => "checks",
-            Some(Step::Behind(_)) => "behind",
-            Some(Step::Reserved) => "reserved",
-            Some(Step::Forge(_)) => "forge",
-            Some(Step::Freeze(_)) => "freeze",
-            Some(Step::Persons(..)) => "persons",
-            Some(Step::Decision(it) | Step::Move(it)) => self.after_decision(it).map_or("authorize", |it| it.0),
-            Some(Step::Drop(_)) => "drop",
-            Some(Step::End(_)) => "end",
+            Some(QueueStep::List(_)) => "list",
+            Some(QueueStep::Build { .. } | QueueStep::BuildChild { .. }) => "build",
+            Some(QueueStep::RequestCheck(_)) => "request_check",
+            Some(QueueStep::Checks(_)) => "checks",
+            Some(QueueStep::Behind(_)) => "behind",
+            Some(QueueStep::Reserved) => "reserved",
+            Some(QueueStep::Forge(_)) => "forge",
+            Some(QueueStep::Freeze(_)) => "freeze",
+            Some(QueueStep::Persons { .. }) => "persons",
+            Some(QueueStep::Decision(it) | QueueStep::Move(it)) => {
+                self.after_decision(it).map_or("authorize", |it| it.0)
+            }
+            Some(QueueStep::Drop(_)) => "drop",
+            Some(QueueStep::End(_)) => "end",
         };
         word.to_owned()
     }
@@ -175,8 +177,8 @@ impl World {
     /// The build that is due, after `alter` has changed it.
     pub(crate) fn build_act(&self, request: Digest, alter: impl FnOnce(&mut CandidateBuild)) -> QueueAct {
         let (onto, base) = match self.step_of(request) {
-            Some(Step::Build(onto, _)) => (onto, BASE),
-            Some(Step::BuildChild(onto, _, parent)) => (onto, parent.commit.0[0]),
+            Some(QueueStep::Build { onto, .. }) => (onto, BASE),
+            Some(QueueStep::BuildChild { onto, parent, .. }) => (onto, parent.commit.0[0]),
             other => panic!("no build is due: {other:?}"),
         };
         let (onto, head) = (onto.unwrap_or(object(BASE)), &self.entry(request).request.land.new);
@@ -252,19 +254,19 @@ impl World {
     /// The responsible party makes the next step of a request. Checks pass, and Alice approves.
     pub(crate) fn carry(&mut self, request: Digest) -> Result<Accepted, Refusal> {
         let command = match self.step_of(request).ok_or(Refusal::UnknownIntent)? {
-            Step::Behind(_) | Step::Reserved | Step::Forge(_) => return Err(Refusal::NotDue),
-            Step::List(above) => {
+            QueueStep::Behind(_) | QueueStep::Reserved | QueueStep::Forge(_) => return Err(Refusal::NotDue),
+            QueueStep::List(above) => {
                 let head = self.entry(request).request.land.new.0[0];
                 let parent = above.as_ref().map_or(0, |it| it.0[0] - BASE);
                 self.queue_command("gate", &QueueAct::List(request, above, contents_of(head, head - BASE, parent)))
             }
-            Step::Build(..) | Step::BuildChild(..) => return self.build(request, |_| {}),
-            Step::Checks(_) => return self.run_check(request, |_| {}),
-            Step::Persons(intent, _) => self.approval_of_alice(intent),
-            Step::Decision(it) | Step::Move(it) => {
+            QueueStep::Build { .. } | QueueStep::BuildChild { .. } => return self.build(request, |_| {}),
+            QueueStep::Checks(_) => return self.run_check(request, |_| {}),
+            QueueStep::Persons { intent, .. } => self.approval_of_alice(intent),
+            QueueStep::Decision(it) | QueueStep::Move(it) => {
                 self.after_decision(it).map_or_else(|| self.decision_of(it), |it| it.1)
             }
-            Step::RequestCheck(_) | Step::Freeze(_) | Step::Drop(_) | Step::End(_) => {
+            QueueStep::RequestCheck(_) | QueueStep::Freeze(_) | QueueStep::Drop(_) | QueueStep::End(_) => {
                 self.queue_command("gate", &QueueAct::Advance(request))
             }
         };

@@ -52,7 +52,7 @@ fn a_review_needs_as_many_persons_as_any_decision() {
     world.carry_to(request, "persons");
     world.carry(request).unwrap();
     let (review, mut bob) = (world.intent_of(request), bob());
-    assert_eq!(world.step_of(request), Some(Step::Persons(review, vec![id("bob")])));
+    assert_eq!(world.step_of(request), Some(QueueStep::Persons { intent: review, persons: vec![id("bob")] }));
     let challenge = world.challenge(review, &bob);
     let approval = world.approve(challenge, &mut bob);
     world.ok(record(&approval));

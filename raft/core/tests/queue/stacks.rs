@@ -20,7 +20,7 @@ fn stack() -> (World, Digest, Digest) {
 fn a_child_waits_for_its_parent_and_lands_only_its_own_commits() {
     let (mut world, parent, child) = stack();
     world.carry_to(parent, "outcome");
-    assert_eq!(world.step_of(child), Some(Step::Behind(parent)));
+    assert_eq!(world.step_of(child), Some(QueueStep::Behind(parent)));
     world.carry_to(parent, "landed");
     world.carry_to(child, "authorize");
     assert_eq!(world.intent(world.intent_of(child)).request.unwrap().base, object(BASE + 2));

@@ -1,8 +1,7 @@
 //! Decides the answers that persons sign about a mission: they confirm its scope, judge a step, waive a proof, unblock
 //! a branch, or end the mission. An answer permits no action, so a RED blocks a yes only if the RED names that person.
 //!
-//! A *founder* is a person whose key may decide `land`, and who has the scopes of the mission's realms. The brief can
-//! also name *contacts*. They confirm the scope and judge the acceptance steps, but decide nothing else.
+//! Founders may give every answer. The brief's contacts only confirm the scope and judge the acceptance steps.
 
 use redlatch_types::limits::TEAM_LEVEL;
 use redlatch_types::records::{
@@ -11,7 +10,7 @@ use redlatch_types::records::{
 };
 use redlatch_types::{Refusal, SubjectId};
 
-use super::{LiveMission, close, recorded};
+use super::{CurrentPosition, LiveMission, close, recorded};
 use crate::admit::SignedMissionAnswer;
 use crate::authority::Authority;
 use crate::guard::{Decision, ensure, require};
@@ -21,11 +20,11 @@ use crate::planted::Bug;
 /// Records a person's answer, if the question is still the same.
 pub(crate) fn answer(state: &Authority, answer: &SignedMissionAnswer) -> Decision {
     let record = &answer.record;
-    // An answer may name an earlier head, if no event since then has changed the question.
+    // An answer may name an earlier event, if no event since then has changed the question.
     let with_same_question =
-        state.mission(record.mission).filter(|it| (it.question_head()..it.head).contains(&record.head));
-    let head = with_same_question.map_or(record.head, |it| it.head);
-    let live = LiveMission::at(state, record.mission, head)?;
+        state.mission(record.mission).filter(|mission| (mission.question_head()..mission.head).contains(&record.head));
+    let event_number = with_same_question.map_or(record.head, |it| it.head);
+    let live = LiveMission::at(state, record.mission, event_number)?;
     let expected = record.to_sign(&live.governance.scope());
     let person = check_person_signed(state, live.governance, &expected, &answer.assertion)?;
     let question = live.mission.question(&record.decision);
@@ -34,7 +33,7 @@ pub(crate) fn answer(state: &Authority, answer: &SignedMissionAnswer) -> Decisio
     require(is_same, Refusal::CandidateMismatch, Bug::AnyQuestionAnswered)?;
     let change = decide(&live, person, record)?;
     let basis = MissionBasis::Answer(Box::new(record.clone()));
-    Ok(recorded(record.mission, head, change, basis))
+    Ok(recorded(record.mission, event_number, change, basis))
 }
 
 /// Checks that the person may give this answer, and returns the change that the answer causes.
@@ -44,7 +43,7 @@ fn decide(live: &LiveMission<'_>, person: &SubjectId, answer: &MissionAnswer) ->
         // The agent has asked to give up, so a yes ends the mission as failed.
         MissionDecision::Approve if live.mission.path.last().is_some_and(|it| live.mission.asks_to_give_up(it)) => {
             check_founder(live, person)?;
-            close::without_success(live, MissionDisposition::Failed)
+            close::end_without_success(live, MissionDisposition::Failed)
         }
         MissionDecision::Approve => {
             check_judge(live, person)?;
@@ -70,27 +69,27 @@ fn decide(live: &LiveMission<'_>, person: &SubjectId, answer: &MissionAnswer) ->
         }
         MissionDecision::Close(disposition) => {
             check_end(live, person, &answer.reason, *disposition)?;
-            close::without_success(live, *disposition)
+            close::end_without_success(live, *disposition)
         }
         MissionDecision::WaiveCleanup(disposition) => {
             check_founder(live, person)?;
             check_end(live, person, &answer.reason, *disposition)?;
-            close::closed(live, *disposition, &[])
+            close::final_record(live, *disposition, &[])
         }
     }
 }
 
-/// Whether the person is a founder of this mission.
+/// Whether the person's key may decide `land`, and the person has the scopes of the mission's realms.
 pub(super) fn is_founder(live: &LiveMission<'_>, person: &SubjectId) -> bool {
     decides_landings(live, person) && has_scopes(live, person)
 }
 
-/// Whether the person's scopes include every realm of the mission. A place in the brief is a realm if an unrevoked gate
-/// has that place in its own scopes. Always true below `TEAM_LEVEL`.
+/// Whether the person's scopes include every realm of the mission. An entry of `places` is a realm if an unrevoked gate
+/// has it in its own scopes. Always true below `TEAM_LEVEL`.
 fn has_scopes(live: &LiveMission<'_>, person: &SubjectId) -> bool {
     let subjects = live.governance.subjects.values();
-    let gates = subjects.filter(|it| it.actor_kind == ActorKind::Gate && it.revoked_at.is_none());
-    let mut realms = gates.flat_map(|it| &it.scopes).filter(|it| live.mission.scope.places.contains(it));
+    let gates = subjects.filter(|subject| subject.actor_kind == ActorKind::Gate && subject.revoked_at.is_none());
+    let mut realms = gates.flat_map(|it| &it.scopes).filter(|realm| live.mission.scope.places.contains(realm));
     live.governance.feature_level < TEAM_LEVEL
         || live.governance.enrolled(person).is_some_and(|identity| realms.all(|it| identity.scopes.contains(it)))
 }
@@ -135,7 +134,7 @@ fn confirm(live: &LiveMission<'_>, person: &SubjectId) -> Result<MissionChange, 
     let readiness = mission.readiness.as_ref();
     let is_ready = readiness.is_some_and(|it| now < it.expires_at);
     ensure(is_ready, Refusal::Expired)?;
-    let confirms = |it: &SubjectId| it == person || mission.confirmed_by.contains(it);
+    let confirms = |contact: &SubjectId| contact == person || mission.confirmed_by.contains(contact);
     let has_founder = is_founder(live, person) || mission.confirmed_by.iter().any(|it| is_founder(live, it));
     let is_complete = has_founder && contacts.iter().all(confirms);
     Ok(MissionChange::Confirmed(person.clone(), is_complete))
@@ -155,7 +154,7 @@ fn decline(live: &LiveMission<'_>, person: &SubjectId) -> Result<MissionChange, 
 /// Refuses a person who may not judge the current contract. The person behind the agent never
 /// judges the agent's work.
 fn check_judge(live: &LiveMission<'_>, person: &SubjectId) -> Result<(), Refusal> {
-    let (position, contract) = live.current()?;
+    let CurrentPosition { position, contract } = live.current()?;
     let is_judged = contract.method == ProofMethod::Judgement;
     ensure(is_judged, Refusal::WrongState)?;
     // A `Stalled` branch is the journal's question whether to go on. The answer judges no work, so the person behind
@@ -171,7 +170,7 @@ fn check_judge(live: &LiveMission<'_>, person: &SubjectId) -> Result<(), Refusal
 
 /// Lets the work go on although the active branch has no proof. The branch stays open.
 fn unblock(live: &LiveMission<'_>, branch: u64) -> Result<MissionChange, Refusal> {
-    let (position, _) = live.current()?;
+    let position = live.current()?.position;
     ensure(position.branch == Some(branch), Refusal::WrongState)?;
     Ok(MissionChange::BranchUnblocked(branch))
 }
@@ -193,7 +192,7 @@ fn check_end(
     let is_possible = match disposition {
         MissionDisposition::Complete => false,
         MissionDisposition::Failed | MissionDisposition::Cancelled => true,
-        MissionDisposition::Superseded => live_missions.any(|it| it.scope.supersedes == Some(live.number)),
+        MissionDisposition::Superseded => live_missions.any(|mission| mission.scope.supersedes == Some(live.number)),
     };
     let matches_pending_end = live.mission.closing.as_ref().is_some_and(|it| it.disposition == disposition);
     ensure(is_possible || matches_pending_end, Refusal::WrongState)

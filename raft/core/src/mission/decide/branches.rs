@@ -1,8 +1,7 @@
 //! Decides the commands that open, enter or park a branch: an extra step for something that the brief did not foresee.
 //!
-//! A *blocking* branch interrupts the work, and is pushed onto the mission's path, the stack of its positions. Only the
-//! last branch on the path is active. Other open branches wait until the agent *enters* them, or *parks* them for a
-//! later mission.
+//! A blocking branch interrupts the work at once. Any other branch waits until the agent enters it, or parks it for a
+//! later mission. Only the last branch on the mission's path is active.
 
 use redlatch_types::limits::{MISSION_BRANCHES_MAX, MISSION_NESTED_BRANCHES_MAX};
 use redlatch_types::records::{BranchKind, MissionBranch, MissionChange, OpenBranch, ProofMethod, StepPhase};
@@ -10,7 +9,7 @@ use redlatch_types::{Digest, Refusal};
 
 use super::{LiveMission, runs};
 use crate::guard::ensure;
-use crate::mission::heads;
+use crate::mission::tips_digest;
 use crate::planted::Bug;
 
 /// Opens a branch. If an open branch has the same cause, no second branch opens. The existing branch is then entered if
@@ -39,8 +38,8 @@ pub(super) fn open(live: &LiveMission<'_>, branch: &MissionBranch) -> Result<Mis
         contract: branch.contract.frozen(),
         amount: branch.amount,
     };
-    let heads = if branch.is_blocking { heads_at_interruption(live)? } else { heads(live.state, mission) };
-    Ok(MissionChange::BranchOpened(Box::new(opened), heads))
+    let tips = if branch.is_blocking { tips_at_interruption(live)? } else { tips_digest(live.state, mission) };
+    Ok(MissionChange::BranchOpened(Box::new(opened), tips))
 }
 
 /// Checks that the branch is complete, and that its method of proof and its amount fit its kind.
@@ -65,19 +64,19 @@ fn check(live: &LiveMission<'_>, branch: &MissionBranch) -> Result<(), Refusal> 
     runs::check_branch(live, branch)
 }
 
-/// Returns the digest of the current heads of the mission's refs, which is stored when a branch interrupts the work.
+/// Returns the digest of the current tips of the mission's refs, which is stored when a branch interrupts the work.
 /// Refuses if one more branch would exceed the limit on nesting.
-fn heads_at_interruption(live: &LiveMission<'_>) -> Result<Digest, Refusal> {
+fn tips_at_interruption(live: &LiveMission<'_>) -> Result<Digest, Refusal> {
     // The first position is the step and not a branch, so the length is the depth that the new branch will have.
     let has_room = live.mission.path.len() <= MISSION_NESTED_BRANCHES_MAX;
     ensure(has_room, Refusal::LimitExceeded)?;
-    Ok(heads(live.state, live.mission))
+    Ok(tips_digest(live.state, live.mission))
 }
 
 /// Makes a waiting branch the current position.
 pub(super) fn enter(live: &LiveMission<'_>, number: u64) -> Result<MissionChange, Refusal> {
     check_waits(live, number)?;
-    Ok(MissionChange::BranchEntered(number, heads_at_interruption(live)?))
+    Ok(MissionChange::BranchEntered(number, tips_at_interruption(live)?))
 }
 
 /// Leaves a branch to a later mission.

@@ -1,9 +1,8 @@
 //! Decides the end of a mission: completing, cancelling, giving up, and an end by a founder. The end also ends the
 //! mission's open intents, and the mission leaves the state. Its committed intents stay until they expire.
 //!
-//! The *cleanup* consists of the unproven reset steps, and of the checkouts that workers have not reported as removed.
-//! An end without success has two events if some cleanup remains. `Closing` ends the work at once, and
-//! `Closed` follows after the cleanup, or with a founder's waiver.
+//! An end without success has two events if reset steps are unproven, or if workers have not removed their checkouts.
+//! `Closing` ends the work at once, and `Closed` follows after that cleanup, or with a founder's waiver.
 
 use redlatch_types::limits::CLOSING_LEVEL;
 use redlatch_types::records::{Cleanup, Intent, LongText, MissionChange, MissionDisposition, MissionEnd, Text};
@@ -26,14 +25,14 @@ pub(super) fn complete(live: &LiveMission<'_>, carry_forward: &[LongText]) -> Re
     require(is_proven, Refusal::NotProven, Bug::ClosesUnproven)?;
     require(mission.work.uncleaned.is_empty(), Refusal::NotProven, Bug::ClosesUncleaned)?;
     check_may_step(live.state, live.number, &mission.agent)?;
-    closed(live, MissionDisposition::Complete, carry_forward)
+    final_record(live, MissionDisposition::Complete, carry_forward)
 }
 
 /// Cancels a mission that persons have not confirmed yet. Such a mission has done no work, so it needs no cleanup.
 pub(super) fn cancel(live: &LiveMission<'_>) -> Result<MissionChange, Refusal> {
     let is_draft = !live.has_slot() && !live.is_queued();
     ensure(is_draft, Refusal::WrongState)?;
-    closed(live, MissionDisposition::Cancelled, &[])
+    final_record(live, MissionDisposition::Cancelled, &[])
 }
 
 /// Ends a mission as failed, at its agent's request. Refuses while a RED stops the mission, because the agent could
@@ -44,21 +43,21 @@ pub(super) fn give_up(live: &LiveMission<'_>, reason: &Text) -> Result<MissionCh
     ensure(!reason.as_str().trim().is_empty(), Refusal::Incomplete)?;
     check_no_red(live)?;
     let mission = live.mission;
-    let is_blocked = mission.path.iter().any(|it| it.branch.is_some() && !mission.may_leave(it));
+    let is_blocked = mission.path.iter().any(|position| position.branch.is_some() && !mission.may_leave(position));
     if is_blocked && live.governance.feature_level >= CLOSING_LEVEL && !Bug::GivesUpOverBlocker.planted() {
         ensure(!mission.path.iter().any(|it| mission.asks_to_give_up(it)), Refusal::MissionBlocked)?;
         return work::give_up_question(live.state, live.number).ok_or(Refusal::WrongState);
     }
-    without_success(live, MissionDisposition::Failed)
+    end_without_success(live, MissionDisposition::Failed)
 }
 
-/// Ends the mission at once if no cleanup remains. Otherwise ends only the work, and the mission is then *closing*.
-pub(super) fn without_success(
+/// Ends the mission at once if no cleanup remains. Otherwise ends only the work, with `Closing`.
+pub(super) fn end_without_success(
     live: &LiveMission<'_>,
     disposition: MissionDisposition,
 ) -> Result<MissionChange, Refusal> {
     if open_cleanup(live).is_none() || Bug::FailsUncleaned.planted() {
-        return closed(live, disposition, &[]);
+        return final_record(live, disposition, &[]);
     }
     ensure(live.mission.closing.is_none(), Refusal::NotProven)?;
     Ok(MissionChange::Closing(disposition, intents_to_end(live, disposition)?))
@@ -72,7 +71,7 @@ pub(in crate::mission) fn end_after_cleanup(state: &Authority, number: MissionNu
     let live = LiveMission::at(state, number, mission.head).ok()?;
     let is_unstopped = check_no_red(&live).is_ok() || Bug::ClosingIgnoresRed.planted();
     let is_clean = mission.branches.is_empty() && mission.open_cleanup().is_none();
-    if is_unstopped && is_clean { closed(&live, disposition, &[]).ok() } else { None }
+    if is_unstopped && is_clean { final_record(&live, disposition, &[]).ok() } else { None }
 }
 
 /// The cleanup that remains. `None` if nothing remains, or if the feature level does not wait for a cleanup.
@@ -80,8 +79,8 @@ fn open_cleanup(live: &LiveMission<'_>) -> Option<Cleanup> {
     live.mission.open_cleanup().filter(|_| live.governance.feature_level >= CLOSING_LEVEL)
 }
 
-/// Builds the close packet: the final record of the mission, which also ends the mission's intents.
-pub(super) fn closed(
+/// Builds the final record of the mission, which also ends the mission's intents.
+pub(super) fn final_record(
     live: &LiveMission<'_>,
     disposition: MissionDisposition,
     carry_forward: &[LongText],
@@ -121,16 +120,16 @@ fn intents_to_end(live: &LiveMission<'_>, disposition: MissionDisposition) -> Re
     }
     let state = live.state;
     let id = live.number.id();
-    let belongs_to_mission = |it: &Intent| it.mission_id.as_ref() == Some(&id);
+    let belongs_to_mission = |intent: &Intent| intent.mission_id.as_ref() == Some(&id);
     let mut rollbacks = state.rollbacks.values();
-    let prevents_end = rollbacks.any(|it| {
+    let prevents_end = rollbacks.any(|rollback| {
         let has_ended = match disposition {
-            MissionDisposition::Complete => it.is_done(),
+            MissionDisposition::Complete => rollback.is_done(),
             MissionDisposition::Failed | MissionDisposition::Cancelled | MissionDisposition::Superseded => {
-                it.has_outcome()
+                rollback.has_outcome()
             }
         };
-        let intent = state.intents.get(&it.order.intent_digest);
+        let intent = state.intents.get(&rollback.order.intent_digest);
         !has_ended && intent.is_some_and(|undone| belongs_to_mission(&undone.intent))
     });
     ensure(!prevents_end, Refusal::WrongState)?;

@@ -1,6 +1,5 @@
-//! Decides the two commands that come before persons confirm a mission. The first proposes the brief, and creates
-//! a *draft*. The second stores the *readiness record*: the agent's statement that the work can begin, with its cost
-//! and an expiry time.
+//! Decides the two commands that come before persons confirm a mission. The first proposes the brief. With the second,
+//! the agent states that the work can begin, what it will cost, and until when that statement holds.
 
 use redlatch_types::limits::{MISSION_DRAFTS_PER_SUBJECT_MAX, MISSIONS_LIVE_MAX};
 use redlatch_types::records::{
@@ -8,7 +7,7 @@ use redlatch_types::records::{
 };
 use redlatch_types::{Canonical, Digest, MissionNumber, Refusal, SubjectId};
 
-use super::{LiveMission, check_worker, runs};
+use super::{LiveMission, check_may_be_agent, runs};
 use crate::authority::Authority;
 use crate::evidence_rules::{check_built, check_release_terms};
 use crate::guard::ensure;
@@ -27,19 +26,20 @@ pub(super) fn draft(
     let is_next = request.mission == last.next() && request.head == 0;
     ensure(is_next, Refusal::StaleHead)?;
     brief.check().map_err(|_| Refusal::Incomplete)?;
-    let are_specs_known = brief.manifest().is_none_or(|it| it.terms.has_specs_known_at(governance.feature_level));
+    let are_specs_known =
+        brief.manifest().is_none_or(|manifest| manifest.terms.has_specs_known_at(governance.feature_level));
     ensure(are_specs_known, Refusal::Incomplete)?;
     let live_count = missions.map_or(0, |it| it.live.len());
-    let drafts = missions.map_or(0, |it| drafts_of(it, &proposer.subject_id));
+    let drafts = missions.map_or(0, |missions| drafts_of(missions, &proposer.subject_id));
     let has_room = live_count < MISSIONS_LIVE_MAX && drafts < MISSION_DRAFTS_PER_SUBJECT_MAX;
     ensure(has_room, Refusal::LimitExceeded)?;
-    check_worker(governance, &brief.agent)?;
+    check_may_be_agent(governance, &brief.agent)?;
     if let Some(manifest) = brief.manifest() {
         check_release_terms(governance, &manifest.terms, [&proposer.subject_id, &brief.agent])?;
         check_built(state, manifest, [&proposer.subject_id, &brief.agent])?;
         state.check_landed(manifest).map_err(|it| it.refusal())?;
     }
-    brief.steps.iter().try_for_each(|it| runs::check_terms(governance, &it.terms))?;
+    brief.steps.iter().try_for_each(|step| runs::check_terms(governance, &step.terms))?;
     // Every contact must confirm, so the mission could never start if a contact were not enrolled.
     let mut contacts = brief.contacts.iter();
     let can_confirm = contacts.all(|it| governance.enrolled(it).is_some());
@@ -63,7 +63,7 @@ pub(super) fn draft(
 fn drafts_of(missions: &Missions, proposer: &SubjectId) -> usize {
     let is_draft = |number: &MissionNumber| missions.slot != Some(*number) && !missions.queue.contains(number);
     let live_missions = missions.live.iter();
-    live_missions.filter(|(number, it)| it.proposer == *proposer && is_draft(number)).count()
+    live_missions.filter(|(number, mission)| mission.proposer == *proposer && is_draft(number)).count()
 }
 
 /// Stores a readiness record. Persons must confirm the mission after it, so a new record takes the

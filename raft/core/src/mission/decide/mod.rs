@@ -7,8 +7,8 @@
 //! This file dispatches the commands of agents, and has the checks that the families share. It also has the checks that
 //! missions add to ordinary proposals and intents.
 //!
-//! When a worker takes over a mission, the worker becomes the mission's agent. The previous agent is then
-//! the *principal*, for which the workers act.
+//! When a worker takes over a mission, the worker becomes the mission's agent. The workers then act for the previous
+//! agent, the *principal*.
 
 mod answers;
 mod branches;
@@ -39,12 +39,12 @@ use crate::client::{ClientCheck, EnvelopeFields, check_client, origination};
 use crate::fence::{check_stop_path, fence, one_step_per_entry};
 use crate::guard::{Decision, ensure, require};
 use crate::planted::Bug;
-use crate::scope::Act;
+use crate::scope::PositiveAct;
 
 /// The realm that stands for money. A realm whose name begins with `money/` counts as money too.
 const MONEY_REALM: &str = "money";
 
-/// A live mission at the head that a command expects.
+/// A live mission whose last event is the one that a command expects.
 struct LiveMission<'a> {
     state: &'a Authority,
     governance: &'a Governance,
@@ -52,13 +52,18 @@ struct LiveMission<'a> {
     mission: &'a Mission,
 }
 
+struct CurrentPosition<'a> {
+    position: &'a Position,
+    contract: &'a FrozenContract,
+}
+
 impl<'a> LiveMission<'a> {
-    /// Looks up the mission, and refuses unless `head` is the number of its last event. So a repeated command changes
-    /// nothing, and of two commands with the same head only the first is accepted.
-    fn at(state: &'a Authority, number: MissionNumber, head: u64) -> Result<Self, Refusal> {
+    /// Looks up the mission, and refuses unless `event_number` is that of its last event. So a repeated command changes
+    /// nothing, and of two commands with the same number only the first is accepted.
+    fn at(state: &'a Authority, number: MissionNumber, event_number: u64) -> Result<Self, Refusal> {
         let governance = state.governance.as_ref().ok_or(Refusal::NoGenesis)?;
         let mission = state.mission(number).ok_or(Refusal::UnknownMission)?;
-        require(mission.head == head, Refusal::StaleHead, Bug::MissionHeadIgnored)?;
+        require(mission.head == event_number, Refusal::StaleHead, Bug::MissionHeadIgnored)?;
         Ok(LiveMission { state, governance, number, mission })
     }
 
@@ -74,20 +79,20 @@ impl<'a> LiveMission<'a> {
     /// Returns the current position and its contract. Refuses if the mission has nothing to prove, or if the position
     /// is already proven, is stalled, or waits for its panel. Before the mission opens, only a readiness step can be
     /// current.
-    fn current(&self) -> Result<(&'a Position, &'a FrozenContract), Refusal> {
+    fn current(&self) -> Result<CurrentPosition<'a>, Refusal> {
         let is_stalled = self.mission.current_progress().is_some_and(|it| it.stall.is_some());
         let position = self.mission.path.last().filter(|_| !is_stalled);
-        let position = position.filter(|it| it.proof.is_none() && self.mission.awaited_panel().is_none());
+        let position = position.filter(|position| position.proof.is_none() && self.mission.awaited_panel().is_none());
         match (position, self.mission.current_contract()) {
-            (Some(position), Some(contract)) => Ok((position, contract)),
+            (Some(position), Some(contract)) => Ok(CurrentPosition { position, contract }),
             _ => Err(Refusal::WrongState),
         }
     }
 
     /// Refuses a repository, host or exporter that the scope does not list.
-    fn check_places(&self, places: &[Name]) -> Result<(), Refusal> {
+    fn check_listed_in_scope(&self, places: &[Name]) -> Result<(), Refusal> {
         let listed = &self.mission.scope.places;
-        let all_listed = places.iter().all(|place| listed.contains(place));
+        let all_listed = places.iter().all(|realm| listed.contains(realm));
         require(all_listed, Refusal::Unauthorized, Bug::PlacesUnchecked)
     }
 
@@ -124,7 +129,7 @@ pub(crate) fn command(state: &Authority, command: &ClientCommand<MissionCommand>
     ensure(is_short, Refusal::LimitExceeded)?;
     let request = &command.payload;
     let basis = || MissionBasis::Command(origination(command, &subject.subject_id));
-    let live = || live_for(state, request, subject);
+    let live = || mission_for_command(state, request, subject);
     let change = match &request.act {
         MissionAct::New(brief) => intake::draft(state, request, brief, subject)?,
         MissionAct::Ready(readiness) => intake::ready(&live()?, readiness)?,
@@ -139,13 +144,13 @@ pub(crate) fn command(state: &Authority, command: &ClientCommand<MissionCommand>
         MissionAct::GiveUp(reason) => close::give_up(&live()?, reason)?,
         MissionAct::Note(_) => live().map(|_| MissionChange::Noted)?,
         MissionAct::Run(id, act) => {
-            // `id` already identifies the run or panel. So the command must have the head 0, and applies at the
-            // mission's current head.
+            // `id` already identifies the run or panel. So the command must name event 0, and applies after the
+            // mission's last event.
             ensure(request.head == 0, Refusal::NotCanonical)?;
-            let head = state.mission(request.mission).map_or(0, |it| it.head);
-            let live = LiveMission::at(state, request.mission, head)?;
+            let event_number = state.mission(request.mission).map_or(0, |it| it.head);
+            let live = LiveMission::at(state, request.mission, event_number)?;
             let change = runs::act(&live, &subject.subject_id, id, act)?;
-            return Ok(recorded(request.mission, head, change, basis()));
+            return Ok(recorded(request.mission, event_number, change, basis()));
         }
         MissionAct::Record(count) => return records::confirm(state, command, subject, *count),
     };
@@ -157,7 +162,7 @@ pub(crate) fn command(state: &Authority, command: &ClientCommand<MissionCommand>
 /// Only the mission's agent may act on it, with three exceptions. Founders and operators may give the work to another
 /// agent, because an agent may be gone. The proposer may cancel a draft. The principal may write notes, delegate,
 /// propose a carry-forward and give up.
-fn live_for<'a>(
+fn mission_for_command<'a>(
     state: &'a Authority,
     request: &MissionCommand,
     subject: &ClientIdentity,
@@ -196,11 +201,16 @@ fn live_for<'a>(
 }
 
 /// The event that records a command, and its reply.
-fn recorded(mission: MissionNumber, head: u64, change: MissionChange, basis: MissionBasis) -> (Vec<Event>, Accepted) {
-    let head = head + 1;
-    let event = MissionEventRecord { mission, head, change, basis };
+fn recorded(
+    mission: MissionNumber,
+    event_number: u64,
+    change: MissionChange,
+    basis: MissionBasis,
+) -> (Vec<Event>, Accepted) {
+    let event_number = event_number + 1;
+    let event = MissionEventRecord { mission, head: event_number, change, basis };
     let events = vec![Event::Mission(Box::new(event))];
-    (events, Accepted::Mission(mission, head))
+    (events, Accepted::Mission(mission, event_number))
 }
 
 /// Reserves an amount before a paid action.
@@ -221,7 +231,7 @@ fn assign(live: &LiveMission<'_>, agent: &SubjectId, caller: &ClientIdentity) ->
     if live.mission.agent == caller.subject_id {
         check_no_red(live)?;
     }
-    check_worker(live.governance, agent)?;
+    check_may_be_agent(live.governance, agent)?;
     // A worker may not pass the mission on, because that could detach the mission from its principal. And if workers
     // make the landing of the current position, the new agent must be one of those confirmed workers.
     let is_by_worker = live.mission.is_unattended() && live.mission.agent == caller.subject_id;
@@ -231,21 +241,21 @@ fn assign(live: &LiveMission<'_>, agent: &SubjectId, caller: &ClientIdentity) ->
     Ok(MissionChange::Assigned(agent.clone()))
 }
 
-/// Refuses an act of a mission that a RED or a freeze stops.
+/// Refuses an act of a mission that a RED stops.
 fn check_no_red(live: &LiveMission<'_>) -> Result<(), Refusal> {
     check_no_red_on(live.state, live.number, &live.mission.agent)
 }
 
-/// Refuses if a RED or a freeze stops the mission, this subject, or the agent for which the mission's workers act.
+/// Refuses if a RED stops the mission, this subject, or the agent for which the mission's workers act.
 pub(super) fn check_no_red_on(state: &Authority, number: MissionNumber, subject: &SubjectId) -> Result<(), Refusal> {
     let principal = state.mission(number).and_then(|it| it.work.principal.as_ref());
     let mut subjects = [subject].into_iter().chain(principal);
-    subjects.try_for_each(|it| fence(state, Act::Mission(number, it)))
+    subjects.try_for_each(|party| fence(state, PositiveAct::Mission { mission: number, party }))
 }
 
 /// Refuses a landing if a RED stops a mission that lands on the same ref, and the mission's agent or principal belongs
 /// to the same person as the proposer. Otherwise the agent could land the stopped work outside the mission.
-fn check_missions_of(state: &Authority, proposer: &SubjectId, payload: &ActionPayload) -> Result<(), Refusal> {
+fn check_no_stopped_mission(state: &Authority, proposer: &SubjectId, payload: &ActionPayload) -> Result<(), Refusal> {
     let (Some(land), Some(missions)) = (payload.land(), &state.missions) else {
         return Ok(());
     };
@@ -255,8 +265,8 @@ fn check_missions_of(state: &Authority, proposer: &SubjectId, payload: &ActionPa
         let mut contracts = mission.scope.steps.iter().chain(branches);
         let mut agents = mission.work.principal.iter().chain([&mission.agent]);
         if live.governance.feature_level >= CHECK_LEVEL
-            && agents.any(|it| live.person_of(it) == live.person_of(proposer))
-            && contracts.any(|it| it.landing == Some(land.resource.id()))
+            && agents.any(|agent| live.person_of(agent) == live.person_of(proposer))
+            && contracts.any(|contract| contract.landing == Some(land.resource.id()))
         {
             check_no_red(&live)?;
         }
@@ -266,14 +276,14 @@ fn check_missions_of(state: &Authority, proposer: &SubjectId, payload: &ActionPa
 
 /// Refuses a subject that may not be a mission's agent: a subject that is not enrolled, a brain, a gate or a runner.
 /// Gates and runners report on the work, so they would vouch for themselves.
-fn check_worker(governance: &Governance, subject: &SubjectId) -> Result<(), Refusal> {
+fn check_may_be_agent(governance: &Governance, subject: &SubjectId) -> Result<(), Refusal> {
     let identity = governance.enrolled(subject).ok_or(Refusal::Unauthorized)?;
     ensure(identity.actor_kind != ActorKind::Brain, Refusal::Unauthorized)?;
     let reports = matches!(identity.actor_kind, ActorKind::Gate | ActorKind::Runner);
     ensure(!reports, Refusal::SelfAuthorization)
 }
 
-/// Refuses if a RED or a freeze stops the mission, or if no recent test pulse has proven the stop path.
+/// Refuses if a RED stops the mission, or if no recent test pulse has proven the stop path.
 pub(super) fn check_not_stopped(state: &Authority, number: MissionNumber, agent: &SubjectId) -> Result<(), Refusal> {
     if !Bug::MissionIgnoresRed.planted() {
         check_no_red_on(state, number, agent)?;
@@ -311,7 +321,7 @@ pub(crate) fn check_proposal(
     }
     let resource = proposal.payload.resource();
     let Some(id) = &proposal.mission_id else {
-        check_missions_of(state, &caller.subject_id, &proposal.payload)?;
+        check_no_stopped_mission(state, &caller.subject_id, &proposal.payload)?;
         if let Some(land) = proposal.payload.land() {
             runs::check_no_worker(state, &caller.subject_id, land)?;
         }
@@ -326,7 +336,7 @@ pub(crate) fn check_proposal(
     ensure(mission.agent == caller.subject_id, Refusal::Unauthorized)?;
     // Before a mission has the slot, it may only prove its readiness, and may not propose actions.
     ensure(live.has_slot(), Refusal::WrongState)?;
-    let (position, contract) = live.current()?;
+    let CurrentPosition { position, contract } = live.current()?;
     let is_for_current_contract = contract.landing == Some(resource.id());
     if let Some(land) = proposal.payload.land() {
         ensure(is_for_current_contract, Refusal::StaleScope)?;
@@ -338,23 +348,23 @@ pub(crate) fn check_proposal(
         let has_landing_in_flight = position.landing.is_some_and(|it| is_in_flight(state, &it));
         return ensure(!has_landing_in_flight, Refusal::ResourceReserved);
     }
-    let place = Name::new(resource.realm()).map_err(|_| Refusal::Unauthorized)?;
-    live.check_places(&[place])
+    let realm = Name::new(resource.realm()).map_err(|_| Refusal::Unauthorized)?;
+    live.check_listed_in_scope(&[realm])
 }
 
 /// Refuses a landing or a release's promotion whose step or branch is no longer the mission's current position. The
 /// agent can propose the action again once the work has returned to that position.
 pub(crate) fn check_intent_step(state: &Authority, intent: &Intent) -> Result<(), Refusal> {
-    check_missions_of(state, &intent.caller_subject_id, &intent.payload)?;
+    check_no_stopped_mission(state, &intent.caller_subject_id, &intent.payload)?;
     // Only the mission in the slot has intents. An intent from before `MISSION_LEVEL` can carry the id of another live
     // mission, but does not belong to that mission.
-    let open_mission = mission_of(state, intent).filter(|(it, _)| state.mission_in_slot() == Some(*it));
+    let open_mission = mission_of(state, intent).filter(|(number, _)| state.mission_in_slot() == Some(*number));
     let is_promotion = intent.promoted_manifest().is_some();
     let land = intent.payload.land();
     let Some((_, mission)) = open_mission.filter(|_| land.is_some() || is_promotion) else {
         return Ok(());
     };
-    let is_current = mission.path.last().is_none_or(|it| it.landing == Some(intent.digest()));
+    let is_current = mission.path.last().is_none_or(|position| position.landing == Some(intent.digest()));
     ensure(is_current, Refusal::StaleScope)?;
     land.map_or(Ok(()), |land| runs::check_landing(mission, land, &intent.waived_checks))
 }

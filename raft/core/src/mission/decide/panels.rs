@@ -1,6 +1,6 @@
 //! Decides the commands of a panel: several agents that answer one question independently.
 //!
-//! Each member first records a *seal*, the salted hash of its answer. The members reveal their answers only after the
+//! Each member first records the salted hash of its answer, the seal. The members reveal their answers only after the
 //! sealing has closed, so the journal shows no answer while a member can still seal. Finally the chair gives the
 //! panel's verdict.
 
@@ -13,12 +13,18 @@ use crate::guard::{ensure, require};
 use crate::mission::{Panel, PanelStage};
 use crate::planted::Bug;
 
-/// Returns the terms and the state of the panel with this id. Refuses unless the current position waits for that panel,
-/// and the panel was opened in the current organism epoch.
-fn open_panel<'a>(live: &LiveMission<'a>, id: &Digest) -> Result<(&'a PanelTerms, &'a Panel), Refusal> {
+struct AwaitedPanel<'a> {
+    terms: &'a PanelTerms,
+    panel: &'a Panel,
+}
+
+/// Returns the panel with this id. Refuses unless the current position waits for that panel, and the panel was opened
+/// in the current organism epoch.
+fn awaited_panel_with_id<'a>(live: &LiveMission<'a>, id: &Digest) -> Result<AwaitedPanel<'a>, Refusal> {
     let panel = live.mission.current_progress().and_then(|it| it.panel.as_ref());
-    let panel = panel.filter(|it| it.id == *id && it.epoch == live.governance.organism_epoch);
-    live.mission.awaited_panel().zip(panel).ok_or(Refusal::StaleScope)
+    let panel = panel.filter(|panel| panel.id == *id && panel.epoch == live.governance.organism_epoch);
+    let (terms, panel) = live.mission.awaited_panel().zip(panel).ok_or(Refusal::StaleScope)?;
+    Ok(AwaitedPanel { terms, panel })
 }
 
 /// Records a member's seal. Each member seals only once.
@@ -28,7 +34,7 @@ pub(super) fn seal(
     member: &SubjectId,
     seal: &Digest,
 ) -> Result<RunChange, Refusal> {
-    let (terms, panel) = open_panel(live, id)?;
+    let AwaitedPanel { terms, panel } = awaited_panel_with_id(live, id)?;
     ensure(terms.members.contains(member), Refusal::Unauthorized)?;
     let is_first = panel.stage == PanelStage::Sealing && !panel.seals.contains_key(member);
     ensure(is_first, Refusal::WrongState)?;
@@ -43,7 +49,7 @@ pub(super) fn reveal(
     answer: &ReviewAnswer,
     salt: &Digest,
 ) -> Result<RunChange, Refusal> {
-    let (_, panel) = open_panel(live, id)?;
+    let panel = awaited_panel_with_id(live, id)?.panel;
     let seal = panel.seals.get(member).ok_or(Refusal::Unauthorized)?;
     require(panel.stage == PanelStage::Revealing, Refusal::WrongState, Bug::PanelRevealsEarly)?;
     ensure(!panel.answers.contains_key(member), Refusal::WrongState)?;
@@ -58,7 +64,7 @@ pub(super) fn choose(
     chair: &SubjectId,
     answer: &ReviewAnswer,
 ) -> Result<RunChange, Refusal> {
-    let (terms, panel) = open_panel(live, id)?;
+    let AwaitedPanel { terms, panel } = awaited_panel_with_id(live, id)?;
     ensure(terms.chair == *chair, Refusal::Unauthorized)?;
     ensure(panel.stage == PanelStage::Choosing, Refusal::WrongState)?;
     check_no_red_on(live.state, live.number, chair)?;

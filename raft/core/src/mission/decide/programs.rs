@@ -1,11 +1,8 @@
-//! Decides what a service reports about its program: what the program spends, which hosts it asks for, and that it has
-//! failed to give a verdict.
+//! Decides what a worker, a reviewer or a panel's agent reports about the program that it runs, such as a coding agent:
+//! what the program spends, which hosts it asks for, and that it has failed to give a verdict.
 //!
-//! A *service* is a worker, a reviewer or an agent of a panel. Its *program*, such as a coding agent, does the actual
-//! work. A *meter* is a report of one program's totals so far.
-//!
-//! A service *reserves* budget before its proxy forwards a call, and *settles* the real cost when the program ends. If
-//! the service crashes in between, the reservation stays spent.
+//! Such a service reserves budget before its proxy forwards a call, and settles the real cost when the program ends. If
+//! the service crashes in between, the reservation stays spent. Each report has the program's totals so far.
 
 use redlatch_types::limits::{MISSION_EVENTS_MAX, TEAM_LEVEL};
 use redlatch_types::records::{DutyKind, ProgramUsage, RunChange};
@@ -19,7 +16,7 @@ use crate::planted::Bug;
 /// Refuses a worker that is not asked to prove its readiness now.
 pub(super) fn check_prepares(live: &LiveMission<'_>, worker: &SubjectId, id: &Digest) -> Result<(), Refusal> {
     let duty = preparation::duty(live.state, worker);
-    ensure(duty.is_some_and(|it| (it.mission, it.id) == (live.number, *id)), Refusal::WrongState)
+    ensure(duty.is_some_and(|duty| (duty.mission, duty.id) == (live.number, *id)), Refusal::WrongState)
 }
 
 /// Returns the kind of the duty `id`, and refuses unless the service may run its program for that duty now. For the
@@ -35,41 +32,41 @@ fn check_duty(live: &LiveMission<'_>, service: &SubjectId, id: &Digest) -> Resul
         return ensure(is_awaited, Refusal::WrongState).map(|()| DutyKind::Review);
     }
     let mut kinds = live.state.duties(service).into_iter().filter(|it| it.id == *id).map(|it| it.kind);
-    kinds.find(|it| *it == DutyKind::Execute || it.gives_verdict()).ok_or(Refusal::WrongState)
+    kinds.find(|kind| *kind == DutyKind::Execute || kind.gives_verdict()).ok_or(Refusal::WrongState)
 }
 
 /// What the program has reserved so far. `None` before its first report, and after its last one.
-fn reserved(live: &LiveMission<'_>, service: &SubjectId, meter: &ProgramUsage) -> Option<u64> {
-    live.mission.work.meters.get(service).filter(|it| it.program == meter.program).map(|it| it.cost)
+fn reserved(live: &LiveMission<'_>, service: &SubjectId, report: &ProgramUsage) -> Option<u64> {
+    live.mission.work.meters.get(service).filter(|it| it.program == report.program).map(|it| it.cost)
 }
 
-fn check_traffic(live: &LiveMission<'_>, meter: &ProgramUsage) -> Result<(), Refusal> {
-    ensure(meter.usage.traffic.is_bounded(), Refusal::LimitExceeded)?;
-    live.check_places(&Vec::from_iter(meter.usage.traffic.contacted.iter().cloned()))
+fn check_traffic(live: &LiveMission<'_>, report: &ProgramUsage) -> Result<(), Refusal> {
+    ensure(report.usage.traffic.is_bounded(), Refusal::LimitExceeded)?;
+    live.check_listed_in_scope(&Vec::from_iter(report.usage.traffic.contacted.iter().cloned()))
 }
 
-/// Raises the program's reservation to the meter's cost, if the budget covers the increase.
+/// Raises the program's reservation to the reported cost, if the budget covers the increase.
 pub(super) fn reserve(
     live: &LiveMission<'_>,
     service: &SubjectId,
     id: &Digest,
-    meter: &ProgramUsage,
+    report: &ProgramUsage,
 ) -> Result<RunChange, Refusal> {
     check_duty(live, service, id)?;
-    check_traffic(live, meter)?;
+    check_traffic(live, report)?;
     // A delayed report must not take back a later reservation.
-    let increase = meter.cost.checked_sub(reserved(live, service, meter).unwrap_or(0)).ok_or(Refusal::StaleHead)?;
+    let increase = report.cost.checked_sub(reserved(live, service, report).unwrap_or(0)).ok_or(Refusal::StaleHead)?;
     let is_covered = increase <= live.mission.budget.saturating_sub(live.mission.spent);
     require(is_covered, Refusal::BudgetExceeded, Bug::CallOverBudget)?;
-    Ok(RunChange::Reserved(service.clone(), meter.clone()))
+    Ok(RunChange::Reserved(service.clone(), report.clone()))
 }
 
 /// Replaces the reservation of an ended program by its measured cost. This only records what has happened. So the
 /// service needs no duty, no RED refuses the report, and the cost can exceed the budget.
-pub(super) fn settle(live: &LiveMission<'_>, service: &SubjectId, meter: &ProgramUsage) -> Result<RunChange, Refusal> {
-    ensure(reserved(live, service, meter).is_some(), Refusal::WrongState)?;
-    check_traffic(live, meter)?;
-    Ok(RunChange::Settled(service.clone(), meter.clone()))
+pub(super) fn settle(live: &LiveMission<'_>, service: &SubjectId, report: &ProgramUsage) -> Result<RunChange, Refusal> {
+    ensure(reserved(live, service, report).is_some(), Refusal::WrongState)?;
+    check_traffic(live, report)?;
+    Ok(RunChange::Settled(service.clone(), report.clone()))
 }
 
 /// Records that a program was ended because the budget did not cover the amount `needed`. If `needed` is 0, the program

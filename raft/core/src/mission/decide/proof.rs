@@ -1,9 +1,8 @@
 //! Decides the claims of a mission's agent, and the evidence with which runners prove or refute them. A claim alone
 //! proves nothing.
 //!
-//! A runner's evidence is either a gate *receipt*, the signed result of a command, or a *readback*, the signed result
-//! of reading a file, ref or URL. A *reading* carries the evidence together with the full contract, of which the state
-//! keeps only a short form.
+//! A runner signs the result of running a command, or of reading back a file, ref or URL. It sends the full contract
+//! too, because the state keeps only a short form.
 
 use redlatch_types::limits::{CHECK_RECEIPT_BYTES_MAX, MISSION_EVENTS_MAX};
 use redlatch_types::records::{
@@ -12,7 +11,7 @@ use redlatch_types::records::{
 };
 use redlatch_types::{Digest, Refusal, Signed};
 
-use super::{LiveMission, recorded};
+use super::{CurrentPosition, LiveMission, recorded};
 use crate::admit::{MissionReading, RunnerStatement};
 use crate::authority::Authority;
 use crate::guard::{Decision, check_scope, ensure, require};
@@ -21,23 +20,23 @@ use crate::planted::Bug;
 /// Records what the agent claims about the current contract. The journal itself sees landings, so
 /// they need no claim.
 pub(super) fn claim(live: &LiveMission<'_>, claim: &StepClaim) -> Result<MissionChange, Refusal> {
-    let (_, contract) = live.current()?;
+    let contract = live.current()?.contract;
     let needs_claim = contract.method != ProofMethod::Landing;
     ensure(needs_claim, Refusal::WrongState)?;
-    live.check_places(&claim.used)?;
+    live.check_listed_in_scope(&claim.used)?;
     Ok(MissionChange::Claimed(claim.value, claim.used.clone()))
 }
 
 /// Records a runner's evidence if it proves or refutes the claim. The runner reports what it found,
 /// and this function compares that with the contract and the claim.
-pub(crate) fn verify(state: &Authority, reading: &MissionReading) -> Decision {
-    let record = &reading.record;
+pub(crate) fn verify(state: &Authority, evidence: &MissionReading) -> Decision {
+    let record = &evidence.record;
     let live = LiveMission::at(state, record.mission, record.head)?;
-    let (position, stored_contract) = live.current()?;
+    let CurrentPosition { position, contract: stored_contract } = live.current()?;
     let contract = &record.contract;
     let is_current = contract.digest() == stored_contract.digest;
     require(is_current, Refusal::StaleScope, Bug::AnyContractProven)?;
-    let statement = &reading.statement;
+    let statement = &evidence.statement;
     check_scope(live.governance, statement.scope())?;
     let runner = live.governance.subject_by_key(statement.key());
     let runner = runner.ok_or(Refusal::Unauthorized)?;
@@ -78,7 +77,7 @@ fn check_receipt(
     let is_same_command = contract.method == ProofMethod::Command && receipt.command == contract.target;
     ensure(is_same_command, Refusal::StaleScope)?;
     let reference = live.mission.receipt_reference(live.number);
-    let is_for_this_attempt = reference.is_some_and(|it| receipt.evidence_refs.contains(&it));
+    let is_for_this_attempt = reference.is_some_and(|reference| receipt.evidence_refs.contains(&reference));
     require(is_for_this_attempt, Refusal::StaleScope, Bug::AnyReceiptProves)?;
     receipt.check(claimed).map_err(|reason| match reason {
         NoEvidence::OtherCandidate => Refusal::CandidateMismatch,
@@ -86,7 +85,7 @@ fn check_receipt(
     })
 }
 
-/// Checks that the runner read the contract's target at the mission's current head, and found what the agent has
+/// Checks that the runner read the contract's target after the mission's last event, and found what the agent has
 /// claimed and what the contract expects.
 fn check_readback(
     live: &LiveMission<'_>,
@@ -100,8 +99,8 @@ fn check_readback(
     ensure(is_for_this_contract, Refusal::StaleScope)?;
     let is_current = (readback.mission, readback.head) == (live.number, live.mission.head);
     ensure(is_current, Refusal::StaleHead)?;
-    let is_same_place = readback.resolved_place == contract.place;
-    ensure(is_same_place, Refusal::Unauthorized)?;
+    let is_same_location = readback.resolved_place == contract.place;
+    ensure(is_same_location, Refusal::Unauthorized)?;
     let is_as_claimed = readback.content_digest == *claimed;
     require(is_as_claimed, Refusal::CandidateMismatch, Bug::ClaimContradicted)?;
     let is_expected = readback.result == contract.expected;
@@ -114,7 +113,7 @@ fn check_failure(live: &LiveMission<'_>, claimed: &Digest, signed: &Signed<GateR
     let has_room = live.mission.head < MISSION_EVENTS_MAX && signed.envelope().body.0.len() <= CHECK_RECEIPT_BYTES_MAX;
     ensure(has_room, Refusal::LimitExceeded)?;
     let reference = live.mission.receipt_reference(live.number);
-    ensure(reference.is_some_and(|it| receipt.evidence_refs.contains(&it)), Refusal::StaleScope)?;
+    ensure(reference.is_some_and(|reference| receipt.evidence_refs.contains(&reference)), Refusal::StaleScope)?;
     ensure(receipt.release_candidate_digest == *claimed, Refusal::CandidateMismatch)?;
     ensure(receipt.check(claimed).is_err(), Refusal::WrongState)
 }

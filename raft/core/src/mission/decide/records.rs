@@ -25,7 +25,7 @@ pub(super) fn confirm(
     require(is_operator, Refusal::Unauthorized, Bug::AnybodyRecords)?;
     let request = &command.payload;
     let missions = state.missions.as_ref().ok_or(Refusal::UnknownMission)?;
-    // The command is about no single mission. So its mission number is 0, and its head is the count confirmed so far.
+    // The command is about no single mission. So its mission number is 0, and it names the count confirmed so far.
     let is_current = (request.mission, request.head) == (MissionNumber(0), missions.recorded);
     ensure(is_current, Refusal::StaleHead)?;
     ensure(count > missions.recorded, Refusal::WrongState)?;

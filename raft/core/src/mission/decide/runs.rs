@@ -1,7 +1,4 @@
 //! Decides what workers and reviewers report about a run, and keeps unreviewed work from landing.
-//!
-//! The *terms* of a step name its workers, reviewers, checks and ref. A *fallback* is a worker that takes over from
-//! another worker. A *delegation* is a branch in which other workers land a part of the step's work.
 
 use std::collections::BTreeSet;
 
@@ -50,8 +47,8 @@ pub(super) fn act(
         RunAct::Seal(seal) => panels::seal(live, id, caller, seal)?,
         RunAct::Reveal(answer, salt) => panels::reveal(live, id, caller, answer, salt)?,
         RunAct::Choose(answer) => panels::choose(live, id, caller, answer)?,
-        RunAct::Reserve(meter) => programs::reserve(live, caller, id, meter)?,
-        RunAct::Settle(meter) => programs::settle(live, caller, meter)?,
+        RunAct::Reserve(report) => programs::reserve(live, caller, id, report)?,
+        RunAct::Settle(report) => programs::settle(live, caller, report)?,
         RunAct::OverBudget(needed) => programs::over_budget(live, caller, id, *needed)?,
         RunAct::NoVerdict(_) => programs::no_verdict(live, caller, id)?,
         RunAct::Ready => {
@@ -73,8 +70,8 @@ fn start(live: &LiveMission<'_>, run: &Run, base: &Bytes) -> Result<RunChange, R
     check_may_step(live.state, live.number, &run.worker)?;
     // A commit id has 20 bytes with SHA-1, and 32 with SHA-256.
     ensure(matches!(base.0.len(), 20 | 32), Refusal::UnlandableCandidate)?;
-    let head = live.state.head_of(&run.terms.branch);
-    ensure(head.is_none_or(|it| it == base), Refusal::StaleHead)?;
+    let tip = live.state.tip_of(&run.terms.branch);
+    ensure(tip.is_none_or(|it| it == base), Refusal::StaleHead)?;
     let packet = live.mission.packet(live.number, base.clone());
     let versions = live.governance.constitution.block_versions(&run.terms.branch.repository);
     Ok(RunChange::Started(TaskPacket { block_versions: Some(versions), ..packet.ok_or(Refusal::WrongState)? }))
@@ -126,7 +123,8 @@ fn review(
     packet: &Digest,
     answer: &ReviewAnswer,
 ) -> Result<RunChange, Refusal> {
-    let shares_person_with_worker = run.terms.workers.iter().any(|it| live.person_of(it) == live.person_of(reviewer));
+    let shares_person_with_worker =
+        run.terms.workers.iter().any(|worker| live.person_of(worker) == live.person_of(reviewer));
     require(!shares_person_with_worker, Refusal::SelfAuthorization, Bug::AnybodyReviews)?;
     require(run.terms.reviewers.contains(reviewer), Refusal::Unauthorized, Bug::AnybodyReviews)?;
     ensure(run.phase == RunPhase::Review, Refusal::WrongState)?;
@@ -177,8 +175,10 @@ fn take_over(
 /// each named check.
 pub(super) fn check_terms(governance: &Governance, terms: &StepTerms) -> Result<(), Refusal> {
     let persons = |agents: &[SubjectId], repository: &Name| -> Result<BTreeSet<SubjectId>, Refusal> {
-        let is_agent = |it: &&ClientIdentity| it.actor_kind == ActorKind::Agent && it.scopes.contains(repository);
-        let persons = agents.iter().map(|it| Some(governance.enrolled(it).filter(is_agent)?.person().clone()));
+        let is_agent = |identity: &&ClientIdentity| {
+            identity.actor_kind == ActorKind::Agent && identity.scopes.contains(repository)
+        };
+        let persons = agents.iter().map(|agent| Some(governance.enrolled(agent).filter(is_agent)?.person().clone()));
         persons.collect::<Option<_>>().ok_or(Refusal::Unauthorized)
     };
     if let Some(work) = &terms.work {
@@ -196,15 +196,16 @@ pub(super) fn check_terms(governance: &Governance, terms: &StepTerms) -> Result<
 
 /// Checks that a new branch cannot bypass what persons have confirmed, because no person confirms a branch.
 ///
-/// Only a delegation may have terms, and they must be narrower than the terms of the work that it interrupts. No other
-/// branch may land on a ref where the mission's work needs a review, or land at all while a worker is the agent.
+/// Only a delegation, in which other workers land a part of the step's work, may have terms. They must be narrower than
+/// the terms of that work. No other branch may land on a ref where the mission's work needs a review, or land at all
+/// while a worker is the agent.
 pub(super) fn check_branch(live: &LiveMission<'_>, branch: &MissionBranch) -> Result<(), Refusal> {
     let mission = live.mission;
     let contract = &branch.contract;
     ensure(branch.is_blocking || !branch.kind.is_of_runs(), Refusal::Incomplete)?;
     if branch.kind == BranchKind::Delegation {
         check_no_red(live)?;
-        let (_, current) = live.current()?;
+        let current = live.current()?.contract;
         let whole = mission.current_work().ok_or(Refusal::WrongState)?;
         let part = contract.terms.work.as_ref().ok_or(Refusal::Incomplete)?;
         // A delegation needs an open run of the whole work, and interrupts that run. So each delegation uses up an
@@ -223,7 +224,7 @@ pub(super) fn check_branch(live: &LiveMission<'_>, branch: &MissionBranch) -> Re
         ensure(mission.branches.values().all(|it| it.kind != branch.kind), Refusal::WrongState)?;
     }
     ensure(contract.terms.is_empty(), Refusal::Unauthorized)?;
-    let is_reviewed = mission.confirmed_work().any(|it| Some(it.branch.id()) == contract.landing());
+    let is_reviewed = mission.confirmed_work().any(|work| Some(work.branch.id()) == contract.landing());
     let avoids_review = contract.method == ProofMethod::Landing && (is_reviewed || mission.is_unattended());
     require(!avoids_review, Refusal::Unauthorized, Bug::LandsUnreviewed)
 }
@@ -247,6 +248,6 @@ pub(super) fn check_landing(mission: &Mission, land: &LandPayload, waived: &[Nam
 pub(super) fn check_no_worker(state: &Authority, proposer: &SubjectId, land: &LandPayload) -> Result<(), Refusal> {
     let mission = state.mission_in_slot().and_then(|it| state.mission(it));
     let mut work = mission.into_iter().flat_map(Mission::confirmed_work);
-    let avoids_review = work.any(|it| it.branch == land.resource && it.workers.contains(proposer));
+    let avoids_review = work.any(|terms| terms.branch == land.resource && terms.workers.contains(proposer));
     require(!avoids_review, Refusal::UnknownMission, Bug::LandsUnreviewed)
 }

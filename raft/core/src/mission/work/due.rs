@@ -1,9 +1,7 @@
-//! Derives the events of runs, panels and deadlines that need no command. `derived::due` asks `settlement` first, for
+//! Derives the events of runs, panels and deadlines that need no command. `derived::due` asks `next_outcome` first, for
 //! events that record or end something, and later `next_start`, for events that begin something.
 //!
-//! A *stall* is a reason why the work cannot go on by itself. The journal then *calls a founder*: it opens a blocking
-//! branch that a founder must answer. The *principal* is the agent for which the workers act. A *try* is one attempt of
-//! a reviewer, or of an agent in a panel, to give a verdict.
+//! If the work stalls, the journal opens a blocking branch that a founder must answer.
 
 use redlatch_types::limits::{CLOSING_LEVEL, RUN_GRACE_SECONDS, RUN_MERGE_WAIT_SECONDS};
 use redlatch_types::records::{
@@ -15,11 +13,11 @@ use redlatch_types::{Bytes, Canonical, Digest, MissionNumber, Name, SubjectId};
 use super::{Panel, PanelStage, Progress, Run, gate, is_stopped};
 use crate::authority::{Authority, Governance};
 use crate::mission::decide::check_not_stopped;
-use crate::mission::{Mission, NextAct, heads, is_in_flight};
+use crate::mission::{Mission, NextAct, is_in_flight, tips_digest};
 use crate::planted::Bug;
 
 /// The mission that has the slot.
-struct Context<'a> {
+struct OpenMission<'a> {
     state: &'a Authority,
     governance: &'a Governance,
     number: MissionNumber,
@@ -27,30 +25,30 @@ struct Context<'a> {
 }
 
 /// The next event that only records or ends something. No RED prevents it.
-pub(in crate::mission) fn settlement(state: &Authority, number: MissionNumber) -> Option<MissionChange> {
-    let context = Context::of(state, number)?;
-    context.run_outcome().or_else(|| context.finished_branch())
+pub(in crate::mission) fn next_outcome(state: &Authority, number: MissionNumber) -> Option<MissionChange> {
+    let open = OpenMission::of(state, number)?;
+    open.run_outcome().or_else(|| open.finished_branch())
 }
 
 /// The next event that begins something at an unproven position: a panel, a run, or a question to a founder.
 pub(in crate::mission) fn next_start(state: &Authority, number: MissionNumber) -> Option<MissionChange> {
-    let context = Context::of(state, number)?;
-    let mission = context.mission;
+    let open = OpenMission::of(state, number)?;
+    let mission = open.mission;
     if mission.waits_for_founder() {
         return None;
     }
     if !Bug::RunIgnoresRed.planted() {
         check_not_stopped(state, number, &mission.agent).ok()?;
     }
-    if let Some(stall) = context.stall() {
-        return context.call_founder(stall);
+    if let Some(stall) = open.stall() {
+        return open.ask_founder(stall);
     }
     match (mission.awaited_panel(), mission.current_work()) {
-        (Some(terms), _) => context.panel(terms, mission.current_progress()?),
+        (Some(terms), _) => open.panel(terms, mission.current_progress()?),
         // A mission has at most one open run.
         _ if mission.open_run().is_some() => None,
-        (None, Some(terms)) => context.dispatch(terms, mission.current_progress()?),
-        (None, None) => context.hand_back(),
+        (None, Some(terms)) => open.dispatch(terms, mission.current_progress()?),
+        (None, None) => open.hand_back(),
     }
 }
 
@@ -58,20 +56,20 @@ pub(in crate::mission) fn next_start(state: &Authority, number: MissionNumber) -
 pub(in crate::mission) fn give_up_question(state: &Authority, number: MissionNumber) -> Option<MissionChange> {
     let governance = state.governance.as_ref()?;
     let mission = state.mission(number)?;
-    Context { state, governance, number, mission }.call_founder(Stall::GiveUp)
+    OpenMission { state, governance, number, mission }.ask_founder(Stall::GiveUp)
 }
 
 impl Authority {
     /// The state times at which a mission can change without a command. Some may have passed.
     pub fn mission_deadlines(&self) -> Vec<u64> {
         let live = self.missions.iter().flat_map(|it| it.live.values());
-        let mut deadlines = Vec::from_iter(live.filter_map(|it| Some(it.readiness.as_ref()?.expires_at)));
-        if let Some(context) = self.mission_in_slot().and_then(|it| Context::of(self, it)) {
-            let mission = context.mission;
+        let mut deadlines = Vec::from_iter(live.filter_map(|mission| Some(mission.readiness.as_ref()?.expires_at)));
+        if let Some(open) = self.mission_in_slot().and_then(|it| OpenMission::of(self, it)) {
+            let mission = open.mission;
             let panel = mission.current_progress().and_then(|it| it.panel.as_ref());
-            deadlines.extend(context.step_deadlines());
-            deadlines.extend(mission.open_run().map(|it| context.phase_deadline(it)));
-            deadlines.extend(context.cleanup_deadline().filter(|_| !mission.work.uncleaned.is_empty()));
+            deadlines.extend(open.step_deadlines());
+            deadlines.extend(mission.open_run().map(|it| open.phase_deadline(it)));
+            deadlines.extend(open.cleanup_deadline().filter(|_| !mission.work.uncleaned.is_empty()));
             if let (Some(panel), Some(terms)) = (panel, mission.awaited_panel()) {
                 deadlines.push(panel_deadline(panel, terms));
             }
@@ -89,17 +87,17 @@ fn panel_deadline(panel: &Panel, terms: &PanelTerms) -> u64 {
     after(panel.since, terms.time_limit_seconds + RUN_GRACE_SECONDS)
 }
 
-impl<'a> Context<'a> {
+impl<'a> OpenMission<'a> {
     /// Returns `None` if this file has nothing to derive for the mission: it has no state of runs, panels or deadlines,
     /// is not closing, and has no `Stalled` branch. That is always so below feature level 9.
-    fn of(state: &'a Authority, number: MissionNumber) -> Option<Context<'a>> {
+    fn of(state: &'a Authority, number: MissionNumber) -> Option<OpenMission<'a>> {
         let governance = state.governance.as_ref()?;
         let mission = state.mission(number)?;
         let is_stalled = || {
             state.feature_level() >= CLOSING_LEVEL && mission.branches.values().any(|it| it.kind == BranchKind::Stalled)
         };
         let is_relevant = !mission.work.is_empty() || mission.closing.is_some() || is_stalled();
-        is_relevant.then_some(Context { state, governance, number, mission })
+        is_relevant.then_some(OpenMission { state, governance, number, mission })
     }
 
     /// Whether the state time has reached the deadline. State time advances only with ticks. So each deadline that is
@@ -111,9 +109,9 @@ impl<'a> Context<'a> {
     /// The deadlines of the unproven positions on the path.
     fn step_deadlines(&self) -> impl Iterator<Item = u64> {
         let mission = self.mission;
-        mission.path.iter().filter(|it| it.proof.is_none()).filter_map(move |it| {
-            let since = mission.work.progress.get(&mission.id_of(it)?)?.since?;
-            Some(after(since, mission.contract_at(it)?.terms.deadline_seconds?))
+        mission.path.iter().filter(|it| it.proof.is_none()).filter_map(move |position| {
+            let since = mission.work.progress.get(&mission.id_of(position)?)?.since?;
+            Some(after(since, mission.contract_at(position)?.terms.deadline_seconds?))
         })
     }
 
@@ -167,7 +165,7 @@ impl<'a> Context<'a> {
         let is_current = mission.depth_of(run).is_some_and(|it| it + 1 == mission.path.len())
             && run.epoch == self.governance.organism_epoch
             && (run.worker == mission.agent || run.commit.is_some());
-        if parties.clone().any(|it| self.is_stopped(&run.terms.branch.repository, it)) {
+        if parties.clone().any(|party| self.is_stopped(&run.terms.branch.repository, party)) {
             Some(RunEnd::Stopped)
         } else if !is_current {
             Some(RunEnd::Interrupted)
@@ -175,7 +173,7 @@ impl<'a> Context<'a> {
             Some(RunEnd::StaleScope)
         } else if run.landing().is_some_and(|it| !self.state.knows_base(&it, None)) {
             Some(RunEnd::BaseMoved)
-        } else if mission.current_progress().is_some_and(|it| it.stall == Some(Stall::OverBudget)) {
+        } else if mission.current_progress().is_some_and(|progress| progress.stall == Some(Stall::OverBudget)) {
             Some(RunEnd::OverBudget)
         } else if run.phase == RunPhase::Review && self.have_all_failed(&run.terms.reviewers) {
             Some(RunEnd::NoVerdict)
@@ -187,7 +185,8 @@ impl<'a> Context<'a> {
     /// Whether at least one reviewer has used all its tries, and no enrolled reviewer has a try left.
     fn have_all_failed(&self, reviewers: &[SubjectId]) -> bool {
         let has_failed = |it| !self.mission.has_tries(it);
-        reviewers.iter().any(has_failed) && reviewers.iter().all(|it| has_failed(it) || !self.is_enrolled(it))
+        reviewers.iter().any(has_failed)
+            && reviewers.iter().all(|reviewer| has_failed(reviewer) || !self.is_enrolled(reviewer))
     }
 
     /// The time limit of the run's current phase, without the grace period.
@@ -220,15 +219,18 @@ impl<'a> Context<'a> {
         {
             return position.branch.map(MissionChange::BranchUnblocked);
         }
-        let asks_for_cleanup = mission.current_contract().is_some_and(|it| it.digest == Stall::Cleanup.digest());
+        let asks_for_cleanup =
+            mission.current_contract().is_some_and(|contract| contract.digest == Stall::Cleanup.digest());
         let is_closing = mission.closing.is_some();
         if is_closing && asks_for_cleanup && mission.work.uncleaned.is_empty() && !mission.may_leave(position) {
             return position.branch.map(MissionChange::BranchUnblocked);
         }
         // The agent of a closing mission cannot park a branch, so the journal then parks branches of every kind.
-        let leftover =
-            mission.branches.values().find(|it| (is_closing || it.kind.is_of_runs()) && !mission.is_on_path(it.number));
-        leftover.map(|it| MissionChange::BranchParked(it.number))
+        let leftover = mission
+            .branches
+            .values()
+            .find(|branch| (is_closing || branch.kind.is_of_runs()) && !mission.is_on_path(branch.number));
+        leftover.map(|branch| MissionChange::BranchParked(branch.number))
     }
 
     /// The reason why a founder must decide before anything else begins. `None` if the work can go on.
@@ -253,29 +255,29 @@ impl<'a> Context<'a> {
 
     /// Returns the amount that a founder's approval of this stall adds to the budget.
     ///
-    /// If the budget did not cover an attempt, the amount pays for another round of attempts. If the budget ran out
+    /// If the budget did not cover an attempt, the amount pays for all attempts again. If the budget ran out
     /// during a program, that program must begin again. So the amount also includes twice what the program needed, and
     /// is at least the brief's budget. In both cases, what the mission has overspent comes on top.
     ///
     /// Other stalls add nothing. That includes a program that has reached a limit in tokens, for which `needed` is 0.
-    fn amount(&self, stall: Stall) -> u64 {
+    fn budget_increase(&self, stall: Stall) -> u64 {
         let mission = self.mission;
         let work = self.mission.current_work();
         let overdraft = mission.spent.saturating_sub(mission.budget);
-        let round = work.map_or(0, |it| it.cost.saturating_mul(it.attempts));
+        let attempts_cost = work.map_or(0, |terms| terms.cost.saturating_mul(terms.attempts));
         let needed = mission.current_progress().and_then(|it| it.needed);
         if stall == Stall::Budget {
-            round.saturating_add(overdraft)
+            attempts_cost.saturating_add(overdraft)
         } else if stall == Stall::OverBudget && needed != Some(0) {
             let needed = needed.unwrap_or(0);
-            needed.saturating_mul(2).saturating_add(round).max(mission.scope.budget).saturating_add(overdraft)
+            needed.saturating_mul(2).saturating_add(attempts_cost).max(mission.scope.budget).saturating_add(overdraft)
         } else {
             0
         }
     }
 
     /// Returns the change that opens a blocking branch, in which a founder decides about the stall.
-    fn call_founder(&self, stall: Stall) -> Option<MissionChange> {
+    fn ask_founder(&self, stall: Stall) -> Option<MissionChange> {
         let branch = OpenBranch {
             number: self.mission.last_branch + 1,
             kind: BranchKind::Stalled,
@@ -288,27 +290,27 @@ impl<'a> Context<'a> {
                 landing: None,
                 terms: StepTerms::default(),
             },
-            amount: self.amount(stall),
+            amount: self.budget_increase(stall),
         };
-        Some(MissionChange::BranchOpened(Box::new(branch), heads(self.state, self.mission)))
+        Some(MissionChange::BranchOpened(Box::new(branch), tips_digest(self.state, self.mission)))
     }
 
-    /// Returns the change that opens the panel, ends its current stage, or calls a founder if the panel cannot finish.
+    /// Returns the change that opens the panel, ends its current stage, or asks a founder if the panel cannot finish.
     /// `None` while the panel waits. A stage normally needs all members, but after the time limit two are enough.
     fn panel(&self, terms: &PanelTerms, progress: &Progress) -> Option<MissionChange> {
         if self.is_stopped(&terms.repository, &terms.chair) {
             return None;
         }
-        let Some(panel) = progress.panel.as_ref().filter(|it| it.epoch == self.governance.organism_epoch) else {
+        let Some(panel) = progress.panel.as_ref().filter(|panel| panel.epoch == self.governance.organism_epoch) else {
             let packet = self.mission.packet(self.number, Bytes::default())?;
             return Some(MissionChange::Run(self.next_id(), RunChange::PanelOpened(packet)));
         };
         let is_late = self.has_passed(panel_deadline(panel, terms));
         let are_enough = |count: usize, all: usize| count == all || (is_late && count > 1);
-        let can_answer = |it: &&SubjectId| self.mission.has_tries(it) || panel.seals.contains_key(*it);
+        let can_answer = |member: &&SubjectId| self.mission.has_tries(member) || panel.seals.contains_key(*member);
         let able_members = terms.members.iter().filter(can_answer).count();
         if able_members < 2 || !self.mission.has_tries(&terms.chair) {
-            return self.call_founder(Stall::NoVerdict);
+            return self.ask_founder(Stall::NoVerdict);
         }
         let change = match panel.stage {
             PanelStage::Sealing if are_enough(panel.seals.len(), able_members) => RunChange::SealsClosed,
@@ -316,14 +318,14 @@ impl<'a> Context<'a> {
                 RunChange::AnswersClosed(panel.answers.values().copied().collect())
             }
             PanelStage::Sealing | PanelStage::Revealing | PanelStage::Choosing => {
-                return if is_late { self.call_founder(Stall::Unanswered) } else { None };
+                return if is_late { self.ask_founder(Stall::Unanswered) } else { None };
             }
         };
         Some(MissionChange::Run(panel.id, change))
     }
 
     /// Returns the next change towards a new run. A first event makes the chosen worker the mission's agent, and a
-    /// second event dispatches the run to that worker. Calls a founder instead if the terms cannot be met, or if the
+    /// second event dispatches the run to that worker. Asks a founder instead if the terms cannot be met, or if the
     /// attempts or the budget are used up.
     fn dispatch(&self, terms: &WorkTerms, progress: &Progress) -> Option<MissionChange> {
         let mission = self.mission;
@@ -333,27 +335,27 @@ impl<'a> Context<'a> {
         let mut reviewers = terms.reviewers.iter().filter(|it| self.is_enrolled(it)).peekable();
         let is_covered = mission.spent.checked_add(terms.cost).is_some_and(|it| it <= mission.budget);
         if workers.peek().is_none() || reviewers.peek().is_none() || !gate::has_checks(self.governance, terms) {
-            return self.call_founder(Stall::Terms);
+            return self.ask_founder(Stall::Terms);
         } else if progress.runs >= terms.attempts {
             let position = mission.path.last()?;
-            // A delegation without attempts calls no founder, whose approval would only let the same worker try again.
+            // A delegation without attempts asks no founder, whose approval would only let the same worker try again.
             // The mission returns to the work that the delegation has interrupted.
             return if mission.kind_at(position) == Some(BranchKind::Delegation) {
                 position.branch.map(MissionChange::BranchUnblocked)
             } else {
-                self.call_founder(Stall::Attempts)
+                self.ask_founder(Stall::Attempts)
             };
         } else if !is_covered && !Bug::RunOverBudget.planted() {
-            return self.call_founder(Stall::Budget);
+            return self.ask_founder(Stall::Budget);
         }
-        let is_unstopped = |it: &&SubjectId| !self.is_stopped(&terms.branch.repository, it);
+        let is_unstopped = |subject: &&SubjectId| !self.is_stopped(&terms.branch.repository, subject);
         // The dispatch waits while stops cover all reviewers or all workers.
         reviewers.find(is_unstopped)?;
         let worker = workers.find(is_unstopped)?.clone();
         let now = self.state.clock.state_time;
         // If the worker may not retry on its own, a founder must approve each further run.
         if progress.runs > 0 && !self.governance.may_retry(&worker, &terms.branch, now) {
-            return self.call_founder(Stall::Attempts);
+            return self.ask_founder(Stall::Attempts);
         }
         if worker != mission.agent {
             return Some(MissionChange::Assigned(worker));

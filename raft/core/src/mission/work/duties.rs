@@ -1,4 +1,4 @@
-//! Computes the *duties* of workers, reviewers and the agents of a panel: the jobs that a mission needs from them now.
+//! Computes the jobs that a mission needs now from its workers, its reviewers and the agents of its panel.
 //! These services ask the leader for their duties. This module only reads the state, and decides no command.
 
 use redlatch_types::records::{DutyKind, RunPhase};
@@ -22,7 +22,8 @@ pub struct Duty {
 impl Authority {
     /// The duties of a subject. While a stop covers the subject's work, its only duty is to clean up after its runs.
     pub fn duties(&self, subject: &SubjectId) -> Vec<Duty> {
-        let Some((number, mission)) = self.mission_in_slot().and_then(|it| Some((it, self.mission(it)?))) else {
+        let Some((number, mission)) = self.mission_in_slot().and_then(|number| Some((number, self.mission(number)?)))
+        else {
             return Vec::from_iter(preparation::duty(self, subject));
         };
         let executing = mission.open_run().filter(|it| it.phase == RunPhase::Executing).map(|it| it.id);
@@ -33,13 +34,12 @@ impl Authority {
             None => self.run_duty(number, mission, subject),
         };
         // A service that has used all its tries is not asked for a verdict again.
-        let current = current.filter(|(kind, _)| !kind.gives_verdict() || mission.has_tries(subject));
-        let all = to_clean.map(|(id, _)| (DutyKind::Clean, *id)).chain(current);
-        all.map(|(kind, id)| Duty { mission: number, kind, id }).collect()
+        let current = current.filter(|duty| !duty.kind.gives_verdict() || mission.has_tries(subject));
+        to_clean.map(|(id, _)| Duty { mission: number, kind: DutyKind::Clean, id: *id }).chain(current).collect()
     }
 
-    /// The subject's duty in the current stage of the panel, with the panel's id.
-    fn panel_duty(&self, number: MissionNumber, mission: &Mission, subject: &SubjectId) -> Option<(DutyKind, Digest)> {
+    /// The subject's duty in the current stage of the panel.
+    fn panel_duty(&self, number: MissionNumber, mission: &Mission, subject: &SubjectId) -> Option<Duty> {
         let terms = mission.awaited_panel()?;
         let panel = mission.current_progress()?.panel.as_ref()?;
         let has_sealed = panel.seals.contains_key(subject);
@@ -48,13 +48,17 @@ impl Authority {
             PanelStage::Revealing => (DutyKind::Reveal, has_sealed && !panel.answers.contains_key(subject)),
             PanelStage::Choosing => (DutyKind::Choose, terms.chair == *subject),
         };
-        let is_unstopped = |it| !is_stopped(self, number, &terms.repository, it);
-        (is_for_subject && is_unstopped(subject) && is_unstopped(&mission.agent)).then_some((kind, panel.id))
+        let is_unstopped = |party| !is_stopped(self, number, &terms.repository, party);
+        (is_for_subject && is_unstopped(subject) && is_unstopped(&mission.agent)).then_some(Duty {
+            mission: number,
+            kind,
+            id: panel.id,
+        })
     }
 
-    /// The subject's duty for the last run, with the run's id. After the run has ended, a worker that is still the
+    /// The subject's duty for the last run. After the run has ended, a worker that is still the
     /// mission's agent also claims later steps, and completes the mission.
-    fn run_duty(&self, number: MissionNumber, mission: &Mission, subject: &SubjectId) -> Option<(DutyKind, Digest)> {
+    fn run_duty(&self, number: MissionNumber, mission: &Mission, subject: &SubjectId) -> Option<Duty> {
         let run = mission.work.run.as_ref()?;
         let needs_runner = mission.current_contract().is_some_and(|it| it.method.needs_runner());
         let kind = match (run.phase, self.mission_next_act(number)?) {
@@ -71,6 +75,10 @@ impl Authority {
         } else {
             mission.agent == *subject && mission.is_unattended()
         };
-        (is_for_subject && !is_stopped(self, number, &run.terms.branch.repository, subject)).then_some((kind, run.id))
+        (is_for_subject && !is_stopped(self, number, &run.terms.branch.repository, subject)).then_some(Duty {
+            mission: number,
+            kind,
+            id: run.id,
+        })
     }
 }

@@ -1,9 +1,5 @@
 //! Applies the events of a mission to its runs and panels. Checks nothing and cannot fail.
 //!
-//! The *progress* of a position is what all attempts at that position share. Its *findings* are the numbers of the
-//! events whose texts the next worker receives, such as reviews and debriefs. Its *stall* is a reason to call a
-//! founder.
-//!
 //! Functions return `Option<()>` only to leave early with `?`. `None` is no error.
 
 use std::collections::BTreeMap;
@@ -20,7 +16,7 @@ use crate::authority::Authority;
 use crate::mission::{Mission, Position};
 
 /// One event, and the mission as it is before that event.
-struct Update<'a> {
+struct WorkUpdate<'a> {
     mission: &'a mut Mission,
     event: &'a MissionEventRecord,
     now: u64,
@@ -28,9 +24,9 @@ struct Update<'a> {
 }
 
 /// Updates the work of a mission, before the event changes anything else.
-pub(in crate::mission) fn follow(state: &mut Authority, event: &MissionEventRecord) -> Option<()> {
+pub(in crate::mission) fn update(state: &mut Authority, event: &MissionEventRecord) -> Option<()> {
     let missions = state.missions.as_mut()?;
-    let mut update = Update {
+    let mut update = WorkUpdate {
         mission: missions.live.get_mut(&event.mission)?,
         event,
         now: state.clock.state_time,
@@ -41,8 +37,8 @@ pub(in crate::mission) fn follow(state: &mut Authority, event: &MissionEventReco
         // An approved carry-forward passes from the mission that ends to the next mission that opens.
         MissionChange::Opened => work.received = missions.carried.take(),
         MissionChange::Closed(_) => {
-            let (head, _) = work.carry_forward.filter(|(_, is_approved)| *is_approved)?;
-            missions.carried = Some((event.mission, head));
+            let (event_number, _) = work.carry_forward.filter(|(_, is_approved)| *is_approved)?;
+            missions.carried = Some((event.mission, event_number));
         }
         MissionChange::Run(id, change) => update.run_changed(id, change)?,
         MissionChange::Assigned(agent) => update.assigned(agent)?,
@@ -53,8 +49,9 @@ pub(in crate::mission) fn follow(state: &mut Authority, event: &MissionEventReco
             }
         }
         MissionChange::BranchOpened(branch, _) => update.branch_opened(branch)?,
-        MissionChange::Proven(_) => update.answered(true)?,
-        MissionChange::Declined(_) | MissionChange::BranchUnblocked(_) => update.answered(false)?,
+        MissionChange::Proven(_) | MissionChange::Declined(_) | MissionChange::BranchUnblocked(_) => {
+            update.answered()?
+        }
         MissionChange::Advanced(_) => update.advanced()?,
         // The work goes back to an earlier step or ends, so no panel or deadline may run meanwhile.
         MissionChange::ProofVoided(_) | MissionChange::Repeated(..) | MissionChange::Closing(..) => {
@@ -88,14 +85,14 @@ pub(in crate::mission) fn start_clocks(state: &mut Authority, number: MissionNum
 }
 
 impl Progress {
-    /// Adds the event with this number to the findings, and drops the oldest findings beyond the limit.
-    fn add_finding(&mut self, head: u64) {
-        self.findings.push(head);
+    /// Adds an event whose text the next worker receives, such as a review. Drops the oldest ones beyond the limit.
+    fn add_finding(&mut self, event_number: u64) {
+        self.findings.push(event_number);
         self.findings.drain(..self.findings.len().saturating_sub(RUN_FINDINGS_MAX));
     }
 }
 
-impl Update<'_> {
+impl WorkUpdate<'_> {
     fn current_progress(&mut self) -> Option<&mut Progress> {
         let id = self.mission.current_id()?;
         self.mission.work.progress.get_mut(&id)
@@ -127,7 +124,7 @@ impl Update<'_> {
     }
 
     fn run_changed(&mut self, id: &Digest, change: &RunChange) -> Option<()> {
-        let head = self.event.head;
+        let event_number = self.event.head;
         match change {
             RunChange::Dispatched(dispatch) => self.dispatched(id, dispatch)?,
             RunChange::Started(packet) => {
@@ -140,7 +137,7 @@ impl Update<'_> {
             }
             RunChange::Delivered(commit) => {
                 self.enter_phase(RunPhase::Gate)?.commit = Some(commit.clone());
-                self.current_progress()?.add_finding(head);
+                self.current_progress()?.add_finding(event_number);
             }
             RunChange::Checked(_) => {
                 self.enter_phase(RunPhase::Review);
@@ -157,20 +154,20 @@ impl Update<'_> {
             }
             RunChange::SealsClosed => self.enter_stage(PanelStage::Revealing)?,
             RunChange::Revealed(member) => {
-                self.panel()?.answers.insert(member.clone(), head);
+                self.panel()?.answers.insert(member.clone(), event_number);
             }
             RunChange::AnswersClosed(_) => self.enter_stage(PanelStage::Choosing)?,
             RunChange::Chosen(verdict) => {
                 let progress = self.current_progress()?;
                 progress.panel = None;
-                progress.plan = Some(head);
+                progress.plan = Some(event_number);
                 progress.stall = (*verdict != ReviewVerdict::Approve).then_some(Stall::Rejected);
             }
-            RunChange::Reserved(service, meter) => {
-                self.apply_meter(service, meter);
-                self.mission.work.meters.insert(service.clone(), meter.clone());
+            RunChange::Reserved(service, report) => {
+                self.apply_usage_report(service, report);
+                self.mission.work.meters.insert(service.clone(), report.clone());
             }
-            RunChange::Settled(service, meter) => self.apply_meter(service, meter),
+            RunChange::Settled(service, report) => self.apply_usage_report(service, report),
             RunChange::OverBudget(_, needed) => self.over_budget(*needed)?,
             RunChange::NoVerdict(service) => self.failed_try(service)?,
             RunChange::Ready(_) | RunChange::Unready(_) | RunChange::ReadinessWaived(_) => {}
@@ -180,29 +177,29 @@ impl Update<'_> {
 
     /// Counts a program's cost and usage in the mission's totals, in place of that program's earlier report. What an
     /// earlier program of the same service has reserved stays spent.
-    fn apply_meter(&mut self, service: &SubjectId, meter: &ProgramUsage) {
-        let earlier = self.mission.work.meters.remove(service).filter(|it| it.program == meter.program);
-        let (cost, usage) = earlier.map(|it| (it.cost, it.usage)).unwrap_or_default();
-        self.mission.spent = self.mission.spent.saturating_sub(cost).saturating_add(meter.cost);
-        self.mission.work.usage.replace(&usage, &meter.usage);
+    fn apply_usage_report(&mut self, service: &SubjectId, report: &ProgramUsage) {
+        let earlier = self.mission.work.meters.remove(service).filter(|it| it.program == report.program);
+        let (cost, usage) = earlier.map(|earlier| (earlier.cost, earlier.usage)).unwrap_or_default();
+        self.mission.spent = self.mission.spent.saturating_sub(cost).saturating_add(report.cost);
+        self.mission.work.usage.replace(&usage, &report.usage);
     }
 
     fn over_budget(&mut self, needed: u64) -> Option<()> {
-        let head = self.event.head;
+        let event_number = self.event.head;
         let progress = self.current_progress()?;
         progress.stall = Some(Stall::OverBudget);
         progress.needed = Some(needed);
-        progress.add_finding(head);
+        progress.add_finding(event_number);
         Some(())
     }
 
     /// Counts a try in which the service gave no verdict. If this was its last try, the event with the reason is added
     /// to the findings, which a founder reads.
     fn failed_try(&mut self, service: &SubjectId) -> Option<()> {
-        let head = self.event.head;
+        let event_number = self.event.head;
         *self.current_progress()?.failed_tries.entry(service.clone()).or_default() += 1;
         if !self.mission.has_tries(service) {
-            self.current_progress()?.add_finding(head);
+            self.current_progress()?.add_finding(event_number);
         }
         Some(())
     }
@@ -257,7 +254,7 @@ impl Update<'_> {
         match end {
             RunEnd::Rejected => progress.stall = Some(Stall::Rejected),
             RunEnd::NoVerdict => progress.stall = Some(Stall::NoVerdict),
-            // The worker has delivered, so others have not answered in time. Call a founder, because another commit
+            // The worker has delivered, so others have not answered in time. Ask a founder, because another commit
             // would only wait for the same parties.
             RunEnd::TimedOut if run.commit.is_some() => progress.stall = Some(Stall::Unanswered),
             RunEnd::TimedOut | RunEnd::Unready | RunEnd::RateLimited | RunEnd::NoProgress | RunEnd::Silent => {
@@ -323,10 +320,11 @@ impl Update<'_> {
     }
 
     /// Applies a founder's answer, if the current branch is a carry-forward or a stall.
-    fn answered(&mut self, is_approved: bool) -> Option<()> {
+    fn answered(&mut self) -> Option<()> {
+        let is_approved = matches!(self.event.change, MissionChange::Proven(_));
         let branch = self.mission.branches.get(&self.mission.path.last()?.branch?)?;
         let work = &mut self.mission.work;
-        let head = self.event.head;
+        let event_number = self.event.head;
         if branch.kind == BranchKind::CarryForward {
             let (proposed_at, _) = work.carry_forward?;
             work.carry_forward = Some((proposed_at, is_approved));
@@ -334,10 +332,10 @@ impl Update<'_> {
             if is_approved && branch.cause.as_str() == Stall::Cleanup.word() {
                 work.uncleaned.clear();
             }
-            if work.run.as_ref().is_some_and(|it| matches!(it.phase, RunPhase::Revising | RunPhase::Failed)) {
+            if work.run.as_ref().is_some_and(|run| matches!(run.phase, RunPhase::Revising | RunPhase::Failed)) {
                 self.enter_phase(RunPhase::Archived);
             }
-            self.interrupted_progress()?.add_finding(head);
+            self.interrupted_progress()?.add_finding(event_number);
         }
         Some(())
     }

@@ -1,6 +1,5 @@
-//! The phase *gate* of a run: all named checks must pass on its commit before a reviewer sees it.
-//!
-//! This phase is unrelated to the git gate. `due` asks this module for the phase's time limit and outcome.
+//! Gives `due` the time limit and the outcome of `RunPhase::Gate`. In that phase, all named checks must pass on a run's
+//! commit before a reviewer sees it.
 
 use redlatch_types::records::{CheckRule, RunChange, RunEnd, WorkTerms};
 
@@ -18,7 +17,7 @@ pub(in crate::mission) fn has_checks(governance: &Governance, terms: &WorkTerms)
 /// blocks have new versions.
 pub(super) fn is_scope_stale(governance: &Governance, run: &Run) -> bool {
     let versions = governance.constitution.block_versions(&run.terms.branch.repository);
-    !has_checks(governance, &run.terms) || run.packet.iter().any(|it| it.block_versions != Some(versions))
+    !has_checks(governance, &run.terms) || run.packet.iter().any(|packet| packet.block_versions != Some(versions))
 }
 
 /// How long all checks of the repository may take if they run one after the other, in seconds.
@@ -28,14 +27,14 @@ pub(super) fn is_scope_stale(governance: &Governance, run: &Run) -> bool {
 /// itself. That makes six. A check that reads sources gets its limit twice more, for the base commit.
 pub(super) fn time_limit_seconds(governance: &Governance, run: &Run) -> u64 {
     let checks = governance.constitution.all_checks();
-    let repository_checks = checks.filter(|it| it.repository == run.terms.branch.repository);
-    let runs = |it: &CheckRule| match it.terms.setup {
+    let repository_checks = checks.filter(|check| check.repository == run.terms.branch.repository);
+    let runs = |check: &CheckRule| match check.terms.setup {
         Some(_) => 6_u64,
-        None if it.terms.is_empty() => 1,
+        None if check.terms.is_empty() => 1,
         None => 2,
     };
-    let base_runs = |it: &CheckRule| -> u64 { if it.reads_sources() { 2 } else { 0 } };
-    repository_checks.map(|it| (runs(it) + base_runs(it)) * it.time_limit_seconds).sum()
+    let base_runs = |check: &CheckRule| -> u64 { if check.reads_sources() { 2 } else { 0 } };
+    repository_checks.map(|check| (runs(check) + base_runs(check)) * check.time_limit_seconds).sum()
 }
 
 /// Returns the change that ends the phase: `Checked` if all checks have passed, or `Ended` as soon as one has failed.
@@ -47,10 +46,11 @@ pub(super) fn outcome(state: &Authority, run: &Run) -> Option<RunChange> {
     let branch = &land.resource;
     let job = |check: &CheckRule| state.check_job(&land, None, check);
     // The commit can contain changes of every worker, so a result counts only if its runner may check each of them.
-    let is_independent = |job: &&CheckJob| run.terms.workers.iter().all(|it| state.passed_check(job, it).is_some());
+    let is_independent =
+        |job: &&CheckJob| run.terms.workers.iter().all(|worker| state.passed_check(job, worker).is_some());
     // Returns the results of the checks, or `None` unless all of them have passed.
     let passed = |checks: &[&CheckRule]| -> Option<Vec<_>> {
-        checks.iter().map(|it| state.passed_check(job(it).filter(is_independent)?, &run.worker)).collect()
+        checks.iter().map(|check| state.passed_check(job(check).filter(is_independent)?, &run.worker)).collect()
     };
     let mut checks = Vec::from_iter(constitution.checks_of(branch));
     // The results of the ref's own checks list the blocks that the commit touches. Those blocks' checks must pass too.

@@ -1,7 +1,7 @@
 //! Steps that run by themselves: their runs, panels and deadlines.
 //!
 //! A mission has at most one open run, which belongs to one attempt at one position. Workers and reviewers only report.
-//! The journal itself decides when to dispatch a run, when a fallback replaces a worker, and when to call a founder.
+//! The journal itself decides when to dispatch a run, when a fallback replaces a worker, and when to ask a founder.
 //!
 //! - `due` finds what follows from the state.
 //! - `duties` says what each service has to do.
@@ -17,17 +17,17 @@ mod gate;
 
 use redlatch_types::{MissionNumber, Name, SubjectId};
 
-pub(super) use due::{give_up_question, next_start, settlement};
+pub(super) use due::{give_up_question, next_outcome, next_start};
 pub use duties::Duty;
-pub(super) use evolve::{follow, start_clocks};
+pub(super) use evolve::{start_clocks, update};
 pub(super) use gate::has_checks;
 
 use super::{Panel, PanelStage, Progress, Run};
 use crate::authority::Authority;
 use crate::fence::fence;
-use crate::scope::Act;
+use crate::scope::PositiveAct;
 
-/// Whether a RED or a freeze keeps this subject from working for the mission in a repository.
+/// Whether a RED keeps this subject from working for the mission in a repository.
 fn is_stopped(state: &Authority, number: MissionNumber, repository: &Name, subject: &SubjectId) -> bool {
-    fence(state, Act::Run(number, repository, subject)).is_err()
+    fence(state, PositiveAct::Run { mission: number, repository, party: subject }).is_err()
 }

@@ -4,7 +4,7 @@ use super::*;
 use proptest::prelude::*;
 
 /// The value of the member `a`.
-fn member_a(text: &str) -> Result<Value, Fault> {
+fn member_a(text: &str) -> Result<Value, JsonFault> {
     object(text.as_bytes()).map(|members| members["a"].clone())
 }
 
@@ -46,7 +46,7 @@ fn a_name_twice_is_refused() {
     for text in
         [r#"{"a":1,"a":1}"#, r#"{"a":1,"b":2,"\u0061":3}"#, r#"{"a":{"b":1,"b":2}}"#, r#"{"a":[{"b":1,"b":2}]}"#]
     {
-        assert_eq!(object(text.as_bytes()), Err(Fault::DuplicateName), "{text}");
+        assert_eq!(object(text.as_bytes()), Err(JsonFault::DuplicateName), "{text}");
     }
 }
 
@@ -100,9 +100,9 @@ fn what_is_not_one_json_object_is_refused() {
         r#"{"a":é}"#,
         "{\u{a0}}",
     ] {
-        assert_eq!(object(text.as_bytes()), Err(Fault::Malformed), "{text}");
+        assert_eq!(object(text.as_bytes()), Err(JsonFault::Malformed), "{text}");
     }
-    assert_eq!(object(b"{\"a\":\"\xff\"}"), Err(Fault::Malformed));
+    assert_eq!(object(b"{\"a\":\"\xff\"}"), Err(JsonFault::Malformed));
 }
 
 #[test]
@@ -112,9 +112,9 @@ fn nesting_is_bounded() {
         object(text.as_bytes())
     };
     assert!(nested(usize::from(DEPTH_MAX) - 1).is_ok());
-    assert_eq!(nested(usize::from(DEPTH_MAX)), Err(Fault::Malformed));
+    assert_eq!(nested(usize::from(DEPTH_MAX)), Err(JsonFault::Malformed));
     let objects = "{\"a\":".repeat(100_000);
-    assert_eq!(object(objects.as_bytes()), Err(Fault::Malformed));
+    assert_eq!(object(objects.as_bytes()), Err(JsonFault::Malformed));
 }
 
 /// A value of serde_json in the form of this reader.

@@ -22,7 +22,7 @@ fn signed(algorithm: Algorithm, counter: u32) -> Signed {
     }
 }
 
-fn judge(key: &CredentialKey, parts: &[Vec<u8>; 4]) -> Result<Verified, AssertionRefused> {
+fn judge(key: &CredentialKey, parts: &[Vec<u8>; 4]) -> Result<VerifiedAssertion, AssertionRefused> {
     let credential =
         Credential { id: &[7; 16], key, rp_id: RP_ID, origins: &[ORIGIN], counter: 0, backup_eligible: false };
     let [credential_id, authenticator_data, client_data_json, signature] = parts;

@@ -74,7 +74,7 @@ const ED25519: Vector = Vector {
 };
 
 impl Vector {
-    fn verdict(&self, backup_eligible: bool) -> Result<Verified, AssertionRefused> {
+    fn verdict(&self, backup_eligible: bool) -> Result<VerifiedAssertion, AssertionRefused> {
         let [authenticator_data, client_data_json, signature, key] =
             [self.authenticator_data, self.client_data_json, self.signature, self.key]
                 .map(|text| hex::decode(text).unwrap());
@@ -101,7 +101,7 @@ impl Vector {
 
 #[test]
 fn vectors_of_the_specification() {
-    let verified = Verified { counter: 0, backup_eligible: true, backed_up: false };
+    let verified = VerifiedAssertion { counter: 0, backup_eligible: true, backed_up: false };
     assert_eq!(LONG_ID.verdict(true), Ok(verified));
     let changed = Err(AssertionRefused::EligibilityChanged);
     assert_eq!(LONG_ID.verdict(false), changed);
