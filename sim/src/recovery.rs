@@ -118,7 +118,7 @@ mod tests {
         let applied = state.apply(entry, &[genesis.to_canonical()]);
         let mut kept = state_after(&applied.leaves).expect("every leaf is an event");
         let findings = Findings::new(&History::default(), kept.authority.clone());
-        let draft = Draft { kept: kept.kept(), last_number: 1_000 };
+        let draft = Draft { kept: kept.size_and_root(), last_number: 1_000 };
         let act = organism.recovery_act(&kept, &findings, draft);
         let act = act.expect("the genesis is there");
         let act = act.open().expect("the root must have signed");

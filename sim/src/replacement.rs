@@ -57,7 +57,7 @@ impl Organism {
             added_policies: Vec::new(),
             recovery: None,
         };
-        self.seat_servers(&mut act, state.kept(), servers);
+        self.seat_servers(&mut act, state.size_and_root(), servers);
         Some(act)
     }
 

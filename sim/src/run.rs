@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use madsim::Config;
 use madsim::runtime::Runtime;
-use redlatch_journal::replay::decide_again;
+use redlatch_journal::replay::{BadLeaf, decide_again};
 
 use crate::disk::DiskBug;
 use crate::liveness::{all_leaves, settle};
@@ -67,7 +67,7 @@ fn replay_journal(world: &World) -> Result<(), Failure> {
     let longest = complete.max_by_key(|raft| raft.applied_position().size);
     let raft = longest.ok_or_else(|| Failure::Unexpected("no running node has every leaf".to_owned()))?;
     let leaves = all_leaves(&raft).map_err(|fault| Failure::Unexpected(fault.to_string()))?;
-    decide_again(&leaves).map(drop).map_err(|(position, fault)| {
+    decide_again(&leaves).map(drop).map_err(|BadLeaf { position, fault }| {
         Failure::Unexpected(format!("no backup of this journal would verify: leaf {position} is bad: {fault}"))
     })
 }

@@ -114,7 +114,7 @@ impl Replayed {
                 assert_eq!(Some(&root.authority_digest), replayed.digests.last(), "a state root is the replayed state");
             }
             replayed.events.push(event);
-            replayed.roots.push(replayed.state.head().root);
+            replayed.roots.push(replayed.state.tree_head().root);
             replayed.digests.push(replayed.state.digest());
         }
         replayed

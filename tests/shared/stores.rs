@@ -8,7 +8,7 @@
 
 use std::path::{Path, PathBuf};
 
-use redlatch_journal::replay::decide_again;
+use redlatch_journal::replay::{BadLeaf, decide_again};
 use redlatch_node::salvage::StoppedNode;
 use redlatch_store::DB_FOLDER;
 
@@ -18,7 +18,7 @@ use redlatch_store::DB_FOLDER;
 /// With the position of the first bad leaf.
 #[track_caller]
 pub fn assert_replays(leaves: &[Vec<u8>]) {
-    if let Err((position, fault)) = decide_again(leaves) {
+    if let Err(BadLeaf { position, fault }) = decide_again(leaves) {
         panic!("no backup of this journal would verify: leaf {position} is bad: {fault}");
     }
 }

@@ -18,7 +18,7 @@ use redlatch_types::records::{
 };
 use redlatch_types::{AutonomyEpoch, ConstitutionEpoch, Digest, Name, PublicKey, RosterEpoch, SubjectId};
 
-use crate::founding::{self, Terms};
+use crate::founding::{self, FoundingTerms};
 
 /// The parties of a development organism.
 #[derive(Debug, Clone)]
@@ -76,7 +76,7 @@ pub fn genesis(parties: DevParties) -> Genesis {
 
 /// Like [`genesis`], for an organism whose landings must pass these checks, and in which these refs are protected.
 pub fn genesis_with(parties: DevParties, checks: Vec<CheckRule>, protections: Vec<RefProtection>) -> Genesis {
-    founding::genesis(Terms { checks, protections, ..terms(parties, LATEST_LEVEL) })
+    founding::genesis(FoundingTerms { checks, protections, ..terms(parties, LATEST_LEVEL) })
 }
 
 /// Builds the genesis of an organism that starts at this feature level.
@@ -109,13 +109,13 @@ pub fn genesis_for_benchmarks(parties: DevParties) -> Genesis {
     founding::genesis(terms)
 }
 
-fn terms(parties: DevParties, feature_level: u64) -> Terms {
+fn terms(parties: DevParties, feature_level: u64) -> FoundingTerms {
     let agents = parties.subjects.iter();
     let agents = agents.filter(|s| s.actor_kind == ActorKind::Agent);
     let grants = agents.map(|s| grant(&parties, s)).collect();
     let subjects = parties.subjects.iter().map(|s| identity(&parties, s));
     let subjects = subjects.collect();
-    Terms {
+    FoundingTerms {
         organism_name: parties.organism_name,
         kind: OrganismKind::Development,
         created_at: parties.created_at,

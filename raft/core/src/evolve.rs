@@ -10,12 +10,12 @@ mod stops;
 
 use std::collections::BTreeMap;
 
-use redlatch_types::event::{Accepted, Authorized, Basis, Event, Ground, Origination};
+use redlatch_types::event::{Acceptance, AuthorizationRecord, DecisionBasis, Event, StopInForce, Origination};
 use redlatch_types::limits::{
     COMPENSATION_WINDOW_MS, DAY_MS, MISSION_LEVEL, REPLACEMENT_LEVEL, SCOPE_LEVEL, TEAM_LEVEL,
 };
 use redlatch_types::records::{
-    AddedRepository, Allowance, ApprovalChallenge, AutonomyGrant, BootClaim, ClientIdentity, CommitMarker,
+    AddedRepository, RootAllowance, ApprovalChallenge, AutonomyGrant, BootClaim, ClientIdentity, CommitMarker,
     Constitution, EnrolledKey, EpochRecord, Genesis, HumanApproval, HumanDecline, Intent, JournalRecovery, Mode,
     OutcomeKind, PartyRole, RootAct, Roster, SafetyState, Text,
 };
@@ -26,8 +26,8 @@ use redlatch_types::{
 
 use crate::authority::canary::Canary;
 use crate::authority::{
-    Authority, Boot, Clock, EffectStage, Governance, Grant, HumanKey, IntentStage, Latch, LatchState, OutboxWatermark,
-    Permit, QuorumKey, RecordedAnswer, Resource, TrackedIntent, Transaction, TransactionStage, intent_index,
+    Authority, LatestBoot, StateClock, EffectStage, Governance, Grant, HumanKey, IntentStage, Latch, LatchState, OutboxWatermark,
+    UnspentPermit, QuorumKey, RecordedAnswer, TrackedResource, TrackedIntent, Transaction, TransactionStage, intent_index,
 };
 use crate::planted::Bug;
 use crate::updates::{end_intent, raise_counter, release_challenges, release_resource, store_first_outcome};
@@ -51,69 +51,69 @@ pub fn evolve(state: &mut Authority, event: &Event) {
 /// Hands an event to the function that applies it.
 fn dispatch(state: &mut Authority, event: &Event) {
     match event {
-        Event::Bootstrapped(genesis, _) => genesis_accepted(state, genesis),
-        Event::Ticked(number, time, _) => ticked(state, *number, *time),
-        Event::Frozen(digest, _, intent, origin) => intent_frozen(state, digest, intent, origin.as_deref()),
-        Event::Withdrawn(digest, origin) => intent_withdrawn(state, digest, origin),
-        Event::Refused(subject, ..) => *state.audits.entry(subject.clone()).or_default() += 1,
-        Event::StateRoot(_) => {}
-        Event::Mission(event) => mission::changed(state, event),
-        Event::MissionsRecorded(count, origin) => mission::records_confirmed(state, *count, origin),
-        Event::CheckRequested(job, origin) => checks::requested(state, job, origin),
-        Event::CheckReported(runner, receipt, envelope) => checks::reported(state, runner, receipt, envelope),
-        Event::GateReported(report, _) => gates::reported(state, report),
-        Event::HeadAdopted(moved) => gates::adopted(state, moved),
-        Event::Evidence(act, origin) => _ = evidence_rules::recorded(state, act, origin),
-        Event::Queue(event, origin) => _ = queue::changed(state, event, origin.as_deref()),
-        Event::ChallengeIssued(id, challenge, by) => challenge_issued(state, *id, challenge, by),
-        Event::ApprovalRecorded(intent, person, approval) => answer_recorded(state, *intent, person, approval, None),
-        Event::DeclineRecorded(intent, person, decline) => decline_recorded(state, *intent, person, decline),
-        Event::Declined(intent, ..) | Event::Voided(intent, _) => end_intent(state, intent),
+        Event::Bootstrapped { genesis, .. } => genesis_accepted(state, genesis),
+        Event::Ticked { tick: number, state_time: time, .. } => ticked(state, *number, *time),
+        Event::Frozen { digest, intent, origination: origin, .. } => intent_frozen(state, digest, intent, origin.as_deref()),
+        Event::Withdrawn { intent_digest: digest, origination: origin } => intent_withdrawn(state, digest, origin),
+        Event::Refused { subject_id: subject, .. } => *state.audits.entry(subject.clone()).or_default() += 1,
+        Event::StateRoot { .. } => {}
+        Event::Mission { record: event } => mission::changed(state, event),
+        Event::MissionsRecorded { count, origination: origin } => mission::records_confirmed(state, *count, origin),
+        Event::CheckRequested { job, origination: origin } => checks::requested(state, job, origin),
+        Event::CheckReported { runner, receipt, envelope } => checks::reported(state, runner, receipt, envelope),
+        Event::GateReported { report, .. } => gates::reported(state, report),
+        Event::HeadAdopted { land: moved } => gates::adopted(state, moved),
+        Event::Evidence { act, origination: origin } => _ = evidence_rules::recorded(state, act, origin),
+        Event::Queue { record: event, origination: origin } => _ = queue::changed(state, event, origin.as_deref()),
+        Event::ChallengeIssued { challenge_id: id, challenge, origination: by } => challenge_issued(state, *id, challenge, by),
+        Event::ApprovalRecorded { intent_digest: intent, person, approval } => answer_recorded(state, *intent, person, approval, None),
+        Event::DeclineRecorded { intent_digest: intent, person, decline } => decline_recorded(state, *intent, person, decline),
+        Event::Declined { intent_digest: intent, .. } | Event::Voided { intent_digest: intent, .. } => end_intent(state, intent),
         // Positive transactions.
-        Event::Authorized(body) => intent_authorized(state, body),
-        Event::Prepared(id, transaction) => transaction_prepared(state, id, transaction),
-        Event::Committed(marker) => committed(state, marker),
-        Event::Aborted(id, intent, _) => transaction_aborted(state, id, intent),
-        Event::EffectClaimed(id, _, key, claim) => effect_claimed(state, id, claim, *key),
-        Event::EffectReported(id, outcome, head, _) => outcome_recorded(state, id, *outcome, head),
-        Event::EffectResolved(id, outcome, head) => outcome_recorded(state, id, *outcome, head),
-        Event::EffectWithheld(id, _) => effect_withheld(state, id),
-        Event::Activated(id, ..) => change_activated(state, id),
+        Event::Authorized { authorization: body } => intent_authorized(state, body),
+        Event::Prepared { transaction_id: id, transaction } => transaction_prepared(state, id, transaction),
+        Event::Committed { marker } => committed(state, marker),
+        Event::Aborted { transaction_id: id, intent_digest: intent, .. } => transaction_aborted(state, id, intent),
+        Event::EffectClaimed { transaction_id: id, effect_key: key, envelope: claim, .. } => effect_claimed(state, id, claim, *key),
+        Event::EffectReported { transaction_id: id, outcome, observed_head: head, .. } => outcome_recorded(state, id, *outcome, head),
+        Event::EffectResolved { transaction_id: id, outcome, observed_head: head } => outcome_recorded(state, id, *outcome, head),
+        Event::EffectWithheld { transaction_id: id, .. } => effect_withheld(state, id),
+        Event::Activated { transaction_id: id, .. } => change_activated(state, id),
         // The stop path.
-        Event::RedLatched(receipt, arrival, stop, envelope) => red_latched(state, receipt, *arrival, stop, envelope),
-        Event::RedChained(number, root) => red_chained(&mut state.outbox, *number, *root),
-        Event::SafetyIntentStored(attempt) => attempt_stored(state, attempt),
-        Event::SafetyPrepared(id, capability, _) => attempt_prepared(state, capability.latch_epoch, *id),
-        Event::LatchCommitting(number, id) => latch_claimed(state, *number, *id),
-        Event::SafetyCommitted(marker) => state.issued.marker = marker.marker,
-        Event::RollbackOrdered(order) => rollback_ordered(state, order),
-        Event::SafetyTerminal(number, id) => stop_finished(state, *number, *id),
-        Event::OutboxAcknowledged(number, _) => _ = state.latches.remove(number),
-        Event::StopPathProven(as_of, ..) => state.stop_path_proven_at = *as_of,
-        Event::GroundsReset(stops) => stops_reset(state, stops),
+        Event::RedLatched { receipt, arrival, stop, envelope } => red_latched(state, receipt, *arrival, stop, envelope),
+        Event::RedChained { outbox_epoch: number, outbox_root: root } => red_chained(&mut state.outbox, *number, *root),
+        Event::SafetyIntentStored { attempt } => attempt_stored(state, attempt),
+        Event::SafetyPrepared { transaction_id: id, capability, .. } => attempt_prepared(state, capability.latch_epoch, *id),
+        Event::LatchCommitting { latch: number, transaction_id: id } => latch_claimed(state, *number, *id),
+        Event::SafetyCommitted { marker } => state.issued.marker = marker.marker,
+        Event::RollbackOrdered { order } => rollback_ordered(state, order),
+        Event::SafetyTerminal { latch: number, transaction_id: id } => stop_finished(state, *number, *id),
+        Event::OutboxAcknowledged { latch: number, .. } => _ = state.latches.remove(number),
+        Event::StopPathProven { pulse_time: as_of, .. } => state.stop_path_proven_at = *as_of,
+        Event::StopsReset { stops } => stops_reset(state, stops),
         // Parties and rules.
-        Event::RootActed(act, Some(stop), _) => root_acted(state, act, stop),
-        Event::RootActed(act, None, _) => pins_added(state, act),
-        Event::BootCounted(claim, envelope) => boot_counted(state, claim, envelope.key),
-        Event::QuorumKeyActivated(epoch, group_key, package_digest, _) => {
+        Event::RootActed { act, stop: Some(stop), .. } => root_acted(state, act, stop),
+        Event::RootActed { act, stop: None, .. } => pins_added(state, act),
+        Event::BootCounted { claim, envelope } => boot_counted(state, claim, envelope.key),
+        Event::QuorumKeyActivated { epoch, group_key, package_digest, .. } => {
             key_activated(state, *epoch, *group_key, *package_digest)
         }
-        Event::QuorumKeyVoided(_) => key_voided(state),
-        Event::ConstitutionAmended(new) => constitution_amended(state, new),
-        Event::RosterChanged(roster) | Event::NodeRejoined(roster, _) => roster_changed(state, roster),
-        Event::FeatureLevelRaised(level, _) => level_raised(state, *level),
-        Event::EpochPublished(epoch) => change_governance(state, |it| it.epoch = (**epoch).clone()),
-        Event::SubjectChanged(subject) => change_governance(state, |it| subject_changed(it, subject)),
-        Event::HumanKeyChanged(key) => change_governance(state, |it| human_key_changed(it, key)),
-        Event::GrantGiven(old, grant) => change_governance(state, |it| grant_given(it, *old, grant)),
-        Event::GrantDemoted(old, grant) => change_governance(state, |it| grant_given(it, Some(*old), grant)),
-        Event::GrantRevoked(id) => change_governance(state, |it| _ = it.grants.remove(id)),
-        Event::RepositoryAdded(added) => change_governance(state, |it| repository_added(it, added)),
+        Event::QuorumKeyVoided { .. } => key_voided(state),
+        Event::ConstitutionAmended { constitution: new } => constitution_amended(state, new),
+        Event::RosterChanged { roster } | Event::NodeRejoined { roster, .. } => roster_changed(state, roster),
+        Event::FeatureLevelRaised { level, .. } => level_raised(state, *level),
+        Event::EpochPublished { record: epoch } => change_governance(state, |it| it.epoch = (**epoch).clone()),
+        Event::SubjectChanged { subject } => change_governance(state, |it| subject_changed(it, subject)),
+        Event::HumanKeyChanged { key } => change_governance(state, |it| human_key_changed(it, key)),
+        Event::GrantGiven { replaces: old, grant } => change_governance(state, |it| grant_given(it, *old, grant)),
+        Event::GrantDemoted { old_id: old, grant } => change_governance(state, |it| grant_given(it, Some(*old), grant)),
+        Event::GrantRevoked { grant_id: id } => change_governance(state, |it| _ = it.grants.remove(id)),
+        Event::RepositoryAdded { repository: added } => change_governance(state, |it| repository_added(it, added)),
     }
 }
 
 fn ticked(state: &mut Authority, tick: TickNumber, state_time: u64) {
-    state.clock = Clock { tick, state_time };
+    state.clock = StateClock { tick, state_time };
     state.audits.clear();
     checks::drop_expired(state);
     repeats::ticked(state);
@@ -122,7 +122,7 @@ fn ticked(state: &mut Authority, tick: TickNumber, state_time: u64) {
 
 fn intent_frozen(state: &mut Authority, digest: &IntentDigest, intent: &Intent, origin: Option<&Origination>) {
     if let Some(origin) = origin {
-        store_first_outcome(state, origin, Accepted::Frozen(*digest));
+        store_first_outcome(state, origin, Acceptance::Frozen(*digest));
     }
     // The freeze is a step of its own. No decision may be in the same entry.
     state.stepped.insert(*digest);
@@ -140,7 +140,7 @@ fn intent_frozen(state: &mut Authority, digest: &IntentDigest, intent: &Intent, 
 }
 
 fn intent_withdrawn(state: &mut Authority, digest: &IntentDigest, origin: &Origination) {
-    store_first_outcome(state, origin, Accepted::Withdrawn(*digest));
+    store_first_outcome(state, origin, Acceptance::Withdrawn(*digest));
     // A waiting revocation can be withdrawn after its activation has lapsed. Its COMMIT still ends as each one does.
     if state.intents.get(digest).is_some_and(|tracked| intent_index::is_open(state, &tracked.stage)) {
         end_intent(state, digest);
@@ -148,7 +148,7 @@ fn intent_withdrawn(state: &mut Authority, digest: &IntentDigest, origin: &Origi
 }
 
 fn challenge_issued(state: &mut Authority, id: ChallengeId, challenge: &ApprovalChallenge, origin: &Origination) {
-    store_first_outcome(state, origin, Accepted::ChallengeIssued(id));
+    store_first_outcome(state, origin, Acceptance::ChallengeIssued(id));
     state.challenges.insert(id, challenge.clone());
 }
 
@@ -158,16 +158,16 @@ fn decline_recorded(state: &mut Authority, intent: IntentDigest, person: &Subjec
     answer_recorded(state, intent, person, &decline.assertion, reason);
 }
 
-fn intent_authorized(state: &mut Authority, body: &Authorized) {
+fn intent_authorized(state: &mut Authority, body: &AuthorizationRecord) {
     let digest = body.decision.binding.intent_digest;
     state.stepped.insert(digest);
-    if let Basis::Human(_, approvals) = &body.basis {
+    if let DecisionBasis::Human { approvals, .. } = &body.basis {
         use_up_approvals(state, &digest, approvals);
     }
     let deciders = deciders(state, &body.basis);
     if let Some(intent) = state.intents.get_mut(&digest) {
         intent.deciders = deciders;
-        intent.stage = IntentStage::Authorized(Box::new(Permit {
+        intent.stage = IntentStage::Authorized(Box::new(UnspentPermit {
             decision: body.decision.clone(),
             capability: body.capability.clone(),
             verdict_expires_at: body.verdict_expires_at,
@@ -179,17 +179,17 @@ fn intent_authorized(state: &mut Authority, body: &Authorized) {
 /// Returns the subjects on which a decision relies: the persons who have approved, or the runners whose receipts a
 /// policy has used. A stop of one of them then covers the intent. Empty for the quorum, because verifiers are not
 /// subjects.
-fn deciders(state: &Authority, basis: &Basis) -> Vec<SubjectId> {
+fn deciders(state: &Authority, basis: &DecisionBasis) -> Vec<SubjectId> {
     let Some(governance) = state.governance.as_ref().filter(|it| it.feature_level >= SCOPE_LEVEL) else {
         return Vec::new();
     };
     match basis {
-        Basis::Human(decision, _) if !Bug::StoppedPersonDecides.planted() => decision.approvers.clone(),
-        Basis::Policy(_, receipts) => {
+        DecisionBasis::Human { decision, .. } if !Bug::StoppedPersonDecides.planted() => decision.approvers.clone(),
+        DecisionBasis::Policy { receipts, .. } => {
             let runners = receipts.iter().filter_map(|it| governance.subject_by_key(&it.key));
             runners.map(|it| it.subject_id.clone()).collect()
         }
-        Basis::Human(..) | Basis::Quorum(_) => Vec::new(),
+        DecisionBasis::Human { .. } | DecisionBasis::Quorum(_) => Vec::new(),
     }
 }
 
@@ -201,7 +201,7 @@ fn committed(state: &mut Authority, marker: &CommitMarker) {
         return;
     };
     let stored = Box::new(marker.clone());
-    transaction.stage = TransactionStage::Committed(stored, EffectStage::Unclaimed);
+    transaction.stage = TransactionStage::Committed { marker: stored, effect: EffectStage::Unclaimed };
     let grant = transaction.transaction.applicable_grant_id;
     if let Some(governance) = &mut state.governance
         && let Some(grant) = grant.and_then(|id| governance.grants.get_mut(&id))
@@ -228,7 +228,7 @@ fn transaction_aborted(state: &mut Authority, id: &TransactionId, intent: &Inten
 }
 
 fn effect_claimed(state: &mut Authority, id: &TransactionId, claim: &Envelope, key: Digest) {
-    if let Some(intent) = set_effect(state, id, EffectStage::Claimed(claim.digest(), key)) {
+    if let Some(intent) = set_effect(state, id, EffectStage::Claimed { claim_digest: claim.digest(), effect_key: key }) {
         state.stepped.insert(intent);
     }
 }
@@ -327,7 +327,7 @@ fn boot_counted(state: &mut Authority, claim: &BootClaim, key: PublicKey) {
         let is_seated = |key: &PublicKey| governance.roster.verifier_by_vote_key(key).is_some();
         state.boots.retain(|key, _| is_seated(key));
     }
-    let boot = Boot { generation: claim.generation, boot: claim.boot, tick: state.clock.tick };
+    let boot = LatestBoot { generation: claim.generation, boot: claim.boot, tick: state.clock.tick };
     state.boots.insert(key, boot);
 }
 
@@ -380,9 +380,9 @@ fn human_key_entry(key: &EnrolledKey) -> (HumanKeyId, HumanKey) {
 
 /// Puts new pins, new parties and a new organism epoch into force. Everything issued earlier is
 /// void, and everything is stopped until persons reset it.
-fn root_acted(state: &mut Authority, act: &RootAct, stop: &Ground) {
+fn root_acted(state: &mut Authority, act: &RootAct, stop: &StopInForce) {
     state.issued.stop = stop.number;
-    state.grounds.insert(stop.number, stop.clone());
+    state.stops.insert(stop.number, stop.clone());
     let Some(governance) = &mut state.governance else {
         return;
     };
@@ -402,7 +402,7 @@ fn root_acted(state: &mut Authority, act: &RootAct, stop: &Ground) {
         governance.quorum_key = None;
         governance.epoch.quorum_key_epoch = KeyEpoch(0);
     }
-    if !act.kernel.allows(Allowance::AgentsAlone) {
+    if !act.kernel.allows(RootAllowance::AgentsAlone) {
         governance.epoch.active_mode = Mode::HumanGated;
     }
     governance.kernel = act.kernel.clone();
@@ -536,7 +536,7 @@ fn transaction_prepared(
     state
         .resources
         .entry(resource.id())
-        .or_insert(Resource { resource, head: None, store_version: 0, reserved_by: None })
+        .or_insert(TrackedResource { resource, head: None, store_version: 0, reserved_by: None })
         .reserved_by = Some(*id);
     state.transactions.insert(
         *id,
@@ -548,7 +548,7 @@ fn transaction_prepared(
 /// Sets the state of a committed effect. Returns the effect's intent.
 fn set_effect(state: &mut Authority, id: &TransactionId, stage: EffectStage) -> Option<IntentDigest> {
     let transaction = state.transactions.get_mut(id)?;
-    if let TransactionStage::Committed(_, effect) = &mut transaction.stage {
+    if let TransactionStage::Committed { effect, .. } = &mut transaction.stage {
         *effect = stage;
     }
     let intent = transaction.transaction.binding.intent_digest;
@@ -597,7 +597,7 @@ fn rolled_back(state: &mut Authority, id: &TransactionId, outcome: OutcomeKind, 
     if outcome == OutcomeKind::Done {
         release_resource(state, &order.compensates);
         if let Some(transaction) = state.transactions.get_mut(&order.compensates)
-            && let TransactionStage::Committed(_, effect) = &mut transaction.stage
+            && let TransactionStage::Committed { effect, .. } = &mut transaction.stage
             && matches!(effect, EffectStage::Done(_) | EffectStage::Unknown)
         {
             *effect = EffectStage::RolledBack(now);
@@ -606,7 +606,7 @@ fn rolled_back(state: &mut Authority, id: &TransactionId, outcome: OutcomeKind, 
         heads::moved(state, &order.resource.id(), head);
     }
     // Persons have already reset the stop, so the order is not needed after this answer.
-    if !state.is_frozen_by(order.latch_epoch) {
+    if !state.is_stopped_by_latch(order.latch_epoch) {
         state.rollbacks.remove(id);
     }
 }
@@ -642,9 +642,9 @@ fn is_expired(state: &Authority, intent: &TrackedIntent, now: u64) -> bool {
             // A prepared transaction waits for its Abort. It is dropped here only after its intent
             // has expired.
             Some(TransactionStage::Prepared) => now >= intent.intent.expires_at,
-            Some(TransactionStage::Committed(marker, effect)) => match effect {
+            Some(TransactionStage::Committed { marker, effect }) => match effect {
                 EffectStage::Unclaimed => now >= marker.effect_deadline + COMPENSATION_WINDOW_MS,
-                EffectStage::Claimed(..) | EffectStage::Unknown => false,
+                EffectStage::Claimed { .. } | EffectStage::Unknown => false,
                 EffectStage::Done(at)
                 | EffectStage::Failed(at)
                 | EffectStage::Withheld(at)

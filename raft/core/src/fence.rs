@@ -6,11 +6,11 @@
 use std::cell::LazyCell;
 use std::collections::BTreeSet;
 
-use redlatch_types::event::Ground;
+use redlatch_types::event::StopInForce;
 use redlatch_types::limits::{LATEST_LEVEL, PROOF_TEST_AGE_MS_MAX, SCOPE_LEVEL};
 use redlatch_types::reach::Reach;
 use redlatch_types::records::{ActionPayload, RedScope, ResetPayload};
-use redlatch_types::{GroundNumber, Refusal};
+use redlatch_types::{StopNumber, Refusal};
 
 use crate::admit::Command;
 use crate::authority::{Authority, TrackedIntent};
@@ -77,7 +77,7 @@ fn check_stops(state: &Authority, act: PositiveAct<'_>, level: u64) -> Result<()
         changes_organism || Reach::clone(&reach).while_pending().meets(scopes)
     });
     require(!is_latched, Refusal::RedLatched, Bug::LatchUnseen)?;
-    let mut stops = state.grounds.values();
+    let mut stops = state.stops.values();
     let is_stopped = if let Some(ActionPayload::ResetFrozen(reset)) = intent.map(|it| &it.payload) {
         !names_every_stop(stops, reset)
     } else {
@@ -90,11 +90,11 @@ fn check_stops(state: &Authority, act: PositiveAct<'_>, level: u64) -> Result<()
 
 /// Whether all stops that the reset names are in `stops`, the stops in force, and no other stop shares a scope
 /// with them.
-pub fn names_every_stop<'a>(stops: impl Iterator<Item = &'a Ground> + Clone, reset: &ResetPayload) -> bool {
-    let is_named = |stop: &Ground| reset.grounds.contains(&stop.number);
+pub fn names_every_stop<'a>(stops: impl Iterator<Item = &'a StopInForce> + Clone, reset: &ResetPayload) -> bool {
+    let is_named = |stop: &StopInForce| reset.grounds.contains(&stop.number);
     let scopes = stops.clone().filter(|it| is_named(it));
     let scopes: Vec<&RedScope> = scopes.flat_map(|it| &it.scopes).collect();
-    let live: BTreeSet<GroundNumber> = stops.clone().map(|it| it.number).collect();
+    let live: BTreeSet<StopNumber> = stops.clone().map(|it| it.number).collect();
     let all_live = reset.grounds.iter().all(|number| live.contains(number));
     let overlaps_named_scopes = |scope: &RedScope| {
         *scope == RedScope::Everything || scopes.contains(&&RedScope::Everything) || scopes.contains(&scope)

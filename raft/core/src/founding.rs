@@ -12,7 +12,7 @@ use std::collections::BTreeSet;
 use redlatch_types::builds::BootPolicy;
 use redlatch_types::limits::{QUEUE_LEVEL, TEAM_LEVEL};
 use redlatch_types::records::{
-    ActorKind, Allowance, AttestationClass, AutonomyActivationReceipt, AutonomyGrant, CANONICALIZATION_VERSION,
+    ActorKind, RootAllowance, AttestationClass, AutonomyActivationReceipt, AutonomyGrant, CANONICALIZATION_VERSION,
     CheckRule, ClientIdentity, Constitution, EnrolledKey, EvidenceRequirements, Genesis, IndependenceRule, KernelName,
     Mode, ONE_SERVER_DOMAIN, OrganismKind, PasskeySite, PolicyClause, PolicyEntry, RefProtection, Roster, SafetyKernel,
     Text, grants_digest,
@@ -72,7 +72,7 @@ pub struct FoundingTerms {
 pub fn genesis(terms: FoundingTerms) -> Genesis {
     let mut kernel = kernel(&terms);
     if terms.feature_level >= TEAM_LEVEL && needs_served_passkeys(&terms.human_keys, terms.human_approvals_required) {
-        kernel.set_allowance(Allowance::ServedPasskeys, true);
+        kernel.set_allowance(RootAllowance::ServedPasskeys, true);
     }
     let constitution = constitution(&terms, &kernel);
     let activations = activations(&terms, &kernel, &constitution);
@@ -97,7 +97,7 @@ pub fn genesis(terms: FoundingTerms) -> Genesis {
 }
 
 /// The same genesis in the class "one server", with exactly these allowances. The organism's id changes.
-pub fn on_one_server(mut genesis: Genesis, allowances: &[Allowance]) -> Genesis {
+pub fn on_one_server(mut genesis: Genesis, allowances: &[RootAllowance]) -> Genesis {
     for verifier in &mut genesis.roster.verifiers {
         verifier.failure_domain = ONE_SERVER_DOMAIN.parse().expect("the constant must be a valid name");
     }

@@ -1,7 +1,7 @@
 //! The journal's rules about git gates: their reports, the landings that they can perform, and the adoption of a ref
 //! that has moved without permission.
 
-use redlatch_types::event::{Accepted, Event};
+use redlatch_types::event::{Acceptance, Event};
 use redlatch_types::limits::{FORGE_LEVEL, MOVED_REFS_MAX};
 use redlatch_types::records::{ActionProposal, ActorKind, FENCES, GateReport, GitRef, LandPayload, RollbackPlan};
 use redlatch_types::{Bytes, Digest, Name, Refusal, Signed};
@@ -21,7 +21,7 @@ impl Authority {
         let id = reference.id();
         let reserving = self.resources.get(&id).and_then(|resource| self.transactions.get(&resource.reserved_by?));
         let is_claimed = reserving.is_some_and(|transaction| {
-            matches!(transaction.stage, TransactionStage::Committed(_, EffectStage::Claimed(..) | EffectStage::Unknown))
+            matches!(transaction.stage, TransactionStage::Committed { effect: EffectStage::Claimed { .. } | EffectStage::Unknown, .. })
         });
         is_claimed
             || self
@@ -46,12 +46,12 @@ pub(crate) fn report(state: &Authority, signed: &Signed<GateReport>) -> Decision
         && report.moved.iter().all(|moved| is_tip_id(&moved.old) && is_tip_id(&moved.new));
     ensure(is_small, Refusal::LimitExceeded)?;
     let last = state.gates.get(&report.repository);
-    let accepted = Accepted::GateReported(report.digest());
+    let accepted = Acceptance::GateReported { report_digest: report.digest() };
     if last == Some(report) {
         return Ok((Vec::new(), accepted));
     }
     ensure(report.previous_digest == last.map_or(Digest::ZERO, GateReport::digest), Refusal::StaleHead)?;
-    Ok((vec![Event::GateReported(Box::new(report.clone()), signed.envelope().clone())], accepted))
+    Ok((vec![Event::GateReported { report: Box::new(report.clone()), envelope: signed.envelope().clone() }], accepted))
 }
 
 /// Whether the id is SHA-1, SHA-256, or empty for a ref that does not exist.

@@ -3,7 +3,7 @@
 //! A node writes the index beside the leaves when it applies an entry, and its API reads the index. `decide` never
 //! reads it.
 
-use redlatch_types::event::{Authorized, Event, Origination};
+use redlatch_types::event::{AuthorizationRecord, Event, Origination};
 use redlatch_types::records::{
     EvidenceAct, GateReceipt, Intent, MissionBasis, MissionChange, MissionEventRecord, QueueChange, QueueEvent,
 };
@@ -169,69 +169,69 @@ impl IndexKey {
     /// The keys under which `event` can be found.
     pub fn of(event: &Event) -> Vec<IndexKey> {
         match event {
-            Event::Bootstrapped(..) => vec![IndexKey::Genesis],
-            Event::Ticked(number, ..) => vec![IndexKey::Tick(*number)],
-            Event::Frozen(digest, _, intent, origination) => of_freeze(*digest, intent, origination.as_deref()),
-            Event::Authorized(authorization) => of_decision(authorization),
-            Event::Prepared(id, _) => vec![IndexKey::Prepared(*id)],
-            Event::Committed(marker) => of_marker(marker.transaction_id, marker.marker),
-            Event::Aborted(_, intent, _) | Event::Declined(intent, ..) | Event::Voided(intent, _) => {
+            Event::Bootstrapped { .. } => vec![IndexKey::Genesis],
+            Event::Ticked { tick: number, .. } => vec![IndexKey::Tick(*number)],
+            Event::Frozen { digest, intent, origination, .. } => of_freeze(*digest, intent, origination.as_deref()),
+            Event::Authorized { authorization } => of_decision(authorization),
+            Event::Prepared { transaction_id: id, .. } => vec![IndexKey::Prepared(*id)],
+            Event::Committed { marker } => of_marker(marker.transaction_id, marker.marker),
+            Event::Aborted { intent_digest: intent, .. } | Event::Declined { intent_digest: intent, .. } | Event::Voided { intent_digest: intent, .. } => {
                 vec![IndexKey::Ended(*intent)]
             }
-            Event::DeclineRecorded(intent, person, _) => vec![of_decline(*intent, person)],
-            Event::Withdrawn(intent, origination) => vec![IndexKey::Ended(*intent), of_command(origination)],
-            Event::EffectClaimed(id, ..)
-            | Event::EffectReported(id, ..)
-            | Event::EffectResolved(id, ..)
-            | Event::EffectWithheld(id, ..) => vec![IndexKey::Effect(*id)],
-            Event::RedLatched(receipt, ..) => vec![IndexKey::Latch(receipt.latch_epoch)],
-            Event::SafetyCommitted(marker) => of_marker(marker.transaction_id, marker.marker),
-            Event::RollbackOrdered(order) => {
+            Event::DeclineRecorded { intent_digest: intent, person, .. } => vec![of_decline(*intent, person)],
+            Event::Withdrawn { intent_digest: intent, origination } => vec![IndexKey::Ended(*intent), of_command(origination)],
+            Event::EffectClaimed { transaction_id: id, .. }
+            | Event::EffectReported { transaction_id: id, .. }
+            | Event::EffectResolved { transaction_id: id, .. }
+            | Event::EffectWithheld { transaction_id: id, .. } => vec![IndexKey::Effect(*id)],
+            Event::RedLatched { receipt, .. } => vec![IndexKey::Latch(receipt.latch_epoch)],
+            Event::SafetyCommitted { marker } => of_marker(marker.transaction_id, marker.marker),
+            Event::RollbackOrdered { order } => {
                 vec![IndexKey::Committed(order.transaction_id), IndexKey::Rollback(order.compensates)]
             }
-            Event::SafetyTerminal(latch, _) => vec![IndexKey::Terminal(*latch)],
-            Event::StateRoot(_) => vec![IndexKey::StateRoot],
-            Event::ChallengeIssued(.., origination)
-            | Event::MissionsRecorded(_, origination)
-            | Event::CheckRequested(_, origination) => {
+            Event::SafetyTerminal { latch, .. } => vec![IndexKey::Terminal(*latch)],
+            Event::StateRoot { .. } => vec![IndexKey::StateRoot],
+            Event::ChallengeIssued { origination, .. }
+            | Event::MissionsRecorded { origination, .. }
+            | Event::CheckRequested { origination, .. } => {
                 vec![of_command(origination)]
             }
-            Event::Queue(event, origination) => of_request(event, origination.as_deref()),
-            Event::CheckReported(_, receipt, envelope) => vec![of_result(receipt, envelope)],
-            Event::Mission(event) => of_mission(event),
-            Event::Evidence(act, origination) => of_evidence(act, origination),
-            Event::Activated(id, ..) => vec![IndexKey::Effect(*id), IndexKey::Activated(*id)],
-            Event::RootActed(act, ..) => vec![IndexKey::RootAct(act.number)],
-            Event::QuorumKeyActivated(..)
-            | Event::RedChained(..)
-            | Event::GrantRevoked(..)
-            | Event::GrantDemoted(..)
-            | Event::SafetyIntentStored(..)
-            | Event::SafetyPrepared(..)
-            | Event::LatchCommitting(..)
-            | Event::EpochPublished(..)
-            | Event::OutboxAcknowledged(..)
-            | Event::ConstitutionAmended(..)
-            | Event::GrantGiven(..)
-            | Event::SubjectChanged(..)
-            | Event::HumanKeyChanged(..)
-            | Event::RosterChanged(..)
-            | Event::QuorumKeyVoided(..)
-            | Event::GroundsReset(..)
-            | Event::FeatureLevelRaised(..)
-            | Event::NodeRejoined(..)
-            | Event::StopPathProven(..)
-            | Event::BootCounted(..)
-            | Event::ApprovalRecorded(..)
-            | Event::RepositoryAdded(..)
-            | Event::GateReported(..)
-            | Event::HeadAdopted(..)
-            | Event::Refused(..) => Vec::new(),
+            Event::Queue { record: event, origination } => of_request(event, origination.as_deref()),
+            Event::CheckReported { receipt, envelope, .. } => vec![of_result(receipt, envelope)],
+            Event::Mission { record: event } => of_mission(event),
+            Event::Evidence { act, origination } => of_evidence(act, origination),
+            Event::Activated { transaction_id: id, .. } => vec![IndexKey::Effect(*id), IndexKey::Activated(*id)],
+            Event::RootActed { act, .. } => vec![IndexKey::RootAct(act.number)],
+            Event::QuorumKeyActivated { .. }
+            | Event::RedChained { .. }
+            | Event::GrantRevoked { .. }
+            | Event::GrantDemoted { .. }
+            | Event::SafetyIntentStored { .. }
+            | Event::SafetyPrepared { .. }
+            | Event::LatchCommitting { .. }
+            | Event::EpochPublished { .. }
+            | Event::OutboxAcknowledged { .. }
+            | Event::ConstitutionAmended { .. }
+            | Event::GrantGiven { .. }
+            | Event::SubjectChanged { .. }
+            | Event::HumanKeyChanged { .. }
+            | Event::RosterChanged { .. }
+            | Event::QuorumKeyVoided { .. }
+            | Event::StopsReset { .. }
+            | Event::FeatureLevelRaised { .. }
+            | Event::NodeRejoined { .. }
+            | Event::StopPathProven { .. }
+            | Event::BootCounted { .. }
+            | Event::ApprovalRecorded { .. }
+            | Event::RepositoryAdded { .. }
+            | Event::GateReported { .. }
+            | Event::HeadAdopted { .. }
+            | Event::Refused { .. } => Vec::new(),
         }
     }
 }
 
-fn of_decision(body: &Authorized) -> Vec<IndexKey> {
+fn of_decision(body: &AuthorizationRecord) -> Vec<IndexKey> {
     vec![IndexKey::Authorized(body.decision.binding.intent_digest), IndexKey::Capability(body.capability_id)]
 }
 
@@ -245,7 +245,7 @@ fn of_result(receipt: &GateReceipt, envelope: &Envelope) -> IndexKey {
 
 /// The keys under which an event of a mission can be found.
 fn of_mission(event: &MissionEventRecord) -> Vec<IndexKey> {
-    let mut keys = vec![IndexKey::Mission { mission: event.mission, event_number: event.head }];
+    let mut keys = vec![IndexKey::Mission { mission: event.mission, event_number: event.event_number }];
     if let MissionBasis::Command(origination) = &event.basis {
         keys.push(of_command(origination));
     }
@@ -272,20 +272,20 @@ fn of_marker(id: TransactionId, marker: MarkerNumber) -> Vec<IndexKey> {
 
 fn of_evidence(act: &EvidenceAct, origination: &Origination) -> Vec<IndexKey> {
     let key_of_kind = match act {
-        EvidenceAct::Gate(mission, it) => IndexKey::ReleaseTest { mission: *mission, test: it.gate_id.clone() },
-        EvidenceAct::Review(mission, ..) => {
+        EvidenceAct::Gate { mission, receipt: it } => IndexKey::ReleaseTest { mission: *mission, test: it.gate_id.clone() },
+        EvidenceAct::Review { mission, .. } => {
             IndexKey::ReleaseReview { mission: *mission, reviewer: origination.subject_id.clone() }
         }
-        EvidenceAct::MarkWrong(intent, ..) => IndexKey::MarkedWrong(*intent),
+        EvidenceAct::MarkWrong { intent, .. } => IndexKey::MarkedWrong(*intent),
         EvidenceAct::OrderBuild(it) => IndexKey::BuildOrder(it.digest()),
         EvidenceAct::Build(it) => {
             IndexKey::ReleaseBuild { manifest: it.digest(), runner: origination.subject_id.clone() }
         }
-        EvidenceAct::FailBuild(..)
+        EvidenceAct::FailBuild { .. }
         | EvidenceAct::Request(_)
         | EvidenceAct::Measure(_)
-        | EvidenceAct::Seal(..)
-        | EvidenceAct::Reveal(..) => {
+        | EvidenceAct::Seal { .. }
+        | EvidenceAct::Reveal { .. } => {
             return vec![of_command(origination)];
         }
     };
@@ -296,14 +296,14 @@ fn of_request(event: &QueueEvent, origination: Option<&Origination>) -> Vec<Inde
     let key_of_kind = match event.change {
         QueueChange::Requested(_) => Some(IndexKey::Requested(event.request_id)),
         QueueChange::Ended(_) => Some(IndexKey::RequestEnded(event.request_id)),
-        QueueChange::Built(..)
+        QueueChange::Built { .. }
         | QueueChange::Dropped(_)
-        | QueueChange::Repeated(_)
+        | QueueChange::Repeated { .. }
         | QueueChange::OnForge(_)
         | QueueChange::Listed(_)
         | QueueChange::Stacked(_)
         | QueueChange::ReviewKept(_)
-        | QueueChange::TooLarge(..)
+        | QueueChange::TooLarge { .. }
         | QueueChange::MovedToFront => None,
     };
     event

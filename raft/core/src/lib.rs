@@ -88,7 +88,7 @@ mod tests;
 
 pub use admit::{Command, admit};
 pub use authority::Authority;
-pub use decide::{Outcome, check_approval, decide, explain_answer};
+pub use decide::{CommandOutcome, check_approval, decide, explain_answer};
 pub use evolve::evolve;
 pub use index::IndexKey;
 pub use state::{EntryId, EntryResults, Log, State, TreeHead};

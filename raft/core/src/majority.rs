@@ -14,7 +14,7 @@ pub fn voters_after(roster: &Roster, change: &RosterPayload) -> Option<BTreeSet<
     let has_changed = match change {
         RosterPayload::Promote(node) => voters.insert(*node),
         RosterPayload::Remove(node) => voters.remove(node),
-        RosterPayload::Join(_) | RosterPayload::Builds(_) | RosterPayload::Readmit(..) => false,
+        RosterPayload::Join(_) | RosterPayload::Builds(_) | RosterPayload::Readmit { .. } => false,
     };
     has_changed.then_some(voters)
 }

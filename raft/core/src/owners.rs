@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use redlatch_types::limits::TEAM_LEVEL;
 use redlatch_types::records::{
     ActionPayload, ActionProposal, ActorKind, AuthorityVariant, ClientIdentity, Constitution, Intent, IntentNote,
-    KeyPayload, Owned, OwnerRule, Owners, ResourceRef, SubjectPayload,
+    KeyPayload, OwnedTarget, OwnerRule, Owners, ResourceRef, SubjectPayload,
 };
 use redlatch_types::{IntentDigest, Name, Refusal, SubjectId, TransactionId};
 
@@ -153,7 +153,7 @@ impl RulesInForce<'_> {
         } else if let ActionPayload::ResolveEffect(resolved) = payload {
             self.of_resolution(&resolved.transaction_id).unwrap_or_default()
         } else if let ActionPayload::KeyChange(change) = payload
-            && let KeyPayload::Enrol(key) | KeyPayload::Rotate(_, key) = &**change
+            && let KeyPayload::Enrol(key) | KeyPayload::Rotate { key, .. } = &**change
         {
             // The holder of a new key can approve in the owner's name. So each rule that names this owner is concerned.
             self.matching(|rule| rule.owners.persons.contains(&key.subject_id))
@@ -203,7 +203,7 @@ impl RulesInForce<'_> {
         let present_owners = self.enrolled_owners(realm);
         let mut added = next.iter().filter(|rule| rule.realm == *realm && !self.rules.contains(rule));
         added
-            .any(|rule| rule.owned == Owned::Realm || rule.owners.persons.iter().any(|it| !present_owners.contains(it)))
+            .any(|rule| rule.owned == OwnedTarget::Realm || rule.owners.persons.iter().any(|it| !present_owners.contains(it)))
     }
 
     fn of_subject_change(&self, change: &SubjectPayload) -> Vec<OwnerRule> {
@@ -230,7 +230,7 @@ impl RulesInForce<'_> {
     /// Returns the rules for the whole realm. If those rules have no enrolled owner, returns a substitute rule, under
     /// which any one owner of a part of the realm can approve.
     fn of_realm(&self, realm: &Name) -> Vec<OwnerRule> {
-        let whole = self.matching(|rule| rule.realm == *realm && rule.owned == Owned::Realm);
+        let whole = self.matching(|rule| rule.realm == *realm && rule.owned == OwnedTarget::Realm);
         if whole.iter().flat_map(|it| &it.owners.persons).any(|it| self.is_enrolled(it)) {
             return whole;
         }
@@ -238,7 +238,7 @@ impl RulesInForce<'_> {
         while !owners.fits_a_note() {
             owners.persons.pop();
         }
-        vec![OwnerRule { realm: realm.clone(), owned: Owned::Realm, owners }]
+        vec![OwnerRule { realm: realm.clone(), owned: OwnedTarget::Realm, owners }]
     }
 
     fn enrolled_owners(&self, realm: &Name) -> BTreeSet<SubjectId> {

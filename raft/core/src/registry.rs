@@ -228,7 +228,7 @@ mod tests {
     use redlatch_types::records::{
         ExternalResource, GitRef, LandPayload, ModePayload, ResetPayload, ResourceScope, SwapPayload, Text,
     };
-    use redlatch_types::{Bytes, GroundNumber};
+    use redlatch_types::{Bytes, StopNumber};
 
     use super::*;
 
@@ -255,7 +255,7 @@ mod tests {
                 gate_receipts_digest: Digest::ZERO,
                 rollback_plan_digest: Digest::ZERO,
             }),
-            ActionPayload::ResetFrozen(ResetPayload { grounds: vec![GroundNumber(1)], cause: Text::default() }),
+            ActionPayload::ResetFrozen(ResetPayload { grounds: vec![StopNumber(1)], cause: Text::default() }),
             ActionPayload::VerifierSetChange(Vec::new()),
         ]
     }

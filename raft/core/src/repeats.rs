@@ -60,12 +60,12 @@ impl Authority {
     /// The stage of the call in this intent. `None` if the call has left no effect, and never will.
     fn call_stage(&self, live: &TrackedIntent) -> Option<CallStage> {
         if let IntentStage::InTransaction(id) = &live.stage
-            && let TransactionStage::Committed(_, effect) = &self.transactions.get(id)?.stage
+            && let TransactionStage::Committed { effect, .. } = &self.transactions.get(id)?.stage
         {
             return match effect {
                 EffectStage::Done(at) => Some(CallStage::Done(*at)),
                 EffectStage::Unknown => Some(CallStage::Unknown),
-                EffectStage::Unclaimed | EffectStage::Claimed(..) => {
+                EffectStage::Unclaimed | EffectStage::Claimed { .. } => {
                     self.has_pending_effect(id).then_some(CallStage::Open)
                 }
                 EffectStage::Failed(_) | EffectStage::Withheld(_) | EffectStage::RolledBack(_) => None,
@@ -122,7 +122,7 @@ pub(crate) fn check_proposal(state: &Authority, proposal: &ActionProposal) -> Re
     let note = LandingNote::new(NoteKind::Repeat, &text, None);
     let needs_persons =
         (asks_second_run && !Bug::GrantDecidesSecondRun.planted()) || (may_be_lost && !Bug::LostCallsRepeat.planted());
-    Ok(Some(RepeatWarning { needs_persons, note: IntentNote::Remark(payload.call.action.clone(), note) }))
+    Ok(Some(RepeatWarning { needs_persons, note: IntentNote::Remark { name: payload.call.action.clone(), note } }))
 }
 
 /// Whether the memory can take one more call, even if all unfinished ones are done first.

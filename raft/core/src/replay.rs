@@ -20,7 +20,7 @@
 use std::collections::VecDeque;
 
 use redlatch_types::command::{Authorization, HumanAuthorization, PolicyAuthorization, RawCommand};
-use redlatch_types::event::{Authorized, Basis, Event, Origination, StateRoot};
+use redlatch_types::event::{AuthorizationRecord, DecisionBasis, Event, Origination, StateRoot};
 use redlatch_types::limits::AUDITS_PER_SUBJECT_AND_TICK_MAX;
 use redlatch_types::merkle::leaf_hash;
 use redlatch_types::records::MissionBasis;
@@ -211,7 +211,7 @@ impl Replay {
             DerivedEvent::StateRoot(at) => {
                 state.stepped.clear();
                 let digest = self.state.digest();
-                return Some(Event::StateRoot(self.state.state_root(at, digest)));
+                return Some(Event::StateRoot { root: self.state.state_root(at, digest) });
             }
             DerivedEvent::MissionStep => {
                 let next = mission::due(state);
@@ -267,79 +267,79 @@ fn can_be_audited(state: &Authority, subject: &SubjectId) -> bool {
 /// Returns the cause of an event. If the event is the first event of a command, this rebuilds that command.
 fn cause_of(event: &Event) -> EventCause<RawCommand> {
     EventCause::Command(match event {
-        Event::Bootstrapped(_, genesis) => RawCommand::Bootstrap(genesis.clone()),
-        Event::Ticked(number, _, readings) => RawCommand::Tick(*number, readings.clone()),
-        Event::QuorumKeyActivated(_, _, _, confirmations) => RawCommand::ActivateQuorumKey(confirmations.clone()),
-        Event::Frozen(.., None) => return EventCause::State(DerivedEvent::Revocation),
-        Event::Frozen(_, _, intent, Some(origination)) if intent.request.is_none() => {
-            client_command(RawCommand::FreezeIntent, origination)
+        Event::Bootstrapped { envelope: genesis, .. } => RawCommand::Bootstrap(genesis.clone()),
+        Event::Ticked { tick: number, readings, .. } => RawCommand::Tick { tick: *number, readings: readings.clone() },
+        Event::QuorumKeyActivated { confirmations, .. } => RawCommand::ActivateQuorumKey(confirmations.clone()),
+        Event::Frozen { origination: None, .. } => return EventCause::State(DerivedEvent::Revocation),
+        Event::Frozen { intent, origination: Some(origination), .. } if intent.request.is_none() => {
+            client_command(|envelope, payload| RawCommand::FreezeIntent { envelope, payload }, origination)
         }
-        Event::Withdrawn(_, origination) => client_command(RawCommand::Withdraw, origination),
-        Event::ChallengeIssued(_, _, origination) => client_command(RawCommand::OpenChallenge, origination),
-        Event::Authorized(body) => authorization_of(body),
-        Event::Prepared(_, transaction) => {
-            RawCommand::Prepare(transaction.binding.intent_digest, transaction.capability_id)
+        Event::Withdrawn { origination, .. } => client_command(|envelope, payload| RawCommand::Withdraw { envelope, payload }, origination),
+        Event::ChallengeIssued { origination, .. } => client_command(|envelope, payload| RawCommand::OpenChallenge { envelope, payload }, origination),
+        Event::Authorized { authorization: body } => authorization_of(body),
+        Event::Prepared { transaction, .. } => {
+            RawCommand::Prepare { intent_digest: transaction.binding.intent_digest, capability_id: transaction.capability_id }
         }
-        Event::Committed(marker) => RawCommand::Commit(marker.transaction_id),
-        Event::Aborted(id, _, reason) => RawCommand::Abort(*id, reason.clone()),
-        Event::EffectClaimed(_, _, _, claim) => RawCommand::ClaimEffect(claim.clone()),
-        Event::EffectReported(_, _, _, outcome) => RawCommand::ReportOutcome(outcome.clone()),
-        Event::RedLatched(_, _, _, red) => RawCommand::LatchRed(vec![red.clone()]),
-        Event::SafetyIntentStored(attempt) => RawCommand::StoreSafetyIntent(attempt.clone()),
-        Event::SafetyPrepared(_, _, capability) => RawCommand::PrepareSafety(capability.clone()),
-        Event::LatchCommitting(_, id) => RawCommand::ClaimSafety(*id),
-        Event::SafetyTerminal(_, id) => RawCommand::FinishSafety(*id),
-        Event::OutboxAcknowledged(_, ack) => RawCommand::AcknowledgeOutbox(ack.clone()),
-        Event::Activated(id, _, _) => RawCommand::Activate(*id),
-        Event::RootActed(_, _, act) => RawCommand::RootAct(act.clone()),
-        Event::FeatureLevelRaised(_, supports) => RawCommand::RaiseFeatureLevel(supports.clone()),
-        Event::RosterChanged(roster) => RawCommand::AdvanceRoster(roster.clone()),
-        Event::NodeRejoined(_, rejoin) => RawCommand::Rejoin(rejoin.clone()),
-        Event::StopPathProven(_, _, pulse, heard) => RawCommand::ProveStopPath(pulse.clone(), heard.clone()),
-        Event::BootCounted(_, claim) => RawCommand::CountBoot(claim.clone()),
-        Event::ApprovalRecorded(_, _, approval) => RawCommand::RecordApproval(approval.clone()),
-        Event::DeclineRecorded(_, _, decline) => RawCommand::RecordDecline(decline.clone()),
-        Event::CheckRequested(job, origination) if job.requested.is_some() => {
-            client_command(RawCommand::Queue, origination)
+        Event::Committed { marker } => RawCommand::Commit(marker.transaction_id),
+        Event::Aborted { transaction_id: id, reason, .. } => RawCommand::Abort { transaction_id: *id, reason: reason.clone() },
+        Event::EffectClaimed { envelope: claim, .. } => RawCommand::ClaimEffect(claim.clone()),
+        Event::EffectReported { envelope: outcome, .. } => RawCommand::ReportOutcome(outcome.clone()),
+        Event::RedLatched { envelope: red, .. } => RawCommand::LatchRed(vec![red.clone()]),
+        Event::SafetyIntentStored { attempt } => RawCommand::StoreSafetyIntent(attempt.clone()),
+        Event::SafetyPrepared { envelope: capability, .. } => RawCommand::PrepareSafety(capability.clone()),
+        Event::LatchCommitting { transaction_id: id, .. } => RawCommand::ClaimSafety(*id),
+        Event::SafetyTerminal { transaction_id: id, .. } => RawCommand::FinishSafety(*id),
+        Event::OutboxAcknowledged { envelope: ack, .. } => RawCommand::AcknowledgeOutbox(ack.clone()),
+        Event::Activated { transaction_id: id, .. } => RawCommand::Activate(*id),
+        Event::RootActed { envelope: act, .. } => RawCommand::RootAct(act.clone()),
+        Event::FeatureLevelRaised { statements: supports, .. } => RawCommand::RaiseFeatureLevel(supports.clone()),
+        Event::RosterChanged { roster } => RawCommand::AdvanceRoster(roster.clone()),
+        Event::NodeRejoined { envelope: rejoin, .. } => RawCommand::Rejoin(rejoin.clone()),
+        Event::StopPathProven { pulse, confirmation: heard, .. } => RawCommand::ProveStopPath { pulse: pulse.clone(), confirmation: heard.clone() },
+        Event::BootCounted { envelope: claim, .. } => RawCommand::CountBoot(claim.clone()),
+        Event::ApprovalRecorded { approval, .. } => RawCommand::RecordApproval(approval.clone()),
+        Event::DeclineRecorded { decline, .. } => RawCommand::RecordDecline(decline.clone()),
+        Event::CheckRequested { job, origination } if job.requested.is_some() => {
+            client_command(|envelope, payload| RawCommand::Queue { envelope, payload }, origination)
         }
-        Event::CheckRequested(_, origination) => client_command(RawCommand::RequestCheck, origination),
-        Event::Frozen(.., Some(origination)) | Event::Queue(_, Some(origination)) => {
-            client_command(RawCommand::Queue, origination)
+        Event::CheckRequested { origination, .. } => client_command(|envelope, payload| RawCommand::RequestCheck { envelope, payload }, origination),
+        Event::Frozen { origination: Some(origination), .. } | Event::Queue { origination: Some(origination), .. } => {
+            client_command(|envelope, payload| RawCommand::Queue { envelope, payload }, origination)
         }
-        Event::Queue(_, None) => return EventCause::State(DerivedEvent::RequestEnd),
-        Event::Evidence(_, origination) => client_command(RawCommand::Evidence, origination),
-        Event::CheckReported(_, _, receipt) => RawCommand::ReportCheck(receipt.clone()),
-        Event::GateReported(_, report) => RawCommand::ReportGate(report.clone()),
-        Event::MissionsRecorded(_, origination) => client_command(RawCommand::Mission, origination),
-        Event::Mission(event) => return cause_of_mission_event(&event.basis),
-        Event::StateRoot(root) => return EventCause::State(DerivedEvent::StateRoot(entry_of(root))),
-        Event::Refused(subject, ..) => return EventCause::State(DerivedEvent::Refused(subject.clone())),
-        Event::RedChained(number, root) => return EventCause::State(DerivedEvent::RedChained(*number, *root)),
-        Event::EffectWithheld(id, marker) => return EventCause::State(DerivedEvent::EffectWithheld(*id, *marker)),
-        Event::GrantRevoked(..)
-        | Event::GrantDemoted(..)
-        | Event::SafetyCommitted(..)
-        | Event::EpochPublished(..)
-        | Event::RollbackOrdered(..)
-        | Event::ConstitutionAmended(..)
-        | Event::GrantGiven(..)
-        | Event::SubjectChanged(..)
-        | Event::HumanKeyChanged(..)
-        | Event::RepositoryAdded(..)
-        | Event::Voided(..)
-        | Event::QuorumKeyVoided(..)
-        | Event::GroundsReset(..)
-        | Event::EffectResolved(..)
-        | Event::HeadAdopted(..)
-        | Event::Declined(..) => return EventCause::EarlierEvent,
+        Event::Queue { origination: None, .. } => return EventCause::State(DerivedEvent::RequestEnd),
+        Event::Evidence { origination, .. } => client_command(|envelope, payload| RawCommand::Evidence { envelope, payload }, origination),
+        Event::CheckReported { envelope: receipt, .. } => RawCommand::ReportCheck(receipt.clone()),
+        Event::GateReported { envelope: report, .. } => RawCommand::ReportGate(report.clone()),
+        Event::MissionsRecorded { origination, .. } => client_command(|envelope, payload| RawCommand::Mission { envelope, payload }, origination),
+        Event::Mission { record: event } => return cause_of_mission_event(&event.basis),
+        Event::StateRoot { root } => return EventCause::State(DerivedEvent::StateRoot(entry_of(root))),
+        Event::Refused { subject_id: subject, .. } => return EventCause::State(DerivedEvent::Refused(subject.clone())),
+        Event::RedChained { outbox_epoch: number, outbox_root: root } => return EventCause::State(DerivedEvent::RedChained(*number, *root)),
+        Event::EffectWithheld { transaction_id: id, marker } => return EventCause::State(DerivedEvent::EffectWithheld(*id, *marker)),
+        Event::GrantRevoked { .. }
+        | Event::GrantDemoted { .. }
+        | Event::SafetyCommitted { .. }
+        | Event::EpochPublished { .. }
+        | Event::RollbackOrdered { .. }
+        | Event::ConstitutionAmended { .. }
+        | Event::GrantGiven { .. }
+        | Event::SubjectChanged { .. }
+        | Event::HumanKeyChanged { .. }
+        | Event::RepositoryAdded { .. }
+        | Event::Voided { .. }
+        | Event::QuorumKeyVoided { .. }
+        | Event::StopsReset { .. }
+        | Event::EffectResolved { .. }
+        | Event::HeadAdopted { .. }
+        | Event::Declined { .. } => return EventCause::EarlierEvent,
     })
 }
 
 fn cause_of_mission_event(basis: &MissionBasis) -> EventCause<RawCommand> {
     EventCause::Command(match basis {
         MissionBasis::Journal => return EventCause::State(DerivedEvent::MissionStep),
-        MissionBasis::Command(origination) => client_command(RawCommand::Mission, origination),
-        MissionBasis::Reading(reading) => RawCommand::VerifyMission(reading.clone()),
+        MissionBasis::Command(origination) => client_command(|envelope, payload| RawCommand::Mission { envelope, payload }, origination),
+        MissionBasis::Evidence(reading) => RawCommand::VerifyMission(reading.clone()),
         MissionBasis::Answer(answer) => RawCommand::AnswerMission(answer.clone()),
     })
 }
@@ -353,25 +353,25 @@ fn entry_of(root: &StateRoot) -> EntryId {
     EntryId { term: root.term, leader: 0, index: root.index }
 }
 
-fn authorization_of(body: &Authorized) -> RawCommand {
+fn authorization_of(body: &AuthorizationRecord) -> RawCommand {
     let intent_digest = body.decision.binding.intent_digest;
     let green = body.green.clone();
     match &body.basis {
-        Basis::Quorum(basis) => RawCommand::Authorize(Box::new(Authorization {
+        DecisionBasis::Quorum(basis) => RawCommand::Authorize(Box::new(Authorization {
             intent_digest,
             green,
             votes: basis.votes.clone(),
             sheet: basis.sheet.clone(),
             decision: basis.decision.clone(),
         })),
-        Basis::Human(_, approvals) => {
+        DecisionBasis::Human { approvals, .. } => {
             // The event sorts the approvals by person, but the command sorts them by challenge.
             let mut approvals = approvals.clone();
             approvals.sort_by_key(|approval| approval.challenge_id);
             let confirmations = body.confirmations.clone();
             RawCommand::AuthorizeHuman(Box::new(HumanAuthorization { intent_digest, green, approvals, confirmations }))
         }
-        Basis::Policy(_, receipts) => RawCommand::AuthorizePolicy(Box::new(PolicyAuthorization {
+        DecisionBasis::Policy { receipts, .. } => RawCommand::AuthorizePolicy(Box::new(PolicyAuthorization {
             intent_digest,
             green,
             receipts: receipts.clone(),

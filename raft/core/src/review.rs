@@ -12,7 +12,7 @@ use crate::authority::Authority;
 
 /// Updates the due answers. Must run before the event is applied, while a declined intent is still in the state.
 pub(crate) fn update_due_answers(state: &mut Authority, event: &Event) {
-    if let Event::FeatureLevelRaised(level, _) = event
+    if let Event::FeatureLevelRaised { level, .. } = event
         && let Some(governance) =
             state.governance.as_ref().filter(|governance| (governance.feature_level + 1..=*level).contains(&STOP_LEVEL))
     {
@@ -20,13 +20,13 @@ pub(crate) fn update_due_answers(state: &mut Authority, event: &Event) {
         let is_strict = BootPolicy::of(kernel) == BootPolicy::Refuse && kernel.evidence_rule_required;
         state.root_review_is_due = governance.kind == OrganismKind::Production && !is_strict;
         state.persons_review_is_due = !is_safe(&governance.constitution);
-    } else if let Event::ConstitutionAmended(accepted) = event {
+    } else if let Event::ConstitutionAmended { constitution: accepted } = event {
         state.persons_review_is_due &= !is_safe(accepted);
-    } else if let Event::Declined(intent, ..) = event
+    } else if let Event::Declined { intent_digest: intent, .. } = event
         && let Some(ActionPayload::ConstitutionAmend(refused)) = state.intents.get(intent).map(|it| &it.intent.payload)
     {
         state.persons_review_is_due &= !is_safe(&refused.constitution);
-    } else if let Event::RootActed(_, Some(_), _) = event {
+    } else if let Event::RootActed { stop: Some(_), .. } = event {
         state.root_review_is_due = false;
     }
 }

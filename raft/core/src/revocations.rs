@@ -35,7 +35,7 @@ impl Authority {
         };
         let deadline = match &live.stage {
             IntentStage::InTransaction(id) => match self.transactions.get(id).map(|it| &it.stage) {
-                Some(TransactionStage::Committed(marker, _)) => marker.effect_deadline,
+                Some(TransactionStage::Committed { marker, .. }) => marker.effect_deadline,
                 Some(TransactionStage::Prepared) | None => u64::MAX,
             },
             IntentStage::Frozen | IntentStage::Authorized(_) => u64::MAX,
@@ -66,14 +66,14 @@ fn takes_power_away(governance: &Governance, payload: &ActionPayload) -> bool {
     if let ActionPayload::SubjectChange(change) = payload {
         takes_from_subject(governance, change)
     } else if let ActionPayload::KeyChange(change) = payload
-        && let KeyPayload::Revoke(id) | KeyPayload::Rotate(id, _) = &**change
+        && let KeyPayload::Revoke(id) | KeyPayload::Rotate { old_id: id, .. } = &**change
     {
         let key = governance.human_keys.get(id).map(|it| &it.key);
         key.is_some_and(|key| key.revoked_at.is_none() && governance.enrolled(&key.subject_id).is_some())
     } else if let ActionPayload::GrantChange(change) = payload {
         match &**change {
             GrantPayload::Revoke(id) => governance.grants.contains_key(id),
-            GrantPayload::Demote(id, tier) => {
+            GrantPayload::Demote { grant_id: id, tier } => {
                 let grant = governance.grants.get(id).map(|it| &it.grant);
                 grant.is_some_and(|grant| *tier < grant.restorable_tier.unwrap_or(grant.max_tier))
             }
@@ -88,7 +88,7 @@ fn takes_from_subject(governance: &Governance, change: &SubjectPayload) -> bool 
     let loses_scope = |current: &ClientIdentity, next: &[Name]| current.scopes.iter().any(|it| !next.contains(it));
     match change {
         SubjectPayload::Revoke(subject) => governance.enrolled(subject).is_some(),
-        SubjectPayload::Rescope(subject, scopes) => {
+        SubjectPayload::Rescope { subject_id: subject, scopes } => {
             governance.enrolled(subject).is_some_and(|it| loses_scope(it, scopes))
         }
         SubjectPayload::Rotate(next) => governance
@@ -97,7 +97,7 @@ fn takes_from_subject(governance: &Governance, change: &SubjectPayload) -> bool 
         SubjectPayload::Enrol(_)
         | SubjectPayload::Admit(_)
         | SubjectPayload::AddRepository(_)
-        | SubjectPayload::Readmit(..) => false,
+        | SubjectPayload::Readmit { .. } => false,
     }
 }
 
@@ -131,7 +131,7 @@ pub(crate) fn check_room(state: &Authority, intent: &Intent) -> Result<(), Refus
 /// Keeps a waiting change of a subject from undoing the change in this event: it gives back neither a scope that the
 /// subject loses now, nor a key that is superseded. Must run before the event is applied.
 pub(crate) fn before_event(state: &mut Authority, event: &Event) {
-    let (Event::SubjectChanged(next), Some(governance)) = (event, &state.governance) else { return };
+    let (Event::SubjectChanged { subject: next }, Some(governance)) = (event, &state.governance) else { return };
     let Some(current) = governance.subjects.get(&next.subject_id) else { return };
     let is_kept = |scope: &Name| next.scopes.contains(scope) || !current.scopes.contains(scope);
     for revocation in &mut state.revocations {
@@ -140,9 +140,9 @@ pub(crate) fn before_event(state: &mut Authority, event: &Event) {
             && rotated.subject_id == next.subject_id
             && current.public_key != next.public_key
         {
-            **change = SubjectPayload::Rescope(rotated.subject_id.clone(), rotated.scopes.clone());
+            **change = SubjectPayload::Rescope { subject_id: rotated.subject_id.clone(), scopes: rotated.scopes.clone() };
         }
-        if let SubjectPayload::Rescope(subject_id, scopes)
+        if let SubjectPayload::Rescope { subject_id, scopes }
         | SubjectPayload::Rotate(ClientIdentity { subject_id, scopes, .. }) = &mut **change
             && *subject_id == next.subject_id
         {
@@ -153,29 +153,29 @@ pub(crate) fn before_event(state: &mut Authority, event: &Event) {
 
 /// Updates the waiting revocations after an event has been applied.
 pub(crate) fn after_event(state: &mut Authority, event: &Event) {
-    if let Event::Frozen(digest, ..) = event {
+    if let Event::Frozen { digest, .. } = event {
         remember(state, *digest);
-    } else if let Event::FeatureLevelRaised(..) = event {
+    } else if let Event::FeatureLevelRaised { .. } = event {
         let open = Vec::from_iter(state.unfinished_intents().map(|(digest, _)| *digest));
         open.into_iter().for_each(|digest| remember(state, digest));
-    } else if let Event::Withdrawn(digest, _) = event {
+    } else if let Event::Withdrawn { intent_digest: digest, .. } = event {
         state.revocations.retain(|it| it.intent != *digest);
-    } else if let Event::Declined(digest, ..) = event {
+    } else if let Event::Declined { intent_digest: digest, .. } = event {
         state
             .revocations
             .retain_mut(|revocation| revocation.intent != *digest || drop_new_passkey(&mut revocation.payload));
-    } else if let Event::GrantGiven(Some(old), grant) | Event::GrantDemoted(old, grant) = event {
+    } else if let Event::GrantGiven { replaces: Some(old), grant } | Event::GrantDemoted { old_id: old, grant } = event {
         // A grant's id is its digest, so a reset or a renewal gives the grant another id.
         for revocation in &mut state.revocations {
             if let ActionPayload::GrantChange(change) = &mut revocation.payload
-                && let GrantPayload::Revoke(id) | GrantPayload::Demote(id, _) = &mut **change
+                && let GrantPayload::Revoke(id) | GrantPayload::Demote { grant_id: id, .. } = &mut **change
                 && id == old
             {
                 *id = grant.id();
             }
         }
         forget_those_in_force(state);
-    } else if let Event::SubjectChanged(_) | Event::HumanKeyChanged(_) | Event::GrantRevoked(_) = event {
+    } else if let Event::SubjectChanged { .. } | Event::HumanKeyChanged { .. } | Event::GrantRevoked { .. } = event {
         forget_those_in_force(state);
     }
 }
@@ -190,7 +190,7 @@ fn forget_those_in_force(state: &mut Authority) {
 /// the action was a replacement.
 fn drop_new_passkey(payload: &mut ActionPayload) -> bool {
     let ActionPayload::KeyChange(change) = payload else { return false };
-    let KeyPayload::Rotate(old, _) = **change else { return false };
+    let KeyPayload::Rotate { old_id: old, .. } = **change else { return false };
     **change = KeyPayload::Revoke(old);
     true
 }
@@ -221,7 +221,7 @@ fn remember(state: &mut Authority, digest: IntentDigest) {
 
 /// The revocations that need a new intent now. None does during a stop, because the reset would void that intent.
 pub(crate) fn without_intent(state: &Authority) -> impl Iterator<Item = &WaitingRevocation> {
-    state.revocations.iter().filter(|revocation| state.grounds.is_empty() && !state.has_open_intent(revocation))
+    state.revocations.iter().filter(|revocation| state.stops.is_empty() && !state.has_open_intent(revocation))
 }
 
 /// The proposal for the next intent of a revocation. It names no grant, so persons decide.

@@ -210,7 +210,7 @@ fn proposer<'a>(state: &'a Authority, command: &Command) -> Option<&'a SubjectId
     } else if let Command::Mission(mission) = command {
         matches!(mission.payload.act, MissionAct::New(_) | MissionAct::Ready(_) | MissionAct::Branch(_))
     } else {
-        matches!(command, Command::Queue(it) if matches!(it.payload, QueueAct::Front(_)))
+        matches!(command, Command::Queue(it) if matches!(it.payload, QueueAct::Front { .. }))
     };
     proposes.then_some(&caller.subject_id)
 }
@@ -236,7 +236,7 @@ fn main_act<'a>(state: &'a Authority, command: &'a Command) -> Option<PositiveAc
         Command::Authorize(it) => step(&it.intent_digest),
         Command::AuthorizeHuman(it) => step(&it.intent_digest),
         Command::AuthorizePolicy(it) => step(&it.intent_digest),
-        Command::Prepare(intent, _) => step(intent),
+        Command::Prepare { intent, .. } => step(intent),
         Command::Activate(_) if Bug::ActivationUnfenced.planted() => None,
         Command::Commit(id) | Command::Activate(id) => step_of(state, id),
         Command::ClaimEffect(it) => step_of(state, &it.record().transaction_id),
@@ -267,7 +267,7 @@ fn main_act<'a>(state: &'a Authority, command: &'a Command) -> Option<PositiveAc
         // These say no, or report what has happened.
         Command::RecordDecline(_)
         | Command::Withdraw(_)
-        | Command::Abort(..)
+        | Command::Abort { .. }
         | Command::ReportOutcome(_)
         | Command::ReportGate(_) => None,
         // The stop path itself.
@@ -277,11 +277,11 @@ fn main_act<'a>(state: &'a Authority, command: &'a Command) -> Option<PositiveAc
         | Command::ClaimSafety(_)
         | Command::FinishSafety(_)
         | Command::AcknowledgeOutbox(_)
-        | Command::ProveStopPath(..)
+        | Command::ProveStopPath { .. }
         | Command::RootAct(_) => None,
         // The cluster keeps running during a stop.
         Command::Bootstrap(_)
-        | Command::Tick(..)
+        | Command::Tick { .. }
         | Command::Rejoin(_)
         | Command::CountBoot(_)
         | Command::Checkpoint => None,
@@ -293,16 +293,16 @@ fn act_in_queue<'a>(state: &'a Authority, act: &'a QueueAct, caller: &'a Subject
         QueueAct::Request(request) => {
             Some(PositiveAct::Request { agent: request.agent(caller), request, intent: None })
         }
-        QueueAct::Build(id, _)
-        | QueueAct::Advance(id)
-        | QueueAct::Forge(id, _)
-        | QueueAct::List(id, ..)
-        | QueueAct::Front(id) => state.request(id).map(|entry| PositiveAct::Request {
+        QueueAct::Build { request_id: id, .. }
+        | QueueAct::Advance { request_id: id }
+        | QueueAct::Forge { request_id: id, .. }
+        | QueueAct::List { request_id: id, .. }
+        | QueueAct::Front { request_id: id } => state.request(id).map(|entry| PositiveAct::Request {
             agent: &entry.agent,
             request: &entry.request,
             intent: None,
         }),
-        QueueAct::Retry(..) | QueueAct::TooLarge(..) | QueueAct::End(..) => None,
+        QueueAct::Retry { .. } | QueueAct::TooLarge { .. } | QueueAct::End { .. } => None,
     }
 }
 
@@ -310,7 +310,7 @@ fn act_of_answer<'a>(state: &'a Authority, answer: &MissionAnswer) -> Option<Pos
     match answer.decision {
         MissionDecision::Confirm
         | MissionDecision::Approve
-        | MissionDecision::Unblock(_)
+        | MissionDecision::Unblock { .. }
         | MissionDecision::WaiveCleanup(_)
         | MissionDecision::WaiveReadiness => {
             let keys = &state.governance.as_ref()?.human_keys;
@@ -338,38 +338,38 @@ fn act_in_mission<'a>(
         })
     };
     match &command.act {
-        MissionAct::Spend(..) | MissionAct::Complete(_) => {
+        MissionAct::Spend { .. } | MissionAct::Complete { .. } => {
             Some(PositiveAct::Mission { mission: number, party: caller })
         }
         // Founders and operators may take a stopped mission from its agent, so only a stop of the caller counts here.
         MissionAct::Assign(_) => Some(PositiveAct::Consent { subject: caller, intent: None }),
-        MissionAct::Run(_, act) => match &**act {
-            RunAct::Review(_, _, answer) if answer.verdict != ReviewVerdict::Approve => None,
-            RunAct::Start(_)
-            | RunAct::Deliver(..)
-            | RunAct::Review(..)
+        MissionAct::Run { act, .. } => match &**act {
+            RunAct::Review { answer, .. } if answer.verdict != ReviewVerdict::Approve => None,
+            RunAct::Start { .. }
+            | RunAct::Deliver { .. }
+            | RunAct::Review { .. }
             | RunAct::TakeOver(_)
             | RunAct::Seal(_)
-            | RunAct::Reveal(..)
+            | RunAct::Reveal { .. }
             | RunAct::Choose(_) => act_in_run(),
             // A program can also reserve without a run or panel, for example in the review of a release.
             RunAct::Reserve(_) => act_in_run().or(Some(PositiveAct::Mission { mission: number, party: caller })),
             RunAct::Ready => Some(PositiveAct::Mission { mission: number, party: caller }),
-            RunAct::Fail(..)
+            RunAct::Fail { .. }
             | RunAct::Unready(_)
             | RunAct::Clean
             | RunAct::Settle(_)
-            | RunAct::OverBudget(_)
+            | RunAct::OverBudget { .. }
             | RunAct::NoVerdict(_) => None,
         },
         MissionAct::New(_)
         | MissionAct::Ready(_)
         | MissionAct::Claim(_)
         | MissionAct::Branch(_)
-        | MissionAct::Enter(_)
-        | MissionAct::Park(_)
+        | MissionAct::Enter { .. }
+        | MissionAct::Park { .. }
         | MissionAct::Cancel
-        | MissionAct::Record(_)
+        | MissionAct::Record { .. }
         | MissionAct::GiveUp(_)
         | MissionAct::Note(_) => None,
     }
@@ -382,11 +382,11 @@ fn act_about_evidence<'a>(
 ) -> Option<PositiveAct<'a>> {
     match act {
         EvidenceAct::Request(_) | EvidenceAct::Measure(_) => Some(PositiveAct::Statement(signer)),
-        EvidenceAct::Seal(intent, _) => {
+        EvidenceAct::Seal { intent, .. } => {
             let land = state.intents.get(intent)?.intent.payload.land()?;
             Some(PositiveAct::Check { repository: &land.resource.repository, party: signer })
         }
-        EvidenceAct::Gate(mission, _) | EvidenceAct::Review(mission, ..) => {
+        EvidenceAct::Gate { mission, .. } | EvidenceAct::Review { mission, .. } => {
             Some(PositiveAct::Mission { mission: *mission, party: signer })
         }
         EvidenceAct::OrderBuild(it) => Some(PositiveAct::Build { terms: &it.terms, agent: signer, party: signer }),
@@ -395,6 +395,6 @@ fn act_about_evidence<'a>(
             agent: &state.evidence.builds.get(&manifest.order().digest())?.agent,
             party: signer,
         }),
-        EvidenceAct::FailBuild(..) | EvidenceAct::MarkWrong(..) | EvidenceAct::Reveal(..) => None,
+        EvidenceAct::FailBuild { .. } | EvidenceAct::MarkWrong { .. } | EvidenceAct::Reveal { .. } => None,
     }
 }

@@ -15,15 +15,15 @@
 //! or in which the number of leaves reaches a multiple of `STATE_ROOT_EVERY_LEAVES`.
 
 use minicbor::{Decode, Encode};
-use redlatch_types::event::{Accepted, Event, StateRoot};
+use redlatch_types::event::{Acceptance, Event, StateRoot};
 use redlatch_types::limits::STATE_ROOT_EVERY_LEAVES;
-use redlatch_types::records::{JournalHead, RootAct};
+use redlatch_types::records::{JournalTreeHead, RootAct};
 use redlatch_types::tree::{Frontier, NodeIndex};
 use redlatch_types::{Canonical, Digest, NotCanonical, Refusal, RosterEpoch, Signed, merkle};
 
 use crate::admit::{Command, admit};
 use crate::authority::Authority;
-use crate::decide::{Outcome, decide, due_revocation, recovery};
+use crate::decide::{CommandOutcome, decide, due_revocation, recovery};
 use crate::evolve::evolve;
 use crate::index::IndexKey;
 use crate::{mission, queue};
@@ -86,7 +86,7 @@ pub struct TreeHead {
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct EntryResults {
     /// One outcome per command, in order.
-    pub outcomes: Vec<Outcome>,
+    pub outcomes: Vec<CommandOutcome>,
     /// Position of the first new leaf.
     pub first_leaf: u64,
     /// The canonical bytes of [`EntryResults::events`].
@@ -133,16 +133,16 @@ impl State {
         for command in admitted {
             let outcome = match command {
                 Ok(command) => decide(&self.authority, command),
-                Err(refusal) => Outcome { events: Vec::new(), reply: Err(*refusal) },
+                Err(refusal) => CommandOutcome { events: Vec::new(), reply: Err(*refusal) },
             };
-            asks_for_checkpoint |= outcome.reply == Ok(Accepted::Checkpointed);
+            asks_for_checkpoint |= outcome.reply == Ok(Acceptance::Checkpointed);
             self.apply_outcome(outcome, &mut applied);
         }
         self.log.last = at;
         if asks_for_checkpoint || self.needs_state_root(applied.first_leaf) {
             self.append_state_root(&mut applied);
         }
-        if applied.events().any(Event::needs_head) {
+        if applied.events().any(Event::needs_tree_head) {
             applied.tree_head = Some(self.tree_head());
         }
         applied
@@ -157,7 +157,7 @@ impl State {
         let mut applied = EntryResults { first_leaf: self.log.frontier.size(), ..EntryResults::default() };
         let (events, accepted) = recovery::begin(&self.authority, self.size_and_root(), act)?;
         self.authority.stepped.clear();
-        let outcome = Outcome { events, reply: Ok(accepted) };
+        let outcome = CommandOutcome { events, reply: Ok(accepted) };
         self.apply_outcome(outcome, &mut applied);
         self.log.last = EntryId::default();
         self.append_state_root(&mut applied);
@@ -166,8 +166,8 @@ impl State {
     }
 
     /// Size and root of the leaves so far, in the form in which a recovery names the leaves that it keeps.
-    pub fn size_and_root(&self) -> JournalHead {
-        JournalHead { size: self.log.frontier.size(), root: self.log.frontier.root() }
+    pub fn size_and_root(&self) -> JournalTreeHead {
+        JournalTreeHead { size: self.log.frontier.size(), root: self.log.frontier.root() }
     }
 
     /// The highest number of any kind that the leaves so far have issued. It is 0 before genesis. After a recovery, the
@@ -237,7 +237,7 @@ impl State {
     }
 
     /// Applies the events of a decision, and then the events of missions and requests that follow without a command.
-    fn apply_outcome(&mut self, mut outcome: Outcome, applied: &mut EntryResults) {
+    fn apply_outcome(&mut self, mut outcome: CommandOutcome, applied: &mut EntryResults) {
         for event in &outcome.events {
             evolve(&mut self.authority, event);
             self.append(event, applied);
@@ -281,7 +281,7 @@ impl State {
         self.authority.stepped.clear();
         let authority = self.authority.to_canonical();
         let root = self.state_root(self.log.last, Digest::of(&authority));
-        let root = Event::StateRoot(root);
+        let root = Event::StateRoot { root };
         self.append(&root, applied);
         applied.state_root = Some(root);
         applied.authority = authority;

@@ -1,13 +1,13 @@
 //! Changes of the state that `evolve` and several features share. They check nothing and cannot fail.
 
-use redlatch_types::event::{Accepted, Origination};
+use redlatch_types::event::{Acceptance, Origination};
 use redlatch_types::records::HumanApproval;
 use redlatch_types::{IntentDigest, TransactionId};
 
 use crate::authority::{Authority, FirstOutcome, IntentStage, intent_index};
 
 /// Remembers the reply to a client's command under its event id, so that a repeat of the command gets the same reply.
-pub(crate) fn store_first_outcome(state: &mut Authority, origin: &Origination, accepted: Accepted) {
+pub(crate) fn store_first_outcome(state: &mut Authority, origin: &Origination, accepted: Acceptance) {
     state.idempotency.entry(origin.subject_id.clone()).or_default().insert(
         origin.event_id,
         FirstOutcome { payload_digest: origin.payload_digest, accepted, expires_at: origin.expires_at },

@@ -2,7 +2,7 @@
 //! landings for which the proposer asks persons.
 
 use redlatch_journal::decide::roster_after_step;
-use redlatch_journal::summary::terms_of;
+use redlatch_journal::summary::action_lines;
 use redlatch_types::command::RawCommand;
 use redlatch_types::event::{Acceptance, Event};
 use redlatch_types::limits::DAY_MS;
@@ -189,7 +189,7 @@ fn web_with_rules(world: &World, change: fn(&mut Constitution)) -> ActionPayload
 fn one_decision_adds_a_repository_with_the_rules_that_persons_read() {
     let mut world = World::with_runner();
     let change = web_with_rules(&world, |_| ());
-    let shown = terms_of(&change, None);
+    let shown = action_lines(&change, None);
     for name in ["protected refs", "check", "an approval holds on a later head in"] {
         assert!(shown.iter().any(|it| it.0 == name && it.1.ends_with("web")), "{name}: {shown:?}");
     }

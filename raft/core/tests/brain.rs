@@ -1,6 +1,6 @@
 //! The brain's served paths, and the brain as a subject.
 
-use redlatch_journal::summary::terms_of;
+use redlatch_journal::summary::action_lines;
 use redlatch_types::limits::*;
 use redlatch_types::records::*;
 use redlatch_types::*;
@@ -30,7 +30,7 @@ fn only_a_decision_of_persons_widens_the_served_paths() {
         constitution.served_in(&id("repo")).is_some_and(|it| it.matcher()(path))
     };
     let change = serving(&world, vec![served("repo", &["src", "*.md"])]);
-    assert!(terms_of(&change, None).contains(&("the brain serves", "*.md in repo".to_owned())));
+    assert!(action_lines(&change, None).contains(&("the brain serves", "*.md in repo".to_owned())));
 
     // In this mode a grant could carry any other amendment.
     let mut autonomous = World::at(world.state.authority.clone(), 1_000);

@@ -100,7 +100,7 @@ fn a_growth_needs_new_keys_outside_the_first_server() {
 fn a_growth_keeps_grants_and_mode_and_raises_the_floors_for_good() {
     let mut world = founded(trial(), RootAllowance::AgentsAlone);
     let before = world.governance();
-    let size = world.state.kept().size;
+    let size = world.state.size_and_root().size;
     let act = growth_act(&world, |_| {});
     world.state.begin_history(&act).expect("the act must follow");
     let after = world.governance();

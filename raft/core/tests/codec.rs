@@ -79,7 +79,7 @@ fn every_released_level_writes_its_frozen_histories() {
         for level in lowest_level..=TEAM_LEVEL {
             let world = history(level);
             assert_replays(&world);
-            let kept = world.state.kept();
+            let kept = world.state.size_and_root();
             listed += &format!("{name} {level} {} {}\n", kept.size, kept.root);
         }
     }
@@ -99,7 +99,7 @@ fn saved_logs_of_old_levels_give_their_leaves_state_and_refusals() {
         let outcomes = entries.into_iter().flat_map(|it| world.apply_bytes(it.into_iter().map(|it| it.0).collect()));
         let refusals = String::from_iter(outcomes.filter_map(|it| it.reply.err()).flat_map(|it| [" ", it.code()]));
         let (name, expected) = line.split_once(' ').unwrap();
-        let kept = world.state.kept();
+        let kept = world.state.size_and_root();
         assert_eq!(format!("{} {} {}{refusals}", kept.size, kept.root, world.state.digest()), expected, "{name}");
     }
 }
@@ -180,12 +180,12 @@ fn an_index_key_is_encoded_as_its_tag_and_its_identifiers() {
         (IndexKey::Effect(transaction), id_bytes.clone()),
         (IndexKey::Latch(LatchNumber(258)), number.clone()),
         (IndexKey::Terminal(LatchNumber(258)), number.clone()),
-        (IndexKey::Origin(id("agent"), event), origin),
+        (IndexKey::Origin { sender: id("agent"), event_id: event }, origin),
         (IndexKey::StateRoot, Vec::new()),
         (IndexKey::Activated(transaction), id_bytes.clone()),
         (IndexKey::RootAct(258), number.clone()),
         (IndexKey::Rollback(transaction), id_bytes),
-        (IndexKey::Mission(MissionNumber(258), 258), number.repeat(2)),
+        (IndexKey::Mission { mission: MissionNumber(258), event_number: 258 }, number.repeat(2)),
         (IndexKey::MissionEnd(258), number),
     ];
     for ((key, rest), tag) in keys.into_iter().zip(1u8..) {

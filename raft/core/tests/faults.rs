@@ -3,7 +3,7 @@
 use proptest::prelude::*;
 use redlatch_journal::{EntryId, State};
 use redlatch_types::command::RawCommand;
-use redlatch_types::event::{Accepted, Basis, Event};
+use redlatch_types::event::{Acceptance, DecisionBasis, Event};
 use redlatch_types::records::*;
 use redlatch_types::*;
 
@@ -19,20 +19,20 @@ fn a_capability_stays_spent_however_late_it_comes_again() {
     let done = world.outcome(id, marker, OutcomeKind::Done, 7);
     world.ok(done);
     let Some(capability) = world.events.iter().find_map(|event| match event {
-        Event::Authorized(body) => Some(body.capability_id),
+        Event::Authorized { authorization: body } => Some(body.capability_id),
         _ => None,
     }) else {
         panic!("the intent must be decided");
     };
     for later in [0, 40 * MINUTE, 24 * 60 * MINUTE, 60 * 60 * MINUTE] {
         world.tick(world.now() + later);
-        let again = world.apply(RawCommand::Prepare(digest, capability));
+        let again = world.apply(RawCommand::Prepare { intent_digest: digest, capability_id: capability });
         assert_eq!(again.events, [], "{later} later");
         let commit = world.apply(RawCommand::Commit(id));
         assert_eq!(commit.events, [], "{later} later");
     }
     let spent = world.events.iter();
-    let spent = spent.filter(|event| matches!(event, Event::Prepared(..)));
+    let spent = spent.filter(|event| matches!(event, Event::Prepared { .. }));
     assert_eq!(spent.count(), 1);
 }
 
@@ -44,11 +44,11 @@ fn judges_a_late_command_at_its_position_in_the_journal() {
     let id = world.prepare(digest);
     let number = world.state.authority.clock.tick.next();
     let time = world.now() + 3 * MINUTE;
-    let tick = RawCommand::Tick(number, world.readings(&[(1, time), (2, time)]));
+    let tick = RawCommand::Tick { tick: number, readings: world.readings(&[(1, time), (2, time)]) };
     // The old leader saw the transaction expire. The new leader committed it in time.
     world.tick(world.now() + 1_000);
     world.ok(RawCommand::Commit(id));
-    let abort = RawCommand::Abort(id, AbortReason::Expired);
+    let abort = RawCommand::Abort { transaction_id: id, reason: AbortReason::Expired };
     assert_eq!(world.refused(abort), Refusal::WrongState);
     assert_eq!(world.refused(tick), Refusal::WrongState);
     let red = Outbox::new().red(&world, &RedScope::Subject(subject_id("other")));
@@ -81,7 +81,7 @@ fn refuses_an_approval_of_another_text() {
     let change = revoke(&world, "agent");
     let other = world.freeze_change(change);
     assert_ne!(other, digest);
-    assert_eq!(world.ok(command), Accepted::ApprovalRecorded(digest));
+    assert_eq!(world.ok(command), Acceptance::ApprovalRecorded(digest));
     let reused = world.human_authorization(other, Vec::new());
     assert_eq!(world.refused(reused), Refusal::InsufficientQuorum);
     let command = world.human_authorization(digest, Vec::new());
@@ -139,10 +139,10 @@ fn the_approver_is_the_owner_of_the_signing_key() {
     assert_eq!(world.refused(record(&renamed)), Refusal::BadAssertion);
     let command = world.decision_by(digest, vec![honest]);
     world.ok(command);
-    let Some(Event::Authorized(body)) = world.events.last() else {
+    let Some(Event::Authorized { authorization: body }) = world.events.last() else {
         panic!("the intent must be decided");
     };
-    let Basis::Human(decision, _) = &body.basis else {
+    let DecisionBasis::Human { decision, .. } = &body.basis else {
         panic!("{:?}", body.basis);
     };
     assert_eq!(decision.approvers, [id("alice")]);
@@ -171,7 +171,7 @@ proptest! {
             let before = world.now();
             let number = world.state.authority.clock.tick.next();
             let readings = world.readings(&clocks);
-            world.ok(RawCommand::Tick(number, readings));
+            world.ok(RawCommand::Tick { tick: number, readings });
             prop_assert!(world.now() >= before);
             prop_assert!(world.now() <= honest);
             prop_assert_eq!(world.refused(RawCommand::Commit(id)), Refusal::Expired);
@@ -233,15 +233,15 @@ fn every_record_expires_at_its_exact_millisecond() {
     // PREPARE and COMMIT need a live verdict.
     let capability = world.authorize(digest);
     let end = world.now() + 5 * MINUTE;
-    let prepare = RawCommand::Prepare(digest, capability);
+    let prepare = RawCommand::Prepare { intent_digest: digest, capability_id: capability };
     check_expires_at(&mut world, &prepare, end, Refusal::Expired);
     let id = match world.ok(prepare) {
-        Accepted::Prepared(id) => id,
+        Acceptance::Prepared(id) => id,
         other => panic!("{other:?}"),
     };
     let end = world.now() + limits::PREPARE_TTL_MS;
     check_expires_at(&mut world, &RawCommand::Commit(id), end, Refusal::Expired);
-    let Accepted::Committed(marker) = world.ok(RawCommand::Commit(id)) else {
+    let Acceptance::Committed(marker) = world.ok(RawCommand::Commit(id)) else {
         panic!("the transaction must be committed");
     };
     // The claim must come before the effect's deadline.

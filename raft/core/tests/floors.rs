@@ -238,7 +238,7 @@ fn a_roster_has_three_or_five_voters_and_four_verifiers_each_once() {
     let breaks: &[(&str, Stage, Change)] = &[
         ("epoch", PartyStage, |g| g.roster.roster_epoch = RosterEpoch(2)),
         ("four voters", PartyStage, |g| {
-            g.roster.nodes.push(roster_node(4, Seat::Voter));
+            g.roster.nodes.push(roster_node(4, NodeSeat::Voter));
         }),
         ("ten nodes", PartyStage, |g| g.roster.nodes.extend((4..=10).map(learner))),
         ("node 0", PartyStage, |g| g.roster.nodes[0].node_id = NodeId(0)),
@@ -461,7 +461,7 @@ fn refuses_a_genesis_that_is_signed_for_another_scope() {
     let record = genesis(parties());
     let mut scope = record.scope();
     scope.organism_epoch = 2;
-    let sealed = Envelope::seal(scope, &key(ROOT), &record);
+    let sealed = Envelope::sign(scope, &key(ROOT), &record);
     let command = redlatch_types::command::RawCommand::Bootstrap(sealed);
     assert_eq!(World::before_genesis().refused(command), Refusal::Unauthorized);
 }
@@ -488,7 +488,7 @@ fn m1_i21_enforces_each_rule_for_an_act_of_the_root() {
         ("the new root's key", |a| a.kernel.pinned_external_root_key = key(70).public_key()),
         ("a name twice", |a| a.roster.actuator.name = id("sentinel")),
         ("a node's name twice", |a| a.roster.nodes[1].name = id("n1")),
-        ("two voters", |a| a.roster.nodes[0].seat = Seat::Learner),
+        ("two voters", |a| a.roster.nodes[0].seat = NodeSeat::Learner),
         ("ten nodes", |a| a.roster.nodes.extend((4..=10).map(learner))),
         ("one failure domain", |a| {
             for verifier in &mut a.roster.verifiers {

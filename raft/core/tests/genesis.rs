@@ -29,8 +29,8 @@ fn refuses_commands_before_genesis() {
     let mut world = World::before_genesis();
     for command in [
         RawCommand::Commit(TransactionId(Digest::ZERO)),
-        RawCommand::Prepare(IntentDigest(Digest::ZERO), CapabilityId(Digest::ZERO)),
-        RawCommand::Tick(TickNumber(1), Vec::new()),
+        RawCommand::Prepare { intent_digest: IntentDigest(Digest::ZERO), capability_id: CapabilityId(Digest::ZERO) },
+        RawCommand::Tick { tick: TickNumber(1), readings: Vec::new() },
         RawCommand::ActivateQuorumKey(Vec::new()),
         RawCommand::Checkpoint,
     ] {
@@ -42,7 +42,7 @@ fn refuses_commands_before_genesis() {
 fn a_genesis_of_another_root_is_refused() {
     let mut world = World::before_genesis();
     let record = genesis(parties());
-    let forged = Envelope::seal(record.scope(), &key(77), &record);
+    let forged = Envelope::sign(record.scope(), &key(77), &record);
     assert_eq!(world.refused(RawCommand::Bootstrap(forged)), Refusal::Unauthorized);
 }
 
@@ -66,7 +66,7 @@ fn m1_i21_a_genesis_below_the_floors_or_against_itself_is_refused() {
         ("two nodes", |g| {
             g.roster.nodes.pop();
         }),
-        ("learner", |g| g.roster.nodes[0].seat = Seat::Learner),
+        ("learner", |g| g.roster.nodes[0].seat = NodeSeat::Learner),
         ("node 0", |g| g.roster.nodes[0].node_id = NodeId(0)),
         ("node twice", |g| g.roster.nodes[1].node_id = NodeId(1)),
         ("name twice", |g| g.roster.nodes[1].name = id("n1")),
@@ -231,8 +231,8 @@ fn the_quorum_key_needs_four_equal_confirmations() {
     }
     let mut elsewhere = confirmations.clone();
     let last = KeyConfirmation::from_canonical(&confirmations[3].body.0).expect("the confirmation must decode");
-    let scope = Scope { organism_id: OrganismId(digest("elsewhere")), ..world.scope() };
-    elsewhere[3] = Envelope::seal(scope, &key(VERIFIERS[3].1), &last);
+    let scope = SignatureScope { organism_id: OrganismId(digest("elsewhere")), ..world.scope() };
+    elsewhere[3] = Envelope::sign(scope, &key(VERIFIERS[3].1), &last);
     assert_eq!(world.refused(RawCommand::ActivateQuorumKey(elsewhere)), Refusal::WrongOrganism);
     world.ok(RawCommand::ActivateQuorumKey(confirmations));
 }
@@ -262,20 +262,20 @@ pub(super) fn ticks_need_a_majority_of_distinct_voters_and_the_tick_before() {
     let next = world.state.authority.clock.tick.next();
     let later = START + 5_000;
     let one_reading = world.readings(&[(1, later)]);
-    assert_eq!(world.refused(RawCommand::Tick(next, one_reading)), Refusal::TimeStale);
+    assert_eq!(world.refused(RawCommand::Tick { tick: next, readings: one_reading }), Refusal::TimeStale);
     let twice = world.readings(&[(1, later), (1, later)]);
-    assert_eq!(world.refused(RawCommand::Tick(next, twice)), Refusal::TimeStale);
+    assert_eq!(world.refused(RawCommand::Tick { tick: next, readings: twice }), Refusal::TimeStale);
     let good = world.readings(&[(1, later), (3, later)]);
-    assert_eq!(world.refused(RawCommand::Tick(next.next(), good.clone())), Refusal::WrongState);
-    world.ok(RawCommand::Tick(next, good.clone()));
+    assert_eq!(world.refused(RawCommand::Tick { tick: next.next(), readings: good.clone() }), Refusal::WrongState);
+    world.ok(RawCommand::Tick { tick: next, readings: good.clone() });
     assert_eq!(world.now(), later);
     // The readings name the previous tick, so they count only once.
-    assert_eq!(world.refused(RawCommand::Tick(next.next(), good)), Refusal::TimeStale);
+    assert_eq!(world.refused(RawCommand::Tick { tick: next.next(), readings: good }), Refusal::TimeStale);
     let forged_reading =
         ClockReading { node_id: NodeId(1), roster_epoch: RosterEpoch(1), previous_tick: next, clock_ms: later };
     let forged =
-        vec![Envelope::seal(world.scope(), &key(AGENT), &forged_reading), world.readings(&[(2, later)]).remove(0)];
-    assert_eq!(world.refused(RawCommand::Tick(next.next(), forged)), Refusal::Unauthorized);
+        vec![Envelope::sign(world.scope(), &key(AGENT), &forged_reading), world.readings(&[(2, later)]).remove(0)];
+    assert_eq!(world.refused(RawCommand::Tick { tick: next.next(), readings: forged }), Refusal::Unauthorized);
 }
 
 /// A reading counts only for its own node, the roster in force, and this organism and epoch.
@@ -283,7 +283,7 @@ pub(super) fn ticks_need_a_majority_of_distinct_voters_and_the_tick_before() {
 fn refuses_clock_readings_of_other_nodes_rosters_or_ticks() {
     let mut world = World::new();
     let scope = world.scope();
-    let earlier_epoch = Scope { organism_epoch: scope.organism_epoch - 1, ..scope };
+    let earlier_epoch = SignatureScope { organism_epoch: scope.organism_epoch - 1, ..scope };
     let previous = world.state.authority.clock.tick;
     let time = START + 5_000;
     let second_node =
@@ -292,16 +292,16 @@ fn refuses_clock_readings_of_other_nodes_rosters_or_ticks() {
     let other_roster = ClockReading { roster_epoch: RosterEpoch(2), ..second_node.clone() };
     let tick = |world: &World, second: Envelope| {
         let first = world.readings(&[(1, time)]).remove(0);
-        RawCommand::Tick(previous.next(), vec![first, second])
+        RawCommand::Tick { tick: previous.next(), readings: vec![first, second] }
     };
     for (scope, reading, expected) in [
         (earlier_epoch, &second_node, Refusal::WrongOrganism),
         (scope, &third_node, Refusal::TimeStale),
         (scope, &other_roster, Refusal::TimeStale),
     ] {
-        let command = tick(&world, Envelope::seal(scope, &key(node_key(2)), reading));
+        let command = tick(&world, Envelope::sign(scope, &key(node_key(2)), reading));
         assert_eq!(world.refused(command), expected, "{reading:?}");
     }
-    let command = tick(&world, Envelope::seal(scope, &key(node_key(2)), &second_node));
+    let command = tick(&world, Envelope::sign(scope, &key(node_key(2)), &second_node));
     world.ok(command);
 }

@@ -7,7 +7,7 @@
 //! then.
 
 use redlatch_types::command::RawCommand;
-use redlatch_types::event::{Accepted, Event};
+use redlatch_types::event::{Acceptance, Event};
 use redlatch_types::records::*;
 use redlatch_types::*;
 
@@ -113,7 +113,7 @@ pub(super) fn m1_i18_a_mode_is_active_only_by_its_activation() {
     let epoch = world.governance().epoch;
     assert_eq!(epoch.active_mode, Mode::HumanGated);
     let receipt = world.events.iter().rev().find_map(|e| match e {
-        Event::Activated(_, _, receipt) => Some(receipt.clone()),
+        Event::Activated { receipt, .. } => Some(receipt.clone()),
         _ => None,
     });
     let receipt = receipt.expect("the activation must have a receipt");
@@ -158,7 +158,7 @@ fn committed_for_long(world: &mut World, payload: ActionPayload) -> TransactionI
     let command = world.freeze_command(GOVERNOR, "governor", &proposal);
     let digest = world.freeze(command);
     let capability = world.decide(digest);
-    let Accepted::Prepared(id) = world.ok(RawCommand::Prepare(digest, capability)) else {
+    let Acceptance::Prepared(id) = world.ok(RawCommand::Prepare { intent_digest: digest, capability_id: capability }) else {
         panic!("the change must be prepared");
     };
     world.ok(RawCommand::Commit(id));
@@ -263,7 +263,7 @@ fn m1_i14_a_demotion_voids_what_was_minted_before_it() {
     let mut world = World::new();
     let landing = world.freeze_landing(MAIN, NO_COMMIT, 1);
     let prepared = world.prepare(landing);
-    let change = grant_change(GrantPayload::Demote(world.grant("agent"), Tier::A2));
+    let change = grant_change(GrantPayload::Demote { grant_id: world.grant("agent"), tier: Tier::A2 });
     world.make_change(change);
     assert_eq!(world.refused(RawCommand::Commit(prepared)), Refusal::EpochFenced);
     let proposal = world.proposal("agent", MAIN, NO_COMMIT, 1);
@@ -324,7 +324,7 @@ pub(super) fn refuses_unsuitable_approval_keys_and_the_loss_of_the_last_one() {
         let refused = world.refused_change(change(KeyPayload::Enrol(key)));
         assert_eq!(refused, Refusal::KernelFloor, "{case}");
     }
-    world.make_change(change(KeyPayload::Rotate(bob.id(), new_key.clone())));
+    world.make_change(change(KeyPayload::Rotate { old_id: bob.id(), key: new_key.clone() }));
     let keys = world.governance().human_keys;
     assert!(keys[&bob.id()].key.revoked_at.is_some());
     assert!(keys[&new_key.id()].key.revoked_at.is_none());
@@ -361,7 +361,7 @@ pub(super) fn a_reset_must_name_every_ground_and_lowers_the_grants() {
     let epoch = world.governance().epoch.autonomy_epoch;
     world.alice = Some(person.authenticator);
     world.make_change(reset(&[1, 2]));
-    assert!(world.state.authority.grounds.is_empty());
+    assert!(world.state.authority.stops.is_empty());
     let after = world.governance();
     assert_eq!(after.epoch.autonomy_epoch, epoch.next());
     assert!(after.grants.values().all(|g| g.grant.max_tier == Tier::A0));
@@ -425,7 +425,7 @@ fn a_fenced_reset_does_not_block_the_next_reset() {
     let latch = world.latch(red);
     world.stop(latch);
     world.make_change(reset(&[1, 2]));
-    assert!(world.state.authority.grounds.is_empty());
+    assert!(world.state.authority.stops.is_empty());
 }
 
 #[test]
@@ -511,7 +511,7 @@ fn an_activation_after_its_intent_has_expired_is_refused() {
     let command = world.freeze_command(GOVERNOR, "governor", &proposal);
     let digest = world.freeze(command);
     let capability = world.decide(digest);
-    let Accepted::Prepared(id) = world.ok(RawCommand::Prepare(digest, capability)) else {
+    let Acceptance::Prepared(id) = world.ok(RawCommand::Prepare { intent_digest: digest, capability_id: capability }) else {
         panic!("the transaction must be prepared");
     };
     world.ok(RawCommand::Commit(id));

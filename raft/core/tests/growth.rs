@@ -23,10 +23,7 @@ fn unfinished_by_walk(state: &Authority) -> BTreeSet<IntentDigest> {
         IntentStage::Frozen | IntentStage::Authorized(_) => false,
         IntentStage::InTransaction(id) => matches!(
             state.transactions[id].stage,
-            TransactionStage::Committed(
-                _,
-                EffectStage::Done(_) | EffectStage::Failed(_) | EffectStage::Withheld(_) | EffectStage::RolledBack(_)
-            )
+            TransactionStage::Committed { effect: EffectStage::Done(_) | EffectStage::Failed(_) | EffectStage::Withheld(_) | EffectStage::RolledBack(_), .. }
         ),
     };
     let unfinished = state.intents.iter().filter(|(_, it)| !is_finished(&it.stage));
@@ -105,8 +102,8 @@ fn a_withdrawn_action_leaves_nothing_in_the_state() {
             Withdrawal { intent_digest: world.freeze_landing(MAIN, NO_COMMIT, commit), reason: Text::default() };
         let payload = withdrawal.to_canonical();
         let record = world.envelope_record("agent", &payload);
-        let envelope = Envelope::seal(world.scope(), &key(AGENT), &record);
-        world.ok(RawCommand::Withdraw(envelope, Bytes(payload)));
+        let envelope = Envelope::sign(world.scope(), &key(AGENT), &record);
+        world.ok(RawCommand::Withdraw { envelope, payload: Bytes(payload) });
     }
     // The journal remembers the outcome of a command until the command expires.
     world.tick(world.now() + 10 * MINUTE);

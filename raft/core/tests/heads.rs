@@ -1,6 +1,6 @@
 //! Only a head that a protected ref has reached counts, and only until a stop undoes it.
 
-use redlatch_journal::evidence::Missing;
+use redlatch_journal::evidence::MissingEvidence;
 use redlatch_types::limits::{LATEST_LEVEL, SCOPE_LEVEL};
 use redlatch_types::records::*;
 use redlatch_types::*;
@@ -106,7 +106,7 @@ pub(super) fn a_rollback_voids_the_open_release_and_later_ones_of_its_commit() {
     // The landing may also have brought commit 2.
     for released in [2, 3] {
         let mut world = after_rollback(released);
-        assert_eq!(world.open_candidate().check_passed(), Err(Missing::Undone));
+        assert_eq!(world.open_candidate().check_passed(), Err(MissingEvidence::Undone));
         assert_eq!(world.freeze_release(ReleaseChannel::Canary), Err(Refusal::UnlandableCandidate));
         assert!(redlatch_journal::replay::decide_again(&world.leaves).is_ok());
     }

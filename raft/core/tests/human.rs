@@ -8,7 +8,7 @@ use redlatch_journal::admit::SignedApproval;
 use redlatch_journal::authority::{Authority, IntentStage};
 use redlatch_journal::check_approval;
 use redlatch_types::command::RawCommand;
-use redlatch_types::event::{Accepted, Basis, Event};
+use redlatch_types::event::{Acceptance, DecisionBasis, Event};
 use redlatch_types::limits::APPROVAL_LEVEL;
 use redlatch_types::records::*;
 use redlatch_types::*;
@@ -20,13 +20,13 @@ fn a_person_decides_and_the_record_says_human_ratified() {
     let (mut world, digest) = world_awaiting_approval();
     assert_eq!(world.intent(digest).required_authority_variant, AuthorityVariant::Human);
     world.decide(digest);
-    let Some(Event::Authorized(body)) = world.events.last() else {
+    let Some(Event::Authorized { authorization: body }) = world.events.last() else {
         panic!("{:?}", world.events.last());
     };
     assert_eq!(body.decision.authority_kind, AuthorityVariant::Human);
     assert_eq!(body.decision.label, RatificationLabel::HumanRatified);
     assert_eq!(body.capability.capability_kind, AuthorityVariant::Human);
-    let Basis::Human(decision, approvals) = &body.basis else {
+    let DecisionBasis::Human { decision, approvals } = &body.basis else {
         panic!("{:?}", body.basis);
     };
     assert_eq!(decision.approvers, [id("alice")]);
@@ -62,7 +62,7 @@ pub(super) fn refuses_an_assertion_for_another_challenge_origin_or_relying_party
     let unknown = HumanApproval { challenge_id: ChallengeId(digest.0), ..good.clone() };
     assert_eq!(world.refused(record(&unknown)), Refusal::UnknownChallenge);
     let command = world.decision_by(digest, vec![good]);
-    assert!(matches!(world.ok(command), Accepted::Authorized(_)));
+    assert!(matches!(world.ok(command), Acceptance::Authorized(_)));
 }
 
 #[test]
@@ -79,7 +79,7 @@ pub(super) fn below_level_7_an_approval_counts_once_for_one_intent() {
     let command = world.human_authorization(first, vec![approval.clone()]);
     world.ok(command.clone());
     // A repeated command gets the same answer. The same approval with another verdict is refused.
-    assert!(matches!(world.ok(command), Accepted::Authorized(_)));
+    assert!(matches!(world.ok(command), Acceptance::Authorized(_)));
     let again = world.human_authorization(first, vec![approval.clone()]);
     assert_eq!(world.refused(again), Refusal::AlreadySpent);
     let again = world.human_authorization(second, vec![approval]);
@@ -127,8 +127,8 @@ fn refuses_a_challenge_to_a_subject_without_an_approval_key() {
             ChallengeRequest { intent_digest: digest, approver_subject_id: id(name), nonce: world.unused_digest() };
         let payload = request.to_canonical();
         let record = world.envelope_record(person.name, &payload);
-        let envelope = Envelope::seal(world.scope(), &key(person.client_key), &record);
-        let command = RawCommand::OpenChallenge(envelope, Bytes(payload));
+        let envelope = Envelope::sign(world.scope(), &key(person.client_key), &record);
+        let command = RawCommand::OpenChallenge { envelope, payload: Bytes(payload) };
         assert_eq!(world.refused(command), Refusal::ApproverExcluded, "{name}");
     }
 }
@@ -143,8 +143,8 @@ pub(super) fn only_a_persons_own_clients_request_their_challenges() {
             ChallengeRequest { intent_digest: digest, approver_subject_id: id("bob"), nonce: world.unused_digest() };
         let payload = request.to_canonical();
         let record = world.envelope_record(name, &payload);
-        let envelope = Envelope::seal(world.scope(), &key(client_key), &record);
-        let challenge_command = RawCommand::OpenChallenge(envelope, Bytes(payload));
+        let envelope = Envelope::sign(world.scope(), &key(client_key), &record);
+        let challenge_command = RawCommand::OpenChallenge { envelope, payload: Bytes(payload) };
         assert_eq!(world.refused(challenge_command), Refusal::Unauthorized, "{name}");
     }
     assert!(world.state.authority.challenges.is_empty());
@@ -219,7 +219,7 @@ fn check_approval_gives_the_refusal_that_the_decision_would_get() {
     let approval = world.approve(challenge, &mut alice);
     let approval = SignedApproval::check(approval).expect("the signature must be valid");
     let waiting = world.state.authority.clone();
-    let check = |state: &Authority| check_approval(state, &approval);
+    let check = |state: &Authority| check_approval(state, &approval).map(|it| (it.intent, it.person));
     assert_eq!(check(&waiting), Ok((digest, id("alice"))));
     type Change = fn(&mut Authority, IntentDigest, ChallengeId);
     let changes: [(Change, Refusal); 4] = [
@@ -260,7 +260,7 @@ pub(super) fn m1_i25_a_variant_other_than_the_frozen_one_decides_nothing() {
     let mut authorization = world.authorization(landing, &approvals());
     let green = world.green_record(governed);
     authorization.intent_digest = governed;
-    authorization.green = Envelope::seal(world.scope(), &key(SENTINEL), &green);
+    authorization.green = Envelope::sign(world.scope(), &key(SENTINEL), &green);
     assert_eq!(world.refused(RawCommand::Authorize(Box::new(authorization))), Refusal::WrongVariant);
     let command = world.human_authorization(landing, Vec::new());
     assert_eq!(world.refused(command), Refusal::WrongVariant);

@@ -9,7 +9,7 @@
 use super::world::*;
 use redlatch_journal::State;
 use redlatch_types::command::RawCommand;
-use redlatch_types::event::{Accepted, Event};
+use redlatch_types::event::{Acceptance, Event};
 use redlatch_types::mandate::NegativeVerb;
 use redlatch_types::records::*;
 use redlatch_types::*;
@@ -19,13 +19,13 @@ pub(super) fn m1_i2_refuses_a_positive_step_before_its_predecessor() {
     let mut world = World::new();
     let digest = world.freeze_landing(MAIN, NO_COMMIT, 7);
     let zero_id = CapabilityId(Digest::ZERO);
-    assert_eq!(world.refused(RawCommand::Prepare(digest, zero_id)), Refusal::WrongState);
+    assert_eq!(world.refused(RawCommand::Prepare { intent_digest: digest, capability_id: zero_id }), Refusal::WrongState);
     let unknown = IntentDigest(Digest::ZERO);
-    assert_eq!(world.refused(RawCommand::Prepare(unknown, zero_id)), Refusal::UnknownIntent);
+    assert_eq!(world.refused(RawCommand::Prepare { intent_digest: unknown, capability_id: zero_id }), Refusal::UnknownIntent);
     let capability = world.authorize(digest);
     let id = PositiveTransaction::id_of(&capability);
     assert_eq!(world.refused(RawCommand::Commit(id)), Refusal::UnknownTransaction);
-    assert_eq!(world.refused(RawCommand::Prepare(digest, zero_id)), Refusal::Unauthorized);
+    assert_eq!(world.refused(RawCommand::Prepare { intent_digest: digest, capability_id: zero_id }), Refusal::Unauthorized);
 }
 
 #[test]
@@ -103,7 +103,7 @@ fn m1_i23_no_digest_depends_on_itself() {
     let intent = world.intent(digest);
     let bytes = intent.to_canonical();
     assert_eq!(IntentDigest(Digest::of(&bytes)), digest);
-    let Some(Event::Authorized(body)) = world.events.last() else { panic!("unexpected kind of event or reply") };
+    let Some(Event::Authorized { authorization: body }) = world.events.last() else { panic!("unexpected kind of event or reply") };
     let later_digests = [
         digest.0,
         body.green.digest(),
@@ -122,7 +122,7 @@ fn m1_i23_no_digest_depends_on_itself() {
 pub(super) fn m1_i24_the_frozen_leaf_holds_the_bytes_that_its_digest_names() {
     let mut world = World::new();
     let digest = world.freeze_landing(MAIN, NO_COMMIT, 7);
-    let Some(Event::Frozen(named, time, intent, _)) = world.events.last() else {
+    let Some(Event::Frozen { digest: named, frozen_at: time, intent, .. }) = world.events.last() else {
         panic!("unexpected kind of event or reply")
     };
     assert_eq!(*named, digest);
@@ -175,7 +175,7 @@ fn m1_l8_every_field_of_the_binding_set_is_compared() {
         let mut authorization = world.authorization(digest, &approvals());
         let mut decision = QuorumDecision::from_canonical(&authorization.decision.body.0).unwrap();
         change(&mut decision.binding);
-        authorization.decision = Envelope::seal(world.scope(), &key(GROUP), &decision);
+        authorization.decision = Envelope::sign(world.scope(), &key(GROUP), &decision);
         assert_eq!(
             world.refused(RawCommand::Authorize(Box::new(authorization))),
             Refusal::CandidateMismatch,
@@ -200,14 +200,14 @@ fn m1_i28_recovery_reads_state_only() {
     after_expiry.state = world.state.clone();
     after_expiry.tick(after_expiry.now() + 3 * MINUTE);
     assert_eq!(after_expiry.refused(RawCommand::Commit(id)), Refusal::Expired);
-    after_expiry.ok(RawCommand::Abort(id, AbortReason::Expired));
+    after_expiry.ok(RawCommand::Abort { transaction_id: id, reason: AbortReason::Expired });
     // A committed transaction continues without a new decision.
     world.ok(RawCommand::Commit(id));
     world.state = State::from_bytes(&world.state.to_bytes()).unwrap();
     let red = Outbox::new().red(&world, &RedScope::Everything);
     world.latch(red);
     let again = world.apply(RawCommand::Commit(id));
-    assert_eq!(again.reply, Ok(Accepted::Committed(MarkerNumber(1))));
+    assert_eq!(again.reply, Ok(Acceptance::Committed(MarkerNumber(1))));
     assert!(again.events.is_empty());
 }
 
@@ -312,12 +312,12 @@ pub(super) fn m1_i27_nothing_is_substituted_after_the_verdict() {
         let governance = world.state.authority.governance.clone();
         change(world.state.authority.governance.as_mut().unwrap());
         assert_eq!(
-            world.refused(RawCommand::Prepare(digest, capability)),
+            world.refused(RawCommand::Prepare { intent_digest: digest, capability_id: capability }),
             Refusal::EpochFenced,
             "before PREPARE, change {i}"
         );
         world.state.authority.governance = governance;
-        let Accepted::Prepared(id) = world.ok(RawCommand::Prepare(digest, capability)) else {
+        let Acceptance::Prepared(id) = world.ok(RawCommand::Prepare { intent_digest: digest, capability_id: capability }) else {
             panic!("unexpected kind of event or reply")
         };
         change(world.state.authority.governance.as_mut().unwrap());

@@ -6,7 +6,7 @@
 
 use redlatch_journal::State;
 use redlatch_types::command::RawCommand;
-use redlatch_types::event::{Accepted, Event};
+use redlatch_types::event::{Acceptance, Event};
 use redlatch_types::limits::LATEST_LEVEL;
 use redlatch_types::records::*;
 use redlatch_types::*;
@@ -38,7 +38,7 @@ pub(super) fn m1_i1_an_effect_is_done_only_under_the_marker_of_its_transaction()
     };
     let with_other_marker = EffectOutcome { marker: other_marker, ..honest.clone() };
     let report = |record: &EffectOutcome, world: &World| {
-        RawCommand::ReportOutcome(Envelope::seal(world.scope(), &key(GATE), record))
+        RawCommand::ReportOutcome(Envelope::sign(world.scope(), &key(GATE), record))
     };
     let wrong = report(&with_other_marker, &world);
     assert_eq!(world.refused(wrong), Refusal::CandidateMismatch);
@@ -48,8 +48,8 @@ pub(super) fn m1_i1_an_effect_is_done_only_under_the_marker_of_its_transaction()
     let mut committed = Vec::new();
     for event in &world.events {
         match event {
-            Event::Committed(marker) => committed.push(marker.transaction_id),
-            Event::EffectReported(id, ..) => assert!(committed.contains(id)),
+            Event::Committed { marker } => committed.push(marker.transaction_id),
+            Event::EffectReported { transaction_id: id, .. } => assert!(committed.contains(id)),
             _ => {}
         }
     }
@@ -120,11 +120,11 @@ pub(super) fn m1_i20_m1_l15_only_a_new_epoch_record_changes_mode_receipt_grants_
             let now = governance.epoch.clone();
             let before = last_epoch.replace(now.clone());
             match event {
-                Event::Bootstrapped(..) => {}
-                Event::EpochPublished(published) => assert_eq!(*published, now),
+                Event::Bootstrapped { .. } => {}
+                Event::EpochPublished { record: published } => assert_eq!(*published, now),
                 // An act of the offline root key stops everything and raises the epoch. It keeps
                 // the mode and its receipt.
-                Event::RootActed(..) => {
+                Event::RootActed { .. } => {
                     let before = before.expect("the genesis must have an epoch");
                     assert!(now.autonomy_epoch > before.autonomy_epoch);
                     assert_eq!(now.active_mode, before.active_mode);
@@ -169,7 +169,7 @@ pub(super) fn m1_l14_an_amendment_allows_a_mode_and_does_not_activate_it() {
     let before = world.governance();
     world.make_change(mode);
     let receipt = world.events.iter().rev().find_map(|event| match event {
-        Event::Activated(_, _, receipt) => Some((**receipt).clone()),
+        Event::Activated { receipt, .. } => Some((**receipt).clone()),
         _ => None,
     });
     let receipt = receipt.expect("the activation must have a receipt");
@@ -198,13 +198,13 @@ pub(super) fn m1_l5_refuses_steps_for_a_digest_without_its_intent() {
     for command in [
         RawCommand::Authorize(Box::new(authorization)),
         challenge,
-        RawCommand::Prepare(decided, capability),
+        RawCommand::Prepare { intent_digest: decided, capability_id: capability },
         RawCommand::Commit(transaction),
     ] {
         assert_eq!(world.refused(command), Refusal::UnknownIntent);
     }
     // The prepared transaction can only be aborted.
-    world.ok(RawCommand::Abort(transaction, AbortReason::Expired));
+    world.ok(RawCommand::Abort { transaction_id: transaction, reason: AbortReason::Expired });
 }
 
 /// Votes, verdict and decision sign the intent's digest. If a frozen field of the intent changes,
@@ -260,7 +260,7 @@ pub(super) fn m1_l9_a_restart_checks_prepared_transactions_again_and_keeps_latch
     restart(&mut world);
     // The committed transaction keeps its marker.
     let again = world.apply(RawCommand::Commit(landed));
-    assert_eq!(again.reply, Ok(Accepted::Committed(marker)));
+    assert_eq!(again.reply, Ok(Acceptance::Committed(marker)));
     assert!(again.events.is_empty());
 }
 
@@ -281,7 +281,7 @@ pub(super) fn m1_l11_only_the_root_key_changes_the_kernel_and_dissents_stay_reco
             let event = state.replay(leaf).expect("every leaf must decode");
             let governance = state.authority.governance.as_ref().expect("the genesis must be applied");
             let previous = kernel.replace(governance.kernel.digest());
-            let may_change = matches!(event, Event::Bootstrapped(..) | Event::RootActed(..));
+            let may_change = matches!(event, Event::Bootstrapped { .. } | Event::RootActed { .. });
             assert!(may_change || previous == kernel, "{}", event.word());
         }
     }
@@ -290,7 +290,7 @@ pub(super) fn m1_l11_only_the_root_key_changes_the_kernel_and_dissents_stay_reco
     let votes = [(0, Approve), (1, Reject), (2, Approve), (3, Approve)];
     let authorization = world.authorization(digest, &votes);
     world.ok(RawCommand::Authorize(Box::new(authorization)));
-    let Some(Event::Authorized(body)) = world.events.last() else {
+    let Some(Event::Authorized { authorization: body }) = world.events.last() else {
         panic!("the last event must be the decision");
     };
     let verdicts = body.votes().iter().map(|vote| {

@@ -100,7 +100,7 @@ fn brief_without_reset() -> MissionBrief {
 }
 
 pub(super) fn complete() -> MissionAct {
-    MissionAct::Complete(vec![LongText::lossy("the notes are in the wiki")])
+    MissionAct::Complete { carry_forward: vec![LongText::lossy("the notes are in the wiki")] }
 }
 
 /// Why an act of the mission's first agent is refused.

@@ -95,7 +95,7 @@ fn refuses_typed_notes_at_level_11_without_a_leaf() {
     let typed = later.check_receipt(&proposal, RUNNER, |_| {}).open::<GateReceipt>().unwrap();
     let (mut world, _) = awaiting_check(NOTE_LEVEL - 1);
     let leaves = world.leaves.len();
-    let receipt = Envelope::seal(world.scope(), &key(RUNNER), typed.record());
+    let receipt = Envelope::sign(world.scope(), &key(RUNNER), typed.record());
     assert_eq!(world.apply(RawCommand::ReportCheck(receipt)).reply, Err(Refusal::FeatureLevel));
     assert_eq!(world.leaves.len(), leaves, "release 1.1.0 cannot read the command, and writes no leaf");
 }

@@ -5,7 +5,7 @@
 use redlatch_journal::development::{WEBAUTHN_RP_ID, genesis_at};
 use redlatch_journal::explain_answer;
 use redlatch_journal::webauthn::{AssertionRefused, CredentialKey};
-use redlatch_types::event::Accepted;
+use redlatch_types::event::Acceptance;
 use redlatch_types::limits::LATEST_LEVEL;
 use redlatch_types::records::*;
 use redlatch_types::*;
@@ -66,7 +66,7 @@ fn ignores_reserved_flags_and_extensions() {
         let (intent, approval) = new_approval(&mut world, &mut alice);
         let approval = signed_again(&approval, &alice, edit);
         let recorded = world.ok(record(&approval));
-        assert_eq!(recorded, Accepted::ApprovalRecorded(intent));
+        assert_eq!(recorded, Acceptance::ApprovalRecorded(intent));
     }
 }
 

@@ -195,7 +195,7 @@ fn check_command(state: &State, command: &[u8]) {
     let mut after = state.clone();
     let applied = after.apply(entry_id, &[command.to_vec()]);
     let outcome = &applied.outcomes[0];
-    let withheld = matches!(outcome.events[..], [Event::EffectWithheld(..)]);
+    let withheld = matches!(outcome.events[..], [Event::EffectWithheld { .. }]);
     after.authority.stepped.clear();
     let mut before = state.clone();
     before.authority.stepped.clear();
@@ -240,7 +240,7 @@ mod tests {
         let mut recorded_commands = commands_of(worlds);
         recorded_commands.retain(|it| {
             use RawCommand::{Evidence, Mission, Queue, ReportCheck, RequestCheck};
-            matches!(it.command, RequestCheck(..) | ReportCheck(_) | Queue(..) | Evidence(..) | Mission(..))
+            matches!(it.command, RequestCheck { .. } | ReportCheck(_) | Queue { .. } | Evidence { .. } | Mission { .. })
         });
         let fuzzer = CommandFuzzer { recorded_commands, keys: Keyring::new() };
         let mut random = ChaCha8Rng::seed_from_u64(20);

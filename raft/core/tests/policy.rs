@@ -1,7 +1,7 @@
 //! Decisions by policy: the constitution's clauses, and receipts of the runners that they name.
 
 use redlatch_types::command::RawCommand;
-use redlatch_types::event::{Accepted, Basis, Event};
+use redlatch_types::event::{Acceptance, DecisionBasis, Event};
 use redlatch_types::records::*;
 use redlatch_types::*;
 
@@ -23,18 +23,18 @@ fn m1_l16_a_policy_decides_by_its_clauses_and_says_policy_ratified() {
     let digest = freeze_with_evidence(&mut world, &[&passed]);
     assert_eq!(world.intent(digest).required_authority_variant, AuthorityVariant::Policy);
     let command = policy_authorization(&mut world, digest, vec![passed]);
-    let Accepted::Authorized(capability) = world.ok(command) else {
+    let Acceptance::Authorized(capability) = world.ok(command) else {
         panic!("the intent must be decided");
     };
-    let Some(Event::Authorized(body)) = world.events.last() else {
+    let Some(Event::Authorized { authorization: body }) = world.events.last() else {
         panic!("the last event must be the decision");
     };
     assert_eq!(body.decision.label, RatificationLabel::PolicyRatified);
-    let Basis::Policy(decision, _) = &body.basis else {
+    let DecisionBasis::Policy { decision, .. } = &body.basis else {
         panic!("{:?}", body.basis);
     };
     assert_eq!(decision.matched_clauses, [id("unit-tested")]);
-    world.ok(RawCommand::Prepare(digest, capability));
+    world.ok(RawCommand::Prepare { intent_digest: digest, capability_id: capability });
 }
 
 #[test]
@@ -94,10 +94,10 @@ fn a_receipt_of_another_organism_or_organism_epoch_decides_nothing() {
     let scope = world.scope();
     let passed = gate_passed(&world);
     let record = GateReceipt::from_canonical(&passed.body.0).expect("the receipt must decode");
-    let elsewhere = Scope { organism_id: OrganismId(digest("elsewhere")), ..scope };
-    let earlier_epoch = Scope { organism_epoch: scope.organism_epoch - 1, ..scope };
+    let elsewhere = SignatureScope { organism_id: OrganismId(digest("elsewhere")), ..scope };
+    let earlier_epoch = SignatureScope { organism_epoch: scope.organism_epoch - 1, ..scope };
     for scope in [elsewhere, earlier_epoch] {
-        let foreign = Envelope::seal(scope, &key(RUNNER), &record);
+        let foreign = Envelope::sign(scope, &key(RUNNER), &record);
         let digest = freeze_with_evidence(&mut world, &[&foreign]);
         let command = policy_authorization(&mut world, digest, vec![foreign]);
         assert_eq!(world.refused(command), Refusal::WrongOrganism);

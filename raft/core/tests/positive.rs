@@ -8,7 +8,7 @@
 
 use super::world::*;
 use redlatch_types::command::{Authorization, RawCommand};
-use redlatch_types::event::{Accepted, Event};
+use redlatch_types::event::{Acceptance, Event};
 use redlatch_types::records::*;
 use redlatch_types::*;
 
@@ -45,8 +45,8 @@ pub(super) fn m1_i26_the_caller_follows_from_the_key() {
     for change in changes {
         let mut record = world.envelope_record("agent", &payload);
         change(&mut record);
-        let envelope = Envelope::seal(world.scope(), &key(AGENT), &record);
-        assert_eq!(world.refused(RawCommand::FreezeIntent(envelope, Bytes(payload.clone()))), Refusal::Unauthorized);
+        let envelope = Envelope::sign(world.scope(), &key(AGENT), &record);
+        assert_eq!(world.refused(RawCommand::FreezeIntent { envelope, payload: Bytes(payload.clone()) }), Refusal::Unauthorized);
     }
     // An unknown key, and the grant of another subject.
     let stranger = world.freeze_command(77, "agent", &proposal);
@@ -135,12 +135,12 @@ pub(super) fn a_repeat_gets_the_first_outcome_and_another_payload_is_a_conflict(
     let outcome = world.apply(command.clone());
     assert_eq!(outcome.reply, Ok(first));
     assert!(outcome.events.is_empty());
-    let RawCommand::FreezeIntent(envelope, _) = &command else { panic!("unexpected kind of event or reply") };
+    let RawCommand::FreezeIntent { envelope, .. } = &command else { panic!("unexpected kind of event or reply") };
     let mut record = CommandHeader::from_canonical(&envelope.body.0).unwrap();
     let other = world.proposal("agent", MAIN, NO_COMMIT, 9).to_canonical();
     record.payload_digest = Digest::of(&other);
-    let conflict = Envelope::seal(world.scope(), &key(AGENT), &record);
-    assert_eq!(world.refused(RawCommand::FreezeIntent(conflict, Bytes(other))), Refusal::IdempotencyConflict);
+    let conflict = Envelope::sign(world.scope(), &key(AGENT), &record);
+    assert_eq!(world.refused(RawCommand::FreezeIntent { envelope: conflict, payload: Bytes(other) }), Refusal::IdempotencyConflict);
     // An expired command is refused and not executed again.
     world.tick(START + 30 * MINUTE);
     assert_eq!(world.refused(command), Refusal::Expired);
@@ -154,8 +154,8 @@ fn a_command_must_not_expire_too_late_or_be_issued_ahead_of_time() {
     for change in changes {
         let mut record = world.envelope_record("agent", &payload);
         change(&mut record);
-        let envelope = Envelope::seal(world.scope(), &key(AGENT), &record);
-        assert_eq!(world.refused(RawCommand::FreezeIntent(envelope, Bytes(payload.clone()))), Refusal::TimeStale);
+        let envelope = Envelope::sign(world.scope(), &key(AGENT), &record);
+        assert_eq!(world.refused(RawCommand::FreezeIntent { envelope, payload: Bytes(payload.clone()) }), Refusal::TimeStale);
     }
 }
 
@@ -163,11 +163,11 @@ fn a_command_must_not_expire_too_late_or_be_issued_ahead_of_time() {
 fn a_payload_that_the_envelope_does_not_name_is_refused() {
     let mut world = World::new();
     let proposal = world.proposal("agent", MAIN, NO_COMMIT, 7);
-    let RawCommand::FreezeIntent(envelope, _) = world.freeze_command(AGENT, "agent", &proposal) else {
+    let RawCommand::FreezeIntent { envelope, .. } = world.freeze_command(AGENT, "agent", &proposal) else {
         panic!("unexpected kind of event or reply")
     };
     let other = world.proposal("agent", MAIN, NO_COMMIT, 9).to_canonical();
-    assert_eq!(world.refused(RawCommand::FreezeIntent(envelope, Bytes(other))), Refusal::CandidateMismatch);
+    assert_eq!(world.refused(RawCommand::FreezeIntent { envelope, payload: Bytes(other) }), Refusal::CandidateMismatch);
 }
 
 #[test]
@@ -206,11 +206,11 @@ pub(super) fn two_steps_of_one_intent_never_share_an_entry() {
     let digest = world.freeze_landing(MAIN, NO_COMMIT, 7);
     let authorization = world.authorization(digest, &approvals());
     let outcomes = world.apply_together(vec![authorize(authorization)]);
-    let Ok(Accepted::Authorized(capability)) = outcomes[0].reply.clone() else {
+    let Ok(Acceptance::Authorized(capability)) = outcomes[0].reply.clone() else {
         panic!("unexpected kind of event or reply")
     };
     let id = PositiveTransaction::id_of(&capability);
-    let outcomes = world.apply_together(vec![RawCommand::Prepare(digest, capability), RawCommand::Commit(id)]);
+    let outcomes = world.apply_together(vec![RawCommand::Prepare { intent_digest: digest, capability_id: capability }, RawCommand::Commit(id)]);
     assert!(outcomes[0].reply.is_ok());
     assert_eq!(outcomes[1].reply, Err(Refusal::TooEarly));
     // A claim in the entry of its marker is refused, even if its marker number is correct.
@@ -221,7 +221,7 @@ pub(super) fn two_steps_of_one_intent_never_share_an_entry() {
         resource_id: world.intent(digest).payload.resource().id(),
         effect_key,
     };
-    let claim = RawCommand::ClaimEffect(Envelope::seal(world.scope(), &key(GATE), &claim));
+    let claim = RawCommand::ClaimEffect(Envelope::sign(world.scope(), &key(GATE), &claim));
     let outcomes = world.apply_together(vec![RawCommand::Commit(id), claim.clone()]);
     assert!(outcomes[0].reply.is_ok());
     assert_eq!(outcomes[1].reply, Err(Refusal::TooEarly));
@@ -234,19 +234,19 @@ fn a_capability_is_spent_once() {
     let mut world = World::new();
     let digest = world.freeze_landing(MAIN, NO_COMMIT, 7);
     let capability = world.authorize(digest);
-    let prepare = RawCommand::Prepare(digest, capability);
+    let prepare = RawCommand::Prepare { intent_digest: digest, capability_id: capability };
     let first = world.ok(prepare.clone());
     let repeat = world.apply(prepare.clone());
     assert_eq!(repeat.reply, Ok(first));
     assert!(repeat.events.is_empty());
-    assert_eq!(world.refused(RawCommand::Prepare(digest, CapabilityId(other_digest()))), Refusal::AlreadySpent);
+    assert_eq!(world.refused(RawCommand::Prepare { intent_digest: digest, capability_id: CapabilityId(other_digest()) }), Refusal::AlreadySpent);
     let id = PositiveTransaction::id_of(&capability);
     let marker = world.ok(RawCommand::Commit(id));
     let again = world.apply(RawCommand::Commit(id));
     assert_eq!(again.reply, Ok(marker));
     assert!(again.events.is_empty());
     assert!(world.apply(prepare).events.is_empty());
-    assert_eq!(world.events.iter().filter(|e| matches!(e, Event::Committed(_))).count(), 1);
+    assert_eq!(world.events.iter().filter(|e| matches!(e, Event::Committed { .. })).count(), 1);
 }
 
 #[test]
@@ -256,7 +256,7 @@ fn a_capability_of_another_intent_is_refused() {
     let second_intent = world.freeze_landing("refs/heads/side", NO_COMMIT, 8);
     let capability = world.authorize(first_intent);
     world.authorize(second_intent);
-    assert_eq!(world.refused(RawCommand::Prepare(second_intent, capability)), Refusal::Unauthorized);
+    assert_eq!(world.refused(RawCommand::Prepare { intent_digest: second_intent, capability_id: capability }), Refusal::Unauthorized);
 }
 
 #[test]
@@ -266,15 +266,15 @@ fn m1_i14_nothing_survives_its_expiry() {
     let digest = world.freeze_landing(MAIN, NO_COMMIT, 7);
     let capability = world.authorize(digest);
     world.tick(world.now() + 5 * MINUTE);
-    assert_eq!(world.refused(RawCommand::Prepare(digest, capability)), Refusal::Expired);
+    assert_eq!(world.refused(RawCommand::Prepare { intent_digest: digest, capability_id: capability }), Refusal::Expired);
     // The preparation expires before COMMIT.
     let mut world = World::new();
     let digest = world.freeze_landing(MAIN, NO_COMMIT, 7);
     let id = world.prepare(digest);
     world.tick(world.now() + 2 * MINUTE);
     assert_eq!(world.refused(RawCommand::Commit(id)), Refusal::Expired);
-    assert_eq!(world.refused(RawCommand::Abort(id, AbortReason::RedLatched)), Refusal::WrongState);
-    world.ok(RawCommand::Abort(id, AbortReason::Expired));
+    assert_eq!(world.refused(RawCommand::Abort { transaction_id: id, reason: AbortReason::RedLatched }), Refusal::WrongState);
+    world.ok(RawCommand::Abort { transaction_id: id, reason: AbortReason::Expired });
     assert_eq!(world.refused(RawCommand::Commit(id)), Refusal::UnknownTransaction);
     // The verdict expires before PREPARE.
     let mut world = World::new();
@@ -283,10 +283,10 @@ fn m1_i14_nothing_survives_its_expiry() {
     green.expires_at = green.issued_at + 1_000;
     let votes = (0..3).map(|v| world.vote(digest, v, VoteVerdict::Approve)).collect();
     let authorization = world.authorization_with_votes(digest, green, votes);
-    let Accepted::Authorized(capability) = world.ok(authorize(authorization)) else {
+    let Acceptance::Authorized(capability) = world.ok(authorize(authorization)) else {
         panic!("unexpected kind of event or reply")
     };
-    let Accepted::Prepared(id) = world.ok(RawCommand::Prepare(digest, capability)) else {
+    let Acceptance::Prepared(id) = world.ok(RawCommand::Prepare { intent_digest: digest, capability_id: capability }) else {
         panic!("unexpected kind of event or reply")
     };
     world.tick(world.now() + 1_000);
@@ -307,12 +307,12 @@ pub(super) fn an_abort_needs_a_reason_that_is_true() {
         AbortReason::GrantEnded,
         AbortReason::Withdrawn,
     ] {
-        assert_eq!(world.refused(RawCommand::Abort(id, reason)), Refusal::WrongState);
+        assert_eq!(world.refused(RawCommand::Abort { transaction_id: id, reason }), Refusal::WrongState);
     }
     world.ok(RawCommand::Commit(id));
     // A committed transaction ends with its effect and not with its preparation.
     world.tick(world.now() + limits::PREPARE_TTL_MS);
-    assert_eq!(world.refused(RawCommand::Abort(id, AbortReason::Expired)), Refusal::WrongState);
+    assert_eq!(world.refused(RawCommand::Abort { transaction_id: id, reason: AbortReason::Expired }), Refusal::WrongState);
 }
 
 #[test]
@@ -321,7 +321,7 @@ fn the_proposer_can_withdraw_an_uncommitted_intent() {
     let withdraw = |world: &mut World, n: u8, subject: &str, digest| {
         let payload = Withdrawal { intent_digest: digest, reason: Text::default() }.to_canonical();
         let record = world.envelope_record(subject, &payload);
-        RawCommand::Withdraw(Envelope::seal(world.scope(), &key(n), &record), Bytes(payload))
+        RawCommand::Withdraw { envelope: Envelope::sign(world.scope(), &key(n), &record), payload: Bytes(payload) }
     };
     let digest = world.freeze_landing(MAIN, NO_COMMIT, 7);
     let id = world.prepare(digest);
@@ -343,7 +343,7 @@ pub(super) fn one_transaction_holds_a_resource_and_an_expired_one_holds_nothing(
     let second_intent = world.freeze_landing(MAIN, NO_COMMIT, 8);
     world.prepare(first_intent);
     let capability = world.authorize(second_intent);
-    let prepare = RawCommand::Prepare(second_intent, capability);
+    let prepare = RawCommand::Prepare { intent_digest: second_intent, capability_id: capability };
     assert_eq!(world.refused(prepare.clone()), Refusal::ResourceReserved);
     // An expired preparation holds no resource, even before its ABORT.
     world.tick(world.now() + 2 * MINUTE);
@@ -356,7 +356,7 @@ pub(super) fn a_moved_head_is_stale_at_every_step() {
     let late = world.freeze_landing(MAIN, NO_COMMIT, 8);
     let capability = world.authorize(late);
     world.land(MAIN, NO_COMMIT, 7);
-    assert_eq!(world.refused(RawCommand::Prepare(late, capability)), Refusal::StaleHead);
+    assert_eq!(world.refused(RawCommand::Prepare { intent_digest: late, capability_id: capability }), Refusal::StaleHead);
     let mut proposal = world.proposal("agent", MAIN, NO_COMMIT, 9);
     let command = world.freeze_command(AGENT, "agent", &proposal);
     assert_eq!(world.refused(command), Refusal::StaleHead);
@@ -372,12 +372,12 @@ pub(super) fn a_claim_needs_the_executor_the_marker_and_its_time() {
     let id = world.prepare(digest);
     let early = world.claim(id, MarkerNumber(1));
     assert_eq!(world.refused(early), Refusal::WrongState);
-    let Accepted::Committed(marker) = world.ok(RawCommand::Commit(id)) else {
+    let Acceptance::Committed(marker) = world.ok(RawCommand::Commit(id)) else {
         panic!("unexpected kind of event or reply")
     };
     let record = world.claim_record(id, marker);
     let signed_by = |signer: u8, record: &EffectClaim, world: &World| {
-        RawCommand::ClaimEffect(Envelope::seal(world.scope(), &key(signer), record))
+        RawCommand::ClaimEffect(Envelope::sign(world.scope(), &key(signer), record))
     };
     assert_eq!(world.refused(signed_by(AGENT, &record, &world)), Refusal::Unauthorized);
     let mut other = record.clone();
@@ -403,7 +403,7 @@ pub(super) fn an_unclaimed_effect_lapses_and_a_claimed_one_keeps_the_resource() 
     world.tick(lapses - 1);
     let other = world.freeze_landing(MAIN, NO_COMMIT, 6);
     let capability = world.authorize(other);
-    let prepare = RawCommand::Prepare(other, capability);
+    let prepare = RawCommand::Prepare { intent_digest: other, capability_id: capability };
     assert_eq!(world.refused(prepare), Refusal::ResourceReserved);
     world.tick(lapses);
     let late = world.claim(id, marker);
@@ -415,7 +415,7 @@ pub(super) fn an_unclaimed_effect_lapses_and_a_claimed_one_keeps_the_resource() 
     world.tick(world.now() + 20 * MINUTE);
     let third_intent = world.freeze_landing(MAIN, NO_COMMIT, 9);
     let capability = world.authorize(third_intent);
-    let prepare = RawCommand::Prepare(third_intent, capability);
+    let prepare = RawCommand::Prepare { intent_digest: third_intent, capability_id: capability };
     assert_eq!(world.refused(prepare.clone()), Refusal::ResourceReserved);
     let unknown = world.outcome(second, marker, OutcomeKind::OutcomeUnknown, 0);
     world.ok(unknown);
@@ -448,7 +448,7 @@ fn an_outcome_of_another_claim_or_organism_epoch_is_refused() {
     let mut scope = world.scope();
     scope.organism_epoch = 2;
     let record = world.claim_record(id, marker);
-    let foreign = RawCommand::ClaimEffect(Envelope::seal(scope, &key(GATE), &record));
+    let foreign = RawCommand::ClaimEffect(Envelope::sign(scope, &key(GATE), &record));
     assert_eq!(world.refused(foreign), Refusal::WrongOrganism);
     let claim = world.claim(id, marker);
     world.ok(claim);
@@ -457,7 +457,7 @@ fn an_outcome_of_another_claim_or_organism_epoch_is_refused() {
     };
     let mut record = EffectOutcome::from_canonical(&done.body.0).unwrap();
     record.claim_digest = other_digest();
-    let other = RawCommand::ReportOutcome(Envelope::seal(world.scope(), &key(GATE), &record));
+    let other = RawCommand::ReportOutcome(Envelope::sign(world.scope(), &key(GATE), &record));
     assert_eq!(world.refused(other), Refusal::WrongState);
     world.ok(RawCommand::ReportOutcome(done));
 }
@@ -491,7 +491,7 @@ pub(super) fn a_budget_counts_commits_and_live_preparations() {
     let second_intent = world.freeze_landing("refs/heads/side", NO_COMMIT, 8);
     let id = world.prepare(first_intent);
     let capability = world.authorize(second_intent);
-    let prepare = RawCommand::Prepare(second_intent, capability);
+    let prepare = RawCommand::Prepare { intent_digest: second_intent, capability_id: capability };
     assert_eq!(world.refused(prepare.clone()), Refusal::BudgetExceeded);
     world.ok(RawCommand::Commit(id));
     assert_eq!(world.refused(prepare), Refusal::BudgetExceeded);
@@ -528,8 +528,8 @@ fn another_organism_or_epoch_is_refused() {
     scopes[0].organism_id = OrganismId(other_digest());
     scopes[1].organism_epoch = 2;
     for scope in scopes {
-        let envelope = Envelope::seal(scope, &key(AGENT), &record);
-        assert_eq!(world.refused(RawCommand::FreezeIntent(envelope, Bytes(payload.clone()))), Refusal::WrongOrganism);
+        let envelope = Envelope::sign(scope, &key(AGENT), &record);
+        assert_eq!(world.refused(RawCommand::FreezeIntent { envelope, payload: Bytes(payload.clone()) }), Refusal::WrongOrganism);
     }
 }
 

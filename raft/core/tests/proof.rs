@@ -7,7 +7,7 @@
 //! then.
 
 use redlatch_types::command::RawCommand;
-use redlatch_types::event::Accepted;
+use redlatch_types::event::Acceptance;
 use redlatch_types::limits::PROOF_TEST_AGE_MS_MAX;
 use redlatch_types::records::*;
 use redlatch_types::*;
@@ -22,7 +22,7 @@ fn prove(world: &mut World) {
 
 /// Moves time so that the last proof is too old by one millisecond. Checks that the step is
 /// refused, and accepted after the next proof.
-fn refused_until_proven(world: &mut World, step: RawCommand) -> Accepted {
+fn refused_until_proven(world: &mut World, step: RawCommand) -> Acceptance {
     world.tick(world.now() + 1);
     assert_eq!(world.refused(step.clone()), Refusal::SentinelRequired);
     prove(world);
@@ -37,15 +37,15 @@ pub(super) fn refuses_positive_steps_while_the_stop_path_is_not_proven() {
     let intent = world.freeze_landing(MAIN, NO_COMMIT, 7);
     let authorization = world.authorization(intent, &approvals());
     let authorize = RawCommand::Authorize(Box::new(authorization));
-    let Accepted::Authorized(capability) = refused_until_proven(&mut world, authorize) else {
+    let Acceptance::Authorized(capability) = refused_until_proven(&mut world, authorize) else {
         panic!("the intent must be decided");
     };
-    let prepare = RawCommand::Prepare(intent, capability);
-    let Accepted::Prepared(id) = refused_until_proven(&mut world, prepare) else {
+    let prepare = RawCommand::Prepare { intent_digest: intent, capability_id: capability };
+    let Acceptance::Prepared(id) = refused_until_proven(&mut world, prepare) else {
         panic!("the transaction must be prepared");
     };
     let commit = RawCommand::Commit(id);
-    let Accepted::Committed(marker) = refused_until_proven(&mut world, commit) else {
+    let Acceptance::Committed(marker) = refused_until_proven(&mut world, commit) else {
         panic!("the transaction must be committed");
     };
     // The claim is refused, but the effect is not withheld for good.
@@ -73,14 +73,14 @@ fn a_stop_needs_no_proof_and_a_reset_does() {
 fn a_proof_needs_sentinel_and_actuator_and_no_future_time() {
     let mut world = World::without_pulses();
     let now = world.now();
-    let RawCommand::ProveStopPath(pulse, heard) = world.pulse(now) else {
+    let RawCommand::ProveStopPath { pulse, confirmation: heard } = world.pulse(now) else {
         panic!("must be a test pulse");
     };
     let record = TestPulse { state_time: now };
-    let pulse_by = |signer, record: &TestPulse| Envelope::seal(pulse.scope, &key(signer), record);
+    let pulse_by = |signer, record: &TestPulse| Envelope::sign(pulse.scope, &key(signer), record);
     let heard_by = |signer, pulse: &Envelope| {
         let pulse_digest = pulse.digest();
-        Envelope::seal(pulse.scope, &key(signer), &PulseHeard { pulse_digest })
+        Envelope::sign(pulse.scope, &key(signer), &PulseConfirmation { pulse_digest })
     };
     let another = pulse_by(SENTINEL, &TestPulse { state_time: now - 1 });
     for (pulse, heard, refusal) in [
@@ -88,7 +88,7 @@ fn a_proof_needs_sentinel_and_actuator_and_no_future_time() {
         (pulse.clone(), heard_by(SENTINEL, &pulse), Refusal::Unauthorized),
         (pulse.clone(), heard_by(ACTUATOR, &another), Refusal::CandidateMismatch),
     ] {
-        assert_eq!(world.refused(RawCommand::ProveStopPath(pulse, heard)), refusal);
+        assert_eq!(world.refused(RawCommand::ProveStopPath { pulse, confirmation: heard }), refusal);
     }
     for time in [0, now + 1] {
         let pulse = world.pulse(time);
@@ -103,7 +103,7 @@ fn a_test_pulse_changes_only_the_time_of_the_last_proof() {
     let pulse = world.pulse(first);
     let mut expected = world.state.authority.clone();
     expected.stop_path_proven_at = first;
-    assert_eq!(world.ok(pulse.clone()), Accepted::StopPathProven(first));
+    assert_eq!(world.ok(pulse.clone()), Acceptance::StopPathProven { proven_until: first });
     assert_eq!(world.state.authority, expected);
     // A repeat writes no leaf. An earlier pulse does not change the time of the last proof.
     let leaves = world.leaves.len();

@@ -17,7 +17,7 @@ pub(super) mod tries;
 use redlatch_journal::queue::QueueStep;
 use redlatch_journal::replay::{BadLeaf, LeafFault, decide_again};
 use redlatch_types::command::RawCommand;
-use redlatch_types::event::{Accepted, Event};
+use redlatch_types::event::{Acceptance, Event};
 use redlatch_types::limits::*;
 use redlatch_types::records::*;
 use redlatch_types::*;
@@ -31,7 +31,7 @@ pub(super) fn queue_history(feature_level: u64) -> World {
     let [reviewed, first, _] = [(UNGRANTED, 2), ("agent", 4), ("agent", 4)].map(|(agent, it)| world.ask(agent, it));
     world.carry_to(reviewed, "persons");
     world.carry_to(first, "authorize");
-    world.send("gate", &QueueAct::Retry(first, world.intent_of(first))).unwrap();
+    world.send("gate", &QueueAct::Retry { request_id: first, intent: world.intent_of(first) }).unwrap();
     world.carry_to(first, "landed");
     world.carry_to(reviewed, "landed");
     world

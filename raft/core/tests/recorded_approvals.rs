@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use redlatch_journal::authority::RecordedAnswer;
 use redlatch_types::command::RawCommand;
-use redlatch_types::event::{Accepted, Basis, Event};
+use redlatch_types::event::{Acceptance, DecisionBasis, Event};
 use redlatch_types::records::*;
 use redlatch_types::*;
 
@@ -30,7 +30,7 @@ fn decides_two_approvals_of_one_person_in_any_order() {
     for intent in [first, second] {
         let approval = approval(&mut world, intent, &mut alice);
         let recorded = world.ok(record(&approval));
-        assert_eq!(recorded, Accepted::ApprovalRecorded(intent));
+        assert_eq!(recorded, Acceptance::ApprovalRecorded(intent));
     }
     let key = human_key("alice", OWNER).id();
     for (intent, approvals_left) in [(second, 1), (first, 0)] {
@@ -39,10 +39,10 @@ fn decides_two_approvals_of_one_person_in_any_order() {
         assert_eq!(world.state.authority.answers.len(), approvals_left);
         assert_eq!(world.governance().human_keys[&key].counter, 2);
     }
-    let Some(Event::Authorized(body)) = world.events.last() else {
+    let Some(Event::Authorized { authorization: body }) = world.events.last() else {
         panic!("{:?}", world.events.last());
     };
-    let Basis::Human(decision, approvals) = &body.basis else {
+    let DecisionBasis::Human { decision, approvals } = &body.basis else {
         panic!("{:?}", body.basis);
     };
     assert_eq!(decision.approvers, [id("alice")]);
@@ -77,7 +77,7 @@ fn a_repeated_approval_changes_nothing_and_a_challenge_counts_once() {
     let [first, second] = [(); 2].map(|()| world.approve(challenge, &mut alice));
     world.ok(record(&first));
     let repeat = world.apply(record(&first));
-    assert_eq!(repeat.reply, Ok(Accepted::ApprovalRecorded(intent)));
+    assert_eq!(repeat.reply, Ok(Acceptance::ApprovalRecorded(intent)));
     assert_eq!(repeat.events, []);
     assert_eq!(world.refused(record(&second)), Refusal::AlreadySpent);
     // A new approval of the same person replaces the first one.
@@ -140,8 +140,8 @@ fn an_approval_ends_with_a_withdrawal() {
     let payload = Withdrawal { intent_digest: intent, reason: Text::default() };
     let payload = payload.to_canonical();
     let envelope = world.envelope_record("governor", &payload);
-    let envelope = Envelope::seal(world.scope(), &key(GOVERNOR), &envelope);
-    world.ok(RawCommand::Withdraw(envelope, Bytes(payload)));
+    let envelope = Envelope::sign(world.scope(), &key(GOVERNOR), &envelope);
+    world.ok(RawCommand::Withdraw { envelope, payload: Bytes(payload) });
     assert!(world.state.authority.answers.is_empty());
 }
 
@@ -168,9 +168,9 @@ fn a_person_has_one_open_challenge_for_an_intent() {
     for _ in 1..limits::CHALLENGES_PER_INTENT_MAX {
         let command = world.challenge_command(intent, &alice());
         let outcome = world.apply(command);
-        assert_eq!(outcome.reply, Ok(Accepted::ChallengeIssued(first)));
+        assert_eq!(outcome.reply, Ok(Acceptance::ChallengeIssued(first)));
         // The leaf leads from the client's event id to the challenge.
-        assert!(matches!(&outcome.events[..], [Event::ChallengeIssued(id, ..)] if *id == first));
+        assert!(matches!(&outcome.events[..], [Event::ChallengeIssued { challenge_id: id, .. }] if *id == first));
     }
     assert_ne!(world.challenge(intent, &bob()), first);
     assert_eq!(world.state.authority.challenges.len(), 2);

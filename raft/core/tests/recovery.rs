@@ -7,7 +7,7 @@ use redlatch_journal::authority::Governance;
 use redlatch_journal::replay::decide_again;
 use redlatch_journal::summary::root_act as root_act_text;
 use redlatch_types::command::RawCommand;
-use redlatch_types::event::{Event, GroundCause};
+use redlatch_types::event::{Event, StopCause};
 use redlatch_types::records::*;
 use redlatch_types::*;
 
@@ -27,7 +27,7 @@ fn a_recovery_freezes_everything_and_goes_on_after_all_numbers() {
     let prepared = world.prepare(landing);
     world.sends_pulses = false;
     let applied = recover(&mut world, |_| {}).expect("the act must follow");
-    assert!(matches!(applied.state_root, Some(Event::StateRoot(_))));
+    assert!(matches!(applied.state_root, Some(Event::StateRoot { .. })));
     assert_eq!(applied.tree_head, Some(world.state.tree_head()));
     let after = world.governance();
     assert_eq!((after.history, after.organism_epoch), (1, LAST_NUMBER + 1));
@@ -37,8 +37,8 @@ fn a_recovery_freezes_everything_and_goes_on_after_all_numbers() {
     assert_eq!(after.quorum_key, None);
     let authority = &world.state.authority;
     assert_eq!(authority.issued.marker, MarkerNumber(LAST_NUMBER));
-    let grounds: Vec<_> = authority.grounds.values().map(|it| &it.cause).collect();
-    assert_eq!(grounds, [&GroundCause::RootAct(LAST_NUMBER + 1)]);
+    let grounds: Vec<_> = authority.stops.values().map(|it| &it.cause).collect();
+    assert_eq!(grounds, [&StopCause::RootAct { number: LAST_NUMBER + 1 }]);
     // Permissions of the earlier history are void.
     world.ok(world.pulse(world.now()));
     assert_eq!(world.refused(RawCommand::Commit(prepared)), Refusal::Frozen);
@@ -128,7 +128,7 @@ fn a_recovery_raises_the_epoch_of_the_roster() {
     let begin = |roster_epoch: RosterEpoch| {
         let mut record = act.record().clone();
         record.roster.roster_epoch = roster_epoch;
-        let act = Envelope::seal(*act.scope(), &key(ROOT), &record);
+        let act = Envelope::sign(*act.scope(), &key(ROOT), &record);
         let act = act.open().expect("signed");
         world.state.clone().begin_history(&act).err()
     };
@@ -213,8 +213,8 @@ fn the_root_sees_every_term_of_a_recovery() {
 fn only_the_root_in_force_begins_a_history() {
     let world = World::new();
     let act = recovery_act(&world, |_| {});
-    let begin = |scope: Scope, signer: u8| {
-        let envelope = Envelope::seal(scope, &key(signer), act.record());
+    let begin = |scope: SignatureScope, signer: u8| {
+        let envelope = Envelope::sign(scope, &key(signer), act.record());
         let act = envelope.open().expect("signed");
         world.state.clone().begin_history(&act).err()
     };

@@ -9,7 +9,7 @@
 
 use super::world::*;
 use redlatch_types::command::RawCommand;
-use redlatch_types::event::{Accepted, Event, GroundCause};
+use redlatch_types::event::{Acceptance, Event, StopCause};
 use redlatch_types::mandate::{Mandate, NegativeVerb};
 use redlatch_types::records::*;
 use redlatch_types::*;
@@ -37,7 +37,7 @@ pub(super) fn a_latch_stops_every_positive_step_that_comes_after_it() {
         let capability = world.authorize(digest);
         let red = Outbox::new().red(&world, &scope(digest));
         world.latch(red);
-        assert_eq!(world.refused(RawCommand::Prepare(digest, capability)), Refusal::RedLatched);
+        assert_eq!(world.refused(RawCommand::Prepare { intent_digest: digest, capability_id: capability }), Refusal::RedLatched);
         // After PREPARE.
         let mut world = World::new();
         let digest = world.freeze_landing(MAIN, NO_COMMIT, 7);
@@ -45,7 +45,7 @@ pub(super) fn a_latch_stops_every_positive_step_that_comes_after_it() {
         let red = Outbox::new().red(&world, &scope(digest));
         world.latch(red);
         assert_eq!(world.refused(RawCommand::Commit(id)), Refusal::RedLatched);
-        world.ok(RawCommand::Abort(id, AbortReason::RedLatched));
+        world.ok(RawCommand::Abort { transaction_id: id, reason: AbortReason::RedLatched });
         // After COMMIT: the marker stays, and the effect is withheld.
         let mut world = World::new();
         let digest = world.freeze_landing(MAIN, NO_COMMIT, 7);
@@ -55,7 +55,7 @@ pub(super) fn a_latch_stops_every_positive_step_that_comes_after_it() {
         let claim = world.claim(id, marker);
         let outcome = world.apply(claim.clone());
         assert_eq!(outcome.reply, Err(Refusal::RedLatched));
-        assert_eq!(outcome.events, [Event::EffectWithheld(id, marker)]);
+        assert_eq!(outcome.events, [Event::EffectWithheld { transaction_id: id, marker }]);
         assert_eq!(world.refused(claim), Refusal::RedLatched);
     }
 }
@@ -87,7 +87,7 @@ fn m1_i34_the_order_within_an_entry_decides_between_a_red_and_a_commit() {
             [outcomes[1].clone(), outcomes[0].clone()]
         };
         assert!(outcomes[0].reply.is_ok());
-        let expected = if red_first { Err(Refusal::RedLatched) } else { Ok(Accepted::Committed(MarkerNumber(1))) };
+        let expected = if red_first { Err(Refusal::RedLatched) } else { Ok(Acceptance::Committed(MarkerNumber(1))) };
         assert_eq!(outcomes[1].reply, expected);
     }
 }
@@ -156,7 +156,7 @@ pub(super) fn m1_i14_an_epoch_bump_fences_what_was_issued_before() {
     let latch = world.latch(red);
     world.stop(latch);
     assert_eq!(world.refused(RawCommand::Commit(id)), Refusal::EpochFenced);
-    world.ok(RawCommand::Abort(id, AbortReason::EpochFenced));
+    world.ok(RawCommand::Abort { transaction_id: id, reason: AbortReason::EpochFenced });
     let fresh = world.freeze_landing(MAIN, NO_COMMIT, 7);
     world.commit(fresh);
 }
@@ -255,7 +255,7 @@ fn a_bound_rollback_is_part_of_the_mandate_and_orders_compensation() {
     assert!(mandate_of(&world, latch).verbs.contains(&NegativeVerb::Rollback));
     world.stop(latch);
     let marker = world.events.iter().rev().find_map(|e| match e {
-        Event::SafetyCommitted(marker) => Some(marker),
+        Event::SafetyCommitted { marker } => Some(marker),
         _ => None,
     });
     assert_eq!(marker.unwrap().compensates, [id]);
@@ -297,7 +297,7 @@ fn red_by_a_wrong_key_or_for_another_organism_is_refused() {
     let envelope = Outbox::new().push(world.scope(), None, verdict.clone());
     let record = RedRecord::from_canonical(&envelope.body.0).unwrap();
     for n in [AGENT, ACTUATOR, GROUP] {
-        let forged = Envelope::seal(world.scope(), &key(n), &record);
+        let forged = Envelope::sign(world.scope(), &key(n), &record);
         assert_eq!(world.refused(RawCommand::LatchRed(vec![forged])), Refusal::Unauthorized);
     }
     let mut scope = world.scope();
@@ -342,7 +342,7 @@ fn a_red_whose_root_does_not_follow_from_it_stops_everything() {
     let honest = Outbox::new().push(world.scope(), None, verdict);
     let mut record = RedRecord::from_canonical(&honest.body.0).unwrap();
     record.signed_outbox_root_digest = digest("not the root");
-    let wrong = Envelope::seal(world.scope(), &key(SENTINEL), &record);
+    let wrong = Envelope::sign(world.scope(), &key(SENTINEL), &record);
     let latch = world.latch(RawCommand::LatchRed(vec![wrong]));
     assert_eq!(mandate_of(&world, latch), Mandate::everything());
     assert_eq!(world.state.authority.outbox.number, OutboxEpoch(0));
@@ -357,9 +357,9 @@ pub(super) fn latches_a_segment_in_order_and_recognises_repeats() {
     }
     let all_entries = outbox.entries.clone();
     let first = world.ok(RawCommand::LatchRed(all_entries[..2].to_vec()));
-    assert_eq!(first, Accepted::Latched(vec![LatchNumber(1), LatchNumber(2)]));
+    assert_eq!(first, Acceptance::Latched(vec![LatchNumber(1), LatchNumber(2)]));
     let second = world.ok(RawCommand::LatchRed(all_entries.clone()));
-    assert_eq!(second, Accepted::Latched(vec![LatchNumber(1), LatchNumber(2), LatchNumber(3)]));
+    assert_eq!(second, Acceptance::Latched(vec![LatchNumber(1), LatchNumber(2), LatchNumber(3)]));
     let third = world.apply(RawCommand::LatchRed(all_entries));
     assert!(third.events.is_empty());
     assert_eq!(world.state.authority.outbox.number, OutboxEpoch(3));
@@ -376,8 +376,8 @@ pub(super) fn m1_i32_a_gap_latches_everything_and_its_predecessor_latches_in_tur
     let early = world.latch(RawCommand::LatchRed(vec![second.clone()]));
     assert_eq!(mandate_of(&world, early), Mandate::everything());
     assert_eq!(world.state.authority.outbox.number, OutboxEpoch(0));
-    let gap = world.state.authority.grounds.values().next().unwrap();
-    assert_eq!(gap.cause, GroundCause::ChainGap(OutboxEpoch(2)));
+    let gap = world.state.authority.stops.values().next().unwrap();
+    assert_eq!(gap.cause, StopCause::ChainGap(OutboxEpoch(2)));
     assert!(world.apply(RawCommand::LatchRed(vec![second.clone()])).events.is_empty());
     let late = world.latch(RawCommand::LatchRed(vec![first.clone()]));
     assert_eq!(mandate_of(&world, late).scopes, [RedScope::Subject(subject_id("agent"))]);
@@ -397,8 +397,8 @@ fn two_reds_that_cannot_be_in_one_chain_freeze_everything() {
     let fork = Outbox::new().red(&world, &RedScope::Subject(subject_id("other")));
     let latch = world.latch(fork.clone());
     assert_eq!(mandate_of(&world, latch), Mandate::everything());
-    let causes: Vec<_> = world.state.authority.grounds.values().map(|g| g.cause.clone()).collect();
-    assert!(causes.contains(&GroundCause::ChainBreak(OutboxEpoch(1))));
+    let causes: Vec<_> = world.state.authority.stops.values().map(|g| g.cause.clone()).collect();
+    assert!(causes.contains(&StopCause::ChainBreak(OutboxEpoch(1))));
     assert!(world.apply(fork).events.is_empty());
     // The honest chain continues.
     let next = outbox.red(&world, &RedScope::Subject(subject_id("gate")));
@@ -419,7 +419,7 @@ pub(super) fn m1_i31_only_the_four_rebased_fields_may_differ() {
     let changes: &[Change] = &[
         |a| a.safety_intent_canonicalization_version = 2,
         |a| a.attempt_sequence = 2,
-        |a| a.rebased_from_attempt_digest = Some(digest("x")),
+        |a| a.previous_attempt_digest = Some(digest("x")),
         |a| a.source_intent_core_ref = None,
         |a| a.sentinel_red_verdict_digest = digest("x"),
         |a| a.red_latch_receipt_digest = digest("x"),
@@ -488,7 +488,7 @@ pub(super) fn m1_i35_an_expired_attempt_can_be_replaced_and_the_stop_stays_in_fo
     let old = world.capability_command(&first, ACTUATOR);
     assert_eq!(world.refused(old), Refusal::MandateMismatch);
     let command = world.capability_command(&second, ACTUATOR);
-    let Accepted::SafetyPrepared(id) = world.ok(command) else { panic!("unexpected kind of event or reply") };
+    let Acceptance::SafetyPrepared(id) = world.ok(command) else { panic!("unexpected kind of event or reply") };
     assert_eq!(world.refused(RawCommand::Commit(positive)), Refusal::RedLatched);
     world.ok(RawCommand::ClaimSafety(id));
     world.ok(RawCommand::FinishSafety(id));
@@ -511,7 +511,7 @@ pub(super) fn m1_i36_one_marker_per_latch_and_no_effect_before_it() {
     world.ok(RawCommand::FinishSafety(id));
     let again = world.apply(RawCommand::FinishSafety(id));
     assert!(again.reply.is_ok() && again.events.is_empty());
-    let markers = world.events.iter().filter(|e| matches!(e, Event::SafetyCommitted(_)));
+    let markers = world.events.iter().filter(|e| matches!(e, Event::SafetyCommitted { .. }));
     assert_eq!(markers.count(), 1);
 }
 
@@ -556,19 +556,19 @@ pub(super) fn an_outbox_entry_is_closed_only_by_the_sentinel_and_only_when_termi
     assert_eq!(world.refused(early), Refusal::WrongState);
     world.stop(latch);
     let record = OutboxAck { latch, outbox_epoch: OutboxEpoch(1), sentinel_key: key(SENTINEL).public_key() };
-    let forged = Envelope::seal(world.scope(), &key(ACTUATOR), &record);
+    let forged = Envelope::sign(world.scope(), &key(ACTUATOR), &record);
     assert_eq!(world.refused(RawCommand::AcknowledgeOutbox(forged)), Refusal::Unauthorized);
     let wrong = world.ack(latch, 2);
     assert_eq!(world.refused(wrong), Refusal::WrongState);
     let unknown = world.ack(LatchNumber(9), 1);
     assert_eq!(world.refused(unknown), Refusal::WrongState);
     let record = OutboxAck { latch, outbox_epoch: OutboxEpoch(1), sentinel_key: key(ACTUATOR).public_key() };
-    let names_other_key = Envelope::seal(world.scope(), &key(SENTINEL), &record);
+    let names_other_key = Envelope::sign(world.scope(), &key(SENTINEL), &record);
     let names_other_key = RawCommand::AcknowledgeOutbox(names_other_key);
     assert_eq!(world.refused(names_other_key), Refusal::WrongState);
     let right = world.ack(latch, 1);
     world.ok(right.clone());
     let again = world.apply(right);
-    let accepted = Accepted::OutboxAcknowledged(latch);
+    let accepted = Acceptance::OutboxAcknowledged(latch);
     assert_eq!((again.reply, again.events), (Ok(accepted), vec![]));
 }

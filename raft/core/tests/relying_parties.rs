@@ -44,7 +44,7 @@ fn judges_an_assertion_by_the_relying_party_of_its_key() {
     ] {
         let approval = world.approve_at(challenge, &mut person, rp_id, origin);
         let approval = SignedApproval::check(approval).expect("the signature must be valid");
-        let checked = check_approval(&world.state.authority, &approval);
+        let checked = check_approval(&world.state.authority, &approval).map(|it| (it.intent, it.person));
         assert_eq!(checked, *expected, "{rp_id} at {origin}");
     }
 }
@@ -175,7 +175,7 @@ fn a_served_passkey_resets_only_if_the_root_allows_it() {
     for (is_allowed, expected) in [(false, Err(Refusal::ApproverExcluded)), (true, Ok(()))] {
         let mut world = world_with_phone();
         let mut act = next_root_act(&world);
-        act.kernel.set_allowance(Allowance::ServedPasskeys, is_allowed);
+        act.kernel.set_allowance(RootAllowance::ServedPasskeys, is_allowed);
         world.ok(sealed_root_act(&world, &act, ROOT));
         let digest = world.freeze_change(reset(&[1]));
         assert_eq!(approve_on_phone(&mut world, digest), expected);

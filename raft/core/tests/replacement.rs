@@ -19,7 +19,7 @@ const NEW_KEYS: [u8; 2] = [160, 162];
 /// Replaces the first node and two verifiers. All keep their names.
 fn replace_server(roster: &mut Roster) {
     let name = roster.nodes.remove(0).name;
-    roster.nodes.push(RosterNode { name, ..roster_node(4, Seat::Voter) });
+    roster.nodes.push(RosterNode { name, ..roster_node(4, NodeSeat::Voter) });
     for (seat, n) in roster.verifiers.iter_mut().zip(NEW_KEYS) {
         seat.vote_key = key(n).public_key();
         seat.witness_key = key(n + 1).public_key();
@@ -50,7 +50,7 @@ pub(super) fn only_a_reset_is_decided_before_all_four_verifiers_have_made_a_new_
     let mut by_new_keys = by_old_keys.clone();
     for (envelope, n) in by_new_keys.iter_mut().zip(NEW_KEYS) {
         let signed = envelope.open::<KeyConfirmation>().expect("signed");
-        *envelope = Envelope::seal(world.scope(), &key(n), signed.record());
+        *envelope = Envelope::sign(world.scope(), &key(n), signed.record());
     }
     assert_eq!(world.refused(RawCommand::ActivateQuorumKey(by_new_keys.clone())), Refusal::Frozen);
     world.make_change(reset(&[1]));
@@ -75,7 +75,7 @@ pub(super) fn refuses_a_missing_or_false_statement() {
         replace_server(it);
         it.verifiers[0].admission = Some(admission("verifier", VERIFIERS[0].0, &[other_key], DAY_MS));
     };
-    let old_number = |it: &mut Roster| it.nodes[0] = RosterNode { node_id: NodeId(1), ..roster_node(4, Seat::Voter) };
+    let old_number = |it: &mut Roster| it.nodes[0] = RosterNode { node_id: NodeId(1), ..roster_node(4, NodeSeat::Voter) };
     let two_domains = |it: &mut Roster| {
         replace_server(it);
         it.verifiers[..3].iter_mut().for_each(|seat| seat.failure_domain = id("shared"));
@@ -87,7 +87,7 @@ pub(super) fn refuses_a_missing_or_false_statement() {
         ("the old vote key", replacing_act(&world, |it| it.verifiers[0].witness_key = other_key)),
         ("the fingerprint of another host", replacing_act(&world, other_host)),
         ("the old node's number", replacing_act(&world, old_number)),
-        ("most nodes", replacing_act(&world, |it| it.nodes = [3, 4, 5].map(|n| roster_node(n, Seat::Voter)).into())),
+        ("most nodes", replacing_act(&world, |it| it.nodes = [3, 4, 5].map(|n| roster_node(n, NodeSeat::Voter)).into())),
         ("two domains", replacing_act(&world, two_domains)),
     ] {
         assert_eq!(world.refused(sealed_root_act(&world, &act, ROOT)), Refusal::KernelFloor, "{case}");
@@ -98,10 +98,10 @@ pub(super) fn refuses_a_missing_or_false_statement() {
 fn a_recovery_replaces_verifiers_at_its_own_kept_head() {
     let mut world = World::new();
     let signed = recovery_act(&world, |_| {});
-    let sealed = |act: &RootAct| Envelope::seal(*signed.scope(), &key(ROOT), act).open().expect("signed");
+    let sealed = |act: &RootAct| Envelope::sign(*signed.scope(), &key(ROOT), act).open().expect("signed");
     let mut act = signed.record().clone();
     replace_server(&mut act.roster);
-    act.name_replacement(&world.governance().roster, world.state.size_and_root(), None, None);
+    act.record_replacement(&world.governance().roster, world.state.size_and_root(), None, None);
     let other_head: Signed<RootAct> = sealed(&restated(act.clone(), |it| it.kept.size -= 1));
     assert_eq!(world.state.begin_history(&other_head).err(), Some(Refusal::KernelFloor));
     world.state.begin_history(&sealed(&act)).expect("the act must follow");
@@ -115,7 +115,7 @@ fn the_root_reads_the_new_sentinel_and_later_acts_keep_its_pin() {
     let new_key = key(NEXT_SENTINEL).public_key();
     let admitted = *admission("sentinel", before.sentinel.name.as_str(), &[new_key], DAY_MS);
     let kept = world.state.size_and_root();
-    let act = root_act(&world, |it| it.name_replacement(&before, kept, Some(admitted.clone()), None));
+    let act = root_act(&world, |it| it.record_replacement(&before, kept, Some(admitted.clone()), None));
     let text = root_act_text(&act);
     for shown in [before.sentinel.key.to_string(), new_key.to_string(), kept.root.to_string(), admitted.fingerprint()] {
         assert!(text.contains(&shown), "{shown} in {text}");
@@ -141,7 +141,7 @@ fn the_kept_head_proves_earlier_changes_without_witnesses() {
     let world = World::new();
     let act = replacing_act(&world, replace_server);
     let read = |signer: u8, leaves: &[Vec<u8>]| {
-        let event = Event::RootActed(Box::new(act.clone()), None, Envelope::seal(world.scope(), &key(signer), &act));
+        let event = Event::RootActed { act: Box::new(act.clone()), stop: None, envelope: Envelope::sign(world.scope(), &key(signer), &act) };
         let known = GovernanceInForce::of_genesis(&development_genesis());
         let mut vouched = VouchedLeaves::new(&event, &known).expect("a replacement");
         let result = leaves.iter().find_map(|it| vouched.take(it).transpose());
@@ -151,6 +151,6 @@ fn the_kept_head_proves_earlier_changes_without_witnesses() {
     assert_eq!(read(ROOT, &world.leaves[1..]), None);
     assert_eq!(read(AGENT, &world.leaves), Some(Err(NotApplied::NotByTheRoot)));
     let mut forged = world.leaves.clone();
-    forged[1] = Event::QuorumKeyVoided(KeyEpoch(7)).to_canonical();
+    forged[1] = Event::QuorumKeyVoided { epoch: KeyEpoch(7) }.to_canonical();
     assert_eq!(read(ROOT, &forged), Some(Err(NotApplied::NotByTheRoot)));
 }

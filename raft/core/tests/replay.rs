@@ -57,7 +57,7 @@ fn evolving_over_the_leaves_gives_the_same_authority_and_tree() {
     let mut roots = 0;
     for leaf in &world.leaves {
         let before = replayed.digest();
-        if let Event::StateRoot(root) = replayed.replay(leaf).unwrap() {
+        if let Event::StateRoot { root } = replayed.replay(leaf).unwrap() {
             assert_eq!(root.authority_digest, before);
             roots += 1;
         }
@@ -109,15 +109,15 @@ fn names_the_first_leaf_that_does_not_follow() {
         assert!(found.position >= omitted, "{omitted}: {found:?}");
     }
     let committed = position("committed");
-    let Event::Committed(mut marker) = world.events[committed].clone() else { panic!("another event") };
+    let Event::Committed { mut marker } = world.events[committed].clone() else { panic!("another event") };
     marker.marker = marker.marker.next();
     let mut leaves = world.leaves.clone();
-    leaves[committed] = Event::Committed(marker).to_canonical();
+    leaves[committed] = Event::Committed { marker }.to_canonical();
     let found = decide_again(&leaves).err();
     assert_eq!(found, Some(BadLeaf { position: committed, fault: LeafFault::OtherEvent("committed") }));
     // No command leads to a grant without a decision.
     let grant = world.governance().grants.into_values().next();
-    let given = Event::GrantGiven(None, Box::new(grant.expect("a grant").grant));
+    let given = Event::GrantGiven { replaces: None, grant: Box::new(grant.expect("a grant").grant) };
     let mut leaves = world.leaves.clone();
     leaves.push(given.to_canonical());
     let found = decide_again(&leaves).err();
@@ -133,12 +133,12 @@ fn refuses_a_leaf_whose_evidence_is_not_signed() {
     let world = history();
     let leaf = |event: &Event| CheckedLeaf::of(&event.to_canonical()).err();
     let signed = world.events.iter().filter_map(|event| match event {
-        Event::Ticked(number, time, readings) => Some((*number, *time, readings.clone())),
+        Event::Ticked { tick: number, state_time: time, readings } => Some((*number, *time, readings.clone())),
         _ => None,
     });
     for (number, time, mut readings) in signed {
         readings[0].signature = readings[1].signature;
-        let forged = leaf(&Event::Ticked(number, time, readings));
+        let forged = leaf(&Event::Ticked { tick: number, state_time: time, readings });
         assert_eq!(forged, Some(LeafFault::BadEvidence(Refusal::BadSignature)));
     }
 }
@@ -149,7 +149,7 @@ fn a_snapshot_is_the_state_that_its_state_root_names() {
     let bytes = world.state.to_bytes();
     let restored = State::from_bytes(&bytes).unwrap();
     assert_eq!(restored, world.state);
-    let Some(Event::StateRoot(root)) = world.events.last() else { panic!("a checkpoint must end with a StateRoot") };
+    let Some(Event::StateRoot { root }) = world.events.last() else { panic!("a checkpoint must end with a StateRoot") };
     assert_eq!(root.authority_digest, restored.digest());
     assert_eq!(root.size + 1, restored.log.frontier.size());
 }
@@ -167,7 +167,7 @@ fn a_state_root_follows_every_boundary() {
         .events
         .iter()
         .filter_map(|e| match e {
-            Event::StateRoot(root) => Some(root.size),
+            Event::StateRoot { root } => Some(root.size),
             _ => None,
         })
         .collect();
@@ -182,7 +182,7 @@ fn a_state_root_after_a_step_in_its_entry_equals_the_replayed_state() {
     let proposal = world.proposal("agent", MAIN, NO_COMMIT, 7);
     let freeze_command = world.freeze_command(AGENT, "agent", &proposal);
     world.apply_together(vec![freeze_command, RawCommand::Checkpoint]);
-    let Some(Event::StateRoot(root)) = world.events.last() else {
+    let Some(Event::StateRoot { root }) = world.events.last() else {
         panic!("a checkpoint must end with a StateRoot");
     };
     let mut state = State::new();
@@ -198,7 +198,7 @@ fn asks_for_a_signed_head_only_after_events_that_need_one() {
     let mut world = World::new();
     let number = world.state.authority.clock.tick.next();
     let readings = world.readings(&[(1, START + 9_000), (2, START + 9_000)]);
-    let tick = RawCommand::Tick(number, readings).to_canonical();
+    let tick = RawCommand::Tick { tick: number, readings }.to_canonical();
     let applied = world.state.apply(entry_id(100), &[tick]);
     assert_eq!(applied.tree_head, Some(world.state.tree_head()));
     let undecodable = world.state.apply(entry_id(101), &[vec![0xff]]);
@@ -257,7 +257,7 @@ let _ = empty.replay(&leaf);
         bytes[i] ^= flip;
         let outcome = world.apply_bytes(vec![bytes]).remove(0);
         prop_assert!(outcome.reply.is_err());
-        let changed = world.events.iter().any(|e| matches!(e, Event::Frozen(..)));
+        let changed = world.events.iter().any(|e| matches!(e, Event::Frozen { .. }));
         prop_assert!(!changed);
     }
 }

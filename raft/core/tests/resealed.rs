@@ -218,15 +218,15 @@ pub fn envelopes(command: &mut RawCommand) -> Vec<(&'static str, &mut Envelope)>
     }
     match command {
         RawCommand::Bootstrap(e) => vec![(Genesis::TYPE, e)],
-        RawCommand::Tick(_, readings) => all(ClockReading::TYPE, readings),
+        RawCommand::Tick { readings, .. } => all(ClockReading::TYPE, readings),
         RawCommand::ActivateQuorumKey(parts) => all(KeyConfirmation::TYPE, parts),
-        RawCommand::FreezeIntent(e, _)
-        | RawCommand::Withdraw(e, _)
-        | RawCommand::OpenChallenge(e, _)
-        | RawCommand::RequestCheck(e, _)
-        | RawCommand::Evidence(e, _)
-        | RawCommand::Queue(e, _)
-        | RawCommand::Mission(e, _) => vec![(CommandHeader::TYPE, e)],
+        RawCommand::FreezeIntent { envelope: e, .. }
+        | RawCommand::Withdraw { envelope: e, .. }
+        | RawCommand::OpenChallenge { envelope: e, .. }
+        | RawCommand::RequestCheck { envelope: e, .. }
+        | RawCommand::Evidence { envelope: e, .. }
+        | RawCommand::Queue { envelope: e, .. }
+        | RawCommand::Mission { envelope: e, .. } => vec![(CommandHeader::TYPE, e)],
         RawCommand::ReportGate(e) => vec![(GateReport::TYPE, e)],
         RawCommand::ReportCheck(e) => vec![(GateReceipt::TYPE, e)],
         RawCommand::VerifyMission(reading) => match &mut reading.evidence {
@@ -261,13 +261,13 @@ pub fn envelopes(command: &mut RawCommand) -> Vec<(&'static str, &mut Envelope)>
         RawCommand::RootAct(e) => vec![(RootAct::TYPE, e)],
         RawCommand::RaiseFeatureLevel(supports) => all(FeatureSupport::TYPE, supports),
         RawCommand::Rejoin(e) => vec![(Rejoin::TYPE, e)],
-        RawCommand::ProveStopPath(pulse, heard) => {
-            vec![(TestPulse::TYPE, pulse), (PulseHeard::TYPE, heard)]
+        RawCommand::ProveStopPath { pulse, confirmation: heard } => {
+            vec![(TestPulse::TYPE, pulse), (PulseConfirmation::TYPE, heard)]
         }
         RawCommand::CountBoot(e) => vec![(BootClaim::TYPE, e)],
-        RawCommand::Prepare(..)
+        RawCommand::Prepare { .. }
         | RawCommand::Commit(..)
-        | RawCommand::Abort(..)
+        | RawCommand::Abort { .. }
         | RawCommand::StoreSafetyIntent(..)
         | RawCommand::ClaimSafety(..)
         | RawCommand::FinishSafety(..)
@@ -345,13 +345,13 @@ impl Keyring {
     }
 
     fn with_payload(&self, command: &mut RawCommand, bytes: Vec<u8>) {
-        let (RawCommand::FreezeIntent(envelope, payload)
-        | RawCommand::Withdraw(envelope, payload)
-        | RawCommand::OpenChallenge(envelope, payload)
-        | RawCommand::RequestCheck(envelope, payload)
-        | RawCommand::Evidence(envelope, payload)
-        | RawCommand::Queue(envelope, payload)
-        | RawCommand::Mission(envelope, payload)) = command
+        let (RawCommand::FreezeIntent { envelope, payload }
+        | RawCommand::Withdraw { envelope, payload }
+        | RawCommand::OpenChallenge { envelope, payload }
+        | RawCommand::RequestCheck { envelope, payload }
+        | RawCommand::Evidence { envelope, payload }
+        | RawCommand::Queue { envelope, payload }
+        | RawCommand::Mission { envelope, payload }) = command
         else {
             return;
         };
@@ -396,21 +396,21 @@ pub fn parts(command: &RawCommand) -> Vec<(Part, &'static str, Vec<u8>)> {
         found.push((Part::Record(n), name, envelope.body.0.clone()));
     }
     match command {
-        RawCommand::FreezeIntent(_, payload) => {
+        RawCommand::FreezeIntent { payload, .. } => {
             found.push((Part::Payload, "proposal", payload.0.clone()));
         }
-        RawCommand::Withdraw(_, payload) => {
+        RawCommand::Withdraw { payload, .. } => {
             found.push((Part::Payload, "withdrawal", payload.0.clone()));
         }
-        RawCommand::OpenChallenge(_, payload) => {
+        RawCommand::OpenChallenge { payload, .. } => {
             found.push((Part::Payload, "challenge-request", payload.0.clone()));
         }
-        RawCommand::Mission(_, payload) => {
+        RawCommand::Mission { payload, .. } => {
             found.push((Part::Payload, "mission-command", payload.0.clone()));
         }
-        RawCommand::RequestCheck(_, payload) => found.push((Part::Payload, "check-request", payload.0.clone())),
-        RawCommand::Evidence(_, payload) => found.push((Part::Payload, "evidence-act", payload.0.clone())),
-        RawCommand::Queue(_, payload) => found.push((Part::Payload, "queue-act", payload.0.clone())),
+        RawCommand::RequestCheck { payload, .. } => found.push((Part::Payload, "check-request", payload.0.clone())),
+        RawCommand::Evidence { payload, .. } => found.push((Part::Payload, "evidence-act", payload.0.clone())),
+        RawCommand::Queue { payload, .. } => found.push((Part::Payload, "queue-act", payload.0.clone())),
         RawCommand::AuthorizeHuman(authorization) => {
             let approvals = authorization.approvals.iter().enumerate();
             found.extend(approvals.flat_map(|(n, approval)| assertion_parts(n, approval)));

@@ -51,7 +51,7 @@ fn open_revocation(world: &World) -> Option<IntentDigest> {
 
 fn activate(world: &mut World, intent: IntentDigest) {
     let capability = world.decide(intent);
-    let event::Accepted::Prepared(transaction) = world.ok(RawCommand::Prepare(intent, capability)) else {
+    let event::Acceptance::Prepared(transaction) = world.ok(RawCommand::Prepare { intent_digest: intent, capability_id: capability }) else {
         panic!("PREPARE names its transaction");
     };
     world.ok(RawCommand::Commit(transaction));
@@ -72,8 +72,8 @@ fn decline(world: &mut World, intent: IntentDigest, mut person: Person) {
 fn withdraw(world: &mut World, subject: &str, intent_digest: IntentDigest) -> Result<(), Refusal> {
     let payload = Withdrawal { intent_digest, reason: Text::lossy("a mistake") }.to_canonical();
     let key = private_key(&world.governance().subjects[&id(subject)].public_key);
-    let envelope = Envelope::seal(world.scope(), &key, &world.envelope_record(subject, &payload));
-    world.apply(RawCommand::Withdraw(envelope, Bytes(payload))).reply.map(drop)
+    let envelope = Envelope::sign(world.scope(), &key, &world.envelope_record(subject, &payload));
+    world.apply(RawCommand::Withdraw { envelope, payload: Bytes(payload) }).reply.map(drop)
 }
 
 #[test]
@@ -106,7 +106,7 @@ fn the_clients_of_a_person_lose_and_gain_scopes_with_that_person() {
     let scopes_of = |world: &World, name: &str| world.governance().subjects[&id(name)].scopes.clone();
     let before = scopes_of(&world, "bob");
     for scopes in [vec![id("organism")], before.clone()] {
-        world.make_change(change_of_subject(SubjectPayload::Rescope(id("bob"), scopes.clone())));
+        world.make_change(change_of_subject(SubjectPayload::Rescope { subject_id: id("bob"), scopes: scopes.clone() }));
         assert_eq!(scopes_of(&world, "bob-laptop"), scopes);
         assert_eq!(scopes_of(&world, "bobs-agent"), before);
     }
@@ -128,7 +128,7 @@ pub(super) fn a_stopped_subject_proposes_nothing_but_a_person_proposes_the_reset
 #[test]
 fn a_person_outside_the_scope_neither_ends_nor_moves_a_landing() {
     let mut world = World::with_queue();
-    world.make_change(change_of_subject(SubjectPayload::Rescope(id("bob"), vec![id("organism")])));
+    world.make_change(change_of_subject(SubjectPayload::Rescope { subject_id: id("bob"), scopes: vec![id("organism")] }));
     let request = world.ask("agent", 2);
     for cause in [RequestEnd::Removed, RequestEnd::SentBack, RequestEnd::Withdrawn] {
         assert_eq!(world.end_request("bob", request, cause), Err(Refusal::OutsideScope));
@@ -203,8 +203,8 @@ fn the_revocation_of_a_grant_follows_the_grant_through_a_reset() {
 #[test]
 fn a_lower_tier_fewer_scopes_and_a_new_key_return_until_they_are_in_force() {
     let losses: [fn(&World) -> ActionPayload; 3] = [
-        |world| ActionPayload::GrantChange(Box::new(GrantPayload::Demote(world.grant("agent"), Tier::A1))),
-        |_| change_of_subject(SubjectPayload::Rescope(id("bob"), vec![id("organism")])),
+        |world| ActionPayload::GrantChange(Box::new(GrantPayload::Demote { grant_id: world.grant("agent"), tier: Tier::A1 })),
+        |_| change_of_subject(SubjectPayload::Rescope { subject_id: id("bob"), scopes: vec![id("organism")] }),
         |world| {
             let public_key = new_subject("agent", 61).public_key;
             let agent = world.governance().subjects[&id("agent")].clone();
@@ -227,7 +227,7 @@ fn a_lower_tier_fewer_scopes_and_a_new_key_return_until_they_are_in_force() {
 fn a_returning_change_gives_back_no_lost_scope_and_no_superseded_key() {
     let mut world = World::new();
     let rescope = |scopes: &[&str]| {
-        change_of_subject(SubjectPayload::Rescope(id("agent"), scopes.iter().map(|it| id(it)).collect()))
+        change_of_subject(SubjectPayload::Rescope { subject_id: id("agent"), scopes: scopes.iter().map(|it| id(it)).collect() })
     };
     world.make_change(rescope(&["a", "b", "c"]));
     world.freeze_change(rescope(&["a", "b"]));
@@ -251,7 +251,7 @@ fn a_returning_change_gives_back_no_lost_scope_and_no_superseded_key() {
 fn a_further_scope_does_not_return() {
     let mut world = World::new();
     let scopes = [world.governance().subjects[&id("agent")].scopes.clone(), vec![id("web")]].concat();
-    world.freeze_change(change_of_subject(SubjectPayload::Rescope(id("agent"), scopes)));
+    world.freeze_change(change_of_subject(SubjectPayload::Rescope { subject_id: id("agent"), scopes }));
     assert_eq!(world.state.authority.revocations, []);
 }
 
@@ -291,7 +291,7 @@ fn the_revocation_of_a_revoked_proposer_waits_until_a_person_ends_it() {
     let intent = world.freeze(command);
     let transaction = world.commit_change(dismissal("bob"));
     let events = world.apply(RawCommand::Activate(transaction)).events;
-    assert!(!events.iter().any(|it| matches!(it, Event::Frozen(..))));
+    assert!(!events.iter().any(|it| matches!(it, Event::Frozen { .. })));
     let state = &world.state.authority;
     assert_eq!(state.next_intent_of(&state.revocations[0]).map(drop), Err(Refusal::Unauthorized));
     assert_eq!(withdraw(&mut world, "alice", intent), Ok(()));
@@ -338,7 +338,7 @@ fn one_decline_ends_a_replacement_and_the_revocation_of_the_lost_passkey_returns
     let ActionPayload::KeyChange(revocation) = revocation_of_bobs_key() else { panic!("a change of a key") };
     let KeyPayload::Revoke(lost) = *revocation else { panic!("a revocation") };
     let intent =
-        world.freeze_change(ActionPayload::KeyChange(Box::new(KeyPayload::Rotate(lost, human_key("bob", 70)))));
+        world.freeze_change(ActionPayload::KeyChange(Box::new(KeyPayload::Rotate { old_id: lost, key: human_key("bob", 70) })));
     decline(&mut world, intent, bob());
     assert!(!world.state.authority.intents.contains_key(&intent));
     let returned = open_revocation(&world).expect("the revocation has returned");

@@ -26,7 +26,7 @@ pub(super) fn stop_and_undo(
     world.stop(latch);
     let events = world.events[before..].iter();
     let orders = events.filter_map(|event| match event {
-        Event::RollbackOrdered(order) => Some((**order).clone()),
+        Event::RollbackOrdered { order } => Some((**order).clone()),
         _ => None,
     });
     orders.collect()
@@ -63,7 +63,7 @@ fn other_agent_proposes(world: &mut World, reference: &str, old: u8, new: u8) ->
 
 fn effect_of(world: &World, id: TransactionId) -> EffectStage {
     match &world.state.authority.transactions[&id].stage {
-        TransactionStage::Committed(_, effect) => effect.clone(),
+        TransactionStage::Committed { effect, .. } => effect.clone(),
         TransactionStage::Prepared => panic!("the transaction must be committed"),
     }
 }
@@ -110,15 +110,15 @@ fn m1_i34_a_stop_orders_rollbacks_with_the_latest_effect_first() {
     assert_eq!(heads, (7, 8));
     // The entry of the marker orders the rollbacks, so the stop ends after them.
     let stopped = world.events.iter().rposition(|event| match event {
-        Event::SafetyCommitted(marker) => {
+        Event::SafetyCommitted { marker } => {
             let mut compensated = marker.compensates.clone();
             compensated.sort_by_key(|id| undone_transactions.iter().position(|it| it == id));
             compensated == undone_transactions && marker.marker == latest.marker
         }
         _ => false,
     });
-    let terminal = |event: &Event| matches!(event, Event::SafetyTerminal(..));
-    let ordered = |event: &Event| matches!(event, Event::RollbackOrdered(_));
+    let terminal = |event: &Event| matches!(event, Event::SafetyTerminal { .. });
+    let ordered = |event: &Event| matches!(event, Event::RollbackOrdered { .. });
     let terminal = world.events.iter().rposition(terminal);
     let ordered = world.events.iter().rposition(ordered);
     assert!(stopped < ordered && ordered < terminal);
@@ -136,7 +136,7 @@ fn m1_i31_a_red_about_one_intent_rolls_back_only_its_effect() {
     assert_eq!(orders.len(), 1);
     assert_eq!(orders[0].compensates, first);
     // The RED still freezes the proposer.
-    let frozen = world.state.authority.grounds.values().next().expect("the stop must freeze something");
+    let frozen = world.state.authority.stops.values().next().expect("the stop must freeze something");
     assert!(frozen.scopes.contains(&RedScope::Subject(id("agent"))));
     assert_eq!(effect_of(&world, second), EffectStage::Done(world.now()));
 }

@@ -6,7 +6,7 @@
 //! fails then.
 
 use redlatch_types::command::RawCommand;
-use redlatch_types::event::{Accepted, GroundCause};
+use redlatch_types::event::{Acceptance, StopCause};
 use redlatch_types::limits::{CHECK_LEVEL, LATEST_LEVEL, TEAM_LEVEL};
 use redlatch_types::records::*;
 use redlatch_types::*;
@@ -27,9 +27,9 @@ fn a_root_act_replaces_the_sentinel_and_freezes_everything() {
     assert_eq!(after.kernel.digest(), after.constitution.safety_kernel_digest);
     assert_eq!(after.grants, before.grants);
     assert_eq!(after.epoch.safety_state, SafetyState::Stopped);
-    let ground = world.state.authority.grounds.values().next().expect("the act must freeze something");
-    assert_eq!(ground.cause, GroundCause::RootAct(1));
-    assert_eq!(world.state.authority.issued.ground, ground.number);
+    let ground = world.state.authority.stops.values().next().expect("the act must freeze something");
+    assert_eq!(ground.cause, StopCause::RootAct { number: 1 });
+    assert_eq!(world.state.authority.issued.stop, ground.number);
     assert_eq!(world.refused(RawCommand::Commit(prepared)), Refusal::Frozen);
     // The old sentinel's key no longer counts, and the act cannot be repeated.
     let scope = world.scope();
@@ -65,7 +65,7 @@ fn a_replaced_sentinels_latch_ends_without_its_acknowledgement() {
     let first_latch = world.latch(first.clone());
     let second = new.red(&world, &subject("gate"));
     let second_latch = world.latch(second);
-    assert_eq!(world.ok(first), Accepted::Latched(vec![first_latch]));
+    assert_eq!(world.ok(first), Acceptance::Latched(vec![first_latch]));
     assert_eq!(latches(&world), [pending, first_latch, second_latch]);
     // Both stops end. Only the new sentinel acknowledges its latch.
     for latch in [pending, first_latch] {
@@ -83,7 +83,7 @@ fn m1_i21_refuses_a_root_act_below_the_floors_or_with_wrong_pins() {
         ("identifier 0", |a| a.roster.verifiers[0].identifier = 0, Refusal::KernelFloor),
         ("node 0", |a| a.roster.nodes[0].node_id = NodeId(0), Refusal::KernelFloor),
         ("a node twice", |a| a.roster.nodes[1].node_id = NodeId(1), Refusal::KernelFloor),
-        ("eight voters", |a| a.roster.nodes.extend((4..=8).map(|n| roster_node(n, Seat::Voter))), Refusal::KernelFloor),
+        ("eight voters", |a| a.roster.nodes.extend((4..=8).map(|n| roster_node(n, NodeSeat::Voter))), Refusal::KernelFloor),
         ("a skipped number", |a| a.number = 2, Refusal::WrongState),
         ("another previous kernel", |a| a.previous_kernel_digest = digest("x"), Refusal::WrongState),
         ("a lower quorum threshold", |a| a.kernel.minimum_quorum_threshold = 2, Refusal::KernelFloor),
@@ -140,7 +140,7 @@ fn refuses_feature_support_of_other_nodes_levels_or_rosters() {
     for level in [TEAM_LEVEL, LATEST_LEVEL] {
         let mut world = World::at_level(level - 1);
         let scope = world.scope();
-        let earlier_epoch = Scope { organism_epoch: scope.organism_epoch - 1, ..scope };
+        let earlier_epoch = SignatureScope { organism_epoch: scope.organism_epoch - 1, ..scope };
         let third_node = FeatureSupport { node_id: NodeId(3), roster_epoch: RosterEpoch(1), feature_level: level };
         let other_level = FeatureSupport { feature_level: level - 1, ..third_node.clone() };
         let other_roster = FeatureSupport { roster_epoch: RosterEpoch(2), ..third_node.clone() };
@@ -158,12 +158,12 @@ fn refuses_feature_support_of_other_nodes_levels_or_rosters() {
             RawCommand::RaiseFeatureLevel(first_two.chain([third]).collect())
         };
         for (scope, signer, statement, cause) in statements {
-            let third = Envelope::seal(scope, &key(node_key(signer)), statement);
+            let third = Envelope::sign(scope, &key(node_key(signer)), statement);
             let command = raise(&world, third);
             let expected = if level > TEAM_LEVEL { Refusal::FeatureLevel } else { cause };
             assert_eq!(world.refused(command), expected, "{statement:?} signed by node {signer}");
         }
-        let command = raise(&world, Envelope::seal(scope, &key(node_key(3)), &third_node));
+        let command = raise(&world, Envelope::sign(scope, &key(node_key(3)), &third_node));
         world.ok(command);
     }
 }
@@ -188,7 +188,7 @@ fn rejoin(world: &World, node: u8, signer: u8) -> RawCommand {
         incarnation: 7,
         record_key: key(node_key(node)).public_key(),
     };
-    RawCommand::Rejoin(Envelope::seal(world.scope(), &key(node_key(signer)), &record))
+    RawCommand::Rejoin(Envelope::sign(world.scope(), &key(node_key(signer)), &record))
 }
 
 #[test]
@@ -199,7 +199,7 @@ fn a_node_that_lost_its_disk_rejoins_as_a_learner() {
     let command = rejoin(&world, 3, 3);
     world.ok(command);
     let roster = world.governance().roster;
-    assert_eq!(roster.node(NodeId(3)).expect("the node must stay in the roster").seat, Seat::Learner);
+    assert_eq!(roster.node(NodeId(3)).expect("the node must stay in the roster").seat, NodeSeat::Learner);
     assert_eq!(roster.roster_epoch, RosterEpoch(2));
     // Two voters are left. Another rejoin would leave only one.
     let command = rejoin(&world, 2, 2);
@@ -210,7 +210,7 @@ fn a_node_that_lost_its_disk_rejoins_as_a_learner() {
 fn refuses_a_rejoin_for_another_scope_roster_or_key() {
     let mut world = World::new();
     let scope = world.scope();
-    let elsewhere = Scope { organism_id: OrganismId(digest("elsewhere")), ..scope };
+    let elsewhere = SignatureScope { organism_id: OrganismId(digest("elsewhere")), ..scope };
     let record = Rejoin {
         node_id: NodeId(3),
         roster_epoch: RosterEpoch(1),
@@ -224,10 +224,10 @@ fn refuses_a_rejoin_for_another_scope_roster_or_key() {
         (scope, &other_key, Refusal::Unauthorized),
         (scope, &other_roster, Refusal::StaleRoster),
     ] {
-        let command = RawCommand::Rejoin(Envelope::seal(scope, &key(node_key(3)), record));
+        let command = RawCommand::Rejoin(Envelope::sign(scope, &key(node_key(3)), record));
         assert_eq!(world.refused(command), expected, "{record:?}");
     }
-    world.ok(RawCommand::Rejoin(Envelope::seal(scope, &key(node_key(3)), &record)));
+    world.ok(RawCommand::Rejoin(Envelope::sign(scope, &key(node_key(3)), &record)));
 }
 
 /// An act must normally leave enough persons who can approve changes. If there is no such person
@@ -296,15 +296,15 @@ fn the_root_replaces_persons_who_lost_their_keys() {
     let approval = world.approve(challenge, &mut new_alice);
     world.ok(record(&approval));
     let decision = world.human_authorization(intent, Vec::new());
-    let Accepted::Authorized(capability) = world.ok(decision) else {
+    let Acceptance::Authorized(capability) = world.ok(decision) else {
         panic!("the reset must be decided");
     };
-    let Accepted::Prepared(transaction) = world.ok(RawCommand::Prepare(intent, capability)) else {
+    let Acceptance::Prepared(transaction) = world.ok(RawCommand::Prepare { intent_digest: intent, capability_id: capability }) else {
         panic!("the reset must be prepared");
     };
     world.ok(RawCommand::Commit(transaction));
     world.ok(RawCommand::Activate(transaction));
-    assert!(world.state.authority.grounds.is_empty());
+    assert!(world.state.authority.stops.is_empty());
     // The approval from before the act decides nothing.
     let decision = world.human_authorization(earlier, Vec::new());
     assert_eq!(world.refused(decision), Refusal::EpochFenced);
@@ -389,7 +389,7 @@ fn a_node_joins_as_a_learner_and_can_then_become_a_voter() {
     let change = |payload| ActionPayload::RosterChange(Box::new(payload));
     type Change = fn(&mut RosterNode);
     let invalid: [Change; 5] = [
-        |n| n.seat = Seat::Voter,
+        |n| n.seat = NodeSeat::Voter,
         |n| n.node_id = NodeId(1),
         |n| n.name = id("n1"),
         |n| n.log_key = n.record_key,

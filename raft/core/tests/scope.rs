@@ -127,7 +127,7 @@ fn rows(name: &str, mut world: World, story: impl FnOnce(&mut World)) -> Vec<Str
 fn stopping_scopes(state: &Authority, entry: &[Vec<u8>]) -> String {
     let named = SCOPES.split_whitespace().map(id::<RedScope>);
     // A RED on an intent also names its proposer.
-    let is_done = |it: &&Transaction| matches!(it.stage, TransactionStage::Committed(_, EffectStage::Done(_)));
+    let is_done = |it: &&Transaction| matches!(it.stage, TransactionStage::Committed { effect: EffectStage::Done(_), .. });
     let done =
         Vec::from_iter(state.transactions.values().filter(is_done).map(|it| &it.transaction.binding.intent_digest));
     let intents = state.intents.keys().filter(|it| !done.contains(it)).map(|it| RedScope::Intent(*it));
@@ -156,10 +156,10 @@ fn stopping_scopes(state: &Authority, entry: &[Vec<u8>]) -> String {
 
 fn label(event: &Event) -> &'static str {
     match event {
-        Event::Mission(it) => it.change.word(),
-        Event::Evidence(act, _) => match **act {
-            EvidenceAct::Gate(..) => "gate",
-            EvidenceAct::Review(..) => "review",
+        Event::Mission { record: it } => it.change.word(),
+        Event::Evidence { act, .. } => match **act {
+            EvidenceAct::Gate { .. } => "gate",
+            EvidenceAct::Review { .. } => "review",
             EvidenceAct::Request(_) => "request",
             EvidenceAct::Measure(_) => "measurement",
             _ => "seal",
@@ -188,8 +188,8 @@ pub(super) fn every_scope_stops_exactly_the_commands_that_it_reaches() {
             let receipt = gate_passed(it);
             let intent = freeze_with_evidence(it, &[&receipt]);
             let command = policy_authorization(it, intent, vec![receipt]);
-            let event::Accepted::Authorized(capability) = it.ok(command) else { panic!("must be decided") };
-            it.ok(RawCommand::Prepare(intent, capability));
+            let event::Acceptance::Authorized(capability) = it.ok(command) else { panic!("must be decided") };
+            it.ok(RawCommand::Prepare { intent_digest: intent, capability_id: capability });
         }),
         rows("a call that a person decides", runner(), |it| {
             let intent = it.freeze_as("agent", &calls::proposal(it, calls::call("calls/db"), None));
@@ -197,7 +197,7 @@ pub(super) fn every_scope_stops_exactly_the_commands_that_it_reaches() {
         }),
         rows("a mission", runner(), |it| {
             let mission = it.start_mission(brief());
-            it.act(mission, MissionAct::Spend(1, Text::lossy("a model")));
+            it.act(mission, MissionAct::Spend { amount: 1, purpose: Text::lossy("a model") });
             prove_all(it, mission);
             it.act(mission, complete());
         }),

@@ -12,7 +12,7 @@ use redlatch_journal::authority::IntentStage;
 use redlatch_journal::planted::Bug;
 use redlatch_journal::{EntryId, State};
 use redlatch_types::command::RawCommand;
-use redlatch_types::event::{Accepted, Event};
+use redlatch_types::event::{Acceptance, Event};
 use redlatch_types::records::*;
 use redlatch_types::*;
 
@@ -63,14 +63,14 @@ impl RandomRun {
             2 => {
                 let intent = pick(&self.intents, a)?;
                 let capability = *self.capabilities.get(&intent)?;
-                Some(RawCommand::Prepare(intent, capability))
+                Some(RawCommand::Prepare { intent_digest: intent, capability_id: capability })
             }
             3 => Some(RawCommand::Commit(pick(&self.transactions, a)?)),
             4 => {
                 let reasons =
                     [AbortReason::Expired, AbortReason::RedLatched, AbortReason::Frozen, AbortReason::EpochFenced];
                 let id = pick(&self.transactions, a)?;
-                Some(RawCommand::Abort(id, pick(&reasons, b)?))
+                Some(RawCommand::Abort { transaction_id: id, reason: pick(&reasons, b)? })
             }
             5 => {
                 let id = pick(&self.transactions, a)?;
@@ -117,7 +117,7 @@ impl RandomRun {
                 let time = self.world.now() + ahead;
                 let readings = self.world.readings(&[(1, time), (2, time)]);
                 let number = self.world.state.authority.clock.tick.next();
-                Some(RawCommand::Tick(number, readings))
+                Some(RawCommand::Tick { tick: number, readings })
             }
             14 => pick(&self.sent_commands, a),
             _ => Some(RawCommand::Checkpoint),
@@ -126,7 +126,7 @@ impl RandomRun {
 
     fn marker(&self, id: &TransactionId) -> Option<MarkerNumber> {
         self.world.events.iter().find_map(|event| match event {
-            Event::Committed(marker) if marker.transaction_id == *id => Some(marker.marker),
+            Event::Committed { marker } if marker.transaction_id == *id => Some(marker.marker),
             _ => None,
         })
     }
@@ -153,7 +153,7 @@ impl RandomRun {
             let mut after = self.world.state.authority.clone();
             after.audits = before.audits.clone();
             after.stepped = before.stepped.clone();
-            let withheld = matches!(outcome.events[..], [Event::EffectWithheld(..)]);
+            let withheld = matches!(outcome.events[..], [Event::EffectWithheld { .. }]);
             assert!(withheld || after == before, "a refusal must not change the state");
         }
         self.sent_commands.push(command);
@@ -161,9 +161,9 @@ impl RandomRun {
             self.remember(event);
         }
         match outcome.reply {
-            Ok(Accepted::Latched(numbers)) => self.latches.extend(numbers),
-            Ok(Accepted::Authorized(capability)) => {
-                if let Some(Event::Authorized(body)) = outcome.events.first() {
+            Ok(Acceptance::Latched(numbers)) => self.latches.extend(numbers),
+            Ok(Acceptance::Authorized(capability)) => {
+                if let Some(Event::Authorized { authorization: body }) = outcome.events.first() {
                     let intent = body.decision.binding.intent_digest;
                     self.capabilities.insert(intent, capability);
                 }
@@ -175,9 +175,9 @@ impl RandomRun {
 
     fn remember(&mut self, event: &Event) {
         match event {
-            Event::Frozen(digest, ..) => self.intents.push(*digest),
-            Event::Prepared(id, _) => self.transactions.push(*id),
-            Event::SafetyPrepared(id, ..) => self.stops.push(*id),
+            Event::Frozen { digest, .. } => self.intents.push(*digest),
+            Event::Prepared { transaction_id: id, .. } => self.transactions.push(*id),
+            Event::SafetyPrepared { transaction_id: id, .. } => self.stops.push(*id),
             _ => {}
         }
     }
@@ -191,13 +191,13 @@ fn check_history(world: &World) {
     let mut epoch = AutonomyEpoch(0);
     for event in &world.events {
         match event {
-            Event::Committed(marker) => assert!(markers.insert(marker.marker)),
-            Event::SafetyCommitted(marker) => assert!(markers.insert(marker.marker)),
-            Event::Authorized(body) => {
+            Event::Committed { marker } => assert!(markers.insert(marker.marker)),
+            Event::SafetyCommitted { marker } => assert!(markers.insert(marker.marker)),
+            Event::Authorized { authorization: body } => {
                 assert!(decided.insert(body.decision.binding.intent_digest), "an intent is decided twice");
             }
-            Event::LatchCommitting(latch, _) => assert!(claimed.insert(*latch), "a latch is claimed twice"),
-            Event::EpochPublished(next) => {
+            Event::LatchCommitting { latch, .. } => assert!(claimed.insert(*latch), "a latch is claimed twice"),
+            Event::EpochPublished { record: next } => {
                 assert!(next.autonomy_epoch > epoch);
                 epoch = next.autonomy_epoch;
             }

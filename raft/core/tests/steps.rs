@@ -3,7 +3,7 @@
 
 use redlatch_journal::authority::{Authority, Governance};
 use redlatch_types::command::RawCommand;
-use redlatch_types::event::{Accepted, Event};
+use redlatch_types::event::{Acceptance, Event};
 use redlatch_types::limits::LATEST_LEVEL;
 use redlatch_types::records::*;
 use redlatch_types::*;
@@ -121,7 +121,7 @@ fn an_executor_that_is_no_longer_a_gate_of_the_realm_starts_nothing() {
     let command = world.freeze_command(DEPUTY, "bob", &proposal);
     let digest = world.freeze(command);
     let capability = world.decide(digest);
-    let prepare = RawCommand::Prepare(digest, capability);
+    let prepare = RawCommand::Prepare { intent_digest: digest, capability_id: capability };
     let before = world.state.clone();
     for (index, change) in changes.into_iter().enumerate() {
         world.state = before.clone();
@@ -155,11 +155,11 @@ fn m1_i3_refuses_intents_without_effects_or_with_unsupported_ones() {
         };
         permit.capability.binding = CommonBindingSet::of(&intent, digest);
         let id = permit.capability.id();
-        let prepare = RawCommand::Prepare(digest, id);
+        let prepare = RawCommand::Prepare { intent_digest: digest, capability_id: id };
         assert_eq!(world.refused(prepare), Refusal::UnknownAction);
     }
     world.state = before;
-    world.ok(RawCommand::Prepare(digest, capability));
+    world.ok(RawCommand::Prepare { intent_digest: digest, capability_id: capability });
 }
 
 #[test]
@@ -220,7 +220,7 @@ fn m1_i25_the_mode_in_force_must_allow_the_variant_too() {
     let mut authorization = world.authorization(landing, &approvals());
     let green = world.green_record(governed);
     authorization.intent_digest = governed;
-    authorization.green = Envelope::seal(world.scope(), &key(SENTINEL), &green);
+    authorization.green = Envelope::sign(world.scope(), &key(SENTINEL), &green);
     let grant = world.grant("agent");
     let live = intent(&mut world.state.authority, &governed);
     live.required_authority_variant = AuthorityVariant::AgentQuorum;
@@ -236,20 +236,20 @@ fn each_step_of_an_intent_is_an_entry_of_its_own() {
     let digest = world.freeze_landing(MAIN, NO_COMMIT, 7);
     let authorization = RawCommand::Authorize(Box::new(world.authorization(digest, &approvals())));
     let before = world.state.clone();
-    let Accepted::Authorized(capability) = world.ok(authorization.clone()) else {
+    let Acceptance::Authorized(capability) = world.ok(authorization.clone()) else {
         panic!("the intent must be decided");
     };
     world.state = before;
-    let prepare = RawCommand::Prepare(digest, capability);
+    let prepare = RawCommand::Prepare { intent_digest: digest, capability_id: capability };
     let outcomes = world.apply_together(vec![authorization, prepare.clone()]);
     assert_eq!(outcomes[1].reply, Err(Refusal::TooEarly));
-    let Accepted::Prepared(id) = world.ok(prepare) else {
+    let Acceptance::Prepared(id) = world.ok(prepare) else {
         panic!("the transaction must be prepared");
     };
     let governed =
         world.freeze_change(ActionPayload::GrantChange(Box::new(GrantPayload::Revoke(world.grant("other")))));
     let capability = world.decide(governed);
-    let Accepted::Prepared(change) = world.ok(RawCommand::Prepare(governed, capability)) else {
+    let Acceptance::Prepared(change) = world.ok(RawCommand::Prepare { intent_digest: governed, capability_id: capability }) else {
         panic!("the transaction must be prepared");
     };
     let together = vec![RawCommand::Commit(change), RawCommand::Activate(change)];
@@ -354,8 +354,8 @@ fn a_reset_of_one_subject_leaves_the_grounds_and_grants_of_another() {
         world.stop(latch);
     }
     world.make_change(reset(&[1]));
-    let grounds: Vec<_> = world.state.authority.grounds.keys().copied().collect();
-    assert_eq!(grounds, [GroundNumber(2)]);
+    let grounds: Vec<_> = world.state.authority.stops.keys().copied().collect();
+    assert_eq!(grounds, [StopNumber(2)]);
     let tier = |world: &World, subject| {
         let governance = world.governance();
         governance.grants[&world.grant(subject)].grant.max_tier
@@ -368,7 +368,7 @@ fn a_reset_of_one_subject_leaves_the_grounds_and_grants_of_another() {
     world.stop(latch);
     world.make_change(reset(&[2, 3]));
     let lowered = world.events.iter().filter_map(|event| match event {
-        Event::GrantDemoted(_, grant) => Some(grant.subject_id.to_string()),
+        Event::GrantDemoted { grant, .. } => Some(grant.subject_id.to_string()),
         _ => None,
     });
     assert_eq!(lowered.collect::<Vec<_>>(), ["agent", "other"]);
@@ -417,8 +417,8 @@ fn refuses_commands_of_a_revoked_subject() {
     let payload = Withdrawal { intent_digest: digest, reason: Text::default() };
     let payload = payload.to_canonical();
     let record = world.envelope_record("agent", &payload);
-    let envelope = Envelope::seal(world.scope(), &key(AGENT), &record);
-    let command = RawCommand::Withdraw(envelope, Bytes(payload));
+    let envelope = Envelope::sign(world.scope(), &key(AGENT), &record);
+    let command = RawCommand::Withdraw { envelope, payload: Bytes(payload) };
     let agent = world.governance_mut().subjects.get_mut(&id("agent"));
     agent.expect("must be enrolled").revoked_at = Some(START);
     let outcome = world.apply(command);

@@ -181,7 +181,7 @@ fn needed_by_landings<'a>(authority: &'a Authority, repository: &'a Name) -> imp
         let needs_candidate = match &authority.transactions.get(id)?.stage {
             TransactionStage::Committed { effect: EffectStage::RolledBack(_), .. } => true,
             TransactionStage::Committed { effect: EffectStage::Done(_), .. } => {
-                authority.head_of(&land.resource) == Some(&land.new)
+                authority.tip_of(&land.resource) == Some(&land.new)
             }
             TransactionStage::Committed { .. } | TransactionStage::Prepared => return None,
         };
@@ -249,7 +249,7 @@ pub fn drifts(authority: &Authority) -> Vec<v1::Drift> {
             text,
             moved: None,
         };
-        let moves = report.moved.iter().filter(|moved| authority.head_of(&moved.resource) == Some(&moved.old));
+        let moves = report.moved.iter().filter(|moved| authority.tip_of(&moved.resource) == Some(&moved.old));
         let mut drifts = Vec::from_iter(moves.map(|change| {
             let reference = change.resource.reference.to_string();
             let text = format!(

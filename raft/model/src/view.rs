@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use redlatch_journal::authority::{
     EffectStage, Governance, IntentStage, LatchState, OrderedRollback, TrackedIntent, TransactionStage,
 };
-use redlatch_journal::scope::Act;
+use redlatch_journal::scope::PositiveAct;
 use redlatch_journal::{Authority, summary};
 use redlatch_proto::v1;
 use redlatch_types::event::StopInForce;
@@ -89,7 +89,7 @@ fn scope(
     pending_reds: &[RedScope],
 ) -> ScopeState {
     let intent = digest.and_then(|digest| authority.intents.get(&digest));
-    let reach = intent.map(|live| authority.reach(Act::Intent(live), LATEST_LEVEL));
+    let reach = intent.map(|live| authority.reach(PositiveAct::Intent(live), LATEST_LEVEL));
     let reach_while_pending = reach.clone().map(Reach::while_pending);
     let mut latches = authority.pending_latches();
     if latches.any(|latch| meets(reach_while_pending.as_ref(), &latch.receipt.mandate.scopes)) {
@@ -290,7 +290,7 @@ pub fn is_void(authority: &Authority, live: &TrackedIntent) -> bool {
         let reason = void_reason(&live.intent, &governance.epoch, authority.stops.values(), version);
         if is_kept_review && reason == Some(Refusal::EpochFenced) { None } else { reason }
     };
-    let is_stopped = || live.intent.action.is_operational() && authority.stop_of(Act::Intent(live)).is_some();
+    let is_stopped = || live.intent.action.is_operational() && authority.stop_of(PositiveAct::Intent(live)).is_some();
     !matches!(live.stage, IntentStage::InTransaction(_))
         && (authority.governance.as_ref().and_then(reason).is_some() || is_stopped())
 }

@@ -86,7 +86,7 @@ impl JournalStart {
 
     /// The tree head right after the act that began this history, for the node to sign. `None` in the first history.
     pub(crate) fn tree_head(&self) -> Option<UnsignedTreeHead> {
-        let tree_head = self.act.map(|_| self.state.head())?;
+        let tree_head = self.act.map(|_| self.state.tree_head())?;
         Some(UnsignedTreeHead {
             size: tree_head.size,
             root: tree_head.root,

@@ -19,7 +19,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
 use futures::{Stream, TryStreamExt};
 use openraft::storage::{EntryResponder, RaftStateMachine};
 use openraft::{EntryPayload, OptionalSend, RaftSnapshotBuilder};
-use redlatch_journal::{Applied, EntryId, State};
+use redlatch_journal::{EntryResults, EntryId, State};
 use redlatch_store::{Durability, Engine, Family, StorageFault, WriteBatch};
 use redlatch_types::NodeId;
 use redlatch_types::chain::TrustedRoster;
@@ -411,7 +411,7 @@ impl<E: Engine> StateMachine<E> {
         &self,
         entry: EntryId,
         log_id: LogId,
-        applied: Applied,
+        applied: EntryResults,
         roster_before: &Roster,
     ) -> Result<EntryOutcome, StorageFault> {
         let newer_roster = self.newer_roster(roster_before);
@@ -430,7 +430,7 @@ impl<E: Engine> StateMachine<E> {
             .map_err(|error| corrupt(&self.inner.engine, "roster", &error.to_string()))?;
         let needs_witnesses = applied.events().any(Event::needs_witnesses);
         self.inner.bumps.count_in(applied.events());
-        let Applied { outcomes, first_leaf, leaves, nodes, index, .. } = applied;
+        let EntryResults { outcomes, first_leaf, leaves, nodes, index, .. } = applied;
         let size = first_leaf + leaves.len() as u64;
         let mut batch = WriteBatch::new();
         let index = index.into_iter().map(|(key, position)| (key.to_bytes(), position));
@@ -469,7 +469,7 @@ impl<E: Engine> StateMachine<E> {
 
     /// The state after this entry, if it can become a snapshot. For that, the entry must end with a StateRoot leaf.
     /// Raft's membership must also match the roster, because no node would accept the snapshot otherwise.
-    fn pending_snapshot(&self, log_id: LogId, applied: &Applied, roster: &Roster) -> Option<PendingSnapshot> {
+    fn pending_snapshot(&self, log_id: LogId, applied: &EntryResults, roster: &Roster) -> Option<PendingSnapshot> {
         let leaf = applied.leaves.last().filter(|_| applied.state_root.is_some())?.clone();
         let membership = self.bookkeeping().membership.clone();
         if !Seats::of(roster).equals(membership.membership()) {
@@ -581,8 +581,8 @@ fn position_at(state: &State, last: Option<LogId>) -> AppliedPosition {
 }
 
 /// The tree head that nodes must sign after an entry. `None` if the entry needs no signed head.
-fn tree_head_of(applied: &Applied, state: &State) -> Option<UnsignedTreeHead> {
-    let tree_head = applied.head?;
+fn tree_head_of(applied: &EntryResults, state: &State) -> Option<UnsignedTreeHead> {
+    let tree_head = applied.tree_head?;
     Some(UnsignedTreeHead {
         size: tree_head.size,
         root: tree_head.root,

@@ -18,7 +18,7 @@
 pub(crate) mod folder;
 
 use redlatch_base::exit;
-use redlatch_journal::tiles::{Content, TILE_WIDTH, Tile};
+use redlatch_journal::tiles::{TileContent, TILE_WIDTH, Tile};
 use redlatch_store::{Engine, FORMAT_KEY, Family, FormatRecord, StorageFault, WriteBatch, framed, unframed};
 use redlatch_tiles::{TileFolder, TileFolderError};
 use redlatch_types::tree::{self, Frontier, NodeIndex};
@@ -130,7 +130,7 @@ impl<E: Engine> Archive<E> {
 
     /// The leaves of a full bundle in the folder. They are checked against the bundle's root in the store.
     fn bundle(&self, index: u64) -> Result<Vec<Vec<u8>>, StorageFault> {
-        let leaves = self.read_folder(index, Content::Leaves, TileFolder::leaves)?;
+        let leaves = self.read_folder(index, TileContent::Leaves, TileFolder::leaves)?;
         self.checked_subtree(index, leaves.iter().map(|leaf| merkle::leaf_hash(leaf)))?;
         Ok(leaves)
     }
@@ -138,7 +138,7 @@ impl<E: Engine> Archive<E> {
     /// The nodes of a full bundle, made from its hashes in the folder. Their indices count from the
     /// bundle's first leaf. They are checked against the bundle's root in the store.
     fn bundle_nodes(&self, index: u64) -> Result<Vec<(NodeIndex, Digest)>, StorageFault> {
-        let hashes = self.read_folder(index, Content::Hashes(0), TileFolder::hashes)?;
+        let hashes = self.read_folder(index, TileContent::Hashes(0), TileFolder::hashes)?;
         self.checked_subtree(index, hashes)
     }
 
@@ -154,7 +154,7 @@ impl<E: Engine> Archive<E> {
     fn read_folder<T>(
         &self,
         index: u64,
-        content: Content,
+        content: TileContent,
         read: impl FnOnce(&TileFolder, Tile) -> Result<T, TileFolderError>,
     ) -> Result<T, StorageFault> {
         let Some(folder) = &self.folder else {

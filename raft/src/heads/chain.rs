@@ -13,7 +13,7 @@
 //! A recovery is an act of the root that begins a new history. A reader can verify its link from any earlier roster.
 //! So the links before a recovery may be missing, and its roster epoch is much higher than theirs.
 
-use redlatch_journal::Applied;
+use redlatch_journal::EntryResults;
 use redlatch_store::{Engine, Family, StorageFault, WriteBatch, framed, unframed};
 use redlatch_types::chain::TrustedRoster;
 use redlatch_types::checkpoint::Origin;
@@ -56,7 +56,7 @@ pub(crate) struct AppliedRosterChange {
 /// # Errors
 /// [`KeyError`] if a signing roster holds a key that cannot verify.
 pub(crate) fn changes_in(
-    applied: &Applied,
+    applied: &EntryResults,
     before: &Roster,
     origin: Origin,
 ) -> Result<Vec<AppliedRosterChange>, KeyError> {

@@ -161,7 +161,7 @@ mod tests {
         let record = AppliedRecord { log_id: log_id(applied as u64), membership: StoredMembership::default() };
         batch.put(Family::Meta, APPLIED_KEY, record.to_bytes());
         block_on(engine.write(batch, Durability::Synced)).expect("written");
-        let size = usize::try_from(state.kept().size).expect("small");
+        let size = usize::try_from(state.size_and_root().size).expect("small");
         (engine, size)
     }
 

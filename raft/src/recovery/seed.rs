@@ -19,7 +19,7 @@
 use futures::executor::block_on;
 use redlatch_base::exit::{ExitCode, ProcessError};
 use redlatch_journal::replay::{CheckedLeaf, LeafFault, Replay};
-use redlatch_journal::{Applied, IndexKey, State};
+use redlatch_journal::{EntryResults, IndexKey, State};
 use redlatch_store::{Durability, Engine, FORMAT_KEY, Family, FormatRecord, StorageFault, WriteBatch};
 use redlatch_tiles::{CHANGED_HINT, TileFolderError};
 use redlatch_types::chain::TrustedRoster;
@@ -261,7 +261,7 @@ fn complete_store<E: Engine>(
     for change in chain::changes_in(&applied, &act.record().roster, origin)? {
         chain::put_pending(&mut batch, &change);
     }
-    let Applied { first_leaf, leaves, nodes, index, authority, .. } = applied;
+    let EntryResults { first_leaf, leaves, nodes, index, authority, .. } = applied;
     let index = index.into_iter();
     let index = index.map(|(key, position)| (key.to_bytes(), position));
     archive::put(&mut batch, first_leaf, leaves, &nodes, index);

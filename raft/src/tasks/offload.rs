@@ -25,7 +25,7 @@ use std::time::Duration;
 
 use redlatch_base::routine::{RoutinePlan, Routines};
 use redlatch_base::{exit, world};
-use redlatch_journal::tiles::{self, Content, TILE_WIDTH, Tile};
+use redlatch_journal::tiles::{self, TileContent, TILE_WIDTH, Tile};
 use redlatch_model::settings::ArchiveSettings;
 use redlatch_store::{Durability, Engine, StorageFault};
 use redlatch_tiles::{TileFolder, TileFolderError};
@@ -259,7 +259,7 @@ impl<E: Engine> LeafCopier<E> {
 
     /// Writes the file of a tile, unless the folder already has it with the right content.
     fn store(&self, tile: Tile) -> Result<(), OffloadError> {
-        if let Content::Hashes(row) = tile.content {
+        if let TileContent::Hashes(row) = tile.content {
             let hashes = self.hashes(row, tile)?;
             if !matches!(self.folder.hashes(tile), Ok(found) if found == hashes) {
                 self.folder.store_hashes(tile, &hashes)?;
@@ -301,7 +301,7 @@ impl<E: Engine> LeafCopier<E> {
         if Bug::MovedUnread.planted() || self.archive.check_bundle(index).is_ok() {
             return Ok(());
         }
-        for content in [Content::Leaves, Content::Hashes(0)] {
+        for content in [TileContent::Leaves, TileContent::Hashes(0)] {
             let width = TILE_WIDTH;
             self.store(Tile { content, index, width })?;
         }

@@ -433,7 +433,7 @@ impl Cluster {
     pub(crate) async fn wait_until_equal_among(&self, ids: &[u64]) {
         let states = || {
             let of = |node: Node| {
-                let digest = node.read(|state| (state.digest(), state.head().root));
+                let digest = node.read(|state| (state.digest(), state.tree_head().root));
                 let entry = node.applied_position().entry.map(|entry| (entry.term, entry.index));
                 (entry, digest)
             };

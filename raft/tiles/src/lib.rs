@@ -32,7 +32,7 @@ use minicbor::{Decode, Encode};
 use redlatch_base::Ignore;
 use redlatch_base::exit::{ExitCode, ProcessError};
 use redlatch_base::file::{self, Access, FileError};
-use redlatch_journal::tiles::{self, BadTile, Content, Tile};
+use redlatch_journal::tiles::{self, BadTile, TileContent, Tile};
 use redlatch_types::event::Event;
 use redlatch_types::note::Note;
 use redlatch_types::receipt::Receipt;
@@ -321,13 +321,13 @@ impl TileFolder {
 
     /// Stores the leaves of a bundle.
     pub fn store_leaves(&self, bundle: Tile, leaves: &[Vec<u8>]) -> Result<(), TileFolderError> {
-        let (content, bytes) = tiles::leaves_to_bytes(leaves);
+        let tiles::BundleFile { content, bytes } = tiles::leaves_to_bytes(leaves);
         self.store(&Tile { content, ..bundle }.to_string(), &bytes)?;
         // A bundle has two possible files: one for usual leaves, and one for long leaves. An interrupted run may
         // have stored different leaves in the other file, so remove that file.
         let other = match content {
-            Content::LongLeaves => Content::Leaves,
-            Content::Leaves | Content::Hashes(_) => Content::LongLeaves,
+            TileContent::LongLeaves => TileContent::Leaves,
+            TileContent::Leaves | TileContent::Hashes(_) => TileContent::LongLeaves,
         };
         let other = Tile { content: other, ..bundle };
         self.remove(other).map(drop)
@@ -378,8 +378,8 @@ impl TileFolder {
     /// For a bundle, each of the two can also be in the form for long leaves.
     fn candidates(&self, tile: Tile) -> Vec<(Tile, PathBuf)> {
         let contents = match tile.content {
-            Content::Hashes(_) => vec![tile.content],
-            Content::Leaves | Content::LongLeaves => vec![Content::Leaves, Content::LongLeaves],
+            TileContent::Hashes(_) => vec![tile.content],
+            TileContent::Leaves | TileContent::LongLeaves => vec![TileContent::Leaves, TileContent::LongLeaves],
         };
         let mut candidates = Vec::new();
         for width in [tile.width, tiles::TILE_WIDTH] {
@@ -488,7 +488,7 @@ mod tests {
         assert_eq!(folder.leaves(last).expect("stored"), long);
         assert_eq!(folder.first_missing(0), None);
         let hashes = folder.first_missing(257).expect("there are no hashes");
-        assert_eq!(hashes.content, Content::Hashes(0));
+        assert_eq!(hashes.content, TileContent::Hashes(0));
     }
 
     #[test]

@@ -69,7 +69,7 @@ fn parts(stage: &Stage, raft: &Raft, wrong: Wrong) -> Option<Vec<v1::SnapshotPar
     let applied = state.apply(at, &[RawCommand::Checkpoint.to_canonical()]);
     let mut leaves = all_leaves(raft).ok()?;
     leaves.extend(applied.leaves);
-    let head = state.head();
+    let head = state.tree_head();
     let hashes = Tree::of(&leaves).proof(head.size - 1)?;
     let head = MajorityTreeHead {
         size: head.size,

@@ -192,7 +192,7 @@ fn restore_nodes(world: &mut World, remains: &Remains) -> Result<Envelope, Failu
     let (act, draft) = sign_act(world, remains, &kept)?;
     world.stage.begin_history(&backup.leaves);
     world.stage.organism.begin_epoch(draft.last_number + 1);
-    let heads = [kept.kept(), draft.kept].map(|it| (it.size, it.root));
+    let heads = [kept.size_and_root(), draft.kept].map(|it| (it.size, it.root));
     world.stage.history().kept_heads.extend(heads);
     for node in world.nodes() {
         let (store, seeded) = backup.restore(&act)?;
@@ -209,7 +209,7 @@ fn restore_nodes(world: &mut World, remains: &Remains) -> Result<Envelope, Failu
 /// It first tries two wrong acts: one whose last number is too low, and one that names the wrong leaves. Restoring a
 /// store must fail with both, and the result is then the correct act.
 fn sign_act(world: &World, remains: &Remains, kept: &State) -> Result<(Envelope, Draft), Failure> {
-    let right = Draft { kept: kept.kept(), last_number: LAST_NUMBER };
+    let right = Draft { kept: kept.size_and_root(), last_number: LAST_NUMBER };
     let repeats_numbers = Draft { last_number: WRONG_LAST_NUMBER, ..right };
     let mut names_other_leaves = right;
     names_other_leaves.kept.root = Digest::ZERO;

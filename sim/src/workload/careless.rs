@@ -184,7 +184,7 @@ impl<'a> Careless<'a> {
 
     /// Whether a rollback has taken back the commit that this landing builds on. Nobody waits for such a landing.
     fn has_lost_its_base(&self, intent: &TrackedIntent) -> bool {
-        let is_stale = |it: &LandPayload| self.state.head_of(&it.resource).is_some_and(|head| *head != it.old);
+        let is_stale = |it: &LandPayload| self.state.tip_of(&it.resource).is_some_and(|head| *head != it.old);
         self.effect_of(intent).is_none() && intent.intent.payload.land().is_some_and(is_stale)
     }
 
@@ -202,7 +202,7 @@ impl<'a> Careless<'a> {
     /// last landing. Empty if the branch does not exist.
     fn head(&self, branch: &GitRef) -> Bytes {
         let landed = || Some(&self.landings_on(branch).pop()?.payload.land()?.new);
-        let head = self.state.head_of(branch).or_else(landed);
+        let head = self.state.tip_of(branch).or_else(landed);
         head.cloned().unwrap_or_default()
     }
 
@@ -489,7 +489,7 @@ impl<'a> Careless<'a> {
         let (run, worker) = (run?, mission.agent.to_string());
         let (kind, by, act) = match run.phase {
             RunPhase::Dispatching => {
-                let head = self.state.head_of(&run.terms.branch).cloned();
+                let head = self.state.tip_of(&run.terms.branch).cloned();
                 ("start", worker, RunAct::Start { base: head.unwrap_or(Bytes(vec![1; 20])) })
             }
             RunPhase::Executing => {

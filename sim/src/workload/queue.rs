@@ -14,7 +14,7 @@ use redlatch_base::Ignore;
 use redlatch_base::Role;
 use redlatch_base::world::{Monotonic, sleep};
 use redlatch_journal::Authority;
-use redlatch_journal::queue::{QueuedRequest, Step};
+use redlatch_journal::queue::{QueuedRequest, QueueStep};
 use redlatch_link::nodes::Nodes;
 use redlatch_proto::v1::QueueRequest;
 use redlatch_types::command::RawCommand;
@@ -41,7 +41,7 @@ const DECISION_WAIT: Duration = Duration::from_secs(15);
 
 /// Returns the open requests, each with its next step. Empty if no leader answers. The gate's service sets
 /// `is_carrying`.
-async fn list(nodes: &Nodes, is_carrying: bool) -> Vec<(QueuedRequest, Step)> {
+async fn list(nodes: &Nodes, is_carrying: bool) -> Vec<(QueuedRequest, QueueStep)> {
     let answer = nodes
         .queue(
             QueueRequest { repository: REPOSITORY.to_owned(), is_carrying, ..QueueRequest::default() },
@@ -110,20 +110,20 @@ impl Workload {
                 let mut waited = |intent| first_seen.entry(intent).or_insert_with(Monotonic::now).elapsed();
                 let is_exact = entry.request.method == LandingMethod::Exact;
                 let act = match step {
-                    Step::List(above) => {
+                    QueueStep::List(above) => {
                         let contents_above_parent = own_work(&entry.request.land.new, above.as_ref());
                         QueueAct::List { request_id: entry.id, parent_commit: above, contents: contents_above_parent }
                     }
-                    Step::Build(onto, _) => self.build_entry(&entry, onto.unwrap_or_default(), None, rng).await,
-                    Step::BuildChild(onto, _, parent) => {
+                    QueueStep::Build { onto, .. } => self.build_entry(&entry, onto.unwrap_or_default(), None, rng).await,
+                    QueueStep::BuildChild { onto, parent, .. } => {
                         self.build_entry(&entry, onto.unwrap_or_default(), Some(&parent.commit), rng).await
                     }
-                    Step::RequestCheck(_) | Step::Freeze(_) | Step::Drop(_) | Step::End(_) => {
+                    QueueStep::RequestCheck(_) | QueueStep::Freeze(_) | QueueStep::Drop(_) | QueueStep::End(_) => {
                         QueueAct::Advance { request_id: entry.id }
                     }
-                    Step::Decision(intent) if waited(intent) > DECISION_WAIT => QueueAct::Retry { request_id: entry.id, intent },
+                    QueueStep::Decision(intent) if waited(intent) > DECISION_WAIT => QueueAct::Retry { request_id: entry.id, intent },
                     // The journal must refuse this retry, because the intent is committed.
-                    Step::Move(intent) if is_exact => QueueAct::Retry { request_id: entry.id, intent },
+                    QueueStep::Move(intent) if is_exact => QueueAct::Retry { request_id: entry.id, intent },
                     _ => continue,
                 };
                 if let Ok(Acceptance::Frozen(intent)) = self.act_on_queue(GATE, act, rng).await
@@ -161,7 +161,7 @@ impl Workload {
         while self.is_running() {
             sleep(RETRY_PAUSE).await;
             for (_, step) in list(&nodes, false).await {
-                if let Step::Persons(review, _) = step
+                if let QueueStep::Persons { intent: review, .. } = step
                     && let Some(basis) = self.basis(review, rng).await
                     && self.record_approval(&basis).await.is_some()
                 {

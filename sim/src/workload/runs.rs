@@ -141,7 +141,7 @@ impl Member {
             let lost = RunAct::Fail { end: RunEnd::Lost, debrief: Debrief::default() };
             return load.report(agent, run.id, lost, rng).await;
         }
-        let head = load.read_state(|it| Some(it.head_of(&branch()).cloned()))?;
+        let head = load.read_state(|it| Some(it.tip_of(&branch()).cloned()))?;
         let start = RunAct::Start { base: head.unwrap_or(Bytes(vec![1; 20])) };
         load.report(agent, run.id, start.clone(), rng).await?;
         load.report(agent, run.id, start, rng).await;

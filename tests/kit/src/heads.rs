@@ -17,7 +17,7 @@ pub fn rosters(world: &World) -> RosterChain {
 
 /// The head of this journal, signed by all nodes and by some of the verifiers.
 pub fn head(world: &World, witnesses: usize) -> Note {
-    let (origin, kept) = (*rosters(world).origin(), world.state.kept());
+    let (origin, kept) = (*rosters(world).origin(), world.state.size_and_root());
     let checkpoint = Checkpoint { origin, size: kept.size, root: kept.root };
     let text = checkpoint.to_string();
     let line = SignatureLine::by_log(origin.log_name(), &key(101), &text);

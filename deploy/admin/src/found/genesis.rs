@@ -15,7 +15,7 @@ use std::str::FromStr;
 use redlatch_base::config::{self, ExplicitSettings};
 use redlatch_base::exit::ExitCode;
 use redlatch_client::Failure;
-use redlatch_journal::founding::{self, Terms};
+use redlatch_journal::founding::{self, FoundingTerms};
 use redlatch_journal::{EntryId, State};
 use redlatch_service::pins::{self, SentinelPolicy};
 use redlatch_types::checkpoint::Origin;
@@ -41,7 +41,7 @@ use super::plan::{EvidenceRule, Passkey, Plan, SentinelRules};
 pub(crate) fn of(plan: &Plan, root: PublicKey, created_at: u64, nonce: Digest) -> Result<Genesis, Failure> {
     let relying_parties = relying_parties(plan)?;
     let first_site = relying_parties.first().map(|it| it.rp_id.clone());
-    let terms = Terms {
+    let terms = FoundingTerms {
         organism_name: parsed("organism", &plan.organism)?,
         kind: OrganismKind::Production,
         created_at,

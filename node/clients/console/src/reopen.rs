@@ -18,7 +18,7 @@ use redlatch_client::answer::{RepositoryDrift, MovedRef};
 use redlatch_client::in_force::InForce;
 use redlatch_client::propose::propose_once;
 use redlatch_client::{ExitCode, Failure};
-use redlatch_journal::decide::names_every_ground;
+use redlatch_journal::decide::names_every_stop;
 use redlatch_types::records::{
     ActionClass, ActionPayload, GitRef, GrantPayload, LandPayload, ORGANISM_REALM, ResetPayload, ResolvePayload,
     RestorationPayload, RestoredGrant, Text,
@@ -164,7 +164,7 @@ fn reset(form: &Form, rules: &InForce) -> Result<ActionPayload, Failure> {
         return Err(usage("the cause is empty").hint("say what went wrong, and how it was repaired"));
     }
     let reset = ResetPayload { grounds, cause };
-    if !names_every_ground(rules.grounds.iter(), &reset) {
+    if !names_every_stop(rules.grounds.iter(), &reset) {
         return Err(usage("another stop covers the same scope").hint("read it, and tick it too"));
     }
     Ok(ActionPayload::ResetFrozen(reset))

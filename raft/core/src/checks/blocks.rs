@@ -14,7 +14,7 @@ impl Authority {
         let blocks = self.governance.iter().flat_map(|it| &it.constitution.blocks);
         blocks.filter(move |it| it.branch.id() == branch).filter_map(|block| {
             let latest = self.block_receipts.get(&(block.branch.repository.clone(), block.name.clone()))?;
-            let is_fresh = block.has_scope(&latest.receipt.scope) && self.head_of(&block.branch) == Some(&latest.tip);
+            let is_fresh = block.has_scope(&latest.receipt.scope) && self.tip_of(&block.branch) == Some(&latest.tip);
             (is_fresh || Bug::StaleReceiptIsFresh.planted()).then_some(&latest.receipt)
         })
     }

@@ -30,7 +30,7 @@ pub use crate::authority::checks::{CheckJob, CheckResult, LatestBlockReceipt};
 
 use crate::authority::{Authority, Governance};
 use crate::fence::fence;
-use crate::scope::Act;
+use crate::scope::PositiveAct;
 use crate::updates::store_first_outcome;
 
 impl Governance {
@@ -109,7 +109,7 @@ impl Authority {
 
     /// Returns the refusal if a stop forbids `subject` to request or run a check of this landing.
     pub fn check_stopped_by(&self, land: &LandPayload, subject: &SubjectId) -> Option<Refusal> {
-        fence(self, Act::Check(&land.resource.repository, subject)).err()
+        fence(self, PositiveAct::Check { repository: &land.resource.repository, party: subject }).err()
     }
 
     /// Whether the base of a landing agrees with the tips that the journal knows.
@@ -118,7 +118,7 @@ impl Authority {
     /// repository. A new branch has no old tip. It may name the tip of a protected branch as `base`, if that branch
     /// needs at least the same checks.
     pub fn knows_base(&self, land: &LandPayload, base: Option<&BaseBranch>) -> bool {
-        let is_current = self.head_of(&land.resource).is_none_or(|it| *it == land.old);
+        let is_current = self.tip_of(&land.resource).is_none_or(|it| *it == land.old);
         let (Some(base), Some(governance)) = (base, &self.governance) else {
             return is_current;
         };
@@ -127,7 +127,7 @@ impl Authority {
         is_current
             && land.old.0.is_empty()
             && !base.head.0.is_empty()
-            && self.head_of(&base_branch) == Some(&base.head)
+            && self.tip_of(&base_branch) == Some(&base.head)
             && required.all(|it| it.covers(&base_branch))
     }
 }

@@ -28,7 +28,7 @@ use crate::evolve::evolve;
 use crate::fence::{fence, one_step_per_entry};
 use crate::guard::{Decision, governance, require};
 use crate::planted::Bug;
-use crate::scope::Act;
+use crate::scope::PositiveAct;
 use crate::{evidence_rules, queue};
 
 /// Puts a committed change into force.
@@ -55,7 +55,7 @@ pub(super) fn activate(state: &Authority, id: &TransactionId) -> Decision {
         | EffectStage::RolledBack(..) => return Err(Refusal::WrongState),
     }
     if !Bug::ActivationUnfenced.planted() {
-        fence(state, Act::Intent(tracked))?;
+        fence(state, PositiveAct::Intent(tracked))?;
     }
     one_step_per_entry(state, &digest)?;
     let is_due = state.clock.state_time >= tracked.intent.payload.activates_at();

@@ -14,7 +14,7 @@ use crate::fence::{check_stop_path, fence, one_step_per_entry};
 use crate::guard::{Decision, check_scope, governance, require};
 use crate::mission::check_money;
 use crate::planted::Bug;
-use crate::scope::Act;
+use crate::scope::PositiveAct;
 
 /// Claims the effect of a marker for its executor. A stop that came first withholds the effect. That is the
 /// only refusal of a claim that also writes an event. The event records that the effect needs neither a claim nor a
@@ -63,7 +63,7 @@ fn try_claim(state: &Authority, claim: &Signed<EffectClaim>) -> Result<(Vec<Even
     }
     let in_time = state.clock.state_time < marker.effect_deadline;
     require(in_time, Refusal::EffectLapsed, Bug::ClaimedAfterItsTime).map_err(without_events)?;
-    if let Err(refusal) = fence(state, Act::Intent(tracked)) {
+    if let Err(refusal) = fence(state, PositiveAct::Intent(tracked)) {
         let withheld = Event::EffectWithheld { transaction_id: record.transaction_id, marker: marker.marker };
         return Err(RefusedClaim { refusal, events: vec![withheld] });
     }
@@ -92,7 +92,7 @@ pub(crate) fn is_withheld(state: &Authority, id: &TransactionId, number: MarkerN
     let tracked = state.intents.get(&marker.intent_digest);
     marker.marker == number
         && state.clock.state_time < marker.effect_deadline
-        && tracked.is_some_and(|tracked| fence(state, Act::Intent(tracked)).is_err())
+        && tracked.is_some_and(|tracked| fence(state, PositiveAct::Intent(tracked)).is_err())
 }
 
 /// Returns the intent and the transaction of a claim. Refuses the claim unless the intent's executor has signed it. A

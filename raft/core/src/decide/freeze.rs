@@ -144,7 +144,8 @@ impl Authority {
     /// The [`Refusal`] that its proposer would get now. The revocation then goes on waiting.
     pub fn next_intent_of(&self, revocation: &WaitingRevocation) -> Result<Intent, Refusal> {
         let proposer = governance(self)?.enrolled(&revocation.proposer).ok_or(Refusal::Unauthorized)?;
-        let (proposal, event_id) = revocations::proposal(self, revocation)?;
+        let proposal = revocations::proposal(self, revocation)?;
+        let event_id = revocations::event_id(revocation);
         compose(self, proposer, &proposal, event_id, None)
     }
 }

@@ -20,7 +20,7 @@ use crate::fence::fence;
 use crate::guard::{Decision, check_scope, governance, require};
 use crate::persons::can_hold_keys;
 use crate::planted::Bug;
-use crate::scope::Act;
+use crate::scope::PositiveAct;
 
 /// Accepts the genesis. It is the first command of a journal and is accepted once.
 pub(super) fn bootstrap(state: &Authority, genesis: &Signed<Genesis>) -> Decision {
@@ -201,7 +201,7 @@ pub(super) fn activate_quorum_key(state: &Authority, confirmations: &[Signed<Key
             Err(Refusal::NotSupported)
         };
     }
-    fence(state, Act::Organism)?;
+    fence(state, PositiveAct::Organism)?;
     if confirmed_key.quorum_key_epoch != governance.last_key_epoch.next()
         || confirmed_key.roster_epoch != governance.roster.roster_epoch
     {

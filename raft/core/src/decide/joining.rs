@@ -16,7 +16,7 @@ use crate::authority::{Authority, Governance};
 use crate::fence::fence;
 use crate::guard::{Decision, governance, require};
 use crate::planted::Bug;
-use crate::scope::Act;
+use crate::scope::PositiveAct;
 
 /// Puts the roster `next` into force, if it results from the next step of a join that persons have approved.
 pub(super) fn advance(state: &Authority, next: &Roster) -> Decision {
@@ -25,7 +25,7 @@ pub(super) fn advance(state: &Authority, next: &Roster) -> Decision {
     if *next == governance.roster {
         return Ok((Vec::new(), accepted));
     }
-    fence(state, Act::Organism)?;
+    fence(state, PositiveAct::Organism)?;
     let mut nodes = governance.roster.nodes.iter();
     let is_decided = nodes.any(|node| roster_after_step(governance, node.node_id).as_ref() == Some(next));
     require(is_decided, Refusal::WrongState, Bug::UndecidedRosterStep)?;

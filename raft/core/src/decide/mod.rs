@@ -39,7 +39,7 @@ pub(crate) use freeze::due_revocation;
 pub use joining::roster_after_step;
 pub use relying_parties::origin_is_sound;
 
-pub use crate::fence::names_every_ground;
+pub use crate::fence::names_every_stop;
 pub use crate::persons::explain_answer;
 
 use redlatch_types::event::{Acceptance, Event};

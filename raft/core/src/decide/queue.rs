@@ -1,6 +1,6 @@
 //! Decides what agents, persons and git gates ask of the landing queue.
 //!
-//! An agent submits a landing request, which names a git gate. `crate::queue` derives the request's next `Step`, and
+//! An agent submits a landing request, which names a git gate. `crate::queue` derives the request's next `QueueStep`, and
 //! the gate takes that step with a command. With `LandingMethod::Exact` the agent's own commit lands. With all other
 //! methods, the gate builds the commit that lands.
 
@@ -21,7 +21,7 @@ use crate::authority::{Authority, EffectStage, Governance, IntentStage};
 use crate::client::{ClientCheck, EnvelopeFields, check_client, origination};
 use crate::guard::{Decision, ensure, governance, require};
 use crate::planted::Bug;
-use crate::queue::{self, QueuedRequest, Step};
+use crate::queue::{self, QueuedRequest, QueueStep};
 use crate::{checks, declined};
 
 impl EnvelopeFields for QueueAct {
@@ -40,7 +40,7 @@ struct QueueCall<'a> {
 
 struct PlannedRequest<'a> {
     entry: &'a QueuedRequest,
-    step: Step,
+    step: QueueStep,
 }
 
 pub(super) fn act(state: &Authority, command: &ClientCommand<QueueAct>) -> Decision {
@@ -118,7 +118,7 @@ impl<'a> QueueCall<'a> {
         let has_gate = self.governance.enrolled(&request.executor_subject_id).is_some_and(is_gate);
         ensure(may_propose && has_gate && agent.scopes.contains(&branch.repository), Refusal::Unauthorized)?;
         // The journal keeps no tip for an unprotected ref, so it could not tell which base has landed.
-        ensure(!self.governance.is_free(branch), Refusal::NotSupported)?;
+        ensure(!self.governance.is_unprotected(branch), Refusal::NotSupported)?;
         check_form(request)?;
         let lifetime = request.expires_at.saturating_sub(state.clock.state_time);
         ensure(lifetime > 0, Refusal::Expired)?;
@@ -161,7 +161,7 @@ impl<'a> QueueCall<'a> {
     fn record_observation(self, id: &Digest, observation: &ForgeObservation) -> Decision {
         let PlannedRequest { entry, step } = self.request_of_gate(id)?;
         let keeps_number = entry.pull_request().is_none() || observation.opened == entry.on_forge.opened;
-        ensure(matches!(step, Step::Forge(_)) && keeps_number && *observation != entry.on_forge, Refusal::WrongState)?;
+        ensure(matches!(step, QueueStep::Forge(_)) && keeps_number && *observation != entry.on_forge, Refusal::WrongState)?;
         self.change(*id, QueueChange::OnForge(observation.clone()))
     }
 
@@ -169,7 +169,7 @@ impl<'a> QueueCall<'a> {
     /// records that request as the parent instead. The gate then lists again, only above the parent's commit `above`.
     fn list(self, id: &Digest, above: Option<&Bytes>, contents: &LandingContents) -> Decision {
         let PlannedRequest { entry, step } = self.request_of_gate(id)?;
-        ensure(step == Step::List(above.cloned()), Refusal::WrongState)?;
+        ensure(step == QueueStep::List(above.cloned()), Refusal::WrongState)?;
         declined::check_contents(self.state, contents, &entry.request.land.new)?;
         let parent = self.state.find_parent(entry, contents).filter(|_| above.is_none());
         self.change(*id, parent.map_or_else(|| QueueChange::Listed(contents.clone()), QueueChange::Stacked))
@@ -197,7 +197,7 @@ impl<'a> QueueCall<'a> {
     /// Records the gate's build. It must be on top of the commit that the step names, and fit the request's method.
     fn build(self, id: &Digest, build: &CandidateBuild) -> Decision {
         let PlannedRequest { entry, step } = self.request_of_gate(id)?;
-        let (Step::Build(onto, is_ahead) | Step::BuildChild(onto, is_ahead, _)) = step else {
+        let (QueueStep::Build { onto, is_ahead } | QueueStep::BuildChild { onto, is_ahead, .. }) = step else {
             return Err(Refusal::WrongState);
         };
         let land = &entry.request.land;
@@ -208,7 +208,7 @@ impl<'a> QueueCall<'a> {
         if let BuildResult::Commit { commit, contents, .. } = &build.result {
             let is_requested = if entry.request.method != LandingMethod::Exact {
                 !build.onto.0.is_empty() && commit.0.len() == land.new.0.len()
-            } else if queue::is_pinned(self.state, entry) {
+            } else if queue::needs_named_base(self.state, entry) {
                 // This exact request may land only on the tip that it names.
                 build.onto == land.old && *commit == land.new
             } else {
@@ -234,25 +234,25 @@ impl<'a> QueueCall<'a> {
         let state = self.state;
         let PlannedRequest { entry, step } = self.request_of_gate(id)?;
         match step {
-            Step::RequestCheck(definition) => {
+            QueueStep::RequestCheck(definition) => {
                 let request = queue::check_request(entry, entry.landing().ok_or(Refusal::WrongState)?, definition);
                 let job = checks::assignment(self.governance, &request, Some(state.requested(entry)))?;
                 Ok((vec![Event::CheckRequested { job, origination: self.origin }], Acceptance::CheckRequested { job_id: request.job_id() }))
             }
-            Step::Freeze(receipts) => self.freeze(entry, &receipts),
-            Step::Drop(intent) => self.record(queue::dropped(state, entry, intent)),
-            Step::End(end) => self.record(queue::ended(state, entry, *end)),
+            QueueStep::Freeze(receipts) => self.freeze(entry, &receipts),
+            QueueStep::Drop(intent) => self.record(queue::dropped(state, entry, intent)),
+            QueueStep::End(end) => self.record(queue::ended(state, entry, *end)),
             // No such step is due, because a second service of this gate has taken it first. Nothing changes.
-            Step::Build(..)
-            | Step::BuildChild(..)
-            | Step::List(_)
-            | Step::Checks(_)
-            | Step::Behind(_)
-            | Step::Reserved
-            | Step::Forge(_)
-            | Step::Persons(..)
-            | Step::Decision(_)
-            | Step::Move(_) => Ok((Vec::new(), Acceptance::Queued { request_id: *id })),
+            QueueStep::Build { .. }
+            | QueueStep::BuildChild { .. }
+            | QueueStep::List(_)
+            | QueueStep::Checks(_)
+            | QueueStep::Behind(_)
+            | QueueStep::Reserved
+            | QueueStep::Forge(_)
+            | QueueStep::Persons { .. }
+            | QueueStep::Decision(_)
+            | QueueStep::Move(_) => Ok((Vec::new(), Acceptance::Queued { request_id: *id })),
         }
     }
 
@@ -272,7 +272,7 @@ impl<'a> QueueCall<'a> {
             let needs_new_review = state
                 .intents
                 .get(&review)
-                .is_none_or(|reviewed| queue::warns_of_more(state, &intent, &reviewed.intent));
+                .is_none_or(|reviewed| queue::has_new_warning(state, &intent, &reviewed.intent));
             if needs_new_review {
                 return self.record(queue::dropped(state, entry, review));
             }
@@ -299,7 +299,7 @@ impl<'a> QueueCall<'a> {
         let state = self.state;
         let PlannedRequest { entry, step } = self.request_of_gate(id)?;
         let is_undecided = state.intents.get(&intent).is_some_and(|it| it.stage == IntentStage::Frozen);
-        require(step == Step::Decision(intent) && is_undecided, Refusal::WrongState, Bug::CommittedRequestRetries)?;
+        require(step == QueueStep::Decision(intent) && is_undecided, Refusal::WrongState, Bug::CommittedRequestRetries)?;
         Ok(queue::dropped(state, entry, intent))
     }
 
@@ -328,7 +328,7 @@ impl<'a> QueueCall<'a> {
         ensure(cause != RequestEnd::SentBack || has_intent, Refusal::TooEarly)?;
         // After COMMIT only the gate may end the request, and only before its claim. No other party can promise that
         // the ref will not move.
-        let is_unclaimed = matches!(entry.intent.and_then(|it| state.effect_of(it)), Some((EffectStage::Unclaimed, _)));
+        let is_unclaimed = matches!(entry.intent.and_then(|it| state.effect_of(it)), Some(EffectStage::Unclaimed));
         ensure(!state.is_committed(entry) || (ends_as_gate && is_unclaimed), Refusal::WrongState)?;
         let mut end = queue::end(entry, cause, refusal);
         let author = if is_person { caller.person() } else { &caller.subject_id };

@@ -22,7 +22,7 @@ use crate::evolve::evolve;
 use crate::fence::fence;
 use crate::guard::{Decision, check_scope, governance, require};
 use crate::planted::Bug;
-use crate::scope::Act;
+use crate::scope::PositiveAct;
 
 /// Decides an act that the offline root key has signed. The act replaces the kernel and the roster, and also the
 /// persons if it names new ones. It stops everything, so persons must reset that stop afterwards. The exception is
@@ -182,7 +182,7 @@ pub(super) fn raise_feature_level(state: &Authority, supports: &[Signed<FeatureS
     if level == governance.feature_level {
         return Ok((Vec::new(), accepted));
     }
-    fence(state, Act::Organism)?;
+    fence(state, PositiveAct::Organism)?;
     if level < governance.feature_level || level > LATEST_LEVEL {
         return Err(Refusal::FeatureLevel);
     }

@@ -22,7 +22,7 @@ use super::{activate, check_signer, rollback, terms};
 use crate::authority::{Authority, Governance, Latch, LatchState, StopAttempt, TransactionStage};
 use crate::guard::{Decision, governance, require};
 use crate::planted::Bug;
-use crate::scope::Act;
+use crate::scope::PositiveAct;
 
 /// Stores the attempt's bytes before the actuator signs them. A new attempt is refused while the previous attempt is
 /// still valid.
@@ -201,7 +201,7 @@ fn abort_events(state: &Authority, latch: &Latch) -> Vec<Event> {
     prepared
         .filter_map(|(id, stored)| {
             let intent = stored.transaction.binding.intent_digest;
-            let act = Act::Intent(state.intents.get(&intent)?);
+            let act = PositiveAct::Intent(state.intents.get(&intent)?);
             let covered = state.reach(act, state.feature_level()).meets(&mandate.scopes);
             covered.then_some(Event::Aborted { transaction_id: *id, intent_digest: intent, reason: AbortReason::RedLatched })
         })

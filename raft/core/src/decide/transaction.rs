@@ -22,7 +22,7 @@ use crate::evidence_rules;
 use crate::fence::{fence, one_step_per_entry};
 use crate::guard::{Decision, ensure, governance, require};
 use crate::planted::Bug;
-use crate::scope::Act;
+use crate::scope::PositiveAct;
 
 /// Spends the capability and stores the values that COMMIT compares. Nothing is visible outside
 /// yet.
@@ -36,7 +36,7 @@ pub(super) fn prepare(state: &Authority, digest: &IntentDigest, capability: &Cap
     };
     let is_same_capability = permit.capability.id() == *capability;
     require(is_same_capability, Refusal::Unauthorized, Bug::AnyCapabilityPrepares)?;
-    fence(state, Act::Intent(tracked))?;
+    fence(state, PositiveAct::Intent(tracked))?;
     one_step_per_entry(state, digest)?;
     check_still_authorised(state, tracked)?;
     let now = state.clock.state_time;
@@ -206,7 +206,7 @@ pub(super) fn commit(state: &Authority, id: &TransactionId) -> Decision {
     }
     let digest = transaction.transaction.binding.intent_digest;
     let tracked = state.intents.get(&digest).ok_or(Refusal::UnknownIntent)?;
-    fence(state, Act::Intent(tracked))?;
+    fence(state, PositiveAct::Intent(tracked))?;
     one_step_per_entry(state, &digest)?;
     if !Bug::PreparedIsEnough.planted() {
         revalidate(state, governance, tracked, transaction)?;
@@ -299,7 +299,7 @@ pub(super) fn void_reason(state: &Authority, transaction: &Transaction) -> Optio
     let Some(tracked) = state.intents.get(&digest) else {
         return Some(AbortReason::Expired);
     };
-    let fenced = fence(state, Act::Intent(tracked)).err();
+    let fenced = fence(state, PositiveAct::Intent(tracked)).err();
     let refusal = fenced
         .or_else(|| {
             let governance = state.governance.as_ref()?;

@@ -128,7 +128,7 @@ pub struct Cases {
 }
 
 /// The cases together with the state, for a reader that has only leaves. It checks no signature: the caller compares
-/// [`State::head`] with a signed tree head.
+/// [`State::tree_head`] with a signed tree head.
 #[derive(Debug, Clone, Default, Encode, Decode)]
 #[cbor(map)]
 pub struct CaseLedger {
@@ -256,7 +256,7 @@ impl Cases {
                     spec_digest: spec.digest(),
                     request_id: origin.event_id,
                     first_leaf: self.first_leaf(cohort),
-                    end: before.kept(),
+                    end: before.size_and_root(),
                     counts: self.counts(cohort, spec, now),
                     expires_at: spec.expiry(now),
                 };

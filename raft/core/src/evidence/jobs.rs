@@ -9,7 +9,7 @@ use crate::authority::Authority;
 use crate::evidence_rules::{
     MissingEvidence, check_builder, check_measurer, check_release_reporter, check_sealer, is_undecided,
 };
-use crate::scope::Act;
+use crate::scope::PositiveAct;
 
 /// One job of a runner or reviewer.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
@@ -80,7 +80,7 @@ impl Authority {
         jobs.extend(self.release_job(subject));
         let builds = evidence.builds.iter().filter(|(_, build)| {
             check_builder(self, subject, build).is_ok()
-                && self.stop_of(Act::Build(&build.order.terms, &build.agent, name)).is_none()
+                && self.stop_of(PositiveAct::Build { terms: &build.order.terms, agent: &build.agent, party: name }).is_none()
         });
         jobs.extend(
             builds.map(|(order, build)| EvidenceJob::Build { order: *order, builders: build.builders.len() as u64 }),
@@ -120,7 +120,7 @@ impl Authority {
             return None;
         };
         let is_stopped = self.mission_stopped_by(mission).is_some()
-            || self.stop_of(Act::Mission(mission, &subject.subject_id)).is_some();
+            || self.stop_of(PositiveAct::Mission { mission, party: &subject.subject_id }).is_some();
         (!is_stopped
             && listed_subjects.contains(&subject.subject_id)
             && check_release_reporter(self, subject, kind, candidate).is_ok())

@@ -14,6 +14,6 @@ pub use jobs::EvidenceJob;
 pub use crate::authority::canary::Canary;
 pub use crate::authority::evidence::{EvidenceState, MeasurementRequest, ReleaseBuild, ReleaseCandidate};
 pub use crate::evidence_rules::{
-    DRILL_BRANCH, GateState, MissingEvidence, Setback, Shortfall, Unmet, check_metric, percent, shortfall,
+    DRILL_BRANCH, ReleaseTestState, MissingEvidence, Setback, Shortfall, UnmetMetric, check_metric, percent, shortfall,
     upper_bound_ppm,
 };

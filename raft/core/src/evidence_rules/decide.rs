@@ -21,7 +21,7 @@ use crate::client::{ClientCheck, EnvelopeFields, check_client, origination};
 use crate::fence::fence;
 use crate::guard::{Decision, ensure, governance, require};
 use crate::planted::Bug;
-use crate::scope::Act;
+use crate::scope::PositiveAct;
 
 impl EnvelopeFields for EvidenceAct {
     fn target(&self) -> Digest {
@@ -132,7 +132,7 @@ pub(super) fn is_independent<'a>(
 
 /// Refuses a signer that a stop covers. Its key may be the reason for the stop.
 fn check_not_stopped(state: &Authority, signer: &ClientIdentity) -> Result<(), Refusal> {
-    let is_free = fence(state, Act::Statement(&signer.subject_id)).is_ok();
+    let is_free = fence(state, PositiveAct::Statement(&signer.subject_id)).is_ok();
     ensure(is_free, Refusal::Frozen)
 }
 

@@ -3,7 +3,7 @@
 //!
 //! Functions return `Option<()>` only to leave early with `?`. There, `None` is not a failure.
 
-use redlatch_types::event::{Accepted, Event, Origination};
+use redlatch_types::event::{Acceptance, Event, Origination};
 use redlatch_types::limits::{FOUNDED_RULE_LEVEL, RELEASES_MAX, SEAL_TTL_MS, TEAM_LEVEL};
 use redlatch_types::records::{
     AutonomyGrant, CaseRole, EvidenceAct, EvidenceRequirements, MissionChange, MissionEventRecord, OutcomeKind,
@@ -12,22 +12,22 @@ use redlatch_types::records::{
 use redlatch_types::{Digest, IntentDigest, SubjectId, TransactionId};
 
 use super::ladder::ReportedViolation;
-use super::{Missing, build};
-use crate::authority::evidence::{Candidate, Measuring};
+use super::{MissingEvidence, build};
+use crate::authority::evidence::{ReleaseCandidate, MeasurementRequest};
 use crate::authority::{Authority, EffectStage, TransactionStage};
 use crate::planted::Bug;
 use crate::updates::store_first_outcome;
 
 /// Applies an act of a client.
 pub(crate) fn recorded(state: &mut Authority, act: &EvidenceAct, origin: &Origination) -> Option<()> {
-    store_first_outcome(state, origin, Accepted::Evidence(origin.payload_digest));
+    store_first_outcome(state, origin, Acceptance::Evidence { act_digest: origin.payload_digest });
     let signer = origin.subject_id.clone();
     match act {
         EvidenceAct::Request(cohort) => {
             let expires_at = state.evidence_rule()?.spec(cohort.role).expiry(state.clock.state_time);
-            let requests = &mut state.evidence.measurings;
+            let requests = &mut state.evidence.measurement_requests;
             // An earlier agreed measurement stays valid while the new request is open.
-            let request = Measuring {
+            let request = MeasurementRequest {
                 cohort: cohort.clone(),
                 request_id: origin.event_id,
                 expires_at,
@@ -37,7 +37,7 @@ pub(crate) fn recorded(state: &mut Authority, act: &EvidenceAct, origin: &Origin
             requests.insert(cohort.digest(), request);
         }
         EvidenceAct::Measure(measurement) => {
-            let request = state.evidence.measurings.get_mut(&measurement.cohort.digest())?;
+            let request = state.evidence.measurement_requests.get_mut(&measurement.cohort.digest())?;
             let is_same = |(_, first): &(SubjectId, Digest)| *first == origin.payload_digest;
             let agrees = request.reports.first().map(is_same);
             // `agrees` is `None` for the first report, which alone decides nothing. An equal second report makes the
@@ -48,27 +48,27 @@ pub(crate) fn recorded(state: &mut Authority, act: &EvidenceAct, origin: &Origin
             }
             request.reports.push((signer, origin.payload_digest));
         }
-        EvidenceAct::MarkWrong(_, agent, _) => record_error(state, agent, None),
-        EvidenceAct::Seal(intent, seal) => {
+        EvidenceAct::MarkWrong { agent, .. } => record_error(state, agent, None),
+        EvidenceAct::Seal { intent, seal } => {
             let expires_at = state.intents.get(intent)?.intent.expires_at.saturating_add(SEAL_TTL_MS);
             state.evidence.seals.insert((signer, *intent), (*seal, expires_at));
         }
-        EvidenceAct::Reveal(intent, ..) => _ = state.evidence.seals.remove(&(signer, *intent)),
+        EvidenceAct::Reveal { intent, .. } => _ = state.evidence.seals.remove(&(signer, *intent)),
         EvidenceAct::OrderBuild(order) => build::ordered(state, signer, order),
         EvidenceAct::Build(manifest) => {
             let build = state.evidence.builds.get_mut(&manifest.order().digest())?;
             build.manifest = Some((**manifest).clone());
             build.builders.push(signer);
         }
-        EvidenceAct::FailBuild(order, reason, log) => {
+        EvidenceAct::FailBuild { order_digest: order, reason, log_digest: log } => {
             state.evidence.builds.get_mut(order)?.failure = Some((signer, reason.clone(), *log))
         }
-        EvidenceAct::Gate(..) | EvidenceAct::Review(..) => open_candidate(state)?.record(&signer, act),
+        EvidenceAct::Gate { .. } | EvidenceAct::Review { .. } => open_candidate(state)?.record(&signer, act),
     }
     Some(())
 }
 
-fn open_candidate(state: &mut Authority) -> Option<&mut Candidate> {
+fn open_candidate(state: &mut Authority) -> Option<&mut ReleaseCandidate> {
     let mission = state.mission_in_slot()?;
     state.evidence.candidates.values_mut().find(|it| it.mission == mission)
 }
@@ -80,9 +80,9 @@ fn open_candidate(state: &mut Authority) -> Option<&mut Candidate> {
 /// tier afterwards.
 pub(crate) fn demoted<'a>(before: &'a Authority, event: &Event) -> Option<&'a SubjectId> {
     let highest = |grant: &AutonomyGrant| grant.restorable_tier.unwrap_or(grant.max_tier);
-    let (id, tier) = if let Event::GrantDemoted(id, new) = event {
+    let (id, tier) = if let Event::GrantDemoted { old_id: id, grant: new } = event {
         (id, highest(new))
-    } else if let Event::GrantRevoked(id) = event
+    } else if let Event::GrantRevoked { grant_id: id } = event
         && before.pending_latches().next().is_some()
     {
         (id, Tier::A0)
@@ -97,60 +97,60 @@ pub(crate) fn demoted<'a>(before: &'a Authority, event: &Event) -> Option<&'a Su
 pub(crate) fn void_stale(state: &mut Authority, event: &Event) -> Option<()> {
     let agent_of = |intent| Some(state.intents.get(intent)?.intent.measured_subject().clone());
     match event {
-        Event::Ticked(_, now, _) => {
+        Event::Ticked { state_time: now, .. } => {
             state
                 .evidence
-                .measurings
+                .measurement_requests
                 .retain(|_, request| *now < request.expires_at || Bug::MeasurementNeverEnds.planted());
             state.evidence.builds.retain(|_, it| *now < it.expires_at);
             state.evidence.seals.retain(|_, (_, expires_at)| *now < *expires_at);
         }
-        Event::DeclineRecorded(intent, ..) => {
+        Event::DeclineRecorded { intent_digest: intent, .. } => {
             let agent = agent_of(intent)?;
             record_error(state, &agent, Some(*intent));
         }
-        Event::Queue(record, _) => {
-            let (intent, _) = record.sent_back()?;
+        Event::Queue { record, .. } => {
+            let intent = record.sent_back()?.intent;
             record_error(state, &state.request(&record.request_id)?.agent.clone(), Some(intent));
         }
-        Event::RollbackOrdered(order) if state.is_drill(&order.intent_digest) => {}
-        Event::RollbackOrdered(order) => {
+        Event::RollbackOrdered { order } if state.is_drill(&order.intent_digest) => {}
+        Event::RollbackOrdered { order } => {
             let agent = agent_of(&order.intent_digest)?;
             record_error(state, &agent, None);
             for candidate in state.evidence.candidates.values_mut() {
                 candidate.promoted.retain(|_, it| *it != order.intent_digest);
             }
         }
-        Event::GrantDemoted(..) | Event::GrantRevoked(_) => {
+        Event::GrantDemoted { .. } | Event::GrantRevoked { .. } => {
             let agent = demoted(state, event)?.clone();
-            state.evidence.measurings.retain(|_, it| it.cohort.subject_id != agent);
+            state.evidence.measurement_requests.retain(|_, it| it.cohort.subject_id != agent);
         }
-        Event::ConstitutionAmended(next) if next.evidence.as_deref() != state.evidence_rule() => {
+        Event::ConstitutionAmended { constitution: next } if next.evidence.as_deref() != state.evidence_rule() => {
             rule_changed(state, next.evidence.as_deref())?
         }
-        Event::RedLatched(_, _, stop, _) => {
+        Event::RedLatched { stop, .. } => {
             distrust(state, |subject| stop.scopes.contains(&RedScope::Subject(subject.clone())))
         }
-        Event::SubjectChanged(new) => {
+        Event::SubjectChanged { subject: new } => {
             let old = state.governance.as_ref()?.subjects.get(&new.subject_id)?;
             if new.revoked_at.is_some() || new.public_key != old.public_key {
                 distrust(state, |it| *it == new.subject_id);
             }
         }
-        Event::RootActed(_, Some(_), _) => {
+        Event::RootActed { stop: Some(_), .. } => {
             // This act stops everything. It may have replaced a part of the stop path, so rollbacks must be proven
             // again.
             state.evidence.drill = None;
             distrust(state, |_| true);
         }
-        Event::EffectReported(id, OutcomeKind::Done, ..) => count_drill(state, id)?,
-        Event::Mission(event) => apply_mission_event(state, event)?,
-        Event::Authorized(..)
-        | Event::EffectReported(..)
-        | Event::EffectResolved(..)
-        | Event::Activated(..)
-        | Event::ConstitutionAmended(..)
-        | Event::RootActed(..)
+        Event::EffectReported { transaction_id: id, outcome: OutcomeKind::Done, .. } => count_drill(state, id)?,
+        Event::Mission { record: event } => apply_mission_event(state, event)?,
+        Event::Authorized { .. }
+        | Event::EffectReported { .. }
+        | Event::EffectResolved { .. }
+        | Event::Activated { .. }
+        | Event::ConstitutionAmended { .. }
+        | Event::RootActed { .. }
         | super::without_side_effect!() => {}
     }
     Some(())
@@ -160,7 +160,7 @@ pub(crate) fn void_stale(state: &mut Authority, event: &Event) -> Option<()> {
 /// rule is removed, the grants' canaries end too.
 fn rule_changed(state: &mut Authority, rule: Option<&EvidenceRequirements>) -> Option<()> {
     if !Bug::SpecFollowsCases.planted() {
-        state.evidence.measurings.clear();
+        state.evidence.measurement_requests.clear();
     }
     state.evidence.builds.retain(|_, build| rule.is_some_and(|rule| rule.releases.contains(&build.order.terms)));
     if rule.is_none() {
@@ -181,7 +181,7 @@ fn count_drill(state: &mut Authority, id: &TransactionId) -> Option<()> {
         .rollbacks
         .iter()
         .filter(|(other, rollback)| *other != id && rollback.order.latch_epoch == order.latch_epoch);
-    if matches!(stage, TransactionStage::Committed(_, EffectStage::Done(_))) && others.all(|(_, it)| it.is_done()) {
+    if matches!(stage, TransactionStage::Committed { effect: EffectStage::Done(_), .. }) && others.all(|(_, it)| it.is_done()) {
         state.evidence.drill = Some(order.latch_epoch);
     }
     Some(())
@@ -197,7 +197,7 @@ fn record_error(state: &mut Authority, agent: &SubjectId, declined: Option<Inten
         return;
     }
     let seals = &state.evidence.seals;
-    state.evidence.measurings.retain(|_, request| match request.cohort.role {
+    state.evidence.measurement_requests.retain(|_, request| match request.cohort.role {
         CaseRole::Agent => request.cohort.subject_id != *agent,
         CaseRole::Reviewer => {
             declined.is_some_and(|intent| !seals.contains_key(&(request.cohort.subject_id.clone(), intent)))
@@ -217,19 +217,19 @@ fn distrust(state: &mut Authority, is_suspect: impl Fn(&SubjectId) -> bool) {
         return;
     }
     if state.evidence_rule().is_some_and(|it| it.runners.iter().any(&is_suspect)) {
-        state.evidence.measurings.clear();
+        state.evidence.measurement_requests.clear();
     }
     state.evidence.builds.retain(|_, build| !build.builders.iter().any(&is_suspect));
     let distrusts_released = state.feature_level() >= FOUNDED_RULE_LEVEL;
     for candidate in
         state.evidence.candidates.values_mut().filter(|candidate| distrusts_released && candidate.is_released())
     {
-        let runners = candidate.gates.values().map(|(runner, _)| runner);
+        let runners = candidate.tests.values().map(|(runner, _)| runner);
         candidate.is_distrusted |= runners.chain(&candidate.builders).chain(candidate.reviews.keys()).any(&is_suspect);
     }
     for candidate in state.evidence.candidates.values_mut().filter(|it| !it.is_released()) {
         candidate.builders.retain(|it| !is_suspect(it));
-        candidate.gates.retain(|_, (runner, has_passed)| !(*has_passed && is_suspect(runner)));
+        candidate.tests.retain(|_, (runner, has_passed)| !(*has_passed && is_suspect(runner)));
         candidate.reviews.retain(|reviewer, verdict| !(*verdict == ReviewVerdict::Approve && is_suspect(reviewer)));
     }
 }
@@ -240,12 +240,12 @@ fn apply_mission_event(state: &mut Authority, event: &MissionEventRecord) -> Opt
     if let Some(ReportedViolation { agent, .. }) = super::violation(state, event) {
         state
             .evidence
-            .measurings
+            .measurement_requests
             .retain(|_, request| request.cohort.role != CaseRole::Agent || request.cohort.subject_id != *agent);
     }
     if event.change == MissionChange::Opened {
         let manifest = state.mission(event.mission)?.manifest()?.clone();
-        let is_undone = state.check_landed(&manifest) == Err(Missing::Undone);
+        let is_undone = state.check_landed(&manifest) == Err(MissingEvidence::Undone);
         let builders = build::build_of(state, &manifest).map(|it| it.builders.clone()).unwrap_or_default();
         state.evidence.builds.remove(&manifest.order().digest());
         let candidates = &mut state.evidence.candidates;
@@ -254,7 +254,7 @@ fn apply_mission_event(state: &mut Authority, event: &MissionEventRecord) -> Opt
             let oldest = candidates.values().map(|it| it.mission).min()?;
             candidates.retain(|_, it| it.mission != oldest);
         }
-        candidates.insert(name, Candidate { is_undone, builders, ..Candidate::new(event.mission, manifest) });
+        candidates.insert(name, ReleaseCandidate { is_undone, builders, ..ReleaseCandidate::new(event.mission, manifest) });
     } else if let MissionChange::Landed(intent) = &event.change {
         let resource = state.intents.get(intent)?.intent.payload.resource();
         let head = state.resources.get(&resource.id())?.head.clone()?;

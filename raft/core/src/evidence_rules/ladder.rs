@@ -23,7 +23,7 @@ use redlatch_types::records::{
     RunEnd, Tier,
 };
 
-use super::{Missing, shortfall};
+use super::{MissingEvidence, shortfall};
 use crate::authority::{Authority, Governance};
 
 /// A fact that lowers an agent by one tier, if the agent has at least [`Setback::tier`]. The variants are sorted by
@@ -75,7 +75,7 @@ struct RequiredTrackRecord {
     action: ActionClass,
     spec: RequiredMetrics,
     /// What is missing if there is no cohort.
-    error_if_empty: Missing,
+    error_if_empty: MissingEvidence,
 }
 
 /// Returns everything that `counts` lacks for one action of a cohort on one set of resources.
@@ -85,16 +85,16 @@ fn missing_for_action(
     scope: &ResourceScope,
     spec: &RequiredMetrics,
     counts: &CaseCounts,
-) -> Vec<Missing> {
+) -> Vec<MissingEvidence> {
     let part = format!("{action} on {}:{}", scope.repository, scope.ref_prefix);
     let all = shortfall(spec, cohort.role, counts).into_iter();
-    all.map(|shortfall| Missing::Cases(cohort.subject_id.clone(), part.clone(), shortfall)).collect()
+    all.map(|shortfall| MissingEvidence::Cases { subject: cohort.subject_id.clone(), part: part.clone(), shortfall }).collect()
 }
 
 impl RequiredTrackRecord {
     /// Passes if the cohort meets the spec for this record's action on at least one set of resources. `counts` has one
     /// element for each of `cohort.parts()`.
-    fn check(&self, cohort: &Cohort, counts: &[CaseCounts]) -> Result<(), Missing> {
+    fn check(&self, cohort: &Cohort, counts: &[CaseCounts]) -> Result<(), MissingEvidence> {
         let parts = cohort.parts().zip(counts).filter(|((action, _), _)| *action == self.action);
         let results = parts.map(|((action, scope), counts)| {
             let missing = missing_for_action(cohort, action, scope, &self.spec, counts);
@@ -104,7 +104,7 @@ impl RequiredTrackRecord {
     }
 
     /// The result of the first cohort that passes, or else the error of the last one.
-    fn first_passed<T>(&self, check: impl Fn(&Cohort) -> Result<T, Missing>) -> Result<T, Missing> {
+    fn first_passed<T>(&self, check: impl Fn(&Cohort) -> Result<T, MissingEvidence>) -> Result<T, MissingEvidence> {
         self.cohorts.iter().map(check).reduce(Result::or).unwrap_or_else(|| Err(self.error_if_empty.clone()))
     }
 }
@@ -149,14 +149,14 @@ impl Governance {
                     high_risk_min: rule.agent_spec.high_risk_min.max(high_risk_min),
                     ..rule.agent_spec.clone()
                 },
-                error_if_empty: Missing::Record(agent.clone(), action),
+                error_if_empty: MissingEvidence::Record { agent: agent.clone(), action },
             }
         };
         let reviewer = RequiredTrackRecord {
             cohorts: self.reviewer_cohorts(),
             action: ActionClass::Land,
             spec: rule.reviewer_spec.clone(),
-            error_if_empty: Missing::Reviewer,
+            error_if_empty: MissingEvidence::Reviewer,
         };
         let required = [
             (Tier::A4, record_of_agent(ActionClass::ReleasePromote, 0)),
@@ -196,7 +196,7 @@ impl Authority {
         &self,
         payload: &ActionPayload,
         measurements: &mut Vec<CohortMeasurement>,
-    ) -> Result<(), Missing> {
+    ) -> Result<(), MissingEvidence> {
         for record in self.records_for(payload) {
             let passed = record.first_passed(|cohort| {
                 let measurement = self.agreed_measurement(cohort)?;
@@ -216,7 +216,7 @@ impl Authority {
         grant: &AutonomyGrant,
         tier: Tier,
         counts: impl Fn(&Cohort) -> Vec<CaseCounts>,
-    ) -> Vec<Missing> {
+    ) -> Vec<MissingEvidence> {
         let (Some(governance), Some(rule)) = (&self.governance, self.evidence_rule()) else {
             return Vec::new();
         };
@@ -234,7 +234,7 @@ impl Authority {
                 ));
             }
             if !grant.delegate_subject_ids.is_empty() {
-                missing.push(Missing::Delegates(grant.subject_id.clone()));
+                missing.push(MissingEvidence::Delegates(grant.subject_id.clone()));
             }
         }
         for record in governance.records_of_tier(&grant.subject_id, tier) {
@@ -242,10 +242,10 @@ impl Authority {
             missing.extend(unmet.filter(|it| !missing.contains(it)));
         }
         if let Some(mode) = governance.mode_of_tier(tier) {
-            missing.extend(self.needs_drill().then_some(Missing::Rollback));
+            missing.extend(self.needs_drill().then_some(MissingEvidence::Rollback));
             let candidate = self.candidate_for_mode(governance, mode);
             let unmet = candidate.and_then(|candidate| self.check_candidate(governance, candidate)).err();
-            missing.extend(unmet.filter(|evidence| !matches!(evidence, Missing::Drill | Missing::Rollback)));
+            missing.extend(unmet.filter(|evidence| !matches!(evidence, MissingEvidence::Drill | MissingEvidence::Rollback)));
         }
         missing
     }
@@ -262,15 +262,15 @@ pub(crate) struct ReportedViolation<'a> {
 /// The violation that this event reports, if any.
 pub(crate) fn violation<'a>(before: &Authority, event: &'a MissionEventRecord) -> Option<ReportedViolation<'a>> {
     before.governance.as_ref()?.ladder_rule()?;
-    let (MissionChange::Run(_, change), MissionBasis::Command(origin)) = (&event.change, &event.basis) else {
+    let (MissionChange::Run { change, .. }, MissionBasis::Command(origin)) = (&event.change, &event.basis) else {
         return None;
     };
-    if let RunChange::Settled(service, report) = change {
+    if let RunChange::Settled { service, usage: report } = change {
         let mission = before.mission(event.mission)?;
         let unreserved = report.cost.saturating_sub(mission.work.meters.get(service)?.cost);
         let is_overspent = unreserved > 0 && mission.spent.saturating_add(unreserved) > mission.budget;
         return is_overspent.then_some(ReportedViolation { agent: service, setback: Setback::Budget });
     }
-    matches!(change, RunChange::Ended(RunEnd::ForbiddenPath, _))
+    matches!(change, RunChange::Ended { end: RunEnd::ForbiddenPath, .. })
         .then_some(ReportedViolation { agent: &origin.subject_id, setback: Setback::Scope })
 }

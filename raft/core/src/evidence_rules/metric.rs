@@ -2,7 +2,7 @@
 
 use redlatch_types::Digest;
 use redlatch_types::limits::CASES_MAX;
-use redlatch_types::records::{CaseCounts, CaseRole, GateSpec, RequiredMetrics, TestMetric, Text};
+use redlatch_types::records::{CaseCounts, CaseRole, ErrorRateSpec, RequiredMetrics, TestMetric, Text};
 
 use super::{Shortfall, percent, shortfall, upper_bound_ppm};
 
@@ -41,7 +41,7 @@ pub fn check_metric(metric: &TestMetric, value: &Text) -> Result<(), UnmetMetric
 }
 
 /// Checks the printed counts of errors and cases with the same statistics as an agent's track record.
-fn check_sample(spec: &GateSpec, value: &Text) -> Result<(), UnmetMetric> {
+fn check_sample(spec: &ErrorRateSpec, value: &Text) -> Result<(), UnmetMetric> {
     let PrintedSample { counts, corpus } = parse_sample(value).ok_or(UnmetMetric::Form)?;
     if corpus != spec.corpus {
         return Err(UnmetMetric::Corpus);

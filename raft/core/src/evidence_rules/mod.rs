@@ -29,11 +29,11 @@ pub(crate) use decide::{
 pub use demand::MissingEvidence;
 pub(crate) use demand::{check_intent, check_proposal};
 pub use drill::DRILL_BRANCH;
-pub(crate) use evolve::{demoted, follow, recorded};
+pub(crate) use evolve::{demoted, recorded, void_stale};
 pub use ladder::Setback;
-pub(crate) use ladder::violation;
-pub use metric::{Unmet, check_metric};
-pub use release::GateState;
+pub(crate) use ladder::{ReportedViolation, violation};
+pub use metric::{UnmetMetric, check_metric};
+pub use release::ReleaseTestState;
 
 /// A pattern for the events that have no side effect on cases or evidence. The `match` statements that use it have no
 /// catch-all arm, so a new kind of event must either be listed here or be handled there.

@@ -4,9 +4,9 @@
 use redlatch_types::records::{CandidateManifest, EvidenceAct, ReviewVerdict};
 use redlatch_types::{Name, Refusal, SubjectId};
 
-use super::{Missing, check_metric};
+use super::{MissingEvidence, check_metric};
 use crate::authority::Authority;
-use crate::authority::evidence::Candidate;
+use crate::authority::evidence::ReleaseCandidate;
 use crate::guard::{ensure, require};
 use crate::planted::Bug;
 
@@ -40,7 +40,7 @@ impl ReleaseTestState {
     }
 }
 
-impl Candidate {
+impl ReleaseCandidate {
     /// Checks that an act is a result for exactly this candidate, by a party that the terms list. Each test may be
     /// reported once, and each builder and reviewer may answer once.
     pub fn check(&self, signer: &SubjectId, act: &EvidenceAct) -> Result<(), Refusal> {
@@ -53,14 +53,14 @@ impl Candidate {
             ensure(terms.runners.contains(signer), Refusal::Unauthorized)?;
             return ensure(!self.builders.contains(signer), Refusal::AlreadySpent);
         }
-        if let EvidenceAct::Review(mission, manifest_digest, review) = act {
+        if let EvidenceAct::Review { mission, manifest_digest, review } = act {
             check_target((*mission, *manifest_digest))?;
             require(terms.reviewers.contains(signer), Refusal::Unauthorized, Bug::AnybodyAttests)?;
             ensure(!review.summary.as_str().trim().is_empty(), Refusal::Incomplete)?;
             ensure(terms.is_answered_by(review), Refusal::Incomplete)?;
             return ensure(!self.reviews.contains_key(signer), Refusal::AlreadySpent);
         }
-        let EvidenceAct::Gate(mission, receipt) = act else {
+        let EvidenceAct::Gate { mission, receipt } = act else {
             return Err(Refusal::WrongState);
         };
         check_target((*mission, receipt.release_candidate_digest))?;
@@ -75,15 +75,15 @@ impl Candidate {
             .metric_of(&receipt.gate_id)
             .is_none_or(|metric| value.is_some_and(|it| check_metric(metric, it).is_ok()));
         ensure(is_met || receipt.check(&digest).is_err(), Refusal::NotProven)?;
-        ensure(!self.gates.contains_key(&receipt.gate_id), Refusal::AlreadySpent)
+        ensure(!self.tests.contains_key(&receipt.gate_id), Refusal::AlreadySpent)
     }
 
-    /// Adds a result that [`Candidate::check`] has accepted.
+    /// Adds a result that [`ReleaseCandidate::check`] has accepted.
     pub fn record(&mut self, signer: &SubjectId, act: &EvidenceAct) {
-        if let EvidenceAct::Gate(_, receipt) = act {
+        if let EvidenceAct::Gate { receipt, .. } = act {
             let has_passed = receipt.check(&receipt.release_candidate_digest).is_ok();
-            self.gates.insert(receipt.gate_id.clone(), (signer.clone(), has_passed));
-        } else if let EvidenceAct::Review(_, _, review) = act {
+            self.tests.insert(receipt.gate_id.clone(), (signer.clone(), has_passed));
+        } else if let EvidenceAct::Review { review, .. } = act {
             self.reviews.insert(signer.clone(), review.verdict);
         } else if let EvidenceAct::Build(_) = act {
             self.builders.push(signer.clone());
@@ -92,7 +92,7 @@ impl Candidate {
 
     /// The state of a release test.
     pub fn test_state(&self, name: &Name) -> ReleaseTestState {
-        ReleaseTestState::of(self.gates.get(name).map(|(_, has_passed)| *has_passed))
+        ReleaseTestState::of(self.tests.get(name).map(|(_, has_passed)| *has_passed))
     }
 
     /// The state of the review. One objection outweighs all approvals.
@@ -109,24 +109,24 @@ impl Candidate {
     /// Checks that the build, the required tests and the review have passed.
     ///
     /// # Errors
-    /// [`Missing`] names the first of them that has not passed, or says that a rollback has voided the candidate.
-    pub fn check_passed(&self) -> Result<(), Missing> {
+    /// [`MissingEvidence`] names the first of them that has not passed, or says that a rollback has voided the candidate.
+    pub fn check_passed(&self) -> Result<(), MissingEvidence> {
         if self.is_undone {
-            return Err(Missing::Undone);
+            return Err(MissingEvidence::Undone);
         }
         if (self.builders.len() as u64) < self.manifest.terms.builders() {
-            return Err(Missing::Build);
+            return Err(MissingEvidence::Build);
         }
         for (name, _) in self.manifest.terms.required().filter(|_| !Bug::ReleaseUngated.planted()) {
             match self.test_state(name) {
                 ReleaseTestState::Passed => {}
-                ReleaseTestState::Failed => return Err(Missing::GateFailed(name.clone())),
-                ReleaseTestState::NotRun => return Err(Missing::GateNotRun(name.clone())),
+                ReleaseTestState::Failed => return Err(MissingEvidence::TestFailed(name.clone())),
+                ReleaseTestState::NotRun => return Err(MissingEvidence::TestNotRun(name.clone())),
             }
         }
         match self.review() {
-            ReleaseTestState::Failed => Err(Missing::ReviewFailed),
-            ReleaseTestState::NotRun if !Bug::SilenceApproves.planted() => Err(Missing::ReviewNotRun),
+            ReleaseTestState::Failed => Err(MissingEvidence::ReviewFailed),
+            ReleaseTestState::NotRun if !Bug::SilenceApproves.planted() => Err(MissingEvidence::ReviewNotRun),
             ReleaseTestState::NotRun | ReleaseTestState::Passed => Ok(()),
         }
     }
@@ -145,10 +145,10 @@ impl Candidate {
 impl Authority {
     /// Refuses a release whose commit cannot count as landed, because its branch is not protected or a stop has undone
     /// the commit. The journal does not know the branch's history, so runners check that the commit is in it.
-    pub(crate) fn check_landed(&self, manifest: &CandidateManifest) -> Result<(), Missing> {
+    pub(crate) fn check_landed(&self, manifest: &CandidateManifest) -> Result<(), MissingEvidence> {
         let branch = &manifest.terms.branch;
         if self.governance.as_ref().is_some_and(|it| it.is_unprotected(branch)) {
-            return Err(Missing::Protection);
+            return Err(MissingEvidence::Protection);
         }
         // Until a rollback is done, the history of the branch does not show which commits it undoes. So an open
         // rollback excludes every commit, except the old tip to which it returns.
@@ -157,6 +157,6 @@ impl Authority {
         let is_undone = open_rollbacks
             .any(|rollback| rollback.order.resource.git_ref() == Some(branch) && rollback.order.old != manifest.commit)
             || self.undone.iter().any(|(undone_branch, commit)| undone_branch == branch && *commit == manifest.commit);
-        if is_undone { Err(Missing::Undone) } else { Ok(()) }
+        if is_undone { Err(MissingEvidence::Undone) } else { Ok(()) }
     }
 }

@@ -3,12 +3,12 @@
 //! Only `evolve` calls these functions. `state.outbox` records how far the journal has followed the sentinel's chain of
 //! REDs.
 
-use redlatch_types::event::{ChainPlace, Ground};
+use redlatch_types::event::{RedArrival, StopInForce};
 use redlatch_types::limits::SCOPE_LEVEL;
 use redlatch_types::records::{RedLatchReceipt, RedScope, RollbackOrder, SafetyActionIntent};
-use redlatch_types::{Digest, Envelope, GroundNumber, LatchNumber, OutboxEpoch, TransactionId};
+use redlatch_types::{Digest, Envelope, StopNumber, LatchNumber, OutboxEpoch, TransactionId};
 
-use crate::authority::{Attempt, Authority, Latch, LatchState, OutboxWatermark, Rollback};
+use crate::authority::{StopAttempt, Authority, Latch, LatchState, OutboxWatermark, OrderedRollback};
 use crate::planted::Bug;
 use crate::{declined, heads, queue};
 
@@ -22,7 +22,7 @@ pub(super) fn red_chained(outbox: &mut OutboxWatermark, number: OutboxEpoch, roo
 pub(super) fn attempt_stored(state: &mut Authority, attempt: &SafetyActionIntent) {
     let stored_at = state.clock.state_time;
     if let Some(latch) = state.latches.get_mut(&attempt.latch_epoch) {
-        latch.attempt = Some(Attempt { intent: attempt.clone(), stored_at, prepared: None });
+        latch.attempt = Some(StopAttempt { intent: attempt.clone(), stored_at, prepared: None });
     }
 }
 
@@ -40,7 +40,7 @@ pub(super) fn latch_claimed(state: &mut Authority, number: LatchNumber, id: Tran
 }
 
 pub(super) fn rollback_ordered(state: &mut Authority, order: &RollbackOrder) {
-    let ordered = Rollback { order: order.clone(), answer: None };
+    let ordered = OrderedRollback { order: order.clone(), answer: None };
     state.rollbacks.insert(order.transaction_id, ordered);
     heads::rollback_ordered(state, order);
     declined::remember_rollback(state, order.intent_digest);
@@ -60,20 +60,20 @@ pub(super) fn stop_finished(state: &mut Authority, number: LatchNumber, id: Tran
 fn record_chain_position(
     outbox: &mut OutboxWatermark,
     receipt: &RedLatchReceipt,
-    arrival: ChainPlace,
+    arrival: RedArrival,
     envelope: &Envelope,
 ) {
     let number = receipt.sentinel_outbox_epoch;
     let root = receipt.sentinel_outbox_root_digest;
     match arrival {
-        ChainPlace::Next => {
+        RedArrival::Next => {
             outbox.number = number;
             outbox.root = Some(root);
         }
-        ChainPlace::Early => {
+        RedArrival::Early => {
             outbox.early.insert(number, root);
         }
-        ChainPlace::Broken | ChainPlace::Unreadable => {
+        RedArrival::Broken | RedArrival::Unreadable => {
             outbox.broken.insert(envelope.digest());
         }
     }
@@ -82,36 +82,36 @@ fn record_chain_position(
 pub(super) fn red_latched(
     state: &mut Authority,
     receipt: &RedLatchReceipt,
-    arrival: ChainPlace,
-    stop: &Ground,
+    arrival: RedArrival,
+    stop: &StopInForce,
     envelope: &Envelope,
 ) {
     record_chain_position(&mut state.outbox, receipt, arrival, envelope);
     state.issued.latch = receipt.latch_epoch;
     state.issued.stop = stop.number;
-    state.grounds.insert(stop.number, stop.clone());
+    state.stops.insert(stop.number, stop.clone());
     let latch = Latch { receipt: receipt.clone(), state: LatchState::Pending, attempt: None };
     state.latches.insert(receipt.latch_epoch, latch);
 }
 
 /// Ends the stops that persons have reset.
-pub(super) fn stops_reset(state: &mut Authority, numbers: &[GroundNumber]) {
+pub(super) fn stops_reset(state: &mut Authority, numbers: &[StopNumber]) {
     // From `SCOPE_LEVEL` on, a subject that these stops have named is trusted only from this time. Its earlier receipts
     // are void.
     let governance = state.governance.iter().filter(|it| it.feature_level >= SCOPE_LEVEL);
     for subject in governance.flat_map(|it| it.subjects.keys()) {
         let scope = RedScope::Subject(subject.clone());
-        if numbers.iter().filter_map(|id| state.grounds.get(id)).any(|stop| stop.scopes.contains(&scope)) {
+        if numbers.iter().filter_map(|id| state.stops.get(id)).any(|stop| stop.scopes.contains(&scope)) {
             state.trusted_since.insert(subject.clone(), state.clock.state_time);
         }
     }
-    state.grounds.retain(|number, _| !numbers.contains(number));
+    state.stops.retain(|number, _| !numbers.contains(number));
     // The cause of the stop may have been a runner, so every check runs again.
     if !Bug::ResultOutlivesStop.planted() {
         state.checks.clear();
     }
     // Forget answered rollbacks whose stop is reset. A rollback without an answer is still due.
     let mut rollbacks = std::mem::take(&mut state.rollbacks);
-    rollbacks.retain(|_, rollback| rollback.answer.is_none() || state.is_frozen_by(rollback.order.latch_epoch));
+    rollbacks.retain(|_, rollback| rollback.answer.is_none() || state.is_stopped_by_latch(rollback.order.latch_epoch));
     state.rollbacks = rollbacks;
 }

@@ -23,13 +23,13 @@ pub(super) fn update(state: &mut Authority, event: &MissionEventRecord) -> Optio
         let land = landing(intent)?;
         mission.delivery.landed.insert(land.resource.repository.clone(), land.new.clone());
     }
-    if let MissionChange::Repeated(..)
+    if let MissionChange::Repeated { .. }
     | MissionChange::ProofVoided(_)
     | MissionChange::Distrusted(_)
-    | MissionChange::Closing(..) = &event.change
+    | MissionChange::Closing { .. } = &event.change
     {
         // These events can void proofs. A runner's receipt must refer to `voided_at`, so older receipts stop counting.
-        mission.delivery.voided_at = event.head;
+        mission.delivery.voided_at = event.event_number;
     }
     if let MissionChange::ProofVoided(intent) = &event.change {
         let land = landing(intent)?;
@@ -45,7 +45,7 @@ pub(super) fn update(state: &mut Authority, event: &MissionEventRecord) -> Optio
         }
     }
     // Remember the candidate on which a step's command has passed. Readiness steps and branches are never repeated.
-    if let (MissionChange::Proven(_), MissionBasis::Reading(reading)) = (&event.change, &event.basis)
+    if let (MissionChange::Proven { .. }, MissionBasis::Evidence(reading)) = (&event.change, &event.basis)
         && reading.contract.method == ProofMethod::Command
         && !mission.lacks_readiness()
     {

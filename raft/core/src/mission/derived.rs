@@ -9,7 +9,7 @@
 
 use redlatch_types::event::Event;
 use redlatch_types::records::{
-    BranchKind, FrozenContract, MissionBasis, MissionChange, MissionEventRecord, OpenBranch, ProofMethod,
+    BranchKind, ContractSummary, MissionBasis, MissionChange, MissionEventRecord, OpenBranch, ProofMethod,
     RollbackOrder, StepPhase, StepTerms,
 };
 use redlatch_types::{MissionNumber, Name, TransactionId};
@@ -26,59 +26,59 @@ pub(crate) fn consequences(state: &Authority, event: &Event) -> Vec<Event> {
         return Vec::new();
     }
     match event {
-        Event::EffectReported(id, ..) | Event::EffectResolved(id, ..) => landed(state, id).into_iter().collect(),
-        Event::RollbackOrdered(order) => undone(state, order).unwrap_or_default(),
-        Event::Bootstrapped(..)
-        | Event::Ticked(..)
-        | Event::QuorumKeyActivated(..)
-        | Event::Frozen(..)
-        | Event::Authorized(..)
-        | Event::Prepared(..)
-        | Event::Committed(..)
-        | Event::Aborted(..)
-        | Event::Withdrawn(..)
-        | Event::EffectClaimed(..)
-        | Event::EffectWithheld(..)
-        | Event::RedLatched(..)
-        | Event::RedChained(..)
-        | Event::GrantRevoked(..)
-        | Event::GrantDemoted(..)
-        | Event::SafetyIntentStored(..)
-        | Event::SafetyPrepared(..)
-        | Event::LatchCommitting(..)
-        | Event::SafetyCommitted(..)
-        | Event::EpochPublished(..)
-        | Event::SafetyTerminal(..)
-        | Event::OutboxAcknowledged(..)
-        | Event::Refused(..)
-        | Event::StateRoot(..)
-        | Event::ChallengeIssued(..)
-        | Event::Activated(..)
-        | Event::ConstitutionAmended(..)
-        | Event::GrantGiven(..)
-        | Event::SubjectChanged(..)
-        | Event::HumanKeyChanged(..)
-        | Event::RosterChanged(..)
-        | Event::QuorumKeyVoided(..)
-        | Event::GroundsReset(..)
-        | Event::RootActed(..)
-        | Event::FeatureLevelRaised(..)
-        | Event::NodeRejoined(..)
-        | Event::StopPathProven(..)
-        | Event::BootCounted(..)
-        | Event::ApprovalRecorded(..)
-        | Event::DeclineRecorded(..)
-        | Event::Declined(..)
-        | Event::Mission(..)
-        | Event::Voided(..)
-        | Event::RepositoryAdded(..)
-        | Event::CheckRequested(..)
-        | Event::CheckReported(..)
-        | Event::GateReported(..)
-        | Event::Queue(..)
-        | Event::Evidence(..)
-        | Event::HeadAdopted(..)
-        | Event::MissionsRecorded(..) => Vec::new(),
+        Event::EffectReported { transaction_id: id, .. } | Event::EffectResolved { transaction_id: id, .. } => landed(state, id).into_iter().collect(),
+        Event::RollbackOrdered { order } => undone(state, order).unwrap_or_default(),
+        Event::Bootstrapped { .. }
+        | Event::Ticked { .. }
+        | Event::QuorumKeyActivated { .. }
+        | Event::Frozen { .. }
+        | Event::Authorized { .. }
+        | Event::Prepared { .. }
+        | Event::Committed { .. }
+        | Event::Aborted { .. }
+        | Event::Withdrawn { .. }
+        | Event::EffectClaimed { .. }
+        | Event::EffectWithheld { .. }
+        | Event::RedLatched { .. }
+        | Event::RedChained { .. }
+        | Event::GrantRevoked { .. }
+        | Event::GrantDemoted { .. }
+        | Event::SafetyIntentStored { .. }
+        | Event::SafetyPrepared { .. }
+        | Event::LatchCommitting { .. }
+        | Event::SafetyCommitted { .. }
+        | Event::EpochPublished { .. }
+        | Event::SafetyTerminal { .. }
+        | Event::OutboxAcknowledged { .. }
+        | Event::Refused { .. }
+        | Event::StateRoot { .. }
+        | Event::ChallengeIssued { .. }
+        | Event::Activated { .. }
+        | Event::ConstitutionAmended { .. }
+        | Event::GrantGiven { .. }
+        | Event::SubjectChanged { .. }
+        | Event::HumanKeyChanged { .. }
+        | Event::RosterChanged { .. }
+        | Event::QuorumKeyVoided { .. }
+        | Event::StopsReset { .. }
+        | Event::RootActed { .. }
+        | Event::FeatureLevelRaised { .. }
+        | Event::NodeRejoined { .. }
+        | Event::StopPathProven { .. }
+        | Event::BootCounted { .. }
+        | Event::ApprovalRecorded { .. }
+        | Event::DeclineRecorded { .. }
+        | Event::Declined { .. }
+        | Event::Mission { .. }
+        | Event::Voided { .. }
+        | Event::RepositoryAdded { .. }
+        | Event::CheckRequested { .. }
+        | Event::CheckReported { .. }
+        | Event::GateReported { .. }
+        | Event::Queue { .. }
+        | Event::Evidence { .. }
+        | Event::HeadAdopted { .. }
+        | Event::MissionsRecorded { .. } => Vec::new(),
     }
 }
 
@@ -90,7 +90,7 @@ pub(crate) fn consequences(state: &Authority, event: &Event) -> Vec<Event> {
 pub(crate) fn due(state: &Authority) -> Option<Event> {
     let missions = state.missions.as_ref()?;
     if let Some(StoppedSigner { number, mission, party }) = distrust::due(state) {
-        return Some(event_after(number, mission.head, MissionChange::Distrusted(party.clone())));
+        return Some(event_after(number, mission.event_number, MissionChange::Distrusted(party.clone())));
     }
     let may_step = |number: MissionNumber, mission: &Mission| check_may_step(state, number, &mission.agent).is_ok();
     if let Some(number) = missions.slot
@@ -99,16 +99,16 @@ pub(crate) fn due(state: &Authority) -> Option<Event> {
         let mission = missions.live.get(&number)?;
         let outcome = work::next_outcome(state, number).or_else(|| repetition(mission));
         if let Some(change) = outcome.or_else(|| end_after_cleanup(state, number)) {
-            return Some(event_after(number, mission.head, change));
+            return Some(event_after(number, mission.event_number, change));
         }
         let Some(change) = next_step(state, mission) else {
-            return work::next_start(state, number).map(|change| event_after(number, mission.head, change));
+            return work::next_start(state, number).map(|change| event_after(number, mission.event_number, change));
         };
-        return may_step(number, mission).then(|| event_after(number, mission.head, change));
+        return may_step(number, mission).then(|| event_after(number, mission.event_number, change));
     }
     let (number, mission) = next_in_queue(state)?;
     let is_prepared = mission.awaited_workers().is_empty() || Bug::OpensUnprepared.planted();
-    is_prepared.then(|| event_after(number, mission.head, MissionChange::Opened))
+    is_prepared.then(|| event_after(number, mission.event_number, MissionChange::Opened))
 }
 
 /// The mission that gets the slot next: the oldest in the queue that is still ready, has an enrolled agent, and may
@@ -130,17 +130,17 @@ pub(super) fn next_in_queue(state: &Authority) -> Option<(MissionNumber, &Missio
 
 /// Builds the mission's event that follows the event number `last`, with the journal itself as its cause.
 fn event_after(mission: MissionNumber, last: u64, change: MissionChange) -> Event {
-    Event::Mission(Box::new(MissionEventRecord { mission, head: last + 1, change, basis: MissionBasis::Journal }))
+    Event::Mission { record: Box::new(MissionEventRecord { mission, event_number: last + 1, change, basis: MissionBasis::Journal }) }
 }
 
 /// Returns the change that goes back to a step whose command has passed, but not on the landed commit. This change only
 /// takes a proof away, so no RED stops it.
 fn repetition(mission: &Mission) -> Option<MissionChange> {
-    let (step, candidate) = mission.stale_step()?;
+    let stale = mission.stale_step()?;
     // Go back only to a step before the current one, so that steps are repeated one after the other. The path must hold
     // only the step, so an active branch ends first.
-    let is_before_current = mission.current_step().is_none_or(|it| step < it as u64);
-    (is_before_current && mission.path.len() == 1).then_some(MissionChange::Repeated(step, candidate))
+    let is_before_current = mission.current_step().is_none_or(|it| stale.step < it as u64);
+    (is_before_current && mission.path.len() == 1).then_some(MissionChange::Repeated { step: stale.step, candidate: stale.landed })
 }
 
 /// Returns the change that leaves the current position, once the position is proven or its branch is unblocked.
@@ -154,22 +154,22 @@ fn next_step(state: &Authority, mission: &Mission) -> Option<MissionChange> {
     let interrupted = mission.path.iter().rev().nth(1);
     let restarts = interrupted.is_some_and(|position| {
         let has_landing_in_flight = position.landing.is_some_and(|intent| is_in_flight(state, &intent));
-        position.proof.is_none() && !has_landing_in_flight && position.heads != Some(tips_digest(state, mission))
+        position.proof.is_none() && !has_landing_in_flight && position.tips != Some(tips_digest(state, mission))
     });
-    Some(MissionChange::Advanced(restarts && !Bug::MovedHeadUnseen.planted()))
+    Some(MissionChange::Advanced { restarts: restarts && !Bug::MovedHeadUnseen.planted() })
 }
 
 /// Returns the `Landed` event if the transaction has taken effect, and is the landing that a position waits for.
 fn landed(state: &Authority, id: &TransactionId) -> Option<Event> {
     let transaction = state.transactions.get(id)?;
-    let TransactionStage::Committed(marker, EffectStage::Done(_)) = &transaction.stage else {
+    let TransactionStage::Committed { marker, effect: EffectStage::Done(_) } = &transaction.stage else {
         return None;
     };
     let digest = marker.intent_digest;
     let (number, mission) = mission_of(state, &state.intents.get(&digest)?.intent)?;
     let mut positions = mission.path.iter();
     let is_awaited = positions.any(|position| position.landing == Some(digest) && position.proof.is_none());
-    is_awaited.then(|| event_after(number, mission.head, MissionChange::Landed(digest)))
+    is_awaited.then(|| event_after(number, mission.event_number, MissionChange::Landed(digest)))
 }
 
 /// Returns the events for a landing that a stop undoes. They void the landing's proof, and open a blocking branch,
@@ -181,7 +181,7 @@ fn undone(state: &Authority, order: &RollbackOrder) -> Option<Vec<Event>> {
         return None;
     }
     let voided = MissionChange::ProofVoided(order.intent_digest);
-    let mut events = vec![event_after(number, mission.head, voided)];
+    let mut events = vec![event_after(number, mission.event_number, voided)];
     let cause = Name::new(&format!("undone-{}", order.latch_epoch)).ok()?;
     let mut branches = mission.branches.values();
     // No second branch opens while an `Undone` branch still blocks the work, or is open for the same stop.
@@ -193,7 +193,7 @@ fn undone(state: &Authority, order: &RollbackOrder) -> Option<Vec<Event>> {
             kind: BranchKind::Undone,
             is_blocking: true,
             cause,
-            contract: FrozenContract {
+            contract: ContractSummary {
                 digest: order.digest(),
                 phase: StepPhase::Work,
                 method: ProofMethod::Judgement,
@@ -202,8 +202,8 @@ fn undone(state: &Authority, order: &RollbackOrder) -> Option<Vec<Event>> {
             },
             amount: 0,
         };
-        let opened = MissionChange::BranchOpened(Box::new(branch), tips_digest(state, mission));
-        events.push(event_after(number, mission.head + 1, opened));
+        let opened = MissionChange::BranchOpened { branch: Box::new(branch), tips: tips_digest(state, mission) };
+        events.push(event_after(number, mission.event_number + 1, opened));
     }
     Some(events)
 }

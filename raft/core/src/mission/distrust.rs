@@ -24,7 +24,7 @@ pub(super) struct StoppedSigner<'a> {
 
 /// Finds the first statement that must be voided.
 pub(super) fn due(state: &Authority) -> Option<StoppedSigner<'_>> {
-    if state.grounds.is_empty()
+    if state.stops.is_empty()
         || state.feature_level() < SCOPE_LEVEL
         || Bug::StoppedRunnerProves.planted()
         || Bug::StoppedPersonDecides.planted()
@@ -33,7 +33,7 @@ pub(super) fn due(state: &Authority) -> Option<StoppedSigner<'_>> {
     }
     let is_stopped = |party: &&SubjectId| {
         let scope = RedScope::Subject((*party).clone());
-        state.grounds.values().any(|it| it.scopes.contains(&scope))
+        state.stops.values().any(|it| it.scopes.contains(&scope))
     };
     let missions = state.missions.as_ref()?;
     missions.live.iter().find_map(|(number, mission)| {
@@ -52,9 +52,9 @@ pub(super) fn update(state: &mut Authority, event: &MissionEventRecord) -> Optio
     let missions = state.missions.as_mut()?;
     let mission = missions.live.get_mut(&event.mission)?;
     let has_slot = missions.slot == Some(event.mission);
-    if let MissionChange::Proven(_) | MissionChange::BranchUnblocked(_) = event.change {
+    if let MissionChange::Proven { .. } | MissionChange::BranchUnblocked { .. } = event.change {
         mission.provers.extend(signer(governance, &event.basis).cloned());
-    } else if let MissionChange::Readied(..) = event.change {
+    } else if let MissionChange::Readied { .. } = event.change {
         mission.provers.clear();
     } else if let MissionChange::Distrusted(party) = &event.change {
         missions.queue.retain(|it| *it != event.mission);
@@ -70,7 +70,7 @@ pub(super) fn update(state: &mut Authority, event: &MissionEventRecord) -> Optio
 /// The runner or person who has signed the event's evidence or answer. `None` for any other cause.
 fn signer<'a>(governance: &'a Governance, basis: &MissionBasis) -> Option<&'a SubjectId> {
     match basis {
-        MissionBasis::Reading(reading) => {
+        MissionBasis::Evidence(reading) => {
             let (RunnerEvidence::Receipt(signed) | RunnerEvidence::Readback(signed) | RunnerEvidence::Failure(signed)) =
                 &reading.evidence;
             Some(&governance.subject_by_key(&signed.key)?.subject_id)

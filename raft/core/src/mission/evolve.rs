@@ -4,7 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use redlatch_types::event::{Accepted, Origination};
+use redlatch_types::event::{Acceptance, Origination};
 use redlatch_types::limits::{CLOSING_LEVEL, TEAM_LEVEL};
 use redlatch_types::records::{
     MissionBasis, MissionChange, MissionDisposition, MissionEnd, MissionEventRecord, MissionScope, OpenBranch,
@@ -13,7 +13,7 @@ use redlatch_types::records::{
 use redlatch_types::{Digest, IntentDigest, MissionNumber, Name, SubjectId};
 
 use super::{
-    Claim, Closing, Delivery, Mission, Missions, Position, Readiness, Work, delivery, distrust, mission_of, step_key,
+    AgentClaim, PendingClose, MissionDelivery, Mission, Missions, MissionPosition, StoredReadiness, MissionWork, delivery, distrust, mission_of, step_key,
     work,
 };
 use crate::authority::Authority;
@@ -22,7 +22,7 @@ use crate::updates::{end_intent, raise_counter, store_first_outcome};
 
 /// Records that people can read the records of `count` ended missions.
 pub(crate) fn records_confirmed(state: &mut Authority, count: u64, origin: &Origination) {
-    store_first_outcome(state, origin, Accepted::MissionsRecorded(count));
+    store_first_outcome(state, origin, Acceptance::MissionsRecorded { count });
     state.missions.get_or_insert_default().recorded = count;
 }
 
@@ -31,10 +31,10 @@ pub(crate) fn changed(state: &mut Authority, event: &MissionEventRecord) {
     let number = event.mission;
     match &event.basis {
         MissionBasis::Command(origin) => {
-            store_first_outcome(state, origin, Accepted::Mission(number, event.head));
+            store_first_outcome(state, origin, Acceptance::Mission { mission: number, event_number: event.event_number });
         }
         MissionBasis::Answer(answer) => raise_counter(state, &answer.assertion),
-        MissionBasis::Journal | MissionBasis::Reading(_) => {}
+        MissionBasis::Journal | MissionBasis::Evidence(_) => {}
     }
     delivery::update(state, event);
     work::update(state, event);
@@ -45,7 +45,7 @@ pub(crate) fn changed(state: &mut Authority, event: &MissionEventRecord) {
     if let MissionChange::Closed(end) = &event.change {
         return closed(state, number, end);
     }
-    if let MissionChange::Closing(_, intents) = &event.change {
+    if let MissionChange::Closing { ended_intents: intents, .. } = &event.change {
         intents.iter().for_each(|it| end_intent(state, it));
     }
     let keeps_question = state.feature_level() >= CLOSING_LEVEL
@@ -55,10 +55,10 @@ pub(crate) fn changed(state: &mut Authority, event: &MissionEventRecord) {
     schedule(missions, event, level);
     if let Some(mission) = missions.live.get_mut(&number) {
         // If the event does not change what persons are asked, an answer that names an earlier event stays valid.
-        mission.asked_at = keeps_question.then(|| mission.question_head());
-        mission.head = event.head;
+        mission.asked_at = keeps_question.then(|| mission.question_event_number());
+        mission.event_number = event.event_number;
         change(mission, &event.change);
-        if let MissionBasis::Reading(reading) = &event.basis {
+        if let MissionBasis::Evidence(reading) = &event.basis {
             mission.used.insert(reading.contract.place.clone());
         }
     }
@@ -78,41 +78,41 @@ fn schedule(missions: &mut Missions, event: &MissionEventRecord, level: u64) {
                 missions.live.insert(number, mission);
             }
         }
-        MissionChange::Readied(..) | MissionChange::Declined(_) => {
+        MissionChange::Readied { .. } | MissionChange::Declined(_) => {
             missions.queue.retain(|it| *it != number);
         }
         // `true` means that no further person must confirm.
-        MissionChange::Confirmed(_, true) => missions.queue.push(number),
+        MissionChange::Confirmed { is_last: true, .. } => missions.queue.push(number),
         MissionChange::Opened => {
             missions.queue.retain(|it| *it != number);
             missions.slot = Some(number);
         }
-        MissionChange::Confirmed(_, false)
-        | MissionChange::Claimed(..)
-        | MissionChange::Proven(..)
+        MissionChange::Confirmed { is_last: false, .. }
+        | MissionChange::Claimed { .. }
+        | MissionChange::Proven { .. }
         | MissionChange::Landed(..)
-        | MissionChange::Advanced(..)
-        | MissionChange::BranchOpened(..)
-        | MissionChange::BranchJoined(..)
-        | MissionChange::BranchEntered(..)
-        | MissionChange::BranchParked(..)
-        | MissionChange::BranchUnblocked(..)
+        | MissionChange::Advanced { .. }
+        | MissionChange::BranchOpened { .. }
+        | MissionChange::BranchJoined { .. }
+        | MissionChange::BranchEntered { .. }
+        | MissionChange::BranchParked { .. }
+        | MissionChange::BranchUnblocked { .. }
         | MissionChange::ProofVoided(..)
-        | MissionChange::Spent(..)
+        | MissionChange::Spent { .. }
         | MissionChange::Assigned(..)
-        | MissionChange::Failed(..)
-        | MissionChange::Repeated(..)
-        | MissionChange::Run(..)
+        | MissionChange::Failed { .. }
+        | MissionChange::Repeated { .. }
+        | MissionChange::Run { .. }
         | MissionChange::Distrusted(..)
         | MissionChange::Noted
-        | MissionChange::Closing(..)
+        | MissionChange::Closing { .. }
         | MissionChange::Closed(..) => {}
     }
 }
 
 fn drafted(scope: &MissionScope, proposer: &SubjectId, level: u64) -> Mission {
     Mission {
-        head: 0,
+        event_number: 0,
         scope: scope.clone(),
         agent: scope.first_agent.clone(),
         readiness: None,
@@ -126,8 +126,8 @@ fn drafted(scope: &MissionScope, proposer: &SubjectId, level: u64) -> Mission {
         spent: 0,
         used: BTreeSet::new(),
         proposer: proposer.clone(),
-        delivery: Delivery::default(),
-        work: Work::default(),
+        delivery: MissionDelivery::default(),
+        work: MissionWork::default(),
         provers: BTreeSet::new(),
         closing: None,
         asked_at: None,
@@ -140,65 +140,65 @@ fn drafted(scope: &MissionScope, proposer: &SubjectId, level: u64) -> Mission {
 /// Applies the part of a change that affects only the mission's own fields.
 fn change(mission: &mut Mission, change: &MissionChange) {
     match change {
-        MissionChange::Readied(digest, expires_at) => {
-            let record = Readiness { digest: *digest, expires_at: *expires_at };
+        MissionChange::Readied { digest, expires_at } => {
+            let record = StoredReadiness { digest: *digest, expires_at: *expires_at };
             readied(mission, record);
         }
-        MissionChange::Confirmed(person, _) => {
+        MissionChange::Confirmed { person, .. } => {
             mission.confirmed_by.insert(person.clone());
         }
-        MissionChange::Opened => mission.path = vec![Position::new(None, 1)],
-        MissionChange::Claimed(value, used) => claimed(mission, value, used),
-        MissionChange::Proven(evidence) if mission.lacks_readiness() => readiness_proven(mission, evidence),
-        MissionChange::Proven(evidence) => {
+        MissionChange::Opened => mission.path = vec![MissionPosition::new(None, 1)],
+        MissionChange::Claimed { value, used } => claimed(mission, value, used),
+        MissionChange::Proven { evidence } if mission.lacks_readiness() => readiness_proven(mission, evidence),
+        MissionChange::Proven { evidence } => {
             if let Some(position) = mission.path.last_mut() {
                 position.proof = Some(*evidence);
             }
         }
-        MissionChange::Failed(evidence) => {
+        MissionChange::Failed { evidence } => {
             if let Some(position) = mission.path.last_mut() {
                 position.failure = Some(*evidence);
             }
         }
-        MissionChange::Repeated(step, candidate) => repeated(mission, *step, candidate),
+        MissionChange::Repeated { step, candidate } => repeated(mission, *step, candidate),
         MissionChange::Landed(intent) => {
             let mut positions = mission.path.iter_mut();
             if let Some(position) = positions.find(|it| it.landing == Some(*intent)) {
                 position.proof = Some(intent.0);
             }
         }
-        MissionChange::Advanced(restarts) => advanced(mission, *restarts),
+        MissionChange::Advanced { restarts } => advanced(mission, *restarts),
         MissionChange::ProofVoided(intent) => proof_voided(mission, intent),
-        MissionChange::Spent(amount) => mission.spent = mission.spent.saturating_add(*amount),
+        MissionChange::Spent { amount } => mission.spent = mission.spent.saturating_add(*amount),
         MissionChange::Assigned(agent) => mission.agent = agent.clone(),
         MissionChange::Declined(_) => declined(mission),
-        MissionChange::Closing(disposition, _) => closing(mission, *disposition),
-        MissionChange::BranchOpened(branch, tips) => {
+        MissionChange::Closing { disposition, .. } => closing(mission, *disposition),
+        MissionChange::BranchOpened { branch, tips } => {
             mission.last_branch = branch.number;
             mission.branches.insert(branch.number, (**branch).clone());
             if branch.is_blocking {
                 enter(mission, branch.number, tips);
             }
         }
-        MissionChange::BranchEntered(number, tips) => {
+        MissionChange::BranchEntered { branch: number, tips } => {
             if let Some(branch) = mission.branches.get_mut(number) {
                 branch.is_blocking = true;
             }
             enter(mission, *number, tips);
         }
-        MissionChange::BranchUnblocked(number) => {
+        MissionChange::BranchUnblocked { branch: number } => {
             if let Some(branch) = mission.branches.get_mut(number) {
                 branch.is_blocking = false;
             }
         }
-        MissionChange::BranchParked(number) => {
+        MissionChange::BranchParked { branch: number } => {
             end_branch(mission, *number, None);
         }
         MissionChange::Drafted(_)
-        | MissionChange::BranchJoined(_)
+        | MissionChange::BranchJoined { .. }
         | MissionChange::Closed(_)
         | MissionChange::Distrusted(_)
-        | MissionChange::Run(..)
+        | MissionChange::Run { .. }
         | MissionChange::Noted => {}
     }
 }
@@ -208,14 +208,14 @@ fn claimed(mission: &mut Mission, value: &Digest, used: &[Name]) {
     mission.used.extend(used.iter().cloned());
     let by = mission.agent.clone();
     if let Some(position) = mission.path.last_mut() {
-        position.claim = Some(Claim { by, value: *value });
+        position.claim = Some(AgentClaim { by, value: *value });
         position.failure = None;
     }
 }
 
 /// Stores a readiness record, and goes to the first readiness step. What an earlier record relied on may be gone, so
 /// earlier confirmations and earlier proofs of readiness steps are dropped.
-pub(super) fn readied(mission: &mut Mission, record: Readiness) {
+pub(super) fn readied(mission: &mut Mission, record: StoredReadiness) {
     mission.readiness = Some(record);
     mission.confirmed_by.clear();
     let steps = mission.proofs.iter_mut().zip(&mission.scope.steps);
@@ -238,8 +238,8 @@ fn readiness_proven(mission: &mut Mission, evidence: &Digest) {
 }
 
 /// A path with one position, at the next readiness step. The path is empty if all readiness steps are proven.
-fn readiness_position(mission: &Mission) -> Vec<Position> {
-    let next = mission.lacks_readiness().then(|| Position::new(None, 1));
+fn readiness_position(mission: &Mission) -> Vec<MissionPosition> {
+    let next = mission.lacks_readiness().then(|| MissionPosition::new(None, 1));
     next.into_iter().collect()
 }
 
@@ -247,7 +247,7 @@ fn readiness_position(mission: &Mission) -> Vec<Position> {
 /// or for the slot has no position. It then needs a new readiness record, and persons must confirm it again.
 fn declined(mission: &mut Mission) {
     if let Some(position) = mission.path.last_mut() {
-        *position = Position::new(position.branch, position.attempt + 1);
+        *position = MissionPosition::new(position.branch, position.attempt + 1);
     } else {
         mission.readiness = None;
         mission.confirmed_by.clear();
@@ -259,7 +259,7 @@ fn enter(mission: &mut Mission, branch: u64, tips: &Digest) {
     if let Some(interrupted) = mission.path.last_mut() {
         interrupted.tips = Some(*tips);
     }
-    mission.path.push(Position::new(Some(branch), 1));
+    mission.path.push(MissionPosition::new(Some(branch), 1));
 }
 
 /// Leaves the current position. After a step the next one begins. After a branch the work returns
@@ -274,7 +274,7 @@ fn advanced(mission: &mut Mission, restarts: bool) {
         if let Some(proof) = step.and_then(|step| mission.proofs.get_mut(step)) {
             *proof = finished.proof;
         }
-        mission.path.push(Position::new(None, 1));
+        mission.path.push(MissionPosition::new(None, 1));
         return;
     };
     // A branch that a person unblocked has no proof and stays open.
@@ -286,7 +286,7 @@ fn advanced(mission: &mut Mission, restarts: bool) {
     if let Some(position) = mission.path.last_mut() {
         position.tips = None;
         if restarts || Bug::ClaimForgotten.planted() {
-            *position = Position::new(position.branch, position.attempt + 1);
+            *position = MissionPosition::new(position.branch, position.attempt + 1);
         }
     }
 }
@@ -327,15 +327,15 @@ fn repeated(mission: &mut Mission, step: u64, candidate: &Digest) {
     if let Some(proof) = usize::try_from(step).ok().and_then(|it| mission.proofs.get_mut(it)) {
         *proof = None;
     }
-    let claim = Claim { by: mission.agent.clone(), value: *candidate };
-    mission.path = vec![Position { claim: Some(claim), ..Position::new(None, 1) }];
+    let claim = AgentClaim { by: mission.agent.clone(), value: *candidate };
+    mission.path = vec![MissionPosition { claim: Some(claim), ..MissionPosition::new(None, 1) }];
 }
 
 /// Leaves the work and all its branches, and goes to the first reset step without proof.
 fn closing(mission: &mut Mission, disposition: MissionDisposition) {
     let open_branches = std::mem::take(&mut mission.branches).into_keys().collect();
-    mission.closing = Some(Closing { disposition, open_branches });
-    mission.path = vec![Position::new(None, 1)];
+    mission.closing = Some(PendingClose { disposition, open_branches });
+    mission.path = vec![MissionPosition::new(None, 1)];
 }
 
 fn closed(state: &mut Authority, number: MissionNumber, end: &MissionEnd) {

@@ -43,9 +43,9 @@ pub(crate) use evolve::{changed, intent_frozen, records_confirmed};
 pub use next::NextAct;
 pub use work::Duty;
 
-pub use crate::authority::delivery::{Delivery, PassedStep};
-pub use crate::authority::missions::{Claim, Closing, Mission, Missions, Position, Readiness};
-pub use crate::authority::work::{Panel, PanelStage, PositionId, Preparation, Progress, Run, Work};
+pub use crate::authority::delivery::{MissionDelivery, PassedStep};
+pub use crate::authority::missions::{AgentClaim, PendingClose, Mission, Missions, MissionPosition, StoredReadiness};
+pub use crate::authority::work::{OpenPanel, PanelStage, PositionId, WorkerReadiness, PositionProgress, WorkerRun, MissionWork};
 
 use crate::authority::{Authority, IntentStage};
 use crate::fence::check_stop_path;

@@ -4,7 +4,7 @@
 use redlatch_types::MissionNumber;
 use redlatch_types::records::ProofMethod;
 
-use super::{Mission, Missions, Position, preparation};
+use super::{Mission, Missions, MissionPosition, preparation};
 use crate::authority::Authority;
 
 /// The next act in a mission.
@@ -101,7 +101,7 @@ fn at_work(mission: &Mission) -> NextAct {
 /// Whether the agent must say what has changed before a person judges again. A new attempt starts
 /// after a person's no, or if a ref moved. A branch that the journal has opened needs no new claim, because the agent
 /// has nothing to claim there.
-fn needs_new_claim(mission: &Mission, position: &Position) -> bool {
+fn needs_new_claim(mission: &Mission, position: &MissionPosition) -> bool {
     let branch = position.branch.and_then(|it| mission.branches.get(&it));
     let is_by_journal = branch.is_some_and(|it| it.kind.is_by_journal());
     position.attempt > 1 && position.claim.is_none() && !is_by_journal

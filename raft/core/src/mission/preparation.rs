@@ -12,12 +12,12 @@ use redlatch_types::records::{DutyKind, MissionChange, MissionEventRecord, RunCh
 use redlatch_types::{Canonical, Digest, MissionNumber, SubjectId};
 
 use super::derived::next_in_queue;
-use super::{Duty, NextAct, Preparation};
+use super::{Duty, NextAct, WorkerReadiness};
 use crate::authority::Authority;
 use crate::scope::PositiveAct;
 
 /// The mission that would open now, if it has required workers.
-fn current(state: &Authority) -> Option<(MissionNumber, &Preparation)> {
+fn current(state: &Authority) -> Option<(MissionNumber, &WorkerReadiness)> {
     if state.mission_in_slot().is_some() {
         return None;
     }
@@ -53,13 +53,13 @@ pub(super) fn update(state: &mut Authority, event: &MissionEventRecord) -> Optio
     let preparation = &mut mission.work.preparation;
     if !missions.queue.contains(&event.mission) {
         *preparation = None;
-    } else if let MissionChange::Confirmed(..) = event.change {
+    } else if let MissionChange::Confirmed { .. } = event.change {
         let workers = mission.scope.steps.iter().flat_map(|it| &it.terms.required_workers);
         // Each worker begins with 0 failed tries.
         let awaited = BTreeMap::from_iter(workers.map(|it| (it.clone(), 0)));
         let id = Digest::of(&event.to_canonical());
-        *preparation = (!awaited.is_empty()).then_some(Preparation { id, awaited, signers: BTreeSet::new() });
-    } else if let (MissionChange::Run(_, change), Some(preparation)) = (&event.change, preparation) {
+        *preparation = (!awaited.is_empty()).then_some(WorkerReadiness { id, awaited, signers: BTreeSet::new() });
+    } else if let (MissionChange::Run { change, .. }, Some(preparation)) = (&event.change, preparation) {
         if let RunChange::Unready(worker) = change {
             *preparation.awaited.get_mut(worker)? += 1;
         } else if let RunChange::Ready(worker) = change {

@@ -3,7 +3,7 @@
 //! `admit` checks the signature. `decide` calls this module for the rest, which depends on the state: credential,
 //! challenge, origin, presence and counter.
 
-use redlatch_types::records::{ApprovalChallenge, HumanApproval, Text};
+use redlatch_types::records::{KeySite, ApprovalChallenge, HumanApproval, Text};
 use redlatch_types::{Digest, Refusal, SubjectId};
 
 use super::{can_hold_keys, is_usable_key};
@@ -92,7 +92,7 @@ fn run_check(
     check: AssertionCheck,
 ) -> Option<Result<VerifiedAssertion, AssertionRefused>> {
     // A credential works for one relying party only (WebAuthn L3 §5.8.3).
-    let (rp_id, origins) = governance.constitution.relying_party_of(&enrolled.key)?;
+    let KeySite { rp_id, origins } = governance.constitution.relying_party_of(&enrolled.key)?;
     let origins: Vec<&str> = origins.iter().map(Text::as_str).collect();
     let key = CredentialKey::from_cose(&enrolled.key.public_key.0).ok()?;
     let credential = Credential {

@@ -101,7 +101,7 @@ pub(crate) fn needs_stopped_persons(state: &Authority, intent: &Intent) -> bool 
     };
     let stops_of = |person: &SubjectId| {
         let scope = RedScope::Subject(person.clone());
-        state.grounds.values().filter(move |it| it.scopes.contains(&scope))
+        state.stops.values().filter(move |it| it.scopes.contains(&scope))
     };
     let able = able_persons(governance, intent);
     let unstopped = able.iter().filter(|it| stops_of(it).next().is_none());

@@ -7,14 +7,14 @@
 
 use std::collections::BTreeMap;
 
-use redlatch_types::event::{Accepted, Origination};
+use redlatch_types::event::{Acceptance, Origination};
 use redlatch_types::limits::TEAM_LEVEL;
-use redlatch_types::records::{
+use redlatch_types::records::{SentBackRequest, 
     AuthorityVariant, ForgeObservation, Intent, LandingRequest, QueueChange, QueueEvent, RequestEnd, ReviewedCommits,
 };
 use redlatch_types::{Digest, IntentDigest, SubjectId};
 
-use super::{Built, Entry, stack};
+use super::{QueuedBuild, QueuedRequest, stack};
 use crate::authority::{Authority, EffectStage};
 use crate::declined;
 use crate::updates::{end_intent, store_first_outcome};
@@ -23,22 +23,22 @@ use crate::updates::{end_intent, store_first_outcome};
 pub(crate) fn changed(state: &mut Authority, event: &QueueEvent, origin: Option<&Origination>) -> Option<()> {
     let id = event.request_id;
     if let Some(origin) = origin {
-        store_first_outcome(state, origin, Accepted::Queued(id));
+        store_first_outcome(state, origin, Acceptance::Queued { request_id: id });
     }
     match &event.change {
         QueueChange::Requested(request) => join(state, new_entry(state, id, origin?, request)),
-        QueueChange::Repeated(expires_at) => entry_mut(state, id)?.request.expires_at = *expires_at,
-        QueueChange::Built(build, is_ahead) => {
+        QueueChange::Repeated { expires_at } => entry_mut(state, id)?.request.expires_at = *expires_at,
+        QueueChange::Built { build, is_ahead } => {
             let epoch = state.governance.as_ref()?.epoch.autonomy_epoch;
-            entry_mut(state, id)?.built = Some(Built { build: build.clone(), is_ahead: *is_ahead, epoch });
+            entry_mut(state, id)?.built = Some(QueuedBuild { build: build.clone(), is_ahead: *is_ahead, epoch });
         }
         QueueChange::OnForge(seen) => {
             // Move the entry to the end of the queue, so that the builds of the other entries stay valid.
-            let entry = Entry { on_forge: seen.clone(), ..take(state, id)? };
+            let entry = QueuedRequest { on_forge: seen.clone(), ..take(state, id)? };
             state.queue.push(entry);
         }
         QueueChange::Dropped(intent) => drop_intent(state, id, *intent)?,
-        QueueChange::TooLarge(intent, limit) => {
+        QueueChange::TooLarge { intent, limit } => {
             drop_intent(state, id, *intent)?;
             state.request_facts.entry(id).or_default().too_large = Some(limit.clone());
         }
@@ -57,7 +57,7 @@ pub(crate) fn changed(state: &mut Authority, event: &QueueEvent, origin: Option<
         }
         QueueChange::Ended(end) => {
             // Work that a person has sent back or removed is remembered as refused work.
-            if let Some((intent, person)) = event.sent_back() {
+            if let Some(SentBackRequest { intent, person }) = event.sent_back() {
                 declined::remember(state, intent, person);
             }
             if let Some((person, _)) = end.remarks.last().filter(|_| end.cause == RequestEnd::Removed) {
@@ -106,8 +106,8 @@ pub(crate) fn committed(state: &mut Authority, intent: &IntentDigest) -> Option<
     Some(())
 }
 
-fn new_entry(state: &Authority, id: Digest, origin: &Origination, request: &LandingRequest) -> Entry {
-    Entry {
+fn new_entry(state: &Authority, id: Digest, origin: &Origination, request: &LandingRequest) -> QueuedRequest {
+    QueuedRequest {
         id,
         agent: request.agent(&origin.subject_id).clone(),
         key: origin.envelope.key,
@@ -123,12 +123,12 @@ fn new_entry(state: &Authority, id: Digest, origin: &Origination, request: &Land
     }
 }
 
-fn entry_mut(state: &mut Authority, id: Digest) -> Option<&mut Entry> {
+fn entry_mut(state: &mut Authority, id: Digest) -> Option<&mut QueuedRequest> {
     state.queue.iter_mut().find(|it| it.id == id)
 }
 
 /// Removes an entry from the queue, and returns it.
-fn take(state: &mut Authority, id: Digest) -> Option<Entry> {
+fn take(state: &mut Authority, id: Digest) -> Option<QueuedRequest> {
     let index = state.queue.iter().position(|it| it.id == id)?;
     Some(state.queue.remove(index))
 }
@@ -145,12 +145,12 @@ fn is_for_persons(state: &Authority, intent: IntentDigest) -> bool {
 /// Suppose that the new entry is its agent's n-th on the ref. It goes behind all entries of that agent, and from there
 /// in front of the first entry that has n or more entries of its own agent before it. If there is no such entry, it
 /// goes to the end. Entries that persons decide are ignored.
-fn join(state: &mut Authority, new: Entry) {
-    let takes_turns = |entry: &Entry| {
+fn join(state: &mut Authority, new: QueuedRequest) {
+    let takes_turns = |entry: &QueuedRequest| {
         entry.request.land.resource == new.request.land.resource
             && !entry.intents().any(|intent| is_for_persons(state, intent))
     };
-    let is_of_same_agent = |entry: &Entry| takes_turns(entry) && entry.agent == new.agent;
+    let is_of_same_agent = |entry: &QueuedRequest| takes_turns(entry) && entry.agent == new.agent;
     let new_turn = state.queue.iter().filter(|it| is_of_same_agent(it)).count() + 1;
     let last_of_same_agent = state.queue.iter().rposition(is_of_same_agent);
     let mut turns: BTreeMap<&SubjectId, usize> = BTreeMap::new();

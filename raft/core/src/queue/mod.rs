@@ -30,7 +30,7 @@ pub(crate) use review::{has_new_warning, kept_reviews};
 pub use stack::REWRITTEN_COMMITS_MAX;
 pub(crate) use stack::rollback_ordered;
 
-pub use crate::authority::queue::{Built, Entry, RequestFacts, Rewritten};
+pub use crate::authority::queue::{QueuedBuild, QueuedRequest, RequestFacts, RewrittenLanding};
 
 use crate::authority::intent_index::is_open;
 use crate::authority::{Authority, EffectStage, Governance, IntentStage, TransactionStage};
@@ -45,13 +45,13 @@ impl Authority {
 
     /// The stage of a committed intent's effect.
     pub(crate) fn effect_of(&self, intent: IntentDigest) -> Option<&EffectStage> {
-        let TransactionStage::Committed(_, effect) = self.transaction_stage(intent)? else { return None };
+        let TransactionStage::Committed { effect, .. } = self.transaction_stage(intent)? else { return None };
         Some(effect)
     }
 
     /// The time until which the gate can claim a committed intent.
     fn claim_deadline(&self, intent: IntentDigest) -> Option<u64> {
-        let TransactionStage::Committed(marker, _) = self.transaction_stage(intent)? else { return None };
+        let TransactionStage::Committed { marker, .. } = self.transaction_stage(intent)? else { return None };
         Some(marker.effect_deadline)
     }
 
@@ -72,12 +72,12 @@ impl Authority {
 }
 
 /// The end of a request, without remarks.
-pub(crate) fn end(entry: &Entry, cause: RequestEnd, refusal: Option<Refusal>) -> EndedRequest {
+pub(crate) fn end(entry: &QueuedRequest, cause: RequestEnd, refusal: Option<Refusal>) -> EndedRequest {
     EndedRequest { cause, refusal, remarks: Vec::new(), receipt: None, intent: entry.intents().next() }
 }
 
 /// The event that ends a request, its uncommitted intents, and the review that its committed intent has used.
-pub(crate) fn ended(state: &Authority, entry: &Entry, end: EndedRequest) -> QueueEvent {
+pub(crate) fn ended(state: &Authority, entry: &QueuedRequest, end: EndedRequest) -> QueueEvent {
     let spent = spent_review(state, entry);
     // After these ends, a committed intent that is still unclaimed must end too. Otherwise another service of the same
     // gate could still claim the landing.
@@ -97,14 +97,14 @@ pub(crate) fn ended(state: &Authority, entry: &Entry, end: EndedRequest) -> Queu
 
 /// Whether no stop covers the request's intent, although a stop ends the request. That can happen from [`TEAM_LEVEL`]
 /// on, when a RED names only the review of a committed landing.
-fn escapes_stop(state: &Authority, entry: &Entry) -> bool {
+fn escapes_stop(state: &Authority, entry: &QueuedRequest) -> bool {
     let live = entry.intent.and_then(|it| state.intents.get(&it));
     state.feature_level() >= TEAM_LEVEL
         && live.is_some_and(|tracked| state.stop_of(PositiveAct::Intent(tracked)).is_none())
 }
 
 /// The event after which a request goes on without one of its intents.
-pub(crate) fn dropped(state: &Authority, entry: &Entry, intent: IntentDigest) -> QueueEvent {
+pub(crate) fn dropped(state: &Authority, entry: &QueuedRequest, intent: IntentDigest) -> QueueEvent {
     let spent = spent_review(state, entry).filter(|_| state.feature_level() < TEAM_LEVEL);
     let ended_intents = if state.is_uncommitted(&intent) { vec![intent] } else { Vec::from_iter(spent) };
     QueueEvent { request_id: entry.id, change: QueueChange::Dropped(intent), ended_intents }
@@ -112,7 +112,7 @@ pub(crate) fn dropped(state: &Authority, entry: &Entry, intent: IntentDigest) ->
 
 /// The review that a committed intent has used. `None` if the request has no committed intent. Below [`TEAM_LEVEL`],
 /// COMMIT has already ended that review, but no leaf has recorded its end.
-fn spent_review(state: &Authority, entry: &Entry) -> Option<IntentDigest> {
+fn spent_review(state: &Authority, entry: &QueuedRequest) -> Option<IntentDigest> {
     state.effect_of(entry.intent?)?;
     entry.review.as_ref().map(|it| it.intent_digest)
 }
@@ -121,7 +121,7 @@ fn spent_review(state: &Authority, entry: &Entry) -> Option<IntentDigest> {
 ///
 /// The queue does not retry for a relay or a mission, because those retry by themselves. Nor does it retry in a new
 /// epoch: a stop may have come during the push and been reset since, and a stop ends a request for good.
-fn retries_push(state: &Authority, entry: &Entry) -> bool {
+fn retries_push(state: &Authority, entry: &QueuedRequest) -> bool {
     entry.push_retries < REQUEST_PUSH_RETRIES_MAX
         && entry.request.mission_id.is_none()
         && !state.is_relayed(&entry.request.land.resource.repository)
@@ -133,7 +133,7 @@ fn retries_push(state: &Authority, entry: &Entry) -> bool {
 pub(crate) fn has_decided_asker(governance: &Governance, request: &LandingRequest) -> bool {
     request.asker.as_ref().is_none_or(|asker| {
         let rules = governance.constitution.forge_rules_of(&request.land.resource.repository);
-        rules.subject_of(asker.account_id) == Some((&asker.subject_id, asker.is_mapped))
+        rules.subject_of(asker.account_id).is_some_and(|ruled| *ruled.subject == asker.subject_id && ruled.is_mapped == asker.is_mapped)
     })
 }
 
@@ -141,12 +141,12 @@ pub(crate) fn has_decided_asker(governance: &Governance, request: &LandingReques
 pub(crate) fn due(state: &Authority) -> Option<Event> {
     state.queue.iter().find_map(|entry| {
         let end = own_end(state, entry).or_else(|| end_with_parent(state, entry))?;
-        Some(Event::Queue(Box::new(ended(state, entry, end)), None))
+        Some(Event::Queue { record: Box::new(ended(state, entry, end)), origination: None })
     })
 }
 
 /// The end of a request whose parent is not on the branch, and never will be.
-fn end_with_parent(state: &Authority, entry: &Entry) -> Option<EndedRequest> {
+fn end_with_parent(state: &Authority, entry: &QueuedRequest) -> Option<EndedRequest> {
     let parent = state.lost_parent(entry).filter(|_| !state.is_committed(entry))?;
     let reason = format!(
         "it builds on request {}, which has not landed or was undone; a new request brings the commits of both",
@@ -157,7 +157,7 @@ fn end_with_parent(state: &Authority, entry: &Entry) -> Option<EndedRequest> {
 }
 
 /// The end of a request that must end now, whatever its parent does. `None` if the request goes on.
-fn own_end(state: &Authority, entry: &Entry) -> Option<EndedRequest> {
+fn own_end(state: &Authority, entry: &QueuedRequest) -> Option<EndedRequest> {
     let governance = state.governance.as_ref()?;
     let request = &entry.request;
     let now = state.clock.state_time;
@@ -169,7 +169,7 @@ fn own_end(state: &Authority, entry: &Entry) -> Option<EndedRequest> {
         Some(EffectStage::Failed(_) | EffectStage::Unknown | EffectStage::RolledBack(_)) => {
             return Some(end(entry, RequestEnd::NotMoved, None));
         }
-        Some(EffectStage::Claimed(..)) => return None,
+        Some(EffectStage::Claimed { .. }) => return None,
         Some(EffectStage::Unclaimed) if state.has_lapsed(entry) => None,
         Some(EffectStage::Unclaimed) => {
             entry.intent.filter(|it| state.is_current(*it)).and_then(|it| state.claim_deadline(it))

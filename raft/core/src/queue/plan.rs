@@ -22,7 +22,7 @@ use redlatch_types::records::{
 use redlatch_types::{Bytes, Digest, Envelope, IntentDigest, Name, Refusal, SubjectId};
 
 use super::proposal::{approves_change, decider};
-use super::{Built, Entry};
+use super::{QueuedBuild, QueuedRequest};
 use crate::authority::{Authority, EffectStage, Governance, IntentStage};
 use crate::checks::{CheckJob, CheckResult};
 use crate::planted::Bug;
@@ -105,7 +105,7 @@ pub enum QueueStep {
 impl Authority {
     /// The requests on the chosen refs, each with its next step. The requests of one ref are listed in the order in
     /// which they get their turn.
-    pub fn queue_plan(&self, is_chosen: impl Fn(&GitRef) -> bool) -> Vec<(&Entry, QueueStep)> {
+    pub fn queue_plan(&self, is_chosen: impl Fn(&GitRef) -> bool) -> Vec<(&QueuedRequest, QueueStep)> {
         let Some(governance) = &self.governance else {
             return Vec::new();
         };
@@ -114,7 +114,7 @@ impl Authority {
         // does not wait for the train. A mission's exact commit comes next, because any other landing would void that
         // commit together with its review. The sort is stable, and `false` sorts first.
         let is_exact_in_mission =
-            |entry: &Entry| entry.request.mission_id.is_some() && entry.request.method == LandingMethod::Exact;
+            |entry: &QueuedRequest| entry.request.mission_id.is_some() && entry.request.method == LandingMethod::Exact;
         entries.sort_by_key(|entry| (entry.intent.is_none(), !is_exact_in_mission(entry)));
         // Each gate has its own train, so a gate whose service is not running blocks no other gate.
         let mut trains: BTreeMap<(&GitRef, &SubjectId), MergeTrain> = BTreeMap::new();
@@ -140,7 +140,7 @@ impl Authority {
 ///
 /// From [`TEAM_LEVEL`] on, an exact request may land as any fast-forward, unless it creates its ref, brings evidence or
 /// belongs to a mission. Evidence and a mission's verdicts hold only for one base.
-pub(crate) fn needs_named_base(state: &Authority, entry: &Entry) -> bool {
+pub(crate) fn needs_named_base(state: &Authority, entry: &QueuedRequest) -> bool {
     let request = &entry.request;
     let is_plain = !request.land.old.0.is_empty() && request.evidence.is_empty() && request.mission_id.is_none();
     request.method == LandingMethod::Exact && (state.feature_level() < TEAM_LEVEL || !is_plain)
@@ -148,7 +148,7 @@ pub(crate) fn needs_named_base(state: &Authority, entry: &Entry) -> bool {
 
 /// Finds an earlier request in the plan that has the same landing as `entry`, and still needs its check jobs. `entry`
 /// must wait for that request, or the two would replace each other's jobs without end.
-fn user_of_same_jobs(plan: &[(&Entry, QueueStep)], entry: &Entry) -> Option<Digest> {
+fn user_of_same_jobs(plan: &[(&QueuedRequest, QueueStep)], entry: &QueuedRequest) -> Option<Digest> {
     let needs_jobs = |step: &QueueStep| {
         matches!(
             step,
@@ -178,13 +178,13 @@ struct TrainEntry {
 
 impl MergeTrain {
     /// Adds an entry with its commit, on which the next entry can be built.
-    fn push_built(&mut self, entry: &Entry) {
+    fn push_built(&mut self, entry: &QueuedRequest) {
         self.last = Some(TrainEntry { id: entry.id, commit: entry.landing().map(|it| it.new) });
         self.length += 1;
     }
 
     /// Adds an entry without a usable commit, for which the next entry must wait.
-    fn push_unbuilt(&mut self, entry: &Entry) {
+    fn push_unbuilt(&mut self, entry: &QueuedRequest) {
         self.last = Some(TrainEntry { id: entry.id, commit: None });
         self.length += 1;
     }
@@ -222,7 +222,7 @@ enum BuildPurpose {
 struct RequestPlanner<'a> {
     state: &'a Authority,
     governance: &'a Governance,
-    entry: &'a Entry,
+    entry: &'a QueuedRequest,
 }
 
 impl RequestPlanner<'_> {
@@ -361,7 +361,7 @@ impl RequestPlanner<'_> {
             None => self.state.tip_of(&land.resource).cloned(),
         };
         let accepts_any_tip = onto.is_none() || purpose == BuildPurpose::Review;
-        let fits = |built: &&Built| {
+        let fits = |built: &&QueuedBuild| {
             let is_on_base = Some(&built.build.onto) == onto.as_ref() || (accepts_any_tip && !built.is_ahead);
             is_on_base && built.epoch == self.governance.epoch.autonomy_epoch
         };
@@ -374,7 +374,7 @@ impl RequestPlanner<'_> {
             };
         };
         match &built.build.result {
-            BuildResult::Commit(_, _, change) => match self.review_of_another_change(change) {
+            BuildResult::Commit { change_digest: change, .. } => match self.review_of_another_change(change) {
                 Some(review) => train.wait_or(QueueStep::Drop(review)),
                 None => self.step_of_commit(train),
             },
@@ -394,7 +394,7 @@ impl RequestPlanner<'_> {
     fn review_of_another_change(&self, change: &Digest) -> Option<IntentDigest> {
         let review = self.entry.review.as_ref()?.intent_digest;
         let signed = self.state.intents.get(&review).and_then(|it| it.intent.change.as_deref());
-        let is_same = matches!(signed, Some(ChangeApproval::Review(reviewed, _)) if reviewed == change);
+        let is_same = matches!(signed, Some(ChangeApproval::Review { change_digest: reviewed, .. }) if reviewed == change);
         (!is_same && !Bug::ApprovalCoversAnyChange.planted()).then_some(review)
     }
 

@@ -10,44 +10,44 @@ use redlatch_types::records::{
 };
 use redlatch_types::{Digest, GrantId, Name};
 
-use super::Entry;
+use super::QueuedRequest;
 use crate::authority::{Authority, Governance};
 use crate::grants::covers;
 use crate::registry::classify;
 
 /// Whether persons approve the change of this request, and not one commit.
-pub(crate) fn approves_change(governance: &Governance, entry: &Entry) -> bool {
+pub(crate) fn approves_change(governance: &Governance, entry: &QueuedRequest) -> bool {
     entry.request.method != LandingMethod::Exact
         && governance.constitution.change_approvals.contains(&entry.request.land.resource.repository)
 }
 
 impl Authority {
-    fn not_run(&self, entry: &Entry) -> impl Iterator<Item = (&Name, &Digest)> {
+    fn not_run(&self, entry: &QueuedRequest) -> impl Iterator<Item = (&Name, &Digest)> {
         self.request_facts.get(&entry.id).into_iter().flat_map(|it| it.not_run.iter().flatten())
     }
 
     /// The checks that the agent has waived, and those that a runner could not run. Sorted.
-    pub(crate) fn waived_checks(&self, entry: &Entry) -> Vec<Name> {
+    pub(crate) fn waived_checks(&self, entry: &QueuedRequest) -> Vec<Name> {
         let not_run = self.not_run(entry).map(|(name, _)| name);
         BTreeSet::from_iter(entry.request.waived_checks.iter().chain(not_run)).into_iter().cloned().collect()
     }
 
     /// The notes that tell persons why checks are waived that the agent has not waived.
-    pub(crate) fn not_run_notes(&self, entry: &Entry) -> Vec<IntentNote> {
+    pub(crate) fn not_run_notes(&self, entry: &QueuedRequest) -> Vec<IntentNote> {
         let text = "the check took far longer than usual, or the runner has failed three times on this change alone";
         let note = |log: &Digest| LandingNote::new(NoteKind::NotRun, text, Some(*log));
-        self.not_run(entry).map(|(name, log)| IntentNote::Remark(name.clone(), note(log))).collect()
+        self.not_run(entry).map(|(name, log)| IntentNote::Remark { name: name.clone(), note: note(log) }).collect()
     }
 
     /// The note for the intents of a request that verifiers have found too large.
-    pub(crate) fn size_note(&self, entry: &Entry) -> Option<IntentNote> {
+    pub(crate) fn size_note(&self, entry: &QueuedRequest) -> Option<IntentNote> {
         let limit = self.request_facts.get(&entry.id)?.too_large.as_ref()?;
-        Some(IntentNote::Remark("size".parse().ok()?, LandingNote::new(NoteKind::TooLarge, limit.as_str(), None)))
+        Some(IntentNote::Remark { name: "size".parse().ok()?, note: LandingNote::new(NoteKind::TooLarge, limit.as_str(), None) })
     }
 }
 
 /// The request for one check of a build.
-pub(crate) fn check_request(entry: &Entry, land: LandPayload, definition_digest: Digest) -> CheckRequest {
+pub(crate) fn check_request(entry: &QueuedRequest, land: LandPayload, definition_digest: Digest) -> CheckRequest {
     CheckRequest { land, base: entry.request.base.clone(), definition_digest, pull_request: entry.pull_request() }
 }
 
@@ -55,7 +55,7 @@ pub(crate) fn check_request(entry: &Entry, land: LandPayload, definition_digest:
 pub(crate) fn proposal(
     state: &Authority,
     governance: &Governance,
-    entry: &Entry,
+    entry: &QueuedRequest,
     receipts: &[Digest],
 ) -> ActionProposal {
     let request = &entry.request;
@@ -110,7 +110,7 @@ pub(super) struct Decider {
 
 /// Works out who decides a request. `Decider::default()` names no grant, and leaves the request to the usual rules for
 /// a proposal without a grant.
-pub(super) fn decider(state: &Authority, governance: &Governance, entry: &Entry) -> Decider {
+pub(super) fn decider(state: &Authority, governance: &Governance, entry: &QueuedRequest) -> Decider {
     let request = &entry.request;
     let now = state.clock.state_time;
     let rules = &governance.constitution;
@@ -120,7 +120,7 @@ pub(super) fn decider(state: &Authority, governance: &Governance, entry: &Entry)
     let Ok(classified) = classified else {
         return Decider::default();
     };
-    if rules.reserves(&payload) || request.is_of_unmapped_account() {
+    if rules.reserves(&payload) || request.is_from_unmapped_account() {
         return Decider::default();
     }
     let agents_grants = governance.grants.iter().filter(|(_, it)| it.grant.subject_id == entry.agent);

@@ -10,7 +10,7 @@ use redlatch_types::records::{
 };
 use redlatch_types::{AutonomyEpoch, IntentDigest};
 
-use super::Entry;
+use super::QueuedRequest;
 use crate::authority::{Authority, EffectStage};
 use crate::planted::Bug;
 
@@ -36,7 +36,7 @@ impl Authority {
     }
 
     /// Whether the gate has claimed the landing of a request, or still can.
-    pub(crate) fn is_committed(&self, entry: &Entry) -> bool {
+    pub(crate) fn is_committed(&self, entry: &QueuedRequest) -> bool {
         match entry.intent.and_then(|it| self.effect_of(it)) {
             None | Some(EffectStage::Failed(_) | EffectStage::Withheld(_)) => false,
             Some(_) => !self.has_lapsed(entry),
@@ -45,7 +45,7 @@ impl Authority {
 
     /// Whether the gate has missed the deadline to claim the landing, so that the request goes on with a new intent.
     /// Always false below [`TEAM_LEVEL`], where the missed deadline ends the request.
-    pub(super) fn has_lapsed(&self, entry: &Entry) -> bool {
+    pub(super) fn has_lapsed(&self, entry: &QueuedRequest) -> bool {
         let effect = entry.intent.and_then(|it| self.effect_of(it));
         let deadline = entry.intent.and_then(|it| self.claim_deadline(it));
         self.feature_level() >= TEAM_LEVEL
@@ -65,8 +65,8 @@ fn is_harmless(change: &ActionPayload) -> bool {
         SubjectPayload::Enrol(subject) => subject.actor_kind == ActorKind::Agent,
         SubjectPayload::Admit(it) => it.subject.actor_kind == ActorKind::Agent && it.human_keys.is_empty(),
         SubjectPayload::Rotate(_)
-        | SubjectPayload::Rescope(..)
-        | SubjectPayload::Readmit(..)
+        | SubjectPayload::Rescope { .. }
+        | SubjectPayload::Readmit { .. }
         | SubjectPayload::AddRepository(_)
         | SubjectPayload::Revoke(_) => false,
     }
@@ -81,12 +81,12 @@ pub(crate) fn kept_reviews(
     if state.feature_level() < TEAM_LEVEL || (!is_harmless(change) && !Bug::AnyChangeIsHarmless.planted()) {
         return Vec::new();
     }
-    let kept = |entry: &Entry| {
+    let kept = |entry: &QueuedRequest| {
         let review = entry.review.as_ref()?.intent_digest;
         let event =
             QueueEvent { request_id: entry.id, change: QueueChange::ReviewKept(next), ended_intents: Vec::new() };
         (state.is_review_valid(review) && state.is_approved(review))
-            .then(|| (review, Event::Queue(Box::new(event), None)))
+            .then(|| (review, Event::Queue { record: Box::new(event), origination: None }))
     };
     state.queue.iter().filter_map(kept).collect()
 }

@@ -19,9 +19,9 @@ use redlatch_types::records::{
 };
 use redlatch_types::{Bytes, Digest};
 
-use super::Entry;
+use super::QueuedRequest;
 use crate::authority::Authority;
-use crate::authority::queue::Rewritten;
+use crate::authority::queue::RewrittenLanding;
 use crate::planted::Bug;
 
 /// How many commits of rebased and squashed requests the state keeps.
@@ -41,7 +41,7 @@ impl Authority {
 
     /// The description of a request that its checks and intents contain. If the request has a parent and is not exact,
     /// the base is the parent's commit, so that the change covers only the request's own commits.
-    pub fn requested(&self, entry: &Entry) -> RequestedLanding {
+    pub fn requested(&self, entry: &QueuedRequest) -> RequestedLanding {
         match self.parent_of(&entry.id).filter(|_| entry.request.method != LandingMethod::Exact) {
             Some(parent) => RequestedLanding { base: parent.commit.clone(), ..entry.requested() },
             None => entry.requested(),
@@ -50,20 +50,20 @@ impl Authority {
 
     /// Whether the gate must still list the commits of a request. A request that creates its ref is never listed,
     /// because it has no base at which the list would begin.
-    pub(super) fn is_unlisted(&self, entry: &Entry) -> bool {
+    pub(super) fn is_unlisted(&self, entry: &QueuedRequest) -> bool {
         self.feature_level() >= TEAM_LEVEL
             && !entry.request.land.old.0.is_empty()
             && self.request_facts.get(&entry.id).is_none_or(|it| it.own.is_none())
     }
 
     /// The parent of a request, if the parent has ended without landing, or if a stop has undone its landing.
-    pub(super) fn lost_parent(&self, entry: &Entry) -> Option<&ParentRequest> {
+    pub(super) fn lost_parent(&self, entry: &QueuedRequest) -> Option<&ParentRequest> {
         let parent = self.parent_of(&entry.id).filter(|_| !Bug::ChildOutlivesParent.planted())?;
         (parent.landed_as.is_none() && self.request(&parent.request_id).is_none()).then_some(parent)
     }
 
     /// The tip of a request, and its other own commits as far as they are listed.
-    fn own_commits<'a>(&'a self, entry: &'a Entry) -> impl Iterator<Item = &'a Bytes> {
+    fn own_commits<'a>(&'a self, entry: &'a QueuedRequest) -> impl Iterator<Item = &'a Bytes> {
         let own = self.request_facts.get(&entry.id).and_then(|it| it.own.as_ref());
         [&entry.request.land.new].into_iter().chain(own.into_iter().flat_map(commits_in))
     }
@@ -76,7 +76,7 @@ impl Authority {
 
     /// Finds the parent of `entry`, whose listed commits are in `contents`. The parent is the open or rewritten request
     /// that has the newest of those commits.
-    pub(crate) fn find_parent(&self, entry: &Entry, contents: &LandingContents) -> Option<ParentRequest> {
+    pub(crate) fn find_parent(&self, entry: &QueuedRequest, contents: &LandingContents) -> Option<ParentRequest> {
         let land = &entry.request.land;
         let commits = Vec::from_iter([&land.new].into_iter().chain(commits_in(contents)));
         // A commit's depth is its index in that list: 0 for the tip, and higher for older commits.
@@ -137,13 +137,13 @@ pub(super) fn request_ending(state: &mut Authority, id: Digest, cause: RequestEn
     state.request_facts.remove(&id);
     if is_rewritten {
         let branch = entry.request.land.resource;
-        remember(state, Rewritten { request_id: id, branch, commits, landed_as: landed_as? });
+        remember(state, RewrittenLanding { request_id: id, branch, commits, landed_as: landed_as? });
     }
     Some(())
 }
 
 /// Stores a rewritten request, and forgets the oldest ones while the stored commits exceed the limit.
-fn remember(state: &mut Authority, rewritten: Rewritten) {
+fn remember(state: &mut Authority, rewritten: RewrittenLanding) {
     state.rewritten.push(rewritten);
     while state.rewritten.iter().map(|it| it.commits.len()).sum::<usize>() > REWRITTEN_COMMITS_MAX {
         state.rewritten.remove(0);

@@ -1,6 +1,6 @@
 //! Renders a kernel's class and allowances, for the holder of the root key to read before signing.
 
-use redlatch_types::records::{Allowance, SafetyKernel};
+use redlatch_types::records::{RootAllowance, SafetyKernel};
 
 use super::terms::SummaryLine;
 
@@ -8,7 +8,7 @@ use super::terms::SummaryLine;
 pub(super) fn lines(kernel: &SafetyKernel) -> Vec<SummaryLine> {
     let mut lines = vec![("kernel", kernel.kernel_id.to_string())];
     if kernel.is_one_server() {
-        let agents = if kernel.allows(Allowance::AgentsAlone) {
+        let agents = if kernel.allows(RootAllowance::AgentsAlone) {
             "can earn the right to act alone"
         } else {
             "never act alone: persons decide every action"
@@ -18,7 +18,7 @@ pub(super) fn lines(kernel: &SafetyKernel) -> Vec<SummaryLine> {
         // The organism began on one server, and has since grown to separate servers.
         lines.push(("class", format!("{} from leaf {first_leaf} on", kernel.class())));
     }
-    if kernel.allows(Allowance::ServedPasskeys) {
+    if kernel.allows(RootAllowance::ServedPasskeys) {
         lines.push((
             "passkeys of a served console",
             "can change and reset the organism, and promote releases".to_owned(),

@@ -117,7 +117,7 @@ pub fn what(payload: &ActionPayload) -> String {
             KeyPayload::Enrol(key) => {
                 format!("enrol a {} key of {}", key.attestation_class, key.subject_id)
             }
-            KeyPayload::Rotate(old, key) => format!("replace key {old} of {}", key.subject_id),
+            KeyPayload::Rotate { old_id: old, key } => format!("replace key {old} of {}", key.subject_id),
             KeyPayload::Revoke(old) => format!("revoke key {old}"),
         },
         ActionPayload::BlockChange(change) => block_change(change),
@@ -151,7 +151,7 @@ pub fn what(payload: &ActionPayload) -> String {
         | ActionPayload::BlockRatify(_)
         | ActionPayload::BlockArchive(_)
         | ActionPayload::ExternalEffect(_) => payload
-            .swap()
+            .old_and_new_head()
             .map_or_else(String::new, |(old, new)| format!("from {} to {}", head_text(old), head_text(new))),
     }
 }
@@ -159,7 +159,7 @@ pub fn what(payload: &ActionPayload) -> String {
 fn block_change(change: &BlockPayload) -> String {
     match change {
         BlockPayload::Ratify(it) => format!("ratify block {} of {}", it.name, it.branch.repository),
-        BlockPayload::Archive(repository, name) => {
+        BlockPayload::Archive { repository, name } => {
             format!("archive block {name} of {repository}, and REMOVE its checks")
         }
     }
@@ -172,7 +172,7 @@ fn roster_change(change: &RosterPayload) -> String {
             let step = replaced.map_or("joins".to_owned(), |old| format!("replaces node {old}"));
             format!("node {} ({}) {step}{}", node.node_id, node.name, fingerprint_clause(node.admission.as_deref()))
         }
-        RosterPayload::Readmit(id, it) => format!("admit node {id} again, with the fingerprint {}", it.fingerprint()),
+        RosterPayload::Readmit { node_id: id, admission: it } => format!("admit node {id} again, with the fingerprint {}", it.fingerprint()),
         RosterPayload::Builds(builds) => {
             let services = match builds.services.len() {
                 0 => String::new(),
@@ -208,7 +208,7 @@ fn grant(change: &GrantPayload) -> String {
             "{} may act at {} in {}, {} times",
             promotion.grant.subject_id, promotion.grant.max_tier, promotion.grant.mode, promotion.grant.budget
         ),
-        GrantPayload::Demote(id, tier) => format!("lower grant {id} to {tier}"),
+        GrantPayload::Demote { grant_id: id, tier } => format!("lower grant {id} to {tier}"),
         GrantPayload::Revoke(id) => format!("revoke grant {id}"),
         GrantPayload::Renew(it) => format!("{} may act {} more times", it.subject_id, it.budget),
         GrantPayload::Restore(restoration) => {
@@ -222,8 +222,8 @@ fn grant(change: &GrantPayload) -> String {
 fn subject_change(change: &SubjectPayload) -> String {
     match change {
         SubjectPayload::Enrol(subject) => format!("enrol {} with key {}", subject.subject_id, subject.public_key),
-        SubjectPayload::Readmit(id, it) => format!("admit {id} again, with the fingerprint {}", it.fingerprint()),
-        SubjectPayload::Rescope(id, scopes) => {
+        SubjectPayload::Readmit { subject_id: id, admission: it } => format!("admit {id} again, with the fingerprint {}", it.fingerprint()),
+        SubjectPayload::Rescope { subject_id: id, scopes } => {
             format!("the scopes of {id} become {}", terms::list(scopes))
         }
         SubjectPayload::Rotate(subject) => {

@@ -18,7 +18,7 @@ pub(super) fn lines(intent: &Intent) -> Vec<SummaryLine> {
     lines.extend(intent.asker().map(|it| ("asked by", it.signed_text())));
     match intent.change.as_deref() {
         // The intent is a review. `earlier` is the request's previous review, if it had one.
-        Some(ChangeApproval::Review(change, earlier)) => {
+        Some(ChangeApproval::Review { change_digest: change, previous: earlier }) => {
             lines.extend([("change", change.to_string()), ("approval holds", HOLDS.to_owned())]);
             let shown = earlier
                 .iter()
@@ -26,7 +26,7 @@ pub(super) fn lines(intent: &Intent) -> Vec<SummaryLine> {
             lines.extend(shown.map(|it| ("shown before as", it)));
         }
         // The intent is the final landing, and relies on an approved review.
-        Some(ChangeApproval::Approved(change, review)) => {
+        Some(ChangeApproval::Approved { change_digest: change, review }) => {
             lines.extend([("change", change.to_string()), ("approved in", review.intent_digest.to_string())]);
         }
         None => {}

@@ -2,7 +2,7 @@
 //! that the person has read about that intent.
 
 use redlatch_types::records::Text;
-use redlatch_types::{Digest, IntentDigest, Scope, SubjectId};
+use redlatch_types::{Digest, IntentDigest, SignatureScope, SubjectId};
 
 /// The domain separator of an approval's hash. No other hash uses it.
 const DOMAIN: &[u8] = b"redlatch/v1/human-challenge\0";
@@ -16,7 +16,7 @@ const DECLINE_DOMAIN: &[u8] = b"redlatch/v1/human-decline\0";
 /// All parts but the last have a fixed length, and the last part is prefixed with its length. So two
 /// different lists of parts never have the same bytes.
 pub fn challenge(
-    scope: &Scope,
+    scope: &SignatureScope,
     nonce: &Digest,
     intent: &IntentDigest,
     summary: &Digest,
@@ -50,7 +50,7 @@ mod tests {
     /// The arguments, so that a test can change one.
     #[derive(Clone)]
     struct Parts {
-        scope: Scope,
+        scope: SignatureScope,
         nonce: Digest,
         intent: IntentDigest,
         summary: Digest,
@@ -65,7 +65,7 @@ mod tests {
 
     fn parts() -> Parts {
         Parts {
-            scope: Scope { organism_id: OrganismId(Digest([0x11; 32])), organism_epoch: 7 },
+            scope: SignatureScope { organism_id: OrganismId(Digest([0x11; 32])), organism_epoch: 7 },
             nonce: Digest([0x22; 32]),
             intent: IntentDigest(Digest([0x33; 32])),
             summary: Digest([0x44; 32]),

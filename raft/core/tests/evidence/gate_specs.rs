@@ -1,6 +1,6 @@
 //! Release gates whose metric has a specification.
 
-use redlatch_journal::evidence::{Unmet, check_metric};
+use redlatch_journal::evidence::{UnmetMetric, check_metric};
 
 use super::*;
 
@@ -26,21 +26,21 @@ fn manifest() -> CandidateManifest {
 fn a_sample_needs_its_corpus_its_fewest_cases_and_the_bound_of_autonomy() {
     for (cases_min, counts, expected) in [
         (60, "0/60", Ok(())),
-        (60, "0/59", Err(Unmet::Sample(49_508, Shortfall::Cases(1)))),
-        (10, "0/10", Err(Unmet::Sample(258_866, Shortfall::Cases(49)))),
+        (60, "0/59", Err(UnmetMetric::Sample { upper_bound_ppm: 49_508, shortfall: Shortfall::Cases(1) })),
+        (10, "0/10", Err(UnmetMetric::Sample { upper_bound_ppm: 258_866, shortfall: Shortfall::Cases(49) })),
         (60, "1/93", Ok(())),
-        (60, "1/92", Err(Unmet::Sample(50_527, Shortfall::Cases(1)))),
-        (60, "0/0", Err(Unmet::Sample(MILLION, Shortfall::Cases(60)))),
-        (60, "61/60", Err(Unmet::Form)),
-        (60, "-1/600", Err(Unmet::Form)),
-        (60, "0/10000001", Err(Unmet::Form)),
-        (60, "0", Err(Unmet::Form)),
+        (60, "1/92", Err(UnmetMetric::Sample { upper_bound_ppm: 50_527, shortfall: Shortfall::Cases(1) })),
+        (60, "0/0", Err(UnmetMetric::Sample { upper_bound_ppm: MILLION, shortfall: Shortfall::Cases(60) })),
+        (60, "61/60", Err(UnmetMetric::Form)),
+        (60, "-1/600", Err(UnmetMetric::Form)),
+        (60, "0/10000001", Err(UnmetMetric::Form)),
+        (60, "0", Err(UnmetMetric::Form)),
     ] {
         assert_eq!(check_metric(&metric(cases_min), &value(counts)), expected, "{counts}");
     }
     let check = |text: &str| check_metric(&metric(60), &Text::lossy(text));
-    assert_eq!(check("0/60"), Err(Unmet::Form));
-    assert_eq!(check(&format!("0/60 {}", digest("easier"))), Err(Unmet::Corpus));
+    assert_eq!(check("0/60"), Err(UnmetMetric::Form));
+    assert_eq!(check(&format!("0/60 {}", digest("easier"))), Err(UnmetMetric::Corpus));
 }
 
 #[test]

@@ -38,7 +38,7 @@ pub(crate) fn a_chosen_range_fails_at_the_second_runner_and_in_an_audit() {
 #[test]
 pub(crate) fn a_measurement_answers_the_last_request() {
     let (mut world, earlier) = requested();
-    let end = world.state.kept();
+    let end = world.state.size_and_root();
     let answer = world.request_measurement(&earlier.cohort);
     assert_eq!(answer.end, end);
     assert_eq!(world.report_measurement("runner", &earlier), Err(Refusal::StaleScope));

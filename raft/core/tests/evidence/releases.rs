@@ -1,6 +1,6 @@
 //! A release promotes exactly the candidate that has passed its gates and its review.
 
-use redlatch_journal::evidence::GateState;
+use redlatch_journal::evidence::ReleaseTestState;
 use redlatch_types::records::ReleaseChannel::{Canary, Stable};
 use redlatch_types::records::ReviewVerdict::{Approve, Reject};
 
@@ -33,8 +33,8 @@ fn draft(world: &mut World, brief: MissionBrief) -> Result<(), Refusal> {
     world.act_as("agent", MissionAct::New(Box::new(brief)))
 }
 
-fn gates(world: &World) -> [GateState; 2] {
-    RELEASE_GATES.map(|it| world.open_candidate().gate(&id(it)))
+fn gates(world: &World) -> [ReleaseTestState; 2] {
+    RELEASE_GATES.map(|it| world.open_candidate().test_state(&id(it)))
 }
 
 #[test]
@@ -208,7 +208,7 @@ pub(crate) fn a_failed_gate_is_final_even_after_a_stop_of_its_runner() {
         world.attest("runner", &world.release_gate("install", failure)).unwrap();
         stop_subject(&mut world, "runner", &[]);
         reset_all(&mut world);
-        assert_eq!(gates(&world), [GateState::Failed, GateState::NotRun]);
+        assert_eq!(gates(&world), [ReleaseTestState::Failed, ReleaseTestState::NotRun]);
         assert_eq!(jobs(&world, "runner"), []);
         assert_eq!(world.attest("runner", &world.release_gate("install", |_| {})), Err(Refusal::AlreadySpent));
         world.attest("runner", &world.release_gate("rehearsal", |_| {})).unwrap();
@@ -334,7 +334,7 @@ fn after_a_recovery_an_open_release_is_tested_again() {
     world.promote_release(Canary);
     recover(&mut world, |_| {}).unwrap();
     reset_all(&mut world);
-    assert_eq!(gates(&world), [GateState::NotRun; 2]);
+    assert_eq!(gates(&world), [ReleaseTestState::NotRun; 2]);
     world.pass_release();
     world.promote_release(Stable);
     assert!(world.open_candidate().claims_final_gate());

@@ -57,7 +57,7 @@ fn request_of(intent: &Intent) -> Digest {
 
 impl Past {
     fn take(&mut self, before: &Authority, event: &Event) {
-        let head = before.head_of(&main_ref()).unwrap();
+        let head = before.tip_of(&main_ref()).unwrap();
         self.landed.insert(head.clone());
         match event {
             Event::Queue { record: it, origination: by } => {

@@ -75,7 +75,7 @@ fn a_mission_has_a_limited_number_of_open_branches() {
     let one_more = || MissionAct::Branch(Box::new(noticed(MISSION_BRANCHES_MAX)));
     let refusal = refused_act(&mut world, mission, one_more());
     assert_eq!(refusal, Refusal::LimitExceeded);
-    world.act(mission, MissionAct::Park(1));
+    world.act(mission, MissionAct::Park { branch: 1 });
     world.act(mission, one_more());
 }
 
@@ -84,13 +84,13 @@ fn ksp_g4_a_founder_unblocks_a_branch_that_then_stays_open() {
     let mut world = World::with_runner();
     let mission = world.start_mission(brief());
     open(&mut world, mission, &blocker("flaky-test"));
-    alice_says(&mut world, mission, MissionDecision::Unblock(1));
+    alice_says(&mut world, mission, MissionDecision::Unblock { branch: 1 });
     assert_eq!(world.mission(mission).path.len(), 1);
     assert!(!world.mission(mission).branches[&1].is_blocking);
     prove_all(&mut world, mission);
     let refusal = refused_act(&mut world, mission, complete());
     assert_eq!(refusal, Refusal::MissionBlocked);
-    world.act(mission, MissionAct::Park(1));
+    world.act(mission, MissionAct::Park { branch: 1 });
     world.act(mission, complete());
 }
 
@@ -168,7 +168,7 @@ fn ksp_g10_questions_ask_for_consent_spending_or_judgement() {
 pub(crate) fn ksp_g13_spending_stays_within_the_budget_that_a_person_agreed_to() {
     let mut world = World::with_runner();
     let mission = world.start_mission(brief());
-    let spend = |amount| MissionAct::Spend(amount, Text::lossy("a domain"));
+    let spend = |amount| MissionAct::Spend { amount, purpose: Text::lossy("a domain") };
     world.act(mission, spend(60));
     for amount in [41, u64::MAX] {
         let refusal = refused_act(&mut world, mission, spend(amount));

@@ -11,7 +11,7 @@ pub(super) const FAILED: MissionDecision = MissionDecision::Close(MissionDisposi
 /// The close packet of the last mission that ended.
 pub(super) fn last_packet(world: &World) -> MissionEnd {
     let packets = world.events.iter().rev().find_map(|event| match event {
-        Event::Mission(event) => match &event.change {
+        Event::Mission { record: event } => match &event.change {
             MissionChange::Closed(packet) => Some((**packet).clone()),
             _ => None,
         },
@@ -53,7 +53,7 @@ fn ksp_g6_a_founder_ends_a_mission_over_an_open_branch() {
 fn ksp_g6_the_close_packet_says_what_the_mission_leaves() {
     let mut world = World::with_runner();
     let mission = world.start_mission(brief());
-    let spend = MissionAct::Spend(60, Text::lossy("a domain"));
+    let spend = MissionAct::Spend { amount: 60, purpose: Text::lossy("a domain") };
     world.act(mission, spend);
     prove_all(&mut world, mission);
     world.act(mission, complete());
@@ -187,7 +187,7 @@ fn ksp_g11_every_event_of_a_mission_is_a_leaf_without_gaps() {
     prove_all(&mut world, mission);
     world.act(mission, complete());
     let heads = world.events.iter().filter_map(|event| match event {
-        Event::Mission(event) if event.mission == mission => Some(event.head),
+        Event::Mission { record: event } if event.mission == mission => Some(event.event_number),
         _ => None,
     });
     let heads: Vec<u64> = heads.collect();
@@ -203,7 +203,7 @@ pub(crate) fn ksp_g11_an_operator_confirms_records_of_ended_missions_only() {
     let open = world.start_mission(brief_without_reset());
     world.act(cancelled, MissionAct::Cancel);
     assert_eq!(last_packet(&world).end_number, 1);
-    let record = |head, count| MissionCommand { mission: MissionNumber(0), head, act: MissionAct::Record(count) };
+    let record = |head, count| MissionCommand { mission: MissionNumber(0), event_number: head, act: MissionAct::Record { count } };
     let early = world.mission_command(GOVERNOR, "governor", &record(0, 2));
     assert_eq!(world.refused(early), Refusal::WrongState);
     let by_agent = world.mission_command(AGENT, "agent", &record(0, 1));

@@ -57,7 +57,7 @@ pub(crate) fn a_closing_mission_ends_its_intents_and_starts_nothing() {
     world.act(WORK, give_up());
     assert!(!world.state.authority.intents.contains_key(&landing));
     let branch = MissionAct::Branch(Box::new(blocker("any")));
-    for act in [MissionAct::Spend(1, Text::lossy("more")), branch, complete(), give_up()] {
+    for act in [MissionAct::Spend { amount: 1, purpose: Text::lossy("more") }, branch, complete(), give_up()] {
         assert_eq!(world.act_as("worker", act), Err(Refusal::WrongState));
     }
     assert_eq!(world.freeze_run(), Err(Refusal::UnknownMission));
@@ -72,7 +72,7 @@ fn ksp_g7_a_close_ends_the_run_at_once_and_waits_for_its_checkout() {
         assert_eq!((duties(&world, "worker"), duties(&world, "reviewer")), (vec![DutyKind::Clean], vec![]));
         if *phase >= RunPhase::Review {
             world.pass_seconds(RUN_GRACE_SECONDS);
-            assert_eq!(stall(&world), Some(Stall::Cleanup));
+            assert_eq!(stall(&world), Some(StallCause::Cleanup));
         }
         if *phase == RunPhase::Review {
             alice_says(&mut world, WORK, MissionDecision::Approve);
@@ -103,7 +103,7 @@ fn the_close_packet_says_what_a_founder_has_waived() {
         let success = MissionDecision::WaiveCleanup(MissionDisposition::Complete);
         assert_eq!(refused_answer(&mut world, success), Refusal::WrongState);
         alice_says(&mut world, WORK, WAIVED);
-        assert_eq!(last_packet(&world).waived, Some(Cleanup { steps, workers }));
+        assert_eq!(last_packet(&world).waived, Some(PendingCleanup { steps, workers }));
         assert_replays(&world);
     }
 }
@@ -125,7 +125,7 @@ pub(crate) fn ksp_g6_giving_up_over_a_blocker_asks_a_founder() {
     open(&mut world, WORK, &blocker("any"));
     let before = world.mission(WORK).clone();
     world.act(WORK, give_up());
-    assert_eq!(stall(&world), Some(Stall::GiveUp));
+    assert_eq!(stall(&world), Some(StallCause::GiveUp));
     assert_eq!(refused_act(&mut world, WORK, give_up()), Refusal::MissionBlocked);
     alice_says(&mut world, WORK, MissionDecision::Decline);
     assert_eq!((&world.mission(WORK).path, &world.mission(WORK).branches), (&before.path, &before.branches));
@@ -179,7 +179,7 @@ fn a_declined_give_up_renews_no_deadline() {
     world.act(WORK, give_up());
     alice_says(&mut world, WORK, MissionDecision::Decline);
     world.pass_seconds(60);
-    assert_eq!(stall(&world), Some(Stall::Deadline));
+    assert_eq!(stall(&world), Some(StallCause::Deadline));
 }
 
 #[test]
@@ -191,7 +191,7 @@ fn an_unblocked_rollback_does_not_keep_a_closing_mission() {
     let order = order_rollback(&mut world, landed);
     report_failure(&mut world, &order);
     world.make_change(reset(&[1]));
-    alice_says(&mut world, WORK, MissionDecision::Unblock(1));
+    alice_says(&mut world, WORK, MissionDecision::Unblock { branch: 1 });
     world.report_as("worker", RunAct::Clean).unwrap();
     assert_eq!(slot(&world), None);
 }

@@ -66,14 +66,14 @@ fn a_work_note_changes_only_the_head() {
     world.act_as("agent", note()).unwrap();
     assert_eq!(world.act_as("other", note()), Err(Refusal::Unauthorized));
     // The notes keep the question, so an answer to the earlier head stays valid.
-    expected.asked_at = Some(expected.question_head());
-    expected.head += 2;
+    expected.asked_at = Some(expected.question_event_number());
+    expected.event_number += 2;
     assert_eq!(*world.mission(WORK), expected);
 }
 
 #[test]
 fn the_next_mission_receives_only_an_approved_carry_forward() {
-    for answer in [MissionDecision::Approve, MissionDecision::Decline, MissionDecision::Unblock(1)] {
+    for answer in [MissionDecision::Approve, MissionDecision::Decline, MissionDecision::Unblock { branch: 1 }] {
         let mut world = World::with_work(blocker("any").contract);
         prove_short(&mut world, WORK);
         let mut contract = contract(StepPhase::Work, ProofMethod::Judgement, "notes", "yes");

@@ -97,7 +97,7 @@ fn the_agent_of_a_stopped_mission_neither_spends_nor_gives_up_nor_lands_on_its_r
 
     let reason = Text::lossy("a reason");
     let commands = [
-        world.act_command(AGENT, "agent", mission, MissionAct::Spend(1, reason.clone())),
+        world.act_command(AGENT, "agent", mission, MissionAct::Spend { amount: 1, purpose: reason.clone() }),
         world.act_command(AGENT, "agent", mission, MissionAct::GiveUp(reason)),
         world.freeze_command(AGENT, "agent", &world.proposal("agent", MAIN, NO_COMMIT, 2)),
         RawCommand::Authorize(Box::new(world.authorization(earlier, &approvals()))),

@@ -225,7 +225,7 @@ fn the_texts_of_a_command_have_a_limited_size() {
     let mission = world.start_mission(brief());
     let text = LongText::lossy(&"x".repeat(1_024));
     let most = MISSION_BYTES_MAX / 1_024;
-    let notes = |count| MissionAct::Complete(vec![text.clone(); count]);
+    let notes = |count| MissionAct::Complete { carry_forward: vec![text.clone(); count] };
     // The texts alone have the maximum size, so the command is larger.
     let refusal = refused_act(&mut world, mission, notes(most));
     assert_eq!(refusal, Refusal::LimitExceeded);

@@ -35,7 +35,7 @@ pub(crate) fn seal(world: &mut World, member: &str, author: &str) -> Result<(), 
 }
 
 fn reveal(world: &mut World, member: &str, verdict: ReviewVerdict) -> Result<(), Refusal> {
-    world.report_about(panel(world), member, RunAct::Reveal(review_answer(verdict), digest("salt")))
+    world.report_about(panel(world), member, RunAct::Reveal { answer: review_answer(verdict), salt: digest("salt") })
 }
 
 pub(crate) fn choose(world: &mut World, chair: &str, verdict: ReviewVerdict) -> Result<(), Refusal> {
@@ -84,7 +84,7 @@ fn after_its_time_limit_a_panel_needs_two_answers() {
     let mut world = with_panel(blocker("any").contract);
     seal(&mut world, "worker", "worker").unwrap();
     world.pass_seconds(60 + RUN_GRACE_SECONDS);
-    assert_eq!(stall(&world), Some(Stall::Unanswered));
+    assert_eq!(stall(&world), Some(StallCause::Unanswered));
     alice_says(&mut world, WORK, MissionDecision::Approve);
     seal(&mut world, "worker", "worker").unwrap();
     seal(&mut world, "other", "other").unwrap();
@@ -106,7 +106,7 @@ fn a_step_is_not_proven_while_a_red_stops_its_chair_or_after_a_rejection() {
     world.stop(latch);
     world.make_change(reset(&[1]));
     choose(&mut world, "reviewer", ReviewVerdict::Reject).unwrap();
-    assert_eq!(stall(&world), Some(Stall::Rejected));
+    assert_eq!(stall(&world), Some(StallCause::Rejected));
     let step = world.mission(WORK).current_step();
     assert_eq!((step, world.mission(WORK).path[0].proof), (Some(0), None));
 }

@@ -88,7 +88,7 @@ fn a_no_to_a_claim_starts_a_new_attempt() {
 pub(crate) fn prd_n03_another_agent_cannot_extend_a_mission() {
     let mut world = World::with_runner();
     let mission = world.start_mission(brief());
-    let spend = || MissionAct::Spend(1, Text::lossy("a domain"));
+    let spend = || MissionAct::Spend { amount: 1, purpose: Text::lossy("a domain") };
     let foreign = world.act_command(OTHER_AGENT, "other", mission, spend());
     assert_eq!(world.refused(foreign), Refusal::Unauthorized);
     let assign = || MissionAct::Assign(id("other"));
@@ -115,7 +115,7 @@ fn ksp_g9_a_contact_cannot_give_the_work_away() {
 pub(crate) fn prd_n14_a_repeat_with_an_old_head_changes_nothing() {
     let mut world = World::with_runner();
     let mission = world.start_mission(brief());
-    let spend = || MissionAct::Spend(60, Text::lossy("a domain"));
+    let spend = || MissionAct::Spend { amount: 60, purpose: Text::lossy("a domain") };
     let first = world.act_command(AGENT, "agent", mission, spend());
     let second = world.act_command(AGENT, "agent", mission, spend());
     world.ok(first.clone());
@@ -218,8 +218,8 @@ fn a_person_ends_a_mission_that_has_too_many_events() {
     let mission = world.start_mission(short_brief());
     let missions = world.state.authority.missions.as_mut();
     let live = missions.and_then(|it| it.live.get_mut(&mission));
-    live.expect("the mission must be live").head = MISSION_EVENTS_MAX;
-    let spend = MissionAct::Spend(1, Text::lossy("a domain"));
+    live.expect("the mission must be live").event_number = MISSION_EVENTS_MAX;
+    let spend = MissionAct::Spend { amount: 1, purpose: Text::lossy("a domain") };
     let refusal = refused_act(&mut world, mission, spend);
     assert_eq!(refusal, Refusal::LimitExceeded);
     let cancelled = MissionDecision::Close(MissionDisposition::Cancelled);

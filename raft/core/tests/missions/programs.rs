@@ -74,9 +74,9 @@ fn a_red_refuses_a_reservation_and_records_what_was_used() {
 fn the_end_of_the_budget_ends_the_run_and_calls_a_founder() {
     for (phase, service) in [(RunPhase::Executing, "worker"), (RunPhase::Review, "reviewer")] {
         let mut world = run_in(phase);
-        assert_eq!(world.report_as("fallback", RunAct::OverBudget(500)), Err(Refusal::WrongState));
-        world.report_as(service, RunAct::OverBudget(500)).unwrap();
-        assert_eq!((ends(&world), stall(&world)), (vec![RunEnd::OverBudget], Some(Stall::OverBudget)));
+        assert_eq!(world.report_as("fallback", RunAct::OverBudget { needed: 500 }), Err(Refusal::WrongState));
+        world.report_as(service, RunAct::OverBudget { needed: 500 }).unwrap();
+        assert_eq!((ends(&world), stall(&world)), (vec![RunEnd::OverBudget], Some(StallCause::OverBudget)));
         assert_eq!(reserve(&mut world, service, 1), Err(Refusal::WrongState));
         alice_says(&mut world, WORK, MissionDecision::Approve);
         world.run_until(phase);
@@ -88,11 +88,11 @@ fn the_end_of_the_budget_ends_the_run_and_calls_a_founder() {
 #[test]
 fn a_limit_in_tokens_calls_a_founder_and_adds_no_budget() {
     let mut world = run_at_level(TEAM_LEVEL - 1, RunPhase::Executing);
-    assert_eq!(world.report_as("worker", RunAct::OverBudget(0)), Err(Refusal::Incomplete));
+    assert_eq!(world.report_as("worker", RunAct::OverBudget { needed: 0 }), Err(Refusal::Incomplete));
     world.raise_level(LATEST_LEVEL);
     let budget = world.mission(WORK).budget;
-    world.report_as("worker", RunAct::OverBudget(0)).unwrap();
-    assert_eq!((ends(&world), stall(&world)), (vec![RunEnd::OverBudget], Some(Stall::OverBudget)));
+    world.report_as("worker", RunAct::OverBudget { needed: 0 }).unwrap();
+    assert_eq!((ends(&world), stall(&world)), (vec![RunEnd::OverBudget], Some(StallCause::OverBudget)));
     alice_says(&mut world, WORK, MissionDecision::Approve);
     world.run_until(RunPhase::Executing);
     assert_eq!(world.mission(WORK).budget, budget);
@@ -105,8 +105,8 @@ fn the_members_of_a_panel_share_the_budget() {
     let (panel, all) = (panel(&world), RunAct::Reserve(meter("first", left(&world))));
     world.report_about(panel, "worker", all.clone()).unwrap();
     assert_eq!(world.report_about(panel, "fallback", all), Err(Refusal::BudgetExceeded));
-    world.report_about(panel, "fallback", RunAct::OverBudget(1)).unwrap();
-    assert_eq!(stall(&world), Some(Stall::OverBudget));
+    world.report_about(panel, "fallback", RunAct::OverBudget { needed: 1 }).unwrap();
+    assert_eq!(stall(&world), Some(StallCause::OverBudget));
 }
 
 #[test]
@@ -114,7 +114,7 @@ fn a_reviewer_calls_a_founder_after_its_last_try() {
     let mut world = run_in(RunPhase::Review);
     let run = world.last_run().id;
     fail_all_tries(&mut world, run, "reviewer");
-    assert_eq!((ends(&world), stall(&world)), (vec![RunEnd::NoVerdict], Some(Stall::NoVerdict)));
+    assert_eq!((ends(&world), stall(&world)), (vec![RunEnd::NoVerdict], Some(StallCause::NoVerdict)));
     alice_says(&mut world, WORK, MissionDecision::Approve);
     world.run_until(RunPhase::Review);
     assert_eq!(duties(&world, "reviewer"), [DutyKind::Review]);
@@ -133,7 +133,7 @@ fn a_panel_goes_on_without_a_failed_member_while_two_are_left() {
             assert_eq!(duties(&world, "worker"), [DutyKind::Reveal]);
         } else {
             fail_all_tries(&mut world, panel, "fallback");
-            assert_eq!(stall(&world), Some(Stall::NoVerdict));
+            assert_eq!(stall(&world), Some(StallCause::NoVerdict));
         }
     }
 }
@@ -147,9 +147,9 @@ fn the_review_of_a_release_has_a_budget_and_a_last_try() {
     assert_eq!(reserve(&mut world), Err(Refusal::WrongState), "the gates come first");
     world.pass_release_gates();
     assert_eq!(reserve(&mut world), Err(Refusal::BudgetExceeded));
-    world.report_about(review, "reviewer", RunAct::OverBudget(50)).unwrap();
+    world.report_about(review, "reviewer", RunAct::OverBudget { needed: 50 }).unwrap();
     alice_says(&mut world, WORK, MissionDecision::Approve);
     reserve(&mut world).unwrap();
     fail_all_tries(&mut world, review, "reviewer");
-    assert_eq!(stall(&world), Some(Stall::NoVerdict));
+    assert_eq!(stall(&world), Some(StallCause::NoVerdict));
 }

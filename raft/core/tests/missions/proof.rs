@@ -1,6 +1,6 @@
 //! What proves a step: readbacks, gate receipts and landings.
 
-use redlatch_types::{Envelope, Scope};
+use redlatch_types::{Envelope, SignatureScope};
 
 use super::*;
 
@@ -19,7 +19,7 @@ pub(crate) fn ksp_g2_a_readback_proves_only_its_contract_scope_and_moment() {
     type Change = fn(&mut Readback);
     let cases: [(Change, Refusal); 7] = [
         (|it| it.mission = it.mission.next(), Refusal::StaleHead),
-        (|it| it.head -= 1, Refusal::StaleHead),
+        (|it| it.event_number -= 1, Refusal::StaleHead),
         (|it| it.scope_digest = digest("another scope"), Refusal::StaleScope),
         (|it| it.contract_digest = digest("another contract"), Refusal::StaleScope),
         (|it| it.resolved_place = id("elsewhere"), Refusal::Unauthorized),
@@ -80,8 +80,8 @@ fn prd_n16_refuses_a_revoked_runner_and_a_readback_for_another_organism() {
         record = Some(it.clone());
     });
     let record = record.expect("the readback must be built");
-    let elsewhere = Scope { organism_epoch: 2, ..world.scope() };
-    let signed = Envelope::seal(elsewhere, &key(RUNNER), &record);
+    let elsewhere = SignatureScope { organism_epoch: 2, ..world.scope() };
+    let signed = Envelope::sign(elsewhere, &key(RUNNER), &record);
     let foreign = world.reading(mission, &contract, RunnerEvidence::Readback(signed));
     assert_eq!(world.refused(foreign), Refusal::WrongOrganism);
     let runner = world.governance_mut().subjects.get_mut(&id("runner"));

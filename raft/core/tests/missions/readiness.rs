@@ -67,7 +67,7 @@ pub(crate) fn a_new_readiness_record_asks_for_new_proofs() {
 #[test]
 fn a_mission_that_proves_its_readiness_does_nothing_else() {
     let (mut world, mission) = world_with_draft();
-    let spend = MissionAct::Spend(1, Text::lossy("a domain"));
+    let spend = MissionAct::Spend { amount: 1, purpose: Text::lossy("a domain") };
     let branch = MissionAct::Branch(Box::new(blocker("too-early")));
     for act in [spend, branch, complete()] {
         let refusal = refused_act(&mut world, mission, act);

@@ -182,7 +182,7 @@ fn a_mission_makes_one_step_in_an_entry() {
     let completed = MissionCommand {
         mission,
         // The proof and the step that follows from it come before.
-        head: world.mission(mission).head + 2,
+        event_number: world.mission(mission).event_number + 2,
         act: complete(),
     };
     let completed = world.mission_command(AGENT, "agent", &completed);
@@ -201,7 +201,7 @@ fn only_the_steps_of_a_mission_need_witnesses() {
     let cancelled = world.start_mission(short_brief());
     alice_says(&mut world, cancelled, CANCELLED);
     let steps = world.events.iter().filter_map(|it| match it {
-        Event::Mission(event) if it.needs_witnesses() => Some(event.change.word()),
+        Event::Mission { record: event } if it.needs_witnesses() => Some(event.change.word()),
         _ => None,
     });
     let steps: Vec<&str> = steps.collect();

@@ -19,7 +19,7 @@ fn recorded_mission() -> World {
     open(&mut world, first, &blocker("flaky-test"));
     open(&mut world, first, &blocker("full-disk"));
     solve(&mut world, first);
-    alice_says(&mut world, first, MissionDecision::Unblock(1));
+    alice_says(&mut world, first, MissionDecision::Unblock { branch: 1 });
     prove_tests(&mut world, first);
     let red = Outbox::new().red(&world, &RedScope::Mission(first.id()));
     let latch = world.latch(red);
@@ -27,7 +27,7 @@ fn recorded_mission() -> World {
     world.stop(latch);
     world.make_change(reset(&[1]));
     prove_reset(&mut world, first);
-    world.act(first, MissionAct::Park(1));
+    world.act(first, MissionAct::Park { branch: 1 });
     world.act(first, complete());
     assert_eq!(slot(&world), Some(second));
     world.confirm_records(1);

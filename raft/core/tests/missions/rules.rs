@@ -3,7 +3,7 @@
 
 use redlatch_journal::Authority;
 use redlatch_journal::authority::{EffectStage, TransactionStage};
-use redlatch_journal::mission::{Mission, Position};
+use redlatch_journal::mission::{Mission, MissionPosition};
 use redlatch_types::IntentDigest;
 use redlatch_types::limits::{MISSION_BRANCHES_MAX, MISSION_NESTED_BRANCHES_MAX, MISSIONS_LIVE_MAX};
 
@@ -35,12 +35,12 @@ pub(crate) fn check_state(authority: &Authority) {
 pub(crate) fn check_event(before: &Authority, event: &MissionEventRecord, after: &Authority) {
     let number = event.mission;
     let live = before.mission(number);
-    let head = live.map_or(0, |it| it.head);
-    assert_eq!(event.head, head + 1, "the heads must have no gap");
+    let head = live.map_or(0, |it| it.event_number);
+    assert_eq!(event.event_number, head + 1, "the heads must have no gap");
     if event.change.is_positive() {
         assert_eq!(before.mission_stopped_by(number), None, "a RED stops it");
         let scope = RedScope::Mission(number.id());
-        let mut grounds = before.grounds.values();
+        let mut grounds = before.stops.values();
         let is_frozen = grounds.any(|it| it.scopes.contains(&scope));
         assert!(!is_frozen, "a RED names it");
     }
@@ -54,7 +54,7 @@ pub(crate) fn check_event(before: &Authority, event: &MissionEventRecord, after:
             let is_done = |stage: &EffectStage| matches!(stage, EffectStage::Done(_));
             assert!(has_effect(before, *intent, is_done), "no gate reported it");
         }
-        MissionChange::Advanced(restarts) => {
+        MissionChange::Advanced { restarts } => {
             let after = after.mission(number).expect("the mission must stay live");
             check_advance(live.expect("it must be live"), *restarts, after);
         }
@@ -68,7 +68,7 @@ fn check_end(before: &Authority, number: MissionNumber, packet: &MissionEnd) {
     let id = Some(number.id());
     let own = before.intents.iter();
     let mut own = own.filter(|(_, it)| it.intent.mission_id == id);
-    let is_claimed = |stage: &EffectStage| matches!(stage, EffectStage::Claimed(..));
+    let is_claimed = |stage: &EffectStage| matches!(stage, EffectStage::Claimed { .. });
     let is_open = own.any(|(intent, _)| has_effect(before, *intent, is_claimed));
     assert!(!is_open, "the outcome of an effect is open");
     if packet.disposition == MissionDisposition::Complete {
@@ -80,7 +80,7 @@ fn check_end(before: &Authority, number: MissionNumber, packet: &MissionEnd) {
 /// Whether an effect of this intent is at such a stage.
 fn has_effect(state: &Authority, intent: IntentDigest, at: impl Fn(&EffectStage) -> bool) -> bool {
     state.transactions.values().any(|it| match &it.stage {
-        TransactionStage::Committed(marker, stage) => marker.intent_digest == intent && at(stage),
+        TransactionStage::Committed { marker, effect: stage } => marker.intent_digest == intent && at(stage),
         TransactionStage::Prepared => false,
     })
 }
@@ -101,7 +101,7 @@ fn check_advance(before: &Mission, restarts: bool, after: &Mission) {
         assert_eq!(returned.attempt, interrupted.attempt + 1);
         assert_eq!(returned.claim, None);
     } else {
-        let expected = Position { heads: None, ..interrupted.clone() };
+        let expected = MissionPosition { tips: None, ..interrupted.clone() };
         assert_eq!(*returned, expected);
     }
 }

@@ -24,8 +24,8 @@ pub(super) fn run_at_level(level: u64, phase: RunPhase) -> World {
 /// Why each run without a landing has ended.
 pub(super) fn ends(world: &World) -> Vec<RunEnd> {
     let end = |event: &Event| match event {
-        Event::Mission(it) => match it.change {
-            MissionChange::Run(_, RunChange::Ended(end, _)) => Some(end),
+        Event::Mission { record: it } => match it.change {
+            MissionChange::Run { change: RunChange::Ended { end, .. }, .. } => Some(end),
             _ => None,
         },
         _ => None,
@@ -34,9 +34,9 @@ pub(super) fn ends(world: &World) -> Vec<RunEnd> {
 }
 
 /// Why the journal waits for a founder.
-pub(super) fn stall(world: &World) -> Option<Stall> {
+pub(super) fn stall(world: &World) -> Option<StallCause> {
     let asked = world.mission(WORK).current_contract()?.digest;
-    Stall::ALL.iter().copied().find(|it| it.digest() == asked)
+    StallCause::ALL.iter().copied().find(|it| it.digest() == asked)
 }
 
 pub(super) fn duties(world: &World, subject: &str) -> Vec<DutyKind> {
@@ -46,7 +46,7 @@ pub(super) fn duties(world: &World, subject: &str) -> Vec<DutyKind> {
 
 /// The number that the next event of the mission gets, as a packet names it.
 pub(super) fn next_event(world: &World) -> (MissionNumber, u64) {
-    (WORK, world.mission(WORK).head + 1)
+    (WORK, world.mission(WORK).event_number + 1)
 }
 
 /// Starts the last run, and returns the earlier events in its packet.
@@ -56,7 +56,7 @@ pub(super) fn sources(world: &mut World) -> Vec<(MissionNumber, u64)> {
 }
 
 pub(super) fn failure(end: RunEnd) -> RunAct {
-    RunAct::Fail(end, Debrief::default())
+    RunAct::Fail { end, debrief: Debrief::default() }
 }
 
 pub(super) fn take_over(world: &mut World) -> Result<(), Refusal> {
@@ -93,8 +93,8 @@ fn a_founder_answers_for_the_checkout_of_a_lost_worker() {
     let mut world = run_in(RunPhase::Landed);
     alice_says(&mut world, WORK, MissionDecision::Approve);
     world.pass_seconds(RUN_GRACE_SECONDS);
-    alice_says(&mut world, WORK, MissionDecision::Unblock(1));
-    assert_eq!(stall(&world), Some(Stall::Cleanup));
+    alice_says(&mut world, WORK, MissionDecision::Unblock { branch: 1 });
+    assert_eq!(stall(&world), Some(StallCause::Cleanup));
     alice_says(&mut world, WORK, MissionDecision::Approve);
     take_over(&mut world).unwrap();
     world.act_as("fallback", complete()).unwrap();
@@ -120,7 +120,7 @@ fn refuses_work_without_a_required_check_or_an_independent_reviewer() {
 #[test]
 fn prd_n05_only_the_named_worker_reports_and_only_what_it_can_know() {
     let mut world = run_in(RunPhase::Dispatching);
-    for act in [RunAct::Start(world.run_base()), run_result(2), failure(RunEnd::Refused)] {
+    for act in [RunAct::Start { base: world.run_base() }, run_result(2), failure(RunEnd::Refused)] {
         for subject in ["runner", "reviewer", "fallback", "agent"] {
             assert_eq!(world.report_as(subject, act.clone()), Err(Refusal::Unauthorized));
         }
@@ -135,7 +135,7 @@ fn prd_n05_only_the_named_worker_reports_and_only_what_it_can_know() {
 pub(crate) fn prd_n06_an_execution_has_one_start_and_one_result() {
     let mut world = run_in(RunPhase::Dispatching);
     assert_eq!(world.report_as("worker", run_result(2)), Err(Refusal::WrongState));
-    for act in [RunAct::Start(world.run_base()), run_result(2)] {
+    for act in [RunAct::Start { base: world.run_base() }, run_result(2)] {
         world.report_as("worker", act.clone()).unwrap();
         let repeat = world.apply_bytes(world.entries.last().unwrap().clone());
         assert!(repeat[0].reply.is_ok() && repeat[0].events.is_empty());
@@ -154,7 +154,7 @@ pub(crate) fn prd_n20_only_a_confirmed_reviewer_judges_the_checked_commit_once()
     assert_eq!(world.review_as("other", approve), Err(Refusal::Unauthorized));
     let run = world.last_run();
     for (commit, packet) in [(world.run_base(), run.packet.unwrap().digest()), (run.commit.unwrap(), Digest::ZERO)] {
-        let act = RunAct::Review(commit, packet, review_answer(approve));
+        let act = RunAct::Review { commit, packet_digest: packet, answer: review_answer(approve) };
         assert_eq!(world.report_as("reviewer", act), Err(Refusal::CandidateMismatch));
     }
     world.run_until(RunPhase::MergeWait);
@@ -191,7 +191,7 @@ pub(crate) fn refuses_a_result_for_an_old_attempt_and_an_empty_change() {
     world.run_until(RunPhase::Executing);
     assert_eq!(world.report_about(old, "worker", run_result(2)), Err(Refusal::StaleScope));
     for commit in [world.run_base(), Bytes::default()] {
-        let empty = RunAct::Deliver(commit, Debrief::default());
+        let empty = RunAct::Deliver { commit, debrief: Debrief::default() };
         assert_eq!(world.report_as("worker", empty), Err(Refusal::UnlandableCandidate));
     }
 }
@@ -239,7 +239,7 @@ fn a_rate_limit_no_progress_or_two_failures_give_the_work_to_the_fallback() {
 fn a_moved_base_starts_a_new_attempt_on_the_new_head() {
     for phase in [RunPhase::Executing, RunPhase::MergeWait] {
         let mut world = run_in(phase);
-        let old_start = RunAct::Start(world.run_base());
+        let old_start = RunAct::Start { base: world.run_base() };
         let other = world.checked(world.proposal("other", MAIN, 1, 99), |_| {});
         let intent = world.freeze_as("other", &other).unwrap();
         world.finish_landing(intent);
@@ -261,7 +261,7 @@ fn a_reviewer_that_always_asks_for_changes_leads_to_a_founder() {
     request_change(&mut world);
     request_change(&mut world);
     alice_says(&mut world, WORK, MissionDecision::Decline);
-    assert_eq!(stall(&world), Some(Stall::Attempts));
+    assert_eq!(stall(&world), Some(StallCause::Attempts));
     assert_eq!(world.last_run().phase, RunPhase::Archived);
     alice_says(&mut world, WORK, MissionDecision::Approve);
     assert_eq!(world.last_run().attempt, 4);
@@ -275,7 +275,7 @@ fn a_rejection_calls_a_founder_who_may_have_ordered_the_work() {
     let agent = world.governance_mut().subjects.get_mut(&id("agent"));
     agent.unwrap().person = Some(id("alice"));
     world.review_as("reviewer", ReviewVerdict::Reject).unwrap();
-    assert_eq!(stall(&world), Some(Stall::Rejected));
+    assert_eq!(stall(&world), Some(StallCause::Rejected));
     alice_says(&mut world, WORK, MissionDecision::Approve);
     assert_eq!(world.last_run().phase, RunPhase::Dispatching);
 }
@@ -283,11 +283,11 @@ fn a_rejection_calls_a_founder_who_may_have_ordered_the_work() {
 #[test]
 pub(crate) fn a_budget_that_ends_during_a_run_prevents_only_the_next_one() {
     let mut world = run_in(RunPhase::Executing);
-    let spend = |amount| MissionAct::Spend(amount, Text::lossy("tokens"));
+    let spend = |amount| MissionAct::Spend { amount, purpose: Text::lossy("tokens") };
     assert_eq!(world.act_as("worker", spend(91)), Err(Refusal::BudgetExceeded));
     world.act_as("worker", spend(90)).unwrap();
     request_change(&mut world);
-    assert_eq!(stall(&world), Some(Stall::Budget));
+    assert_eq!(stall(&world), Some(StallCause::Budget));
     alice_says(&mut world, WORK, MissionDecision::Approve);
     let mission = world.mission(WORK);
     assert_eq!((mission.spent, mission.budget), (110, 130));
@@ -307,7 +307,7 @@ fn the_worker_claims_a_later_command_and_its_failure_calls_a_founder() {
         unreachable!();
     };
     world.ok(world.reading(WORK, &brief.steps[1], RunnerEvidence::Failure(receipt)));
-    assert_eq!(stall(&world), Some(Stall::FailedStep));
+    assert_eq!(stall(&world), Some(StallCause::FailedStep));
     alice_says(&mut world, WORK, MissionDecision::Approve);
     assert_eq!(duties(&world, "worker"), [DutyKind::Clean, DutyKind::Claim]);
 }

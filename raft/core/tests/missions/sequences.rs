@@ -10,7 +10,7 @@ use proptest::prelude::*;
 use proptest::test_runner::{RngAlgorithm, TestRng, TestRunner};
 use redlatch_journal::State;
 use redlatch_journal::mission::Mission;
-use redlatch_types::event::{Accepted, Event};
+use redlatch_types::event::{Acceptance, Event};
 use redlatch_types::{Bytes, LatchNumber, MarkerNumber, SubjectId, TransactionId};
 
 use super::rules::{check_event, check_state};
@@ -66,7 +66,7 @@ impl RandomRun {
     }
 
     /// Applies a command. `None` if it is refused, which must change nothing.
-    fn apply(&mut self, command: RawCommand) -> Option<Accepted> {
+    fn apply(&mut self, command: RawCommand) -> Option<Acceptance> {
         self.sent_commands.push(command.clone());
         let before = self.world.state.authority.clone();
         let outcome = self.world.apply(command);
@@ -85,19 +85,19 @@ impl RandomRun {
     }
 
     /// An act of the agent that does the work.
-    fn act(&mut self, mission: MissionNumber, act: MissionAct) -> Option<Accepted> {
+    fn act(&mut self, mission: MissionNumber, act: MissionAct) -> Option<Acceptance> {
         let agent = self.world.state.authority.mission(mission)?.agent.clone();
         let n = key_of(&agent);
         let command = self.world.act_command(n, agent.as_str(), mission, act);
         self.apply(command)
     }
 
-    fn alice(&mut self, mission: MissionNumber, decision: MissionDecision) -> Option<Accepted> {
+    fn alice(&mut self, mission: MissionNumber, decision: MissionDecision) -> Option<Acceptance> {
         let answer = self.world.alice_answers(mission, decision);
         self.apply(answer)
     }
 
-    fn step(&mut self, (kind, a, b): CommandChoice) -> Option<Accepted> {
+    fn step(&mut self, (kind, a, b): CommandChoice) -> Option<Acceptance> {
         match kind % 16 {
             0 => self.propose(),
             1 => {
@@ -144,7 +144,7 @@ impl RandomRun {
         }
     }
 
-    fn propose(&mut self) -> Option<Accepted> {
+    fn propose(&mut self) -> Option<Acceptance> {
         let missions = self.world.state.authority.missions.as_ref();
         let number = missions.map_or(MissionNumber(0), |it| it.last).next();
         let brief = match number.0.is_multiple_of(2) {
@@ -166,7 +166,7 @@ impl RandomRun {
     }
 
     /// Does what the current contract of a mission needs.
-    fn prove(&mut self, number: MissionNumber, mission: &Mission, b: u8) -> Option<Accepted> {
+    fn prove(&mut self, number: MissionNumber, mission: &Mission, b: u8) -> Option<Acceptance> {
         let Some(contract) = contract_of(mission) else {
             return self.alice(number, MissionDecision::Approve);
         };
@@ -194,7 +194,7 @@ impl RandomRun {
 
     /// Lands the next commit, for the mission's agent or for no mission. Every fourth effect keeps
     /// its outcome open.
-    fn land(&mut self, mission: Option<MissionNumber>, b: u8) -> Option<Accepted> {
+    fn land(&mut self, mission: Option<MissionNumber>, b: u8) -> Option<Acceptance> {
         let live = mission.and_then(|it| self.world.state.authority.mission(it));
         let agent = live.map_or(id("agent"), |it| it.agent.clone());
         let governance = self.world.governance();
@@ -213,18 +213,18 @@ impl RandomRun {
         proposal.mission_id = mission.map(MissionNumber::id);
         let (n, name) = (key_of(&agent), agent.as_str());
         let command = self.world.freeze_command(n, name, &proposal);
-        let Accepted::Frozen(digest) = self.apply(command)? else {
+        let Acceptance::Frozen(digest) = self.apply(command)? else {
             return None;
         };
         let authorization = self.world.authorization(digest, &approvals());
         let authorize = RawCommand::Authorize(Box::new(authorization));
-        let Accepted::Authorized(capability) = self.apply(authorize)? else {
+        let Acceptance::Authorized(capability) = self.apply(authorize)? else {
             return None;
         };
-        let Accepted::Prepared(id) = self.apply(RawCommand::Prepare(digest, capability))? else {
+        let Acceptance::Prepared(id) = self.apply(RawCommand::Prepare { intent_digest: digest, capability_id: capability })? else {
             return None;
         };
-        let Accepted::Committed(marker) = self.apply(RawCommand::Commit(id))? else {
+        let Acceptance::Committed(marker) = self.apply(RawCommand::Commit(id))? else {
             return None;
         };
         let claim = self.world.claim(id, marker);
@@ -237,12 +237,12 @@ impl RandomRun {
         self.report(effect)
     }
 
-    fn report(&mut self, (id, marker, commit): OpenEffect) -> Option<Accepted> {
+    fn report(&mut self, (id, marker, commit): OpenEffect) -> Option<Acceptance> {
         let outcome = self.world.outcome(id, marker, OutcomeKind::Done, commit);
         self.apply(outcome)
     }
 
-    fn open_branch(&mut self, a: u8, b: u8) -> Option<Accepted> {
+    fn open_branch(&mut self, a: u8, b: u8) -> Option<Acceptance> {
         let (number, _) = self.slot()?;
         let branch = match a % 3 {
             0 => question(),
@@ -251,20 +251,20 @@ impl RandomRun {
         self.act(number, MissionAct::Branch(Box::new(branch)))
     }
 
-    fn change_branch(&mut self, a: u8) -> Option<Accepted> {
+    fn change_branch(&mut self, a: u8) -> Option<Acceptance> {
         let (number, mission) = self.slot()?;
         let branch = mission.branches.keys().next().copied()?;
         match a % 3 {
-            0 => self.act(number, MissionAct::Enter(branch)),
-            1 => self.act(number, MissionAct::Park(branch)),
+            0 => self.act(number, MissionAct::Enter { branch }),
+            1 => self.act(number, MissionAct::Park { branch }),
             _ => {
                 let active = mission.path.last()?.branch?;
-                self.alice(number, MissionDecision::Unblock(active))
+                self.alice(number, MissionDecision::Unblock { branch: active })
             }
         }
     }
 
-    fn red(&mut self, a: u8) -> Option<Accepted> {
+    fn red(&mut self, a: u8) -> Option<Acceptance> {
         let (number, _) = self.slot()?;
         let scope = match a % 4 {
             0 => RedScope::Subject(id("other")),
@@ -272,18 +272,18 @@ impl RandomRun {
         };
         let red = self.outbox.red(&self.world, &scope);
         let accepted = self.apply(red)?;
-        if let Accepted::Latched(numbers) = &accepted {
+        if let Acceptance::Latched(numbers) = &accepted {
             self.latches.extend(numbers);
         }
         Some(accepted)
     }
 
     /// Completes all stops and resets everything that they froze.
-    fn reset(&mut self) -> Option<Accepted> {
+    fn reset(&mut self) -> Option<Acceptance> {
         for latch in std::mem::take(&mut self.latches) {
             self.world.stop(latch);
         }
-        let grounds = self.world.state.authority.grounds.keys();
+        let grounds = self.world.state.authority.stops.keys();
         let grounds: Vec<u64> = grounds.map(|it| it.0).collect();
         if !grounds.is_empty() {
             self.world.make_change(reset(&grounds));
@@ -291,7 +291,7 @@ impl RandomRun {
         None
     }
 
-    fn complete_or_close(&mut self, a: u8) -> Option<Accepted> {
+    fn complete_or_close(&mut self, a: u8) -> Option<Acceptance> {
         let (number, _) = self.slot()?;
         match a % 8 {
             0 => {
@@ -304,7 +304,7 @@ impl RandomRun {
 }
 
 fn is_audit(event: &Event) -> bool {
-    matches!(event, Event::Refused(..))
+    matches!(event, Event::Refused { .. })
 }
 
 /// Runs the steps and checks everything. Adds the kinds of the missions' changes to `reached`.
@@ -318,7 +318,7 @@ fn run_steps(steps: &[CommandChoice], reached: &mut BTreeSet<&'static str>) {
     for leaf in &run.world.leaves {
         let before = replayed.authority.clone();
         let event = replayed.replay(leaf).expect("every leaf must decode");
-        if let Event::Mission(event) = &event {
+        if let Event::Mission { record: event } = &event {
             check_event(&before, event, &replayed.authority);
             reached.insert(event.change.word());
         }

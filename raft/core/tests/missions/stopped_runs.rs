@@ -21,7 +21,7 @@ pub(crate) fn a_red_ends_a_run_in_each_phase_and_its_reset_dispatches_another() 
             world.latch(Outbox::new().red(&world, &scope));
             assert_eq!(ends(&world), [RunEnd::Stopped], "{scope:?} in {phase}");
             assert!(take_over(&mut world).is_err());
-            assert!(world.report_as("worker", RunAct::Start(world.run_base())).is_err());
+            assert!(world.report_as("worker", RunAct::Start { base: world.run_base() }).is_err());
             let cleaned = world.report_as("worker", RunAct::Clean);
             assert_eq!(cleaned.is_ok(), phase != RunPhase::Dispatching);
             assert_eq!(duties(&world, "worker"), []);
@@ -111,13 +111,13 @@ fn a_recovery_ends_the_run_and_repeats_no_execution_id() {
     let mut world = run_in(RunPhase::Executing);
     let (backup, kept) = (Backup::of(&world), world.last_run().id);
     world.report_as("worker", failure(RunEnd::Lost)).unwrap();
-    let (lost, head) = (world.last_run().id, world.mission(WORK).head);
+    let (lost, head) = (world.last_run().id, world.mission(WORK).event_number);
     backup.recover(&mut world, |_| {});
     assert_eq!(world.mission(WORK).open_run(), None);
     world.pass_seconds(1);
-    let grounds: Vec<_> = world.state.authority.grounds.keys().map(|it| it.0).collect();
+    let grounds: Vec<_> = world.state.authority.stops.keys().map(|it| it.0).collect();
     world.make_change(reset(&grounds));
-    assert_eq!(world.mission(WORK).head, head);
+    assert_eq!(world.mission(WORK).event_number, head);
     world.run_until(RunPhase::Executing);
     for old in [kept, lost] {
         assert_eq!(world.report_about(old, "worker", run_result(2)), Err(Refusal::StaleScope));
@@ -131,7 +131,7 @@ fn a_blocking_branch_and_the_end_of_the_mission_end_a_run() {
     let first = world.last_run().id;
     world.act_as("worker", MissionAct::Branch(Box::new(blocker("any")))).unwrap();
     assert_eq!(ends(&world), [RunEnd::Interrupted]);
-    alice_says(&mut world, WORK, MissionDecision::Unblock(1));
+    alice_says(&mut world, WORK, MissionDecision::Unblock { branch: 1 });
     world.run_until(RunPhase::Executing);
     let run = world.last_run().id;
     alice_says(&mut world, WORK, MissionDecision::Close(MissionDisposition::Cancelled));
@@ -153,7 +153,7 @@ fn a_removed_check_or_reviewer_ends_the_run_and_calls_a_founder() {
             false => ActionPayload::SubjectChange(Box::new(SubjectPayload::Revoke(id("reviewer")))),
         });
         assert_eq!(ends(&world), [RunEnd::StaleScope]);
-        assert_eq!(stall(&world), Some(Stall::Terms));
+        assert_eq!(stall(&world), Some(StallCause::Terms));
     }
 }
 
@@ -167,7 +167,7 @@ fn each_phase_has_a_time_limit() {
         assert_eq!(ends(&world), [RunEnd::TimedOut]);
         match phase < RunPhase::Gate {
             true => assert_eq!(world.last_run().worker, id("fallback")),
-            false => assert_eq!(stall(&world), Some(Stall::Unanswered)),
+            false => assert_eq!(stall(&world), Some(StallCause::Unanswered)),
         }
     }
 }
@@ -177,11 +177,11 @@ fn the_deadline_of_any_step_calls_a_founder_and_begins_again_after_the_answer() 
     for mut step in [work_contract(|_| {}), blocker("any").contract] {
         step.terms.deadline_seconds = Some(30);
         let mut world = World::with_work(step);
-        for answer in [MissionDecision::Unblock(1), MissionDecision::Approve] {
+        for answer in [MissionDecision::Unblock { branch: 1 }, MissionDecision::Approve] {
             world.pass_seconds(29);
             assert_eq!(stall(&world), None);
             world.pass_seconds(1);
-            assert_eq!(stall(&world), Some(Stall::Deadline));
+            assert_eq!(stall(&world), Some(StallCause::Deadline));
             assert_eq!(world.mission(WORK).open_run(), None);
             world.pass_seconds(100);
             alice_says(&mut world, WORK, answer);

@@ -76,7 +76,7 @@ pub(crate) fn only_the_named_gate_carries_a_request_and_another_gate_blocks_noth
     let request = world.ask("agent", 2);
     world.carry_to(request, "build");
     for subject in ["agent", "alice", "gate2"] {
-        for act in [world.build_act(request, |_| {}), QueueAct::Advance(request)] {
+        for act in [world.build_act(request, |_| {}), QueueAct::Advance { request_id: request }] {
             assert_eq!(world.send(subject, &act), Err(Refusal::Unauthorized));
         }
     }
@@ -93,11 +93,11 @@ fn a_second_service_of_the_gate_repeats_no_step() {
         world.carry_to(request, phase);
         assert_eq!(world.send("gate", &build), Err(Refusal::WrongState));
         let leaves = world.leaves.len();
-        world.send("gate", &QueueAct::Advance(request)).unwrap();
+        world.send("gate", &QueueAct::Advance { request_id: request }).unwrap();
         assert_eq!(world.leaves.len(), leaves, "{phase}");
     }
     world.carry_to(request, "landed");
-    assert_eq!(world.send("gate", &QueueAct::Advance(request)), Err(Refusal::UnknownIntent));
+    assert_eq!(world.send("gate", &QueueAct::Advance { request_id: request }), Err(Refusal::UnknownIntent));
 }
 
 #[test]
@@ -106,11 +106,11 @@ pub(crate) fn the_gate_replaces_only_an_undecided_intent() {
     let request = world.ask("agent", 2);
     world.carry_to(request, "authorize");
     let first = world.intent_of(request);
-    world.send("gate", &QueueAct::Retry(request, first)).unwrap();
+    world.send("gate", &QueueAct::Retry { request_id: request, intent: first }).unwrap();
     assert!(!world.state.authority.intents.contains_key(&first));
     for phase in ["prepare", "commit", "claim", "outcome"] {
         world.carry_to(request, phase);
-        assert_eq!(world.send("gate", &QueueAct::Retry(request, world.intent_of(request))), Err(Refusal::WrongState));
+        assert_eq!(world.send("gate", &QueueAct::Retry { request_id: request, intent: world.intent_of(request) }), Err(Refusal::WrongState));
     }
 }
 
@@ -120,7 +120,7 @@ fn a_request_ends_after_too_many_intents() {
     let request = world.ask("agent", 2);
     for _ in 0..REQUEST_INTENTS_MAX {
         world.carry_to(request, "authorize");
-        world.send("gate", &QueueAct::Retry(request, world.intent_of(request))).unwrap();
+        world.send("gate", &QueueAct::Retry { request_id: request, intent: world.intent_of(request) }).unwrap();
     }
     assert_eq!(world.carry_to(request, "refused"), "end");
 }
@@ -129,9 +129,9 @@ fn a_request_ends_after_too_many_intents() {
 pub(crate) fn refuses_a_build_of_another_commit_or_on_another_base() {
     let swap = |ancestor: u8| {
         move |it: &mut CandidateBuild| {
-            let BuildResult::Commit(commit, contents, _) = &mut it.result else { unreachable!() };
+            let BuildResult::Commit { commit, contents, .. } = &mut it.result else { unreachable!() };
             *commit = object(9);
-            contents.listing = Some(Listing { ancestors: vec![object(ancestor)], ..Listing::default() });
+            contents.listing = Some(ContentsListing { ancestors: vec![object(ancestor)], ..ContentsListing::default() });
         }
     };
     // For a rebase, the journal only demands that the contents list the head. Runners and verifiers build it again.

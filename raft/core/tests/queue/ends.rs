@@ -66,7 +66,7 @@ fn a_claimed_landing_ends_only_with_its_outcome() {
         (OutcomeKind::OutcomeUnknown, BASE, "not_moved"),
     ] {
         let (mut world, request) = request_in("outcome");
-        let Some(Event::EffectClaimed(transaction, marker, ..)) = world.events.last().cloned() else {
+        let Some(Event::EffectClaimed { transaction_id: transaction, marker, .. }) = world.events.last().cloned() else {
             panic!("no claim")
         };
         assert_eq!(world.end_request("gate", request, RequestEnd::Refused), Err(Refusal::WrongState));
@@ -187,7 +187,7 @@ fn the_withdrawal_of_an_intent_ends_its_request_and_its_review() {
     let (mut world, request) = request_in("authorize");
     let payload = Withdrawal { intent_digest: world.intent_of(request), reason: Text::default() }.to_canonical();
     let record = world.envelope_record(UNGRANTED, &payload);
-    world.ok(RawCommand::Withdraw(Envelope::seal(world.scope(), &key(OTHER_AGENT), &record), Bytes(payload)));
+    world.ok(RawCommand::Withdraw { envelope: Envelope::sign(world.scope(), &key(OTHER_AGENT), &record), payload: Bytes(payload) });
     assert_eq!(world.phase(request), "withdrawn");
     assert_eq!(world.state.authority.open_intents_of(&id(UNGRANTED)), 0);
     assert_replays(&world);
@@ -208,8 +208,8 @@ fn after_commit_only_the_gate_ends_a_request_and_then_cannot_claim_it() {
 
 /// The gate reports that the push of its last claim has died.
 fn fail_push(world: &mut World) {
-    let claim = world.events.iter().rfind(|it| matches!(it, Event::EffectClaimed(..))).cloned();
-    let Some(Event::EffectClaimed(transaction, marker, ..)) = claim else { panic!("no claim") };
+    let claim = world.events.iter().rfind(|it| matches!(it, Event::EffectClaimed { .. })).cloned();
+    let Some(Event::EffectClaimed { transaction_id: transaction, marker, .. }) = claim else { panic!("no claim") };
     world.ok(world.outcome(transaction, marker, OutcomeKind::Failed, BASE));
 }
 

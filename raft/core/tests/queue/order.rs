@@ -117,7 +117,7 @@ fn agents_that_flood_meet_their_quota_and_take_turns() {
     // No request lists the commit of another one, so none has a parent.
     for request in &turns {
         let contents = LandingContents::new(object(u8::MAX), Some(Vec::new()));
-        world.send("gate", &QueueAct::List(*request, None, contents)).unwrap();
+        world.send("gate", &QueueAct::List { request_id: *request, parent_commit: None, contents }).unwrap();
     }
     assert_eq!(order(&world), turns);
     assert_eq!(turns.into_iter().filter(|it| world.carry(*it).is_ok()).count(), QUEUE_AHEAD_MAX);

@@ -5,12 +5,12 @@ use redlatch_journal::authority::RecordedAnswer;
 use super::super::calls;
 use super::*;
 
-fn rule(owned: Owned, persons: &[&str]) -> OwnerRule {
+fn rule(owned: OwnedTarget, persons: &[&str]) -> OwnerRule {
     OwnerRule { realm: id("repo"), owned, owners: Owners::new(1, persons.iter().map(|it| id(it))) }
 }
 
 fn paths(pattern: &str, persons: &[&str]) -> OwnerRule {
-    rule(Owned::Paths(Text::lossy(pattern)), persons)
+    rule(OwnedTarget::Paths(Text::lossy(pattern)), persons)
 }
 
 fn with_rules(rules: &[OwnerRule]) -> World {
@@ -25,20 +25,20 @@ fn with_paths() -> World {
 }
 
 fn rescope(subject: &str, scopes: &[&str]) -> ActionPayload {
-    let change = SubjectPayload::Rescope(id(subject), scopes.iter().map(|it| id(it)).collect());
+    let change = SubjectPayload::Rescope { subject_id: id(subject), scopes: scopes.iter().map(|it| id(it)).collect() };
     ActionPayload::SubjectChange(Box::new(change))
 }
 
 fn listing(world: &World, contents: LandingContents, changed: &str) -> LandingContents {
     let rules = world.governance().constitution.path_rules(&id("repo"));
-    contents.with_owned(&rules, &Vec::from_iter(changed.split(' ').map(str::to_owned)))
+    contents.with_touched_rules(&rules, &Vec::from_iter(changed.split(' ').map(str::to_owned)))
 }
 
 /// The gate builds a request, and lists these changed paths.
 fn build(world: &mut World, request: Digest, changed: &str) {
     world.carry_to(request, "build");
     let act = world.build_act(request, |it| {
-        if let BuildResult::Commit(_, contents, _) = &mut it.result {
+        if let BuildResult::Commit { contents, .. } = &mut it.result {
             *contents = listing(world, contents.clone(), changed);
         }
     });
@@ -108,7 +108,7 @@ fn the_last_person_who_can_reset_keeps_the_scope_of_the_organism() {
 #[test]
 fn the_level_rises_only_with_an_approver_for_each_realm_and_voids_approvals_outside_a_scope() {
     let mut world = World::with_queue_at(TEAM_LEVEL - 1);
-    let owned = world.amendment(|it| it.set_owner_rules(&[rule(Owned::Realm, &["bob"])]));
+    let owned = world.amendment(|it| it.set_owner_rules(&[rule(OwnedTarget::Realm, &["bob"])]));
     assert_eq!(world.refused_change(owned), Refusal::KernelFloor);
     for person in ["alice", "bob"] {
         world.make_change(rescope(person, &["organism"]));
@@ -126,7 +126,7 @@ fn the_level_rises_only_with_an_approver_for_each_realm_and_voids_approvals_outs
 fn the_owners_of_an_intent_are_a_sentence_at_level_11_and_a_value_afterwards() {
     let at = |level| {
         let mut world = World::with_queue_at(level);
-        world.make_change(world.amendment(|it| it.set_owner_rules(&[rule(Owned::Realm, &["bob"])])));
+        world.make_change(world.amendment(|it| it.set_owner_rules(&[rule(OwnedTarget::Realm, &["bob"])])));
         let digest = direct(&mut world, Some("a"));
         let intent = world.intent(digest);
         world.raise_level(limits::LATEST_LEVEL);
@@ -213,7 +213,7 @@ fn a_gate_cannot_avoid_the_verifiers_by_calling_a_change_too_large() {
     let request = world.ask_with("agent", 2, |it| it.method = LandingMethod::Exact).unwrap();
     build(&mut world, request, "a");
     world.carry_to(request, "authorize");
-    world.send("gate", &QueueAct::TooLarge(request, world.intent_of(request), Text::lossy("2 MB"))).unwrap();
+    world.send("gate", &QueueAct::TooLarge { request_id: request, intent: world.intent_of(request), limit: Text::lossy("2 MB") }).unwrap();
     assert!(world.carry_to(request, "authorize").contains("persons"));
     let intent = world.intent_of(request);
     assert_eq!(decide(&mut world, intent, &[]), Err(Refusal::InsufficientQuorum));
@@ -222,7 +222,7 @@ fn a_gate_cannot_avoid_the_verifiers_by_calling_a_change_too_large() {
 
 #[test]
 fn owners_decide_the_landing_of_a_mission_and_a_call_on_their_resource() {
-    let mut world = with_rules(&[paths("*", &["bob"]), rule(Owned::Resources(Text::lossy("calls/pay")), &["bob"])]);
+    let mut world = with_rules(&[paths("*", &["bob"]), rule(OwnedTarget::Resources(Text::lossy("calls/pay")), &["bob"])]);
     for (resource, expected) in [("calls/pay/refund", "1 of bob"), ("calls/mail", "HUMAN")] {
         let call = freeze_call(&mut world, resource);
         assert_eq!(deciders(&world, call), expected);
@@ -236,7 +236,7 @@ fn owners_decide_the_landing_of_a_mission_and_a_call_on_their_resource() {
 #[test]
 fn owners_say_how_an_unknown_effect_has_ended() {
     let owned = [("calls/pay", "alice"), ("refs/", "alice"), ("calls/mail", "bob")];
-    let rules = owned.map(|(prefix, person)| rule(Owned::Resources(Text::lossy(prefix)), &[person]));
+    let rules = owned.map(|(prefix, person)| rule(OwnedTarget::Resources(Text::lossy(prefix)), &[person]));
     for (call, expected) in [(Some("calls/pay"), "1 of alice"), (Some("calls/web"), "HUMAN"), (None, "1 of alice, bob")]
     {
         let mut world = with_rules(&rules);
@@ -286,7 +286,7 @@ fn a_change_that_could_take_a_path_from_its_owners_needs_them() {
 
 #[test]
 fn an_owner_without_the_scope_of_the_organism_consents_to_a_new_rule_but_does_not_decide_it() {
-    let mut world = with_rules(&[rule(Owned::Realm, &["bob"])]);
+    let mut world = with_rules(&[rule(OwnedTarget::Realm, &["bob"])]);
     world.make_change(rescope("bob", &["repo"]));
     let intent = world.freeze_change(world.amendment(|it| it.set_owner_rules(&[])));
     assert_eq!(world.state.authority.awaited_persons(intent), ["alice", "bob"].map(id::<SubjectId>));
@@ -301,7 +301,7 @@ fn a_person_cannot_name_themselves_an_owner_to_speak_for_the_realm() {
     let pay = paths("/pay/", &["bob"]);
     for (current, added, expected) in [
         (vec![pay.clone()], paths("/unused/", &["alice"]), "1 of bob"),
-        (vec![pay, paths("/web/", &["alice"])], rule(Owned::Realm, &["alice"]), "1 of alice, bob"),
+        (vec![pay, paths("/web/", &["alice"])], rule(OwnedTarget::Realm, &["alice"]), "1 of alice, bob"),
     ] {
         let mut world = with_rules(&current);
         let next = [current, vec![added]].concat();
@@ -312,7 +312,7 @@ fn a_person_cannot_name_themselves_an_owner_to_speak_for_the_realm() {
 
 #[test]
 fn the_owner_of_a_path_speaks_for_a_realm_whose_owner_is_revoked() {
-    let mut world = with_rules(&[rule(Owned::Realm, &["alice"]), paths("/pay/", &["bob"])]);
+    let mut world = with_rules(&[rule(OwnedTarget::Realm, &["alice"]), paths("/pay/", &["bob"])]);
     world.make_change(ActionPayload::SubjectChange(Box::new(SubjectPayload::Revoke(id("alice")))));
     let intent = world.freeze_change(enrol(new_subject("sam", NEW_KEY)));
     assert_eq!(deciders(&world, intent), "1 of bob");
@@ -324,9 +324,9 @@ fn the_gate_builds_again_if_its_list_is_for_other_rules() {
     let request = world.ask("agent", 2);
     world.carry_to(request, "build");
     let stale = world.build_act(request, |it| {
-        if let BuildResult::Commit(_, contents, _) = &mut it.result {
+        if let BuildResult::Commit { contents, .. } = &mut it.result {
             let reordered = world.governance().constitution.owner_rules().into_iter().rev();
-            *contents = contents.clone().with_owned(&PathRules::new(reordered), &[]);
+            *contents = contents.clone().with_touched_rules(&PathRules::new(reordered), &[]);
         }
     });
     assert_eq!(world.send("gate", &stale), Err(Refusal::WrongState));
@@ -359,7 +359,7 @@ fn a_runner_cannot_name_owners_at_any_level() {
                 paths_digest: Digest::of(format!("redlatch/v1/note\0{}\0", NoteKind::Owners.word()).as_bytes()),
                 log_digest: None,
                 failure: None,
-                change: Some(rule(Owned::Realm, &["bob"]).note().text),
+                change: Some(rule(OwnedTarget::Realm, &["bob"]).note().text),
             };
             it.check.as_mut().unwrap().old_tests = Some(Box::new(tagged_as_owners));
         });
@@ -373,9 +373,9 @@ fn a_runner_cannot_name_owners_at_any_level() {
 
 #[test]
 fn refuses_owners_who_could_not_approve() {
-    let mut world = with_rules(&[rule(Owned::Realm, &["alice"])]);
+    let mut world = with_rules(&[rule(OwnedTarget::Realm, &["alice"])]);
     for stranger in ["agent", "unknown"] {
-        let change = world.amendment(|it| it.set_owner_rules(&[rule(Owned::Realm, &["alice", stranger])]));
+        let change = world.amendment(|it| it.set_owner_rules(&[rule(OwnedTarget::Realm, &["alice", stranger])]));
         assert_eq!(world.refused_change(change), Refusal::NoApprover);
     }
     let own = world.ask("alice", 2);

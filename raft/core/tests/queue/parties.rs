@@ -6,7 +6,7 @@
 //! So change 6 is a child of change 2. The lowest bit adds no file, so change 3 is a copy of change 2 with another id.
 
 use redlatch_journal::authority::{EffectStage, IntentStage, TransactionStage};
-use redlatch_journal::queue::Entry;
+use redlatch_journal::queue::QueuedRequest;
 
 use super::*;
 
@@ -43,7 +43,7 @@ pub(crate) fn conflict(build: &mut CandidateBuild) {
 
 /// The change applies, but a touched path has another old object.
 pub(crate) fn other_change(build: &mut CandidateBuild) {
-    if let BuildResult::Commit(_, _, change) = &mut build.result {
+    if let BuildResult::Commit { change_digest: change, .. } = &mut build.result {
         *change = digest("another change");
     }
 }
@@ -75,10 +75,10 @@ impl World {
         let signer = private_key(&self.governance_mut().subjects[&id(subject)].public_key);
         let payload = act.to_canonical();
         let record = self.envelope_record(subject, &payload);
-        RawCommand::Queue(Envelope::seal(self.scope(), &signer, &record), Bytes(payload))
+        RawCommand::Queue { envelope: Envelope::sign(self.scope(), &signer, &record), payload: Bytes(payload) }
     }
 
-    pub(crate) fn send(&mut self, subject: &str, act: &QueueAct) -> Result<Accepted, Refusal> {
+    pub(crate) fn send(&mut self, subject: &str, act: &QueueAct) -> Result<Acceptance, Refusal> {
         let command = self.queue_command(subject, act);
         self.apply(command).reply
     }
@@ -100,7 +100,7 @@ impl World {
         let mut request = self.landing_request(change);
         alter(&mut request);
         match self.send(agent, &QueueAct::Request(Box::new(request)))? {
-            Accepted::Queued(request) => Ok(request),
+            Acceptance::Queued { request_id: request } => Ok(request),
             other => panic!("{other:?}"),
         }
     }
@@ -110,10 +110,10 @@ impl World {
     }
 
     pub(crate) fn end_request(&mut self, subject: &str, request: Digest, cause: RequestEnd) -> Result<(), Refusal> {
-        self.send(subject, &QueueAct::End(request, cause, None, vec![Text::lossy("a reason")])).map(drop)
+        self.send(subject, &QueueAct::End { request_id: request, cause, refusal: None, remarks: vec![Text::lossy("a reason")] }).map(drop)
     }
 
-    pub(crate) fn entry(&self, request: Digest) -> &Entry {
+    pub(crate) fn entry(&self, request: Digest) -> &QueuedRequest {
         self.state.authority.request(&request).expect("the request must be open")
     }
 
@@ -124,7 +124,7 @@ impl World {
 
     pub(crate) fn end_of(&self, request: Digest) -> &EndedRequest {
         let end = self.events.iter().find_map(|event| match event {
-            Event::Queue(it, _) if it.request_id == request => it.end(),
+            Event::Queue { record: it, .. } if it.request_id == request => it.end(),
             _ => None,
         });
         end.expect("the request must have ended")
@@ -163,11 +163,11 @@ impl World {
         let commit = live.intent.payload.land()?.new.0[0];
         Some(match &live.stage {
             IntentStage::Frozen => return None,
-            IntentStage::Authorized(it) => ("prepare", RawCommand::Prepare(intent, it.capability.id())),
+            IntentStage::Authorized(it) => ("prepare", RawCommand::Prepare { intent_digest: intent, capability_id: it.capability.id() }),
             IntentStage::InTransaction(id) => match &state.transactions[id].stage {
                 TransactionStage::Prepared => ("commit", RawCommand::Commit(*id)),
-                TransactionStage::Committed(it, EffectStage::Unclaimed) => ("claim", self.claim(*id, it.marker)),
-                TransactionStage::Committed(it, _) => {
+                TransactionStage::Committed { marker: it, effect: EffectStage::Unclaimed } => ("claim", self.claim(*id, it.marker)),
+                TransactionStage::Committed { marker: it, .. } => {
                     ("outcome", self.outcome(*id, it.marker, OutcomeKind::Done, commit))
                 }
             },
@@ -188,21 +188,21 @@ impl World {
             contents = LandingContents::new(contents.tree, Some(vec![head.clone()]));
         }
         let mut build =
-            CandidateBuild { onto, result: BuildResult::Commit(object(commit), contents, Digest::of(&head.0)) };
+            CandidateBuild { onto, result: BuildResult::Commit { commit: object(commit), contents, change_digest: Digest::of(&head.0) } };
         alter(&mut build);
-        QueueAct::Build(request, build)
+        QueueAct::Build { request_id: request, build }
     }
 
     pub(crate) fn build(
         &mut self,
         request: Digest,
         alter: impl FnOnce(&mut CandidateBuild),
-    ) -> Result<Accepted, Refusal> {
+    ) -> Result<Acceptance, Refusal> {
         self.send("gate", &self.build_act(request, alter))
     }
 
     /// The runner reports that the last build has passed, after `alter` has changed the receipt.
-    pub(crate) fn run_check(&mut self, request: Digest, alter: fn(&mut GateReceipt)) -> Result<Accepted, Refusal> {
+    pub(crate) fn run_check(&mut self, request: Digest, alter: fn(&mut GateReceipt)) -> Result<Acceptance, Refusal> {
         let (state, land) = (&self.state.authority, self.entry(request).landing().unwrap());
         let job = state.checks.values().find(|it| it.request.land == land && state.open_check(it).is_some()).unwrap();
         let answer = |it: &mut GateReceipt| {
@@ -228,7 +228,7 @@ impl World {
             unreachable!()
         };
         let confirmation = ChangeConfirmation { intent_digest: named };
-        command.confirmations = keys.iter().map(|it| Envelope::seal(self.scope(), &key(*it), &confirmation)).collect();
+        command.confirmations = keys.iter().map(|it| Envelope::sign(self.scope(), &key(*it), &confirmation)).collect();
         RawCommand::AuthorizeHuman(command)
     }
 
@@ -252,13 +252,13 @@ impl World {
     }
 
     /// The responsible party makes the next step of a request. Checks pass, and Alice approves.
-    pub(crate) fn carry(&mut self, request: Digest) -> Result<Accepted, Refusal> {
+    pub(crate) fn carry(&mut self, request: Digest) -> Result<Acceptance, Refusal> {
         let command = match self.step_of(request).ok_or(Refusal::UnknownIntent)? {
             QueueStep::Behind(_) | QueueStep::Reserved | QueueStep::Forge(_) => return Err(Refusal::NotDue),
             QueueStep::List(above) => {
                 let head = self.entry(request).request.land.new.0[0];
                 let parent = above.as_ref().map_or(0, |it| it.0[0] - BASE);
-                self.queue_command("gate", &QueueAct::List(request, above, contents_of(head, head - BASE, parent)))
+                self.queue_command("gate", &QueueAct::List { request_id: request, parent_commit: above, contents: contents_of(head, head - BASE, parent) })
             }
             QueueStep::Build { .. } | QueueStep::BuildChild { .. } => return self.build(request, |_| {}),
             QueueStep::Checks(_) => return self.run_check(request, |_| {}),
@@ -267,7 +267,7 @@ impl World {
                 self.after_decision(it).map_or_else(|| self.decision_of(it), |it| it.1)
             }
             QueueStep::RequestCheck(_) | QueueStep::Freeze(_) | QueueStep::Drop(_) | QueueStep::End(_) => {
-                self.queue_command("gate", &QueueAct::Advance(request))
+                self.queue_command("gate", &QueueAct::Advance { request_id: request })
             }
         };
         self.apply(command).reply

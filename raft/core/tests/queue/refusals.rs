@@ -58,7 +58,7 @@ fn approved_lines_no_longer_hold_up_other_files_but_still_their_own() {
         let request = world.ask("worker", change);
         world.carry_to(request, "build");
         let with_refused_line = |build: &mut CandidateBuild| {
-            if let BuildResult::Commit(_, contents, _) = &mut build.result {
+            if let BuildResult::Commit { contents, .. } = &mut build.result {
                 let lines = ChangedLines { files: vec![FileLines { path, added: vec![2], removed: Vec::new() }] };
                 let ancestors = contents.ancestors().map(<[_]>::to_vec);
                 *contents = LandingContents::new(contents.tree.clone(), ancestors).with_lines(Some(&lines));
@@ -131,14 +131,14 @@ pub(crate) fn persons_decide_the_next_landing_after_a_failed_rollback() {
         let order = stop_and_undo(&mut world, &mut outbox, &RedScope::Intent(*buried), *buried).remove(0);
         world.ok(world.rollback_report(&order, OutcomeKind::Failed, &object(world.main_head()), GATE));
     }
-    world.make_change(reset(&Vec::from_iter(world.state.authority.grounds.keys().map(|it| it.0))));
+    world.make_change(reset(&Vec::from_iter(world.state.authority.stops.keys().map(|it| it.0))));
     // Asking closes nothing.
     assert_eq!([16, 16].map(|it| relation(&mut world, it)), [Some(DeclineRelation::NotUndone); 2]);
 
     let revert = world.ask("agent", 32);
     world.carry_to(revert, "build");
     let take_back_second = |build: &mut CandidateBuild| {
-        if let BuildResult::Commit(_, contents, _) = &mut build.result {
+        if let BuildResult::Commit { contents, .. } = &mut build.result {
             let lines = ChangedLines { files: vec![FileLines { path: 4, added: Vec::new(), removed: vec![4] }] };
             *contents = contents.clone().with_lines(Some(&lines));
         }
@@ -171,8 +171,8 @@ fn persons_decide_a_landing_without_lines_once_its_repository_has_refused_work()
     let request = world.ask("worker", 4);
     world.carry_to(request, "build");
     let without_lines = |build: &mut CandidateBuild| {
-        if let BuildResult::Commit(_, contents, _) = &mut build.result {
-            contents.listing = Some(Listing::default());
+        if let BuildResult::Commit { contents, .. } = &mut build.result {
+            contents.listing = Some(ContentsListing::default());
         }
     };
     world.build(request, without_lines).unwrap();
@@ -191,8 +191,8 @@ fn a_full_memory_sends_landings_to_persons_until_they_accept_the_loss() {
         let request = world.ask("agent", head - BASE);
         let added = (1_000..).take(CHANGED_LINES_MAX).collect();
         let lines = ChangedLines { files: vec![FileLines { path: 0, added, removed: Vec::new() }] };
-        let contents = LandingContents { listing: Some(Listing::default()), ..contents_of(head, 0, 0) };
-        world.send("gate", &QueueAct::List(request, None, contents.with_lines(Some(&lines)))).unwrap();
+        let contents = LandingContents { listing: Some(ContentsListing::default()), ..contents_of(head, 0, 0) };
+        world.send("gate", &QueueAct::List { request_id: request, parent_commit: None, contents: contents.with_lines(Some(&lines)) }).unwrap();
         world.end_request("alice", request, RequestEnd::Removed).unwrap();
     }
     assert_eq!(relation(&mut world, 4), Some(DeclineRelation::Forgotten));

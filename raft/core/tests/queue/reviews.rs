@@ -161,7 +161,7 @@ fn work_that_a_person_has_sent_back_keeps_all_comments_and_needs_persons_on_any_
     let mut world = World::with_queue();
     let (request, other) = (world.ask("agent", 2), world.ask("worker", 4));
     let comments =
-        |count| QueueAct::End(request, RequestEnd::SentBack, None, vec![Text::lossy("a.txt:1: why?"); count]);
+        |count| QueueAct::End { request_id: request, cause: RequestEnd::SentBack, refusal: None, remarks: vec![Text::lossy("a.txt:1: why?"); count] };
     assert_eq!(world.send("bob", &comments(1)), Err(Refusal::TooEarly));
     world.carry_to(request, "authorize");
     for count in [0, REQUEST_REMARKS_MAX + 1] {
@@ -187,7 +187,7 @@ fn an_approved_change_is_one_case_and_work_that_is_sent_back_is_one_error() {
     world.carry_to(landed.0, "landed");
     world.measure("agent");
     world.end_request("alice", sent_back.0, RequestEnd::SentBack).unwrap();
-    assert!(world.state.authority.evidence.measurings.is_empty(), "the error must void the measurement");
+    assert!(world.state.authority.evidence.measurement_requests.is_empty(), "the error must void the measurement");
     world.alice_declines(declined.1);
     for (_, review) in [landed, sent_back, declined] {
         world.reveal_verdict(review, ReviewVerdict::Approve).unwrap();

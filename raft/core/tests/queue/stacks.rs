@@ -1,6 +1,6 @@
 //! A request knows its own commits and its parent.
 
-use redlatch_journal::queue::{REWRITTEN_COMMITS_MAX, Rewritten};
+use redlatch_journal::queue::{REWRITTEN_COMMITS_MAX, RewrittenLanding};
 
 use super::super::rollback::stop_and_undo;
 use super::*;
@@ -100,7 +100,7 @@ fn an_exact_request_lands_if_it_is_a_fast_forward() {
         [2, 2 + 4, 8].map(|change| world.ask_with("agent", change, |it| it.method = LandingMethod::Exact).unwrap());
     world.carry_to(child, "behind");
     world.carry_to(parent, "landed");
-    let as_it_is = BuildResult::Commit(object(BASE + 6), contents_of(BASE + 6, 6, 2), Digest::ZERO);
+    let as_it_is = BuildResult::Commit { commit: object(BASE + 6), contents: contents_of(BASE + 6, 6, 2), change_digest: Digest::ZERO };
     assert_eq!(world.build(child, |_| {}), Err(Refusal::CandidateMismatch));
     world.build(child, |it| it.result = as_it_is).unwrap();
     world.carry_to(child, "landed");
@@ -116,7 +116,7 @@ fn an_exact_request_lands_if_it_is_a_fast_forward() {
 fn the_memory_of_rewritten_commits_is_bounded() {
     let (mut world, parent, _) = stack();
     let commits = vec![object(200); REWRITTEN_COMMITS_MAX];
-    let oldest = Rewritten { request_id: Digest::ZERO, branch: main_ref(), commits, landed_as: object(201) };
+    let oldest = RewrittenLanding { request_id: Digest::ZERO, branch: main_ref(), commits, landed_as: object(201) };
     world.state.authority.rewritten.push(oldest);
     world.carry_to(parent, "landed");
     assert_eq!(Vec::from_iter(world.state.authority.rewritten.iter().map(|it| it.request_id)), [parent]);
@@ -143,8 +143,8 @@ fn only_a_person_moves_a_request_to_the_front() {
     let [first, second] = [("agent", 2), ("worker", 4)].map(|it| world.ask(it.0, it.1));
     world.carry_to(first, "freeze");
     world.carry_to(second, "behind");
-    assert_eq!(world.send("worker", &QueueAct::Front(second)), Err(Refusal::Unauthorized));
-    world.send("alice", &QueueAct::Front(second)).unwrap();
+    assert_eq!(world.send("worker", &QueueAct::Front { request_id: second }), Err(Refusal::Unauthorized));
+    world.send("alice", &QueueAct::Front { request_id: second }).unwrap();
     world.carry_to(second, "landed");
     assert_eq!(world.main_head(), BASE + 4);
     assert_replays(&world);

@@ -197,7 +197,7 @@ fn persons_decide_a_change_that_is_too_large_and_others_land_meanwhile() {
     let mut world = World::with_queue();
     let (large, other) = (world.ask("agent", 2), world.ask("agent", 4));
     world.carry_to(large, "authorize");
-    let act = |intent| QueueAct::TooLarge(large, intent, Text::lossy("file a has 2 MB"));
+    let act = |intent| QueueAct::TooLarge { request_id: large, intent, limit: Text::lossy("file a has 2 MB") };
     let rejected = world.intent_of(large);
     assert_eq!(world.send("agent", &act(rejected)), Err(Refusal::Unauthorized));
     world.send("gate", &act(rejected)).unwrap();

@@ -2,7 +2,7 @@
 //! the last applied entry. The resulting leaves must equal the stored ones.
 
 use openraft::{EntryPayload, RaftLogReader};
-use redlatch_journal::{Applied, State};
+use redlatch_journal::{EntryResults, State};
 use redlatch_store::{Engine, StorageFault};
 
 use super::{PendingSnapshot, applied_roster, corrupt, tree_head_of};
@@ -134,7 +134,7 @@ impl RebuiltState {
 
     /// Returns the state after this entry, if it can become a snapshot. For that, the entry must end with a StateRoot
     /// leaf, and openraft's membership must equal the roster.
-    fn pending_snapshot_of(&self, log_id: LogId, applied: &Applied) -> Option<PendingSnapshot> {
+    fn pending_snapshot_of(&self, log_id: LogId, applied: &EntryResults) -> Option<PendingSnapshot> {
         let leaf = applied.leaves.last().filter(|_| applied.state_root.is_some())?.clone();
         let roster = applied_roster(&self.state)?;
         if !Seats::of(&roster).equals(self.membership.membership()) {

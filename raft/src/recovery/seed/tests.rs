@@ -80,7 +80,7 @@ fn a_restored_node_signs_which_leaves_come_from_one_server() {
     let mut world = World::founded_by(&genesis);
     assert_eq!(stage_after(&world, recovery_act(&world, |_| {}).envelope()), DeploymentStage::OneServer);
 
-    let grown = DeploymentStage::Grown(world.state.kept().size);
+    let grown = DeploymentStage::Grown(world.state.size_and_root().size);
     let growth = growth_act(&world, |_| {});
     assert_eq!(stage_after(&world, growth.envelope()), grown);
 

@@ -183,7 +183,7 @@ pub fn assert_replays(world: &World) {
     let mut authority = world.state.authority.clone();
     authority.stepped.clear();
     assert_eq!(again.authority, authority);
-    assert_eq!(again.head(), world.state.head());
+    assert_eq!(again.tree_head(), world.state.tree_head());
 }
 
 /// Checks that no event permits a step of an intent whose scope was already frozen.

@@ -111,7 +111,7 @@ pub fn next_root_act(world: &World) -> RootAct {
 pub fn replacing_act(world: &World, change: impl FnOnce(&mut Roster)) -> RootAct {
     let mut act = next_root_act(world);
     change(&mut act.roster);
-    act.record_replacement(&world.governance().roster, world.state.kept(), None, None);
+    act.record_replacement(&world.governance().roster, world.state.size_and_root(), None, None);
     act
 }
 

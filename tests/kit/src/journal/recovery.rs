@@ -1,7 +1,7 @@
 //! The act of the root with which a new history begins after the nodes have lost the journal.
 
 use redlatch_journal::founding::on_one_server;
-use redlatch_journal::{Applied, State};
+use redlatch_journal::{EntryResults, State};
 
 use super::*;
 
@@ -10,7 +10,7 @@ pub const LAST_NUMBER: u64 = 1_000;
 
 /// The act that begins history 1 after the leaves of `world`. `change` alters its recovery.
 pub fn recovery_act(world: &World, change: impl FnOnce(&mut JournalRecovery)) -> Signed<RootAct> {
-    let (kept, outbox) = (world.state.kept(), &world.state.authority.outbox);
+    let (kept, outbox) = (world.state.size_and_root(), &world.state.authority.outbox);
     let mut recovery = JournalRecovery {
         history: 1,
         kept,
@@ -51,7 +51,7 @@ pub fn growth_act(world: &World, change: impl FnOnce(&mut RootAct)) -> Signed<Ro
     act.grow();
     change(&mut act);
     act.kernel.safety_actuator_identity_binary_policy_digest = act.roster.actuator.pin_digest();
-    act.record_replacement(&world.governance().roster, world.state.kept(), None, None);
+    act.record_replacement(&world.governance().roster, world.state.size_and_root(), None, None);
     Envelope::sign(*recovery.scope(), &key(ROOT), &act).open().expect("signed")
 }
 
@@ -67,8 +67,8 @@ impl Backup {
     }
 
     /// Loses all leaves after this backup, and begins history 1. `change` alters the recovery.
-    pub fn recover(&self, world: &mut World, change: impl FnOnce(&mut JournalRecovery)) -> Applied {
-        let last_seen = world.state.kept();
+    pub fn recover(&self, world: &mut World, change: impl FnOnce(&mut JournalRecovery)) -> EntryResults {
+        let last_seen = world.state.size_and_root();
         world.state = self.state.clone();
         world.leaves.truncate(self.leaves);
         world.events.truncate(self.leaves);
@@ -81,7 +81,7 @@ impl Backup {
 }
 
 /// Begins history 1 after the leaves of `world`.
-pub fn recover(world: &mut World, change: impl FnOnce(&mut JournalRecovery)) -> Result<Applied, Refusal> {
+pub fn recover(world: &mut World, change: impl FnOnce(&mut JournalRecovery)) -> Result<EntryResults, Refusal> {
     let act = recovery_act(world, change);
     let applied = world.state.begin_history(&act)?;
     world.leaves.extend(applied.leaves.iter().cloned());

@@ -127,7 +127,7 @@ impl World {
 
     /// The head of `main`. It is commit 1 before the first landing.
     pub fn run_base(&self) -> Bytes {
-        let head = self.state.authority.head_of(&self.last_run().terms.branch);
+        let head = self.state.authority.tip_of(&self.last_run().terms.branch);
         head.cloned().unwrap_or(Bytes(vec![1; 20]))
     }
 

@@ -167,7 +167,7 @@ impl Client {
         let Some(reply) = outcome.await? else {
             return Ok((request, None));
         };
-        let key = IndexKey::Origin(subject.clone(), event);
+        let key = IndexKey::Origin { sender: subject.clone(), event_id: event };
         let (position, leaf) = self.leaf(&key).await?;
         if stored_digest(&leaf)? != request.correlation() {
             return Err(refused(Refusal::IdempotencyConflict));

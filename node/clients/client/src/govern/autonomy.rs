@@ -114,7 +114,7 @@ impl Client {
                 observe(ledger, &event);
                 meter.show(ledger.size());
             }
-            if ledger.state.head().root == tree_head.root {
+            if ledger.state.tree_head().root == tree_head.root {
                 return Ok(first);
             }
             // The ledger does not match the tree head. Read again from leaf 0, unless this replay began there.

@@ -38,7 +38,7 @@ use std::path::Path;
 use redlatch_base::file;
 use redlatch_base::world::Monotonic;
 use redlatch_journal::IndexKey;
-use redlatch_journal::decide::names_every_ground;
+use redlatch_journal::decide::names_every_stop;
 use redlatch_link::nodes::CallError;
 use redlatch_proto::v1;
 use redlatch_types::event::{Acceptance, Event};
@@ -521,7 +521,7 @@ fn reset(cause: &str, stops: &[u64], in_force: &InForce, reporter: &Reporter) ->
         return Err(Failure::usage("--cause is empty: say what went wrong and how it was repaired"));
     }
     let reset = ResetPayload { grounds: numbers, cause };
-    if !names_every_ground(in_force.grounds.iter(), &reset) {
+    if !names_every_stop(in_force.grounds.iter(), &reset) {
         reporter.notice(
             "warning: the journal will not carry out this reset. Name only grounds in force, and all that share a \
              scope with them: redlatch governance lists them",

@@ -21,7 +21,7 @@ use redlatch_types::time::rfc3339;
 use redlatch_types::{Canonical, Digest, IntentDigest, Refusal, SubjectId};
 
 pub use crate::intent::request_end::describe_end;
-pub use redlatch_journal::queue::{QueuedRequest, Step};
+pub use redlatch_journal::queue::{QueuedRequest, QueueStep};
 
 use crate::answer::{Queue, QueueEntry};
 use crate::checks::{candidate_of, running_time};
@@ -42,7 +42,7 @@ const SHORT_ID_DIGITS: usize = 12;
 /// The leader's view of the queue. Nothing proves it.
 #[derive(Default)]
 pub(crate) struct QueueListing {
-    pub(crate) entries: Vec<(QueuedRequest, Step)>,
+    pub(crate) entries: Vec<(QueuedRequest, QueueStep)>,
     running_gates: Vec<String>,
     /// Identifies this state of the queue, so that the next call can wait for a change.
     pub(crate) version: Vec<u8>,
@@ -54,7 +54,7 @@ impl QueueListing {
         self.running_gates.iter().any(|it| it == gate.as_str())
     }
 
-    pub(crate) fn find(&self, id: Digest) -> Option<&(QueuedRequest, Step)> {
+    pub(crate) fn find(&self, id: Digest) -> Option<&(QueuedRequest, QueueStep)> {
         self.entries.iter().find(|(it, _)| it.id == id)
     }
 
@@ -63,26 +63,26 @@ impl QueueListing {
         self.errors.iter().find(|it| it.request_id == id.0).map(|it| it.text.as_str())
     }
 
-    pub(crate) fn describe(&self, entry: &QueuedRequest, step: &Step) -> QueueEntry {
+    pub(crate) fn describe(&self, entry: &QueuedRequest, step: &QueueStep) -> QueueEntry {
         fn names(all: &[impl ToString]) -> Vec<String> {
             all.iter().map(ToString::to_string).collect()
         }
         let gate = &entry.request.executor_subject_id;
         let (state, waits_for, mut summary) = match step {
-            Step::Checks(checks) => ("checks", names(checks), format!("waits for check {}", names(checks).join(", "))),
-            Step::Persons(_, persons) => {
+            QueueStep::Checks(checks) => ("checks", names(checks), format!("waits for check {}", names(checks).join(", "))),
+            QueueStep::Persons { persons, .. } => {
                 ("persons", names(persons), format!("waits for persons: {}", names(persons).join(", ")))
             }
-            Step::Behind(id) => {
+            QueueStep::Behind(id) => {
                 let agent = self.find(*id).map_or("another agent", |(it, _)| it.agent.as_str());
                 ("behind", names(&[id]), format!("waits for request {} of {agent}", &id.to_string()[..SHORT_ID_DIGITS]))
             }
-            Step::Reserved => ("reserved", Vec::new(), "waits for a rollback or another landing".to_owned()),
-            Step::Forge(count @ 1..) => {
+            QueueStep::Reserved => ("reserved", Vec::new(), "waits for a rollback or another landing".to_owned()),
+            QueueStep::Forge(count @ 1..) => {
                 ("forge", Vec::new(), format!("waits for approvals on the forge: it needs {count}"))
             }
-            Step::Decision(_) => ("decision", Vec::new(), "waits for its decision".to_owned()),
-            Step::Move(_) => ("gate", names(&[gate]), "waits for the git gate to move the ref".to_owned()),
+            QueueStep::Decision(_) => ("decision", Vec::new(), "waits for its decision".to_owned()),
+            QueueStep::Move(_) => ("gate", names(&[gate]), "waits for the git gate to move the ref".to_owned()),
             _ => ("gate", names(&[gate]), "waits for the git gate".to_owned()),
         };
         if !self.is_service_running(gate) {
@@ -213,7 +213,7 @@ impl Client {
     async fn wait_for_changed_lines(&self, id: Digest) -> Result<(), Failure> {
         let started = Monotonic::now();
         let mut listing = self.whole_listing().await?;
-        while matches!(listing.find(id), Some((_, Step::List(_)))) && started.elapsed() <= CHANGED_LINES_WAIT {
+        while matches!(listing.find(id), Some((_, QueueStep::List(_)))) && started.elapsed() <= CHANGED_LINES_WAIT {
             self.restart_deadline();
             listing = self.listing_after(Some(listing.version), v1::QueueRequest::default()).await?;
         }
@@ -337,7 +337,7 @@ impl Client {
         listing
             .entries
             .iter()
-            .any(|(entry, step)| entry.intents().any(|it| it == intent) && *step != Step::Drop(intent))
+            .any(|(entry, step)| entry.intents().any(|it| it == intent) && *step != QueueStep::Drop(intent))
     }
 
     /// The last intent of a request that has ended or is open. `None` if it has none, or if no node answers.

@@ -12,7 +12,7 @@ use redlatch_base::exit::ExitCode;
 use redlatch_client::Failure;
 use redlatch_client::client::random;
 use redlatch_journal::development::authenticator::SoftAssertion;
-use redlatch_journal::webauthn::{Assertion, Credential, Registration, Verified, read_registration, verify};
+use redlatch_journal::webauthn::{Assertion, Credential, Registration, VerifiedAssertion, read_registration, verify};
 use redlatch_types::records::{ActionClass, AttestationClass, EnrolledKey, Text};
 use redlatch_types::{Bytes, Digest, SubjectId};
 use serde::Deserialize;
@@ -175,7 +175,7 @@ impl Creation {
         device: Text,
         registration: &Registration,
         trial: &Assertion<'_>,
-        verified: &Verified,
+        verified: &VerifiedAssertion,
     ) -> EnrolledKey {
         EnrolledKey {
             subject_id: self.person.clone(),

@@ -4,7 +4,7 @@
 use maud::{Html, html};
 use redlatch_client::Failure;
 use redlatch_client::answer::{ReleaseManifest, ReleaseReport, ReleaseResult};
-use redlatch_journal::evidence::GateState;
+use redlatch_journal::evidence::ReleaseTestState;
 
 use super::actions::state;
 use crate::change;
@@ -30,7 +30,7 @@ pub(super) fn results(report: Option<&Result<ReleaseReport, Failure>>) -> Html {
 /// run.
 pub(super) fn concerns(report: &ReleaseReport) -> Vec<Html> {
     let results = || report.gates.iter().chain([&report.review]);
-    let failed = results().filter(|it| it.state == GateState::Failed.word());
+    let failed = results().filter(|it| it.state == ReleaseTestState::Failed.word());
     let failed =
         failed.map(|it| html! { strong { (plain(&it.name)) } " has failed, so this candidate cannot be promoted." });
     let skipped = list(results().filter(|it| !it.is_required).map(|it| &it.name));

@@ -20,9 +20,9 @@ use crate::authority::{Authority, Governance, IntentStage, TrackedIntent};
 use crate::client::{ClientCheck, check_client, origination};
 use crate::fence::fence;
 use crate::guard::{Decision, governance, require};
-use crate::persons::{Tally, able_persons, check_approver, check_assertion, may_approve, to_sign};
+use crate::persons::{GroupTally, able_persons, check_approver, check_assertion, may_approve, to_sign};
 use crate::planted::Bug;
-use crate::scope::Act;
+use crate::scope::PositiveAct;
 use crate::summary::summary;
 
 /// Issues a challenge to a person and reserves its nonce. Only a client of that person may ask. Otherwise other
@@ -136,8 +136,8 @@ pub(super) fn can_be_approved(
 ) -> bool {
     let able = able_persons(governance, intent);
     let remaining =
-        able.difference(decliners).filter(|person| fence(state, Act::Consent(person, Some(intent))).is_ok());
-    Tally::of(governance, intent, &Vec::from_iter(remaining.copied())).is_complete()
+        able.difference(decliners).filter(|person| fence(state, PositiveAct::Consent { subject: person, intent: Some(intent) }).is_ok());
+    GroupTally::of(governance, intent, &Vec::from_iter(remaining.copied())).is_complete()
 }
 
 /// Decides the intent if enough persons approved. Each person counts once.
@@ -159,7 +159,7 @@ pub(super) fn decide(
     if !Bug::PersonCountsTwice.planted() {
         counted.dedup();
     }
-    if !Tally::of(governance, &tracked.intent, &counted).is_complete() {
+    if !GroupTally::of(governance, &tracked.intent, &counted).is_complete() {
         return Err(Refusal::InsufficientQuorum);
     }
     let decision = HumanDecision {

@@ -36,7 +36,7 @@ use crate::fence::{fence, one_step_per_entry};
 use crate::guard::{Decision, governance};
 use crate::planted::Bug;
 use crate::registry::mode_allows;
-use crate::scope::Act;
+use crate::scope::PositiveAct;
 
 /// The decision of one variant.
 struct VariantDecision {
@@ -126,7 +126,7 @@ fn check_common(
     digest: IntentDigest,
     green: &Signed<SentinelVerdict>,
 ) -> Result<(), Refusal> {
-    fence(state, Act::Intent(tracked))?;
+    fence(state, PositiveAct::Intent(tracked))?;
     one_step_per_entry(state, &digest)?;
     check_still_authorised(state, tracked)?;
     // The variant must be the one that the intent requires, and the mode in force must allow it.

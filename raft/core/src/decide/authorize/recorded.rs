@@ -30,7 +30,7 @@ use crate::guard::{Decision, governance};
 use crate::persons::{check_approver, is_owner, may_approve};
 use crate::planted::Bug;
 use crate::revocations;
-use crate::scope::Act;
+use crate::scope::PositiveAct;
 
 /// Records a person's approval. It permits nothing, so only a stop that names the person refuses it.
 pub(in crate::decide) fn record_approval(state: &Authority, approval: &SignedApproval) -> Decision {
@@ -157,7 +157,7 @@ pub(super) fn approvals<'a>(
     let recorded = state.approvals_of(submitted.intent_digest);
     let mut counting: Vec<PersonApproval<'a>> = recorded
         .filter(|(person, approval)| still_counts(governance, tracked, person, approval))
-        .filter(|(person, _)| fence(state, Act::Consent(person, Some(&tracked.intent))).is_ok())
+        .filter(|(person, _)| fence(state, PositiveAct::Consent { subject: person, intent: Some(&tracked.intent) }).is_ok())
         .map(|(person, record)| PersonApproval { person: person.clone(), record })
         .collect();
     counting.sort_by_key(|approval| approval.record.challenge_id);

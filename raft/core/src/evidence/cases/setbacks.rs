@@ -20,8 +20,8 @@ use redlatch_types::{IntentDigest, LatchNumber, MissionNumber, SubjectId};
 
 use super::{Cases, DecidedAction};
 use crate::authority::Authority;
-use crate::evidence_rules::{MissingEvidence, Setback, demoted, has_too_many_errors, violation};
-use crate::registry::alone_from;
+use crate::evidence_rules::{MissingEvidence, ReportedViolation, Setback, demoted, has_too_many_errors, violation};
+use crate::registry::autonomy_threshold;
 
 /// A second stop with a rollback within this time is a setback.
 const ROLLBACKS_WINDOW_MS: u64 = 30 * DAY_MS;
@@ -129,7 +129,7 @@ impl Setbacks {
     }
 
     fn follow_violation(&mut self, state: &Authority, leaf_index: u64, event: &MissionEventRecord) -> Option<()> {
-        let (agent, setback) = violation(state, event)?;
+        let ReportedViolation { agent, setback } = violation(state, event)?;
         // A forbidden path does not count if another worker has run in this mission. This run may have continued that
         // worker's change, which may have touched the path.
         let is_shared = self.workers.get(&event.mission).is_some_and(|all| all.iter().any(|it| it != agent));
@@ -221,7 +221,7 @@ impl Cases {
     /// effect. `Drift`: a grant at A5 has too many recent errors for half of the rule's error bound.
     fn follow_error(&mut self, state: &Authority, rule: &EvidenceRequirements, action: &DecidedAction) {
         let agent = &action.agent;
-        let needs_high_tier = alone_from(action.class).is_some_and(|(tier, _)| tier >= Setback::Incident.tier());
+        let needs_high_tier = autonomy_threshold(action.class).is_some_and(|threshold| threshold.tier >= Setback::Incident.tier());
         if needs_high_tier && action.done_at.is_some() {
             self.setbacks.record(state, agent, Setback::Incident);
         }
@@ -251,7 +251,7 @@ impl Cases {
         let rule = state.evidence_rule()?;
         let tier = Tier::ALL.iter().copied().find(|it| *it > grant.max_tier)?;
         let counts = |cohort: &Cohort| self.counts(cohort, rule.spec(cohort.role), state.clock.state_time);
-        Some(NextTier { tier, missing: state.lacks_for_tier(grant, tier, counts) })
+        Some(NextTier { tier, missing: state.missing_for_tier(grant, tier, counts) })
     }
 }
 

@@ -22,8 +22,8 @@ pub(crate) fn answer(state: &Authority, answer: &SignedMissionAnswer) -> Decisio
     let record = &answer.record;
     // An answer may name an earlier event, if no event since then has changed the question.
     let with_same_question =
-        state.mission(record.mission).filter(|mission| (mission.question_head()..mission.head).contains(&record.head));
-    let event_number = with_same_question.map_or(record.head, |it| it.head);
+        state.mission(record.mission).filter(|mission| (mission.question_event_number()..mission.event_number).contains(&record.event_number));
+    let event_number = with_same_question.map_or(record.event_number, |it| it.event_number);
     let live = LiveMission::at(state, record.mission, event_number)?;
     let expected = record.to_sign(&live.governance.scope());
     let person = check_person_signed(state, live.governance, &expected, &answer.assertion)?;
@@ -47,7 +47,7 @@ fn decide(live: &LiveMission<'_>, person: &SubjectId, answer: &MissionAnswer) ->
         }
         MissionDecision::Approve => {
             check_judge(live, person)?;
-            Ok(MissionChange::Proven(answer.assertion.digest()))
+            Ok(MissionChange::Proven { evidence: answer.assertion.digest() })
         }
         MissionDecision::Decline => {
             check_reason(&answer.reason)?;
@@ -57,12 +57,9 @@ fn decide(live: &LiveMission<'_>, person: &SubjectId, answer: &MissionAnswer) ->
             check_founder(live, person)?;
             check_reason(&answer.reason)?;
             let preparation = live.mission.work.preparation.as_ref().filter(|it| !it.awaited.is_empty());
-            Ok(MissionChange::Run(
-                preparation.ok_or(Refusal::WrongState)?.id,
-                RunChange::ReadinessWaived(person.clone()),
-            ))
+            Ok(MissionChange::Run { id: preparation.ok_or(Refusal::WrongState)?.id, change: RunChange::ReadinessWaived(person.clone()) })
         }
-        MissionDecision::Unblock(branch) => {
+        MissionDecision::Unblock { branch } => {
             check_founder(live, person)?;
             check_reason(&answer.reason)?;
             unblock(live, *branch)
@@ -137,7 +134,7 @@ fn confirm(live: &LiveMission<'_>, person: &SubjectId) -> Result<MissionChange, 
     let confirms = |contact: &SubjectId| contact == person || mission.confirmed_by.contains(contact);
     let has_founder = is_founder(live, person) || mission.confirmed_by.iter().any(|it| is_founder(live, it));
     let is_complete = has_founder && contacts.iter().all(confirms);
-    Ok(MissionChange::Confirmed(person.clone(), is_complete))
+    Ok(MissionChange::Confirmed { person: person.clone(), is_last: is_complete })
 }
 
 /// Records that a person says no, either to scope and readiness or to the current claim.
@@ -172,7 +169,7 @@ fn check_judge(live: &LiveMission<'_>, person: &SubjectId) -> Result<(), Refusal
 fn unblock(live: &LiveMission<'_>, branch: u64) -> Result<MissionChange, Refusal> {
     let position = live.current()?.position;
     ensure(position.branch == Some(branch), Refusal::WrongState)?;
-    Ok(MissionChange::BranchUnblocked(branch))
+    Ok(MissionChange::BranchUnblocked { branch })
 }
 
 /// Checks that the person may end the mission in this way. Any person who may decide landings can end it as failed or

@@ -25,7 +25,7 @@ pub(super) fn open(live: &LiveMission<'_>, branch: &MissionBranch) -> Result<Mis
         return if branch.is_blocking && !mission.is_on_path(same.number) {
             enter(live, same.number)
         } else {
-            Ok(MissionChange::BranchJoined(same.number))
+            Ok(MissionChange::BranchJoined { branch: same.number })
         };
     }
     let has_room = mission.branches.len() < MISSION_BRANCHES_MAX;
@@ -35,11 +35,11 @@ pub(super) fn open(live: &LiveMission<'_>, branch: &MissionBranch) -> Result<Mis
         kind: branch.kind,
         is_blocking: branch.is_blocking,
         cause: branch.cause.clone(),
-        contract: branch.contract.frozen(),
+        contract: branch.contract.summary(),
         amount: branch.amount,
     };
     let tips = if branch.is_blocking { tips_at_interruption(live)? } else { tips_digest(live.state, mission) };
-    Ok(MissionChange::BranchOpened(Box::new(opened), tips))
+    Ok(MissionChange::BranchOpened { branch: Box::new(opened), tips })
 }
 
 /// Checks that the branch is complete, and that its method of proof and its amount fit its kind.
@@ -76,13 +76,13 @@ fn tips_at_interruption(live: &LiveMission<'_>) -> Result<Digest, Refusal> {
 /// Makes a waiting branch the current position.
 pub(super) fn enter(live: &LiveMission<'_>, number: u64) -> Result<MissionChange, Refusal> {
     check_waits(live, number)?;
-    Ok(MissionChange::BranchEntered(number, tips_at_interruption(live)?))
+    Ok(MissionChange::BranchEntered { branch: number, tips: tips_at_interruption(live)? })
 }
 
 /// Leaves a branch to a later mission.
 pub(super) fn park(live: &LiveMission<'_>, number: u64) -> Result<MissionChange, Refusal> {
     check_waits(live, number)?;
-    Ok(MissionChange::BranchParked(number))
+    Ok(MissionChange::BranchParked { branch: number })
 }
 
 /// Checks that the mission has the slot, and that the branch waits: it is open, but not on the path.

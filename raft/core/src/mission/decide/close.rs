@@ -5,7 +5,7 @@
 //! `Closing` ends the work at once, and `Closed` follows after that cleanup, or with a founder's waiver.
 
 use redlatch_types::limits::CLOSING_LEVEL;
-use redlatch_types::records::{Cleanup, Intent, LongText, MissionChange, MissionDisposition, MissionEnd, Text};
+use redlatch_types::records::{PendingCleanup, Intent, LongText, MissionChange, MissionDisposition, MissionEnd, Text};
 use redlatch_types::{IntentDigest, MissionNumber, Refusal};
 
 use super::{LiveMission, check_may_step, check_no_red};
@@ -60,7 +60,7 @@ pub(super) fn end_without_success(
         return final_record(live, disposition, &[]);
     }
     ensure(live.mission.closing.is_none(), Refusal::NotProven)?;
-    Ok(MissionChange::Closing(disposition, intents_to_end(live, disposition)?))
+    Ok(MissionChange::Closing { disposition, ended_intents: intents_to_end(live, disposition)? })
 }
 
 /// Returns the final `Closed` change of a closing mission, once its cleanup is done. `None` until then, and also while
@@ -68,14 +68,14 @@ pub(super) fn end_without_success(
 pub(in crate::mission) fn end_after_cleanup(state: &Authority, number: MissionNumber) -> Option<MissionChange> {
     let mission = state.mission(number)?;
     let disposition = mission.closing.as_ref()?.disposition;
-    let live = LiveMission::at(state, number, mission.head).ok()?;
+    let live = LiveMission::at(state, number, mission.event_number).ok()?;
     let is_unstopped = check_no_red(&live).is_ok() || Bug::ClosingIgnoresRed.planted();
     let is_clean = mission.branches.is_empty() && mission.open_cleanup().is_none();
     if is_unstopped && is_clean { final_record(&live, disposition, &[]).ok() } else { None }
 }
 
 /// The cleanup that remains. `None` if nothing remains, or if the feature level does not wait for a cleanup.
-fn open_cleanup(live: &LiveMission<'_>) -> Option<Cleanup> {
+fn open_cleanup(live: &LiveMission<'_>) -> Option<PendingCleanup> {
     live.mission.open_cleanup().filter(|_| live.governance.feature_level >= CLOSING_LEVEL)
 }
 

@@ -23,7 +23,7 @@ pub(super) fn draft(
     let governance = state.governance.as_ref().ok_or(Refusal::NoGenesis)?;
     let missions = state.missions.as_ref();
     let last = missions.map_or(MissionNumber(0), |it| it.last);
-    let is_next = request.mission == last.next() && request.head == 0;
+    let is_next = request.mission == last.next() && request.event_number == 0;
     ensure(is_next, Refusal::StaleHead)?;
     brief.check().map_err(|_| Refusal::Incomplete)?;
     let are_specs_known =
@@ -49,7 +49,7 @@ pub(super) fn draft(
     ensure(replaces_live, Refusal::UnknownMission)?;
     Ok(MissionChange::Drafted(Box::new(MissionScope {
         scope_digest: brief.digest(),
-        steps: brief.steps.iter().map(Contract::frozen).collect(),
+        steps: brief.steps.iter().map(Contract::summary).collect(),
         first_agent: brief.agent.clone(),
         contacts: brief.contacts.clone(),
         budget: brief.budget,
@@ -76,5 +76,5 @@ pub(super) fn ready(live: &LiveMission<'_>, readiness: &MissionReadiness) -> Res
     let is_covered = readiness.cost <= live.mission.budget;
     ensure(is_covered, Refusal::BudgetExceeded)?;
     let digest = Digest::of(&readiness.to_canonical());
-    Ok(MissionChange::Readied(digest, readiness.expires_at))
+    Ok(MissionChange::Readied { digest, expires_at: readiness.expires_at })
 }

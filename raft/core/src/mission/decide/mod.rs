@@ -24,15 +24,15 @@ pub(crate) use answers::answer;
 pub(super) use close::end_after_cleanup;
 pub(crate) use proof::verify;
 
-use redlatch_types::event::{Accepted, Event};
+use redlatch_types::event::{Acceptance, Event};
 use redlatch_types::limits::{CHECK_LEVEL, MISSION_BYTES_MAX, MISSION_EVENTS_MAX, MISSION_LEVEL};
 use redlatch_types::records::{
-    ActionPayload, ActionProposal, ActorKind, BranchKind, ClientIdentity, FrozenContract, Intent, MissionAct,
+    ActionPayload, ActionProposal, ActorKind, BranchKind, ClientIdentity, ContractSummary, Intent, MissionAct,
     MissionBasis, MissionChange, MissionCommand, MissionEventRecord,
 };
 use redlatch_types::{Canonical, Digest, MissionNumber, Name, Refusal, SubjectId};
 
-use super::{Mission, Position, is_in_flight, mission_of, step_key};
+use super::{Mission, MissionPosition, is_in_flight, mission_of, step_key};
 use crate::admit::ClientCommand;
 use crate::authority::{Authority, Governance};
 use crate::client::{ClientCheck, EnvelopeFields, check_client, origination};
@@ -53,8 +53,8 @@ struct LiveMission<'a> {
 }
 
 struct CurrentPosition<'a> {
-    position: &'a Position,
-    contract: &'a FrozenContract,
+    position: &'a MissionPosition,
+    contract: &'a ContractSummary,
 }
 
 impl<'a> LiveMission<'a> {
@@ -63,7 +63,7 @@ impl<'a> LiveMission<'a> {
     fn at(state: &'a Authority, number: MissionNumber, event_number: u64) -> Result<Self, Refusal> {
         let governance = state.governance.as_ref().ok_or(Refusal::NoGenesis)?;
         let mission = state.mission(number).ok_or(Refusal::UnknownMission)?;
-        require(mission.head == event_number, Refusal::StaleHead, Bug::MissionHeadIgnored)?;
+        require(mission.event_number == event_number, Refusal::StaleHead, Bug::MissionHeadIgnored)?;
         Ok(LiveMission { state, governance, number, mission })
     }
 
@@ -98,7 +98,7 @@ impl<'a> LiveMission<'a> {
 
     /// Refuses if `verifier`, the person behind a proof, is also the person behind the claimant, the agent, the
     /// principal or a worker. All clients of one person count as that person.
-    fn check_not_claimant(&self, position: &Position, verifier: &SubjectId) -> Result<(), Refusal> {
+    fn check_not_claimant(&self, position: &MissionPosition, verifier: &SubjectId) -> Result<(), Refusal> {
         let claimant = position.claim.as_ref().map(|it| &it.by);
         let agents = claimant.into_iter().chain([&self.mission.agent]).chain(&self.mission.work.principal);
         let mut participants = agents.chain(self.mission.workers());
@@ -135,26 +135,26 @@ pub(crate) fn command(state: &Authority, command: &ClientCommand<MissionCommand>
         MissionAct::Ready(readiness) => intake::ready(&live()?, readiness)?,
         MissionAct::Claim(claim) => proof::claim(&live()?, claim)?,
         MissionAct::Branch(branch) => branches::open(&live()?, branch)?,
-        MissionAct::Enter(branch) => branches::enter(&live()?, *branch)?,
-        MissionAct::Park(branch) => branches::park(&live()?, *branch)?,
-        MissionAct::Spend(amount, _) => spend(&live()?, *amount)?,
+        MissionAct::Enter { branch } => branches::enter(&live()?, *branch)?,
+        MissionAct::Park { branch } => branches::park(&live()?, *branch)?,
+        MissionAct::Spend { amount, .. } => spend(&live()?, *amount)?,
         MissionAct::Assign(agent) => assign(&live()?, agent, subject)?,
-        MissionAct::Complete(carry_forward) => close::complete(&live()?, carry_forward)?,
+        MissionAct::Complete { carry_forward } => close::complete(&live()?, carry_forward)?,
         MissionAct::Cancel => close::cancel(&live()?)?,
         MissionAct::GiveUp(reason) => close::give_up(&live()?, reason)?,
         MissionAct::Note(_) => live().map(|_| MissionChange::Noted)?,
-        MissionAct::Run(id, act) => {
+        MissionAct::Run { id, act } => {
             // `id` already identifies the run or panel. So the command must name event 0, and applies after the
             // mission's last event.
-            ensure(request.head == 0, Refusal::NotCanonical)?;
-            let event_number = state.mission(request.mission).map_or(0, |it| it.head);
+            ensure(request.event_number == 0, Refusal::NotCanonical)?;
+            let event_number = state.mission(request.mission).map_or(0, |it| it.event_number);
             let live = LiveMission::at(state, request.mission, event_number)?;
             let change = runs::act(&live, &subject.subject_id, id, act)?;
             return Ok(recorded(request.mission, event_number, change, basis()));
         }
-        MissionAct::Record(count) => return records::confirm(state, command, subject, *count),
+        MissionAct::Record { count } => return records::confirm(state, command, subject, *count),
     };
-    Ok(recorded(request.mission, request.head, change, basis()))
+    Ok(recorded(request.mission, request.event_number, change, basis()))
 }
 
 /// Returns the mission of a command, if the subject may send that command now.
@@ -167,7 +167,7 @@ fn mission_for_command<'a>(
     request: &MissionCommand,
     subject: &ClientIdentity,
 ) -> Result<LiveMission<'a>, Refusal> {
-    let live = LiveMission::at(state, request.mission, request.head)?;
+    let live = LiveMission::at(state, request.mission, request.event_number)?;
     let is_principal = live.mission.work.principal.as_ref() == Some(&subject.subject_id);
     let may_act = live.mission.agent == subject.subject_id
         || match &request.act {
@@ -183,19 +183,19 @@ fn mission_for_command<'a>(
             MissionAct::New(..)
             | MissionAct::Ready(..)
             | MissionAct::Claim(..)
-            | MissionAct::Enter(..)
-            | MissionAct::Park(..)
-            | MissionAct::Spend(..)
-            | MissionAct::Complete(..)
-            | MissionAct::Run(..)
-            | MissionAct::Record(..) => false,
+            | MissionAct::Enter { .. }
+            | MissionAct::Park { .. }
+            | MissionAct::Spend { .. }
+            | MissionAct::Complete { .. }
+            | MissionAct::Run { .. }
+            | MissionAct::Record { .. } => false,
         };
     require(may_act, Refusal::Unauthorized, Bug::MissionOfAnybody)?;
     let is_for_cleanup = matches!(request.act, MissionAct::Claim(_) | MissionAct::Note(_) | MissionAct::Assign(_));
     require(is_for_cleanup || live.mission.closing.is_none(), Refusal::WrongState, Bug::ClosingMissionWorks)?;
     // A mission that has reached its limit of events must still be able to end.
-    let ends_mission = matches!(request.act, MissionAct::Complete(_) | MissionAct::Cancel | MissionAct::GiveUp(_));
-    let has_room = ends_mission || live.mission.head < MISSION_EVENTS_MAX;
+    let ends_mission = matches!(request.act, MissionAct::Complete { .. } | MissionAct::Cancel | MissionAct::GiveUp(_));
+    let has_room = ends_mission || live.mission.event_number < MISSION_EVENTS_MAX;
     ensure(has_room, Refusal::LimitExceeded)?;
     Ok(live)
 }
@@ -206,11 +206,11 @@ fn recorded(
     event_number: u64,
     change: MissionChange,
     basis: MissionBasis,
-) -> (Vec<Event>, Accepted) {
+) -> (Vec<Event>, Acceptance) {
     let event_number = event_number + 1;
-    let event = MissionEventRecord { mission, head: event_number, change, basis };
-    let events = vec![Event::Mission(Box::new(event))];
-    (events, Accepted::Mission(mission, event_number))
+    let event = MissionEventRecord { mission, event_number: event_number, change, basis };
+    let events = vec![Event::Mission { record: Box::new(event) }];
+    (events, Acceptance::Mission { mission, event_number })
 }
 
 /// Reserves an amount before a paid action.
@@ -222,7 +222,7 @@ fn spend(live: &LiveMission<'_>, amount: u64) -> Result<MissionChange, Refusal> 
     let new_total = live.mission.spent.checked_add(amount);
     let is_covered = new_total.is_some_and(|it| it <= live.mission.budget);
     require(is_covered, Refusal::BudgetExceeded, Bug::SpendsTooMuch)?;
-    Ok(MissionChange::Spent(amount))
+    Ok(MissionChange::Spent { amount })
 }
 
 /// Gives the work to another agent. The position stays. An agent that a RED stops cannot pass the
@@ -260,7 +260,7 @@ fn check_no_stopped_mission(state: &Authority, proposer: &SubjectId, payload: &A
         return Ok(());
     };
     for (number, mission) in &missions.live {
-        let live = LiveMission::at(state, *number, mission.head)?;
+        let live = LiveMission::at(state, *number, mission.event_number)?;
         let branches = mission.branches.values().map(|it| &it.contract);
         let mut contracts = mission.scope.steps.iter().chain(branches);
         let mut agents = mission.work.principal.iter().chain([&mission.agent]);
@@ -331,7 +331,7 @@ pub(crate) fn check_proposal(
     };
     let number = id.number().ok_or(Refusal::UnknownMission)?;
     let mission = state.mission(number).ok_or(Refusal::UnknownMission)?;
-    let live = LiveMission::at(state, number, mission.head)?;
+    let live = LiveMission::at(state, number, mission.event_number)?;
     require(mission.closing.is_none(), Refusal::UnknownMission, Bug::ClosingMissionWorks)?;
     ensure(mission.agent == caller.subject_id, Refusal::Unauthorized)?;
     // Before a mission has the slot, it may only prove its readiness, and may not propose actions.

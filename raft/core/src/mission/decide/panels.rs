@@ -10,12 +10,12 @@ use redlatch_types::{Digest, Refusal, SubjectId};
 use super::runs::check_summary;
 use super::{LiveMission, check_no_red_on};
 use crate::guard::{ensure, require};
-use crate::mission::{Panel, PanelStage};
+use crate::mission::{OpenPanel, PanelStage};
 use crate::planted::Bug;
 
 struct AwaitedPanel<'a> {
     terms: &'a PanelTerms,
-    panel: &'a Panel,
+    panel: &'a OpenPanel,
 }
 
 /// Returns the panel with this id. Refuses unless the current position waits for that panel, and the panel was opened
@@ -38,7 +38,7 @@ pub(super) fn seal(
     ensure(terms.members.contains(member), Refusal::Unauthorized)?;
     let is_first = panel.stage == PanelStage::Sealing && !panel.seals.contains_key(member);
     ensure(is_first, Refusal::WrongState)?;
-    Ok(RunChange::Sealed(member.clone(), *seal))
+    Ok(RunChange::Sealed { member: member.clone(), seal: *seal })
 }
 
 /// Records that a member has revealed its answer. The answer and the salt must match the member's seal.

@@ -23,10 +23,10 @@ pub(super) fn check_prepares(live: &LiveMission<'_>, worker: &SubjectId, id: &Di
 /// review of a release, `id` is the digest of the release's manifest.
 fn check_duty(live: &LiveMission<'_>, service: &SubjectId, id: &Digest) -> Result<DutyKind, Refusal> {
     if check_prepares(live, service, id).is_ok() {
-        return ensure(live.mission.head < MISSION_EVENTS_MAX, Refusal::LimitExceeded).map(|()| DutyKind::Prepare);
+        return ensure(live.mission.event_number < MISSION_EVENTS_MAX, Refusal::LimitExceeded).map(|()| DutyKind::Prepare);
     }
     ensure(live.has_slot() && !live.mission.waits_for_founder(), Refusal::WrongState)?;
-    ensure(live.mission.head < MISSION_EVENTS_MAX, Refusal::LimitExceeded)?;
+    ensure(live.mission.event_number < MISSION_EVENTS_MAX, Refusal::LimitExceeded)?;
     if live.mission.manifest().is_some_and(|it| it.digest() == *id) {
         let is_awaited = live.governance.enrolled(service).is_some_and(|it| live.state.reviews_release(it));
         return ensure(is_awaited, Refusal::WrongState).map(|()| DutyKind::Review);
@@ -58,7 +58,7 @@ pub(super) fn reserve(
     let increase = report.cost.checked_sub(reserved(live, service, report).unwrap_or(0)).ok_or(Refusal::StaleHead)?;
     let is_covered = increase <= live.mission.budget.saturating_sub(live.mission.spent);
     require(is_covered, Refusal::BudgetExceeded, Bug::CallOverBudget)?;
-    Ok(RunChange::Reserved(service.clone(), report.clone()))
+    Ok(RunChange::Reserved { service: service.clone(), usage: report.clone() })
 }
 
 /// Replaces the reservation of an ended program by its measured cost. This only records what has happened. So the
@@ -66,7 +66,7 @@ pub(super) fn reserve(
 pub(super) fn settle(live: &LiveMission<'_>, service: &SubjectId, report: &ProgramUsage) -> Result<RunChange, Refusal> {
     ensure(reserved(live, service, report).is_some(), Refusal::WrongState)?;
     check_traffic(live, report)?;
-    Ok(RunChange::Settled(service.clone(), report.clone()))
+    Ok(RunChange::Settled { service: service.clone(), usage: report.clone() })
 }
 
 /// Records that a program was ended because the budget did not cover the amount `needed`. If `needed` is 0, the program
@@ -82,7 +82,7 @@ pub(super) fn over_budget(
 ) -> Result<RunChange, Refusal> {
     check_duty(live, service, id)?;
     ensure(needed > 0 || live.governance.feature_level >= TEAM_LEVEL, Refusal::Incomplete)?;
-    Ok(RunChange::OverBudget(service.clone(), needed))
+    Ok(RunChange::OverBudget { service: service.clone(), needed })
 }
 
 /// Records that the service has used one of its tries without giving a verdict.

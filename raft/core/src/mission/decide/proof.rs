@@ -12,7 +12,7 @@ use redlatch_types::records::{
 use redlatch_types::{Digest, Refusal, Signed};
 
 use super::{CurrentPosition, LiveMission, recorded};
-use crate::admit::{MissionReading, RunnerStatement};
+use crate::admit::{SignedMissionEvidence, RunnerStatement};
 use crate::authority::Authority;
 use crate::guard::{Decision, check_scope, ensure, require};
 use crate::planted::Bug;
@@ -24,14 +24,14 @@ pub(super) fn claim(live: &LiveMission<'_>, claim: &StepClaim) -> Result<Mission
     let needs_claim = contract.method != ProofMethod::Landing;
     ensure(needs_claim, Refusal::WrongState)?;
     live.check_listed_in_scope(&claim.used)?;
-    Ok(MissionChange::Claimed(claim.value, claim.used.clone()))
+    Ok(MissionChange::Claimed { value: claim.value, used: claim.used.clone() })
 }
 
 /// Records a runner's evidence if it proves or refutes the claim. The runner reports what it found,
 /// and this function compares that with the contract and the claim.
-pub(crate) fn verify(state: &Authority, evidence: &MissionReading) -> Decision {
+pub(crate) fn verify(state: &Authority, evidence: &SignedMissionEvidence) -> Decision {
     let record = &evidence.record;
-    let live = LiveMission::at(state, record.mission, record.head)?;
+    let live = LiveMission::at(state, record.mission, record.event_number)?;
     let CurrentPosition { position, contract: stored_contract } = live.current()?;
     let contract = &record.contract;
     let is_current = contract.digest() == stored_contract.digest;
@@ -50,19 +50,19 @@ pub(crate) fn verify(state: &Authority, evidence: &MissionReading) -> Decision {
         RunnerStatement::Receipt(receipt) if matches!(record.evidence, RunnerEvidence::Failure(_)) => {
             ensure(position.failure != Some(statement.digest()), Refusal::AlreadySpent)?;
             check_failure(&live, &claim.value, receipt)?;
-            MissionChange::Failed(statement.digest())
+            MissionChange::Failed { evidence: statement.digest() }
         }
         RunnerStatement::Receipt(receipt) => {
             check_receipt(&live, contract, &claim.value, receipt.record())?;
-            MissionChange::Proven(statement.digest())
+            MissionChange::Proven { evidence: statement.digest() }
         }
         RunnerStatement::Readback(readback) => {
             check_readback(&live, contract, &claim.value, readback.record())?;
-            MissionChange::Proven(statement.digest())
+            MissionChange::Proven { evidence: statement.digest() }
         }
     };
-    let basis = MissionBasis::Reading(Box::new(record.clone()));
-    Ok(recorded(record.mission, record.head, change, basis))
+    let basis = MissionBasis::Evidence(Box::new(record.clone()));
+    Ok(recorded(record.mission, record.event_number, change, basis))
 }
 
 /// Checks that the runner ran the contract's command for the current attempt, in the contract's repository, and that
@@ -97,7 +97,7 @@ fn check_readback(
         && readback.scope_digest == live.mission.scope.scope_digest
         && readback.contract_digest == contract.digest();
     ensure(is_for_this_contract, Refusal::StaleScope)?;
-    let is_current = (readback.mission, readback.head) == (live.number, live.mission.head);
+    let is_current = (readback.mission, readback.event_number) == (live.number, live.mission.event_number);
     ensure(is_current, Refusal::StaleHead)?;
     let is_same_location = readback.resolved_place == contract.place;
     ensure(is_same_location, Refusal::Unauthorized)?;
@@ -110,7 +110,7 @@ fn check_readback(
 /// Checks that the receipt refutes the claim: it is for this attempt and the claimed candidate, and shows no pass.
 fn check_failure(live: &LiveMission<'_>, claimed: &Digest, signed: &Signed<GateReceipt>) -> Result<(), Refusal> {
     let receipt = signed.record();
-    let has_room = live.mission.head < MISSION_EVENTS_MAX && signed.envelope().body.0.len() <= CHECK_RECEIPT_BYTES_MAX;
+    let has_room = live.mission.event_number < MISSION_EVENTS_MAX && signed.envelope().body.0.len() <= CHECK_RECEIPT_BYTES_MAX;
     ensure(has_room, Refusal::LimitExceeded)?;
     let reference = live.mission.receipt_reference(live.number);
     ensure(reference.is_some_and(|reference| receipt.evidence_refs.contains(&reference)), Refusal::StaleScope)?;

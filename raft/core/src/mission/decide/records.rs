@@ -4,7 +4,7 @@
 //! Missions are exported in the order in which they ended. So the state needs only one number, the count of exported
 //! missions, and the next export can continue from there at any later time.
 
-use redlatch_types::event::{Accepted, Event};
+use redlatch_types::event::{Acceptance, Event};
 use redlatch_types::records::{ActorKind, ClientIdentity, MissionCommand};
 use redlatch_types::{MissionNumber, Refusal};
 
@@ -26,11 +26,11 @@ pub(super) fn confirm(
     let request = &command.payload;
     let missions = state.missions.as_ref().ok_or(Refusal::UnknownMission)?;
     // The command is about no single mission. So its mission number is 0, and it names the count confirmed so far.
-    let is_current = (request.mission, request.head) == (MissionNumber(0), missions.recorded);
+    let is_current = (request.mission, request.event_number) == (MissionNumber(0), missions.recorded);
     ensure(is_current, Refusal::StaleHead)?;
     ensure(count > missions.recorded, Refusal::WrongState)?;
     let have_ended = count <= missions.ended();
     require(have_ended, Refusal::WrongState, Bug::RecordedEarly)?;
-    let event = Event::MissionsRecorded(count, origination(command, &subject.subject_id));
-    Ok((vec![event], Accepted::MissionsRecorded(count)))
+    let event = Event::MissionsRecorded { count, origination: origination(command, &subject.subject_id) };
+    Ok((vec![event], Acceptance::MissionsRecorded { count }))
 }

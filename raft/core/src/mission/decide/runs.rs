@@ -13,7 +13,7 @@ use super::{LiveMission, check_may_step, check_no_red, check_no_red_on, panels, 
 use crate::authority::{Authority, Governance};
 use crate::guard::{ensure, require};
 use crate::mission::work::has_checks;
-use crate::mission::{Mission, Run, is_in_flight};
+use crate::mission::{Mission, WorkerRun, is_in_flight};
 use crate::planted::Bug;
 
 /// Decides an act about the run or panel with this id.
@@ -33,10 +33,10 @@ pub(super) fn act(
         ensure(live.mission.agent == *caller, Refusal::Unauthorized).map(|()| run)
     };
     let change = match act {
-        RunAct::Start(base) => start(live, own_run()?, base)?,
-        RunAct::Deliver(commit, _) => deliver(own_run()?, commit)?,
-        RunAct::Fail(end, _) => fail(live, own_run()?, *end)?,
-        RunAct::Review(commit, packet, answer) => review(live, run()?, caller, commit, packet, answer)?,
+        RunAct::Start { base } => start(live, own_run()?, base)?,
+        RunAct::Deliver { commit, .. } => deliver(own_run()?, commit)?,
+        RunAct::Fail { end, .. } => fail(live, own_run()?, *end)?,
+        RunAct::Review { commit, packet_digest: packet, answer } => review(live, run()?, caller, commit, packet, answer)?,
         RunAct::TakeOver(silent) => return take_over(live, run()?, caller, silent),
         RunAct::Clean => {
             let worker = live.mission.work.uncleaned.get(id).ok_or(Refusal::WrongState)?;
@@ -45,11 +45,11 @@ pub(super) fn act(
             RunChange::Cleaned
         }
         RunAct::Seal(seal) => panels::seal(live, id, caller, seal)?,
-        RunAct::Reveal(answer, salt) => panels::reveal(live, id, caller, answer, salt)?,
+        RunAct::Reveal { answer, salt } => panels::reveal(live, id, caller, answer, salt)?,
         RunAct::Choose(answer) => panels::choose(live, id, caller, answer)?,
         RunAct::Reserve(report) => programs::reserve(live, caller, id, report)?,
         RunAct::Settle(report) => programs::settle(live, caller, report)?,
-        RunAct::OverBudget(needed) => programs::over_budget(live, caller, id, *needed)?,
+        RunAct::OverBudget { needed } => programs::over_budget(live, caller, id, *needed)?,
         RunAct::NoVerdict(_) => programs::no_verdict(live, caller, id)?,
         RunAct::Ready => {
             programs::check_prepares(live, caller, id)?;
@@ -60,12 +60,12 @@ pub(super) fn act(
             RunChange::Unready(caller.clone())
         }
     };
-    Ok(MissionChange::Run(*id, change))
+    Ok(MissionChange::Run { id: *id, change })
 }
 
 /// Lets the worker start its program on the commit `base`, once for each run. After a RED, the journal ends the run
 /// before the next command is decided, so a late start finds the run in the wrong phase.
-fn start(live: &LiveMission<'_>, run: &Run, base: &Bytes) -> Result<RunChange, Refusal> {
+fn start(live: &LiveMission<'_>, run: &WorkerRun, base: &Bytes) -> Result<RunChange, Refusal> {
     require(run.phase == RunPhase::Dispatching, Refusal::WrongState, Bug::RunStartsTwice)?;
     check_may_step(live.state, live.number, &run.worker)?;
     // A commit id has 20 bytes with SHA-1, and 32 with SHA-256.
@@ -78,15 +78,15 @@ fn start(live: &LiveMission<'_>, run: &Run, base: &Bytes) -> Result<RunChange, R
 }
 
 /// Records the commit that the worker has made. It must differ from the base, and have an id of the same length.
-fn deliver(run: &Run, commit: &Bytes) -> Result<RunChange, Refusal> {
+fn deliver(run: &WorkerRun, commit: &Bytes) -> Result<RunChange, Refusal> {
     require(run.phase == RunPhase::Executing, Refusal::WrongState, Bug::RunDeliversTwice)?;
     let base = &run.packet.as_ref().ok_or(Refusal::WrongState)?.base;
     ensure(commit != base && commit.0.len() == base.0.len(), Refusal::UnlandableCandidate)?;
-    Ok(RunChange::Delivered(commit.clone()))
+    Ok(RunChange::Delivered { commit: commit.clone() })
 }
 
 /// Ends the run for a reason that only its worker can know.
-fn fail(live: &LiveMission<'_>, run: &Run, end: RunEnd) -> Result<RunChange, Refusal> {
+fn fail(live: &LiveMission<'_>, run: &WorkerRun, end: RunEnd) -> Result<RunChange, Refusal> {
     let is_possible = match end {
         RunEnd::Unready => matches!(run.phase, RunPhase::Dispatching | RunPhase::Executing),
         RunEnd::RateLimited | RunEnd::NoProgress | RunEnd::ProgramFailed | RunEnd::ForbiddenPath | RunEnd::Lost => {
@@ -110,14 +110,14 @@ fn fail(live: &LiveMission<'_>, run: &Run, end: RunEnd) -> Result<RunChange, Ref
     let position = live.mission.depth_of(run).and_then(|it| live.mission.path.get(it));
     let has_landing_in_flight = position.and_then(|it| it.landing).is_some_and(|it| is_in_flight(live.state, &it));
     require(!has_landing_in_flight, Refusal::ResourceReserved, Bug::RunEndsInFlight)?;
-    Ok(RunChange::Ended(end, None))
+    Ok(RunChange::Ended { end, failed_check: None })
 }
 
 /// Records a reviewer's verdict on the run's commit. An approval lets the run go on to its landing, and any other
 /// verdict ends the run. `packet` is the digest of the packet that the reviewer has seen.
 fn review(
     live: &LiveMission<'_>,
-    run: &Run,
+    run: &WorkerRun,
     reviewer: &SubjectId,
     commit: &Bytes,
     packet: &Digest,
@@ -136,8 +136,8 @@ fn review(
             check_no_red_on(live.state, live.number, reviewer)?;
             RunChange::Approved(reviewer.clone())
         }
-        ReviewVerdict::Change => RunChange::Ended(RunEnd::ChangeRequested, None),
-        ReviewVerdict::Reject => RunChange::Ended(RunEnd::Rejected, None),
+        ReviewVerdict::Change => RunChange::Ended { end: RunEnd::ChangeRequested, failed_check: None },
+        ReviewVerdict::Reject => RunChange::Ended { end: RunEnd::Rejected, failed_check: None },
     })
 }
 
@@ -153,7 +153,7 @@ pub(super) fn check_summary(answer: &ReviewAnswer) -> Result<(), Refusal> {
 /// nothing.
 fn take_over(
     live: &LiveMission<'_>,
-    run: &Run,
+    run: &WorkerRun,
     fallback: &SubjectId,
     silent: &SubjectId,
 ) -> Result<MissionChange, Refusal> {
@@ -162,9 +162,9 @@ fn take_over(
     check_no_red_on(live.state, live.number, fallback)?;
     let is_awaited = live.state.duties(silent).iter().any(|it| it.kind.is_transferable());
     ensure(is_awaited, Refusal::WrongState)?;
-    ensure(live.mission.head < MISSION_EVENTS_MAX, Refusal::LimitExceeded)?;
+    ensure(live.mission.event_number < MISSION_EVENTS_MAX, Refusal::LimitExceeded)?;
     Ok(if run.phase.is_open() && run.commit.is_none() {
-        MissionChange::Run(run.id, RunChange::Ended(RunEnd::Silent, None))
+        MissionChange::Run { id: run.id, change: RunChange::Ended { end: RunEnd::Silent, failed_check: None } }
     } else {
         MissionChange::Assigned(fallback.clone())
     })
@@ -202,7 +202,7 @@ pub(super) fn check_terms(governance: &Governance, terms: &StepTerms) -> Result<
 pub(super) fn check_branch(live: &LiveMission<'_>, branch: &MissionBranch) -> Result<(), Refusal> {
     let mission = live.mission;
     let contract = &branch.contract;
-    ensure(branch.is_blocking || !branch.kind.is_of_runs(), Refusal::Incomplete)?;
+    ensure(branch.is_blocking || !branch.kind.is_about_runs(), Refusal::Incomplete)?;
     if branch.kind == BranchKind::Delegation {
         check_no_red(live)?;
         let current = live.current()?.contract;
@@ -235,10 +235,10 @@ pub(super) fn check_landing(mission: &Mission, land: &LandPayload, waived: &[Nam
     if mission.current_work().is_none() {
         return Ok(());
     }
-    let is_current = |run: &&Run| mission.depth_of(run).is_some_and(|depth| depth + 1 == mission.path.len());
+    let is_current = |run: &&WorkerRun| mission.depth_of(run).is_some_and(|depth| depth + 1 == mission.path.len());
     let run = mission.open_run().filter(|it| it.phase == RunPhase::MergeWait).filter(is_current);
     require(run.is_some(), Refusal::NotProven, Bug::LandsUnreviewed)?;
-    let is_same = run.and_then(Run::landing).as_ref() == Some(land);
+    let is_same = run.and_then(WorkerRun::landing).as_ref() == Some(land);
     require(is_same, Refusal::CandidateMismatch, Bug::LandsUnreviewed)?;
     ensure(waived.is_empty(), Refusal::CheckMissing)
 }

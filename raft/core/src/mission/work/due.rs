@@ -5,12 +5,12 @@
 
 use redlatch_types::limits::{CLOSING_LEVEL, RUN_GRACE_SECONDS, RUN_MERGE_WAIT_SECONDS};
 use redlatch_types::records::{
-    BranchKind, FrozenContract, MissionChange, OpenBranch, PanelTerms, ProofMethod, RunChange, RunEnd, RunOrder,
-    RunPhase, Stall, StepPhase, StepTerms, WorkTerms,
+    BranchKind, ContractSummary, MissionChange, OpenBranch, PanelTerms, ProofMethod, RunChange, RunEnd, RunOrder,
+    RunPhase, StallCause, StepPhase, StepTerms, WorkTerms,
 };
 use redlatch_types::{Bytes, Canonical, Digest, MissionNumber, Name, SubjectId};
 
-use super::{Panel, PanelStage, Progress, Run, gate, is_stopped};
+use super::{OpenPanel, PanelStage, PositionProgress, WorkerRun, gate, is_stopped};
 use crate::authority::{Authority, Governance};
 use crate::mission::decide::check_not_stopped;
 use crate::mission::{Mission, NextAct, is_in_flight, tips_digest};
@@ -56,7 +56,7 @@ pub(in crate::mission) fn next_start(state: &Authority, number: MissionNumber) -
 pub(in crate::mission) fn give_up_question(state: &Authority, number: MissionNumber) -> Option<MissionChange> {
     let governance = state.governance.as_ref()?;
     let mission = state.mission(number)?;
-    OpenMission { state, governance, number, mission }.ask_founder(Stall::GiveUp)
+    OpenMission { state, governance, number, mission }.ask_founder(StallCause::GiveUp)
 }
 
 impl Authority {
@@ -83,7 +83,7 @@ fn after(since: u64, seconds: u64) -> u64 {
     since.saturating_add(seconds.saturating_mul(1_000))
 }
 
-fn panel_deadline(panel: &Panel, terms: &PanelTerms) -> u64 {
+fn panel_deadline(panel: &OpenPanel, terms: &PanelTerms) -> u64 {
     after(panel.since, terms.time_limit_seconds + RUN_GRACE_SECONDS)
 }
 
@@ -115,7 +115,7 @@ impl<'a> OpenMission<'a> {
         })
     }
 
-    fn phase_deadline(&self, run: &Run) -> u64 {
+    fn phase_deadline(&self, run: &WorkerRun) -> u64 {
         after(run.since, self.phase_seconds(run) + RUN_GRACE_SECONDS)
     }
 
@@ -134,7 +134,7 @@ impl<'a> OpenMission<'a> {
     /// A unique id for the run or panel that the next event begins. Attempt numbers repeat, so the id covers the number
     /// of that event instead. Event numbers can repeat after a recovery, so the id also covers the organism epoch.
     fn next_id(&self) -> Digest {
-        let event = (self.governance.scope(), self.number, self.mission.head + 1);
+        let event = (self.governance.scope(), self.number, self.mission.event_number + 1);
         Digest::of_parts(&[b"redlatch/v1/execution\0", &event.to_canonical()])
     }
 
@@ -149,15 +149,15 @@ impl<'a> OpenMission<'a> {
             return None;
         }
         let change = match self.end_of(run) {
-            Some(end) => RunChange::Ended(end, None),
+            Some(end) => RunChange::Ended { end, failed_check: None },
             None if run.phase == RunPhase::Gate => gate::outcome(self.state, run)?,
             None => return None,
         };
-        Some(MissionChange::Run(run.id, change))
+        Some(MissionChange::Run { id: run.id, change })
     }
 
     /// The reason why the run must end now. `None` if it can go on.
-    fn end_of(&self, run: &Run) -> Option<RunEnd> {
+    fn end_of(&self, run: &WorkerRun) -> Option<RunEnd> {
         let mission = self.mission;
         let mut parties = [&run.worker, &mission.agent].into_iter().chain(&run.approver);
         // The run must be the current attempt at the current position, in the current epoch. A change of agent
@@ -173,7 +173,7 @@ impl<'a> OpenMission<'a> {
             Some(RunEnd::StaleScope)
         } else if run.landing().is_some_and(|it| !self.state.knows_base(&it, None)) {
             Some(RunEnd::BaseMoved)
-        } else if mission.current_progress().is_some_and(|progress| progress.stall == Some(Stall::OverBudget)) {
+        } else if mission.current_progress().is_some_and(|progress| progress.stall == Some(StallCause::OverBudget)) {
             Some(RunEnd::OverBudget)
         } else if run.phase == RunPhase::Review && self.have_all_failed(&run.terms.reviewers) {
             Some(RunEnd::NoVerdict)
@@ -190,7 +190,7 @@ impl<'a> OpenMission<'a> {
     }
 
     /// The time limit of the run's current phase, without the grace period.
-    fn phase_seconds(&self, run: &Run) -> u64 {
+    fn phase_seconds(&self, run: &WorkerRun) -> u64 {
         match run.phase {
             RunPhase::Executing | RunPhase::Review => run.terms.time_limit_seconds,
             RunPhase::Gate => gate::time_limit_seconds(self.governance, run),
@@ -217,37 +217,37 @@ impl<'a> OpenMission<'a> {
         if is_declined
             && (mission.kind_at(position) == Some(BranchKind::CarryForward) || mission.asks_to_give_up(position))
         {
-            return position.branch.map(MissionChange::BranchUnblocked);
+            return position.branch.map(|branch| MissionChange::BranchUnblocked { branch });
         }
         let asks_for_cleanup =
-            mission.current_contract().is_some_and(|contract| contract.digest == Stall::Cleanup.digest());
+            mission.current_contract().is_some_and(|contract| contract.digest == StallCause::Cleanup.digest());
         let is_closing = mission.closing.is_some();
         if is_closing && asks_for_cleanup && mission.work.uncleaned.is_empty() && !mission.may_leave(position) {
-            return position.branch.map(MissionChange::BranchUnblocked);
+            return position.branch.map(|branch| MissionChange::BranchUnblocked { branch });
         }
         // The agent of a closing mission cannot park a branch, so the journal then parks branches of every kind.
         let leftover = mission
             .branches
             .values()
-            .find(|branch| (is_closing || branch.kind.is_of_runs()) && !mission.is_on_path(branch.number));
-        leftover.map(|branch| MissionChange::BranchParked(branch.number))
+            .find(|branch| (is_closing || branch.kind.is_about_runs()) && !mission.is_on_path(branch.number));
+        leftover.map(|branch| MissionChange::BranchParked { branch: branch.number })
     }
 
     /// The reason why a founder must decide before anything else begins. `None` if the work can go on.
-    fn stall(&self) -> Option<Stall> {
+    fn stall(&self) -> Option<StallCause> {
         let mission = self.mission;
         if self.step_deadlines().any(|it| self.has_passed(it)) {
-            Some(Stall::Deadline)
+            Some(StallCause::Deadline)
         } else if mission.is_unattended() && mission.path.last()?.failure.is_some() {
-            Some(Stall::FailedStep)
+            Some(StallCause::FailedStep)
         } else if self.state.mission_next_act(self.number) == Some(NextAct::Clean) {
-            self.has_passed(self.cleanup_deadline()?).then_some(Stall::Cleanup)
+            self.has_passed(self.cleanup_deadline()?).then_some(StallCause::Cleanup)
         } else if let Some(manifest) = mission.manifest()
             && manifest.terms.reviewers.iter().any(|it| !mission.has_tries(it))
         {
             // One reviewer of the release has used all its tries. The review of a release has no timeout, so waiting
             // for another reviewer could last forever.
-            Some(Stall::NoVerdict)
+            Some(StallCause::NoVerdict)
         } else {
             mission.current_progress()?.stall
         }
@@ -260,15 +260,15 @@ impl<'a> OpenMission<'a> {
     /// is at least the brief's budget. In both cases, what the mission has overspent comes on top.
     ///
     /// Other stalls add nothing. That includes a program that has reached a limit in tokens, for which `needed` is 0.
-    fn budget_increase(&self, stall: Stall) -> u64 {
+    fn budget_increase(&self, stall: StallCause) -> u64 {
         let mission = self.mission;
         let work = self.mission.current_work();
         let overdraft = mission.spent.saturating_sub(mission.budget);
         let attempts_cost = work.map_or(0, |terms| terms.cost.saturating_mul(terms.attempts));
         let needed = mission.current_progress().and_then(|it| it.needed);
-        if stall == Stall::Budget {
+        if stall == StallCause::Budget {
             attempts_cost.saturating_add(overdraft)
-        } else if stall == Stall::OverBudget && needed != Some(0) {
+        } else if stall == StallCause::OverBudget && needed != Some(0) {
             let needed = needed.unwrap_or(0);
             needed.saturating_mul(2).saturating_add(attempts_cost).max(mission.scope.budget).saturating_add(overdraft)
         } else {
@@ -277,13 +277,13 @@ impl<'a> OpenMission<'a> {
     }
 
     /// Returns the change that opens a blocking branch, in which a founder decides about the stall.
-    fn ask_founder(&self, stall: Stall) -> Option<MissionChange> {
+    fn ask_founder(&self, stall: StallCause) -> Option<MissionChange> {
         let branch = OpenBranch {
             number: self.mission.last_branch + 1,
             kind: BranchKind::Stalled,
             is_blocking: true,
             cause: Name::new(stall.word()).ok()?,
-            contract: FrozenContract {
+            contract: ContractSummary {
                 digest: stall.digest(),
                 phase: StepPhase::Work,
                 method: ProofMethod::Judgement,
@@ -292,42 +292,42 @@ impl<'a> OpenMission<'a> {
             },
             amount: self.budget_increase(stall),
         };
-        Some(MissionChange::BranchOpened(Box::new(branch), tips_digest(self.state, self.mission)))
+        Some(MissionChange::BranchOpened { branch: Box::new(branch), tips: tips_digest(self.state, self.mission) })
     }
 
     /// Returns the change that opens the panel, ends its current stage, or asks a founder if the panel cannot finish.
     /// `None` while the panel waits. A stage normally needs all members, but after the time limit two are enough.
-    fn panel(&self, terms: &PanelTerms, progress: &Progress) -> Option<MissionChange> {
+    fn panel(&self, terms: &PanelTerms, progress: &PositionProgress) -> Option<MissionChange> {
         if self.is_stopped(&terms.repository, &terms.chair) {
             return None;
         }
         let Some(panel) = progress.panel.as_ref().filter(|panel| panel.epoch == self.governance.organism_epoch) else {
             let packet = self.mission.packet(self.number, Bytes::default())?;
-            return Some(MissionChange::Run(self.next_id(), RunChange::PanelOpened(packet)));
+            return Some(MissionChange::Run { id: self.next_id(), change: RunChange::PanelOpened(packet) });
         };
         let is_late = self.has_passed(panel_deadline(panel, terms));
         let are_enough = |count: usize, all: usize| count == all || (is_late && count > 1);
         let can_answer = |member: &&SubjectId| self.mission.has_tries(member) || panel.seals.contains_key(*member);
         let able_members = terms.members.iter().filter(can_answer).count();
         if able_members < 2 || !self.mission.has_tries(&terms.chair) {
-            return self.ask_founder(Stall::NoVerdict);
+            return self.ask_founder(StallCause::NoVerdict);
         }
         let change = match panel.stage {
             PanelStage::Sealing if are_enough(panel.seals.len(), able_members) => RunChange::SealsClosed,
             PanelStage::Revealing if are_enough(panel.answers.len(), panel.seals.len()) => {
-                RunChange::AnswersClosed(panel.answers.values().copied().collect())
+                RunChange::AnswersClosed { event_numbers: panel.answers.values().copied().collect() }
             }
             PanelStage::Sealing | PanelStage::Revealing | PanelStage::Choosing => {
-                return if is_late { self.ask_founder(Stall::Unanswered) } else { None };
+                return if is_late { self.ask_founder(StallCause::Unanswered) } else { None };
             }
         };
-        Some(MissionChange::Run(panel.id, change))
+        Some(MissionChange::Run { id: panel.id, change })
     }
 
     /// Returns the next change towards a new run. A first event makes the chosen worker the mission's agent, and a
     /// second event dispatches the run to that worker. Asks a founder instead if the terms cannot be met, or if the
     /// attempts or the budget are used up.
-    fn dispatch(&self, terms: &WorkTerms, progress: &Progress) -> Option<MissionChange> {
+    fn dispatch(&self, terms: &WorkTerms, progress: &PositionProgress) -> Option<MissionChange> {
         let mission = self.mission;
         let preferred = progress.worker.as_ref().unwrap_or(&mission.agent);
         let workers = [preferred].into_iter().filter(|it| terms.workers.contains(it));
@@ -335,18 +335,18 @@ impl<'a> OpenMission<'a> {
         let mut reviewers = terms.reviewers.iter().filter(|it| self.is_enrolled(it)).peekable();
         let is_covered = mission.spent.checked_add(terms.cost).is_some_and(|it| it <= mission.budget);
         if workers.peek().is_none() || reviewers.peek().is_none() || !gate::has_checks(self.governance, terms) {
-            return self.ask_founder(Stall::Terms);
+            return self.ask_founder(StallCause::Terms);
         } else if progress.runs >= terms.attempts {
             let position = mission.path.last()?;
             // A delegation without attempts asks no founder, whose approval would only let the same worker try again.
             // The mission returns to the work that the delegation has interrupted.
             return if mission.kind_at(position) == Some(BranchKind::Delegation) {
-                position.branch.map(MissionChange::BranchUnblocked)
+                position.branch.map(|branch| MissionChange::BranchUnblocked { branch })
             } else {
-                self.ask_founder(Stall::Attempts)
+                self.ask_founder(StallCause::Attempts)
             };
         } else if !is_covered && !Bug::RunOverBudget.planted() {
-            return self.ask_founder(Stall::Budget);
+            return self.ask_founder(StallCause::Budget);
         }
         let is_unstopped = |subject: &&SubjectId| !self.is_stopped(&terms.branch.repository, subject);
         // The dispatch waits while stops cover all reviewers or all workers.
@@ -355,13 +355,13 @@ impl<'a> OpenMission<'a> {
         let now = self.state.clock.state_time;
         // If the worker may not retry on its own, a founder must approve each further run.
         if progress.runs > 0 && !self.governance.may_retry(&worker, &terms.branch, now) {
-            return self.ask_founder(Stall::Attempts);
+            return self.ask_founder(StallCause::Attempts);
         }
         if worker != mission.agent {
             return Some(MissionChange::Assigned(worker));
         }
         let dispatch = RunOrder { worker, attempt: mission.path.last()?.attempt, cost: terms.cost };
-        Some(MissionChange::Run(self.next_id(), RunChange::Dispatched(dispatch)))
+        Some(MissionChange::Run { id: self.next_id(), change: RunChange::Dispatched(dispatch) })
     }
 
     /// Makes the principal the mission's agent again, if the next act is one that worker services do not perform, or if

@@ -7,13 +7,13 @@ use std::collections::BTreeMap;
 use redlatch_types::limits::{RUN_FAILURES_MAX, RUN_FINDINGS_MAX};
 use redlatch_types::records::{
     BranchKind, MissionBasis, MissionChange, MissionEventRecord, OpenBranch, ProgramUsage, ReviewVerdict, RunChange,
-    RunEnd, RunOrder, RunPhase, Stall,
+    RunEnd, RunOrder, RunPhase, StallCause,
 };
 use redlatch_types::{Digest, MissionNumber, SubjectId};
 
-use super::{Panel, PanelStage, Progress, Run};
+use super::{OpenPanel, PanelStage, PositionProgress, WorkerRun};
 use crate::authority::Authority;
-use crate::mission::{Mission, Position};
+use crate::mission::{Mission, MissionPosition};
 
 /// One event, and the mission as it is before that event.
 struct WorkUpdate<'a> {
@@ -35,12 +35,12 @@ pub(in crate::mission) fn update(state: &mut Authority, event: &MissionEventReco
     let work = &mut update.mission.work;
     match &event.change {
         // An approved carry-forward passes from the mission that ends to the next mission that opens.
-        MissionChange::Opened => work.received = missions.carried.take(),
+        MissionChange::Opened => work.received = missions.carry_forward.take(),
         MissionChange::Closed(_) => {
             let (event_number, _) = work.carry_forward.filter(|(_, is_approved)| *is_approved)?;
-            missions.carried = Some((event.mission, event_number));
+            missions.carry_forward = Some((event.mission, event_number));
         }
-        MissionChange::Run(id, change) => update.run_changed(id, change)?,
+        MissionChange::Run { id, change } => update.run_changed(id, change)?,
         MissionChange::Assigned(agent) => update.assigned(agent)?,
         MissionChange::Landed(intent) => {
             let depth = update.mission.depth_of(update.mission.open_run()?)?;
@@ -48,24 +48,24 @@ pub(in crate::mission) fn update(state: &mut Authority, event: &MissionEventReco
                 update.enter_phase(RunPhase::Landed);
             }
         }
-        MissionChange::BranchOpened(branch, _) => update.branch_opened(branch)?,
-        MissionChange::Proven(_) | MissionChange::Declined(_) | MissionChange::BranchUnblocked(_) => {
+        MissionChange::BranchOpened { branch, .. } => update.branch_opened(branch)?,
+        MissionChange::Proven { .. } | MissionChange::Declined(_) | MissionChange::BranchUnblocked { .. } => {
             update.answered()?
         }
-        MissionChange::Advanced(_) => update.advanced()?,
+        MissionChange::Advanced { .. } => update.advanced()?,
         // The work goes back to an earlier step or ends, so no panel or deadline may run meanwhile.
-        MissionChange::ProofVoided(_) | MissionChange::Repeated(..) | MissionChange::Closing(..) => {
+        MissionChange::ProofVoided(_) | MissionChange::Repeated { .. } | MissionChange::Closing { .. } => {
             work.progress.clear()
         }
         MissionChange::Drafted(_)
-        | MissionChange::Readied(..)
-        | MissionChange::Confirmed(..)
-        | MissionChange::Claimed(..)
-        | MissionChange::BranchJoined(_)
-        | MissionChange::BranchEntered(..)
-        | MissionChange::BranchParked(_)
-        | MissionChange::Spent(_)
-        | MissionChange::Failed(_)
+        | MissionChange::Readied { .. }
+        | MissionChange::Confirmed { .. }
+        | MissionChange::Claimed { .. }
+        | MissionChange::BranchJoined { .. }
+        | MissionChange::BranchEntered { .. }
+        | MissionChange::BranchParked { .. }
+        | MissionChange::Spent { .. }
+        | MissionChange::Failed { .. }
         | MissionChange::Distrusted(_)
         | MissionChange::Noted => {}
     }
@@ -76,7 +76,7 @@ pub(in crate::mission) fn update(state: &mut Authority, event: &MissionEventReco
 /// clock starts while the mission waits for a founder.
 pub(in crate::mission) fn start_clocks(state: &mut Authority, number: MissionNumber) -> Option<()> {
     let mission = state.missions.as_mut()?.live.get_mut(&number).filter(|it| !it.waits_for_founder())?;
-    let has_terms = |position: &&Position| mission.contract_at(position).is_some_and(|it| !it.terms.is_empty());
+    let has_terms = |position: &&MissionPosition| mission.contract_at(position).is_some_and(|it| !it.terms.is_empty());
     let reached: Vec<_> = mission.path.iter().filter(has_terms).filter_map(|it| mission.id_of(it)).collect();
     for id in reached {
         mission.work.progress.entry(id).or_default().since.get_or_insert(state.clock.state_time);
@@ -84,7 +84,7 @@ pub(in crate::mission) fn start_clocks(state: &mut Authority, number: MissionNum
     Some(())
 }
 
-impl Progress {
+impl PositionProgress {
     /// Adds an event whose text the next worker receives, such as a review. Drops the oldest ones beyond the limit.
     fn add_finding(&mut self, event_number: u64) {
         self.findings.push(event_number);
@@ -93,22 +93,22 @@ impl Progress {
 }
 
 impl WorkUpdate<'_> {
-    fn current_progress(&mut self) -> Option<&mut Progress> {
+    fn current_progress(&mut self) -> Option<&mut PositionProgress> {
         let id = self.mission.current_id()?;
         self.mission.work.progress.get_mut(&id)
     }
 
     /// The progress at the position that the current branch interrupts.
-    fn interrupted_progress(&mut self) -> Option<&mut Progress> {
+    fn interrupted_progress(&mut self) -> Option<&mut PositionProgress> {
         let id = self.mission.id_of(self.mission.path.iter().nth_back(1)?)?;
         self.mission.work.progress.get_mut(&id)
     }
 
-    fn panel(&mut self) -> Option<&mut Panel> {
+    fn panel(&mut self) -> Option<&mut OpenPanel> {
         self.current_progress()?.panel.as_mut()
     }
 
-    fn enter_phase(&mut self, phase: RunPhase) -> Option<&mut Run> {
+    fn enter_phase(&mut self, phase: RunPhase) -> Option<&mut WorkerRun> {
         let run = self.mission.work.run.as_mut()?;
         run.phase = phase;
         run.since = self.now;
@@ -124,7 +124,7 @@ impl WorkUpdate<'_> {
     }
 
     fn run_changed(&mut self, id: &Digest, change: &RunChange) -> Option<()> {
-        let event_number = self.event.head;
+        let event_number = self.event.event_number;
         match change {
             RunChange::Dispatched(dispatch) => self.dispatched(id, dispatch)?,
             RunChange::Started(packet) => {
@@ -135,40 +135,40 @@ impl WorkUpdate<'_> {
                 self.mission.work.uncleaned.insert(*id, worker);
                 self.mission.used.extend(terms.hosts.into_iter().chain([terms.branch.repository]));
             }
-            RunChange::Delivered(commit) => {
+            RunChange::Delivered { commit } => {
                 self.enter_phase(RunPhase::Gate)?.commit = Some(commit.clone());
                 self.current_progress()?.add_finding(event_number);
             }
-            RunChange::Checked(_) => {
+            RunChange::Checked { .. } => {
                 self.enter_phase(RunPhase::Review);
                 self.current_progress()?.failures = 0;
             }
             RunChange::Approved(reviewer) => self.enter_phase(RunPhase::MergeWait)?.approver = Some(reviewer.clone()),
-            RunChange::Ended(end, _) => self.ended(*end)?,
+            RunChange::Ended { end, .. } => self.ended(*end)?,
             RunChange::Cleaned => {
                 self.mission.work.uncleaned.remove(id);
             }
             RunChange::PanelOpened(_) => self.panel_opened(id)?,
-            RunChange::Sealed(member, seal) => {
+            RunChange::Sealed { member, seal } => {
                 self.panel()?.seals.insert(member.clone(), *seal);
             }
             RunChange::SealsClosed => self.enter_stage(PanelStage::Revealing)?,
             RunChange::Revealed(member) => {
                 self.panel()?.answers.insert(member.clone(), event_number);
             }
-            RunChange::AnswersClosed(_) => self.enter_stage(PanelStage::Choosing)?,
+            RunChange::AnswersClosed { .. } => self.enter_stage(PanelStage::Choosing)?,
             RunChange::Chosen(verdict) => {
                 let progress = self.current_progress()?;
                 progress.panel = None;
                 progress.plan = Some(event_number);
-                progress.stall = (*verdict != ReviewVerdict::Approve).then_some(Stall::Rejected);
+                progress.stall = (*verdict != ReviewVerdict::Approve).then_some(StallCause::Rejected);
             }
-            RunChange::Reserved(service, report) => {
+            RunChange::Reserved { service, usage: report } => {
                 self.apply_usage_report(service, report);
                 self.mission.work.meters.insert(service.clone(), report.clone());
             }
-            RunChange::Settled(service, report) => self.apply_usage_report(service, report),
-            RunChange::OverBudget(_, needed) => self.over_budget(*needed)?,
+            RunChange::Settled { service, usage: report } => self.apply_usage_report(service, report),
+            RunChange::OverBudget { needed, .. } => self.over_budget(*needed)?,
             RunChange::NoVerdict(service) => self.failed_try(service)?,
             RunChange::Ready(_) | RunChange::Unready(_) | RunChange::ReadinessWaived(_) => {}
         }
@@ -185,9 +185,9 @@ impl WorkUpdate<'_> {
     }
 
     fn over_budget(&mut self, needed: u64) -> Option<()> {
-        let event_number = self.event.head;
+        let event_number = self.event.event_number;
         let progress = self.current_progress()?;
-        progress.stall = Some(Stall::OverBudget);
+        progress.stall = Some(StallCause::OverBudget);
         progress.needed = Some(needed);
         progress.add_finding(event_number);
         Some(())
@@ -196,7 +196,7 @@ impl WorkUpdate<'_> {
     /// Counts a try in which the service gave no verdict. If this was its last try, the event with the reason is added
     /// to the findings, which a founder reads.
     fn failed_try(&mut self, service: &SubjectId) -> Option<()> {
-        let event_number = self.event.head;
+        let event_number = self.event.event_number;
         *self.current_progress()?.failed_tries.entry(service.clone()).or_default() += 1;
         if !self.mission.has_tries(service) {
             self.current_progress()?.add_finding(event_number);
@@ -207,7 +207,7 @@ impl WorkUpdate<'_> {
     fn panel_opened(&mut self, id: &Digest) -> Option<()> {
         let terms = self.mission.awaited_panel()?.clone();
         self.mission.used.extend(terms.hosts.into_iter().chain([terms.repository]));
-        let panel = Panel {
+        let panel = OpenPanel {
             id: *id,
             stage: PanelStage::Sealing,
             since: self.now,
@@ -221,7 +221,7 @@ impl WorkUpdate<'_> {
 
     fn dispatched(&mut self, id: &Digest, dispatch: &RunOrder) -> Option<()> {
         self.mission.spent = self.mission.spent.saturating_add(dispatch.cost);
-        self.mission.work.run = Some(Run {
+        self.mission.work.run = Some(WorkerRun {
             id: *id,
             position: self.mission.current_id()?,
             attempt: dispatch.attempt,
@@ -250,13 +250,13 @@ impl WorkUpdate<'_> {
             self.mission.path.get_mut(depth)?.restart();
         }
         let progress = self.mission.work.progress.get_mut(&run.position)?;
-        progress.add_finding(self.event.head);
+        progress.add_finding(self.event.event_number);
         match end {
-            RunEnd::Rejected => progress.stall = Some(Stall::Rejected),
-            RunEnd::NoVerdict => progress.stall = Some(Stall::NoVerdict),
+            RunEnd::Rejected => progress.stall = Some(StallCause::Rejected),
+            RunEnd::NoVerdict => progress.stall = Some(StallCause::NoVerdict),
             // The worker has delivered, so others have not answered in time. Ask a founder, because another commit
             // would only wait for the same parties.
-            RunEnd::TimedOut if run.commit.is_some() => progress.stall = Some(Stall::Unanswered),
+            RunEnd::TimedOut if run.commit.is_some() => progress.stall = Some(StallCause::Unanswered),
             RunEnd::TimedOut | RunEnd::Unready | RunEnd::RateLimited | RunEnd::NoProgress | RunEnd::Silent => {
                 // Switch to a fallback at once.
                 progress.failures = RUN_FAILURES_MAX;
@@ -303,8 +303,8 @@ impl WorkUpdate<'_> {
     /// nothing.
     fn branch_opened(&mut self, branch: &OpenBranch) -> Option<()> {
         if branch.kind == BranchKind::CarryForward {
-            self.mission.work.carry_forward = Some((self.event.head, false)); // Not approved yet.
-        } else if branch.kind == BranchKind::Stalled && branch.contract.digest != Stall::GiveUp.digest() {
+            self.mission.work.carry_forward = Some((self.event.event_number, false)); // Not approved yet.
+        } else if branch.kind == BranchKind::Stalled && branch.contract.digest != StallCause::GiveUp.digest() {
             self.mission.work.progress.values_mut().for_each(|it| it.since = None);
             if let Some(failed) = self.mission.path.last_mut().filter(|it| it.failure.is_some()) {
                 failed.restart();
@@ -321,15 +321,15 @@ impl WorkUpdate<'_> {
 
     /// Applies a founder's answer, if the current branch is a carry-forward or a stall.
     fn answered(&mut self) -> Option<()> {
-        let is_approved = matches!(self.event.change, MissionChange::Proven(_));
+        let is_approved = matches!(self.event.change, MissionChange::Proven { .. });
         let branch = self.mission.branches.get(&self.mission.path.last()?.branch?)?;
         let work = &mut self.mission.work;
-        let event_number = self.event.head;
+        let event_number = self.event.event_number;
         if branch.kind == BranchKind::CarryForward {
             let (proposed_at, _) = work.carry_forward?;
             work.carry_forward = Some((proposed_at, is_approved));
         } else if branch.kind == BranchKind::Stalled {
-            if is_approved && branch.cause.as_str() == Stall::Cleanup.word() {
+            if is_approved && branch.cause.as_str() == StallCause::Cleanup.word() {
                 work.uncleaned.clear();
             }
             if work.run.as_ref().is_some_and(|run| matches!(run.phase, RunPhase::Revising | RunPhase::Failed)) {

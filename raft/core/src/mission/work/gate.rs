@@ -3,7 +3,7 @@
 
 use redlatch_types::records::{CheckRule, RunChange, RunEnd, WorkTerms};
 
-use super::Run;
+use super::WorkerRun;
 use crate::authority::{Authority, Governance};
 use crate::checks::CheckJob;
 
@@ -15,7 +15,7 @@ pub(in crate::mission) fn has_checks(governance: &Governance, terms: &WorkTerms)
 
 /// Whether the rules have changed since the run began: a confirmed check is no longer required, or the repository's
 /// blocks have new versions.
-pub(super) fn is_scope_stale(governance: &Governance, run: &Run) -> bool {
+pub(super) fn is_scope_stale(governance: &Governance, run: &WorkerRun) -> bool {
     let versions = governance.constitution.block_versions(&run.terms.branch.repository);
     !has_checks(governance, &run.terms) || run.packet.iter().any(|packet| packet.block_versions != Some(versions))
 }
@@ -25,7 +25,7 @@ pub(super) fn is_scope_stale(governance: &Governance, run: &Run) -> bool {
 /// Each check counts with a multiple of its own time limit. A plain check runs once, and a check with terms can run
 /// twice. If the check has a setup, two setups precede each of those two runs: one for the cache, and one for the run
 /// itself. That makes six. A check that reads sources gets its limit twice more, for the base commit.
-pub(super) fn time_limit_seconds(governance: &Governance, run: &Run) -> u64 {
+pub(super) fn time_limit_seconds(governance: &Governance, run: &WorkerRun) -> u64 {
     let checks = governance.constitution.all_checks();
     let repository_checks = checks.filter(|check| check.repository == run.terms.branch.repository);
     let runs = |check: &CheckRule| match check.terms.setup {
@@ -39,7 +39,7 @@ pub(super) fn time_limit_seconds(governance: &Governance, run: &Run) -> u64 {
 
 /// Returns the change that ends the phase: `Checked` if all checks have passed, or `Ended` as soon as one has failed.
 /// Otherwise returns `None`, because a result is still missing.
-pub(super) fn outcome(state: &Authority, run: &Run) -> Option<RunChange> {
+pub(super) fn outcome(state: &Authority, run: &WorkerRun) -> Option<RunChange> {
     let governance = state.governance.as_ref()?;
     let land = run.landing()?;
     let constitution = &governance.constitution;
@@ -61,8 +61,8 @@ pub(super) fn outcome(state: &Authority, run: &Run) -> Option<RunChange> {
     }
     let mut results = checks.iter().filter_map(|it| job(it)?.result.as_ref());
     if let Some(failed) = results.find(|it| !it.has_passed) {
-        return Some(RunChange::Ended(RunEnd::CheckFailed, Some(Box::new(failed.receipt.clone()))));
+        return Some(RunChange::Ended { end: RunEnd::CheckFailed, failed_check: Some(Box::new(failed.receipt.clone())) });
     }
     let receipts = passed(&checks)?.into_iter().map(|it| it.receipt.evidence_digest());
-    Some(RunChange::Checked(receipts.collect()))
+    Some(RunChange::Checked { receipts: receipts.collect() })
 }

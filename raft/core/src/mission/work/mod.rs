@@ -22,7 +22,7 @@ pub use duties::Duty;
 pub(super) use evolve::{start_clocks, update};
 pub(super) use gate::has_checks;
 
-use super::{Panel, PanelStage, Progress, Run};
+use super::{OpenPanel, PanelStage, PositionProgress, WorkerRun};
 use crate::authority::Authority;
 use crate::fence::fence;
 use crate::scope::PositiveAct;

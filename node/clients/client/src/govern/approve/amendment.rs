@@ -8,7 +8,7 @@
 
 use std::collections::BTreeSet;
 
-use redlatch_journal::summary::{summary, terms_of};
+use redlatch_journal::summary::{summary, action_lines};
 use redlatch_types::Digest;
 use redlatch_types::records::{ActionPayload, AmendPayload, Constitution, Intent, Text};
 
@@ -32,7 +32,7 @@ pub fn short_summary(intent: &Intent, in_force: &Constitution) -> Option<String>
     };
     let changes = changes(in_force, &amendment.constitution, intent.feature_level)?;
     let whole = summary(intent, &intent.digest());
-    let start = whole.strip_suffix(lines("", &terms_of(&intent.payload, intent.feature_level)).as_str())?;
+    let start = whole.strip_suffix(lines("", &action_lines(&intent.payload, intent.feature_level)).as_str())?;
     Some(format!("{start}{LEGEND}{changes}"))
 }
 
@@ -42,7 +42,7 @@ fn changes(in_force: &Constitution, next: &Constitution, level: Option<u64>) -> 
         return None;
     }
     let terms =
-        |constitution| terms_of(&ActionPayload::ConstitutionAmend(Box::new(AmendPayload { constitution })), level);
+        |constitution| action_lines(&ActionPayload::ConstitutionAmend(Box::new(AmendPayload { constitution })), level);
     // These fields differ in every amendment, so keep them out of the comparison. The summary's line `what` already
     // shows the new version, and when it takes effect.
     let old = terms(Constitution {

@@ -172,7 +172,7 @@ impl<'a> Person<'a> {
         intent: Intent,
         request: &RequestIdentity,
     ) -> Result<ApprovalQuestion, Failure> {
-        let origin = IndexKey::Origin(self.signer.subject.subject_id.clone(), request.event);
+        let origin = IndexKey::Origin { sender: self.signer.subject.subject_id.clone(), event_id: request.event };
         let (event, _) = self.client.proven_event(At::IndexKey(origin.to_bytes())).await?;
         let challenge = match event {
             Event::ChallengeIssued { challenge_id: id, challenge, .. } if challenge.id() == id => *challenge,

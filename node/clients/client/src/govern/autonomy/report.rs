@@ -4,7 +4,7 @@
 
 use redlatch_journal::authority::{Grant, IntentStage};
 use redlatch_journal::evidence::{self, CaseLedger, percent};
-use redlatch_journal::registry::alone_from;
+use redlatch_journal::registry::{AutonomyThreshold, autonomy_threshold};
 use redlatch_model::view;
 use redlatch_types::reach::Reach;
 use redlatch_types::records::{ActionPayload, CaseRole, EvidenceRequirements, Mode, RequiredMetrics, Tier};
@@ -161,7 +161,7 @@ impl RowContext<'_> {
     /// running. `Err` has the reason why the agent may not act alone.
     fn may_act_alone(&self, row: &evidence::TrackRecord) -> Result<String, String> {
         let stored = row.grant.as_ref().ok_or("it has no grant")?;
-        let (needed_tier, needed_mode) = alone_from(row.action).ok_or("persons always decide this action")?;
+        let AutonomyThreshold { tier: needed_tier, mode: needed_mode } = autonomy_threshold(row.action).ok_or("persons always decide this action")?;
         let grant = &stored.grant;
         let active = self.rules.epoch.active_mode;
         let reach = Reach {
@@ -198,7 +198,7 @@ impl RowContext<'_> {
             return (!self.rule.hides_verdicts && !row.missing.is_empty())
                 .then(|| "redlatch propose evidence --hide-verdicts".to_owned());
         }
-        let (tier, mode) = alone_from(row.action)?;
+        let AutonomyThreshold { tier, mode } = autonomy_threshold(row.action)?;
         let mode = mode.max(self.rules.epoch.active_mode);
         let is_usable = |it: &Grant| it.grant.mode >= mode;
         // A grant for a high enough mode can be advanced. Otherwise the agent needs a new grant, with these options.

@@ -55,7 +55,7 @@ pub(super) fn note(change: &MissionChange, reason: String) -> String {
 /// Returns the mission's outcome if it has ended, `asked` if a founder must agree first, and otherwise `closing`.
 pub(super) async fn result(client: &Client, number: MissionNumber, event_number: u64) -> Result<&'static str, Failure> {
     client.restart_deadline();
-    let Ok((_, leaf)) = client.leaf(&IndexKey::Mission(number, event_number)).await else {
+    let Ok((_, leaf)) = client.leaf(&IndexKey::Mission { mission: number, event_number }).await else {
         let text = "the journal has accepted the command, and no node says whether the mission has ended";
         let hint = format!("redlatch mission show {}", number.id());
         return Err(Failure::new(crate::ExitCode::Indeterminate, text).hint(hint));

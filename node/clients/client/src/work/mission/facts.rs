@@ -350,7 +350,7 @@ pub(crate) async fn fetch_proven(
     number: MissionNumber,
     event_number: u64,
 ) -> Result<MissionEventRecord, Failure> {
-    let at = At::IndexKey(IndexKey::Mission(number, event_number).to_bytes());
+    let at = At::IndexKey(IndexKey::Mission { mission: number, event_number }.to_bytes());
     expect_mission_event(client.proven_event(at).await?.0, number, event_number)
 }
 
@@ -406,7 +406,7 @@ pub(super) async fn fetch_events_after(
         let read = client.ask(async |time_left| {
             let event_numbers = (first..).take(EVENTS_PER_READ);
             let leaves = event_numbers.map(|event_number| {
-                let at = At::IndexKey(IndexKey::Mission(number, event_number).to_bytes());
+                let at = At::IndexKey(IndexKey::Mission { mission: number, event_number }.to_bytes());
                 client.nodes.leaf(at, time_left)
             });
             join_all(leaves).await
@@ -439,7 +439,7 @@ pub(super) async fn fetch_ended(client: &Client, end_number: u64) -> Result<Vec<
     for first in (1..last.event_number).step_by(EVENTS_PER_READ) {
         let event_numbers = (first..last.event_number).take(EVENTS_PER_READ);
         let receipts = client.ask(async |time_left| {
-            let keys = event_numbers.clone().map(|event_number| IndexKey::Mission(last.mission, event_number));
+            let keys = event_numbers.clone().map(|event_number| IndexKey::Mission { mission: last.mission, event_number });
             join_all(keys.map(|key| client.nodes.receipt(at(key), time_left))).await
         });
         for (receipt, event_number) in receipts.await.into_iter().zip(event_numbers) {
@@ -509,7 +509,7 @@ pub async fn fetch_goal(client: &Client, number: MissionNumber) -> Result<String
 
 /// The brief of a mission, as one node shows it.
 pub(crate) async fn fetch_unproven_brief(client: &Client, number: MissionNumber) -> Result<MissionBrief, Failure> {
-    let (_, leaf) = client.leaf(&IndexKey::Mission(number, 1)).await?;
+    let (_, leaf) = client.leaf(&IndexKey::Mission { mission: number, event_number: 1 }).await?;
     let event = Event::from_canonical(&leaf).map_err(|fault| unreadable(&fault))?;
     brief_in(&expect_mission_event(event, number, 1)?)
 }

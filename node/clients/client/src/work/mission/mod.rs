@@ -456,7 +456,7 @@ pub(crate) async fn submit_once(
         let last =
             fetch_state(client, mission).await?.map_or(u64::MAX, |live| live.state.event_number.max(event_number + 1));
         for next in event_number + 1..=last {
-            let (_, leaf) = client.leaf(&IndexKey::Mission(mission, next)).await?;
+            let (_, leaf) = client.leaf(&IndexKey::Mission { mission, event_number: next }).await?;
             if is_recorded(&leaf, command) {
                 return Ok(next);
             } else if !closing::change_in(&leaf).is_some_and(|it| it.keeps_question()) {

@@ -8,7 +8,7 @@
 //!
 //! A mission asks a person to confirm its brief, to judge a claim, or to decide whether stalled work goes on.
 
-use redlatch_journal::summary::manifest_terms;
+use redlatch_journal::summary::manifest_lines;
 use redlatch_types::command::RawCommand;
 use redlatch_types::records::{
     Contract, LongText, MissionAnswer, MissionBasis, MissionDecision, MissionScope, ProofMethod, StallCause, StepPhase, Text,
@@ -89,7 +89,7 @@ impl QuestionText {
                 self.push_text(&format!("{name}, found"), found);
             }
         }
-        for (name, value) in brief.manifest().into_iter().flat_map(manifest_terms) {
+        for (name, value) in brief.manifest().into_iter().flat_map(manifest_lines) {
             self.push_text(name.trim(), value);
         }
         let Some(readiness) = mission.readiness()? else {

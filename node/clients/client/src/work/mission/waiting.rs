@@ -84,7 +84,7 @@ pub async fn fetch(client: &Client, summary: &v1::LiveMission, state: &Mission, 
 /// from the event `last`.
 async fn last_failure(client: &Client, number: MissionNumber, last: u64) -> Option<String> {
     for event_number in (1..=last).rev().take(SEARCHED_EVENTS_MAX) {
-        let (_, leaf) = client.leaf(&IndexKey::Mission(number, event_number)).await.ok()?;
+        let (_, leaf) = client.leaf(&IndexKey::Mission { mission: number, event_number }).await.ok()?;
         if let Event::Mission { record: event } = Event::from_canonical(&leaf).ok()?
             && matches!(event.change, MissionChange::Run { change: RunChange::NoVerdict(_) | RunChange::Unready(_), .. })
         {

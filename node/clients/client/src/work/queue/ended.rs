@@ -8,7 +8,7 @@ use std::path::Path;
 
 use redlatch_base::world;
 use redlatch_journal::IndexKey;
-use redlatch_journal::queue::Step;
+use redlatch_journal::queue::QueueStep;
 use redlatch_types::event::Event;
 use redlatch_types::records::{EndedRequest, Intent, LandPayload, RequestEnd};
 use redlatch_types::{Canonical, Digest, Refusal};
@@ -102,10 +102,10 @@ impl Client {
         let digest = intent.digest();
         let listing = world::timeout(NODE_TIMEOUT, self.listing("")).await.ok()?.ok()?;
         let is_replaced = match listing.find(id) {
-            Some((_, Step::Persons(new, _))) if *new != digest => {
+            Some((_, QueueStep::Persons { intent: new, .. })) if *new != digest => {
                 return Some(format!("its landing request is open, and persons now answer intent {new}"));
             }
-            Some((entry, step)) => *step == Step::Drop(digest) || entry.intents().all(|it| it != digest),
+            Some((entry, step)) => *step == QueueStep::Drop(digest) || entry.intents().all(|it| it != digest),
             None => self.request_end(id).await.ok()??.intent != Some(digest),
         };
         is_replaced.then(|| format!("its landing request has gone on without this intent: redlatch queue show {id}"))

@@ -125,7 +125,7 @@ impl ReleaseRecord {
         let found = self.findings.get(&test.name);
         ReleaseResult {
             name: test.name.to_string(),
-            state: self.candidate.gate(&test.name).word().to_owned(),
+            state: self.candidate.test_state(&test.name).word().to_owned(),
             is_required: test.command.is_some(),
             about: test.about.to_string(),
             by: self.candidate.tests.get(&test.name).map(|(runner, _)| runner.to_string()),
@@ -200,10 +200,10 @@ fn result_keys(
     };
     let tests = terms.required().filter(|(name, _)| has_test(name));
     let reviewers = terms.reviewers.iter().filter(|name| has_review(name));
-    let tests = tests.map(|(name, _)| IndexKey::ReleaseGate(mission, name.clone()));
+    let tests = tests.map(|(name, _)| IndexKey::ReleaseTest { mission, test: name.clone() });
     let builders = terms.runners.iter().filter(|name| has_built(name));
-    let builds = builders.map(|runner| IndexKey::ReleaseBuild(manifest.digest(), runner.clone()));
-    builds.chain(tests).chain(reviewers.map(|reviewer| IndexKey::ReleaseReview(mission, reviewer.clone()))).collect()
+    let builds = builders.map(|runner| IndexKey::ReleaseBuild { manifest: manifest.digest(), runner: runner.clone() });
+    builds.chain(tests).chain(reviewers.map(|reviewer| IndexKey::ReleaseReview { mission, reviewer: reviewer.clone() })).collect()
 }
 
 pub(super) struct FetchedRecord {
@@ -222,7 +222,7 @@ pub(super) async fn fetch(
     let in_state = candidates(client).await?.into_iter().find(|it| it.mission == mission);
     let mut keys = result_keys(mission, &manifest, in_state.as_ref());
     let mut state = "draft";
-    keys.push(IndexKey::Mission(mission, 1));
+    keys.push(IndexKey::Mission { mission, event_number: 1 });
     for event in events {
         match event.change {
             MissionChange::Readied { .. } | MissionChange::Declined(_) => state = "draft",
@@ -237,7 +237,7 @@ pub(super) async fn fetch(
                     None => is_done_promotion(client, intent).await?,
                 };
                 if is_valid_promotion {
-                    keys.extend([IndexKey::Frozen(intent), IndexKey::Mission(mission, event.event_number)]);
+                    keys.extend([IndexKey::Frozen(intent), IndexKey::Mission { mission, event_number: event.event_number }]);
                 }
             }
             _ => {}

@@ -63,7 +63,7 @@ impl Client {
         if let Some(first) = &build.manifest {
             let runner = build.builders.first().filter(|_| first.order() == build.order);
             let key =
-                IndexKey::ReleaseBuild(first.digest(), runner.ok_or_else(|| unproven("the first build"))?.clone());
+                IndexKey::ReleaseBuild { manifest: first.digest(), runner: runner.ok_or_else(|| unproven("the first build"))?.clone() };
             acts.push((key, EvidenceAct::Build(Box::new(first.clone()))));
         }
         for (key, act) in acts {

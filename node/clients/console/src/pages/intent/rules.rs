@@ -5,7 +5,7 @@
 
 use maud::{Html, html};
 use redlatch_client::in_force::InForce;
-use redlatch_journal::summary::{head, terms_of};
+use redlatch_journal::summary::{head_text, action_lines};
 use redlatch_types::records::{
     ActionPayload, AmendPayload, AutonomyGrant, BlockPayload, ClientIdentity, GrantPayload, Intent, KeyPayload,
     ResetPayload, RosterPayload, SubjectPayload,
@@ -145,7 +145,7 @@ fn changed<'a>(before: &'a Terms, after: &'a Terms) -> Vec<(&'a str, Option<&'a 
 /// parent as a prefix of its name. All terms that follow a verifier belong to that verifier, even without indentation.
 fn terms_at(payload: &ActionPayload, level: Option<u64>) -> Terms {
     let mut parent = String::new();
-    let named = terms_of(payload, level).into_iter().filter(|(name, _)| !CHAINING.contains(name)).map(
+    let named = action_lines(payload, level).into_iter().filter(|(name, _)| !CHAINING.contains(name)).map(
         |(name, value)| match name.strip_prefix("  ") {
             Some(name) => (format!("{parent}: {name}"), value),
             None if parent.starts_with("verifier ") && name != "verifier" => (format!("{parent}: {name}"), value),
@@ -212,7 +212,7 @@ fn sides(payload: &ActionPayload, rules: &InForce, level: Option<u64>) -> (Terms
         _ => {
             return payload
                 .old_and_new_head()
-                .map(|(old, new)| (single_term("head", &head(old)), single_term("head", &head(new))))
+                .map(|(old, new)| (single_term("head", &head_text(old)), single_term("head", &head_text(new))))
                 .unwrap_or_default();
         }
     };

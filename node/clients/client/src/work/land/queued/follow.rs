@@ -11,7 +11,7 @@ use redlatch_base::Ignore;
 use redlatch_base::exit::ExitCode;
 use redlatch_base::world::{self, Monotonic};
 use redlatch_journal::IndexKey;
-use redlatch_journal::queue::{QueuedRequest, Step};
+use redlatch_journal::queue::{QueuedRequest, QueueStep};
 use redlatch_proto::v1;
 use redlatch_proto::v1::leaf_at::At;
 use redlatch_types::limits::DAY_MS;
@@ -59,7 +59,7 @@ pub(super) struct RequestFollower<'a> {
     addresses: Addresses,
     intent: Option<WatchedIntent<'a>>,
     /// The step at which the request was last seen, and when that step was first seen.
-    step: Option<(Step, Monotonic)>,
+    step: Option<(QueueStep, Monotonic)>,
     /// The last description of the request's state, such as "waits for check test".
     summary: String,
     /// Set while a check has no runner: the failure to report if no runner comes, and when the wait began.
@@ -147,9 +147,9 @@ impl<'a> RequestFollower<'a> {
         let summary = listing.describe(entry, step).summary;
         if summary != self.summary {
             let reporter = self.caller.client.reporter();
-            if !is_service_running || listing.error_of(self.id).is_some() || matches!(step, Step::Forge(1..)) {
+            if !is_service_running || listing.error_of(self.id).is_some() || matches!(step, QueueStep::Forge(1..)) {
                 reporter.notice(format!("the request {summary}"));
-            } else if matches!(step, Step::Behind(_) | Step::Reserved) {
+            } else if matches!(step, QueueStep::Behind(_) | QueueStep::Reserved) {
                 reporter.detail(format!("the request {summary}"));
             }
         }
@@ -159,13 +159,13 @@ impl<'a> RequestFollower<'a> {
             self.step = Some((step.clone(), Monotonic::now()));
         }
         if let Some(land) = entry.landing()
-            && (is_new_step || matches!(step, Step::Checks(_)))
+            && (is_new_step || matches!(step, QueueStep::Checks(_)))
         {
             let since = self.missing_runner.take().map_or_else(Monotonic::now, |(_, since)| since);
             self.missing_runner = self.checks.observe(&land).await.map(|failure| (failure, since));
         }
-        self.committed_at = matches!(step, Step::Move(_)).then(|| self.committed_at.unwrap_or_else(Monotonic::now));
-        if let Step::Persons(intent, _) | Step::Decision(intent) | Step::Move(intent) = step {
+        self.committed_at = matches!(step, QueueStep::Move(_)).then(|| self.committed_at.unwrap_or_else(Monotonic::now));
+        if let QueueStep::Persons { intent, .. } | QueueStep::Decision(intent) | QueueStep::Move(intent) = step {
             self.read_intent(*intent, READ_TIME).await;
         }
     }
@@ -181,7 +181,7 @@ impl<'a> RequestFollower<'a> {
     /// Returns true if the request was withdrawn. The caller then starts a new attempt to land.
     async fn take_over(&self, listing: &QueueListing) -> Result<bool, Failure> {
         let Some((entry, step)) = listing.find(self.id) else { return Ok(false) };
-        if let Step::Move(intent) = step {
+        if let QueueStep::Move(intent) = step {
             self.push(entry, *intent);
         }
         // A request that lives for a day or more is meant to outlive this command, so it is not withdrawn.
@@ -264,7 +264,7 @@ impl<'a> RequestFollower<'a> {
         match (self.committed_at, &self.step) {
             _ if self.plan.is_durable => false,
             (Some(since), _) => since.elapsed() >= WAIT,
-            (None, Some((Step::Decision(_), since))) => since.elapsed() >= WAIT + ballot_time,
+            (None, Some((QueueStep::Decision(_), since))) => since.elapsed() >= WAIT + ballot_time,
             (None, _) => self.missing_runner.as_ref().is_some_and(|(_, since)| since.elapsed() >= OUTAGE_WAIT),
         }
     }
@@ -276,7 +276,7 @@ impl<'a> RequestFollower<'a> {
         let failure = match (&self.missing_runner, self.intent.as_ref().map(|it| &it.progress), &self.step) {
             (Some((no_runner, _)), ..) => no_runner.clone(),
             (_, Some(CommitWait::TimedOut(Some(cause))), _) => cause.failure(),
-            (.., Some((Step::Persons(..), _))) => unavailable(
+            (.., Some((QueueStep::Persons { .. }, _))) => unavailable(
                 "no COMMIT in time: too few persons have approved",
                 "run this command again when persons can decide; with --detach they have seven days",
             ),
