@@ -35,7 +35,7 @@ use redlatch_ballot::witness::HistorySwitchError;
 use redlatch_ballot::{BallotRules, InactiveShare, OwnSeat};
 use redlatch_base::key_value::Store;
 use redlatch_base::world::{self, Monotonic};
-use redlatch_link::follow::{Batch, FollowedEvent, Follower, SyncState, Trust, Wanted};
+use redlatch_link::follow::{EventBatch, FollowedEvent, Follower, SyncState, FollowerTrust, EventInterest};
 use redlatch_service::diagnostics::Condition;
 use redlatch_types::event::Event;
 use redlatch_types::records::{AddedRepository, AutonomyGrant, ClientIdentity};
@@ -99,7 +99,7 @@ impl<S: Store> JournalApplier<S> {
     ///
     /// # Errors
     /// [`StorageError`] if the store, or the key share in it, cannot be used.
-    pub(crate) async fn adopt(&self, trust: &Trust) -> Result<bool, StorageError> {
+    pub(crate) async fn adopt(&self, trust: &FollowerTrust) -> Result<bool, StorageError> {
         let rules = BallotRules::in_force(trust.in_force()).map_err(|_| StorageError::Unreadable("roster in force"))?;
         let Some(key) = rules.quorum_key().cloned() else {
             self.signer.adopt(trust, rules, None).await;
@@ -129,7 +129,7 @@ impl<S: Store> JournalApplier<S> {
         let mut saved_position = follower.position();
         let mut next_comparison = Monotonic::now();
         loop {
-            match follower.read_on_change(|event| self.wanted(event)).await {
+            match follower.read_batch_if_changed(|event| self.wanted(event)).await {
                 Ok(batch) => {
                     if let Err(halt) = self.apply_batch(&batch, &follower, &mut saved_position, &condition).await {
                         self.halt(halt, &condition);
@@ -187,8 +187,8 @@ impl<S: Store> JournalApplier<S> {
 
     /// Stores grants, subjects, repositories and revoked keys. This must happen before the position is stored, or a
     /// crash could lose them.
-    async fn save_proven_records(&self, batch: &Batch) -> Result<(), FatalCause> {
-        let proven = batch.news.iter().filter_map(|(_, followed)| match followed {
+    async fn save_proven_records(&self, batch: &EventBatch) -> Result<(), FatalCause> {
+        let proven = batch.events.iter().filter_map(|(_, followed)| match followed {
             FollowedEvent::Proven(proven) => Some(proven.event()),
             FollowedEvent::Unproven(_) => None,
         });
@@ -212,8 +212,8 @@ impl<S: Store> JournalApplier<S> {
     /// Lets the witness switch to the histories that acts of the root have begun. Returns false at an act that is newer
     /// than the rules with which this process started. The process must then restart, and read the journal from the
     /// first leaf.
-    async fn switch_histories(&self, batch: &Batch) -> Result<bool, HaltReason> {
-        for (_, followed) in &batch.news {
+    async fn switch_histories(&self, batch: &EventBatch) -> Result<bool, HaltReason> {
+        for (_, followed) in &batch.events {
             let FollowedEvent::Proven(proven) = followed else {
                 continue;
             };
@@ -233,16 +233,16 @@ impl<S: Store> JournalApplier<S> {
     /// Selects the events that the follower must deliver besides the changes of the trust: grants (intents refer to
     /// them by id), subjects (their keys can become invalid), revoked approval keys, repositories, new histories, and
     /// boots of this verifier.
-    fn wanted(&self, event: &Event) -> Wanted {
+    fn wanted(&self, event: &Event) -> EventInterest {
         let is_stored = grant(event).is_some() || subject(event).is_some() || revoked_key(event).is_some();
         if is_stored || repository(event).is_some() || event.recovery().is_some() {
-            return Wanted::Proof;
+            return EventInterest::Proof;
         }
         self.boot_registrar.wanted(event)
     }
 
-    async fn save_position(&self, next: u64, trust: &Trust) -> Result<(), FatalCause> {
-        let followed = StoredFollowerState { next, trust: trust.kept().clone() };
+    async fn save_position(&self, next: u64, trust: &FollowerTrust) -> Result<(), FatalCause> {
+        let followed = StoredFollowerState { next, trust: trust.stored().clone() };
         let store = self.store.clone();
         let saving = world::blocking(move || store::save_follower_state(&store, &followed));
         saving.await.map_err(|error| FatalCause::Storage(error.to_string()))
@@ -251,14 +251,14 @@ impl<S: Store> JournalApplier<S> {
     /// Stores and applies what was read. Fails if the process must stop or restart.
     async fn apply_batch(
         &self,
-        batch: &Batch,
+        batch: &EventBatch,
         follower: &Follower,
         saved_position: &mut u64,
         condition: &Condition,
     ) -> Result<(), HaltReason> {
         let trust = follower.trust();
         self.save_proven_records(batch).await?;
-        for (_, followed) in &batch.news {
+        for (_, followed) in &batch.events {
             self.boot_registrar.handle_event(followed).await;
         }
         if !self.switch_histories(batch).await? {
@@ -297,28 +297,28 @@ impl<S: Store> JournalApplier<S> {
 
 fn grant(event: &Event) -> Option<&AutonomyGrant> {
     match event {
-        Event::GrantGiven(_, grant) | Event::GrantDemoted(_, grant) => Some(grant),
+        Event::GrantGiven { grant, .. } | Event::GrantDemoted { grant, .. } => Some(grant),
         _ => None,
     }
 }
 
 fn subject(event: &Event) -> Option<&ClientIdentity> {
     match event {
-        Event::SubjectChanged(subject) => Some(subject),
+        Event::SubjectChanged { subject } => Some(subject),
         _ => None,
     }
 }
 
 fn repository(event: &Event) -> Option<&AddedRepository> {
     match event {
-        Event::RepositoryAdded(repository) => Some(repository),
+        Event::RepositoryAdded { repository } => Some(repository),
         _ => None,
     }
 }
 
 fn revoked_key(event: &Event) -> Option<HumanKeyId> {
     match event {
-        Event::HumanKeyChanged(key) => key.revoked_at.map(|_| key.id()),
+        Event::HumanKeyChanged { key } => key.revoked_at.map(|_| key.id()),
         _ => None,
     }
 }

@@ -412,9 +412,9 @@ fn save_subject(view: &mut dyn Writer, subject: &ClientIdentity) -> Result<(), S
 
 #[cfg(all(test, not(madsim)))]
 mod tests {
-    use redlatch_link::follow::Trust;
+    use redlatch_link::follow::FollowerTrust;
     use redlatch_service::store::SimDisk;
-    use redlatch_types::checkpoint::{Origin, Stage};
+    use redlatch_types::checkpoint::{Origin, DeploymentStage};
     use redlatch_types::policy::Policy;
     use redlatch_types::records::{ActionPayload, Intent};
 
@@ -558,7 +558,7 @@ mod tests {
             evidence: Vec::new(),
             made_at: 0,
         };
-        let statement = redlatch_types::Envelope::seal(scope, &key(61), &statement).to_canonical();
+        let statement = redlatch_types::Envelope::sign(scope, &key(61), &statement).to_canonical();
         let pack = SignedPack::open(redlatch_proto::v1::CandidatePack { statement, ..Default::default() }).unwrap();
         let counts = |repository: &Name| is_pack_of(&store, &pack, scope.organism_id, repository);
         assert!(!counts(&repo));
@@ -633,10 +633,10 @@ mod tests {
     fn reads_the_journal_again_if_an_earlier_build_skipped_subjects() {
         let store = SimDisk::new().open().unwrap();
         let genesis = organism();
-        let origin = Origin { stage: Stage::Development, organism: genesis.organism_id(), history: 0 };
+        let origin = Origin { stage: DeploymentStage::Development, organism: genesis.organism_id(), history: 0 };
         let policy = Policy::of(&origin, &genesis.roster).unwrap();
-        let trust = Trust::resume(policy, &genesis, None).unwrap();
-        let followed = StoredFollowerState { next: 7, trust: trust.kept().clone() };
+        let trust = FollowerTrust::resume(policy, &genesis, None).unwrap();
+        let followed = StoredFollowerState { next: 7, trust: trust.stored().clone() };
         let kept = || store::follower_state(&store).unwrap().expect("kept");
         let by_an_earlier_build = |next| {
             let followed = StoredFollowerState { next, ..followed.clone() };

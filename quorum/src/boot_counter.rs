@@ -19,7 +19,7 @@ use std::time::Duration;
 use redlatch_base::Ignore;
 use redlatch_base::key_value::Store;
 use redlatch_base::world;
-use redlatch_link::follow::{FollowedEvent, Wanted};
+use redlatch_link::follow::{FollowedEvent, EventInterest};
 use redlatch_link::nodes::{Nodes, Retry};
 use redlatch_service::diagnostics::Condition;
 use redlatch_types::Canonical;
@@ -63,15 +63,15 @@ impl<S: Store> BootRegistrar<S> {
     }
 
     /// Selects the events that matter here: boots with this verifier's key that are not older than this boot.
-    pub(crate) fn wanted(&self, event: &Event) -> Wanted {
+    pub(crate) fn wanted(&self, event: &Event) -> EventInterest {
         let own = self.boots.own();
         match event {
-            Event::BootCounted(claim, envelope)
+            Event::BootCounted { claim, envelope }
                 if envelope.key == *own.key() && claim.generation >= own.record().generation =>
             {
-                Wanted::Proof
+                EventInterest::Proof
             }
-            _ => Wanted::No,
+            _ => EventInterest::No,
         }
     }
 
@@ -81,11 +81,11 @@ impl<S: Store> BootRegistrar<S> {
             FollowedEvent::Proven(proven) => proven.event(),
         };
         match event {
-            Event::BootCounted(_, envelope) if envelope == self.boots.own().envelope() => {
+            Event::BootCounted { envelope, .. } if envelope == self.boots.own().envelope() => {
                 self.signer.set_boot_registered();
                 self.is_in_journal.send_replace(true);
             }
-            Event::BootCounted(claim, envelope) => {
+            Event::BootCounted { claim, envelope } => {
                 // Stops this verifier if the claim proves a rollback, so the result is not needed.
                 self.boots.is_latest(JOURNAL, claim, envelope).await;
             }

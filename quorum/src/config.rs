@@ -165,7 +165,7 @@ fn check_addresses(config: &VerifierConfig, roster: &Roster) -> Result<(), Start
     transport::check_addresses(nodes, &config.nodes, needs_address)?;
     let verifiers = roster.verifiers.iter().map(|it| it.verifier_id.as_str());
     // Checks only the form: no address of a peer is required here.
-    transport::check_addresses(verifiers, &config.peers, false)?;
+    transport::check_optional_addresses(verifiers, &config.peers)?;
     if config.sentinel.is_empty() { Ok(()) } else { Ok(transport::check_address(&config.sentinel)?) }
 }
 
@@ -182,7 +182,7 @@ fn unreadable_paths(config: &VerifierConfig) -> Vec<PathBuf> {
     let hosts = config.evaluate.git.hosts.iter();
     let logins = hosts.flat_map(|host| [&host.token_file, &host.ssh_key]);
     let files = keys.into_iter().chain(logins).chain([&config.data]).cloned();
-    files.chain(file::credentials()).collect()
+    files.chain(file::credentials_folder()).collect()
 }
 
 /// Returns which verifiers of the genesis may be offline. Fails if even all four together could not decide.

@@ -220,13 +220,13 @@ mod tests {
     use redlatch_ballot::messages::EncodedNonceCommitment;
     use redlatch_ballot::records::NonceBatch;
     use redlatch_types::records::SealList;
-    use redlatch_types::{Bytes, Digest, Envelope, IntentDigest, OrganismId, RosterEpoch, Scope, SigningKey};
+    use redlatch_types::{Bytes, Digest, Envelope, IntentDigest, OrganismId, RosterEpoch, SignatureScope, SigningKey};
 
     use super::*;
 
     fn seal<T: redlatch_types::Record>(record: &T) -> Envelope {
-        let scope = Scope { organism_id: OrganismId(Digest::ZERO), organism_epoch: 1 };
-        Envelope::seal(scope, &SigningKey::from_seed([9; 32]), record)
+        let scope = SignatureScope { organism_id: OrganismId(Digest::ZERO), organism_epoch: 1 };
+        Envelope::sign(scope, &SigningKey::from_seed([9; 32]), record)
     }
 
     /// A ballot with a vote to reject.

@@ -8,7 +8,7 @@
 use redlatch_base::key_value::Store;
 use redlatch_base::transport::Dialer;
 use redlatch_base::world;
-use redlatch_link::follow::{Follower, Trust, catch_up_and_check};
+use redlatch_link::follow::{Follower, FollowerTrust, catch_up_and_check};
 use redlatch_types::records::Roster;
 
 use crate::process::VerifierParts;
@@ -17,7 +17,7 @@ use crate::store::{self, StoredFollowerState};
 
 /// The proven state, and the leaf at which reading must continue.
 pub(crate) struct JournalProgress {
-    pub(crate) trust: Trust,
+    pub(crate) trust: FollowerTrust,
     pub(crate) next_leaf: u64,
 }
 
@@ -28,7 +28,7 @@ pub(crate) struct JournalProgress {
 /// [`StartFailure`] if no node address can be used, or the store fails.
 pub(crate) async fn catch_up<S: Store>(
     parts: &mut VerifierParts<S>,
-    trust: Trust,
+    trust: FollowerTrust,
     next_leaf: u64,
 ) -> Result<JournalProgress, StartFailure> {
     let dialer = Dialer::new(parts.credentials.clone());
@@ -45,7 +45,7 @@ pub(crate) async fn catch_up<S: Store>(
     let trust = follower.trust().clone();
     // Only rosters were read so far. The next reader needs grants and subjects too, so it starts at the first leaf.
     let next_leaf = 0;
-    let followed = StoredFollowerState { next: next_leaf, trust: trust.kept().clone() };
+    let followed = StoredFollowerState { next: next_leaf, trust: trust.stored().clone() };
     let store = parts.store.clone();
     world::blocking(move || store::save_follower_state(&store, &followed)).await?;
     Ok(JournalProgress { trust, next_leaf })

@@ -153,12 +153,12 @@ async fn ask(link: &Link, remembered: Option<&Envelope>) -> Option<Vec<u8>> {
 
 #[cfg(test)]
 mod tests {
-    use redlatch_types::{OrganismId, Scope, SigningKey};
+    use redlatch_types::{OrganismId, SignatureScope, SigningKey};
 
     use super::*;
 
     fn beat(key: u8, number: u64, root: &str) -> Envelope {
-        let scope = Scope { organism_id: OrganismId(Digest::ZERO), organism_epoch: 1 };
+        let scope = SignatureScope { organism_id: OrganismId(Digest::ZERO), organism_epoch: 1 };
         let beat = SentinelBeat {
             sequence: 1,
             writer_generation: 1,
@@ -168,7 +168,7 @@ mod tests {
                 _ => Digest::of(root.as_bytes()),
             },
         };
-        Envelope::seal(scope, &SigningKey::from_seed([key; 32]), &beat)
+        Envelope::sign(scope, &SigningKey::from_seed([key; 32]), &beat)
     }
 
     #[test]

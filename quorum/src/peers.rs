@@ -16,7 +16,7 @@ use std::time::Duration;
 
 use redlatch_ballot::BallotRules;
 use redlatch_base::key_value::Store;
-use redlatch_base::transport::{Dialer, Service, TransportError};
+use redlatch_base::transport::{Dialer, ListenerKind, TransportError};
 use redlatch_base::world;
 use redlatch_base::{PeerIdentity, Role, client_type};
 use redlatch_proto::v1;
@@ -89,7 +89,7 @@ pub(crate) fn peers(
     addresses: &BTreeMap<String, String>,
 ) -> Result<Vec<Peer>, TransportError> {
     dialer.directory().learn_roster(rules.roster());
-    let addresses = dialer.directory().addresses(Service::Verifier, addresses);
+    let addresses = dialer.directory().addresses(ListenerKind::Verifier, addresses);
     let others = rules.roster().verifiers.iter();
     others
         .filter(|it| it.verifier_id != *own)

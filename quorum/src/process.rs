@@ -20,16 +20,16 @@ use redlatch_ballot::records::BootRecord;
 use redlatch_ballot::witness::WitnessRecord;
 use redlatch_ballot::{BallotRules, InactiveShare, OwnSeat, Verifier};
 use redlatch_base::key_value::Store;
-use redlatch_base::keys::seal_when_able;
+use redlatch_base::keys::sign_until_success;
 use redlatch_base::transport::{Credentials, Dialer, Link, Listener, Routes, TransportError};
 use redlatch_base::{PeerIdentity, Role, setup, world};
-use redlatch_link::follow::{Follower, Trust};
+use redlatch_link::follow::{Follower, FollowerTrust};
 use redlatch_link::nodes::Nodes;
 use redlatch_service::diagnostics::{Condition, Probes, Readiness, Registry};
 use redlatch_service::passphrase::Passphrase;
-use redlatch_service::running::Running;
+use redlatch_service::running::RunningService;
 use redlatch_types::policy::Policy;
-use redlatch_types::records::{BootClaim, Genesis, JournalHead};
+use redlatch_types::records::{BootClaim, Genesis, JournalTreeHead};
 use redlatch_types::{Digest, Envelope, KeyEpoch, OrganismId, Signed, SigningKey, VerifierId};
 
 use crate::activation::JournalApplier;
@@ -92,7 +92,7 @@ pub struct VerifierProcess {
     address: SocketAddr,
     alarm: Alarm,
     boot_number: u64,
-    running: Running,
+    running: RunningService,
 }
 
 /// The readiness conditions of the verifier. `/readyz` shows them by name.
@@ -107,7 +107,7 @@ struct ReadinessConditions {
 /// The state that was read from the store, after this boot's number was stored.
 struct LoadedState {
     vault: Arc<Vault>,
-    trust: Trust,
+    trust: FollowerTrust,
     /// The first leaf of the journal that was not read yet.
     next_leaf: u64,
     rules: BallotRules,
@@ -148,7 +148,7 @@ impl VerifierProcess {
         let assembled = AssembledVerifier::new(&mut parts, claim, loaded)?;
         let has_key = assembled.applier.adopt(&trust).await?;
         let routes = Routes::new().service(VerifierService::server(Arc::clone(&assembled.context)));
-        let mut running = Running::default();
+        let mut running = RunningService::default();
         running.serve(listener, routes);
         let alarm = assembled.applier.alarm.clone();
         assembled.spawn_tasks(conditions, has_key, &mut running);
@@ -181,7 +181,7 @@ async fn load_state<S: Store>(parts: &mut VerifierParts<S>) -> Result<LoadedStat
     let followed = world::blocking(move || store::follower_state(&store)).await?;
     let next_leaf = followed.as_ref().map_or(0, |it| it.next);
     let genesis = own_genesis(&parts.genesis, &parts.credentials, &parts.policy)?;
-    let trust = Trust::resume(parts.policy.clone(), &genesis, followed.map(|it| it.trust))
+    let trust = FollowerTrust::resume(parts.policy.clone(), &genesis, followed.map(|it| it.trust))
         .map_err(|error| StartFailure::setting("policy", error.to_string()))?;
     let JournalProgress { trust, next_leaf } = match own_seat(parts, &trust) {
         // A later roster, which was not read yet, may name this verifier.
@@ -251,7 +251,7 @@ struct SeatAndRules {
 }
 
 /// Finds this verifier's seat in the roster in force. Its name and both keys must match the certificate and key files.
-fn own_seat<S>(parts: &VerifierParts<S>, trust: &Trust) -> Result<SeatAndRules, StartFailure> {
+fn own_seat<S>(parts: &VerifierParts<S>, trust: &FollowerTrust) -> Result<SeatAndRules, StartFailure> {
     let identity = parts.credentials.identity();
     let rules = BallotRules::in_force(trust.in_force())?;
     let is_own_name = |name: &VerifierId| identity.role == Role::Verifier && name.as_str() == identity.name;
@@ -284,7 +284,7 @@ struct AssembledVerifier<S> {
 /// Returns the tree head that the root named when it last replaced lost parties. A new witness cosigns only a
 /// journal that extends this head. Returns `None` if there was no replacement, or if a later recovery may have
 /// lost that head.
-fn required_tree_head(trust: &Trust) -> Option<JournalHead> {
+fn required_tree_head(trust: &FollowerTrust) -> Option<JournalTreeHead> {
     let replacement = trust.in_force().roster.replacement()?;
     // Every roster before a recovery has a number of at most `last_number`.
     let is_of_this_history =
@@ -416,7 +416,7 @@ impl<S: Store> AssembledVerifier<S> {
     }
 
     /// Starts the background tasks. `has_key` tells whether the quorum has a key already.
-    fn spawn_tasks(self, conditions: ReadinessConditions, has_key: bool, running: &mut Running) {
+    fn spawn_tasks(self, conditions: ReadinessConditions, has_key: bool, running: &mut RunningService) {
         let AssembledVerifier { context, applier, nodes, follower, peers, sentinel, initiates_ceremonies, rng } = self;
         let memory = OutboxMemory {
             store: applier.store.clone(),
@@ -497,7 +497,7 @@ async fn boot_claim(loaded: &LoadedState, rng: &mut ChaCha20Rng) -> Signed<BootC
         boot,
         key_epoch: loaded.share_epoch,
     };
-    seal_when_able(loaded.rules.scope(), &loaded.seat.key, claim)
+    sign_until_success(loaded.rules.scope(), &loaded.seat.key, claim)
         .await
         .open()
         .expect("an envelope that was just signed must be valid")

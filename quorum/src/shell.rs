@@ -11,7 +11,7 @@ use redlatch_base::transport::{Credentials, Dialer};
 use redlatch_base::{build_id, world};
 use redlatch_link::founding;
 use redlatch_service::diagnostics::{Condition, Diagnostics};
-use redlatch_service::shell::{HostResources, LATER_ROSTER, Service, Settings};
+use redlatch_service::shell::{HostResources, LATER_ROSTER, Service, ShellSettings};
 use redlatch_service::store::{DataFolder, RedbStore};
 
 /// Runs the program `redlatch-verifier` with the arguments of this process. With an internal subcommand, the program
@@ -33,8 +33,8 @@ impl Service for Verifier {
     type Files = VerifierFiles;
     type Process = VerifierProcess;
 
-    fn settings(config: &VerifierConfig) -> Settings<'_> {
-        Settings { logs: &config.logs, diagnostics: config.listen.diagnostics }
+    fn settings(config: &VerifierConfig) -> ShellSettings<'_> {
+        ShellSettings { logs: &config.logs, diagnostics: config.listen.diagnostics }
     }
 
     fn host_resources(config: &VerifierConfig) -> HostResources<'_> {
@@ -79,10 +79,9 @@ impl Service for Verifier {
         let store = world::blocking(move || RedbStore::open(DataFolder::open(&data)?)).await?;
         let dialer = Dialer::new(files.credentials.clone());
         let shared_store = store.clone();
-        let genesis = (config.genesis.as_path(), &files.genesis);
         let is_empty = move || knows_no_journal(&shared_store);
         // In a production organism, tell the nodes in the background that this verifier agrees to the founding bundle.
-        founding::agree(genesis, dialer, &config.nodes, files.vote_key.clone(), is_empty)?;
+        founding::agree(&config.genesis, &files.genesis, dialer, &config.nodes, files.vote_key.clone(), is_empty)?;
         let name = files.credentials.identity().short();
         let process = VerifierProcess::start(VerifierParts {
             store,

@@ -30,15 +30,15 @@ use redlatch_ballot::verifier::{BallotAnswer, CommitmentRequest, Evaluation};
 use redlatch_ballot::{BallotRefusal, BallotRules, FrozenIntent, KeyShare, Verifier, VerifierEffect, VoteProgress};
 use redlatch_base::build_id::build_id;
 use redlatch_base::key_value::Store;
-use redlatch_base::routine::{Plan, Routines};
+use redlatch_base::routine::{RoutinePlan, Routines};
 use redlatch_base::{failpoint, world};
 use redlatch_link::candidate_pack::SignedPack;
-use redlatch_link::follow::Trust;
-use redlatch_service::alarm::Stopping;
+use redlatch_link::follow::FollowerTrust;
+use redlatch_service::alarm::MustExit;
 use redlatch_service::diagnostics::{Probe, Probes};
 use redlatch_service::logs::INTENT_ID;
 use redlatch_service::stored_state::StoredState;
-use redlatch_types::builds::{BootPolicy, Listing};
+use redlatch_types::builds::{BootPolicy, BuildListing};
 use redlatch_types::in_force::GovernanceInForce;
 use redlatch_types::records::{Constitution, EvaluatorFindings, SealList, Text};
 use redlatch_types::{Canonical, Digest, IntentDigest, Name, Refusal, VerifierId};
@@ -84,8 +84,8 @@ impl From<Refusal> for VoteError {
     }
 }
 
-impl From<Stopping> for VoteError {
-    fn from(_: Stopping) -> VoteError {
+impl From<MustExit> for VoteError {
+    fn from(_: MustExit) -> VoteError {
         STOPPING
     }
 }
@@ -201,7 +201,7 @@ impl<S: Store> Signer<S> {
 
     /// Switches to the roster and rules that the journal has put into force. `share` is this verifier's share of the
     /// quorum key, if the store has one.
-    pub(crate) async fn adopt(&self, trust: &Trust, rules: BallotRules, share: Option<KeyShare>) {
+    pub(crate) async fn adopt(&self, trust: &FollowerTrust, rules: BallotRules, share: Option<KeyShare>) {
         self.compare_build(trust.in_force());
         self.policy.replace(trust.policy());
         if let Ok(mut state) = self.state.lock().await {
@@ -228,10 +228,10 @@ impl<S: Store> Signer<S> {
     fn compare_build(&self, GovernanceInForce { roster, kernel, .. }: &GovernanceInForce) {
         let build = build_id().parse().unwrap_or(Digest::ZERO);
         let seat = roster.verifiers.iter().find(|it| it.verifier_id == self.verifier_id);
-        let listing = seat.map_or(Listing::Unlisted, |verifier| roster.builds.of_verifier(verifier, &build));
+        let listing = seat.map_or(BuildListing::Unlisted, |verifier| roster.builds.of_verifier(verifier, &build));
         let is_refused = BootPolicy::of(kernel).refuses(listing);
         self.is_build_refused.store(is_refused, Ordering::Release);
-        if is_refused || listing == Listing::Unlisted {
+        if is_refused || listing == BuildListing::Unlisted {
             tracing::warn!(%build, is_refused, "this build is not listed: install a listed one, or run `redlatch propose builds`");
         }
     }
@@ -276,8 +276,8 @@ impl<S: Store> Signer<S> {
 
     /// Keeps reporting whether a trouble of this verifier prevents its votes. Never returns.
     pub(crate) async fn report_troubles(self: Arc<Self>, routines: Routines) {
-        let plan = Plan::new("judging", "judge requests");
-        let routine = routines.add(Plan { quotes_servers: true, ..plan }, "");
+        let plan = RoutinePlan::new("judging", "judge requests");
+        let routine = routines.add(RoutinePlan { quotes_servers: true, ..plan }, "");
         match routine.repeat(Probes::RETRY_PAUSE, || std::future::ready(self.evaluator_set.health())).await {}
     }
 

@@ -7,7 +7,7 @@ use redlatch_base::key_value::StoreError;
 use redlatch_base::setup::SetupFailure;
 use redlatch_base::transport::TransportError;
 use redlatch_service::passphrase::PassphraseError;
-use redlatch_service::running::Ended;
+use redlatch_service::running::ServiceFailure;
 
 use crate::alarm::FatalCause;
 use crate::store::StorageError;
@@ -67,11 +67,11 @@ impl From<StoreError> for StartFailure {
     }
 }
 
-impl From<Ended<FatalCause>> for StartFailure {
-    fn from(ended: Ended<FatalCause>) -> StartFailure {
+impl From<ServiceFailure<FatalCause>> for StartFailure {
+    fn from(ended: ServiceFailure<FatalCause>) -> StartFailure {
         match ended {
-            Ended::Fatal(cause) => StartFailure::Fatal(cause),
-            Ended::Server(error) => StartFailure::Transport(error),
+            ServiceFailure::Fatal(cause) => StartFailure::Fatal(cause),
+            ServiceFailure::Server(error) => StartFailure::Transport(error),
         }
     }
 }

@@ -341,19 +341,19 @@ pub(crate) fn save_follower_state<S: Store>(store: &S, followed: &StoredFollower
 mod tests {
     use rand_core::SeedableRng;
     use redlatch_service::store::SimDisk;
-    use redlatch_types::{Scope, SigningKey};
+    use redlatch_types::{SignatureScope, SigningKey};
 
     use super::*;
 
     fn claim(generation: u64, boot: u8) -> Signed<BootClaim> {
-        let scope = Scope { organism_id: OrganismId(Digest::ZERO), organism_epoch: 1 };
+        let scope = SignatureScope { organism_id: OrganismId(Digest::ZERO), organism_epoch: 1 };
         let claim = BootClaim {
             verifier_id: "vb".parse().unwrap(),
             generation,
             boot: Digest([boot; 32]),
             key_epoch: KeyEpoch(0),
         };
-        let sealed = Envelope::seal(scope, &SigningKey::from_seed([9; 32]), &claim);
+        let sealed = Envelope::sign(scope, &SigningKey::from_seed([9; 32]), &claim);
         sealed.open().unwrap()
     }
 
@@ -419,7 +419,7 @@ mod tests {
         remember_boot(&store, &claim(5, 1)).unwrap();
         let before = claim(1, 2);
         let (scope, record) = (*before.scope(), before.record());
-        let replaced = Envelope::seal(scope, &SigningKey::from_seed([10; 32]), record);
+        let replaced = Envelope::sign(scope, &SigningKey::from_seed([10; 32]), record);
         let kept = remember_boot(&store, &replaced.open().unwrap()).unwrap();
         assert_eq!(kept, replaced);
     }

@@ -18,16 +18,16 @@ use redlatch_ballot::witness::{
     CosignRefusal, CosignRequest, HistorySwitchError, Witness, WitnessOutcome, WitnessRecord,
 };
 use redlatch_base::key_value::Store;
-use redlatch_base::keys::seal_when_able;
+use redlatch_base::keys::sign_until_success;
 use redlatch_base::transport::Link;
 use redlatch_base::world;
 use redlatch_link::accuse::accuse;
-use redlatch_service::alarm::Stopping;
+use redlatch_service::alarm::MustExit;
 use redlatch_service::diagnostics::Condition;
 use redlatch_service::stored_state::StoredState;
 use redlatch_types::note::{Note, SignatureLine};
-use redlatch_types::records::{ForkReport, JournalHead, JournalRecovery};
-use redlatch_types::{Scope, SigningKey, VerifierId};
+use redlatch_types::records::{ForkReport, JournalTreeHead, JournalRecovery};
+use redlatch_types::{SignatureScope, SigningKey, VerifierId};
 use tokio::sync::watch;
 
 use crate::alarm::{Alarm, FatalCause};
@@ -78,7 +78,7 @@ impl<S: Store> StoredWitness<S> {
     pub(crate) fn resume(
         parts: WitnessParts<S>,
         stored: Option<&WitnessRecord>,
-        required_tree_head: Option<JournalHead>,
+        required_tree_head: Option<JournalTreeHead>,
     ) -> Result<StoredWitness<S>, StorageError> {
         let unreadable = |_| StorageError::Unreadable("last witnessed head");
         let witness = Witness::resume(stored).map_err(unreadable)?.with_required_tree_head(required_tree_head);
@@ -124,11 +124,11 @@ impl<S: Store> StoredWitness<S> {
     /// several acts, the caller must pass them in order.
     ///
     /// # Errors
-    /// [`Stopping`]. The inner error says why the act does not fit the last cosigned tree head.
+    /// [`MustExit`]. The inner error says why the act does not fit the last cosigned tree head.
     pub(crate) async fn switch_history(
         &self,
         recovery: &JournalRecovery,
-    ) -> Result<Result<(), HistorySwitchError>, Stopping> {
+    ) -> Result<Result<(), HistorySwitchError>, MustExit> {
         let mut witness = self.witness.lock().await?;
         match witness.switch_history(recovery) {
             Ok(Some(record)) => self.save(record).await.map(Ok),
@@ -138,13 +138,13 @@ impl<S: Store> StoredWitness<S> {
     }
 
     /// The last cosigned tree head, if there is one.
-    pub(crate) async fn last(&self) -> Result<Option<Note>, Stopping> {
+    pub(crate) async fn last(&self) -> Result<Option<Note>, MustExit> {
         let witness = self.witness.lock().await?;
         Ok(witness.last().cloned())
     }
 
     /// Stores the record while the caller has locked the witness.
-    async fn save(&self, record: WitnessRecord) -> Result<(), Stopping> {
+    async fn save(&self, record: WitnessRecord) -> Result<(), MustExit> {
         let store = self.parts.store.clone();
         let saved = world::blocking(move || store::save_witness(&store, &record)).await;
         saved.map_err(|error| {
@@ -158,7 +158,7 @@ impl<S: Store> StoredWitness<S> {
     pub(crate) async fn watch(
         self: Arc<Self>,
         sentinel: Option<Link>,
-        scope: Scope,
+        scope: SignatureScope,
         vote_key: SigningKey,
         condition: Condition,
     ) {
@@ -170,7 +170,7 @@ impl<S: Store> StoredWitness<S> {
         };
         condition.unmet(FORKED);
         match sentinel {
-            Some(link) => accuse(&link, &seal_when_able(scope, &vote_key, accusation).await).await,
+            Some(link) => accuse(&link, &sign_until_success(scope, &vote_key, accusation).await).await,
             None => {
                 tracing::error!("cannot report two histories: `sentinel` is not set. Tell the sentinel's operator now")
             }

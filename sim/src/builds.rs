@@ -16,7 +16,7 @@ use redlatch_types::records::{
     RequestedLanding, Text,
 };
 use redlatch_types::{Bytes, Digest, Name};
-use redlatch_verifier::evaluate::{Case, Evaluator, NoReport, Report};
+use redlatch_verifier::evaluate::{EvaluatorInput, Evaluator, EvaluatorError, EvaluatorReport};
 
 use crate::organism::parse_name;
 use crate::workload::Candidate;
@@ -118,7 +118,7 @@ impl Evaluator for Builder {
         parse_name("request")
     }
 
-    fn evaluate<'a>(&'a self, case: &'a Case) -> BoxFuture<'a, Result<Report, NoReport>> {
+    fn evaluate<'a>(&'a self, case: &'a EvaluatorInput) -> BoxFuture<'a, Result<EvaluatorReport, EvaluatorError>> {
         Box::pin(async move {
             let intent = case.intent();
             let request = intent.request.as_ref().ok_or("the intent has no request")?;
@@ -128,10 +128,10 @@ impl Evaluator for Builder {
                 match build(request, &land.old) {
                     BuildResult::Commit { commit: id, change_digest: change, .. }
                         if id == land.new && signed_change.is_none_or(|it| it == change) => {}
-                    _ => return Ok(Report::against("the commit is not the requested change")),
+                    _ => return Ok(EvaluatorReport::rejecting("the commit is not the requested change")),
                 }
             }
-            Ok(Report { seen: vec!["the commit is the requested change".to_owned()], ..Report::default() })
+            Ok(EvaluatorReport { observations: vec!["the commit is the requested change".to_owned()], ..EvaluatorReport::default() })
         })
     }
 }

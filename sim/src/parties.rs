@@ -33,7 +33,7 @@ use redlatch_service::store::{SimDisk, SimStore, SyncFailure};
 use redlatch_types::pins::ReportedPins;
 use redlatch_types::records::{DEMOTION_SIGNAL, PinnedParty};
 use redlatch_types::{Digest, Name};
-use redlatch_verifier::evaluate::{Case, Evaluator, NoReport, Panel, Report};
+use redlatch_verifier::evaluate::{EvaluatorInput, Evaluator, EvaluatorError, EvaluatorSet, EvaluatorReport};
 use redlatch_verifier::{StretchCost, VerifierParts, VerifierProcess};
 
 use crate::builds::Builder;
@@ -462,7 +462,7 @@ impl PartyHost {
             witness_key: self.server().witness_key(organism),
             passphrase: Passphrase::new(self.who.into()),
             stretch_cost: CHEAP_STRETCH,
-            panel: Panel::new(vec![Arc::new(AlwaysApproves)], Duration::from_secs(5)).with_builder(Arc::new(Builder)),
+            evaluator_set: EvaluatorSet::new(vec![Arc::new(AlwaysApproves)], Duration::from_secs(5)).with_request_evaluator(Arc::new(Builder)),
             credentials: credentials(organism, Role::Verifier, self.who),
             address: socket(&verifier_address(self.who)),
             nodes: nodes(organism),
@@ -473,7 +473,7 @@ impl PartyHost {
             readiness,
         };
         let process = VerifierProcess::start(parts).await.map_err(describe_error)?;
-        self.note_running(format!(", boot {}", process.generation()));
+        self.note_running(format!(", boot {}", process.boot_number()));
         process.run(std::future::pending()).await.map_err(describe_error)
     }
 
@@ -551,8 +551,8 @@ impl Evaluator for AlwaysApproves {
         Name::new("approves").expect("a constant name is valid")
     }
 
-    fn evaluate<'a>(&'a self, _: &'a Case) -> BoxFuture<'a, Result<Report, NoReport>> {
-        let report = Report { seen: vec!["it is simulated".to_owned()], ..Report::default() };
+    fn evaluate<'a>(&'a self, _: &'a EvaluatorInput) -> BoxFuture<'a, Result<EvaluatorReport, EvaluatorError>> {
+        let report = EvaluatorReport { observations: vec!["it is simulated".to_owned()], ..EvaluatorReport::default() };
         Box::pin(async move { Ok(report) })
     }
 }

@@ -54,7 +54,7 @@ impl RecordedStore {
         let verifier: VerifierId = self.who.parse().expect("the name is valid");
         let seen = summarize(ballot);
         let short = &ballot.intent_digest.to_string()[..12];
-        let (issues, shares) = (ballot.issues.len(), seen.packages.len());
+        let (issues, shares) = (ballot.nonce_batches.len(), seen.packages.len());
         let opened = if seen.sheet.is_some() { "opened" } else { "sealed" };
         self.stage.note(
             Who::Party(self.who),
@@ -69,21 +69,21 @@ impl RecordedStore {
 /// What the invariants need of a ballot.
 fn summarize(ballot: &BallotRecord) -> BallotSeen {
     let mut nonces = Vec::new();
-    for issue in &ballot.issues {
+    for issue in &ballot.nonce_batches {
         // Commitments without a valid signature of the verifier are not its own.
         let Ok(signed) = issue.commitments.open::<SigningCommitments>() else {
             continue;
         };
         let record = signed.record();
         nonces.extend(record.commitments.iter().map(|commitment| NonceSeen {
-            boot: issue.boot_generation,
-            issue: record.issue,
+            boot: issue.boot_number,
+            issue: record.batch_number,
             commitment: Digest::of(&commitment.to_canonical()),
         }));
     }
     BallotSeen {
         vote: ballot.vote.digest(),
-        sheet: ballot.opened_sheet.as_ref().map(|sheet| sheet.digest()),
+        sheet: ballot.opened_seal_list.as_ref().map(|sheet| sheet.digest()),
         nonces,
         packages: ballot.released.iter().map(|it| it.package_digest).collect(),
     }

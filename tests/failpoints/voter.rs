@@ -10,7 +10,7 @@ use redlatch_base::transport::Credentials;
 use redlatch_service::diagnostics::{Condition, Diagnostics};
 use redlatch_service::shell::{Service, ShellSettings};
 use redlatch_types::Name;
-use redlatch_verifier::evaluate::{Case, Evaluator, NoReport, Panel, Report};
+use redlatch_verifier::evaluate::{EvaluatorInput, Evaluator, EvaluatorError, EvaluatorSet, EvaluatorReport};
 use redlatch_verifier::shell::Verifier;
 
 pub(super) struct Voter;
@@ -30,7 +30,7 @@ impl Service for Voter {
 
     fn read(config: &Self::Config) -> Result<Self::Files, Failure> {
         let mut files = Verifier::read(config)?;
-        files.panel = Panel::new(vec![Arc::new(ApproveAll)], Duration::from_secs(5));
+        files.evaluator_set = EvaluatorSet::new(vec![Arc::new(ApproveAll)], Duration::from_secs(5));
         Ok(files)
     }
 
@@ -59,8 +59,8 @@ impl Evaluator for ApproveAll {
         Name::new("approves").expect("a name")
     }
 
-    fn evaluate<'a>(&'a self, _: &'a Case) -> BoxFuture<'a, Result<Report, NoReport>> {
-        let report = Report { seen: vec!["this evaluator approves everything".to_owned()], ..Report::default() };
+    fn evaluate<'a>(&'a self, _: &'a EvaluatorInput) -> BoxFuture<'a, Result<EvaluatorReport, EvaluatorError>> {
+        let report = EvaluatorReport { observations: vec!["this evaluator approves everything".to_owned()], ..EvaluatorReport::default() };
         Box::pin(async move { Ok(report) })
     }
 }

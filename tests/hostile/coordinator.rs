@@ -5,8 +5,8 @@
 
 use std::collections::BTreeMap;
 
-use redlatch_ballot::Subset;
-use redlatch_ballot::messages::{BallotPacket, SealedAnswer, SigningRequest};
+use redlatch_ballot::SignerSubset;
+use redlatch_ballot::messages::{SealedVoteRequest, SealedAnswer, SigningRequest};
 use redlatch_base::keys::load_key;
 use redlatch_journal::IndexKey;
 use redlatch_proto::v1;
@@ -128,7 +128,7 @@ impl Coordinator {
         let Ok(Event::Frozen { intent: frozen, .. }) = Event::from_canonical(&leaf) else {
             panic!("no freeze");
         };
-        let packet = BallotPacket { intent: frozen.to_canonical().into(), term: 1, fresh: random() };
+        let packet = SealedVoteRequest { intent: frozen.to_canonical().into(), term: 1, fresh: random() };
         let request = v1::BallotRequest { packet: packet.to_canonical(), freeze_receipt: receipt.clone() };
         let seal = |verifier| {
             let answer = self.ask(verifier, Question::Ballot(request.clone()));
@@ -162,8 +162,8 @@ impl Coordinator {
         let issued = answers.iter().take(3).map(|it| it.commitments.clone().expect("issued"));
         SigningRequest {
             intent_digest: sheet.intent_digest,
-            subset: Subset::without(4).expect("a member"),
-            sheet,
+            subset: SignerSubset::without(4).expect("a member"),
+            seal_list: sheet,
             votes,
             green: self.green(receipt),
             commitments: issued.collect(),

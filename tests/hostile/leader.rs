@@ -72,7 +72,7 @@ fn signer(organism: &Folder, name: &str) -> Signer {
 fn ask_for_cosignature(node: &Caller, witness: &str, history: &History, size: u64) -> Wire {
     let ask = |from| {
         let shown = history.presented(from, size);
-        let request = v1::WitnessRequest::new(from, &shown.old_root, &shown.proof, &shown.head);
+        let request = v1::WitnessRequest::new(from, &shown.old_root, &shown.proof, &shown.tree_head);
         let answer = node.run(node.verifier(witness).witness(request));
         answer.expect("the process must answer").into_inner().result.expect("one of them")
     };

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Mutex;
 use std::time::Duration;
 
-use redlatch_ballot::messages::{BallotPacket, SealedAnswer, SignatureShare};
+use redlatch_ballot::messages::{SealedVoteRequest, SealedAnswer, SignatureShare};
 use redlatch_base::Ignore;
 use redlatch_base::keys::load_key;
 use redlatch_base::transport::{self, Limits, Listener, Routes};
@@ -148,7 +148,7 @@ impl LyingVerifier {
         let answer = SealedAnswer {
             sealed: SealedVote::of(vote, NAME.parse().expect("a name")),
             commitments: None,
-            opened_sheet: None,
+            opened_seal_list: None,
         };
         answer.to_canonical()
     }
@@ -173,7 +173,7 @@ fn bytes_of(answer: &v1::VoterAnswer) -> &[u8] {
 impl Verifier for LyingVerifier {
     async fn ballot(&self, request: Request<v1::BallotRequest>) -> Result<Response<v1::VoterAnswer>, Status> {
         let request = request.into_inner();
-        let packet = BallotPacket::from_canonical(&request.packet).expect("a node sent it");
+        let packet = SealedVoteRequest::from_canonical(&request.packet).expect("a node sent it");
         let intent = IntentDigest(Digest::of(&packet.intent.0));
         let honest = self.for_nodes.clone().ballot(request.clone()).await?.into_inner();
         let previous = self.answers.lock().expect("no thread may panic with the lock").replace(intent, honest.clone());

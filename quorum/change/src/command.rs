@@ -10,7 +10,7 @@ use std::process::{Output, Stdio};
 
 use futures::future::BoxFuture;
 use redlatch_base::Ignore;
-use redlatch_link::fetch_checks::is_verdict_of_fetch;
+use redlatch_link::fetch_checks::reports_missing_or_bad_objects;
 use redlatch_link::rebuild;
 use rustix::process::{Pid, Signal, kill_process_group};
 use tokio::io::AsyncReadExt;
@@ -208,7 +208,7 @@ impl Git {
         let last_line = last_line.unwrap_or("no error message").trim().to_owned();
         Err(match output.status.code() {
             None => GitFault::Killed(what),
-            Some(_) if what == "fetch" && is_verdict_of_fetch(&stderr) => GitFault::NotFetched(last_line),
+            Some(_) if what == "fetch" && reports_missing_or_bad_objects(&stderr) => GitFault::NotFetched(last_line),
             Some(_) => GitFault::Failed { what, stderr: last_line },
         })
     }

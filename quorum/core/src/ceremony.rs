@@ -116,7 +116,7 @@ impl Ceremony {
         let (secret, package) =
             dkg::part1(own_identifier, MEMBERS, THRESHOLD, rng).map_err(|_| CeremonyFault::BadResult)?;
         let message = round1_message(&seat, id, &package).ok_or(CeremonyFault::BadResult)?;
-        let envelope = Envelope::try_seal(rules.scope(), &seat.key, &message)?;
+        let envelope = Envelope::try_sign(rules.scope(), &seat.key, &message)?;
         let own_message = envelope.open().map_err(|_| CeremonyFault::BadResult)?;
         let ceremony = Ceremony {
             round1: BTreeMap::from([(seat.identifier, own_message)]),
@@ -311,7 +311,7 @@ impl Ceremony {
                 round1_digest,
                 share: Bytes(package.signing_share().serialize()),
             };
-            let envelope = Envelope::try_seal(self.rules.scope(), &self.seat.key, &message);
+            let envelope = Envelope::try_sign(self.rules.scope(), &self.seat.key, &message);
             let envelope = envelope.map_err(|it| self.fail(it.into()))?;
             effects.push(CeremonyEffect::SendTo { to, message: Zeroizing::new(envelope.to_canonical()) });
         }
@@ -365,7 +365,7 @@ impl Ceremony {
     /// confirms the ceremony.
     fn store_and_confirm(&self, share: &InactiveShare) -> Result<Vec<CeremonyEffect>, CeremonyFault> {
         let confirmation = share.confirmation(&self.seat).map_err(|_| CeremonyFault::BadResult)?;
-        let confirmation = Envelope::try_seal(self.rules.scope(), &self.seat.key, &confirmation)?;
+        let confirmation = Envelope::try_sign(self.rules.scope(), &self.seat.key, &confirmation)?;
         let boot = BootRecord { key_epoch: self.boot.key_epoch.max(share.epoch()), ..self.boot.clone() };
         let row = ShareRow { quorum_key_epoch: share.epoch(), group_key: share.group_key(), bytes: share.to_bytes() };
         Ok(vec![CeremonyEffect::Persist(vec![Row::Share(row), Row::Boot(boot)]), CeremonyEffect::Confirm(confirmation)])

@@ -29,7 +29,7 @@ mod step;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use redlatch_types::records::{SealList, SealedVote, SentinelVerdict, Verdict, VerifierVote};
+use redlatch_types::records::{SealList, SealedVote, SentinelVerdict, VerdictKind, VerifierVote};
 use redlatch_types::{Digest, Envelope, IntentDigest, Refusal, Signed, VerifierId};
 
 use crate::decision::{self, BallotIntent};
@@ -258,7 +258,7 @@ impl Coordinator {
         if self.is_over || self.green.is_some() {
             return Ok(Vec::new());
         }
-        if signed.record().verdict != Verdict::Green {
+        if signed.record().verdict != VerdictKind::Green {
             return Ok(self.abstain(Abstention::SentinelRequired));
         }
         // The coordinator does not know the current state time, so it passes the time of the freeze. The verifiers and

@@ -8,7 +8,7 @@
 
 use redlatch_types::limits::VERDICT_TTL_MS_MAX;
 use redlatch_types::records::{
-    CommonBindingSet, CountedVote, Intent, QuorumDecision, SealList, SentinelVerdict, Verdict,
+    CommonBindingSet, CountedVote, Intent, QuorumDecision, SealList, SentinelVerdict, VerdictKind,
 };
 use redlatch_types::sign::{Record, preimage};
 use redlatch_types::{Bytes, Canonical, Digest, Envelope, IntentDigest, Signature, Signed};
@@ -50,7 +50,7 @@ pub fn check_green(
     let verdict = green.record();
     let intent = ballot_intent.intent;
     let is_by_sentinel = green.key() == &sentinel.key && *green.scope() == rules.scope();
-    let is_about_intent = verdict.verdict == Verdict::Green
+    let is_about_intent = verdict.verdict == VerdictKind::Green
         && verdict.intent_digest == ballot_intent.digest
         && verdict.intent_core_ref == ballot_intent.digest
         && verdict.intent_canonicalization_version == intent.intent_canonicalization_version

@@ -141,7 +141,7 @@ impl InactiveShare {
     /// # Errors
     /// As [`InactiveShare::self_test`]. A share that could not sign is never confirmed.
     pub fn confirm(&self, rules: &BallotRules, seat: &OwnSeat) -> Result<Envelope, ShareError> {
-        Envelope::try_seal(rules.scope(), &seat.key, &self.confirmation(seat)?).map_err(|_| ShareError::CannotSign)
+        Envelope::try_sign(rules.scope(), &seat.key, &self.confirmation(seat)?).map_err(|_| ShareError::CannotSign)
     }
 
     /// The record that [`InactiveShare::confirm`] signs.

@@ -11,7 +11,7 @@ use redlatch_types::records::{
     CANONICALIZATION_VERSION, Genesis, IndependenceRule, Intent, KeyConfirmation, Roster, RosterVerifier,
 };
 use redlatch_types::sign::check_key;
-use redlatch_types::{Bytes, Canonical, Digest, IntentDigest, KeyEpoch, PublicKey, Scope, SigningKey, VerifierId};
+use redlatch_types::{Bytes, Canonical, Digest, IntentDigest, KeyEpoch, PublicKey, SignatureScope, SigningKey, VerifierId};
 
 use crate::tally::QuorumMinimums;
 
@@ -58,7 +58,7 @@ pub enum InvalidBallotRules {
 /// The rules of a ballot: roster, required approvals, and the quorum key in force.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct BallotRules {
-    scope: Scope,
+    scope: SignatureScope,
     roster: Roster,
     independence: IndependenceRule,
     minimums: QuorumMinimums,
@@ -122,7 +122,7 @@ impl BallotRules {
     }
 
     /// Organism and organism epoch.
-    pub fn scope(&self) -> Scope {
+    pub fn scope(&self) -> SignatureScope {
         self.scope
     }
 
@@ -223,7 +223,7 @@ impl FreezeProof {
     /// # Errors
     /// [`NotAFreeze`] if the leaf is not a canonical `Frozen` event.
     pub fn of_verified_leaf(leaf: &[u8]) -> Result<FreezeProof, NotAFreeze> {
-        let Ok(Event::Frozen(digest, state_time, intent, _)) = Event::from_canonical(leaf) else {
+        let Ok(Event::Frozen { digest, frozen_at: state_time, intent, .. }) = Event::from_canonical(leaf) else {
             return Err(NotAFreeze);
         };
         Ok(FreezeProof {

@@ -109,7 +109,7 @@ impl Verifier {
     /// The same as [`Verifier::check_advisable`].
     pub fn confirm_change(&mut self, frozen: &FrozenIntent) -> Result<Envelope, BallotRefusal> {
         self.check_advisable(frozen)?;
-        Ok(Envelope::try_seal(
+        Ok(Envelope::try_sign(
             self.rules.scope(),
             &self.seat.key,
             &ChangeConfirmation { intent_digest: frozen.digest() },
@@ -197,7 +197,7 @@ impl Verifier {
             return self.answer_again(&frozen.digest(), request, rng);
         }
         let vote = self.vote_record(frozen, evaluation, rng)?;
-        let envelope = Envelope::try_seal(self.rules.scope(), &self.seat.key, &vote)?;
+        let envelope = Envelope::try_sign(self.rules.scope(), &self.seat.key, &vote)?;
         let record = BallotRecord {
             intent_digest: frozen.digest(),
             intent: frozen.bytes().clone(),
@@ -431,7 +431,7 @@ impl Verifier {
         session.record.nonce_batches.push(NonceBatch {
             boot_number: self.boot_number,
             term: request.term,
-            commitments: Envelope::try_seal(self.rules.scope(), &self.seat.key, &commitments)?,
+            commitments: Envelope::try_sign(self.rules.scope(), &self.seat.key, &commitments)?,
         });
         session.nonces = nonces;
         Ok(())

@@ -30,8 +30,8 @@ use minicbor::{Decode, Encode};
 use redlatch_types::checkpoint::{Checkpoint, Origin};
 use redlatch_types::merkle::{self, ProofError};
 use redlatch_types::note::Note;
-use redlatch_types::policy::{HeadError, NotMet, Policy, RequiredSigners};
-use redlatch_types::records::{JournalHead, JournalRecovery};
+use redlatch_types::policy::{TreeHeadError, NotMet, Policy, RequiredSigners};
+use redlatch_types::records::{JournalTreeHead, JournalRecovery};
 use redlatch_types::{Bytes, Digest};
 
 use crate::planted::Bug;
@@ -61,7 +61,7 @@ pub struct CurrentHistory {
     pub history: u64,
     /// The first proof in this history must begin here.
     #[n(1)]
-    pub proof_start: JournalHead,
+    pub proof_start: JournalTreeHead,
 }
 
 /// A tree head that a node submits for cosigning.
@@ -108,7 +108,7 @@ impl WitnessOutcome {
 pub enum CosignRefusal {
     /// The nodes in force have not signed it.
     #[error(transparent)]
-    Head(#[from] HeadError),
+    Head(#[from] TreeHeadError),
     /// The consistency proof is invalid.
     #[error("the consistency proof of the head is invalid: {0}")]
     Proof(#[from] ProofError),
@@ -167,7 +167,7 @@ pub struct Witness {
     contradiction: Option<Note>,
     current_history: Option<CurrentHistory>,
     /// The tree head that the root named when it last replaced parties in this history.
-    required_tree_head: Option<JournalHead>,
+    required_tree_head: Option<JournalTreeHead>,
 }
 
 impl Witness {
@@ -203,7 +203,7 @@ impl Witness {
     /// never cosigned, its first tree head must extend that tree head. Without this rule, two new witnesses could
     /// cosign a journal that lacks leaves which the lost witnesses had cosigned.
     #[must_use]
-    pub fn with_required_tree_head(self, required_tree_head: Option<JournalHead>) -> Witness {
+    pub fn with_required_tree_head(self, required_tree_head: Option<JournalTreeHead>) -> Witness {
         Witness { required_tree_head, ..self }
     }
 
@@ -237,7 +237,7 @@ impl Witness {
         }
         let own_tree_head = self.proof_start();
         let size = own_tree_head.size;
-        let contradicts = |named: &JournalHead| named.size == size && named.root != own_tree_head.root;
+        let contradicts = |named: &JournalTreeHead| named.size == size && named.root != own_tree_head.root;
         if [recovery.kept, recovery.last_seen].iter().any(contradicts) {
             return Err(HistorySwitchError::OtherLeaves { history, size });
         }
@@ -319,7 +319,7 @@ impl Witness {
     }
 
     /// Refuses a tree head of another journal, or of a history that the witness has left or not switched to.
-    fn check_origin(&self, found: Origin) -> Result<(), HeadError> {
+    fn check_origin(&self, found: Origin) -> Result<(), TreeHeadError> {
         let last_origin = self.last.as_ref().map_or(found, |last| last.tree_head.origin);
         let history = if Bug::OldHistoryWitnessed.planted() { found.history } else { self.history() };
         // The stage in the origin, such as production or development, may change only
@@ -347,11 +347,11 @@ impl Witness {
     }
 
     /// The tree where the next proof must begin.
-    fn proof_start(&self) -> JournalHead {
+    fn proof_start(&self) -> JournalTreeHead {
         match (self.last_of_this_history(), &self.current_history) {
-            (Some(last), _) => JournalHead { size: last.tree_head.size, root: last.tree_head.root },
+            (Some(last), _) => JournalTreeHead { size: last.tree_head.size, root: last.tree_head.root },
             (None, Some(current_history)) => current_history.proof_start,
-            (None, None) => JournalHead { size: 0, root: merkle::empty_root() },
+            (None, None) => JournalTreeHead { size: 0, root: merkle::empty_root() },
         }
     }
 

@@ -131,20 +131,20 @@ fn asks_for_no_signature_without_a_green() {
 
     let (mut coordinator, _) = quorum.coordinator(&frozen, 2);
     let mut record = quorum.world.green_record(frozen.digest());
-    record.verdict = Verdict::Withheld;
-    let withheld = Envelope::seal(quorum.world.scope(), &key(SENTINEL), &record);
+    record.verdict = VerdictKind::Withheld;
+    let withheld = Envelope::sign(quorum.world.scope(), &key(SENTINEL), &record);
     let steps = coordinator.handle_verdict(&withheld, 0).unwrap();
     assert_eq!(steps, [CoordinatorStep::Abstain(Abstention::SentinelRequired)]);
-    let by_another = Envelope::seal(quorum.world.scope(), &key(VERIFIERS[0].1), &record);
+    let by_another = Envelope::sign(quorum.world.scope(), &key(VERIFIERS[0].1), &record);
     let (mut coordinator, _) = quorum.coordinator(&frozen, 3);
     assert_eq!(coordinator.handle_verdict(&by_another, 0), Err(AnswerFault::NotAVerdict));
 }
 
 /// Alters a share and signs it again with its sender's key.
-fn falsified(scope: Scope, at: usize, share: &Envelope) -> Envelope {
+fn falsified(scope: SignatureScope, at: usize, share: &Envelope) -> Envelope {
     let mut record = share.open::<SignatureShare>().unwrap().record().clone();
     record.share.0[at] ^= 1;
-    Envelope::seal(scope, &key(VERIFIERS[at].1), &record)
+    Envelope::sign(scope, &key(VERIFIERS[at].1), &record)
 }
 
 #[test]
@@ -178,7 +178,7 @@ fn only_the_first_share_for_a_package_counts() {
         let share = quorum.voters[at].sign(&package).unwrap();
         let mut other = share.open::<SignatureShare>().unwrap().record().clone();
         other.package_digest = Digest::ZERO;
-        let other = Envelope::seal(scope, &key(VERIFIERS[at].1), &other);
+        let other = Envelope::sign(scope, &key(VERIFIERS[at].1), &other);
         let dropped = coordinator.handle_share(&to, &other, 0);
         assert_eq!(dropped, Err(AnswerFault::OtherPackage));
         if at == 1 {
@@ -407,7 +407,7 @@ fn one_lying_verifier_cannot_stop_a_ballot() {
             let mut record = quorum.voters[0].disk.ballot(&frozen.digest()).unwrap();
             let mut vote = record.vote.open::<VerifierVote>().unwrap().record().clone();
             vote.roster_epoch = RosterEpoch(9);
-            record.vote = Envelope::seal(quorum.world.scope(), &key(VERIFIERS[0].1), &vote);
+            record.vote = Envelope::sign(quorum.world.scope(), &key(VERIFIERS[0].1), &vote);
             answers[0].sealed = SealedVote::of(&record.vote, name(0));
             answers[0].commitments = None;
             quorum.voters[0].disk.write(&[Row::Ballot(Box::new(record))]);
@@ -538,7 +538,7 @@ fn a_changed_roster_ends_the_ballot_as_stale() {
 
 /// The rules in force in the test's journal.
 fn in_force(quorum: &TestQuorum) -> GovernanceInForce {
-    let Event::Bootstrapped(genesis, _) = &quorum.world.events[0] else {
+    let Event::Bootstrapped { genesis, .. } = &quorum.world.events[0] else {
         panic!("the first event is the genesis");
     };
     let key = quorum.rules.quorum_key().unwrap();

@@ -188,7 +188,7 @@ fn the_recipient_names_the_sender_of_a_bad_share() {
         if from == 0 {
             let mut said = CeremonyRound2::from_canonical(&envelope.body.0).unwrap();
             said.share.0[0] ^= 1;
-            envelope = Envelope::seal(envelope.scope, &key(VERIFIERS[0].1), &said);
+            envelope = Envelope::sign(envelope.scope, &key(VERIFIERS[0].1), &said);
         }
         last = test_ceremony.runs[1].handle_round2(&envelope.to_canonical());
     }
@@ -300,17 +300,17 @@ fn refuses_a_round_1_message_that_its_member_did_not_sign() {
     let run = &mut test_ceremony.runs[0];
     let said = CeremonyRound1::from_canonical(&test_ceremony.first[1].body.0).unwrap();
     let scope = test_ceremony.rules.scope();
-    let by_a_client = Envelope::seal(scope, &key(AGENT), &said);
+    let by_a_client = Envelope::sign(scope, &key(AGENT), &said);
     assert_eq!(fault(run.handle_round1(&by_a_client)), CeremonyFault::NotAuthorised);
-    let by_another_verifier = Envelope::seal(scope, &key(VERIFIERS[2].1), &said);
+    let by_another_verifier = Envelope::sign(scope, &key(VERIFIERS[2].1), &said);
     assert_eq!(fault(run.handle_round1(&by_another_verifier)), CeremonyFault::NotAuthorised);
     let mut renamed = said.clone();
     renamed.verifier_id = name(2);
-    let renamed = Envelope::seal(scope, &key(VERIFIERS[1].1), &renamed);
+    let renamed = Envelope::sign(scope, &key(VERIFIERS[1].1), &renamed);
     assert_eq!(fault(run.handle_round1(&renamed)), CeremonyFault::NotAuthorised);
     let mut elsewhere = scope;
     elsewhere.organism_epoch += 1;
-    let elsewhere = Envelope::seal(elsewhere, &key(VERIFIERS[1].1), &said);
+    let elsewhere = Envelope::sign(elsewhere, &key(VERIFIERS[1].1), &said);
     assert_eq!(fault(run.handle_round1(&elsewhere)), CeremonyFault::NotAuthorised);
     // The refused messages do not block the valid one.
     assert!(run.handle_round1(&test_ceremony.first[1]).is_ok());
@@ -331,7 +331,7 @@ fn refuses_a_copied_proof_of_possession() {
     let mut test_ceremony = TestCeremony::new();
     let victim = CeremonyRound1::from_canonical(&test_ceremony.first[1].body.0).unwrap();
     let copied = CeremonyRound1 { verifier_id: name(2), identifier: 3, ..victim };
-    let copied = Envelope::seal(test_ceremony.rules.scope(), &key(VERIFIERS[2].1), &copied);
+    let copied = Envelope::sign(test_ceremony.rules.scope(), &key(VERIFIERS[2].1), &copied);
     let run = &mut test_ceremony.runs[0];
     run.handle_round1(&test_ceremony.first[1]).unwrap();
     run.handle_round1(&copied).unwrap();
@@ -345,7 +345,7 @@ fn no_message_can_change_threshold_or_members() {
     let mut test_ceremony = TestCeremony::new();
     let mut low = CeremonyRound1::from_canonical(&test_ceremony.first[2].body.0).unwrap();
     low.commitment.pop();
-    let low = Envelope::seal(test_ceremony.rules.scope(), &key(VERIFIERS[2].1), &low);
+    let low = Envelope::sign(test_ceremony.rules.scope(), &key(VERIFIERS[2].1), &low);
     let run = &mut test_ceremony.runs[0];
     run.handle_round1(&test_ceremony.first[1]).unwrap();
     run.handle_round1(&low).unwrap();
@@ -380,7 +380,7 @@ fn refuses_a_round_2_message_that_its_member_did_not_sign() {
     let (_, _, message) = told.iter().find(|(from, to, _)| *from == 1 && *to == 1).unwrap();
     let envelope = Envelope::from_canonical(message).unwrap();
     let said = CeremonyRound2::from_canonical(&envelope.body.0).unwrap();
-    let forged = Envelope::seal(envelope.scope, &key(VERIFIERS[2].1), &said);
+    let forged = Envelope::sign(envelope.scope, &key(VERIFIERS[2].1), &said);
     assert_eq!(fault(test_ceremony.runs[0].handle_round2(&forged.to_canonical())), CeremonyFault::NotAuthorised);
     assert!(test_ceremony.runs[0].handle_round2(message).is_ok());
 }

@@ -2,13 +2,13 @@
 
 use redlatch_ballot::witness::{CosignRefusal, Witness, WitnessOutcome, WitnessRecord};
 use redlatch_kit::history;
-use redlatch_types::checkpoint::{Origin, Stage};
+use redlatch_types::checkpoint::{Origin, DeploymentStage};
 use redlatch_types::merkle::{ProofError, empty_root};
-use redlatch_types::policy::{HeadError, NodeKeys, NotMet, Policy};
+use redlatch_types::policy::{TreeHeadError, NodeKeys, NotMet, Policy};
 use redlatch_types::{Digest, OrganismId};
 
 fn origin() -> Origin {
-    Origin { stage: Stage::Development, organism: OrganismId(Digest::of(b"organism")), history: 0 }
+    Origin { stage: DeploymentStage::Development, organism: OrganismId(Digest::of(b"organism")), history: 0 }
 }
 
 fn policy() -> Policy {
@@ -82,7 +82,7 @@ fn an_invalid_proof_changes_nothing_and_accuses_no_node() {
     // One node alone is no majority, even if it signs twice.
     let alone = journal(20, 20, [1, 1]);
     let refused = witness.check_tree_head(&policy(), alone.presented(7, 20));
-    let few = HeadError::NotMet(NotMet::NodesMissing { found: 1, needed: 2 });
+    let few = TreeHeadError::NotMet(NotMet::NodesMissing { found: 1, needed: 2 });
     assert_eq!(refused, Err(CosignRefusal::Head(few)));
     assert_eq!((witness.size(), witness.contradiction()), (7, None));
     kept(witness.check_tree_head(&policy(), history.presented(7, 20)).unwrap());

@@ -149,7 +149,7 @@ fn intent(record: &Intent) -> Value {
         "change" = change: optional(|boxed: &Box<_>| queue::change(boxed)),
         "declined" = declined: optional(|boxed: &Box<_>| declined::earlier(boxed)),
         "pull_request" = pull_request: optional(pull_request),
-    } without marked_notes, typed_notes, feature_level, void_receipts)(record);
+    } without legacy_notes, typed_notes, feature_level, void_receipts)(record);
     written["weakened_checks"] = warnings(record);
     written
 }
@@ -197,7 +197,7 @@ fn payload(action: &ActionPayload) -> Value {
         })(record),
         ActionPayload::GrantChange(change) => match &**change {
             GrantPayload::Promote(record) => json!({ "promote": promotion(record) }),
-            GrantPayload::Demote(grant, tier) => {
+            GrantPayload::Demote { grant_id: grant, tier } => {
                 json!({ "demote": { "grant_id": text(grant), "max_tier": text(tier) } })
             }
             GrantPayload::Revoke(grant) => json!({ "revoke": { "grant_id": text(grant) } }),
@@ -209,7 +209,7 @@ fn payload(action: &ActionPayload) -> Value {
         ActionPayload::EvidenceChange(record) => evidence::change(record.as_deref()),
         ActionPayload::KeyChange(change) => match &**change {
             KeyPayload::Enrol(record) => json!({ "enrol": human_key(record) }),
-            KeyPayload::Rotate(old, record) => {
+            KeyPayload::Rotate { old_id: old, key: record } => {
                 json!({ "rotate": { "key_id": text(old), "key": human_key(record) } })
             }
             KeyPayload::Revoke(old) => json!({ "revoke": { "key_id": text(old) } }),
@@ -238,10 +238,10 @@ fn subject_change(change: &SubjectPayload) -> Value {
         SubjectPayload::Revoke(id) => json!({ "revoke": { "subject_id": text(id) } }),
         SubjectPayload::Admit(record) => json!({ "admit": admit(record) }),
         SubjectPayload::AddRepository(record) => json!({ "add_repository": repository(record) }),
-        SubjectPayload::Rescope(id, scopes) => {
+        SubjectPayload::Rescope { subject_id: id, scopes } => {
             json!({ "rescope": { "subject_id": text(id), "scopes": scopes.iter().map(text).collect::<Vec<_>>() } })
         }
-        SubjectPayload::Readmit(id, record) => {
+        SubjectPayload::Readmit { subject_id: id, admission: record } => {
             json!({ "readmit": { "subject_id": text(id), "admission": admission(record) } })
         }
     }
@@ -351,7 +351,7 @@ fn check_terms(record: &CheckTerms) -> Value {
 fn block_change(change: &BlockPayload) -> Value {
     match change {
         BlockPayload::Ratify(record) => json!({ "ratify_block": block(record) }),
-        BlockPayload::Archive(repository, name) => {
+        BlockPayload::Archive { repository, name } => {
             json!({ "archive_block": { "repository": text(repository), "name": text(name) } })
         }
     }
@@ -575,7 +575,7 @@ fn roster_change(change: &RosterPayload) -> Value {
         RosterPayload::Promote(id) => json!({ "promote": { "node_id": text(id) } }),
         RosterPayload::Remove(id) => json!({ "remove": { "node_id": text(id) } }),
         RosterPayload::Builds(record) => json!({ "builds": evidence::builds(record) }),
-        RosterPayload::Readmit(node, record) => {
+        RosterPayload::Readmit { node_id: node, admission: record } => {
             json!({ "readmit": { "node_id": text(node), "admission": admission(record) } })
         }
     }

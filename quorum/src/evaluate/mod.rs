@@ -49,7 +49,7 @@ use redlatch_link::candidate_pack::SignedPack;
 #[cfg(not(madsim))]
 use redlatch_link::json;
 use redlatch_types::Name;
-use redlatch_types::checkpoint::Stage;
+use redlatch_types::checkpoint::DeploymentStage;
 use redlatch_types::records::{ActionClass, EvaluatorFinding, Text, VoteVerdict};
 
 pub use case::{AnnouncedLanding, BallotCount, BallotHistory, EvaluatorInput};
@@ -87,7 +87,7 @@ pub trait Evaluator: Send + Sync + 'static {
 
     /// A probe for each source from which this evaluator fetches. `added` is as for [`Evaluator::repositories`]. If a
     /// probe passes and the evaluator lacks that repository's history, the probe also starts to fetch the history.
-    fn probes(&self, _added: &BTreeMap<Name, Text>, _stage: Stage) -> Vec<SourceProbe> {
+    fn probes(&self, _added: &BTreeMap<Name, Text>, _stage: DeploymentStage) -> Vec<SourceProbe> {
         Vec::new()
     }
 

@@ -14,7 +14,7 @@ use futures::future::join_all;
 use redlatch_base::world::{self, Monotonic};
 use redlatch_link::candidate_pack::SignedPack;
 use redlatch_service::logs::INTENT_ID;
-use redlatch_types::checkpoint::Stage;
+use redlatch_types::checkpoint::DeploymentStage;
 use redlatch_types::records::{ActionClass, EvaluatorFinding, EvaluatorFindings, LandingMethod, Text, VoteVerdict};
 use redlatch_types::{Name, VerifierId};
 use tokio::sync::Semaphore;
@@ -223,7 +223,7 @@ impl EvaluatorSet {
     }
 
     /// A probe for each source of landings.
-    pub(crate) fn probes(&self, added: &BTreeMap<Name, Text>, stage: Stage) -> Vec<SourceProbe> {
+    pub(crate) fn probes(&self, added: &BTreeMap<Name, Text>, stage: DeploymentStage) -> Vec<SourceProbe> {
         let mut probes = self.evaluators_of(ActionClass::Land).iter().map(|it| it.probes(added, stage));
         probes.find(|it| !it.is_empty()).unwrap_or_default()
     }

@@ -16,7 +16,7 @@ use std::time::Duration;
 use futures::future::BoxFuture;
 use redlatch_base::setup::SetupFailure;
 use redlatch_link::candidate_pack::SignedPack;
-use redlatch_types::checkpoint::Stage;
+use redlatch_types::checkpoint::DeploymentStage;
 use redlatch_types::records::{ActionClass, Text};
 use redlatch_types::{Digest, Name};
 use serde::{Deserialize, Serialize};
@@ -225,7 +225,7 @@ impl Evaluator for PerRepository {
         self.repositories.with_source(added)
     }
 
-    fn probes(&self, added: &BTreeMap<Name, Text>, stage: Stage) -> Vec<SourceProbe> {
+    fn probes(&self, added: &BTreeMap<Name, Text>, stage: DeploymentStage) -> Vec<SourceProbe> {
         let all = &self.repositories;
         let probe = |name: String| -> Option<SourceProbe> {
             let repository = match name.parse::<Name>() {

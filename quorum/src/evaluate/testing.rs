@@ -19,7 +19,7 @@ pub(crate) fn organism() -> Genesis {
 }
 
 /// The scope of the organism.
-pub(crate) fn scope() -> Scope {
+pub(crate) fn scope() -> SignatureScope {
     organism().scope()
 }
 
@@ -81,12 +81,12 @@ pub(crate) fn changed_case(
     evidence: Vec<Digest>,
     change: impl FnOnce(&mut Intent, &mut u64),
 ) -> EvaluatorInput {
-    let Event::Frozen(_, mut at, mut intent, origin) = land_frozen(old, new, evidence) else {
+    let Event::Frozen { frozen_at: mut at, mut intent, origination: origin, .. } = land_frozen(old, new, evidence) else {
         panic!("no freeze");
     };
     change(&mut intent, &mut at);
     let bytes = intent.to_canonical();
-    let leaf = Event::Frozen(intent.digest(), at, intent, origin).to_canonical();
+    let leaf = Event::Frozen { digest: intent.digest(), frozen_at: at, intent, origination: origin }.to_canonical();
     let proof = FreezeProof::of_verified_leaf(&leaf).expect("a freeze");
     EvaluatorInput::new(FrozenIntent::check(&proof, &bytes).expect("the same bytes"))
 }
@@ -108,8 +108,8 @@ fn land_frozen(old: &[u8], new: &[u8], mut evidence: Vec<Digest>) -> Event {
     let event_id = EventId(Digest::of(b"event"));
     let envelope = CommandHeader::new(event_id, id("agent"), ActorKind::Agent, &payload, START, START + 600_000);
     let commands = [
-        RawCommand::Bootstrap(Envelope::seal(scope, &key(1), &genesis_record)),
-        RawCommand::FreezeIntent(Envelope::seal(scope, &key(10), &envelope), Bytes(payload)),
+        RawCommand::Bootstrap(Envelope::sign(scope, &key(1), &genesis_record)),
+        RawCommand::FreezeIntent { envelope: Envelope::sign(scope, &key(10), &envelope), payload: Bytes(payload) },
     ];
     let mut state = State::new();
     let mut leaves = Vec::new();
@@ -122,7 +122,7 @@ fn land_frozen(old: &[u8], new: &[u8], mut evidence: Vec<Digest>) -> Event {
         leaves.extend(applied.leaves);
     }
     let mut events = leaves.iter().map(|leaf| Event::from_canonical(leaf).expect("an event"));
-    let frozen = events.rfind(|event| matches!(event, Event::Frozen(..)));
+    let frozen = events.rfind(|event| matches!(event, Event::Frozen { .. }));
     frozen.expect("frozen")
 }
 

@@ -7,7 +7,7 @@ use redlatch_proto::v1;
 use redlatch_proto::v1::voter_answer::Result as Wire;
 use redlatch_service::store::SyncFailure;
 use redlatch_types::command::RawCommand;
-use redlatch_types::event::Accepted;
+use redlatch_types::event::Acceptance;
 use redlatch_types::records::{
     EvaluatorFindings, LandingMethod, QuorumDecision, RequestedLanding, SealLine, SealList, VerifierVote, VoteVerdict,
 };
@@ -32,7 +32,7 @@ async fn the_journal_accepts_a_decision_with_one_dissent() {
     use VoteVerdict::{Approve, Reject};
     assert_eq!(verdicts, [Approve, Approve, Approve, Reject]);
     let accepted = quorum.journal.apply(&RawCommand::Authorize(Box::new(decided.clone())));
-    assert!(matches!(accepted, Ok(Accepted::Authorized(_))), "{accepted:?}");
+    assert!(matches!(accepted, Ok(Acceptance::Authorized(_))), "{accepted:?}");
     // The vote is open, so the reason of the dissent can be read by its digest.
     let dissent = decided.votes[3].open::<VerifierVote>().unwrap().record().clone();
     let mut client = quorum.clients().remove(&id("v4")).unwrap();

@@ -181,7 +181,7 @@ fn green(genesis: &Genesis, intent: &Intent, state_time: u64) -> Envelope {
         verdict_id: Digest::of(b"verdict"),
         sentinel_identity_key_binary_policy_digest: genesis.roster.sentinel.pin_digest(),
         metric_evidence_rollback_digest: intent.metric_evidence_rollout_rollback_digest,
-        verdict: Verdict::Green,
+        verdict: VerdictKind::Green,
         intent_digest: digest,
         intent_core_ref: digest,
         intent_canonicalization_version: 1,
@@ -194,5 +194,5 @@ fn green(genesis: &Genesis, intent: &Intent, state_time: u64) -> Envelope {
         expires_at: state_time + 300_000,
         reason: None,
     };
-    Envelope::seal(genesis.scope(), &key(2), &verdict)
+    Envelope::sign(genesis.scope(), &key(2), &verdict)
 }

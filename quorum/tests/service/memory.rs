@@ -8,7 +8,7 @@ use redlatch_base::key_value::{Store, StoreError, Table, Writer};
 use redlatch_proto::answer::NoAnswer;
 use redlatch_proto::v1;
 use redlatch_service::store::SimDisk;
-use redlatch_types::event::Accepted;
+use redlatch_types::event::Acceptance;
 use redlatch_types::{Canonical, KeyEpoch, Refusal};
 use redlatch_verifier::store::StorageError;
 use redlatch_verifier::{FatalCause, StartFailure, VaultError};
@@ -127,7 +127,7 @@ async fn an_unproven_reply_of_a_node_neither_enables_nor_stops_a_verifier() {
     let mut quorum = Quorum::with_key().await;
     quorum.stop("v1").await;
     let (intent, receipt) = quorum.journal.freeze(1);
-    for lie in [Ok(Accepted::BootCounted(2)), Err(Refusal::RolledBack)] {
+    for lie in [Ok(Acceptance::BootCounted { boot: 2 }), Err(Refusal::RolledBack)] {
         quorum.journal.answer_commands_with(Some(lie));
         quorum.start("v1").await.unwrap();
         // The peers have confirmed the boot, and the verifier has a share of the key.

@@ -7,7 +7,7 @@ use redlatch_kit::history::{self, History, Signer};
 use redlatch_kit::sentinel::policy;
 use redlatch_kit::{START, World, id, key, numbered_parties};
 use redlatch_types::command::RawCommand;
-use redlatch_types::event::{Accepted, Event, Reply};
+use redlatch_types::event::{Acceptance, Event, Reply};
 use redlatch_types::in_force::{ActiveKey, GovernanceInForce};
 use redlatch_types::policy::Policy;
 use redlatch_types::receipt::Receipt;
@@ -50,7 +50,7 @@ impl Journal {
         self.cluster.genesis()
     }
 
-    pub(crate) fn apply(&self, command: &RawCommand) -> Result<Accepted, Refusal> {
+    pub(crate) fn apply(&self, command: &RawCommand) -> Result<Acceptance, Refusal> {
         self.cluster.world(|world| world.apply(command.clone()).reply)
     }
 
@@ -66,8 +66,8 @@ impl Journal {
 
     /// Resets every freeze, by writing the event of such a decision.
     pub(crate) fn reset_freezes(&self) {
-        let grounds = self.cluster.world(|it| it.state.authority.grounds.keys().copied().collect());
-        self.write(&[Event::GroundsReset(grounds)]);
+        let grounds = self.cluster.world(|it| it.state.authority.stops.keys().copied().collect());
+        self.write(&[Event::StopsReset { stops: grounds }]);
     }
 
     /// All leaves as a history whose heads nodes 1 and 2 sign.
@@ -115,12 +115,12 @@ impl Journal {
         let payload = proposal.to_canonical();
         let event_id = EventId(Digest::of(&new));
         let envelope = CommandHeader::new(event_id, id("agent"), ActorKind::Agent, &payload, START, START + 600_000);
-        let sealed = Envelope::seal(genesis.scope(), &key(10), &envelope);
-        let command = RawCommand::FreezeIntent(sealed, Bytes(payload));
+        let sealed = Envelope::sign(genesis.scope(), &key(10), &envelope);
+        let command = RawCommand::FreezeIntent { envelope: sealed, payload: Bytes(payload) };
         let digest = self.cluster.world(|world| world.freeze(command));
         let receipt = self.cluster.freeze_receipt(digest);
         let leaf = Receipt::parse(receipt.as_bytes()).unwrap().leaf;
-        let Ok(Event::Frozen(_, _, intent, _)) = Event::from_canonical(&leaf) else {
+        let Ok(Event::Frozen { intent, .. }) = Event::from_canonical(&leaf) else {
             panic!("the receipt must prove a freeze");
         };
         (*intent, receipt)
@@ -134,12 +134,12 @@ impl Journal {
     /// Freezes a changed copy of the intent in a receipt, by writing the event of such a freeze.
     pub(crate) fn freeze_copy(&self, receipt: &str, change: impl FnOnce(&mut Intent)) -> (Intent, String) {
         let leaf = Receipt::parse(receipt.as_bytes()).unwrap().leaf;
-        let Ok(Event::Frozen(_, at, mut intent, origin)) = Event::from_canonical(&leaf) else {
+        let Ok(Event::Frozen { frozen_at: at, mut intent, origination: origin, .. }) = Event::from_canonical(&leaf) else {
             panic!("the receipt must prove a freeze");
         };
         change(&mut intent);
         let position = self.size();
-        self.write(&[Event::Frozen(intent.digest(), at, intent.clone(), origin)]);
+        self.write(&[Event::Frozen { digest: intent.digest(), frozen_at: at, intent: intent.clone(), origination: origin }]);
         (*intent, self.receipt(position).to_string())
     }
 
@@ -160,10 +160,10 @@ impl Journal {
             ..governance.epoch.clone()
         };
         let events = [
-            Event::RosterChanged(Box::new(roster)),
-            Event::ConstitutionAmended(Box::new(constitution)),
-            Event::QuorumKeyVoided(governance.last_key_epoch),
-            Event::EpochPublished(Box::new(epoch)),
+            Event::RosterChanged { roster: Box::new(roster) },
+            Event::ConstitutionAmended { constitution: Box::new(constitution) },
+            Event::QuorumKeyVoided { epoch: governance.last_key_epoch },
+            Event::EpochPublished { record: Box::new(epoch) },
         ];
         self.write(&events);
     }
@@ -172,7 +172,7 @@ impl Journal {
     pub(crate) fn give_grant(&self, budget: u64) -> AutonomyGrant {
         let mut grant = self.genesis().grants[0].clone();
         grant.budget = budget;
-        self.write(&[Event::GrantGiven(None, Box::new(grant.clone()))]);
+        self.write(&[Event::GrantGiven { replaces: None, grant: Box::new(grant.clone()) }]);
         grant
     }
 
@@ -215,7 +215,7 @@ impl Journal {
     }
 
     /// From now on, all nodes answer commands with this reply, and do not apply them.
-    pub(crate) fn answer_commands_with(&self, reply: Option<Result<Accepted, Refusal>>) {
+    pub(crate) fn answer_commands_with(&self, reply: Option<Result<Acceptance, Refusal>>) {
         self.cluster.lock().fixed_reply = reply.map(Reply::from);
     }
 }
@@ -224,5 +224,5 @@ impl Journal {
 fn tick(world: &mut World) {
     let time = world.now() + 1_000;
     let readings = world.readings(&[(1, time), (2, time)]);
-    world.apply(RawCommand::Tick(world.state.authority.clock.tick.next(), readings));
+    world.apply(RawCommand::Tick { tick: world.state.authority.clock.tick.next(), readings });
 }

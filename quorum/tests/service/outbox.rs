@@ -18,7 +18,7 @@ fn beat(quorum: &Quorum, reds: u64) -> Vec<u8> {
         outbox_epoch: OutboxEpoch(reds),
         outbox_root_digest: Digest::of(&reds.to_be_bytes()),
     };
-    Envelope::seal(genesis.scope(), &key(2), &beat).to_canonical()
+    Envelope::sign(genesis.scope(), &key(2), &beat).to_canonical()
 }
 
 /// The next beat that v1 sends.

@@ -207,7 +207,7 @@ impl Quorum {
         let readiness = Readiness::new();
         let parts = VerifierParts {
             store: self.disks[name].open().unwrap(),
-            genesis: Envelope::seal(genesis.scope(), &key(1), &genesis),
+            genesis: Envelope::sign(genesis.scope(), &key(1), &genesis),
             policy: self.journal.policy(),
             vote_key: key(self.vote_keys.get(name).copied().unwrap_or(20 + number)),
             witness_key: key(self.witness_keys.get(name).copied().unwrap_or(30 + number)),

@@ -14,7 +14,7 @@ use redlatch_proto::v1::witness_response::Result as Wire;
 use redlatch_types::checkpoint::Origin;
 use redlatch_types::limits::HEAD_BYTES_MAX;
 use redlatch_types::note::Note;
-use redlatch_types::policy::{HeadError, NotMet, Policy, RequiredSigners};
+use redlatch_types::policy::{TreeHeadError, NotMet, Policy, RequiredSigners};
 use redlatch_types::records::ForkReport;
 use redlatch_types::{Canonical, Envelope};
 use tokio::sync::mpsc;
@@ -131,7 +131,7 @@ async fn three_cosignatures_make_a_witnessed_head_and_survive_a_restart() {
     let mut note = first.tree_head.clone();
     for (witness, missing) in [("v1", 1), ("v2", 2)] {
         cosign(&quorum, witness, &first, &mut note).await;
-        let few = HeadError::NotMet(NotMet::WitnessesMissing { found: missing, needed: 3 });
+        let few = TreeHeadError::NotMet(NotMet::WitnessesMissing { found: missing, needed: 3 });
         assert_eq!(policy.accept(&note, RequiredSigners::Quorum), Err(few));
     }
     cosign(&quorum, "v4", &first, &mut note).await;
@@ -161,7 +161,7 @@ async fn witnesses_reject_a_forked_journal_and_report_the_node_that_signed_both(
     cosign(&quorum, "v4", &commit_head, &mut commit_note).await;
     for note in [&red_note, &commit_note] {
         policy.accept(note, RequiredSigners::Nodes).unwrap();
-        let few = HeadError::NotMet(NotMet::WitnessesMissing { found: 2, needed: 3 });
+        let few = TreeHeadError::NotMet(NotMet::WitnessesMissing { found: 2, needed: 3 });
         assert_eq!(policy.accept(note, RequiredSigners::Quorum), Err(few));
     }
     // Neither head can get a third cosignature: the witness demands a proof from its last head, and there is none.

@@ -9,7 +9,7 @@
 
 use std::collections::BTreeMap;
 
-use redlatch_ballot::witness::Presented;
+use redlatch_ballot::witness::CosignRequest;
 use redlatch_types::checkpoint::{Checkpoint, Origin};
 use redlatch_types::merkle::leaf_hash;
 use redlatch_types::note::{Note, SignatureLine};
@@ -84,13 +84,13 @@ impl History {
     }
 
     /// The head of `size`, with the consistency proof from `old_size`.
-    pub fn presented(&self, old_size: u64, size: u64) -> Presented {
+    pub fn presented(&self, old_size: u64, size: u64) -> CosignRequest {
         let fetch = &mut |at: NodeIndex| self.nodes.get(&at).copied();
-        Presented {
+        CosignRequest {
             old_size,
             old_root: self.root(old_size),
             proof: consistency_proof(old_size, size, fetch).unwrap(),
-            head: self.head(size),
+            tree_head: self.head(size),
         }
     }
 

@@ -12,7 +12,7 @@
 
 use redlatch_ballot::messages::{SigningCommitments, SigningRequest};
 use redlatch_ballot::tally::TallyFault;
-use redlatch_ballot::{Refused, Subset};
+use redlatch_ballot::{BallotRefusal, SignerSubset};
 use redlatch_types::records::*;
 use redlatch_types::*;
 
@@ -38,22 +38,22 @@ pub fn resign<T: Record + Clone>(envelope: &Envelope, by: &SigningKey, change: i
 }
 
 /// Encoded subsets that are not three of the four members: they leave out member 0, 5 or 65535.
-pub fn no_subsets() -> [Subset; 3] {
-    [0, 5, u16::MAX].map(|left_out| Subset::from_canonical(&left_out.to_canonical()).unwrap())
+pub fn no_subsets() -> [SignerSubset; 3] {
+    [0, 5, u16::MAX].map(|left_out| SignerSubset::from_canonical(&left_out.to_canonical()).unwrap())
 }
 
 /// One way to alter a package.
 pub type Tamper = fn(&StolenKeys, &mut SigningRequest);
 
 /// All ways, by name, with the answer of the first member. Each of them burns the nonce that the package names.
-pub fn tampers() -> Vec<(&'static str, Tamper, Refused)> {
+pub fn tampers() -> Vec<(&'static str, Tamper, BallotRefusal)> {
     vec![
         (
             "a commitment by another key",
             |stolen_keys, p| {
                 p.commitments[2] = resign::<SigningCommitments>(&p.commitments[2], &stolen_keys.stranger, |_| {})
             },
-            Refused::BadSignature,
+            BallotRefusal::BadSignature,
         ),
         (
             "a commitment changed on its way",
@@ -62,16 +62,16 @@ pub fn tampers() -> Vec<(&'static str, Tamper, Refused)> {
                 record.commitments.swap(0, 1);
                 p.commitments[1].body = Bytes(record.to_canonical());
             },
-            Refused::BadSignature,
+            BallotRefusal::BadSignature,
         ),
-        ("commitments in another order", |_, p| p.commitments.swap(1, 2), Refused::BadSignature),
-        ("one member for another", |_, p| p.commitments[2] = p.commitments[1].clone(), Refused::BadSignature),
+        ("commitments in another order", |_, p| p.commitments.swap(1, 2), BallotRefusal::BadSignature),
+        ("one member for another", |_, p| p.commitments[2] = p.commitments[1].clone(), BallotRefusal::BadSignature),
         (
             "two signers",
             |_, p| {
                 p.commitments.pop();
             },
-            Refused::BadPackage,
+            BallotRefusal::BadPackage,
         ),
         (
             "a fourth and a fifth signer",
@@ -79,7 +79,7 @@ pub fn tampers() -> Vec<(&'static str, Tamper, Refused)> {
                 let more = p.commitments[1..].to_vec();
                 p.commitments.extend(more);
             },
-            Refused::BadPackage,
+            BallotRefusal::BadPackage,
         ),
         (
             "commitments of another quorum key",
@@ -88,7 +88,7 @@ pub fn tampers() -> Vec<(&'static str, Tamper, Refused)> {
                     c.quorum_key_epoch = KeyEpoch(2)
                 });
             },
-            Refused::StaleRoster,
+            BallotRefusal::StaleRoster,
         ),
         (
             "commitments for another vote",
@@ -97,26 +97,26 @@ pub fn tampers() -> Vec<(&'static str, Tamper, Refused)> {
                     c.vote_digest = Digest::ZERO
                 });
             },
-            Refused::BadPackage,
+            BallotRefusal::BadPackage,
         ),
         (
             "another sheet",
             |_, p| {
-                p.sheet.seals.pop();
+                p.seal_list.seals.pop();
                 p.votes.pop();
             },
-            Refused::BadSheet,
+            BallotRefusal::BadSealList,
         ),
         (
             "a signer's vote left out",
             |_, p| {
                 p.votes.remove(2);
             },
-            Refused::Tally(TallyFault::InsufficientIndependence),
+            BallotRefusal::Tally(TallyFault::InsufficientIndependence),
         ),
-        ("two votes left out", |_, p| p.votes.truncate(2), Refused::Tally(TallyFault::InsufficientQuorum)),
-        ("votes in another order", |_, p| p.votes.swap(0, 1), Refused::BadPackage),
-        ("one vote twice", |_, p| p.votes[1] = p.votes[0].clone(), Refused::BadPackage),
+        ("two votes left out", |_, p| p.votes.truncate(2), BallotRefusal::Tally(TallyFault::InsufficientQuorum)),
+        ("votes in another order", |_, p| p.votes.swap(0, 1), BallotRefusal::BadPackage),
+        ("one vote twice", |_, p| p.votes[1] = p.votes[0].clone(), BallotRefusal::BadPackage),
         (
             "a verdict turned, signed by its own verifier",
             |stolen_keys, p| {
@@ -124,7 +124,7 @@ pub fn tampers() -> Vec<(&'static str, Tamper, Refused)> {
                     v.verdict = VoteVerdict::Reject;
                 });
             },
-            Refused::Tally(TallyFault::NotOfTheSheet),
+            BallotRefusal::Tally(TallyFault::NotOnSealList),
         ),
         (
             "a verdict turned on its way",
@@ -133,12 +133,12 @@ pub fn tampers() -> Vec<(&'static str, Tamper, Refused)> {
                 vote.verdict = VoteVerdict::Reject;
                 p.votes[3].body = Bytes(vote.to_canonical());
             },
-            Refused::BadSignature,
+            BallotRefusal::BadSignature,
         ),
         (
             "a vote by another key",
             |stolen_keys, p| p.votes[2] = resign::<VerifierVote>(&p.votes[2], &stolen_keys.stranger, |_| {}),
-            Refused::Tally(TallyFault::Unauthorized),
+            BallotRefusal::Tally(TallyFault::Unauthorized),
         ),
         (
             "another organism's vote",
@@ -147,12 +147,12 @@ pub fn tampers() -> Vec<(&'static str, Tamper, Refused)> {
                 let scope = SignatureScope { organism_epoch: 2, ..p.votes[2].scope };
                 p.votes[2] = Envelope::sign(scope, &stolen_keys.verifiers[2], &vote);
             },
-            Refused::Tally(TallyFault::Unauthorized),
+            BallotRefusal::Tally(TallyFault::Unauthorized),
         ),
         (
             "GREEN by another key",
             |stolen_keys, p| p.green = resign::<SentinelVerdict>(&p.green, &stolen_keys.stranger, |_| {}),
-            Refused::SentinelRequired,
+            BallotRefusal::SentinelRequired,
         ),
         (
             "WITHHELD",
@@ -161,12 +161,12 @@ pub fn tampers() -> Vec<(&'static str, Tamper, Refused)> {
                     v.verdict = VerdictKind::Withheld;
                 });
             },
-            Refused::SentinelRequired,
+            BallotRefusal::SentinelRequired,
         ),
         (
             "GREEN about another intent",
             |stolen_keys, p| p.green = stolen_keys.other_green.clone(),
-            Refused::SentinelRequired,
+            BallotRefusal::SentinelRequired,
         ),
         (
             "GREEN under another autonomy epoch",
@@ -175,7 +175,7 @@ pub fn tampers() -> Vec<(&'static str, Tamper, Refused)> {
                     v.autonomy_epoch = v.autonomy_epoch.next();
                 });
             },
-            Refused::SentinelRequired,
+            BallotRefusal::SentinelRequired,
         ),
         (
             "GREEN under another constitution",
@@ -184,7 +184,7 @@ pub fn tampers() -> Vec<(&'static str, Tamper, Refused)> {
                     v.constitution_epoch = v.constitution_epoch.next()
                 });
             },
-            Refused::SentinelRequired,
+            BallotRefusal::SentinelRequired,
         ),
         (
             "GREEN about other bytes",
@@ -193,7 +193,7 @@ pub fn tampers() -> Vec<(&'static str, Tamper, Refused)> {
                     v.intent_core_ref = IntentDigest(Digest::ZERO)
                 });
             },
-            Refused::SentinelRequired,
+            BallotRefusal::SentinelRequired,
         ),
         (
             "GREEN under another canonicalization rule",
@@ -202,7 +202,7 @@ pub fn tampers() -> Vec<(&'static str, Tamper, Refused)> {
                     v.intent_canonicalization_version = 2
                 });
             },
-            Refused::SentinelRequired,
+            BallotRefusal::SentinelRequired,
         ),
         (
             "GREEN about another risk",
@@ -210,14 +210,14 @@ pub fn tampers() -> Vec<(&'static str, Tamper, Refused)> {
                 p.green =
                     resign::<SentinelVerdict>(&p.green, &stolen_keys.sentinel, |v| v.risk_scope_digest = Digest::ZERO);
             },
-            Refused::SentinelRequired,
+            BallotRefusal::SentinelRequired,
         ),
         (
             "GREEN about another candidate",
             |stolen_keys, p| {
                 p.green = resign::<SentinelVerdict>(&p.green, &stolen_keys.sentinel, |v| v.candidate_digest = None);
             },
-            Refused::SentinelRequired,
+            BallotRefusal::SentinelRequired,
         ),
         (
             "GREEN about other evidence",
@@ -226,7 +226,7 @@ pub fn tampers() -> Vec<(&'static str, Tamper, Refused)> {
                     v.metric_evidence_rollback_digest = Digest::ZERO
                 });
             },
-            Refused::SentinelRequired,
+            BallotRefusal::SentinelRequired,
         ),
         (
             "GREEN of another sentinel build",
@@ -235,7 +235,7 @@ pub fn tampers() -> Vec<(&'static str, Tamper, Refused)> {
                     v.sentinel_identity_key_binary_policy_digest = Digest::ZERO
                 });
             },
-            Refused::SentinelRequired,
+            BallotRefusal::SentinelRequired,
         ),
         (
             "GREEN that lives too long",
@@ -244,14 +244,14 @@ pub fn tampers() -> Vec<(&'static str, Tamper, Refused)> {
                     v.expires_at = v.issued_at + 60 * MINUTE;
                 });
             },
-            Refused::SentinelRequired,
+            BallotRefusal::SentinelRequired,
         ),
         (
             "GREEN from before the freeze",
             |stolen_keys, p| {
                 p.green = resign::<SentinelVerdict>(&p.green, &stolen_keys.sentinel, |v| v.issued_at -= 1_000);
             },
-            Refused::SentinelRequired,
+            BallotRefusal::SentinelRequired,
         ),
     ]
 }

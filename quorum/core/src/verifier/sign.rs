@@ -73,7 +73,7 @@ impl Verifier {
             package_digest,
             share,
         };
-        let envelope = Envelope::try_seal(self.rules.scope(), &self.seat.key, &record)?;
+        let envelope = Envelope::try_sign(self.rules.scope(), &self.seat.key, &record)?;
         session.released.push(SentShare { package_digest, share: envelope.clone() });
         Ok(vec![VerifierEffect::Send(BallotAnswer::Share(envelope))])
     }

@@ -10,7 +10,7 @@ use crate::tally::TallyFault;
 
 /// A genesis from the journal's own builder, with four verifiers.
 fn genesis() -> Genesis {
-    use redlatch_journal::development::{Parties, genesis};
+    use redlatch_journal::development::{DevParties, genesis};
     use redlatch_types::records::PinnedParty;
     let key = |n: u8| SigningKey::from_seed([n; 32]).public_key();
     let pinned = |name: &str, n| PinnedParty::new(name.parse().expect("a name"), key(n), Digest::ZERO, Digest::ZERO);
@@ -24,7 +24,7 @@ fn genesis() -> Genesis {
         policy_digest: Digest::ZERO,
         admission: None,
     };
-    genesis(Parties {
+    genesis(DevParties {
         organism_name: "test".parse().expect("a name"),
         created_at: 1,
         nonce: Digest::ZERO,

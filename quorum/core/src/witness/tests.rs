@@ -2,7 +2,7 @@
 //! one history.
 
 use redlatch_types::OutboxEpoch;
-use redlatch_types::checkpoint::Stage;
+use redlatch_types::checkpoint::DeploymentStage;
 use redlatch_types::policy::{NodeKeys, WitnessKey};
 
 use super::*;
@@ -18,7 +18,7 @@ const LAST: u64 = 1_000;
 const SIZE: u64 = 30;
 
 fn origin(history: u64) -> Origin {
-    Origin { stage: Stage::Development, organism: redlatch_types::OrganismId(Digest::of(b"organism")), history }
+    Origin { stage: DeploymentStage::Development, organism: redlatch_types::OrganismId(Digest::of(b"organism")), history }
 }
 
 fn policy(history: u64) -> Policy {
@@ -43,9 +43,9 @@ fn recovered(history: u64, kept: u64) -> History {
     History::new(origin(history), SIZE, kept, [1, 3])
 }
 
-fn head(journal: &History, size: u64) -> JournalHead {
+fn head(journal: &History, size: u64) -> JournalTreeHead {
     let root = journal.presented(size, size).old_root;
-    JournalHead { size, root }
+    JournalTreeHead { size, root }
 }
 
 /// The recovery into history 1 that keeps the first leaves of [`lost_journal`].
@@ -88,7 +88,7 @@ fn cosigns_the_old_history() -> bool {
     enter(&mut witness, &recovery(10, 10));
     let answer = witness.check_tree_head(&policy(0), lost_journal().presented(7, 12));
     let (expected, found) = (origin(1), origin(0));
-    let other = HeadError::from(NotMet::OtherOrigin { expected, found });
+    let other = TreeHeadError::from(NotMet::OtherOrigin { expected, found });
     answer != Err(other.into())
 }
 
@@ -108,11 +108,11 @@ fn follows_the_growth_only_into_a_new_history() {
         matches!(witness.check_tree_head(&policy_of(origin, &witnesses), presented), Ok(WitnessOutcome::Cosign(_)))
     };
     let mut witness = Witness::default();
-    assert!(cosigns(&mut witness, Stage::OneServer, 0, 0));
-    assert!(!cosigns(&mut witness, Stage::Grown(10), 0, 10));
+    assert!(cosigns(&mut witness, DeploymentStage::OneServer, 0, 0));
+    assert!(!cosigns(&mut witness, DeploymentStage::Grown(10), 0, 10));
     enter(&mut witness, &recovery(10, 10));
-    assert!(!cosigns(&mut witness, Stage::Production, 1, 10));
-    assert!(cosigns(&mut witness, Stage::Grown(10), 1, 10));
+    assert!(!cosigns(&mut witness, DeploymentStage::Production, 1, 10));
+    assert!(cosigns(&mut witness, DeploymentStage::Grown(10), 1, 10));
 }
 
 #[test]
@@ -122,7 +122,7 @@ fn refuses_a_new_history_without_the_act_of_the_root() {
         // Its configured policy may already be for the new history.
         let refused = witness.check_tree_head(&policy(1), recovered(1, 10).presented(size, 12));
         let (expected, found) = (origin(0), origin(1));
-        let other = HeadError::from(NotMet::OtherOrigin { expected, found });
+        let other = TreeHeadError::from(NotMet::OtherOrigin { expected, found });
         assert_eq!(refused, Err(other.into()));
     }
 }

@@ -24,7 +24,7 @@ use redlatch_ballot::records::*;
 use redlatch_ballot::verifier::{CommitmentRequest, Evaluation, StartupState};
 use redlatch_ballot::*;
 use redlatch_types::command::{Authorization, RawCommand};
-use redlatch_types::event::{Accepted, Event};
+use redlatch_types::event::{Acceptance, Event};
 use redlatch_types::records::*;
 use redlatch_types::*;
 
@@ -260,7 +260,7 @@ impl TestQuorum {
 
     /// Reads a frozen intent from the journal's leaves.
     pub fn frozen(&self, digest: IntentDigest) -> FrozenIntent {
-        let is_it = |leaf: &&Vec<u8>| matches!(Event::from_canonical(leaf), Ok(Event::Frozen(d, ..)) if d == digest);
+        let is_it = |leaf: &&Vec<u8>| matches!(Event::from_canonical(leaf), Ok(Event::Frozen { digest: d, .. }) if d == digest);
         let leaf = self.world.leaves.iter().find(is_it).unwrap();
         let proof = FreezeProof::of_verified_leaf(leaf).unwrap();
         let bytes = self.world.intent(digest).to_canonical();
@@ -269,7 +269,7 @@ impl TestQuorum {
 
     pub fn green(&mut self, digest: IntentDigest) -> Envelope {
         let record = self.world.green_record(digest);
-        Envelope::seal(self.world.scope(), &key(SENTINEL), &record)
+        Envelope::sign(self.world.scope(), &key(SENTINEL), &record)
     }
 
     pub fn coordinator(&self, frozen: &FrozenIntent, term: u64) -> (Coordinator, Vec<CoordinatorStep>) {
@@ -475,7 +475,7 @@ impl TestQuorum {
     /// Submits the authorization to the journal and returns the capability.
     pub fn accept(&mut self, authorization: Authorization) -> CapabilityId {
         match self.world.ok(RawCommand::Authorize(Box::new(authorization))) {
-            Accepted::Authorized(capability) => capability,
+            Acceptance::Authorized(capability) => capability,
             other => panic!("{other:?}"),
         }
     }

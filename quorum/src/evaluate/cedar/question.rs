@@ -1,7 +1,7 @@
 //! Converts the evaluator's input to a Cedar request. The names of the attributes
 //! are those of `redlatch.cedarschema`.
 
-use redlatch_cedar::Question;
+use redlatch_cedar::PolicyQuestion;
 use redlatch_cedar::value::{Value, number, record, subject, text, tier};
 use redlatch_types::records::AutonomyGrant;
 
@@ -11,13 +11,13 @@ use crate::evaluate::{BallotCount, BallotHistory, EvaluatorInput};
 ///
 /// # Errors
 /// A sentence, if a number is too large for Cedar.
-pub(super) fn of(input: &EvaluatorInput) -> Result<Question<'_>, String> {
+pub(super) fn of(input: &EvaluatorInput) -> Result<PolicyQuestion<'_>, String> {
     // The facts that the verifier knows besides the intent.
     let mut known = vec![("history", history(&input.past)?)];
     if let Some(applicable) = &input.grant {
         known.push(("grant", grant(applicable)?));
     }
-    Ok(Question { digest: input.frozen.digest(), intent: input.intent(), frozen_at: input.frozen.state_time(), known })
+    Ok(PolicyQuestion { digest: input.frozen.digest(), intent: input.intent(), frozen_at: input.frozen.state_time(), known })
 }
 
 /// The type `Grant` of the schema.

@@ -1,7 +1,7 @@
 //! Converts two records to JSON for the document that external evaluators read: the contents of a landing, by which
 //! the journal recognizes refused work, and the earlier decline that a landing matches.
 
-use redlatch_types::records::{EarlierDecline, LandingContents, LandingDecline, Listing};
+use redlatch_types::records::{EarlierDecline, LandingContents, LandingDecline, ContentsListing};
 use serde_json::{Value, json};
 
 use super::{hex, list, optional, text};
@@ -9,7 +9,7 @@ use super::{hex, list, optional, text};
 pub(super) fn contents(record: &LandingContents) -> Value {
     // The fingerprints of the lines, and the flags of the owner rules, would tell an evaluator nothing.
     let LandingContents { tree, listing, rebased_from } = record;
-    let ancestors = optional(|listed: &Listing| list(hex)(&listed.ancestors))(listing);
+    let ancestors = optional(|listed: &ContentsListing| list(hex)(&listed.ancestors))(listing);
     json!({ "tree": hex(tree), "ancestors": ancestors, "rebased_from": optional(hex)(rebased_from) })
 }
 

@@ -78,8 +78,8 @@ fn counts(record: &CaseCounts) -> Value {
     })(record)
 }
 
-fn tree_head(record: &JournalHead) -> Value {
-    object_converter!(JournalHead { "size" = size: text, "root" = root: text })(record)
+fn tree_head(record: &JournalTreeHead) -> Value {
+    object_converter!(JournalTreeHead { "size" = size: text, "root" = root: text })(record)
 }
 
 fn manifest(record: &CandidateManifest) -> Value {

@@ -1,6 +1,6 @@
 //! Converts the constitution's served paths and protected refs to JSON, for the document that external evaluators read.
 
-use redlatch_types::records::{Owned, OwnerRule, RefProtection, ServedFiles};
+use redlatch_types::records::{OwnedTarget, OwnerRule, RefProtection, ServedFiles};
 use serde_json::{Value, json};
 
 use super::{list, number_or_flag, text};
@@ -20,9 +20,9 @@ pub(super) fn protection(record: &RefProtection) -> Value {
 pub(super) fn owner_rule(record: &OwnerRule) -> Value {
     let OwnerRule { realm, owned, owners } = record;
     let owned = match owned {
-        Owned::Realm => json!("realm"),
-        Owned::Resources(prefix) => json!({ "resources": text(prefix) }),
-        Owned::Paths(pattern) => json!({ "paths": text(pattern) }),
+        OwnedTarget::Realm => json!("realm"),
+        OwnedTarget::Resources(prefix) => json!({ "resources": text(prefix) }),
+        OwnedTarget::Paths(pattern) => json!({ "paths": text(pattern) }),
     };
     let persons = list(text)(&owners.persons);
     json!({ "realm": text(realm), "owned": owned, "approvals": text(&owners.approvals), "persons": persons })

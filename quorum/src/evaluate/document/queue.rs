@@ -20,8 +20,8 @@ pub(super) fn request(record: &RequestedLanding) -> Value {
 
 pub(super) fn change(record: &ChangeApproval) -> Value {
     let (digest, review) = match record {
-        ChangeApproval::Review(digest, _) => (digest, None),
-        ChangeApproval::Approved(digest, review) => (digest, Some(text(&review.intent_digest))),
+        ChangeApproval::Review { change_digest: digest, .. } => (digest, None),
+        ChangeApproval::Approved { change_digest: digest, review } => (digest, Some(text(&review.intent_digest))),
     };
     json!({ "digest": text(digest), "approved_in": review })
 }

@@ -35,7 +35,7 @@ fn writes_a_landing_without_numbers_that_could_be_rounded() {
 
 #[test]
 fn writes_changes_of_the_organism_with_all_fields() {
-    let grant = GrantPayload::Demote(redlatch_types::GrantId(Digest::ZERO), Tier::A1);
+    let grant = GrantPayload::Demote { grant_id: redlatch_types::GrantId(Digest::ZERO), tier: Tier::A1 };
     let change = payload(&ActionPayload::GrantChange(Box::new(grant)));
     assert_eq!(change["demote"]["max_tier"], "A1");
     let verifier = RosterVerifier {

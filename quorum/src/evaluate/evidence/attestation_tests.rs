@@ -1,7 +1,7 @@
 //! Tests attestations from build systems, and forged ones.
 
 use base64::prelude::{BASE64_STANDARD, Engine};
-use redlatch_link::attestation::{PAYLOAD_TYPE, STATEMENT, pre_authentication};
+use redlatch_link::attestation::{PAYLOAD_TYPE, STATEMENT, message_to_sign};
 use redlatch_types::SigningKey;
 use serde_json::json;
 
@@ -43,7 +43,7 @@ fn passed() -> Value {
 }
 
 fn sealed_as(payload_type: &str, payload: &str, signers: &[u8]) -> Vec<u8> {
-    let message = pre_authentication(payload_type, payload.as_bytes());
+    let message = message_to_sign(payload_type, payload.as_bytes());
     let signatures = signers.iter().map(|n| {
         // `keyid` is only a hint. A wrong one has no effect.
         json!({ "keyid": "1", "sig": BASE64_STANDARD.encode(key(*n).sign(&message).0) })

@@ -10,7 +10,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use redlatch_link::attestation::{Envelope, Statement};
+use redlatch_link::attestation::{DsseEnvelope, Statement};
 use redlatch_types::PublicKey;
 use serde_json::Value;
 
@@ -75,7 +75,7 @@ pub(super) fn classify<'a>(
     bytes: &[u8],
     commit: &ObjectId,
 ) -> Result<ClassifiedEvidence<'a>, String> {
-    let envelope = Envelope::parse(bytes)?;
+    let envelope = DsseEnvelope::parse(bytes)?;
     envelope.check_type()?;
     let has_signer = |requirement: &AttestationRequirement| !envelope.signers(&requirement.keys).is_empty();
     if !required.iter().any(has_signer) {

@@ -21,7 +21,7 @@ use futures::future::BoxFuture;
 use redlatch_link::attestation;
 use redlatch_types::records::ActionClass;
 use redlatch_types::records::GateReceipt;
-use redlatch_types::{Name, OrganismId, PublicKey, Scope};
+use redlatch_types::{Name, OrganismId, PublicKey, SignatureScope};
 
 use super::git::{LandingRefs, ObjectId, Quarantine};
 use super::{Evaluator, EvaluatorError, EvaluatorInput, EvaluatorReport};
@@ -87,7 +87,7 @@ impl EvidenceEvaluator {
         let candidate_digest = land.candidate_digest();
         // Receipts must be signed in the organism epoch in which the intent was frozen. So an act of the root that
         // starts a new epoch voids earlier receipts.
-        let scope = Scope { organism_id: self.organism, organism_epoch: input.intent().expected_store_epoch };
+        let scope = SignatureScope { organism_id: self.organism, organism_epoch: input.intent().expected_store_epoch };
         let mut report = EvaluatorReport::default();
         let mut passed = Vec::new();
         let mut attested = BTreeSet::new();

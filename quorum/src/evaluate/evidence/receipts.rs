@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use redlatch_types::records::GateReceipt;
-use redlatch_types::{Canonical, Digest, Envelope, PublicKey, Scope};
+use redlatch_types::{Canonical, Digest, Envelope, PublicKey, SignatureScope};
 
 use super::{ClassifiedEvidence, EvaluatorInput, PassedReceipt};
 
@@ -29,7 +29,7 @@ impl ReceiptRules {
     pub(super) fn classify(
         &self,
         bytes: &[u8],
-        scope: Scope,
+        scope: SignatureScope,
         candidate: &Digest,
         input: &EvaluatorInput,
     ) -> Result<ClassifiedEvidence<'static>, String> {
@@ -80,7 +80,7 @@ mod tests {
     #[test]
     fn ignores_the_receipts_of_a_revoked_runner() {
         let (runner, candidate) = (key(7), candidate(&[1; 20]));
-        let bytes = Envelope::seal(scope(), &runner, &passed_receipt(candidate)).to_canonical();
+        let bytes = Envelope::sign(scope(), &runner, &passed_receipt(candidate)).to_canonical();
         let receipts = ReceiptRules {
             runners: BTreeSet::from([runner.public_key()]),
             min: 1,
@@ -102,7 +102,7 @@ mod tests {
     #[test]
     fn an_admitted_runner_counts_only_if_the_operator_allows_it() {
         let (runner, candidate) = (key(7), candidate(&[1; 20]));
-        let bytes = Envelope::seal(scope(), &runner, &passed_receipt(candidate)).to_canonical();
+        let bytes = Envelope::sign(scope(), &runner, &passed_receipt(candidate)).to_canonical();
         let case = EvaluatorInput {
             admitted_runners: BTreeSet::from([runner.public_key()]),
             ..land_case(&[], &[1; 20], Vec::new())

@@ -24,7 +24,7 @@ use redlatch_base::file::{self, Access};
 use redlatch_base::world;
 use redlatch_link::fetch_checks::checked_fetch;
 use redlatch_types::Digest;
-use redlatch_types::checkpoint::Stage;
+use redlatch_types::checkpoint::DeploymentStage;
 use tokio::sync::{Mutex, Semaphore};
 
 use super::HostConfig;
@@ -401,12 +401,12 @@ impl Quarantine {
 
     /// Tests whether the verifier can log in at the source, and fetches nothing. The error omits git's own message,
     /// which could contain a token.
-    pub(in crate::evaluate) async fn probe(&self, stage: Stage) -> Result<(), String> {
+    pub(in crate::evaluate) async fn probe(&self, stage: DeploymentStage) -> Result<(), String> {
         let git = self.git(ObjectFormat::Sha1).await.map_err(|_| "cannot create its clone")?;
         // `redlatch dev` without `--repo` names a folder that the user creates later, or never. So in a development
         // organism, a missing folder that was never fetched is not a fault.
         let path = Path::new(&self.config.source);
-        if stage == Stage::Development && path.is_absolute() && !path.exists() && !has_packs(&git) {
+        if stage == DeploymentStage::Development && path.is_absolute() && !path.exists() && !has_packs(&git) {
             return Ok(());
         }
         let git = Git { variables: self.host.variables(None).map_err(|_| "cannot read its token")?, ..git };
@@ -486,16 +486,16 @@ mod tests {
         let quarantine = world.quarantine();
         let hidden = world.source().with_file_name("hidden");
         std::fs::rename(world.source(), &hidden).expect("renamed");
-        assert_eq!(quarantine.probe(Stage::Development).await, Ok(()));
-        assert!(quarantine.probe(Stage::Production).await.is_err());
+        assert_eq!(quarantine.probe(DeploymentStage::Development).await, Ok(()));
+        assert!(quarantine.probe(DeploymentStage::Production).await.is_err());
 
         std::fs::rename(&hidden, world.source()).expect("renamed");
-        assert_eq!(quarantine.probe(Stage::Production).await, Ok(()));
+        assert_eq!(quarantine.probe(DeploymentStage::Production).await, Ok(()));
         let old = world.commit(&[("a", b"")], &[]);
         let new = world.commit(&[("a", b"1")], &[&old]);
         world.offer(&new);
         expect_approval(&evaluator(Arc::clone(&quarantine), Symlinks::Reject), &old, &new).await;
         std::fs::rename(world.source(), &hidden).expect("renamed");
-        assert!(quarantine.probe(Stage::Development).await.is_err());
+        assert!(quarantine.probe(DeploymentStage::Development).await.is_err());
     }
 }

@@ -73,7 +73,7 @@ impl RequestEvaluator {
                 }
                 Err(other) => return Ok(EvaluatorReport::rejecting(other.to_string())),
             }
-            if let Some(ChangeApproval::Review(stated_digest, _) | ChangeApproval::Approved(stated_digest, _)) =
+            if let Some(ChangeApproval::Review { change_digest: stated_digest, .. } | ChangeApproval::Approved { change_digest: stated_digest, .. }) =
                 intent.change.as_deref()
                 && !has_digest(&rebuild, &land.new, &checks, stated_digest)
                     .await

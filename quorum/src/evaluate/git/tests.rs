@@ -16,7 +16,7 @@ use std::sync::Arc;
 use futures::FutureExt;
 use redlatch_base::Ignore;
 use redlatch_types::records::{BaseBranch, CheckReport, GateReceipt, GateVerdict, Text};
-use redlatch_types::{Bytes, Canonical, Digest, Envelope, EventId, Scope, SigningKey};
+use redlatch_types::{Bytes, Canonical, Digest, Envelope, EventId, SignatureScope, SigningKey};
 
 use super::*;
 use crate::evaluate::EvaluatorError;
@@ -480,7 +480,7 @@ fn copy(from: &std::path::Path, to: &std::path::Path) {
 fn receipt(new: &str, runner: &SigningKey, change: impl FnOnce(&mut GateReceipt)) -> Vec<u8> {
     let mut receipt = passed_receipt(candidate(&hex::decode(new).expect("hex")));
     change(&mut receipt);
-    Envelope::seal(scope(), runner, &receipt).to_canonical()
+    Envelope::sign(scope(), runner, &receipt).to_canonical()
 }
 
 async fn judge_evidence(world: &World, new: &str, files: &[Vec<u8>]) -> EvaluatorReport {
@@ -514,8 +514,8 @@ async fn counts_only_passed_receipts_of_configured_runners_for_this_commit() {
     let stranger = receipt(&new, &key(8), |_| {});
     let signed = Envelope::from_canonical(&good).expect("a record");
     let signed = signed.open::<GateReceipt>().expect("signed");
-    let next = Scope { organism_epoch: scope().organism_epoch + 1, ..scope() };
-    let other_epoch = Envelope::seal(next, &key(7), signed.record());
+    let next = SignatureScope { organism_epoch: scope().organism_epoch + 1, ..scope() };
+    let other_epoch = Envelope::sign(next, &key(7), signed.record());
     let unsigned = b"passed, honestly".to_vec();
     let mut altered = good.clone();
     *altered.last_mut().expect("bytes") ^= 1;

@@ -2,7 +2,7 @@
 
 use redlatch_types::records::Text;
 use redlatch_types::sign::{preimage, verify};
-use redlatch_types::{Digest, PublicKey, Scope, Signature};
+use redlatch_types::{Digest, PublicKey, SignatureScope, Signature};
 use serde::Deserialize;
 
 use super::exchange::JudgeReply;
@@ -46,7 +46,7 @@ pub(super) fn read(
     reply: &JudgeReply,
     authentication: &Authentication,
     input: &EvaluatorInput,
-    scope: Scope,
+    scope: SignatureScope,
 ) -> Result<EvaluatorReport, String> {
     if let Authentication::Signature(key) = authentication {
         check_signature(reply, key, scope)?;
@@ -78,7 +78,7 @@ pub(super) fn read(
 
 /// Checks that `key` has signed the reply. The signature covers the exact bytes of the body, so it does not depend on a
 /// canonical form of JSON.
-fn check_signature(reply: &JudgeReply, key: &PublicKey, scope: Scope) -> Result<(), String> {
+fn check_signature(reply: &JudgeReply, key: &PublicKey, scope: SignatureScope) -> Result<(), String> {
     let signature = reply.signature.as_deref().and_then(|it| hex::decode(it).ok());
     let signature = signature.and_then(|it| it.try_into().ok()).map(Signature);
     let signature = signature.ok_or("the judge's answer is not signed")?;

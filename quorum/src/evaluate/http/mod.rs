@@ -16,7 +16,7 @@ mod settings;
 mod tests;
 
 use futures::future::BoxFuture;
-use redlatch_types::{Name, OrganismId, Scope};
+use redlatch_types::{Name, OrganismId, SignatureScope};
 
 use super::{Evaluator, EvaluatorError, EvaluatorInput, EvaluatorReport};
 use answer::Authentication;
@@ -33,7 +33,7 @@ pub struct HttpEvaluator {
 impl HttpEvaluator {
     async fn judge(&self, input: &EvaluatorInput) -> Result<EvaluatorReport, EvaluatorError> {
         // The signature must be for the organism epoch in which the intent was frozen.
-        let scope = Scope { organism_id: self.organism, organism_epoch: input.intent().expected_store_epoch };
+        let scope = SignatureScope { organism_id: self.organism, organism_epoch: input.intent().expected_store_epoch };
         let reply = self.judge.ask(question::of(input, scope)).await.map_err(EvaluatorError::Trouble)?;
         Ok(answer::read(&reply, &self.authentication, input, scope)?)
     }

@@ -3,7 +3,7 @@
 
 use base64::prelude::{BASE64_STANDARD, Engine};
 use redlatch_types::records::ResourceRef;
-use redlatch_types::{Digest, Scope};
+use redlatch_types::{Digest, SignatureScope};
 use serde::Serialize;
 
 use crate::evaluate::{EvaluatorInput, document};
@@ -53,10 +53,10 @@ struct QuestionResource<'a> {
 }
 
 /// The question about an input, as JSON.
-pub(super) fn of(input: &EvaluatorInput, scope: Scope) -> Vec<u8> {
+pub(super) fn of(input: &EvaluatorInput, scope: SignatureScope) -> Vec<u8> {
     let intent = input.intent();
     let changed = intent.payload.resource();
-    let heads = intent.payload.swap();
+    let heads = intent.payload.old_and_new_head();
     let question = JudgeQuestion {
         version: 1,
         organism: scope.organism_id.to_string(),

@@ -12,7 +12,7 @@ use redlatch_base::file::{Access, replace_file};
 use redlatch_fakes::certificates;
 use redlatch_service::diagnostics::Registry;
 use redlatch_types::sign::preimage;
-use redlatch_types::{Digest, Scope, SigningKey};
+use redlatch_types::{Digest, SignatureScope, SigningKey};
 use rustls::pki_types::PrivateKeyDer;
 use rustls::server::WebPkiClientVerifier;
 use rustls::{RootCertStore, ServerConfig, SupportedProtocolVersion};
@@ -386,7 +386,7 @@ async fn reaches_the_judge_through_the_configured_proxy() {
 }
 
 /// A judge that signs with `key` for `scope`. `alter` changes the body after that.
-fn signs(key: SigningKey, scope: Scope, alter: fn(&mut Vec<u8>)) -> Answer {
+fn signs(key: SigningKey, scope: SignatureScope, alter: fn(&mut Vec<u8>)) -> Answer {
     Arc::new(move |question| {
         let mut body = approval(question).to_string().into_bytes();
         let message = preimage("http_judgement", &scope, &Digest::of(&body));
@@ -400,7 +400,7 @@ fn signs(key: SigningKey, scope: Scope, alter: fn(&mut Vec<u8>)) -> Answer {
 #[tokio::test]
 async fn accepts_only_answers_signed_by_the_judge_for_this_organism() {
     let authority = Authority::new();
-    let later = Scope { organism_epoch: scope().organism_epoch + 1, ..scope() };
+    let later = SignatureScope { organism_epoch: scope().organism_epoch + 1, ..scope() };
     let altered: fn(&mut Vec<u8>) = |body| body.push(b' ');
     for (answer, says) in [
         (signs(judge_key(), scope(), |_| {}), None),
@@ -465,7 +465,7 @@ fn requires_exactly_one_way_to_authenticate_answers() {
 
 #[test]
 fn the_question_about_a_guarded_call_has_the_call() {
-    let scope = redlatch_types::Scope { organism_id: redlatch_types::OrganismId(Digest::ZERO), organism_epoch: 1 };
+    let scope = redlatch_types::SignatureScope { organism_id: redlatch_types::OrganismId(Digest::ZERO), organism_epoch: 1 };
     let question = super::question::of(&crate::evaluate::testing::call_case(), scope);
     let question: Value = serde_json::from_slice(&question).expect("JSON");
     assert_eq!(question["call"]["arguments"], json!([{ "name": "tag", "value": "next" }]));

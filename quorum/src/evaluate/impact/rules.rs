@@ -1,7 +1,7 @@
 //! The operator's rules for the evaluator `impact`. They reject a change that reaches a guarded path, or has too many
 //! dependants.
 
-use redlatch_brain_model::{Answer, Hit, HitKind, LimitKind, Verdict};
+use redlatch_brain_model::{BrainAnswer, Hit, HitKind, LimitKind, Confidence};
 use redlatch_types::pattern::Pattern;
 
 use crate::evaluate::EvaluatorReport;
@@ -17,7 +17,7 @@ pub(in crate::evaluate) struct ImpactRules {
 
 impl ImpactRules {
     /// Checks the impact of the candidate `commit`, and reports all violations.
-    pub(super) fn judge(&self, commit: &str, answer: &Answer) -> EvaluatorReport {
+    pub(super) fn judge(&self, commit: &str, answer: &BrainAnswer) -> EvaluatorReport {
         if let Some(gap) = gap(commit, answer) {
             return EvaluatorReport::rejecting(format!("the impact is unknown: {gap}"));
         }
@@ -66,11 +66,11 @@ impl ImpactRules {
 }
 
 /// Returns why the answer does not describe the whole impact of `commit`, or `None` if it does.
-fn gap(commit: &str, answer: &Answer) -> Option<String> {
+fn gap(commit: &str, answer: &BrainAnswer) -> Option<String> {
     if answer.commit != commit {
         return Some(format!("the answer is about commit {}", answer.commit));
     }
-    if answer.verdict == Verdict::Abstain {
+    if answer.verdict == Confidence::Abstain {
         return Some(answer.reason.clone());
     }
     let is_truncated = answer.limits.iter().any(|it| it.kind == LimitKind::Truncated);
@@ -83,7 +83,7 @@ mod tests {
 
     use super::*;
 
-    fn answer(hits: &[(HitKind, &str, Option<u32>)]) -> Answer {
+    fn answer(hits: &[(HitKind, &str, Option<u32>)]) -> BrainAnswer {
         let hit = |&(kind, path, hops): &(HitKind, &str, Option<u32>)| Hit {
             kind,
             anchor: Anchor {
@@ -98,15 +98,15 @@ mod tests {
             hops,
             data: None,
         };
-        Answer {
-            verdict: Verdict::Verify,
+        BrainAnswer {
+            verdict: Confidence::Verify,
             commit: "c1".into(),
             hits: hits.iter().map(hit).collect(),
-            ..Answer::default()
+            ..BrainAnswer::default()
         }
     }
 
-    fn objections(answer: &Answer) -> Vec<String> {
+    fn objections(answer: &BrainAnswer) -> Vec<String> {
         let rules =
             ImpactRules { guarded: vec![Pattern::new("pay/**").expect("a pattern")], hops: 2, dependants_max: 2 };
         rules.judge("c1", answer).objections
@@ -140,10 +140,10 @@ mod tests {
 
     #[test]
     fn rejects_an_incomplete_answer() {
-        type Change = fn(&mut Answer);
+        type Change = fn(&mut BrainAnswer);
         let changes: [Change; 3] = [
             |it| it.commit = "c2".into(),
-            |it| it.verdict = Verdict::Abstain,
+            |it| it.verdict = Confidence::Abstain,
             |it| {
                 let (kind, text) = (LimitKind::Truncated, String::new());
                 it.limits.push(Limit { kind, text });

@@ -6,7 +6,7 @@ mod scopes;
 mod upgrade;
 
 use redlatch_ballot::missing::Tolerance;
-use redlatch_ballot::tally::Floors;
+use redlatch_ballot::tally::QuorumMinimums;
 use redlatch_types::records::{AutonomyGrant, OwnedTarget, OwnerRule};
 use redlatch_types::time::rfc3339;
 
@@ -135,7 +135,7 @@ fn texts<T: ToString>(values: &[T]) -> Vec<String> {
 /// Which verifiers may be down without blocking decisions.
 fn tolerance(in_force: &InForce) -> Tolerance {
     let spec = &in_force.constitution.independence_spec;
-    let floors = Floors::of(&in_force.kernel, spec);
+    let floors = QuorumMinimums::of(&in_force.kernel, spec);
     Tolerance::of(&in_force.roster.verifiers, floors)
 }
 

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use redlatch_service::diagnostics::Registry;
-use redlatch_types::records::{IntentNote, Owned, OwnerRule, Owners, PathRules, VoteVerdict};
+use redlatch_types::records::{IntentNote, OwnedTarget, OwnerRule, Owners, PathRules, VoteVerdict};
 
 use super::*;
 use crate::evaluate::EvaluatorSet;
@@ -11,7 +11,7 @@ use crate::metrics::VerifierMetrics;
 
 fn rule(pattern: &str, person: &str) -> OwnerRule {
     let owners = Owners::new(1, [person.parse().expect("a name")]);
-    OwnerRule { realm: "repo".parse().expect("a name"), owned: Owned::Paths(Text::lossy(pattern)), owners }
+    OwnerRule { realm: "repo".parse().expect("a name"), owned: OwnedTarget::Paths(Text::lossy(pattern)), owners }
 }
 
 #[tokio::test]

@@ -30,7 +30,7 @@ fn signed(commit: &str, objects: Vec<u8>, evidence: &[&[u8]]) -> SignedPack {
         evidence: evidence.iter().map(|it| Digest::of(it)).collect(),
         made_at: 0,
     };
-    let statement = Envelope::seal(scope(), &key(7), &statement).to_canonical();
+    let statement = Envelope::sign(scope(), &key(7), &statement).to_canonical();
     let evidence = evidence.iter().map(|it| it.to_vec()).collect();
     SignedPack::open(v1::CandidatePack { statement, objects, evidence }).expect("a valid pack")
 }

@@ -18,10 +18,10 @@ use rand_chacha::ChaCha20Rng;
 use redlatch_ballot::coordinator::Deadlines;
 use redlatch_ballot::messages::{CeremonyId, GroupKeyPackage};
 use redlatch_ballot::records::BootRecord;
-use redlatch_ballot::verifier::{CommitmentRequest, Evaluation, Stored};
+use redlatch_ballot::verifier::{CommitmentRequest, Evaluation, StartupState};
 use redlatch_ballot::{
-    Answer, Ceremony, CeremonyEffect, Coordinator, FreezeProof, FrozenIntent, InactiveShare, Next, OwnSeat, QuorumKey,
-    Row, Step, Terms, Verifier, VerifierEffect,
+    BallotAnswer, Ceremony, CeremonyEffect, Coordinator, FreezeProof, FrozenIntent, InactiveShare, VoteProgress, OwnSeat, QuorumKey,
+    Row, CoordinatorStep, BallotRules, Verifier, VerifierEffect,
 };
 use redlatch_base::exit::ExitCode;
 use redlatch_base::world::{self, Monotonic};
@@ -46,7 +46,7 @@ struct Seat {
 
 /// An intent, and four verifiers that can decide it again and again.
 pub(super) struct TrialBallot {
-    terms: Terms,
+    terms: BallotRules,
     key: QuorumKey,
     seats: Vec<Seat>,
     public: GroupKeyPackage,
@@ -73,7 +73,7 @@ impl TrialBallot {
         }
         in_force.quorum_key = None;
         in_force.last_key_epoch = KeyEpoch(0);
-        let terms = Terms::in_force(&in_force).map_err(broken)?;
+        let terms = BallotRules::in_force(&in_force).map_err(broken)?;
         let seats = keys.into_iter().map(|key| OwnSeat::find(&terms, key));
         let seats: Option<Vec<OwnSeat>> = seats.collect();
         let seats = seats.ok_or_else(|| broken("a verifier has no seat"))?;
@@ -107,7 +107,7 @@ impl TrialBallot {
             Coordinator::begin(terms, frozen, &self.public, first_term, DEADLINES).map_err(broken)?;
         let mut steps = VecDeque::from(steps);
         while let Some(step) = steps.pop_front() {
-            if matches!(step, Step::Authorize(_)) {
+            if matches!(step, CoordinatorStep::Authorize(_)) {
                 return Ok(begun.elapsed());
             }
             // Clear the cache of verified signatures. Real parties are separate processes, so each must verify a
@@ -121,7 +121,7 @@ impl TrialBallot {
     fn start_verifiers(&self) -> Result<Vec<(VerifierId, Verifier)>, Failure> {
         let start = |seat: &Seat| -> Result<(VerifierId, Verifier), Failure> {
             let share = seat.share.activate(&self.key).map_err(broken)?;
-            let stored = Stored { boot: Some(seat.boot.clone()), share_epoch: seat.share.epoch(), ..Stored::default() };
+            let stored = StartupState { boot: Some(seat.boot.clone()), share_epoch: seat.share.epoch(), ..StartupState::default() };
             let terms = self.terms.clone();
             let own = seat.own.clone();
             let (verifier, _) = Verifier::start(terms, own, Some(share), &stored).map_err(broken)?;
@@ -133,49 +133,49 @@ impl TrialBallot {
     /// Carries out one step of the coordinator. Returns the steps that the coordinator asks for next.
     fn carry_out(
         &mut self,
-        step: Step,
+        step: CoordinatorStep,
         verifiers: &mut [(VerifierId, Verifier)],
         coordinator: &mut Coordinator,
-    ) -> Result<Vec<Step>, Failure> {
+    ) -> Result<Vec<CoordinatorStep>, Failure> {
         match step {
-            Step::Ask { to, term } => {
+            CoordinatorStep::Ask { to, term } => {
                 let answer = match self.vote(find(verifiers, &to)?, term)? {
-                    Some(Answer::Sealed(answer)) => *answer,
+                    Some(BallotAnswer::Sealed(answer)) => *answer,
                     _ => return Err(broken("a verifier did not seal its vote")),
                 };
                 coordinator.handle_sealed(&to, answer, NOW_MS).map_err(broken)
             }
-            Step::Sentinel => coordinator.handle_verdict(&self.green, NOW_MS).map_err(broken),
-            Step::Open { to, sheet } => {
+            CoordinatorStep::Sentinel => coordinator.handle_verdict(&self.green, NOW_MS).map_err(broken),
+            CoordinatorStep::Open { to, seal_list: sheet } => {
                 let effects = find(verifiers, &to)?.open(&sheet, None).map_err(broken)?;
-                let Some(Answer::Opened(vote)) = answer(effects) else {
+                let Some(BallotAnswer::Opened(vote)) = answer(effects) else {
                     return Err(broken("a verifier did not open its vote"));
                 };
                 let opened = coordinator.handle_opened(&to, sheet.digest(), &vote, NOW_MS);
                 opened.map_err(broken)
             }
-            Step::Sign { to, package } => {
+            CoordinatorStep::Sign { to, package } => {
                 let effects = find(verifiers, &to)?.sign(&package, None).map_err(broken)?;
-                let Some(Answer::Share(share)) = answer(effects) else {
+                let Some(BallotAnswer::Share(share)) = answer(effects) else {
                     return Err(broken("a verifier did not sign"));
                 };
                 coordinator.handle_share(&to, &share, NOW_MS).map_err(broken)
             }
-            Step::Authorize(_) | Step::Blame(_) | Step::Abstain(_) => {
+            CoordinatorStep::Authorize(_) | CoordinatorStep::Blame(_) | CoordinatorStep::Abstain(_) => {
                 Err(broken("the ballot ended without a decision"))
             }
         }
     }
 
     /// Lets a verifier approve the intent.
-    fn vote(&mut self, verifier: &mut Verifier, term: u64) -> Result<Option<Answer>, Failure> {
+    fn vote(&mut self, verifier: &mut Verifier, term: u64) -> Result<Option<BallotAnswer>, Failure> {
         let request = CommitmentRequest { term, fresh: random() };
         let frozen = &self.frozen;
         let rng = &mut self.rng;
-        let next = verifier.handle_packet(frozen, request, None, rng);
+        let next = verifier.handle_vote_request(frozen, request, None, rng);
         let effects = match next.map_err(broken)? {
-            Next::Effects(effects) => effects,
-            Next::Evaluate => {
+            VoteProgress::Effects(effects) => effects,
+            VoteProgress::Evaluate => {
                 let approval =
                     Evaluation { verdict: VoteVerdict::Approve, findings_digest: Digest::of(b"no findings") };
                 let cast = verifier.cast(frozen, approval, request, None, rng);
@@ -193,7 +193,7 @@ fn find<'a>(verifiers: &'a mut [(VerifierId, Verifier)], name: &VerifierId) -> R
 }
 
 /// The answer among a verifier's effects. The rows to store are dropped, because these verifiers have no disk.
-fn answer(effects: Vec<VerifierEffect>) -> Option<Answer> {
+fn answer(effects: Vec<VerifierEffect>) -> Option<BallotAnswer> {
     effects.into_iter().find_map(|effect| match effect {
         VerifierEffect::Send(answer) => Some(answer),
         VerifierEffect::Persist(_) => None,
@@ -210,7 +210,7 @@ fn frozen_intent(leaf: &[u8]) -> Result<FrozenIntent, Failure> {
 }
 
 /// The sentinel's permission for the intent.
-fn green(terms: &Terms, key: &SigningKey, frozen: &FrozenIntent) -> Envelope {
+fn green(terms: &BallotRules, key: &SigningKey, frozen: &FrozenIntent) -> Envelope {
     let intent = frozen.intent();
     let digest = frozen.digest();
     let verdict = SentinelVerdict {
@@ -243,7 +243,7 @@ struct Participant {
 
 impl Participant {
     /// Keeps the rows that a verifier needs for its next start.
-    fn keep(&mut self, terms: &Terms, rows: Vec<Row>) -> Result<(), Failure> {
+    fn keep(&mut self, terms: &BallotRules, rows: Vec<Row>) -> Result<(), Failure> {
         for row in rows {
             match row {
                 Row::Boot(boot) => self.boot = Some(boot),
@@ -262,7 +262,7 @@ impl Participant {
 
 /// Lets the four verifiers create a key together.
 fn create_quorum_key(
-    terms: &Terms,
+    terms: &BallotRules,
     seats: Vec<OwnSeat>,
     rng: &mut ChaCha20Rng,
 ) -> Result<(Vec<Seat>, QuorumKey), Failure> {
@@ -274,7 +274,7 @@ fn create_quorum_key(
     let mut participants = Vec::new();
     let mut round1 = Vec::new();
     for own in seats {
-        let (verifier, _) = Verifier::start(terms.clone(), own.clone(), None, &Stored::default()).map_err(broken)?;
+        let (verifier, _) = Verifier::start(terms.clone(), own.clone(), None, &StartupState::default()).map_err(broken)?;
         let boot = verifier.boot_record(KeyEpoch(0));
         let terms = terms.clone();
         let seat = own.clone();
@@ -295,13 +295,13 @@ fn create_quorum_key(
 }
 
 /// Delivers the messages of both rounds of the key ceremony. Returns the last confirmation of the new key.
-fn exchange(terms: &Terms, participants: &mut [Participant], round1: &[Envelope]) -> Result<Envelope, Failure> {
+fn exchange(terms: &BallotRules, participants: &mut [Participant], round1: &[Envelope]) -> Result<Envelope, Failure> {
     let mut round2 = Vec::new();
     for participant in participants.iter_mut() {
         for message in round1 {
             let effects = participant.ceremony.handle_round1(message);
             for effect in effects.map_err(broken)? {
-                if let CeremonyEffect::Tell { to, message } = effect {
+                if let CeremonyEffect::SendTo { to, message } = effect {
                     round2.push((to, message));
                 }
             }
@@ -317,7 +317,7 @@ fn exchange(terms: &Terms, participants: &mut [Participant], round1: &[Envelope]
             match effect {
                 CeremonyEffect::Persist(rows) => participant.keep(terms, rows)?,
                 CeremonyEffect::Confirm(confirmed) => confirmation = Some(confirmed),
-                CeremonyEffect::Broadcast(_) | CeremonyEffect::Tell { .. } => {}
+                CeremonyEffect::Broadcast(_) | CeremonyEffect::SendTo { .. } => {}
             }
         }
     }
