@@ -2,9 +2,6 @@
 //! explain in advance what the journal would refuse.
 //!
 //! The client does not verify the node's report. That is safe, because the journal judges every proposal itself.
-//!
-//! A grant *reaches* an action if it covers the action's mode, class, tier, risk and resource. A *gate* here is any
-//! executor: a git gate, an effector or a script.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -43,8 +40,8 @@ pub struct InForce {
     pub grants: Vec<(AutonomyGrant, u64)>,
     /// Keys of persons, also revoked ones.
     pub human_keys: Vec<EnrolledKey>,
-    /// The stops in force, each with the scopes that it freezes.
-    pub grounds: Vec<Ground>,
+    /// The stops in force, each with the scopes that it blocks.
+    pub stops: Vec<Ground>,
     /// The version of the journal's rules that applies.
     pub feature_level: u64,
     /// Number of root acts so far.
@@ -74,14 +71,14 @@ impl InForce {
         let outbox_root = answer.outbox_root.as_deref().map(<[u8; 32]>::try_from);
         let outbox_root = outbox_root.transpose().map_err(unreadable)?.map(Digest);
         let read = || -> Result<InForce, NotCanonical> {
-            let grants = answer.grants.iter().map(|it| {
-                let grant = AutonomyGrant::from_canonical(&it.grant)?;
-                Ok((grant, it.committed))
+            let grants = answer.grants.iter().map(|entry| {
+                let grant = AutonomyGrant::from_canonical(&entry.grant)?;
+                Ok((grant, entry.committed))
             });
             let used_today = answer.grants.iter().filter(|it| it.committed_today > 0);
             let used_today =
-                used_today.map(|it| Ok((AutonomyGrant::from_canonical(&it.grant)?.id(), it.committed_today)));
-            let canaries = answer.grants.iter().filter_map(|it| Some((&it.grant, it.canary.as_ref()?)));
+                used_today.map(|entry| Ok((AutonomyGrant::from_canonical(&entry.grant)?.id(), entry.committed_today)));
+            let canaries = answer.grants.iter().filter_map(|entry| Some((&entry.grant, entry.canary.as_ref()?)));
             let canaries = canaries.map(|(grant, canary)| {
                 Ok((AutonomyGrant::from_canonical(grant)?.id(), Canary::from_canonical(canary)?))
             });
@@ -99,7 +96,7 @@ impl InForce {
                 subjects: decode_all(&answer.subjects)?,
                 grants: grants.collect::<Result<_, NotCanonical>>()?,
                 human_keys: decode_all(&answer.human_keys)?,
-                grounds: decode_all(&answer.grounds)?,
+                stops: decode_all(&answer.grounds)?,
                 feature_level: answer.feature_level,
                 root_acts: answer.root_acts,
                 outbox_root,
@@ -137,7 +134,7 @@ impl InForce {
             subjects: genesis.subjects,
             grants: genesis.grants.into_iter().map(|it| (it, 0)).collect(),
             human_keys: genesis.human_keys,
-            grounds: Vec::new(),
+            stops: Vec::new(),
             feature_level: genesis.feature_level,
             root_acts: 0,
             outbox_root: None,
@@ -153,10 +150,13 @@ impl InForce {
     /// The owner rules that only the root can open again, once `revoked` is revoked. A new passkey of an owner needs the
     /// approvals of the rule's owners, and in these rules too few of them have a passkey.
     pub fn closed_owner_rules(&self, revoked: Option<HumanKeyId>) -> Vec<OwnerRule> {
-        let is_enrolled =
-            |person: &&SubjectId| self.subjects.iter().any(|it| it.subject_id == **person && it.revoked_at.is_none());
+        let is_enrolled = |person: &&SubjectId| {
+            self.subjects.iter().any(|subject| subject.subject_id == **person && subject.revoked_at.is_none())
+        };
         let has_key = |person: &&SubjectId| {
-            self.human_keys.iter().any(|it| it.subject_id == **person && self.is_usable(it) && Some(it.id()) != revoked)
+            self.human_keys
+                .iter()
+                .any(|key| key.subject_id == **person && self.is_usable(key) && Some(key.id()) != revoked)
         };
         let mut rules = self.constitution.owner_rules();
         rules.retain(|rule| {
@@ -172,7 +172,7 @@ impl InForce {
         let KeyPayload::Revoke(key) = **change else { return None };
         let closed_before = self.closed_owner_rules(None);
         let closed = self.closed_owner_rules(Some(key)).into_iter().filter(|it| !closed_before.contains(it));
-        let closed = Vec::from_iter(closed.map(|it| format!("{} in {}", it.owned, it.realm)));
+        let closed = Vec::from_iter(closed.map(|rule| format!("{} in {}", rule.owned, rule.realm)));
         (!closed.is_empty()).then(|| {
             let closed = closed.join(", ");
             format!(
@@ -200,7 +200,7 @@ impl InForce {
         let class = ActionClass::ResetFrozen;
         let mut keys_that_reset = self.human_keys.iter().filter(|it| self.may_decide(it, class));
         let limited =
-            keys_that_reset.find(|it| !self.constitution.lets_decide(it, class, &self.kernel, LATEST_LEVEL))?;
+            keys_that_reset.find(|key| !self.constitution.lets_decide(key, class, &self.kernel, LATEST_LEVEL))?;
         Some(format!(
             "at level {LATEST_LEVEL}, a passkey of {} cannot change or reset the organism, because its site is not \
              localhost; enrol a local one, or have the root sign redlatch root draft --allow served-passkeys",
@@ -223,15 +223,15 @@ impl InForce {
         let clauses = &self.constitution.policy;
         let action = classify(Ingress::Cli, payload, mode, clauses).ok()?;
         let grants = self.grants.iter();
-        let mut reaching =
-            grants.filter(|(grant, _)| grant.subject_id == *subject && self.reaches(grant, payload, &action));
-        let usable = reaching.clone().find(|(grant, _)| self.allows_more(grant, now));
+        let mut covering =
+            grants.filter(|(grant, _)| grant.subject_id == *subject && self.grant_covers(grant, payload, &action));
+        let usable = covering.clone().find(|(grant, _)| self.allows_more(grant, now));
         // If persons can decide the action, never name an exhausted or expired grant: the journal would refuse the
         // intent. If persons cannot decide it, name such a grant anyway, because the journal's refusal then says what
         // is wrong with the grant.
         let by_persons = payload.call().is_some()
             || action.clone().without_grant(payload.class()).variant == AuthorityVariant::Human;
-        let named = if by_persons { usable } else { usable.or_else(|| reaching.next()) };
+        let named = if by_persons { usable } else { usable.or_else(|| covering.next()) };
         named.map(|(grant, _)| grant)
     }
 
@@ -259,8 +259,8 @@ impl InForce {
         self.constitution.evidence.as_deref()
     }
 
-    /// Whether the organism is *held*: its feature level is too low for daily work, so it can only be stopped, governed
-    /// and upgraded.
+    /// Whether the feature level is too low for daily work. The organism can then only be stopped, governed and
+    /// upgraded.
     pub fn is_held(&self) -> bool {
         self.feature_level < WORK_LEVEL
     }
@@ -294,7 +294,7 @@ impl InForce {
     }
 
     /// Whether a grant covers the action's mode, class, tier, risk and resource. The journal checks the same.
-    fn reaches(&self, grant: &AutonomyGrant, payload: &ActionPayload, action: &Classification) -> bool {
+    fn grant_covers(&self, grant: &AutonomyGrant, payload: &ActionPayload, action: &Classification) -> bool {
         let resource = payload.resource();
         let mut scopes = grant.resource_environment_scope.iter();
         grant.mode == self.epoch.active_mode
@@ -313,14 +313,14 @@ impl InForce {
 
     /// The repositories among these realms: all except the organism, and the realms of effectors.
     pub fn repositories_among<'a>(&self, realms: impl IntoIterator<Item = &'a Name>) -> Vec<Name> {
-        let is_repository = |it: &&Name| it.as_str() != ORGANISM_REALM && self.effector_address(it).is_none();
+        let is_repository = |realm: &&Name| realm.as_str() != ORGANISM_REALM && self.effector_address(realm).is_none();
         realms.into_iter().filter(is_repository).cloned().collect()
     }
 
     /// Whether a person's scopes let them approve and decline in this realm. Below feature level 11, every person may.
-    pub fn answers_in(&self, person: &str, realm: &str) -> bool {
+    pub fn may_answer_in(&self, person: &str, realm: &str) -> bool {
         self.feature_level < TEAM_LEVEL
-            || self.subjects.iter().any(|it| it.subject_id.as_str() == person && it.has_scope(realm))
+            || self.subjects.iter().any(|subject| subject.subject_id.as_str() == person && subject.has_scope(realm))
     }
 
     /// The realms that too few persons have in their scopes.
@@ -329,21 +329,24 @@ impl InForce {
         self.constitution.realms_without_approvers(&Vec::from_iter(&self.subjects), &keys)
     }
 
-    /// The realms that have a git gate or an effector.
-    pub(crate) fn gated_realms(&self) -> BTreeSet<&Name> {
-        let gates = self.subjects.iter().filter(|it| it.actor_kind == ActorKind::Gate && it.revoked_at.is_none());
-        gates.flat_map(|it| &it.scopes).collect()
+    /// The realms that have a git gate, an effector or a script.
+    pub(crate) fn realms_with_executor(&self) -> BTreeSet<&Name> {
+        let executors = self
+            .subjects
+            .iter()
+            .filter(|subject| subject.actor_kind == ActorKind::Gate && subject.revoked_at.is_none());
+        executors.flat_map(|it| &it.scopes).collect()
     }
 
-    /// The repositories that have a gate, ascending.
+    /// The repositories that have a git gate, ascending.
     pub(crate) fn gated_repositories(&self) -> Vec<&Name> {
-        self.gated_realms().into_iter().filter(|it| self.effector_address(it).is_none()).collect()
+        self.realms_with_executor().into_iter().filter(|realm| self.effector_address(realm).is_none()).collect()
     }
 
     /// The gated repository with this name, or the only one if the name is empty.
     pub fn named_repository(&self, name: &str) -> Result<String, Failure> {
         let mut gated = self.gated_repositories();
-        gated.retain(|it| name.is_empty() || it.as_str() == name);
+        gated.retain(|repository| name.is_empty() || repository.as_str() == name);
         match gated[..] {
             [only] => Ok(only.to_string()),
             _ => Err(Failure::usage("name a repository that has a git gate with --repository")
@@ -351,16 +354,16 @@ impl InForce {
         }
     }
 
-    /// The only active gate of a realm.
+    /// The only active executor of a realm.
     ///
     /// # Errors
     /// [`Failure`] if there is none, or more than one.
-    pub(crate) fn only_gate(&self, realm: &Name) -> Result<SubjectId, Failure> {
-        let mut gates = self.subjects.iter().filter(|subject| {
+    pub(crate) fn only_executor(&self, realm: &Name) -> Result<SubjectId, Failure> {
+        let mut executors = self.subjects.iter().filter(|subject| {
             subject.actor_kind == ActorKind::Gate && subject.revoked_at.is_none() && subject.scopes.contains(realm)
         });
-        match (gates.next(), gates.next()) {
-            (Some(gate), None) => Ok(gate.subject_id.clone()),
+        match (executors.next(), executors.next()) {
+            (Some(executor), None) => Ok(executor.subject_id.clone()),
             (None, _) => Err(Failure::usage(format!("no executor is enrolled for {realm}"))),
             (Some(_), Some(_)) => {
                 Err(Failure::usage(format!("{realm} has several executors")).hint("name one with --executor"))
@@ -371,9 +374,9 @@ impl InForce {
     /// The subjects whose grants need a restoration after this reset: those that it lowers, and those that are lowered
     /// already. So the answer is the same before and after the reset.
     pub fn subjects_to_restore(&self, reset: &ResetPayload) -> BTreeSet<&str> {
-        let needs_restoration = |it: &&AutonomyGrant| {
-            let is_lowered = it.restorable_tier.is_some();
-            self.feature_level >= ADMISSION_LEVEL && (is_lowered || reset_lowers(self.grounds.iter(), reset, it))
+        let needs_restoration = |grant: &&AutonomyGrant| {
+            let is_lowered = grant.restorable_tier.is_some();
+            self.feature_level >= ADMISSION_LEVEL && (is_lowered || reset_lowers(self.stops.iter(), reset, grant))
         };
         let grants = self.grants.iter().map(|(it, _)| it);
         let found = grants.filter(needs_restoration);
@@ -381,7 +384,7 @@ impl InForce {
     }
 
     /// If grants need a restoration after this reset, returns a notice that says so, with the command.
-    pub(crate) fn step_after(&self, reset: &ResetPayload) -> Option<String> {
+    pub(crate) fn restoration_notice(&self, reset: &ResetPayload) -> Option<String> {
         let subjects = Vec::from_iter(self.subjects_to_restore(reset)).join(", ");
         let text = format!("after the reset, a person must approve each landing of {subjects}");
         (!subjects.is_empty()).then(|| format!("{text} (land --ask), until you run: redlatch propose grant restore"))
@@ -399,7 +402,7 @@ pub(crate) fn repository_at<'a>(url: &str, added: &[AddedRepository], names: &'a
         Some(added) => added.name.as_str(),
         None => url.rsplit(['/', ':']).next()?,
     };
-    names.iter().find(|it| it.as_str().eq_ignore_ascii_case(name))
+    names.iter().find(|known| known.as_str().eq_ignore_ascii_case(name))
 }
 
 pub(crate) fn unreadable(fault: impl std::fmt::Display) -> Failure {

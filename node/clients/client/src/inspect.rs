@@ -1,4 +1,4 @@
-//! The room `inspect` of the client library: the commands that read and verify the organism, and change nothing in it.
+//! The commands that read and verify the organism, and change nothing in it.
 
 pub mod audit;
 pub mod block;

@@ -1,7 +1,6 @@
 //! Freezes an action, withdraws an intent, lists the live ones, and shows what happened to one.
 //!
-//! An intent is a proposed action. The journal *freezes* it: it stores the intent, and from then on the content cannot
-//! change. (This has nothing to do with a scope that a stop has frozen.) An intent is *live* until it has ended.
+//! To freeze an intent is to store it in the journal, after which it cannot change.
 //!
 //! Besides the `redlatch intent` commands, other commands use `proposal` and `submit` to freeze their own actions.
 
@@ -30,7 +29,7 @@ use redlatch_types::{Bytes, EventId, IntentDigest, Name, SubjectId};
 
 use crate::answer::{self, Decimal};
 use crate::client::request::{RequestContent, RequestIdentity};
-use crate::client::{Client, SubjectSigner, Stamp};
+use crate::client::{Client, Stamp, SubjectSigner};
 use crate::failure::{Failure, refused, unexpected_answer};
 use crate::git::{self, Git};
 use crate::in_force::InForce;
@@ -42,12 +41,12 @@ const EFFECT_DEADLINE_MS: u64 = 60 * 60 * 1_000;
 
 /// An intent to land a commit on a branch.
 #[derive(Clone, Debug)]
-pub struct Freeze {
+pub struct LandingFreeze {
     /// Name of the repository, as used in grants.
     pub repo: Name,
     /// The branch: main, or refs/heads/main.
     pub reference: String,
-    /// The branch's current head, in one of the forms that `new` accepts. Leave it empty if the branch must not exist.
+    /// The branch's current tip, in one of the forms that `new` accepts. Leave it empty if the branch must not exist.
     pub old: String,
     /// The commit to land: a full id, or a name such as HEAD in the repository of the current folder.
     pub new: String,
@@ -62,7 +61,7 @@ pub struct Freeze {
 /// The default reason for a withdrawal.
 pub const NOT_WANTED: &str = "not wanted any more";
 
-impl Freeze {
+impl LandingFreeze {
     /// Describes the request as a command and its values. The digest of this description identifies a repeated request.
     pub fn content(&self) -> RequestContent {
         RequestContent::of("intent freeze")
@@ -79,7 +78,7 @@ impl Client {
     ///
     /// # Errors
     /// [`Failure`] if the journal refuses it, or if no node answers.
-    pub async fn freeze(&self, request: &Freeze) -> Result<answer::SubmittedIntent, Failure> {
+    pub async fn freeze(&self, request: &LandingFreeze) -> Result<answer::SubmittedIntent, Failure> {
         let client = &self.for_call().await?;
         let answer = freeze(client, request).await;
         answer.map_err(|it| client.with_event_id(it))
@@ -101,9 +100,9 @@ impl Client {
     }
 }
 
-async fn freeze(client: &Client, arguments: &Freeze) -> Result<answer::SubmittedIntent, Failure> {
+async fn freeze(client: &Client, arguments: &LandingFreeze) -> Result<answer::SubmittedIntent, Failure> {
     let (signer, in_force) = client.signer().await?;
-    let payload = ActionPayload::Land(land(arguments)?);
+    let payload = ActionPayload::Land(land_payload(arguments)?);
     let digest = arguments.content().digest()?;
     let (request, earlier_outcome) = client.request(&signer, arguments.event_id, digest).await?;
     let submitted = match earlier_outcome {
@@ -115,7 +114,7 @@ async fn freeze(client: &Client, arguments: &Freeze) -> Result<answer::Submitted
             submit(client, &signer, proposal, &request, arguments.ttl).await?
         }
     };
-    result(submitted, request.event)
+    answer_of(submitted, request.event)
 }
 
 /// Freezes a proposal, based on the current version of its resource. It is valid for `ttl_s` seconds of state time.
@@ -172,11 +171,11 @@ async fn withdraw(
             submitted.await?
         }
     };
-    result(submitted, request.event)
+    answer_of(submitted, request.event)
 }
 
 /// The result of a command, or its refusal.
-fn result(submitted: SubmitOutcome, event: EventId) -> Result<answer::SubmittedIntent, Failure> {
+fn answer_of(submitted: SubmitOutcome, event: EventId) -> Result<answer::SubmittedIntent, Failure> {
     let entry = submitted.entry;
     let leaves = submitted.leaves.clone();
     let accepted = submitted.accepted().map_err(refused)?;
@@ -197,10 +196,10 @@ fn result(submitted: SubmitOutcome, event: EventId) -> Result<answer::SubmittedI
     })
 }
 
-fn land(arguments: &Freeze) -> Result<LandPayload, Failure> {
+fn land_payload(arguments: &LandingFreeze) -> Result<LandPayload, Failure> {
     let object = |name: &str, text: &str| {
         // An empty id, or a full SHA-1 or SHA-256 id, needs no repository.
-        let bytes = hex::decode(text).ok().filter(|it| matches!(it.len(), 0 | 20 | 32));
+        let bytes = hex::decode(text).ok().filter(|id| matches!(id.len(), 0 | 20 | 32));
         let resolve = || {
             let git = Git::in_folder(Path::new("."));
             Some(git.resolve(text, git.format().ok()?).ok()?.bytes().to_vec())
@@ -225,7 +224,7 @@ fn land(arguments: &Freeze) -> Result<LandPayload, Failure> {
     })
 }
 
-/// Builds the proposal of a subject for an action at state time `now`. It names a grant only if the grant reaches the
+/// Builds the proposal of a subject for an action at state time `now`. It names a grant only if the grant covers the
 /// action. Without a grant, only persons can decide. The caller sets the times and the resource's version.
 ///
 /// # Errors
@@ -241,7 +240,7 @@ pub fn proposal(
     let grant = in_force.grant(&signer.subject.subject_id, &payload, now);
     let realm = Name::new(payload.resource().realm()).map_err(|error| Failure::usage(error.to_string()))?;
     let executor = match (class.is_external(), executor) {
-        (true, None) => Some(in_force.only_gate(&realm)?),
+        (true, None) => Some(in_force.only_executor(&realm)?),
         (_, named) => named,
     };
     // A forge moves no ref back, so a relay undoes a landing with a revert commit.
@@ -257,7 +256,7 @@ pub fn proposal(
     Ok(ActionProposal {
         applicable_grant_id: grant.map(AutonomyGrant::id),
         executor_subject_id: executor,
-        promotion_target_subject_id: promoted(&payload),
+        promotion_target_subject_id: promoted_subject(&payload),
         expected_boundary_version,
         expected_contract_version,
         ingress: signer.ingress,
@@ -266,7 +265,7 @@ pub fn proposal(
 }
 
 /// The subject that a promotion would promote.
-fn promoted(payload: &ActionPayload) -> Option<SubjectId> {
+fn promoted_subject(payload: &ActionPayload) -> Option<SubjectId> {
     match payload {
         ActionPayload::GrantChange(change) => match &**change {
             GrantPayload::Promote(promotion) => Some(promotion.grant.subject_id.clone()),

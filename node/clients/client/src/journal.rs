@@ -20,8 +20,8 @@ const DEFAULT_LEAVES: u64 = 20;
 /// How long to wait without any answer before reporting it.
 const SILENCE_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// The leaves of the journal, from a position on.
-pub struct Leaves {
+/// Reads the leaves of the journal, from a position on.
+pub struct LeafReader {
     client: Client,
     tail: Tail,
     follow: bool,
@@ -30,7 +30,7 @@ pub struct Leaves {
 impl Client {
     /// Starts reading at position `from`, or at the latest few leaves if `from` is `None`. If `follow` is true, the
     /// reader waits for new leaves at the end of the journal.
-    pub async fn leaves(&self, from: Option<u64>, follow: bool) -> Result<Leaves, Failure> {
+    pub async fn leaves(&self, from: Option<u64>, follow: bool) -> Result<LeafReader, Failure> {
         let client = self.for_call().await?;
         let from = match from {
             Some(from) => from,
@@ -40,11 +40,11 @@ impl Client {
             }
         };
         let tail = if follow { Tail::new(&client.nodes, from) } else { Tail::until_end(&client.nodes, from) };
-        Ok(Leaves { client, tail, follow })
+        Ok(LeafReader { client, tail, follow })
     }
 }
 
-impl Leaves {
+impl LeafReader {
     /// Returns the next leaf. At the end of the journal, waits for a new leaf if `follow` was set, and otherwise
     /// returns `None`.
     ///

@@ -1,4 +1,4 @@
-//! Finds out whether a commit has *landed*: a protected branch contains it, and no stop has undone its landing. A
+//! Finds out whether a commit has landed: a protected branch contains it, and no stop has undone its landing. A
 //! release, for example, may use only a landed commit.
 //!
 //! The submodule `contents` lists what a landing adds to its branch.
@@ -41,21 +41,21 @@ pub(crate) fn not_landed(commit: &str, branch: &GitRef) -> Failure {
 }
 
 impl Git {
-    /// Whether `head` contains the commit, and no relay has undone the landing that brought it. Returns false for a
+    /// Whether `tip` contains the commit, and no relay has undone the landing that added it. Returns false for a
     /// commit that this clone lacks.
     ///
     /// A forge moves no ref back, so a relay undoes a landing with a revert commit, and the undone commit stays an
-    /// ancestor of `head`. So this searches the messages of all later commits for such reverts.
-    pub(crate) fn has_landed(&self, commit: &Bytes, head: &Bytes) -> Result<bool, GitError> {
-        if !self.contains(head, commit)? {
+    /// ancestor of `tip`. So this searches the messages of all later commits for such reverts.
+    pub(crate) fn has_landed(&self, commit: &Bytes, tip: &Bytes) -> Result<bool, GitError> {
+        if !self.contains(tip, commit)? {
             return Ok(false);
         }
-        let later = format!("{}..{}", hex::encode(&commit.0), hex::encode(&head.0));
+        let later = format!("{}..{}", hex::encode(&commit.0), hex::encode(&tip.0));
         let messages = self.run(&["log", "-z", "--format=%B", "--basic-regexp", "--grep=^Undo ", &later, "--"])?;
         for (before_landing, undone_tip) in
             String::from_utf8_lossy(&messages).split('\0').filter_map(RollbackOrder::reverted_by)
         {
-            // The revert affects `commit` if the undone landing has brought it. It also does if `commit` lies between
+            // The revert affects `commit` if the undone landing has added it. It also does if `commit` lies between
             // the landing and its revert, because such a commit has the undone files too.
             let is_ancestor_or_descendant =
                 self.contains(&undone_tip, commit)? || self.contains(commit, &undone_tip)?;
@@ -66,14 +66,14 @@ impl Git {
         Ok(true)
     }
 
-    /// Whether `commit` is `head` or an ancestor of `head`. False if this clone lacks either of them.
-    fn contains(&self, head: &Bytes, commit: &Bytes) -> Result<bool, GitError> {
+    /// Whether `commit` is `tip` or an ancestor of `tip`. False if this clone lacks either of them.
+    fn contains(&self, tip: &Bytes, commit: &Bytes) -> Result<bool, GitError> {
         let in_clone = |id: &Bytes| {
             let (id, format) = ObjectId::of_bytes(&id.0)?;
             self.commit(&id, format).is_ok().then_some(id)
         };
-        match (in_clone(commit), in_clone(head)) {
-            (Some(commit), Some(head)) => self.is_ancestor(&commit, &head),
+        match (in_clone(commit), in_clone(tip)) {
+            (Some(commit), Some(tip)) => self.is_ancestor(&commit, &tip),
             _ => Ok(false),
         }
     }
@@ -112,7 +112,7 @@ mod tests {
         };
         let between = commit("the revert of a later landing");
         let (revert, later) = (commit(&order.revert_message()), commit("Undo a typo"));
-        let has_landed = |commit, head| git.has_landed(commit, head).expect("git runs");
+        let has_landed = |commit, tip| git.has_landed(commit, tip).expect("git runs");
         assert_eq!(
             [&old, &inner, &new, &between, &revert, &later].map(|it| has_landed(it, &later)),
             [true, false, false, false, true, true]

@@ -27,20 +27,20 @@
 //!
 //! [`Client::land`], [`Client::raise_red`] and [`receipt::verify`] have examples too. `examples/land.rs` is a whole program.
 //!
-//! The source has four folders, called rooms. The crate's root exports their modules, so no public path names a room.
+//! The crate's root exports the modules of these four folders, so no public path names a folder.
 //!
-//! | room | purpose | modules |
+//! | folder | purpose | modules |
 //! |---|---|---|
 //! | `work` | what agents do | [`land`], [`queue`], [`mission`], [`release`], [`call`], [`brain`] |
 //! | `govern` | what persons decide | [`propose`], [`approve`], [`deciders`], [`governance`], [`red`], [`drill`], [`autonomy`] |
 //! | `inspect` | reading and verifying | [`status`], [`health`], [`observe`], [`manifest`], [`audit`], [`block`], [`trust_policy`] |
 //! | `services` | what enrolled services run | [`runner`], [`access`], [`attest`], [`trial`], [`duty`], [`effect`], [`carrier`], [`verification`] |
 //!
-//! The modules beside the rooms are shared, and import from no room. A module in a room may use a module in another room,
-//! but modules never import each other in a circle.
+//! The other modules are shared, and import from none of these folders. The folders may use each other, but modules
+//! never import each other in a circle.
 //!
 //! The client has no authority of its own. It signs commands with the key of the configured subject. It either verifies
-//! what it returns, or marks it as unproven.
+//! what it returns, or labels it as unproven.
 //!
 //! This crate must not read a command line or print, and must not depend on RocksDB, openraft or `redlatch-service`.
 
@@ -51,7 +51,7 @@ mod inspect;
 mod services;
 mod work;
 
-// What the rooms share.
+// What the four folders share.
 pub mod answer;
 pub mod authenticator;
 mod checkout;
@@ -90,7 +90,7 @@ mod unmatched;
 pub use client::{Client, request};
 pub use config::ClientConfig;
 pub use failure::{Failure, FailureCause, FailureWithAnswer, refused, unexpected_answer};
-pub use follow_up::{WithFollowUp, FollowUp};
+pub use follow_up::{FollowUp, WithFollowUp};
 pub use govern::{approve, autonomy, deciders, drill, governance, propose, red};
 pub use inspect::{audit, block, health, manifest, observe, status, trust_policy};
 pub use progress::{Progress, Reporter, Step};

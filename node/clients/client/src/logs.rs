@@ -1,7 +1,6 @@
 //! Makes a program's output readable for people: the log of a check, of a guarded call, or of a worker's coding agent.
 //!
-//! This module removes colour codes, and turns the JSON events of coding agents into short sentences, called *steps*.
-//! A *gap* is a part of a log that is not shown.
+//! This module removes colour codes, and turns the JSON events of coding agents into short sentences.
 //!
 //! The result is still text that the program has written, so it is not trusted. A caller that shows it must escape it,
 //! and say who wrote it.
@@ -9,22 +8,24 @@
 use redlatch_model::view::shorten;
 use serde_json::Value;
 
-/// Most characters of one step.
-const STEP_CHARS_MAX: usize = 400;
+const SENTENCE_CHARS_MAX: usize = 400;
 /// Ends the line that stands for a missing part of a log.
-const GAP_END: &str = " bytes are not shown]";
-/// The names of the arguments that say what a tool works on. A step shows the first of these that the tool call has.
-const OBJECTS: [&str; 8] = ["command", "file_path", "pattern", "dir_path", "path", "url", "query", "description"];
+const GAP_LINE_END: &str = " bytes are not shown]";
+/// The names of the arguments that say what a tool works on. A sentence shows the first one that the tool call has.
+const TARGET_ARGUMENTS: [&str; 8] =
+    ["command", "file_path", "pattern", "dir_path", "path", "url", "query", "description"];
 
 /// Removes colour codes. Other control sequences stay, so that [`crate::escape`] shows them.
 pub fn without_colours(log: &str) -> String {
     let mut parts = log.split('\x1b');
     let mut plain = parts.next().unwrap_or_default().to_owned();
     for part in parts {
-        let is_parameter = |it| matches!(it, '0'..='9' | ';' | ':');
+        let is_parameter = |character| matches!(character, '0'..='9' | ';' | ':');
         // A colour code is `ESC [ PARAMETERS m`. Also remove `ESC [ K`, which gcc and grep add to each colour, and `ESC
         // ( B`, which tput adds.
-        let rest = part.strip_prefix('[').and_then(|it| it.trim_start_matches(is_parameter).strip_prefix(['m', 'K']));
+        let rest = part
+            .strip_prefix('[')
+            .and_then(|sequence| sequence.trim_start_matches(is_parameter).strip_prefix(['m', 'K']));
         match rest.or(part.strip_prefix("(B")) {
             Some(after_colour) => plain.push_str(after_colour),
             None => plain.extend(["\x1b", part]),
@@ -33,9 +34,9 @@ pub fn without_colours(log: &str) -> String {
     plain
 }
 
-/// Returns the line that marks a gap of this many bytes. For 0 bytes, returns an empty string.
-pub(crate) fn gap(bytes: u64) -> String {
-    if bytes == 0 { String::new() } else { format!("[{bytes}{GAP_END}\n") }
+/// Returns the line that stands for this many missing bytes. For 0 bytes, returns an empty string.
+pub(crate) fn gap_line(bytes: u64) -> String {
+    if bytes == 0 { String::new() } else { format!("[{bytes}{GAP_LINE_END}\n") }
 }
 
 /// Whether a line is only the beginning of a JSON object.
@@ -44,31 +45,31 @@ pub(crate) fn is_unfinished(line: &[u8]) -> bool {
 }
 
 /// The lines of a log, with sentences in place of the JSON events of Claude Code, Codex and Gemini.
-pub fn steps(log: &str) -> Vec<String> {
+pub fn readable_lines(log: &str) -> Vec<String> {
     let log = without_colours(log);
-    let mut steps = Vec::<String>::new();
-    let mut lines = log.lines().map(|it| (it, serde_json::from_str::<Value>(it).unwrap_or_default())).peekable();
+    let mut readable = Vec::<String>::new();
+    let mut lines = log.lines().map(|line| (line, serde_json::from_str::<Value>(line).unwrap_or_default())).peekable();
     while let Some((line, mut event)) = lines.next() {
         // Gemini sends one message in many parts, each marked as `delta`. Join them into one event.
-        while let Some((_, part)) = lines.next_if(|(_, it)| event["delta"] == true && it["delta"] == true) {
+        while let Some((_, part)) = lines.next_if(|(_, next)| event["delta"] == true && next["delta"] == true) {
             event["content"] = (text(&event["content"]) + &text(&part["content"])).into();
         }
         let is_rest_after_gap =
-            event.is_null() && line.ends_with('}') && steps.last().is_some_and(|it| it.ends_with(GAP_END));
+            event.is_null() && line.ends_with('}') && readable.last().is_some_and(|it| it.ends_with(GAP_LINE_END));
         match sentences(&event) {
-            Some(all) => steps.extend(all.iter().map(|it| one_line(it))),
+            Some(all) => readable.extend(all.iter().map(|it| one_line(it))),
             // A gap has cut off the beginning of this event, so drop its rest.
             None if is_rest_after_gap => {}
             // The end of the last event has not arrived yet, so leave that event out.
             None if lines.peek().is_none() && is_unfinished(line.as_bytes()) => {}
-            None => steps.push(line.to_owned()),
+            None => readable.push(line.to_owned()),
         }
     }
-    steps
+    readable
 }
 
 fn one_line(sentence: &str) -> String {
-    shorten(Vec::from_iter(without_colours(sentence).split_whitespace()).join(" "), STEP_CHARS_MAX)
+    shorten(Vec::from_iter(without_colours(sentence).split_whitespace()).join(" "), SENTENCE_CHARS_MAX)
 }
 
 /// Describes one JSON event in sentences. Returns `None` for an unknown event. Returns an empty list for an event that
@@ -79,7 +80,7 @@ fn sentences(event: &Value) -> Option<Vec<String>> {
         ("assistant" | "user", _) => {
             let blocks = event["message"]["content"].as_array()?.iter();
             // Of a user's message, keep only the results of tools.
-            let relevant = blocks.filter(|it| event["type"] == "assistant" || it["type"] == "tool_result");
+            let relevant = blocks.filter(|block| event["type"] == "assistant" || block["type"] == "tool_result");
             return Some(relevant.filter_map(of_claude).collect());
         }
         ("item.started" | "item.completed", _) => {
@@ -141,7 +142,7 @@ fn tool_call(tool: &str, arguments: &Value) -> String {
         "Grep" | "Glob" | "grep_search" | "glob" => "searches for",
         _ => &format!("calls {tool}"),
     };
-    format!("{verb} {}", OBJECTS.iter().find_map(|it| arguments[it].as_str()).unwrap_or_default())
+    format!("{verb} {}", TARGET_ARGUMENTS.iter().find_map(|it| arguments[it].as_str()).unwrap_or_default())
 }
 
 /// Extracts the text of a JSON value: a string itself, or the member `text`, `message` or `path` of an object. For a
@@ -182,14 +183,17 @@ mod tests {
 {"type":"message","role":"assistant","content":"b","delta":true}
 {"type":"result","status":"error","error":{"message":"401"}}"#;
         for log in [claude, codex, gemini] {
-            assert_eq!(steps(log), ["runs ls", "a tool has failed: exit code 1 no", "says: a b", "has failed: 401"]);
+            assert_eq!(
+                readable_lines(log),
+                ["runs ls", "a tool has failed: exit code 1 no", "says: a b", "has failed: 401"]
+            );
         }
     }
 
     #[test]
     fn keeps_other_output_and_drops_the_parts_of_cut_events() {
         let own = ["  }", "7", r#"{"verdict": "APPROVE"}"#, r#"{"type":"result","failed":2}"#];
-        assert_eq!(steps(&own.join("\n")), own);
-        assert_eq!(steps(&(gap(9) + "nd\"}\na\n{\"type\":\"us")), ["[9 bytes are not shown]", "a"]);
+        assert_eq!(readable_lines(&own.join("\n")), own);
+        assert_eq!(readable_lines(&(gap_line(9) + "nd\"}\na\n{\"type\":\"us")), ["[9 bytes are not shown]", "a"]);
     }
 }

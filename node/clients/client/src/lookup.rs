@@ -39,7 +39,9 @@ impl Client {
             return Ok(id);
         }
         let candidates = self.search_journal(|event| frozen_intent(event).filter(|(it, _)| typed.matches(it))).await?;
-        typed.select("intent", candidates).map_err(|it| failure(it, "redlatch journal tail shows the latest intents"))
+        typed
+            .select("intent", candidates)
+            .map_err(|error| failure(error, "redlatch journal tail shows the latest intents"))
     }
 
     /// Like [`Client::find_intent`], for a person who wants to approve or decline.
@@ -74,12 +76,14 @@ impl Client {
             return Ok(id);
         }
         let candidates = self.search_journal(|event| match event {
-            Event::Queue(it, Some(by)) if let QueueChange::Requested(request) = &it.change => {
-                typed.matches(&it.request_id).then(|| (it.request_id, format!("of {}", request.agent(&by.subject_id))))
-            }
+            Event::Queue(queued, Some(by)) if let QueueChange::Requested(request) = &queued.change => typed
+                .matches(&queued.request_id)
+                .then(|| (queued.request_id, format!("of {}", request.agent(&by.subject_id)))),
             _ => None,
         });
-        typed.select("request", candidates.await?).map_err(|it| failure(it, "redlatch queue lists the open requests"))
+        typed
+            .select("request", candidates.await?)
+            .map_err(|error| failure(error, "redlatch queue lists the open requests"))
     }
 
     /// The transaction that these digits name, among all effects and rollbacks of the journal.
@@ -88,7 +92,9 @@ impl Client {
             return Ok(id);
         }
         let candidates = self.search_journal(|event| transaction(event).filter(|(it, _)| typed.matches(it))).await?;
-        typed.select("transaction", candidates).map_err(|it| failure(it, "redlatch journal tail shows the latest ones"))
+        typed
+            .select("transaction", candidates)
+            .map_err(|error| failure(error, "redlatch journal tail shows the latest ones"))
     }
 
     /// The person's key that these digits name, among all enrolled and revoked keys.
@@ -97,8 +103,8 @@ impl Client {
             return Ok(id);
         }
         let keys = self.for_call().await?.in_force().await?.human_keys;
-        let candidates = keys.iter().map(|it| (it.id(), format!("of {}", it.subject_id)));
-        typed.select("key", candidates).map_err(|it| failure(it, "redlatch governance lists the keys"))
+        let candidates = keys.iter().map(|key| (key.id(), format!("of {}", key.subject_id)));
+        typed.select("key", candidates).map_err(|error| failure(error, "redlatch governance lists the keys"))
     }
 
     /// The log that these digits name, among the logs of this commit's checks.
@@ -107,9 +113,9 @@ impl Client {
             return Ok(id);
         }
         let tries = self.checks(of).await?.tries.into_iter().chain(self.latest_checks(of).await?.tries);
-        let candidates = tries.filter_map(|it| {
-            let about = format!("try {} of check {}", it.number, escape::value(&it.check));
-            Some((it.log_digest?.parse::<Digest>().ok()?, about))
+        let candidates = tries.filter_map(|attempt| {
+            let about = format!("try {} of check {}", attempt.number, escape::value(&attempt.check));
+            Some((attempt.log_digest?.parse::<Digest>().ok()?, about))
         });
         let hint =
             "redlatch check show lists them; for the log of another commit, name that commit or the whole digest";
@@ -174,8 +180,10 @@ pub(crate) fn frozen_intent(event: &Event) -> Option<(IntentDigest, String)> {
 /// The transaction that an event begins, and a few words about it.
 fn transaction(event: &Event) -> Option<(TransactionId, String)> {
     match event {
-        Event::Prepared(id, it) => Some((*id, format!("of intent {}", it.binding.intent_digest))),
-        Event::RollbackOrdered(it) => Some((it.transaction_id, format!("rollback of intent {}", it.intent_digest))),
+        Event::Prepared(id, prepared) => Some((*id, format!("of intent {}", prepared.binding.intent_digest))),
+        Event::RollbackOrdered(order) => {
+            Some((order.transaction_id, format!("rollback of intent {}", order.intent_digest)))
+        }
         _ => None,
     }
 }

@@ -2,8 +2,8 @@
 //!
 //! The journal's memory of landed commits is only a hint for a build: the branch may have reverted them since, and the
 //! author may have amended them. So the contents decide. In a file that only the author has changed, the result must
-//! equal the author's tree. A file is the author's alone if the branch has it as at the fork, or if only *earlier
-//! versions* of the author's own commits have changed it there.
+//! equal the author's tree. A file is the author's alone if the branch has it as at the fork, or if only earlier
+//! versions of the author's own commits have changed it there.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -37,7 +37,7 @@ pub fn check_finished(git: &Git) -> Result<(), Failure> {
     let folder = Path::new(&folder);
     // Between two commits of a series, only its list shows whether it picks or reverts.
     let series = file::read_if_exists(&folder.join("sequencer/todo"))?;
-    let series = series.map(|it| if it.starts_with(b"revert") { "revert" } else { "cherry-pick" });
+    let series = series.map(|todo| if todo.starts_with(b"revert") { "revert" } else { "cherry-pick" });
     let open = OPERATIONS.iter().find(|(name, _)| folder.join(name).exists()).map(|(_, it)| *it);
     let Some(operation) = open.or(series) else {
         return Ok(());
@@ -50,7 +50,7 @@ pub fn check_finished(git: &Git) -> Result<(), Failure> {
 }
 
 /// A commit without a second parent.
-struct Commit {
+struct CommitChanges {
     /// Name, address and date. An amendment, a rebase and a squash keep them.
     author: String,
     subject: String,
@@ -58,21 +58,21 @@ struct Commit {
     changes: BTreeMap<String, String>,
 }
 
-impl Commit {
+impl CommitChanges {
     /// Agents often share a name, and commit in the same second. So the commits must also have work in common.
-    fn is_version_of(&self, own: &Commit) -> bool {
+    fn is_version_of(&self, own: &CommitChanges) -> bool {
         let is_shared = |(path, content): (&String, &String)| {
-            own.changes.get(path).is_some_and(|it| it == content || own.subject == self.subject)
+            own.changes.get(path).is_some_and(|own_content| own_content == content || own.subject == self.subject)
         };
         self.author == own.author && self.changes.iter().any(is_shared)
     }
 }
 
 /// The commits of one build.
-pub(crate) struct Built<'a> {
+pub(crate) struct BuildCommits<'a> {
     /// The author's commit.
-    pub(crate) head: &'a str,
-    /// The head of the branch.
+    pub(crate) authored: &'a str,
+    /// The tip of the branch.
     pub(crate) onto: &'a str,
     /// The commit that would land. `onto` itself if the build has found nothing to add.
     pub(crate) result: &'a str,
@@ -80,7 +80,7 @@ pub(crate) struct Built<'a> {
     pub(crate) landed: Option<&'a str>,
 }
 
-impl Built<'_> {
+impl BuildCommits<'_> {
     /// Returns the reason to refuse the result, which names the files and the command. `None` if it is as meant.
     pub(crate) fn objection(&self, git: &Git) -> Result<Option<String>, GitError> {
         let files = self.differing_files(git)?;
@@ -88,13 +88,15 @@ impl Built<'_> {
             return Ok(None);
         }
         let named = cut_list(files.iter().map(|it| escape::value(it)), NAMED_MAX).join(", ");
-        let head = self.head;
+        let authored = self.authored;
         // A command for only some of the files would lose the others. So with many files, the author chooses.
         let step = if files.len() <= NAMED_MAX {
             let words = Vec::from_iter(files.iter().map(|it| shell_word(it))).join(" ");
-            format!("run this after the pull, and commit: git restore --source={head} --staged --worktree -- {words}")
+            format!(
+                "run this after the pull, and commit: git restore --source={authored} --staged --worktree -- {words}"
+            )
         } else {
-            format!("choose your changes with this after the pull, and commit: git restore --source={head} -p -SW")
+            format!("choose your changes with this after the pull, and commit: git restore --source={authored} -p -SW")
         };
         Ok(Some(format!(
             "the branch would not get your version of {named}, because it has reverted your work, or has an earlier \
@@ -103,30 +105,31 @@ impl Built<'_> {
     }
 
     fn differing_files(&self, git: &Git) -> Result<BTreeSet<String>, GitError> {
-        let Built { head, onto, result, landed } = *self;
-        if result == head || onto.is_empty() {
+        let BuildCommits { authored, onto, result, landed } = *self;
+        if result == authored || onto.is_empty() {
             return Ok(BTreeSet::new());
         }
-        let mut differing = paths(git, head, result)?;
+        let mut differing = differing_paths(git, authored, result)?;
         if differing.is_empty() {
             return Ok(differing);
         }
-        let fork = git.line(&["merge-base", onto, head])?;
-        let mut of_others = paths(git, &fork, onto)?;
-        // A head that has landed with later commits above it is no amendment of them.
-        if landed != Some(head) {
-            let own = commits(git, onto, head)?;
-            let (earlier, foreign): (Vec<_>, Vec<_>) =
-                commits(git, head, onto)?.into_iter().partition(|it| own.iter().any(|own| it.is_version_of(own)));
-            let has = |commits: &[Commit], path: &String| commits.iter().any(|it| it.changes.contains_key(path));
+        let fork = git.line(&["merge-base", onto, authored])?;
+        let mut of_others = differing_paths(git, &fork, onto)?;
+        // A commit that has landed with later commits above it is no amendment of them.
+        if landed != Some(authored) {
+            let own = commits(git, onto, authored)?;
+            let (earlier, foreign): (Vec<_>, Vec<_>) = commits(git, authored, onto)?
+                .into_iter()
+                .partition(|commit| own.iter().any(|own| commit.is_version_of(own)));
+            let has = |commits: &[CommitChanges], path: &String| commits.iter().any(|it| it.changes.contains_key(path));
             of_others.retain(|path| !has(&earlier, path) || has(&foreign, path));
         }
         if let Some(landed) = landed {
             // Others may have changed a file beside the reverted lines. A plain merge then brings those lines back.
             let merged = git.output(&["merge-tree", "--write-tree", "--no-messages", result, landed])?;
             if merged.status.success() {
-                let restored = paths(git, result, String::from_utf8_lossy(&merged.stdout).trim_end())?;
-                let changed_since = paths(git, landed, head)?;
+                let restored = differing_paths(git, result, String::from_utf8_lossy(&merged.stdout).trim_end())?;
+                let changed_since = differing_paths(git, landed, authored)?;
                 of_others.retain(|path| !restored.contains(path) || changed_since.contains(path));
             }
         }
@@ -136,26 +139,26 @@ impl Built<'_> {
 }
 
 /// The paths in which two commits or trees differ.
-fn paths(git: &Git, old: &str, new: &str) -> Result<BTreeSet<String>, GitError> {
+fn differing_paths(git: &Git, old: &str, new: &str) -> Result<BTreeSet<String>, GitError> {
     let listed =
         git.run(&["diff-tree", "-r", "-z", "--name-only", "--no-renames", "--ignore-submodules=none", old, new])?;
     Ok(String::from_utf8_lossy(&listed).split_terminator('\0').map(str::to_owned).collect())
 }
 
 /// The commits of `last` that `other` lacks.
-fn commits(git: &Git, other: &str, last: &str) -> Result<Vec<Commit>, GitError> {
+fn commits(git: &Git, other: &str, last: &str) -> Result<Vec<CommitChanges>, GitError> {
     let range = format!("{other}...{last}");
     let options = ["--no-merges", "--right-only", "--raw", "--no-abbrev", "--no-renames", "--no-show-signature", "-z"];
     let log = ["-c", "core.commitGraph=false", "log", "--format=%an <%ae> %at%n%s"];
     let listed = git.run(&[&log[..], &options, &[&range, "--"]].concat())?;
     let listed = String::from_utf8_lossy(&listed);
     // A commit has one field. Each change has two: `:OLD_MODE NEW_MODE OLD_ID NEW_ID STATUS`, and the path.
-    let mut fields = listed.split_terminator('\0').map(|it| it.strip_prefix('\n').unwrap_or(it));
-    let mut commits: Vec<Commit> = Vec::new();
+    let mut fields = listed.split_terminator('\0').map(|field| field.strip_prefix('\n').unwrap_or(field));
+    let mut commits: Vec<CommitChanges> = Vec::new();
     while let Some(field) = fields.next() {
         match (field.split_once('\n'), commits.last_mut()) {
             (Some((author, subject)), _) => {
-                commits.push(Commit {
+                commits.push(CommitChanges {
                     author: author.to_owned(),
                     subject: subject.to_owned(),
                     changes: BTreeMap::new(),
@@ -206,7 +209,7 @@ mod tests {
             self.git.line(&[&["commit-tree", "-m", subject, tree.trim()], &parent[..]].concat()).expect("a commit")
         }
 
-        fn differing(&self, built: &Built<'_>) -> String {
+        fn differing(&self, built: &BuildCommits<'_>) -> String {
             Vec::from_iter(built.differing_files(&self.git).expect("git runs")).join(" ")
         }
     }
@@ -221,14 +224,14 @@ mod tests {
         let feature = it.commit(Some(&root), "Feature", &[("new", "x"), ("shared", with_feature)]);
         let squashed = it.commit(Some(&root), "Feature, squashed", &[("new", "x"), ("shared", with_feature)]);
         let onto = it.commit(Some(&squashed), "Revert, and more", &[("shared", beside)]);
-        let head = it.commit(Some(&feature), "Repair", &[("new", "x"), ("repair", "r"), ("shared", with_feature)]);
+        let authored = it.commit(Some(&feature), "Repair", &[("new", "x"), ("repair", "r"), ("shared", with_feature)]);
         let result = it.commit(Some(&onto), "Repair", &[("repair", "r"), ("shared", beside)]);
         assert_eq!(
-            it.differing(&Built { head: &head, onto: &onto, result: &result, landed: Some(&feature) }),
+            it.differing(&BuildCommits { authored: &authored, onto: &onto, result: &result, landed: Some(&feature) }),
             "new shared"
         );
         assert_eq!(
-            it.differing(&Built { head: &feature, onto: &onto, result: &onto, landed: Some(&feature) }),
+            it.differing(&BuildCommits { authored: &feature, onto: &onto, result: &onto, landed: Some(&feature) }),
             "new shared"
         );
     }
@@ -238,18 +241,18 @@ mod tests {
         let it = Clone::new();
         let root = it.commit(None, "Begin", &[("a", "a")]);
         let onto = it.commit(Some(&root), "Feature", &[("a", "a"), ("debug", "on"), ("feature", "f")]);
-        let head = it.commit(Some(&root), "Feature, reworded", &[("a", "a"), ("feature", "f")]);
-        let amended = Built { head: &head, onto: &onto, result: &onto, landed: None };
+        let authored = it.commit(Some(&root), "Feature, reworded", &[("a", "a"), ("feature", "f")]);
+        let amended = BuildCommits { authored: &authored, onto: &onto, result: &onto, landed: None };
         let objection = amended.objection(&it.git).expect("git runs").expect("an objection");
         assert!(
-            objection.ends_with(&format!("git restore --source={head} --staged --worktree -- debug")),
+            objection.ends_with(&format!("git restore --source={authored} --staged --worktree -- debug")),
             "{objection}"
         );
 
-        let head = it.commit(Some(&root), "Feature", &[("a", "a"), ("other", "o")]);
+        let authored = it.commit(Some(&root), "Feature", &[("a", "a"), ("other", "o")]);
         let result =
             it.commit(Some(&onto), "Feature", &[("a", "a"), ("debug", "on"), ("feature", "f"), ("other", "o")]);
-        assert_eq!(it.differing(&Built { head: &head, onto: &onto, result: &result, landed: None }), "");
+        assert_eq!(it.differing(&BuildCommits { authored: &authored, onto: &onto, result: &result, landed: None }), "");
     }
 
     #[test]

@@ -1,7 +1,7 @@
 //! Asks each node for its status, and combines the answers into one `OrganismStatus`. [`Client::status`] adds the other
 //! parties.
 //!
-//! This module also sends a service's *report* about itself (its build, certificate and faults) to the nodes. The
+//! This module also sends a service's report about itself (its build, certificate and faults) to the nodes. The
 //! leader passes these reports on with its status.
 
 use std::collections::BTreeSet;
@@ -15,7 +15,10 @@ use redlatch_proto::v1::{self, ClusterResponse};
 use redlatch_types::checkpoint::Stage;
 use redlatch_types::limits::PROOF_TEST_AGE_MS_MAX;
 
-use crate::answer::{Decimal, RepositoryDrift, MovedRef, NodeStatusView, PendingRollback, OrganismStatus, UnlistedBuild, UnresolvedAction};
+use crate::answer::{
+    Decimal, MovedRef, NodeStatusView, OrganismStatus, PendingRollback, RepositoryDrift, UnlistedBuild,
+    UnresolvedAction,
+};
 use crate::client::Client;
 use crate::failure::Failure;
 
@@ -24,7 +27,16 @@ pub(crate) const NODE_TIMEOUT: Duration = Duration::from_secs(3);
 const BUILD_REPORT_INTERVAL: Duration = Duration::from_secs(20);
 
 /// The nodes' part of a status, and the leader's reports about the other parties.
-pub(crate) type Reported = (OrganismStatus, Vec<v1::PartyReport>);
+pub(crate) struct StatusWithReports {
+    pub(crate) status: OrganismStatus,
+    pub(crate) reports: Vec<v1::PartyReport>,
+}
+
+/// Both lists are in the order of the members.
+pub(crate) struct NodeAnswers {
+    pub(crate) answers: Vec<Result<ClusterResponse, CallError>>,
+    pub(crate) quarantined: Vec<bool>,
+}
 
 /// The role of a node in quarantine.
 const QUARANTINED: &str = "quarantined";
@@ -42,11 +54,12 @@ impl Client {
     pub async fn send_report(&self, mut report: v1::PartyReport) {
         let certificate = Some(self.credentials().validity().into());
         if let Ok(client) = self.for_call().await {
-            let refused = report.binary.as_ref().filter(|it| client.rosters().refuses_service(|| it.build_id.as_str()));
-            report.faults.extend(refused.map(|it| v1::Fault {
+            let refused =
+                report.binary.as_ref().filter(|binary| client.rosters().refuses_service(|| binary.build_id.as_str()));
+            report.faults.extend(refused.map(|binary| v1::Fault {
                 repository: String::new(),
                 text: "runs a build that the boot policy refuses".to_owned(),
-                next: format!("Install a listed build, or run redlatch propose builds --service {}", it.build_id),
+                next: format!("Install a listed build, or run redlatch propose builds --service {}", binary.build_id),
                 is_blocking: true,
                 ..v1::Fault::default()
             }));
@@ -58,7 +71,7 @@ impl Client {
     /// sends no other report may call this, because each report replaces the previous one. Never returns.
     pub async fn keep_reporting_build(&self) {
         loop {
-            if self.for_call().await.is_ok_and(|it| !it.rosters().roster().builds.services.is_empty()) {
+            if self.for_call().await.is_ok_and(|client| !client.rosters().roster().builds.services.is_empty()) {
                 let binary = v1::Binary { version: version::text().to_owned(), build_id: build_id().to_owned() };
                 self.send_report(v1::PartyReport { binary: Some(binary), ..v1::PartyReport::default() }).await;
             }
@@ -83,45 +96,45 @@ impl OrganismStatus {
 /// # Errors
 /// [`Failure`] if no node accepts the caller.
 pub async fn of_nodes(client: &Client) -> Result<OrganismStatus, Failure> {
-    let (status, _) = with_reports(client).await?;
-    Ok(status)
+    Ok(with_reports(client).await?.status)
 }
 
 /// Like [`of_nodes`], with the leader's reports.
-pub(crate) async fn with_reports(client: &Client) -> Result<Reported, Failure> {
+pub(crate) async fn with_reports(client: &Client) -> Result<StatusWithReports, Failure> {
     let with_state_digest = false;
-    let (answers, quarantined) = ask_nodes(client, with_state_digest).await;
-    Ok((report(client, &answers, &quarantined)?, reports_of_leader(&answers)))
+    let NodeAnswers { answers, quarantined } = ask_nodes(client, with_state_digest).await;
+    Ok(StatusWithReports {
+        status: combine_answers(client, &answers, &quarantined)?,
+        reports: reports_of_leader(&answers),
+    })
 }
 
 /// The parties' reports in the leader's answer, and each node's report about itself. If several nodes claim to lead,
 /// uses the one with the latest history and term.
 pub(crate) fn reports_of_leader(answers: &[Result<ClusterResponse, CallError>]) -> Vec<v1::PartyReport> {
     let leaders = answers.iter().flatten().filter(|it| it.role == "leader");
-    let latest = leaders.max_by_key(|it| (it.history, it.term));
+    let latest = leaders.max_by_key(|leader| (leader.history, leader.term));
     let followers = answers.iter().flatten().filter(|it| it.role != "leader");
-    let own = followers.flat_map(|node| node.parties.iter().filter(|it| it.party == format!("node/{}", node.node)));
+    let own =
+        followers.flat_map(|node| node.parties.iter().filter(|report| report.party == format!("node/{}", node.node)));
     latest.into_iter().flat_map(|it| &it.parties).chain(own).cloned().collect()
 }
 
-/// Asks all nodes at once. Returns two lists in the order of the members: each node's answer, and whether the node is
-/// in quarantine.
+/// Asks all nodes at once.
 ///
 /// `state_digest` also asks for a digest of each node's state. That is costly, because the node must read its whole
 /// state.
-pub(crate) async fn ask_nodes(
-    client: &Client,
-    state_digest: bool,
-) -> (Vec<Result<ClusterResponse, CallError>>, Vec<bool>) {
+pub(crate) async fn ask_nodes(client: &Client, state_digest: bool) -> NodeAnswers {
     let nodes = &client.nodes;
     let within = client.left().min(NODE_TIMEOUT);
     let request = v1::ClusterRequest { state_digest, ..v1::ClusterRequest::default() };
-    let questions = nodes.members().map(|it| nodes.cluster_or_quarantined(&it.name, request.clone(), within));
-    join_all(questions).await.into_iter().unzip()
+    let questions = nodes.members().map(|member| nodes.cluster_or_quarantined(&member.name, request.clone(), within));
+    let (answers, quarantined) = join_all(questions).await.into_iter().unzip();
+    NodeAnswers { answers, quarantined }
 }
 
 /// Builds the nodes' part of a status from the two lists that `ask_nodes` returns.
-pub(crate) fn report(
+pub(crate) fn combine_answers(
     client: &Client,
     answers: &[Result<ClusterResponse, CallError>],
     quarantined: &[bool],
@@ -147,7 +160,7 @@ pub(crate) fn report(
         let shown = answer.as_ref().ok();
         NodeStatusView { earlier_history: shown.is_some_and(|it| !is_current(it, history)), ..node }
     });
-    let mut status = summary(client, nodes.collect(), answers);
+    let mut status = organism_status(client, nodes.collect(), answers);
     status.judge_nodes();
     Ok(status)
 }
@@ -216,7 +229,11 @@ fn difference(a: u64, b: u64) -> i64 {
     i64::try_from(i128::from(a) - i128::from(b)).unwrap_or(i64::MAX)
 }
 
-fn summary(client: &Client, nodes: Vec<NodeStatusView>, answers: &[Result<ClusterResponse, CallError>]) -> OrganismStatus {
+fn organism_status(
+    client: &Client,
+    nodes: Vec<NodeStatusView>,
+    answers: &[Result<ClusterResponse, CallError>],
+) -> OrganismStatus {
     let history = client.history();
     let answered = || {
         let shown = answers.iter().flatten();
@@ -226,13 +243,13 @@ fn summary(client: &Client, nodes: Vec<NodeStatusView>, answers: &[Result<Cluste
     let newest = answered().max_by_key(|status| status.applied).cloned();
     let newest = newest.unwrap_or_default();
     let stops: BTreeSet<String> = answered().flat_map(|it| it.stops.clone()).collect();
-    let (stop_path_age_ms, stop_path_proven) = stop_path(&newest);
+    let last_test = last_stop_path_test(&newest);
     OrganismStatus {
         history: history.into(),
         // The root's act that has begun a history gets that history's first number.
         begun_by: (history > 0).then(|| client.rosters().first_number().into()),
-        stop_path_age_ms: stop_path_age_ms.map(Into::into),
-        stop_path_proven,
+        stop_path_age_ms: last_test.age_ms.map(Into::into),
+        stop_path_proven: last_test.is_proven,
         organism: client.genesis.organism_id().to_string(),
         organism_name: client.genesis.organism_name.to_string(),
         development: newest.development,
@@ -256,34 +273,44 @@ fn summary(client: &Client, nodes: Vec<NodeStatusView>, answers: &[Result<Cluste
     }
 }
 
-/// Returns the age of the last successful test of the stop path, and whether that test is recent enough for the journal
-/// to permit actions. The stop path is the way of a RED from the sentinel to the journal.
-fn stop_path(status: &ClusterResponse) -> (Option<u64>, bool) {
+/// The last successful test that a RED gets from the sentinel to the journal.
+struct StopPathTest {
+    age_ms: Option<u64>,
+    /// Whether the test is recent enough for the journal to permit actions.
+    is_proven: bool,
+}
+
+fn last_stop_path_test(status: &ClusterResponse) -> StopPathTest {
     match status.stop_path_proven_at_ms {
         // The organism does not test its stop path, so the path counts as proven. The exception is an empty mode, which
         // means that no answering node has applied the genesis.
-        None => (None, !status.active_mode.is_empty()),
+        None => StopPathTest { age_ms: None, is_proven: !status.active_mode.is_empty() },
         // No test has succeeded yet.
-        Some(0) => (None, false),
+        Some(0) => StopPathTest { age_ms: None, is_proven: false },
         Some(proven_at) => {
             let now = status.clock_ms.max(status.state_time_ms);
             let age = now.saturating_sub(proven_at);
-            (Some(age), age <= PROOF_TEST_AGE_MS_MAX)
+            StopPathTest { age_ms: Some(age), is_proven: age <= PROOF_TEST_AGE_MS_MAX }
         }
     }
 }
 
-fn unresolved(it: v1::Unresolved) -> UnresolvedAction {
-    UnresolvedAction { transaction: it.transaction, intent: it.intent, action: it.action, moves_ref: it.moves_ref }
+fn unresolved(action: v1::Unresolved) -> UnresolvedAction {
+    UnresolvedAction {
+        transaction: action.transaction,
+        intent: action.intent,
+        action: action.action,
+        moves_ref: action.moves_ref,
+    }
 }
 
-fn drift(it: v1::Drift) -> RepositoryDrift {
-    let moved = it.moved.map(|it| MovedRef {
-        r#ref: it.reference,
-        from: hex::encode(it.recorded_head),
-        to: hex::encode(it.head),
+fn drift(drift: v1::Drift) -> RepositoryDrift {
+    let moved = drift.moved.map(|moved| MovedRef {
+        r#ref: moved.reference,
+        from: hex::encode(moved.recorded_head),
+        to: hex::encode(moved.head),
     });
-    RepositoryDrift { repository: it.repository, kind: it.kind, text: it.text, moved }
+    RepositoryDrift { repository: drift.repository, kind: drift.kind, text: drift.text, moved }
 }
 
 /// Merges the unlisted builds that the nodes report. Drops duplicates, which occur if two nodes believe that they lead.
@@ -293,8 +320,8 @@ fn unlisted_builds<'a>(answers: impl Iterator<Item = &'a ClusterResponse>) -> Ve
 }
 
 impl From<v1::UnlistedBuild> for UnlistedBuild {
-    fn from(it: v1::UnlistedBuild) -> UnlistedBuild {
-        UnlistedBuild { role: it.role, name: it.name, build_id: it.build_id, is_certain: it.is_certain }
+    fn from(build: v1::UnlistedBuild) -> UnlistedBuild {
+        UnlistedBuild { role: build.role, name: build.name, build_id: build.build_id, is_certain: build.is_certain }
     }
 }
 

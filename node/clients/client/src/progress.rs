@@ -1,4 +1,4 @@
-//! The progress messages that a *call* (a method of `Client`) reports while it works.
+//! The progress messages that a call of a `Client` reports while it works.
 //!
 //! The library prints nothing. It passes each message to the caller's `Reporter`, and the caller decides whether and
 //! how to show it.
@@ -34,28 +34,51 @@ pub enum Progress {
     Notice(String),
     /// A detail of the call's progress. It needs no action, so a short display can leave it out.
     Detail(String),
-    /// A landing begins: the id of the commit, and the branch.
-    Landing(String, GitRef),
+    /// A landing begins.
+    Landing {
+        /// The id of the commit.
+        commit: String,
+        /// Where it lands.
+        branch: GitRef,
+    },
     /// The commit was pushed to the gated repository, under this ref.
     CandidatePushed(String),
     /// This many files of Git LFS are uploaded.
     LfsUploaded(usize),
-    /// The name of a check, and its state in words.
-    Check(Name, String),
-    /// The branch has moved, so the call has rebased its commit. The values are the branch's new head and the rebased
-    /// commit.
-    Rebased(String, String),
-    /// The git gate has built a commit from the requested change. The values are the commit that it has built on, and
-    /// the new commit.
-    Built(String, String),
+    /// A check has a new state.
+    Check {
+        /// The check.
+        name: Name,
+        /// Its state in words.
+        state: String,
+    },
+    /// The branch has moved, so the call has rebased its commit.
+    Rebased {
+        /// The branch's new tip.
+        onto: String,
+        /// The rebased commit.
+        commit: String,
+    },
+    /// The git gate has built a commit from the requested change.
+    Built {
+        /// The commit that it has built on.
+        onto: String,
+        /// The new commit.
+        commit: String,
+    },
     /// The landing request has this id.
     Queued(Digest),
     /// Another landing has reserved the branch.
     BranchReserved,
     /// Persons decide. They have until this state time.
     WaitingForPersons(u64),
-    /// The journal has a step of the intent at this position.
-    Step(u64, Step),
+    /// The journal has a step of the intent.
+    Step {
+        /// The position of its leaf.
+        position: u64,
+        /// What has happened.
+        step: Step,
+    },
     /// A node reports a verdict, a vote or a finding. Nothing proves it.
     Ballot(String),
     /// The call has withdrawn its intent.
@@ -73,10 +96,20 @@ pub enum Progress {
         /// How many must approve.
         required: u32,
     },
-    /// A name, such as HEAD, was resolved to a commit. The values are the name and the commit's id.
-    CommitNamed(String, String),
-    /// A runner has read from a source. The values are the source and the result.
-    Read(String, String),
+    /// A name was resolved to a commit.
+    CommitNamed {
+        /// The name, such as HEAD.
+        name: String,
+        /// The commit's id.
+        id: String,
+    },
+    /// A runner has read from a source.
+    Read {
+        /// The source.
+        source: String,
+        /// The result.
+        result: String,
+    },
     /// The progress of a call that works through the leaves of a journal.
     Leaves {
         /// What the call does with a leaf, for example `checked`.
@@ -128,16 +161,16 @@ impl fmt::Display for Progress {
                 write!(f, "{} is a pipe: waiting until a program reads it", path.display())
             }
             Progress::Notice(text) | Progress::Detail(text) => f.write_str(text),
-            Progress::Landing(commit, GitRef { repository, reference }) => {
+            Progress::Landing { commit, branch: GitRef { repository, reference } } => {
                 write!(f, "landing commit {commit} on {reference} of {repository}")
             }
             Progress::CandidatePushed(reference) => write!(f, "candidate pushed to {reference}"),
             Progress::LfsUploaded(count) => write!(f, "uploaded {count} files of Git LFS"),
-            Progress::Check(name, state) => write!(f, "check {name}: {state}"),
-            Progress::Rebased(head, commit) => {
-                write!(f, "rebased on {head}: the commit is now {commit}, and your files are unchanged")
+            Progress::Check { name, state } => write!(f, "check {name}: {state}"),
+            Progress::Rebased { onto, commit } => {
+                write!(f, "rebased on {onto}: the commit is now {commit}, and your files are unchanged")
             }
-            Progress::Built(onto, commit) => {
+            Progress::Built { onto, commit } => {
                 write!(f, "built on {onto}: the commit is now {commit}, and your files are unchanged")
             }
             Progress::Queued(id) => write!(f, "queued as request {id}"),
@@ -147,7 +180,7 @@ impl fmt::Display for Progress {
             Progress::WaitingForPersons(until) => {
                 write!(f, "persons decide: waiting for them until {}", rfc3339(*until))
             }
-            Progress::Step(position, step) => write!(f, "{position:>8}  {step}"),
+            Progress::Step { position, step } => write!(f, "{position:>8}  {step}"),
             Progress::Ballot(line) => write!(f, "{:>8}  {line}", ""),
             Progress::Withdrawn(intent) => write!(f, "intent {intent} was withdrawn"),
             Progress::ProposingAgain(cause) => write!(f, "proposing the landing again: {cause}"),
@@ -157,8 +190,8 @@ impl fmt::Display for Progress {
                 0 => f.write_str("approval accepted: it was the last one needed"),
                 missing => write!(f, "approval accepted: {missing} more needed"),
             },
-            Progress::CommitNamed(name, id) => write!(f, "{} is commit {id}", escape::value(name)),
-            Progress::Read(source, result) => {
+            Progress::CommitNamed { name, id } => write!(f, "{} is commit {id}", escape::value(name)),
+            Progress::Read { source, result } => {
                 write!(f, "read from {}: {result}", escape::value(source))
             }
             Progress::Leaves { verb, done, size, per_second } => {

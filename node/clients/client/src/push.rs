@@ -13,13 +13,30 @@ use crate::client::SubjectSigner;
 use crate::clone::{self, GatedRemote};
 use crate::escape;
 use crate::failure::{Failure, FailureCause};
-use crate::git::{self, Git, GitError, ObjectFormat, ObjectId, ConnectionObstacle};
+use crate::git::{self, ConnectionObstacle, Git, GitError, ObjectFormat, ObjectId};
 
 /// The subject that signs for a pushed object, and the scope of its signature.
-pub(crate) type Seal<'a> = (&'a SubjectSigner, Scope);
+#[derive(Clone, Copy)]
+pub(crate) struct ScopedSigner<'a> {
+    subject: &'a SubjectSigner,
+    scope: Scope,
+}
+
+impl SubjectSigner {
+    pub(crate) fn in_scope(&self, scope: Scope) -> ScopedSigner<'_> {
+        ScopedSigner { subject: self, scope }
+    }
+}
+
+struct PushedRef {
+    /// The push option for the git gate.
+    option: String,
+    object: ObjectId,
+    reference: String,
+}
 
 /// The object that a ref of the remote repository points to. `None` if the repository has no such ref.
-pub(crate) fn remote_head(
+pub(crate) fn remote_tip(
     git: &Git,
     remote: &str,
     reference: &str,
@@ -30,7 +47,7 @@ pub(crate) fn remote_head(
     let only_heads = reference.starts_with("refs/heads/").then_some("--heads");
     let arguments =
         Vec::from_iter(["ls-remote"].into_iter().chain(only_heads).chain(["--end-of-options", remote, reference]));
-    let listed = git.for_remote().run(&arguments).map_err(unreachable)?;
+    let listed = git.for_remote().run(&arguments).map_err(ls_remote_failure)?;
     let text = String::from_utf8_lossy(&listed);
     let exact = text.lines().filter_map(|line| line.split_once('\t')).find(|(_, name)| *name == reference);
     Ok(exact.and_then(|(id, _)| ObjectId::parse(id, format)))
@@ -38,9 +55,11 @@ pub(crate) fn remote_head(
 
 /// Converts an error of `git ls-remote` into a failure. That command changes nothing, so an error without a better
 /// explanation is treated as temporary.
-fn unreachable(error: GitError) -> Failure {
+fn ls_remote_failure(error: GitError) -> Failure {
     match error {
-        GitError::Failed { stderr, .. } => GitError::Unreached { obstacle: ConnectionObstacle::Silence, reason: stderr }.into(),
+        GitError::Failed { stderr, .. } => {
+            GitError::Unreached { obstacle: ConnectionObstacle::Silence, reason: stderr }.into()
+        }
         GitError::Unreached { obstacle: ConnectionObstacle::NoRepository, .. } => {
             Failure::from(error).hint("check --repo; a relative path starts at --source")
         }
@@ -49,39 +68,46 @@ fn unreachable(error: GitError) -> Failure {
 }
 
 /// A ref that never moves, and its object.
-pub(crate) struct Stored {
+pub(crate) struct ImmutableRef {
     pub(crate) reference: String,
     object: ObjectId,
 }
 
-impl Stored {
+impl ImmutableRef {
     /// The ref of a candidate.
-    pub(crate) fn candidate(commit: &ObjectId) -> Stored {
-        Stored { reference: format!("{CANDIDATES}{commit}"), object: commit.clone() }
+    pub(crate) fn candidate(commit: &ObjectId) -> ImmutableRef {
+        ImmutableRef { reference: format!("{CANDIDATES}{commit}"), object: commit.clone() }
     }
 
     /// Writes `bytes` as a blob into the local repository. The name of its ref is `folder`, followed by the digest of
     /// the bytes.
-    pub(crate) fn blob(git: &Git, folder: &str, bytes: &[u8]) -> Result<Stored, GitError> {
+    pub(crate) fn blob(git: &Git, folder: &str, bytes: &[u8]) -> Result<ImmutableRef, GitError> {
         let id = git.run_with_input(&["hash-object", "-w", "--no-filters", "--stdin"], bytes)?;
         let id = hex::decode(id.trim_ascii()).ok().and_then(|it| ObjectId::of_bytes(&it));
         let (object, _) = id.ok_or(GitError::Unreadable("hash-object"))?;
-        Ok(Stored { reference: format!("{folder}{}", Digest::of(bytes)), object })
+        Ok(ImmutableRef { reference: format!("{folder}{}", Digest::of(bytes)), object })
     }
 
     /// Whether the remote repository already has this ref, with this object.
     fn exists(&self, git: &Git, remote: &GatedRemote) -> Result<bool, Failure> {
         let (_, format) = ObjectId::of_bytes(self.object.bytes()).ok_or(GitError::Unreadable("an id"))?;
-        Ok(remote_head(git, &remote.address, &self.reference, format)?.as_ref() == Some(&self.object))
+        Ok(remote_tip(git, &remote.address, &self.reference, format)?.as_ref() == Some(&self.object))
     }
 }
 
-/// Creates refs in the remote repository. A ref that already has its object is no error. For each ref, the push carries
+/// Creates refs in the remote repository. A ref that already has its object is no error. For each ref, the push has
 /// a statement that `signer` has signed.
-pub(crate) fn store(git: &Git, remote: &GatedRemote, refs: &[Stored], (signer, scope): Seal<'_>) -> Result<(), Failure> {
-    let update = |it: &Stored| {
-        let statement = CandidatePush { repository: remote.name.clone(), object: Bytes(it.object.bytes().to_vec()) };
-        (candidate_option(&signer.sign(scope, &statement)), it.object.clone(), it.reference.clone())
+pub(crate) fn store(
+    git: &Git,
+    remote: &GatedRemote,
+    refs: &[ImmutableRef],
+    signer: ScopedSigner<'_>,
+) -> Result<(), Failure> {
+    let update = |stored: &ImmutableRef| {
+        let statement =
+            CandidatePush { repository: remote.name.clone(), object: Bytes(stored.object.bytes().to_vec()) };
+        let option = candidate_option(&signer.subject.sign(signer.scope, &statement));
+        PushedRef { option, object: stored.object.clone(), reference: stored.reference.clone() }
     };
     let Err(failure) = push(git, &remote.address, &refs.iter().map(update).collect::<Vec<_>>()) else {
         return Ok(());
@@ -97,7 +123,7 @@ pub(crate) fn store(git: &Git, remote: &GatedRemote, refs: &[Stored], (signer, s
         }
         _ if failure.code == ExitCode::Unavailable => Err(failure),
         // Push each ref by itself, which reveals the ref that is refused.
-        _ => refs.chunks(1).try_for_each(|it| store(git, remote, it, (signer, scope))),
+        _ => refs.chunks(1).try_for_each(|single| store(git, remote, single, signer)),
     }
 }
 
@@ -109,7 +135,8 @@ pub(crate) fn landing(
     reference: &str,
     intent: IntentDigest,
 ) -> Result<(), Failure> {
-    push(git, remote, &[(format!("{INTENT_OPTION}{intent}"), commit.clone(), reference.to_owned())])
+    let option = format!("{INTENT_OPTION}{intent}");
+    push(git, remote, &[PushedRef { option, object: commit.clone(), reference: reference.to_owned() }])
 }
 
 /// Whether a later push can succeed after this failure. That includes a COMMIT that the gate has not seen: a leader can
@@ -119,10 +146,9 @@ pub(crate) fn is_temporary(failure: &Failure) -> bool {
         || failure.cause == Some(FailureCause::CommitNotSeen)
 }
 
-/// Sends all updates in one push. An update is a push option for the gate, an object, and the ref that is to point to
-/// the object. The text of a failure names only the first ref.
-fn push(git: &Git, remote: &str, updates: &[(String, ObjectId, String)]) -> Result<(), Failure> {
-    let Some((.., reference)) = updates.first() else {
+/// Sends all updates in one push. The text of a failure names only the first ref.
+fn push(git: &Git, remote: &str, updates: &[PushedRef]) -> Result<(), Failure> {
+    let Some(PushedRef { reference, .. }) = updates.first() else {
         return Ok(());
     };
     let fixed =
@@ -130,9 +156,9 @@ fn push(git: &Git, remote: &str, updates: &[(String, ObjectId, String)]) -> Resu
     let mut arguments = Vec::from(fixed.map(str::to_owned));
     // With `--atomic`, git runs each hook only once for all refs.
     arguments.extend((updates.len() > 1).then(|| "--atomic".to_owned()));
-    arguments.extend(updates.iter().flat_map(|(option, ..)| ["-o".to_owned(), option.clone()]));
+    arguments.extend(updates.iter().flat_map(|PushedRef { option, .. }| ["-o".to_owned(), option.clone()]));
     arguments.extend(["--end-of-options", remote].map(str::to_owned));
-    arguments.extend(updates.iter().map(|(_, object, reference)| format!("{object}:{reference}")));
+    arguments.extend(updates.iter().map(|PushedRef { object, reference, .. }| format!("{object}:{reference}")));
     let pushed = git.for_remote().output(&arguments)?;
     if pushed.status.success() {
         return Ok(());

@@ -7,11 +7,11 @@
 //!   red show  ─▶ sentinel (outbox) · journal (latches, unproven) · actuator (HOLD, signed)
 //! ```
 //!
-//! A RED is an order to stop. The sentinel keeps it in its outbox, a signed list on disk. The actuator holds (blocks)
-//! the scope, and the journal latches it: from then on, nothing in the scope commits.
+//! The sentinel stores each RED in its outbox. The actuator blocks the scope, and the journal latches the RED: from
+//! then on, nothing in the scope commits.
 //!
-//! Raising a RED needs only the sentinel: without the nodes, it stops everything. Each order has an id, and the same id always leads to the same RED. So an
-//! order can be repeated safely if its outcome is unknown.
+//! Raising a RED needs only the sentinel: without the nodes, it stops everything. Each order has an id, and the same id
+//! always leads to the same RED. So an order can be repeated safely if its outcome is unknown.
 
 mod own;
 mod report;
@@ -41,7 +41,7 @@ use crate::answer::RedConfirmation;
 use crate::client::{Client, random};
 use crate::escape;
 use crate::failure::Failure;
-use target::{Doubt, Target};
+use target::{StopTarget, WideningReason};
 
 /// Pause before an order is sent again.
 const RETRY_PAUSE: Duration = Duration::from_millis(200);
@@ -50,7 +50,7 @@ const REPLACEMENT_TIMEOUT: Duration = Duration::from_millis(500);
 
 type Sentinel = client_type!(SentinelClient);
 
-pub use report::Reading;
+pub use report::SignalRange;
 
 /// An order to stop.
 #[derive(Clone, Debug)]
@@ -59,7 +59,7 @@ pub struct Raise {
     pub scope: RedScope,
     /// Reason for the stop, for people.
     pub reason: String,
-    /// What the stop does besides freezing its scope, for example a rollback.
+    /// What the stop does besides blocking its scope, for example a rollback.
     pub verbs: Vec<NegativeVerb>,
     /// Order id of an earlier attempt: repeat that order.
     pub order_id: Option<Digest>,
@@ -67,12 +67,12 @@ pub struct Raise {
 
 /// An order to stop what a person has named.
 #[derive(Clone, Debug)]
-pub struct Order {
+pub struct StopOrder {
     /// A scope, a bare name, a commit, or an id that the tool has printed.
     pub name: String,
     /// Reason for the stop, for people.
     pub reason: String,
-    /// What the stop does besides freezing its scope, for example a rollback.
+    /// What the stop does besides blocking its scope, for example a rollback.
     pub verbs: Vec<NegativeVerb>,
     /// Order id of an earlier attempt: repeat that order.
     pub order_id: Option<Digest>,
@@ -80,20 +80,20 @@ pub struct Order {
 
 /// A stop that the sentinel has stored.
 #[derive(Debug)]
-pub struct Stopped {
+pub struct StoredStop {
     /// What is stopped.
     pub answer: RedConfirmation,
     verbs: Vec<NegativeVerb>,
-    target: Result<Target, Doubt>,
+    target: Result<StopTarget, WideningReason>,
 }
 
-impl Stopped {
+impl StoredStop {
     /// Checks that the stop has also carried out its verbs. Waits for the outcome of a rollback.
     ///
     /// # Errors
-    /// [`Failure`] that names the way out. The stop itself stays in force.
+    /// [`Failure`] that says what to do. The stop itself stays in force.
     pub async fn await_verbs(&self, client: &Client) -> Result<(), Failure> {
-        let Ok(Target { scope, intent }) = &self.target else {
+        let Ok(StopTarget { scope, intent }) = &self.target else {
             let text = "the stop is stored, but only freezes: it has demoted, revoked and undone nothing";
             let failure =
                 Failure::new(ExitCode::Error, text).hint("repeat the order when redlatch can look its name up");
@@ -102,7 +102,7 @@ impl Stopped {
         if !self.verbs.contains(&NegativeVerb::Rollback) {
             return Ok(());
         }
-        let way_out = match intent.as_ref().filter(|it| it.payload.land().is_some()) {
+        let advice = match intent.as_ref().filter(|it| it.payload.land().is_some()) {
             Some(landing) => format!(
                 "if the branch has the work, run this in a clone after the reset: redlatch land --revert {}",
                 landing.digest()
@@ -110,10 +110,10 @@ impl Stopped {
             None => "see redlatch intent show for what has happened, and undo it with a new action".to_owned(),
         };
         if let RedScope::Intent(digest) = scope {
-            return rollback::await_undone(client, self.answer.outbox_epoch.0, *digest, &way_out).await;
+            return rollback::await_undone(client, self.answer.outbox_epoch.0, *digest, &advice).await;
         }
         let text = format!("{}: it has had no effect, or its effect is over 24 hours old", rollback::NOT_UNDONE);
-        Err(Failure::new(ExitCode::Error, text).hint(way_out))
+        Err(Failure::new(ExitCode::Error, text).hint(advice))
     }
 }
 
@@ -139,14 +139,14 @@ impl Client {
     /// ```
     pub async fn raise_red(&self, request: &Raise) -> Result<RedConfirmation, Failure> {
         let Raise { scope, reason, verbs, order_id } = request.clone();
-        Ok(self.stop(&Order { name: scope.to_string(), reason, verbs, order_id }).await?.answer)
+        Ok(self.stop(&StopOrder { name: scope.to_string(), reason, verbs, order_id }).await?.answer)
     }
 
     /// Like [`Client::raise_red`], for any name that a person may type.
     ///
     /// # Errors
     /// As for [`Client::raise_red`].
-    pub async fn stop(&self, order: &Order) -> Result<Stopped, Failure> {
+    pub async fn stop(&self, order: &StopOrder) -> Result<StoredStop, Failure> {
         if self.has_dev_ended()
             && let Some(start) = self.config().start_hint()
         {
@@ -167,7 +167,7 @@ impl Client {
     }
 }
 
-impl Order {
+impl StopOrder {
     fn check(&self) -> Result<(), Failure> {
         if self.reason.trim().is_empty() {
             return Err(Failure::usage("the reason is empty: an order says why")
@@ -190,18 +190,18 @@ impl Order {
     fn record(&self, order_id: Digest, scope: &RedScope, intent: Option<&Intent>) -> RaiseOrder {
         let to_undo =
             intent.filter(|_| matches!(scope, RedScope::Intent(_)) && self.verbs.contains(&NegativeVerb::Rollback));
-        let verbs = self.verbs.iter().copied().filter(|it| *it != NegativeVerb::Rollback || to_undo.is_some());
+        let verbs = self.verbs.iter().copied().filter(|verb| *verb != NegativeVerb::Rollback || to_undo.is_some());
         RaiseOrder {
             order_id,
             scope: scope.clone(),
             verbs: verbs.collect(),
-            rollback_candidate_plan_digest: to_undo.map(|it| it.rollback.digest(&it.payload)),
+            rollback_candidate_plan_digest: to_undo.map(|intent| intent.rollback.digest(&intent.payload)),
             reason: Text::lossy(self.reason.trim()),
         }
     }
 
-    /// The record that freezes everything in place of a doubtful name. It has an id of its own, which follows from the
-    /// order's id, because the sentinel may have a narrower RED for that one.
+    /// The record that stops everything in place of an unresolved name. It has an id of its own, which follows from
+    /// the order's id, because the sentinel may have a narrower RED for that one.
     fn widened(&self, order_id: Digest) -> RaiseOrder {
         RaiseOrder {
             order_id: Digest::of_parts(&[b"redlatch/v1/wider-order\0", &order_id.0]),
@@ -213,13 +213,13 @@ impl Order {
     }
 }
 
-async fn stop(client: &Client, order: &Order, order_id: Digest) -> Result<Stopped, Failure> {
-    // A plain scope is most often right, so an order that only freezes does not wait for the lookup.
+async fn stop(client: &Client, order: &StopOrder, order_id: Digest) -> Result<StoredStop, Failure> {
+    // A plain scope is most often right, so an order without verbs does not wait for the lookup.
     let plain = order.plain_scope().filter(|_| order.verbs.is_empty()).map(|it| order.record(order_id, &it, None));
     let sending = OptionFuture::from(plain.as_ref().map(|it| submit_order(client, it)));
     let (sent, target) = join(sending, target::find(client, order.name.trim())).await;
     let record = match &target {
-        Ok(Target { scope, intent }) => order.record(order_id, scope, intent.as_ref()),
+        Ok(StopTarget { scope, intent }) => order.record(order_id, scope, intent.as_ref()),
         Err(_) => order.widened(order_id),
     };
     let response = match sent {
@@ -228,13 +228,13 @@ async fn stop(client: &Client, order: &Order, order_id: Digest) -> Result<Stoppe
     };
     // The RED itself says what is in effect. It differs from the order if the sentinel's outbox is full.
     let stored = Envelope::from_canonical(&response.entry).ok().and_then(|it| show::verdict_of(&it));
-    let scope = stored.and_then(|(_, it)| RedScope::from_kind_and_value(it.scope_kind, &it.scope_value));
+    let scope = stored.and_then(|verdict| RedScope::from_kind_and_value(verdict.scope_kind, &verdict.scope_value));
     let scope = scope.unwrap_or_else(|| record.scope.clone());
-    let target = target.and_then(|it| if it.scope == scope { Ok(it) } else { Err(Doubt::NoRoom) });
-    let note = target.as_ref().err().map(|doubt| format!("{} {doubt}", escape::value(order.name.trim())));
+    let target = target.and_then(|target| if target.scope == scope { Ok(target) } else { Err(WideningReason::NoRoom) });
+    let note = target.as_ref().err().map(|reason| format!("{} {reason}", escape::value(order.name.trim())));
     let intent =
         target.as_ref().ok().and_then(|it| it.intent.as_ref()).filter(|_| matches!(scope, RedScope::Intent(_)));
-    let proposer = intent.map(|it| RedScope::Subject(it.proposer_subject_id.clone()));
+    let proposer = intent.map(|intent| RedScope::Subject(intent.proposer_subject_id.clone()));
     let answer = RedConfirmation {
         outbox_epoch: response.outbox_epoch.into(),
         order_id: order_id.to_string(),
@@ -244,7 +244,7 @@ async fn stop(client: &Client, order: &Order, order_id: Digest) -> Result<Stoppe
         note: note.map(|why| format!("everything is stopped, because {why}")),
         open: open_repositories(client).await,
     };
-    Ok(Stopped { answer, verbs: order.verbs.clone(), target })
+    Ok(StoredStop { answer, verbs: order.verbs.clone(), target })
 }
 
 /// Asks the nodes in which repositories a push can pass the stop. The RED is stored by now, so the wait is short.
@@ -261,9 +261,9 @@ async fn open_repositories(client: &Client) -> Vec<String> {
 async fn submit_order(client: &Client, order: &RaiseOrder) -> Result<v1::RaiseResponse, Failure> {
     // The client does not check that its key belongs to an operator or a person. The sentinel checks that, because it
     // follows the journal.
-    let sealed = Envelope::seal(client.genesis.scope(), &client.key()?, order);
+    let signed = Envelope::seal(client.genesis.scope(), &client.key()?, order);
     let client = &client.with_whole_deadline();
-    call_current_sentinel(client, |it| send_order(it, sealed.to_canonical())).await
+    call_current_sentinel(client, |client| send_order(client, signed.to_canonical())).await
 }
 
 /// Runs `call` against the sentinel that this client knows, and at the same time asks the nodes for a newer roster.
@@ -319,7 +319,8 @@ async fn send_order(client: Client, order: Vec<u8>) -> Result<v1::RaiseResponse,
                 return Err(Failure::new(ExitCode::Indeterminate, transport::status_text(&status)));
             }
             Ok(Err(status)) => {
-                uncertain |= NoAnswer::of(&status).is_none() && transport::classify_failure(&status) == TransportFailure::CutOff;
+                uncertain |=
+                    NoAnswer::of(&status).is_none() && transport::classify_failure(&status) == TransportFailure::CutOff;
                 let failure = failure_of_status(&status);
                 if failure.code == ExitCode::Refused {
                     return Err(failure);
@@ -375,8 +376,8 @@ mod tests {
         }
     }
 
-    fn order(name: &str, verbs: &[NegativeVerb]) -> Order {
-        Order { name: name.to_owned(), reason: "harm".to_owned(), verbs: verbs.to_vec(), order_id: None }
+    fn order(name: &str, verbs: &[NegativeVerb]) -> StopOrder {
+        StopOrder { name: name.to_owned(), reason: "harm".to_owned(), verbs: verbs.to_vec(), order_id: None }
     }
 
     #[test]
@@ -391,7 +392,7 @@ mod tests {
     #[test]
     fn a_rollback_needs_an_intent_and_every_order_a_reason() {
         assert!(order("subject:claude", &[NegativeVerb::Rollback]).check().is_err());
-        assert!(Order { reason: " ".to_owned(), ..order("everything", &[]) }.check().is_err());
+        assert!(StopOrder { reason: " ".to_owned(), ..order("everything", &[]) }.check().is_err());
         for name in ["intent:9abb5c70bc3b", "9abb5c70bc3b", "no such thing"] {
             assert_eq!(order(name, &[NegativeVerb::Rollback]).check(), Ok(()), "{name}");
         }

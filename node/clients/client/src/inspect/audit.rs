@@ -1,7 +1,7 @@
 //! `redlatch audit`: proves offline that each move of a branch was decided.
 //!
 //! A git gate publishes journal receipts as files in the ref `refs/redlatch/receipts`. The audit verifies these files
-//! in a clone, joins their leaves into *moves* (landings, adoptions and rollbacks), and compares the moves with the
+//! in a clone, joins their leaves into landings, adoptions and rollbacks, and compares these moves with the
 //! commits of the branch. The arrows name the submodules:
 //!
 //! ```text
@@ -34,11 +34,11 @@ use crate::config::read_policy;
 use crate::failure::{Failure, FailureWithAnswer};
 use crate::git::{Git, GitError, full_ref};
 use crate::receipt::Rejection;
-use compare::{Graph, Move};
+use compare::{BranchMove, CommitGraph};
 pub use fetch::fetch_receipts;
-use files::File;
-use moves::Leaves;
-pub use publish::Publisher;
+use files::ReceiptFile;
+use moves::ProvenLeaves;
+pub use publish::ReceiptPublisher;
 
 /// The ref in which a gate publishes the receipts of its repository.
 pub const RECEIPTS: &str = "refs/redlatch/receipts";
@@ -56,7 +56,7 @@ const ONE_SERVER_LIMIT: &str = "that the administrator of the one server has for
 
 /// What to audit.
 #[derive(Clone, Debug)]
-pub struct Audit {
+pub struct BranchAudit {
     /// The clone.
     pub source: PathBuf,
     /// A branch of the clone, such as `main` or `origin/main`, or a full ref.
@@ -70,12 +70,25 @@ pub struct Audit {
     pub repository: Option<Name>,
 }
 
-impl Audit {
+struct AuditedRef {
+    /// The full name of the ref in the gated repository.
+    reference: String,
+    /// The ref's commit in the clone.
+    tip: String,
+}
+
+/// A completed answer, and the moves that its receipts prove.
+struct AuditResult {
+    answer: AuditedBranch,
+    moves: Vec<BranchMove>,
+}
+
+impl BranchAudit {
     /// Compares the branch with the receipts in the clone. Asks no node and no remote.
     ///
     /// # Errors
-    /// [`FailureWithAnswer`] if the branch is not proven; the error then carries the answer. If the clone cannot be audited
-    /// at all, the error carries no answer.
+    /// [`FailureWithAnswer`] if the branch is not proven; the error then has the answer. If the clone cannot be audited
+    /// at all, the error has no answer.
     pub async fn run(&self) -> Result<AuditedBranch, FailureWithAnswer<AuditedBranch>> {
         let answer = self.answer().await?;
         let failure = (!answer.proven).then(|| {
@@ -97,19 +110,19 @@ impl Audit {
                 Failure::usage("a shallow clone hides commits, so it cannot be audited").hint("git fetch --unshallow")
             );
         }
-        let (reference, head) = self.find_branch(&git)?;
-        let since = self.since.as_ref().map(|name| self.find_since(&git, name, &head)).transpose()?;
+        let AuditedRef { reference, tip } = self.find_branch(&git)?;
+        let since = self.since.as_ref().map(|name| self.find_since(&git, name, &tip)).transpose()?;
         let receipts = commit_of(&git, RECEIPTS)?
             .ok_or_else(|| Failure::usage("this clone has no journal receipts").hint(fetch_hint()))?;
-        let begin = || AuditedBranch {
+        let empty_answer = || AuditedBranch {
             origin: policy.origin().to_string(),
             reference: reference.clone(),
             since: since.clone(),
-            head: head.clone(),
+            head: tip.clone(),
             limits: LIMITS.map(str::to_owned).into(),
             ..AuditedBranch::default()
         };
-        let unlisted = |error: GitError| match git.promisor() {
+        let listing_failure = |error: GitError| match git.promisor() {
             Some(_) => Failure::usage("this partial clone lacks the files of the receipts")
                 .hint("clone again without --filter"),
             None => error.into(),
@@ -118,26 +131,31 @@ impl Audit {
         // the audit read more, and at last everything.
         let mut count = RECENT_RECEIPTS_MIN;
         while let Some(since) = &since
-            && let Some(recent) = files::newest(&git, &receipts, count).await.map_err(unlisted)?
+            && let Some(recent) = files::newest(&git, &receipts, count).await.map_err(listing_failure)?
         {
-            let accepted = git.run(&[&Graph::LIST[..], &[&format!("--max-count={count}"), since, "--"]].concat())?;
-            let later = git.run(&[&Graph::LIST[..], &[&head, "--not", since, "--"]].concat())?;
-            let graph = Graph::parse(&String::from_utf8_lossy(&[accepted, later].concat()));
-            let (answer, moves) = self.judge(&git, &policy, &graph, &recent, begin())?;
+            let accepted =
+                git.run(&[&CommitGraph::REV_LIST[..], &[&format!("--max-count={count}"), since, "--"]].concat())?;
+            let later = git.run(&[&CommitGraph::REV_LIST[..], &[&tip, "--not", since, "--"]].concat())?;
+            let graph = CommitGraph::parse(&String::from_utf8_lossy(&[accepted, later].concat()));
+            let AuditResult { answer, moves } = self.judge(&git, &policy, &graph, &recent, empty_answer())?;
             if answer.proven && graph.accepts_a_landing(since, &moves) {
                 return Ok(answer);
             }
             count *= 4;
         }
-        let graph = Graph::parse(&String::from_utf8_lossy(&git.run(&[&Graph::LIST[..], &[&head, "--"]].concat())?));
-        let all = files::list(&git, &receipts, &[]).await.map_err(unlisted)?;
-        Ok(self.judge(&git, &policy, &graph, &all, begin())?.0)
+        let graph = CommitGraph::parse(&String::from_utf8_lossy(
+            &git.run(&[&CommitGraph::REV_LIST[..], &[&tip, "--"]].concat())?,
+        ));
+        let all = files::list(&git, &receipts, &[]).await.map_err(listing_failure)?;
+        Ok(self.judge(&git, &policy, &graph, &all, empty_answer())?.answer)
     }
 
-    /// Resolves the commit at which the audit begins. It must be an ancestor of `head`.
-    fn find_since(&self, git: &Git, name: &str, head: &str) -> Result<String, Failure> {
+    /// Resolves the commit at which the audit begins. It must be an ancestor of `tip`.
+    fn find_since(&self, git: &Git, name: &str, tip: &str) -> Result<String, Failure> {
         if let Some(since) = commit_of(git, name)?
-            && git.run(&[&Graph::LIST[..], &["--max-count=1", &since, "--not", head, "--"]].concat())?.is_empty()
+            && git
+                .run(&[&CommitGraph::REV_LIST[..], &["--max-count=1", &since, "--not", tip, "--"]].concat())?
+                .is_empty()
         {
             return Ok(since);
         }
@@ -145,15 +163,15 @@ impl Audit {
             .hint("if the branch had this commit, it was moved back: audit it since an earlier commit"))
     }
 
-    /// Compares the graph with the moves that these files prove. Returns the completed answer, and those moves.
+    /// Compares the graph with the moves that these files prove.
     fn judge(
         &self,
         git: &Git,
         policy: &Policy,
-        graph: &Graph,
-        listed: &[File],
+        graph: &CommitGraph,
+        listed: &[ReceiptFile],
         mut answer: AuditedBranch,
-    ) -> Result<(AuditedBranch, Vec<Move>), Failure> {
+    ) -> Result<AuditResult, Failure> {
         let leaves = read_leaves(git, policy, listed, &mut answer)?;
         let mut repositories = leaves.repositories();
         if let Some(named) = &self.repository {
@@ -182,13 +200,11 @@ impl Audit {
         if answer.one_server {
             answer.limits.push(ONE_SERVER_LIMIT.to_owned());
         }
-        Ok((answer, moves))
+        Ok(AuditResult { answer, moves })
     }
 
-    /// Returns the full name of the audited ref in the gated repository, and the ref's commit in the clone.
-    ///
     /// Only full names of refs are looked up, so that a tag of the same name cannot take the place of the branch.
-    fn find_branch(&self, git: &Git) -> Result<(String, String), Failure> {
+    fn find_branch(&self, git: &Git) -> Result<AuditedRef, Failure> {
         let typed = &self.branch;
         let names = [format!("refs/remotes/{typed}"), full_ref(typed), format!("refs/remotes/origin/{typed}")];
         // Fails if the folder is not a git repository.
@@ -197,7 +213,7 @@ impl Audit {
             if let Ok(id) = git.line(&["show-ref", "--verify", "--hash", &name]) {
                 let tracked = name.strip_prefix("refs/remotes/").and_then(|it| it.split_once('/'));
                 let reference = tracked.map_or(name.clone(), |(_, branch)| format!("refs/heads/{branch}"));
-                return Ok((reference, git.named_commit(&id)?.0.to_string()));
+                return Ok(AuditedRef { reference, tip: git.named_commit(&id)?.0.to_string() });
             }
         }
         Err(Failure::usage(format!("this clone has no branch {typed}")).hint("git branch --all lists the branches"))
@@ -209,7 +225,7 @@ const POLICY_ADVICE: &str = "after a change of the nodes or a recovery, run redl
 
 /// Returns advice for a branch that is not proven.
 fn next_step(answer: &AuditedBranch) -> String {
-    let open = answer.moves.iter().filter(|it| it.kind == compare::ORDERED && it.closed_by.is_none());
+    let open = answer.moves.iter().filter(|step| step.kind == compare::OPEN_ROLLBACK && step.closed_by.is_none());
     let intents = Vec::from_iter(open.map(|it| &it.intent));
     match intents.first() {
         // Each open rollback adds one problem. So equal counts mean that open rollbacks are the only problems.
@@ -242,17 +258,22 @@ fn replaced_parties(position: u64, event: &Event) -> Vec<String> {
     let list = |keys: &[PublicKey]| Vec::from_iter(keys.iter().map(ToString::to_string)).join(" ");
     let parties = act.replacement().into_iter().flat_map(|it| it.parties);
     parties
-        .map(|it| {
-            let keys = format!("old keys [{}], new keys [{}]", list(&it.old_keys), list(&it.new_keys));
-            format!("{}/{} in leaf {position}: {keys}", it.role, it.name)
+        .map(|party| {
+            let keys = format!("old keys [{}], new keys [{}]", list(&party.old_keys), list(&party.new_keys));
+            format!("{}/{} in leaf {position}: {keys}", party.role, party.name)
         })
         .collect()
 }
 
 /// Verifies the listed receipts, and returns the leaves that they prove. Adds to `answer` the rejected receipts,
 /// the replaced parties, and the time of the latest receipt.
-fn read_leaves(git: &Git, policy: &Policy, listed: &[File], answer: &mut AuditedBranch) -> Result<Leaves, Failure> {
-    let mut leaves = Leaves::default();
+fn read_leaves(
+    git: &Git,
+    policy: &Policy,
+    listed: &[ReceiptFile],
+    answer: &mut AuditedBranch,
+) -> Result<ProvenLeaves, Failure> {
+    let mut leaves = ProvenLeaves::default();
     let mut time_s = None;
     let mut unmet = Vec::new();
     files::verify(git, listed, policy, |file, verdict| match verdict {

@@ -1,15 +1,12 @@
 //! Judges the organism's health, so that `redlatch status`, the manifest and the console all give the same verdict.
 //!
-//! The verdict *green* means that every repository can land, that its git gate is the only way in, that a RED would get
-//! through, and that every node has the whole journal. (It is unrelated to the
-//! sentinel's GREEN.) The verdict follows from a list of *problems*, each with an *effect*: stopped, unavailable or
-//! degraded. An organism whose problems only degrade it is still green. A *party* is a process of the organism.
-//! The *stop path* is the way that a RED takes from the sentinel through the actuator into the journal.
+//! The organism is green if every repository can land, its git gate is the only way in, a RED would get through, and
+//! every node has the whole journal. Problems that only degrade it leave it green. (This is not the sentinel's GREEN.)
 //!
 //! ```text
 //!   nodes' status ────────┐
 //!   rules in force ───────┼─▶ parties ─▶ problems, the worst first ─▶ stopped, unavailable or green
-//!   `Observed` services ──┘
+//!   observed services ────┘
 //! ```
 //!
 //! This module does no I/O: [`crate::observe`] gathers the facts. The facts are not verified, and no decision depends
@@ -27,12 +24,15 @@ use redlatch_types::builds::BootPolicy;
 use redlatch_types::limits::GROUP_SIGNERS;
 use redlatch_types::records::{OutcomeKind, SentinelLine};
 
-use crate::answer::{RepositoryDrift, ProblemEffect, HoldView, NodeStatusView, OutboxReport, Problem, OrganismState, OrganismStatus, UnresolvedAction, SourceReply};
+use crate::answer::{
+    HoldView, NodeStatusView, OrganismState, OrganismStatus, OutboxReport, Problem, ProblemEffect, RepositoryDrift,
+    SourceReply, UnresolvedAction,
+};
 use crate::escape;
 use crate::in_force::InForce;
 use crate::reported;
 pub use landings::RELAY_UNREACHED;
-pub use parties::{Condition, Party, parties, span};
+pub use parties::{PartyCondition, PartyHealth, parties, rounded_duration};
 
 /// Problems that `redlatch status` names: stopped, unavailable or degraded. A console that cannot read the organism
 /// counts one as unavailable. See docs/operate/monitoring.md#the-state-of-the-organism. Labels: `effect`.
@@ -44,12 +44,12 @@ const EXPIRY: GaugeName = GaugeName::new("redlatch_health_certificate_expiry_mil
 /// Age of the backup in the watcher's folder `backup`. Absent without a usable backup.
 const BACKUP_AGE: GaugeName = GaugeName::new("redlatch_health_backup_age_milliseconds");
 pub(super) const NODES_HAVE_STOP: &str = "the nodes have a stop";
-const START: &str = "Start it, or run redlatch doctor on its host";
-const EXAMINE: &str = "Run redlatch doctor on their hosts";
+const START_ADVICE: &str = "Start it, or run redlatch doctor on its host";
+const DOCTOR_ADVICE: &str = "Run redlatch doctor on their hosts";
 
 /// What the caller has learned about the services. Parties are named `role/name`.
 #[derive(Clone, Debug, Default)]
-pub struct Observed {
+pub struct ServiceObservations {
     /// The parties that would answer this caller if they were running, and have not answered.
     pub down: BTreeSet<String>,
     /// How many milliseconds ago each service last called a node.
@@ -69,7 +69,7 @@ pub struct Observed {
 
 impl OrganismStatus {
     /// Sets `problems` and `state`. If `rules` is `None`, the state is never green.
-    pub fn judge(&mut self, rules: Option<&InForce>, observed: &Observed) {
+    pub fn judge(&mut self, rules: Option<&InForce>, observed: &ServiceObservations) {
         let mut problems = of_nodes(self);
         problems.extend(of_stop_path(rules, observed));
         let parties = parties(self, rules, observed);
@@ -94,33 +94,34 @@ impl OrganismStatus {
             } else {
                 "Keep its store, and see docs/runbook/lost-majority.md".to_owned()
             };
-            Problem::new(ProblemEffect::Degraded, node.degraded.clone(), next).of(format!("node/{}", node.name))
+            Problem::new(ProblemEffect::Degraded, node.degraded.clone(), next).of_party(format!("node/{}", node.name))
         }));
         // Every faulty party that no problem names yet degrades the organism.
         let faulty = parties.iter().filter(|it| it.condition.is_faulty());
         let not_yet_named = faulty.filter(|party| problems.iter().all(|it| it.party != party.id()));
         let degraded = Vec::from_iter(not_yet_named.map(|party| {
             let text = format!("{} {}: {}", party.role, party.name, party.state);
-            Problem::new(ProblemEffect::Degraded, text, "Run redlatch doctor on its host").of(party.id())
+            Problem::new(ProblemEffect::Degraded, text, "Run redlatch doctor on its host").of_party(party.id())
         }));
         problems.extend(degraded);
         problems.extend(faults::of_routines(observed, &parties, &problems));
         problems.extend(faults::of_backups(observed));
         problems.extend(faults::of_disks(observed, &parties));
-        problems.extend(self.drifts.iter().filter(|it| it.is_known() && !it.is_open()).map(|drift| {
+        problems.extend(self.drifts.iter().filter(|drift| drift.is_known() && !drift.is_open()).map(|drift| {
             let text = format!("drift in {}", drift.repository);
-            Problem::new(ProblemEffect::Degraded, text, "Examine the drift that redlatch status lists").at(&drift.repository)
+            Problem::new(ProblemEffect::Degraded, text, "Examine the drift that redlatch status lists")
+                .in_repository(&drift.repository)
         }));
-        self.conclude(problems);
+        self.set_problems(problems);
     }
 
     /// Like [`OrganismStatus::judge`], but looks only at the journal and its nodes.
     pub(crate) fn judge_nodes(&mut self) {
-        self.conclude(of_nodes(self));
+        self.set_problems(of_nodes(self));
     }
 
     /// Stores the problems, the worst first, and sets the state from the worst problem.
-    fn conclude(&mut self, mut problems: Vec<Problem>) {
+    fn set_problems(&mut self, mut problems: Vec<Problem>) {
         problems.sort_by_key(|it| it.effect);
         self.state = match problems.first().map(|it| it.effect) {
             Some(ProblemEffect::Stopped) => OrganismState::Stopped,
@@ -140,20 +141,23 @@ impl OrganismStatus {
         };
         let open = self.drifts.iter().filter(|it| it.is_open()).map(|drift| {
             let text = format!("{} is open, and no stop holds a push back: {}", drift.repository, drift.text);
-            Problem::unavailable(text, next).at(&drift.repository)
+            Problem::unavailable(text, next).in_repository(&drift.repository)
         });
         open.collect()
     }
 
     /// [`OrganismStatus::open_repositories`] as lines for people.
     pub fn open_lines(&self) -> Vec<String> {
-        self.open_repositories().iter().map(|it| escape::line(&format!("{}. {}", it.text, it.next))).collect()
+        self.open_repositories()
+            .iter()
+            .map(|problem| escape::line(&format!("{}. {}", problem.text, problem.next)))
+            .collect()
     }
 
     /// The nodes that answer, without those that have missed a recovery.
     pub fn answering(&self) -> impl Iterator<Item = &NodeStatusView> + Clone {
         let nodes = self.nodes.iter();
-        nodes.filter(|it| it.unreachable.is_none() && !it.earlier_history)
+        nodes.filter(|node| node.unreachable.is_none() && !node.earlier_history)
     }
 
     /// Whether a majority of the nodes answers, and one of them is the leader.
@@ -193,12 +197,12 @@ impl Problem {
     }
 
     /// Attributes the problem to the party `role/name`.
-    fn of(self, party: String) -> Problem {
+    fn of_party(self, party: String) -> Problem {
         Problem { party, ..self }
     }
 
     /// Limits the problem to one repository.
-    fn at(self, repository: &str) -> Problem {
+    fn in_repository(self, repository: &str) -> Problem {
         let repository = repository.to_owned();
         Problem { repository, ..self }
     }
@@ -211,19 +215,25 @@ impl Problem {
 
 /// The number of problems with each effect, in the text format of Prometheus.
 pub fn metrics(problems: &[Problem]) -> String {
-    let series = [ProblemEffect::Attention, ProblemEffect::Degraded, ProblemEffect::Stopped, ProblemEffect::Unavailable].map(|effect| {
-        let count = problems.iter().filter(|it| it.effect == effect).count();
-        format!("{{effect=\"{}\"}} {count}", effect.word())
-    });
+    let series =
+        [ProblemEffect::Attention, ProblemEffect::Degraded, ProblemEffect::Stopped, ProblemEffect::Unavailable].map(
+            |effect| {
+                let count = problems.iter().filter(|it| it.effect == effect).count();
+                format!("{{effect=\"{}\"}} {count}", effect.word())
+            },
+        );
     gauge_text(PROBLEMS, "Problems that `redlatch status` names.", series)
 }
 
 /// The parties that are down, the certificates and the caller's backup, in the text format of Prometheus.
-pub fn party_metrics(parties: &[Party], observed: &Observed, backup_age_ms: Option<u64>) -> String {
-    let down = parties.iter().map(|it| format!("{{name={:?},role={:?}}} {}", it.name, it.role, u8::from(it.is_down())));
+pub fn party_metrics(parties: &[PartyHealth], observed: &ServiceObservations, backup_age_ms: Option<u64>) -> String {
+    let down = parties
+        .iter()
+        .map(|party| format!("{{name={:?},role={:?}}} {}", party.name, party.role, u8::from(party.is_down())));
     let reports = observed.reports.iter();
-    let expiries = reports
-        .filter_map(|(holder, it)| Some(format!("{{holder={holder:?}}} {}", it.certificate.as_ref()?.expires_at_ms)));
+    let expiries = reports.filter_map(|(holder, report)| {
+        Some(format!("{{holder={holder:?}}} {}", report.certificate.as_ref()?.expires_at_ms))
+    });
     [
         gauge_text(IS_DOWN, "Whether a party does not do its work.", down),
         gauge_text(EXPIRY, "When a certificate expires.", expiries),
@@ -253,12 +263,12 @@ fn of_owners(rules: &InForce) -> Vec<Problem> {
     let closed = rules.closed_owner_rules(None).into_iter().map(|rule| {
         let text = format!("{} is closed, because too few of its owners have a passkey: {}", rule.owned, rule.owners);
         let next = "Let the root sign an act from redlatch root draft --person-key NAME=FILE";
-        Problem::new(ProblemEffect::Attention, text, next).at(rule.realm.as_str())
+        Problem::new(ProblemEffect::Attention, text, next).in_repository(rule.realm.as_str())
     });
     closed.collect()
 }
 
-fn stop(text: impl Into<String>) -> Problem {
+fn stop_problem(text: impl Into<String>) -> Problem {
     Problem::new(ProblemEffect::Stopped, text, "See redlatch red show")
 }
 
@@ -266,29 +276,33 @@ fn stop(text: impl Into<String>) -> Problem {
 /// unknown outcomes.
 fn of_nodes(status: &OrganismStatus) -> Vec<Problem> {
     let is_stopped = !status.stops.is_empty() || status.answering().any(|it| it.held_reds.0 > 0);
-    let stopped = is_stopped.then(|| stop(NODES_HAVE_STOP));
+    let stopped = is_stopped.then(|| stop_problem(NODES_HAVE_STOP));
     // A rollback that is not done keeps its resource closed, even if nothing else is frozen any more.
-    let open = status.rollbacks.iter().filter(|it| it.state != OutcomeKind::Done.word());
+    let open = status.rollbacks.iter().filter(|rollback| rollback.state != OutcomeKind::Done.word());
     let rollbacks = open.map(|rollback| {
         let state = if rollback.state == OutcomeKind::Failed.word() {
             "has failed: persons must repair it"
         } else {
             "is not done: it needs its git gate or effector, or redlatch gate reconcile"
         };
-        stop(format!("the rollback of {} {state}", rollback.resource))
+        stop_problem(format!("the rollback of {} {state}", rollback.resource))
     });
     let text = "no majority of the nodes with a leader answers, so nothing lands";
-    let outage = (!status.has_majority()).then(|| Problem::unavailable(text, EXAMINE));
-    let unresolved = status.unresolved.iter().map(|it| {
-        let text = format!("the outcome of {} is unknown, so its resource is blocked", it.action);
-        Problem::new(ProblemEffect::Attention, text, format!("Look whether it has happened, and run {}", it.command()))
+    let outage = (!status.has_majority()).then(|| Problem::unavailable(text, DOCTOR_ADVICE));
+    let unresolved = status.unresolved.iter().map(|action| {
+        let text = format!("the outcome of {} is unknown, so its resource is blocked", action.action);
+        Problem::new(
+            ProblemEffect::Attention,
+            text,
+            format!("Look whether it has happened, and run {}", action.command()),
+        )
     });
     stopped.into_iter().chain(rollbacks).chain(status.open_repositories()).chain(outage).chain(unresolved).collect()
 }
 
 /// The stops that the sentinel and the actuator report. A RED counts as a stop as soon as the sentinel has signed it,
 /// even if it has reached no node.
-fn of_stop_path(rules: Option<&InForce>, observed: &Observed) -> Vec<Problem> {
+fn of_stop_path(rules: Option<&InForce>, observed: &ServiceObservations) -> Vec<Problem> {
     let roster = rules.map(|it| &it.roster);
     let sentinel = roster.map_or("sentinel", |it| it.sentinel.name.as_str());
     let actuator = roster.map_or("actuator", |it| it.actuator.name.as_str());
@@ -298,25 +312,25 @@ fn of_stop_path(rules: Option<&InForce>, observed: &Observed) -> Vec<Problem> {
         // The caller has not seen the outbox, so rely on the parties' reports and on the actuator.
         None => {
             observed.reports.values().any(|it| it.open_reds > 0)
-                || hold.is_some_and(|it| it.sentinel == SentinelLine::RedOutstanding.word())
+                || hold.is_some_and(|hold| hold.sentinel == SentinelLine::RedOutstanding.word())
         }
     };
     let text = "the sentinel has signed a RED whose stop is not complete";
-    let open = has_open_red.then(|| stop(text).of(format!("sentinel/{sentinel}")));
+    let open = has_open_red.then(|| stop_problem(text).of_party(format!("sentinel/{sentinel}")));
     let held = hold.filter(|it| !it.held.is_empty()).map(|hold| {
         let text = format!("the actuator blocks {}", hold.held.join(", "));
-        stop(text).of(format!("actuator/{actuator}"))
+        stop_problem(text).of_party(format!("actuator/{actuator}"))
     });
     open.into_iter().chain(held).collect()
 }
 
 /// One problem for each party whose build the boot policy refuses. It makes the organism unavailable if too few nodes
 /// or verifiers remain, and otherwise only degrades it.
-fn of_boot_policy(status: &OrganismStatus, rules: &InForce, parties: &[Party]) -> Vec<Problem> {
+fn of_boot_policy(status: &OrganismStatus, rules: &InForce, parties: &[PartyHealth]) -> Vec<Problem> {
     let refuses_unlisted = BootPolicy::of(&rules.kernel) == BootPolicy::Refuse;
     let refused = status.unlisted_builds.iter().filter(|_| refuses_unlisted);
     let is_out = |role: &str, name: &str| {
-        parties::is_down(parties, role, name) || refused.clone().any(|it| it.role == role && it.name == name)
+        parties::is_down(parties, role, name) || refused.clone().any(|build| build.role == role && build.name == name)
     };
     let voters = rules.roster.voters().filter(|it| !is_out("node", it.name.as_str()));
     let lacks_nodes = voters.count() < rules.roster.majority();
@@ -328,17 +342,17 @@ fn of_boot_policy(status: &OrganismStatus, rules: &InForce, parties: &[Party]) -
         let effect = if is_needed { ProblemEffect::Unavailable } else { ProblemEffect::Degraded };
         let text = format!("the boot policy refuses the build of {role} {name}");
         let next = "Install a listed build, or list this one with redlatch propose builds";
-        Problem::new(effect, text, next).of(format!("{role}/{name}"))
+        Problem::new(effect, text, next).of_party(format!("{role}/{name}"))
     }))
 }
 
 /// The problems that prevent landings in every repository.
-fn of_organism(status: &OrganismStatus, rules: &InForce, parties: &[Party]) -> Vec<Problem> {
-    let is_needed = |it: &&Party| matches!(it.role, "sentinel" | "actuator");
+fn of_organism(status: &OrganismStatus, rules: &InForce, parties: &[PartyHealth]) -> Vec<Problem> {
+    let is_needed = |party: &&PartyHealth| matches!(party.role, "sentinel" | "actuator");
     let down = parties.iter().filter(is_needed).filter(|it| it.is_down());
     let mut problems = Vec::from_iter(down.map(|party| {
         let text = format!("{} is {}, so nothing lands", party.id(), party.state);
-        Problem::unavailable(text, START).of(party.id())
+        Problem::unavailable(text, START_ADVICE).of_party(party.id())
     }));
     let is_down = |name: &str| parties::is_down(parties, "verifier", name);
     if let Some(names) = landings::lacking_verifiers(rules, is_down) {
@@ -350,12 +364,12 @@ fn of_organism(status: &OrganismStatus, rules: &InForce, parties: &[Party]) -> V
     // A party that is down would also cause the symptoms that the nodes notice. Report a symptom only if no cause is
     // known.
     if problems.is_empty() {
-        problems.extend(seen_by_nodes(status).map(|it| Problem::unavailable(it, EXAMINE)));
+        problems.extend(outage_seen_by_nodes(status).map(|outage| Problem::unavailable(outage, DOCTOR_ADVICE)));
     }
-    let is_full = |it: &&NodeStatusView| it.role == "leader" && reported::is_disk_full(&it.disk);
+    let is_full = |node: &&NodeStatusView| node.role == "leader" && reported::is_disk_full(&node.disk);
     problems.extend(status.answering().filter(is_full).map(|leader| {
         let text = format!("the disk of the leader {} is full, so nothing lands", leader.name);
-        Problem::unavailable(text, "Give it space").of(format!("node/{}", leader.name))
+        Problem::unavailable(text, "Give it space").of_party(format!("node/{}", leader.name))
     }));
     let end = rules.constitution.expires_at;
     if end.is_some_and(|end| status.state_time() >= end) {
@@ -371,7 +385,7 @@ fn of_organism(status: &OrganismStatus, rules: &InForce, parties: &[Party]) -> V
 }
 
 /// Describes an outage that the nodes notice only by its symptoms, if there is such an outage.
-fn seen_by_nodes(status: &OrganismStatus) -> Option<&'static str> {
+fn outage_seen_by_nodes(status: &OrganismStatus) -> Option<&'static str> {
     let signing = status.answering().filter(|it| it.degraded.is_empty());
     if signing.count() <= status.nodes.len() / 2 {
         return Some("too few nodes sign the journal, so nothing lands");

@@ -1,8 +1,6 @@
-//! Builds the organism's *manifest*: a list of facts about the organism, and the agents that are connected at present.
+//! Builds the organism's manifest: facts about the organism, and the agents that are connected at present.
 //!
-//! Each *fact* has a name, a value, a source and an age. It is `fresh`, `stale`, or `unknown` if its source has not
-//! answered. A fact can also have a *revision*, such as an epoch or the size of the journal, and a digest. The code
-//! builds each fact as unknown first, and then adds the value with `Fact::with`.
+//! Each fact begins as `unknown`, and stays so if its source does not answer.
 
 mod evidence;
 mod parties;
@@ -18,16 +16,16 @@ use redlatch_types::records::{CheckRule, Ingress, Text};
 use redlatch_types::time::rfc3339;
 use redlatch_types::{Canonical, Digest};
 
-use crate::answer::{Decimal, Fact, Manifest, NodeStatusView, ConnectedAgent, OrganismStatus, json};
+use crate::answer::{ConnectedAgent, Decimal, Fact, Manifest, NodeStatusView, OrganismStatus, json};
 use crate::client::Client;
 use crate::clone::{self, GatedRemote};
 use crate::failure::Failure;
 use crate::git::Git;
 use crate::in_force::InForce;
-use crate::inspect::health::Observed;
-use crate::inspect::observe;
+use crate::inspect::health::ServiceObservations;
+use crate::inspect::observe::{self, HealthFacts};
 
-pub use work::{RepositoryGarden, Work};
+pub use work::{RepositoryGarden, WorkFacts};
 
 /// How long each node, and the brain, may take.
 const NODE_TIMEOUT: Duration = Duration::from_secs(3);
@@ -47,8 +45,8 @@ impl Client {
         let timeout = self.deadline().min(NODE_TIMEOUT);
         let client = &self.for_call().await?.with_deadline(timeout);
         let (facts, rules, work) =
-            futures::join!(observe::facts(client), client.in_force(), Box::pin(Work::read(client)));
-        let (mut status, observed) = facts?;
+            futures::join!(observe::facts(client), client.in_force(), Box::pin(WorkFacts::read(client)));
+        let HealthFacts { mut status, observed } = facts?;
         let rules = rules.ok();
         status.judge(rules.as_ref(), &observed);
         let now_ms = world::now_unix_ms();
@@ -92,7 +90,7 @@ impl Manifest {
 
     /// The value of a fact, if it is fresh.
     pub fn fresh(&self, name: &str) -> Option<&str> {
-        let fact = self.facts.iter().find(|it| it.name == name && it.freshness == "fresh");
+        let fact = self.facts.iter().find(|fact| fact.name == name && fact.freshness == "fresh");
         fact?.value.as_deref()
     }
 }
@@ -110,9 +108,9 @@ impl Fact {
         }
     }
 
-    /// Makes the fact fresh, with a value that its source has just reported. `record` is the digest of the record
-    /// behind the value. If it is `None`, the value itself is hashed.
-    fn with(self, value: String, revision: u64, record: Option<Digest>) -> Fact {
+    /// Makes the fact fresh, with a value that its source has just reported. `revision` is an epoch or the journal's
+    /// size, for example. `record` is the digest of the record behind the value. If it is `None`, the value is hashed.
+    fn with_value(self, value: String, revision: u64, record: Option<Digest>) -> Fact {
         Fact {
             freshness: "fresh".to_owned(),
             digest: Some(record.unwrap_or_else(|| Digest::of(value.as_bytes())).to_string()),
@@ -123,9 +121,9 @@ impl Fact {
         }
     }
 
-    /// Like [`Fact::with`], for a source without revisions.
+    /// Like [`Fact::with_value`], for a source without revisions.
     fn without_revision(self, value: String) -> Fact {
-        Fact { revision: None, ..self.with(value, 0, None) }
+        Fact { revision: None, ..self.with_value(value, 0, None) }
     }
 }
 
@@ -133,11 +131,16 @@ impl Fact {
 ///
 /// A node reports the `rules` only while it is in contact with a majority. So if `rules` is `None`, the facts from the
 /// nodes count as stale.
-pub fn assemble(status: &OrganismStatus, rules: Option<&InForce>, observed: &Observed, now_ms: u64) -> Manifest {
+pub fn assemble(
+    status: &OrganismStatus,
+    rules: Option<&InForce>,
+    observed: &ServiceObservations,
+    now_ms: u64,
+) -> Manifest {
     let is_fresh = rules.is_some() && status.has_majority();
     let mut facts = Vec::from(of_nodes(status, is_fresh, now_ms));
     facts.extend(of_rules(rules));
-    let present = merged(&observed.present);
+    let present = merge_connections(&observed.present);
     let presence = Fact::unknown("connections", "memory of the nodes");
     facts.push(if observed.present.is_empty() {
         presence
@@ -166,7 +169,7 @@ fn of_nodes(status: &OrganismStatus, is_fresh: bool, now_ms: u64) -> [Fact; 4] {
         let Some(node) = newest else {
             return Fact::unknown(name, "nodes");
         };
-        let fact = Fact::unknown(name, &format!("node {}", node.name)).with(value, node.tree_size.0, None);
+        let fact = Fact::unknown(name, &format!("node {}", node.name)).with_value(value, node.tree_size.0, None);
         if is_fresh {
             fact
         } else {
@@ -187,7 +190,7 @@ fn of_nodes(status: &OrganismStatus, is_fresh: bool, now_ms: u64) -> [Fact; 4] {
         0 | 1 => String::new(),
         count => format!(", drift: {count} builds"),
     };
-    let degraded = answering().filter(|it| !it.degraded.is_empty() || !it.disk.is_empty());
+    let degraded = answering().filter(|node| !node.degraded.is_empty() || !node.disk.is_empty());
     let degraded: String = degraded.map(|it| format!(", {} degraded", it.name)).collect();
     let stop_path = if status.stop_path_proven { "proven" } else { "not proven" };
     [
@@ -198,13 +201,11 @@ fn of_nodes(status: &OrganismStatus, is_fresh: bool, now_ms: u64) -> [Fact; 4] {
     ]
 }
 
-/// The facts about the rules in force. Each closure below returns the arguments of `Fact::with`: value, revision,
-/// digest.
 fn of_rules(rules: Option<&InForce>) -> [Fact; 7] {
-    let fact = |name, read: fn(&InForce) -> (String, u64, Option<Digest>)| {
+    let fact = |name, fill: fn(Fact, &InForce) -> Fact| {
         let unknown = Fact::unknown(name, "journal");
-        match rules.map(read) {
-            Some((value, revision, record)) => unknown.with(value, revision, record),
+        match rules {
+            Some(rules) => fill(unknown, rules),
             None => unknown,
         }
     };
@@ -212,21 +213,37 @@ fn of_rules(rules: Option<&InForce>) -> [Fact; 7] {
         Some(Digest::of(&record.to_canonical()))
     }
     [
-        fact("mode", |it| (it.epoch.active_mode.to_string(), it.epoch.autonomy_epoch.0, digest(&it.epoch))),
-        fact("constitution", |rules| {
+        fact("mode", |fact, rules| {
+            fact.with_value(rules.epoch.active_mode.to_string(), rules.epoch.autonomy_epoch.0, digest(&rules.epoch))
+        }),
+        fact("constitution", |fact, rules| {
             let value = format!("named checks: {}", rules.constitution.checks.len());
-            (value, rules.epoch.constitution_epoch.0, Some(rules.epoch.constitution_digest))
+            fact.with_value(value, rules.epoch.constitution_epoch.0, Some(rules.epoch.constitution_digest))
         }),
-        fact("kernel", |it| (format!("acts of the root: {}", it.root_acts), it.root_acts, digest(&it.kernel))),
-        fact("grants", |it| (it.grants.len().to_string(), it.epoch.autonomy_epoch.0, Some(it.epoch.grants_digest))),
-        fact("roster", |rules| {
+        fact("kernel", |fact, rules| {
+            fact.with_value(format!("acts of the root: {}", rules.root_acts), rules.root_acts, digest(&rules.kernel))
+        }),
+        fact("grants", |fact, rules| {
+            fact.with_value(
+                rules.grants.len().to_string(),
+                rules.epoch.autonomy_epoch.0,
+                Some(rules.epoch.grants_digest),
+            )
+        }),
+        fact("roster", |fact, rules| {
             let value = format!("{} voters, {} verifiers", rules.roster.voters().count(), rules.roster.verifiers.len());
-            (value, rules.roster.roster_epoch.0, digest(&rules.roster))
+            fact.with_value(value, rules.roster.roster_epoch.0, digest(&rules.roster))
         }),
-        fact("feature_level", |it| (it.feature_level.to_string(), it.feature_level, None)),
-        fact("blocks", |it| {
-            let ratified = it.constitution.blocks.iter().filter(|block| !block.is_archived()).count();
-            (format!("{ratified} ratified"), it.epoch.constitution_epoch.0, Some(it.epoch.constitution_digest))
+        fact("feature_level", |fact, rules| {
+            fact.with_value(rules.feature_level.to_string(), rules.feature_level, None)
+        }),
+        fact("blocks", |fact, rules| {
+            let ratified = rules.constitution.blocks.iter().filter(|block| !block.is_archived()).count();
+            fact.with_value(
+                format!("{ratified} ratified"),
+                rules.epoch.constitution_epoch.0,
+                Some(rules.epoch.constitution_digest),
+            )
         }),
     ]
 }
@@ -237,32 +254,36 @@ async fn of_clone(client: &Client, folder: &Path) -> [Fact; 3] {
     let unknown = sources.map(|(name, source)| Fact::unknown(name, source));
     let git = Git::in_folder(folder);
     let Ok((signer, rules)) = client.signer().await else { return unknown };
-    let Ok(GatedRemote { name, address }) = GatedRemote::find(client, &signer, &rules, &git, None, "") else { return unknown };
+    let Ok(GatedRemote { name, address }) = GatedRemote::find(client, &signer, &rules, &git, None, "") else {
+        return unknown;
+    };
     let git = git.within(GIT_TIMEOUT);
     let [mut branch, protected, checks] = unknown;
     let protection = rules.constitution.protection_of(&name);
-    if let Ok(clone::RemoteBranch { name: default, .. }) = world::blocking(move || clone::branch(&git, &address, |it| protection.covers(it))).await {
+    if let Ok(clone::RemoteBranch { name: default, .. }) =
+        world::blocking(move || clone::branch(&git, &address, |it| protection.covers(it))).await
+    {
         branch = branch.without_revision(default);
     }
     let refs = |prefixes: &[Text]| match prefixes {
         [] => "all branches and tags".to_owned(),
         _ => Vec::from_iter(prefixes.iter().map(|it| format!("{it}*"))).join(", "),
     };
-    let describe = |it: &CheckRule| {
-        let command = if it.terms.ci.is_some() { "the forge's CI" } else { it.command.as_str() };
-        format!("{} on {}: {command}", it.name, refs(&it.ref_prefixes))
+    let describe = |check: &CheckRule| {
+        let command = if check.terms.ci.is_some() { "the forge's CI" } else { check.command.as_str() };
+        format!("{} on {}: {command}", check.name, refs(&check.ref_prefixes))
     };
     let lines = Vec::from_iter(rules.constitution.checks.iter().filter(|it| it.repository == name).map(describe));
     let epoch = rules.epoch.constitution_epoch.0;
     [
         branch,
-        protected.with(refs(&rules.constitution.protection_of(&name).ref_prefixes), epoch, None),
-        checks.with(if lines.is_empty() { "none".to_owned() } else { lines.join("\n") }, epoch, None),
+        protected.with_value(refs(&rules.constitution.protection_of(&name).ref_prefixes), epoch, None),
+        checks.with_value(if lines.is_empty() { "none".to_owned() } else { lines.join("\n") }, epoch, None),
     ]
 }
 
 /// Merges the nodes' lists of connections. If several nodes list the same connection, keeps the most recent entry.
-fn merged(lists: &[Vec<v1::Present>]) -> Vec<ConnectedAgent> {
+fn merge_connections(lists: &[Vec<v1::Present>]) -> Vec<ConnectedAgent> {
     let listed = lists.iter().flatten().filter_map(|entry| {
         let connection = entry.connection.as_ref()?;
         Some(ConnectedAgent {
@@ -275,8 +296,8 @@ fn merged(lists: &[Vec<v1::Present>]) -> Vec<ConnectedAgent> {
         })
     });
     let mut present: Vec<ConnectedAgent> = listed.collect();
-    present.sort_by_key(|it| (it.subject.clone(), it.instance.clone(), it.age_ms));
-    present.dedup_by_key(|it| (it.subject.clone(), it.instance.clone()));
+    present.sort_by_key(|agent| (agent.subject.clone(), agent.instance.clone(), agent.age_ms));
+    present.dedup_by_key(|agent| (agent.subject.clone(), agent.instance.clone()));
     present
 }
 
@@ -286,7 +307,7 @@ mod tests {
 
     #[test]
     fn knows_nothing_without_answers() {
-        let facts = assemble(&OrganismStatus::default(), None, &Observed::default(), 1).facts;
+        let facts = assemble(&OrganismStatus::default(), None, &ServiceObservations::default(), 1).facts;
         assert!(facts.iter().all(|it| *it == Fact::unknown(&it.name, &it.source)), "{facts:#?}");
     }
 
@@ -294,7 +315,7 @@ mod tests {
     fn the_word_of_a_lone_node_is_as_old_as_its_last_entry() {
         let node = NodeStatusView { state_time_ms: Decimal(1_000), ..NodeStatusView::default() };
         let status = OrganismStatus { nodes: vec![node], ..OrganismStatus::default() };
-        let manifest = assemble(&status, None, &Observed::default(), 61_000);
+        let manifest = assemble(&status, None, &ServiceObservations::default(), 61_000);
         let stops = &manifest.facts[1];
         assert_eq!((stops.value.as_deref(), stops.freshness.as_str()), (Some("none"), "stale"));
         assert_eq!(stops.age_ms, Some(Decimal(60_000)));
@@ -308,7 +329,7 @@ mod tests {
                 v1::Connection { instance: vec![1; 32], activity: activity.to_owned(), ..Default::default() };
             vec![v1::Present { connection: Some(connection), age_ms, ..Default::default() }]
         };
-        let present = merged(&[heard("status", 9_000), heard("land", 5), heard("wait", 700)]);
+        let present = merge_connections(&[heard("status", 9_000), heard("land", 5), heard("wait", 700)]);
         assert_eq!(Vec::from_iter(present.iter().map(|it| it.activity.as_str())), ["land"]);
     }
 }

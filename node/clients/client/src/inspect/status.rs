@@ -1,4 +1,4 @@
-//! Builds the answer of `redlatch status`: the nodes, the other parties, everything that is stopped, and *hints* that
+//! Builds the answer of `redlatch status`: the nodes, the other parties, everything that is stopped, and hints that
 //! say what operators should do next.
 //!
 //! Each submodule supplies one part of the answer, and `health` gives the verdict. `overview` puts the result into
@@ -24,12 +24,12 @@ use redlatch_proto::v1::{self, ClusterResponse};
 use redlatch_types::Name;
 use redlatch_types::records::{CheckRule, RosterNode};
 
-use crate::answer::{ProblemEffect, NodeStatusView, OrganismStatus};
+use crate::answer::{NodeStatusView, OrganismStatus, ProblemEffect};
 use crate::client::Client;
 use crate::failure::Failure;
 use crate::in_force::InForce;
-use crate::inspect::observe::{ask_services, merge};
-use crate::node_status::{NODE_TIMEOUT, Reported, ask_nodes, report, reports_of_leader};
+use crate::inspect::observe::{HealthFacts, ask_services, merge};
+use crate::node_status::{NODE_TIMEOUT, NodeAnswers, StatusWithReports, ask_nodes, combine_answers, reports_of_leader};
 
 pub use crate::node_status::of_nodes;
 pub use backup::report_backup;
@@ -38,20 +38,32 @@ pub use overview::Overview;
 /// How many flaky tests the status names.
 const FLAKY_NAMED_MAX: usize = 10;
 
+struct JudgedStatus {
+    status: OrganismStatus,
+    /// `None` if no node shows the rules.
+    rules: Option<InForce>,
+}
+
+/// A status whose `state` reflects only the nodes so far.
+struct UnjudgedStatus {
+    reported: StatusWithReports,
+    rules: Option<InForce>,
+}
+
 impl Client {
     /// Asks all nodes and the other parties that this subject may ask, and judges the organism's health.
     ///
     /// # Errors
     /// [`Failure`] if no node accepts the caller. An outage is no error: the answer describes it.
     pub async fn status(&self) -> Result<OrganismStatus, Failure> {
-        Ok(self.status_with_rules().await?.0)
+        Ok(self.status_with_rules().await?.status)
     }
 
-    async fn status_with_rules(&self) -> Result<(OrganismStatus, Option<InForce>), Failure> {
+    async fn status_with_rules(&self) -> Result<JudgedStatus, Failure> {
         let client = &self.for_call().await?;
-        let (answer, observed) = futures::join!(of_all(client), ask_services(client));
-        let (reported, rules) = answer?;
-        let (mut status, observed) = merge(reported, observed);
+        let (answer, observed) = futures::join!(collect_details(client), ask_services(client));
+        let UnjudgedStatus { reported, rules } = answer?;
+        let HealthFacts { mut status, observed } = merge(reported, observed);
         let now_ms = world::now_unix_ms();
         certificates::add_reported(&mut status.certificates, &observed, now_ms);
         status.reported_backups = backup::reported(&observed, now_ms);
@@ -64,32 +76,29 @@ impl Client {
         // boot policy refuses a service, that service reports a fault, which `judge` has seen.
         status.unlisted_builds.extend(rules.iter().flat_map(|it| builds::alarms(it, &observed)));
         let outages = status.problems.iter();
-        let outages = outages.filter(|it| it.effect == ProblemEffect::Unavailable);
-        let hints = outages.map(|it| format!("{}. {}", it.text, it.next));
+        let outages = outages.filter(|problem| problem.effect == ProblemEffect::Unavailable);
+        let hints = outages.map(|outage| format!("{}. {}", outage.text, outage.next));
         status.hints.extend(hints);
         status.hints.extend(flaky_hint(observed.reports.values()));
-        Ok((status, rules))
+        Ok(JudgedStatus { status, rules })
     }
 }
 
-/// Collects the details of a status from the nodes, the sentinel, the actuator and the verifiers. Also returns the
-/// rules in force, if a node shows them.
-///
-/// The status is not fully judged yet: its `state` reflects only the nodes.
-async fn of_all(client: &Client) -> Result<(Reported, Option<InForce>), Failure> {
+/// Collects the details of a status from the nodes, the sentinel, the actuator and the verifiers.
+async fn collect_details(client: &Client) -> Result<UnjudgedStatus, Failure> {
     let deadline = client.left().min(NODE_TIMEOUT);
     let with_state_digest = true;
-    let ((answers, quarantined), (parties, party_certificates), verifiers) = futures::join!(
+    let (NodeAnswers { answers, quarantined }, pinned, verifiers) = futures::join!(
         ask_nodes(client, with_state_digest),
         pins::ask(client, deadline),
         verifiers::ask(client, deadline),
     );
-    let mut report = report(client, &answers, &quarantined)?;
+    let mut report = combine_answers(client, &answers, &quarantined)?;
     let own_certificate = [client.certificate()].into_iter();
     let of_nodes = answers.iter().flatten().filter_map(certificates::of_node);
     report.certificates =
-        certificates::judge(own_certificate.chain(of_nodes).chain(party_certificates), world::now_unix_ms());
-    report.parties = parties;
+        certificates::judge(own_certificate.chain(of_nodes).chain(pinned.certificates), world::now_unix_ms());
+    report.parties = pinned.reports;
     report.verifiers = verifiers;
     let rules = add_backup_and_hints(client, &mut report).await;
     report.hints.extend(quarantine_hint(&report.nodes, &answers));
@@ -98,7 +107,7 @@ async fn of_all(client: &Client) -> Result<(Reported, Option<InForce>), Failure>
         let crew = client.nodes.crew(client.left().min(NODE_TIMEOUT)).await.unwrap_or_default();
         report.hints.extend(crew.members.iter().filter_map(network_hint));
     }
-    Ok(((report, reports_of_leader(&answers)), rules))
+    Ok(UnjudgedStatus { reported: StatusWithReports { status: report, reports: reports_of_leader(&answers) }, rules })
 }
 
 /// Returns a hint that names the answering nodes without the setting `quarantine`, if there are any.
@@ -151,12 +160,12 @@ async fn add_backup_and_hints(client: &Client, report: &mut OrganismStatus) -> O
         let governance = client.nodes.governance(client.left().min(NODE_TIMEOUT)).await.ok();
         in_force = governance.and_then(|it| InForce::read(&it).ok());
     }
-    let situation = hints::Situation {
+    let situation = hints::RecoverySituation {
         voters: roster.voters().count(),
         answering,
         history: report.history.0,
         begun_by: report.begun_by.map(|it| it.0),
-        grounds: in_force.as_ref().map_or(&[], |it| &it.grounds),
+        stops: in_force.as_ref().map_or(&[], |it| &it.stops),
         folder: client.backup().map(|it| it.display().to_string()),
         backed_up: backup.map(|it| it.checkpoint.origin.history),
     };
@@ -184,8 +193,9 @@ async fn add_backup_and_hints(client: &Client, report: &mut OrganismStatus) -> O
         let has_checks = |name: &&Name| in_force.constitution.checks.iter().any(|it| it.repository == **name);
         let unchecked = in_force.gated_repositories().into_iter().filter(|it| !has_checks(it));
         report.unchecked_repositories = unchecked.map(ToString::to_string).collect();
-        let protection =
-            |it: &CheckRule| format!("check {} in {}: {}", it.name, it.repository, it.options.protection.meaning());
+        let protection = |check: &CheckRule| {
+            format!("check {} in {}: {}", check.name, check.repository, check.options.protection.meaning())
+        };
         report.protections = in_force.constitution.checks.iter().map(protection).collect();
     }
     in_force
@@ -197,7 +207,8 @@ mod tests {
 
     #[test]
     fn names_only_the_nodes_that_answer_without_the_quarantine_setting() {
-        let nodes = ["n1", "n2", "n3"].map(|name| NodeStatusView { name: name.to_owned(), ..NodeStatusView::default() });
+        let nodes =
+            ["n1", "n2", "n3"].map(|name| NodeStatusView { name: name.to_owned(), ..NodeStatusView::default() });
         let [with, without] = [true, false].map(|it| ClusterResponse { allows_quarantine: it, ..Default::default() });
         let answers = [Ok(with), Err(CallError::Unavailable(String::new())), Ok(without)];
         assert_eq!(quarantine_hint(&nodes[..2], &answers[..2]), None);

@@ -9,7 +9,7 @@
 //! A trust policy lists the keys whose signatures make a receipt valid. These keys change with the roster, which lists
 //! the nodes and verifiers. The nodes need not be trusted, because every roster change is verified here.
 //!
-//! An updated file begins with a *mark*: a comment line with the number of its roster. A file that is newer than the
+//! An updated file begins with a comment line with the number of its roster. A file that is newer than the
 //! proven rosters is not changed.
 
 use std::path::Path;
@@ -27,7 +27,7 @@ use crate::config::read_policy;
 use crate::failure::Failure;
 
 /// Prefix of the line that names the roster of a policy file.
-const MARK: &str = "# roster ";
+const ROSTER_LINE_PREFIX: &str = "# roster ";
 
 impl Client {
     /// Follows the changes of the roster, and writes the policy of the newest proven roster to `file`. If `file` is
@@ -39,27 +39,26 @@ impl Client {
         let mut client = self.clone();
         let path = file.unwrap_or(self.policy_file());
         let old = read_policy(path)?;
-        let mark = read_mark(path)?;
+        let file_roster = read_roster_line(path)?;
         client.update_rosters().await?;
-        let update = prepare(&old, mark, client.rosters())?;
-        if update.policy != old || mark != Some(update.epoch) {
-            let text = format!("{MARK}{}\n{}", update.epoch, update.policy);
+        let update = prepare(&old, file_roster, client.rosters())?;
+        if update.policy != old || file_roster != Some(update.epoch) {
+            let text = format!("{ROSTER_LINE_PREFIX}{}\n{}", update.epoch, update.policy);
             file::replace_file(path, text.as_bytes(), Access::Public)?;
         }
         Ok(answer(path, &old, &update))
     }
 }
 
-/// The updated policy.
 #[derive(Debug, PartialEq, Eq)]
-struct Prepared {
+struct UpdatedPolicy {
     epoch: RosterEpoch,
     policy: Policy,
 }
 
 /// Why a policy is not updated. The file stays as it is.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-enum NotUpdated {
+enum PolicyUpdateError {
     /// The nodes prove fewer roster changes than the file already includes.
     #[error("the policy file is for roster {file}, but the nodes prove only rosters up to {proven}")]
     NodesBehind {
@@ -81,14 +80,14 @@ enum NotUpdated {
     NoKnownRoster(redlatch_types::roster_chain::PolicyMismatch),
 }
 
-impl From<NotUpdated> for Failure {
-    fn from(error: NotUpdated) -> Failure {
+impl From<PolicyUpdateError> for Failure {
+    fn from(error: PolicyUpdateError) -> Failure {
         let failure = Failure::new(ExitCode::Refused, format!("refused: {error}"));
         match error {
-            NotUpdated::NodesBehind { .. } | NotUpdated::EarlierHistory { .. } => {
+            PolicyUpdateError::NodesBehind { .. } | PolicyUpdateError::EarlierHistory { .. } => {
                 failure.hint("the nodes that answered are behind, or hide changes: try again when other nodes answer")
             }
-            NotUpdated::NoKnownRoster(_) => {
+            PolicyUpdateError::NoKnownRoster(_) => {
                 failure.hint("start from the trust policy that was published with this genesis")
             }
         }
@@ -96,32 +95,36 @@ impl From<NotUpdated> for Failure {
 }
 
 /// Returns the policy for the newest of the proven `rosters`, unless that would take the file back to an earlier roster
-/// or history. `old` and `mark` are the file's present policy and mark.
-fn prepare(old: &Policy, mark: Option<RosterEpoch>, rosters: &RosterChain) -> Result<Prepared, NotUpdated> {
+/// or history. `old` is the file's present policy.
+fn prepare(
+    old: &Policy,
+    file_roster: Option<RosterEpoch>,
+    rosters: &RosterChain,
+) -> Result<UpdatedPolicy, PolicyUpdateError> {
     let proven = rosters.epoch();
-    if let Some(file) = mark.filter(|file| *file > proven) {
-        return Err(NotUpdated::NodesBehind { file, proven });
+    if let Some(file) = file_roster.filter(|file| *file > proven) {
+        return Err(PolicyUpdateError::NodesBehind { file, proven });
     }
     let file_origin = old.origin();
     let proven_origin = rosters.origin();
     if file_origin.organism == proven_origin.organism && file_origin.history > proven_origin.history {
-        return Err(NotUpdated::EarlierHistory { file: file_origin.history, proven: proven_origin.history });
+        return Err(PolicyUpdateError::EarlierHistory { file: file_origin.history, proven: proven_origin.history });
     }
-    Ok(Prepared { epoch: proven, policy: rosters.policy(old).map_err(NotUpdated::NoKnownRoster)? })
+    Ok(UpdatedPolicy { epoch: proven, policy: rosters.policy(old).map_err(PolicyUpdateError::NoKnownRoster)? })
 }
 
-/// Returns the roster number in the file's mark. Returns `None` if there is no mark, as in a file that was published
+/// Returns the number of the file's roster. Returns `None` if there is no such line, as in a file that was published
 /// with a genesis or written by hand.
-fn read_mark(path: &Path) -> Result<Option<RosterEpoch>, Failure> {
+fn read_roster_line(path: &Path) -> Result<Option<RosterEpoch>, Failure> {
     let bytes = file::read_file(path)?;
     let text = text::decode(&bytes).map_err(|error| Failure::usage(format!("{}: {error}", path.display())))?;
-    let mut marks = text.lines().filter_map(|line| line.strip_prefix(MARK));
-    let Some(mark) = marks.next() else {
+    let mut numbers = text.lines().filter_map(|line| line.strip_prefix(ROSTER_LINE_PREFIX));
+    let Some(number) = numbers.next() else {
         return Ok(None);
     };
-    let epoch = mark.trim().parse().map(RosterEpoch);
+    let epoch = number.trim().parse().map(RosterEpoch);
     epoch.map(Some).map_err(|_| {
-        let text = format!("{}: `{MARK}{mark}` is not a roster number", path.display());
+        let text = format!("{}: `{ROSTER_LINE_PREFIX}{number}` is not a roster number", path.display());
         Failure::usage(text)
     })
 }
@@ -132,11 +135,11 @@ fn group(group: &Group) -> String {
     format!("{} of {}", group.threshold, labels.join(" "))
 }
 
-fn answer(path: &Path, old: &Policy, update: &Prepared) -> PolicyUpdated {
+fn answer(path: &Path, old: &Policy, update: &UpdatedPolicy) -> PolicyUpdated {
     let keys = |policy: &Policy| -> Vec<(String, String)> {
         let groups = [Some(policy.nodes()), policy.witnesses()];
         let members = groups.into_iter().flatten().flat_map(|it| &it.members);
-        members.map(|it| (it.label.clone(), it.key.to_string())).collect()
+        members.map(|member| (member.label.clone(), member.key.to_string())).collect()
     };
     let before = keys(old);
     let after = keys(&update.policy);

@@ -1,10 +1,8 @@
 //! Why an intent does not commit, whether waiting can help, and what the reader can do.
 //!
 //! A refusal code alone does not say enough. For example, `sentinel_required` can result from a RED, an ended epoch, a
-//! forbidden branch or an outage. This module finds the *cause* behind the code, for `land`, `approve`, `intent show`
-//! and the console. It uses the intent's *progress* (the leader's report on the decision) and its *surroundings* (the
-//! current rules, and the state of its resource). An intent is *void* if these have changed so that it can never
-//! commit.
+//! forbidden branch or an outage. This module finds the cause behind the code, for `land`, `approve`, `intent show`
+//! and the console. It uses the leader's report on the decision, the current rules and the state of the resource.
 //!
 //! The nodes' answers are not verified here. A lying node can make a command give up, but cannot make it succeed.
 
@@ -37,7 +35,7 @@ pub(super) const UNDECIDED_STAGE: &str = "frozen";
 
 /// Whether an intent can still commit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Prospect {
+pub(crate) enum CommitProspect {
     /// It commits once the obstacle is gone.
     Waiting,
     /// An outage or a new roster has ended its ballot. The same proposal can succeed as a new intent.
@@ -48,7 +46,7 @@ pub(crate) enum Prospect {
 
 /// Why an intent has not committed.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Cause {
+pub(crate) struct RefusalCause {
     /// The refusal code. A newer node may report a code that this build does not know.
     pub(crate) code: String,
     /// The cause for programs. It also chooses the hint.
@@ -56,11 +54,11 @@ pub(crate) struct Cause {
     /// The cause in words. Empty if the code says all that is known.
     pub(crate) what: String,
     /// Whether waiting can help.
-    pub(crate) prospect: Prospect,
+    pub(crate) prospect: CommitProspect,
 }
 
 /// The current rules, and the current state of an intent's resource.
-pub(crate) struct Surroundings {
+pub(crate) struct IntentContext {
     pub(super) rules: InForce,
     pub(super) resource: v1::ResourceResponse,
     /// Whether the intent is a review from an earlier epoch that its landing request still uses. The new epoch has not
@@ -68,19 +66,19 @@ pub(crate) struct Surroundings {
     pub(super) is_kept_review: bool,
 }
 
-impl Surroundings {
-    /// Asks the nodes for the surroundings of an intent. Returns `None` if no node answers in time.
+impl IntentContext {
+    /// Asks the nodes for the context of an intent. Returns `None` if no node answers in time.
     ///
-    /// Call this before asking for the progress. An intent that commits changes its own surroundings, so they can make
+    /// Call this before asking for the progress. An intent that commits changes its own context, which can make
     /// it look void. A progress that is fetched afterwards shows the commit, and prevents that mistake.
-    pub(crate) async fn fetch(client: &Client, intent: &Intent, timeout: Duration) -> Option<Surroundings> {
+    pub(crate) async fn fetch(client: &Client, intent: &Intent, timeout: Duration) -> Option<IntentContext> {
         let resource = intent.payload.resource().id();
         let (rules, resource) = join(client.nodes.governance(timeout), client.nodes.resource(resource, timeout)).await;
         let rules = InForce::read(&rules.ok()?).ok()?;
         let is_kept_review = intent.is_review()
             && intent.autonomy_epoch < rules.epoch.autonomy_epoch
             && world::timeout(timeout, client.is_used_by_open_request(intent.digest())).await.unwrap_or(false);
-        Some(Surroundings { rules, resource: resource.ok()?, is_kept_review })
+        Some(IntentContext { rules, resource: resource.ok()?, is_kept_review })
     }
 
     /// Returns how many approvals, from how many failure domains, the verifiers' decision needs. Returns `None` if the
@@ -96,110 +94,109 @@ impl Surroundings {
     pub(super) fn void_reason(&self, intent: &Intent) -> Option<Refusal> {
         let rules = &self.rules;
         let version = self.resource.store_version;
-        let reason = void_reason(intent, &rules.epoch, rules.grounds.iter(), version);
-        reason.filter(|it| !(self.is_kept_review && *it == Refusal::EpochFenced))
+        let reason = void_reason(intent, &rules.epoch, rules.stops.iter(), version);
+        reason.filter(|refusal| !(self.is_kept_review && *refusal == Refusal::EpochFenced))
     }
 
     /// Returns the reason why an uncommitted intent can never commit: it is void, or its grant allows no action at
-    /// state time `now`. Returns `None` if the surroundings show no such reason.
-    fn cause(&self, intent: &Intent, is_decided: bool, now: u64) -> Option<Cause> {
+    /// state time `now`. Returns `None` if the context shows no such reason.
+    fn cause(&self, intent: &Intent, is_decided: bool, now: u64) -> Option<RefusalCause> {
         Some(match self.void_reason(intent) {
             Some(Refusal::StaleHead) => self.stale_head(intent),
-            Some(refusal) if is_decided => Cause::of_refusal(refusal),
+            Some(refusal) if is_decided => RefusalCause::of_refusal(refusal),
             // An undecided intent goes to the sentinel first, and a void intent gets no GREEN. So the code is
             // `sentinel_required`, and the underlying refusal follows in brackets.
-            Some(refusal) => {
-                Cause::new(Refusal::SentinelRequired, usual_cause(refusal)).and(&format!(" ({})", refusal.code()))
-            }
+            Some(refusal) => RefusalCause::new(Refusal::SentinelRequired, usual_cause(refusal))
+                .and(&format!(" ({})", refusal.code())),
             None => self.ended_grant(intent, now)?,
         })
     }
 
-    fn stale_head(&self, intent: &Intent) -> Cause {
+    fn stale_head(&self, intent: &Intent) -> RefusalCause {
         match (intent.payload.land(), &self.resource.head) {
             (Some(land), Some(head)) if land.new.0 == *head => {
-                Cause::new(Refusal::StaleHead, FailureCause::AlreadyLanded)
+                RefusalCause::new(Refusal::StaleHead, FailureCause::AlreadyLanded)
             }
             (Some(land), Some(head)) if land.old.0 != *head => {
                 let head = summary::head(&Bytes(head.clone()));
-                Cause::new(Refusal::StaleHead, FailureCause::BranchMoved).and(&format!(" to {head}"))
+                RefusalCause::new(Refusal::StaleHead, FailureCause::BranchMoved).and(&format!(" to {head}"))
             }
-            _ => Cause::over(Refusal::StaleHead, "another intent on the same resource came first"),
+            _ => RefusalCause::over(Refusal::StaleHead, "another intent on the same resource came first"),
         }
     }
 
-    fn ended_grant(&self, intent: &Intent, now: u64) -> Option<Cause> {
+    fn ended_grant(&self, intent: &Intent, now: u64) -> Option<RefusalCause> {
         let id = intent.applicable_grant_id?;
         let (grant, _) = self.rules.grants.iter().find(|(it, _)| it.id() == id)?;
         if now >= grant.expires_at {
-            return Some(Cause::new(Refusal::Expired, FailureCause::GrantEnded));
+            return Some(RefusalCause::new(Refusal::Expired, FailureCause::GrantEnded));
         }
         let is_paused = self.rules.canary_pause(grant, now).is_some();
         let kind = if is_paused { FailureCause::CanarySpent } else { FailureCause::GrantEnded };
-        (!self.rules.allows_more(grant, now)).then(|| Cause::new(Refusal::BudgetExceeded, kind))
+        (!self.rules.allows_more(grant, now)).then(|| RefusalCause::new(Refusal::BudgetExceeded, kind))
     }
 }
 
 /// What is known about an intent at one moment.
-pub(crate) struct Observation<'a> {
+pub(crate) struct IntentObservation<'a> {
     pub(crate) intent: &'a Intent,
-    pub(crate) surroundings: Option<&'a Surroundings>,
+    pub(crate) context: Option<&'a IntentContext>,
     pub(crate) progress: &'a v1::ProgressResponse,
     pub(crate) floors: Option<Floors>,
     /// The state time. An earlier time is allowed: an expired grant may then go unnoticed.
     pub(crate) now: u64,
 }
 
-impl Observation<'_> {
+impl IntentObservation<'_> {
     /// Why the intent has not committed. `None` if nothing is known to be in its way.
-    pub(crate) fn cause(&self) -> Option<Cause> {
+    pub(crate) fn cause(&self) -> Option<RefusalCause> {
         let stage = self.progress.stage.as_str();
-        // Use the surroundings only before PREPARE. From then on, a leaf of the journal says how the intent ends.
+        // Use the context only before PREPARE. From then on, a leaf of the journal says how the intent ends.
         let is_before_prepare = stage == UNDECIDED_STAGE || stage == "authorized";
-        let surroundings = self.surroundings.filter(|_| is_before_prepare);
+        let context = self.context.filter(|_| is_before_prepare);
         let is_decided = stage != UNDECIDED_STAGE;
-        let void = surroundings.and_then(|it| it.cause(self.intent, is_decided, self.now));
+        let void = context.and_then(|context| context.cause(self.intent, is_decided, self.now));
         void.or_else(|| self.reported_cause())
     }
 
     /// The cause behind the refusal that the leader reports.
-    fn reported_cause(&self) -> Option<Cause> {
+    fn reported_cause(&self) -> Option<RefusalCause> {
         let progress = self.progress;
         let by_policy = self.intent.required_authority_variant == AuthorityVariant::Policy;
         let Ok(refusal) = progress.refusal.parse::<Refusal>() else {
             // Either the leader reports no refusal, or this build does not know its code.
             let code = progress.refusal.clone();
-            let prospect = self.waiting_or(Prospect::Over);
-            return (!code.is_empty()).then_some(Cause { code, kind: None, what: String::new(), prospect });
+            let prospect = self.waiting_or(CommitProspect::Over);
+            return (!code.is_empty()).then_some(RefusalCause { code, kind: None, what: String::new(), prospect });
         };
         Some(match refusal {
             Refusal::SentinelRequired => self.missing_green(),
-            Refusal::InsufficientQuorum if by_policy => Cause::new(refusal, FailureCause::ReceiptsMissing),
+            Refusal::InsufficientQuorum if by_policy => RefusalCause::new(refusal, FailureCause::ReceiptsMissing),
             Refusal::InsufficientQuorum | Refusal::InsufficientIndependence if progress.over => {
                 self.missing_votes(refusal)
             }
-            Refusal::StaleRoster => Cause {
-                prospect: self.waiting_or(Prospect::Interrupted),
-                ..Cause::new(refusal, FailureCause::RosterChanged)
+            Refusal::StaleRoster => RefusalCause {
+                prospect: self.waiting_or(CommitProspect::Interrupted),
+                ..RefusalCause::new(refusal, FailureCause::RosterChanged)
             },
-            _ if is_permanent(refusal) => Cause::of_refusal(refusal),
-            _ => Cause { prospect: self.waiting_or(Prospect::Over), ..Cause::of_refusal(refusal) },
+            _ if is_permanent(refusal) => RefusalCause::of_refusal(refusal),
+            _ => RefusalCause { prospect: self.waiting_or(CommitProspect::Over), ..RefusalCause::of_refusal(refusal) },
         })
     }
 
-    /// [`Prospect::Waiting`] while the leader still tries, or else `ended`.
-    fn waiting_or(&self, ended: Prospect) -> Prospect {
-        if self.progress.over { ended } else { Prospect::Waiting }
+    /// [`CommitProspect::Waiting`] while the leader still tries, or else `ended`.
+    fn waiting_or(&self, ended: CommitProspect) -> CommitProspect {
+        if self.progress.over { ended } else { CommitProspect::Waiting }
     }
 
     /// The cause behind the refusal `sentinel_required`.
-    fn missing_green(&self) -> Cause {
+    fn missing_green(&self) -> RefusalCause {
         let progress = self.progress;
         let refusal = Refusal::SentinelRequired;
         if progress.verdict == Verdict::Withheld.word() {
             let reason = &progress.verdict_reason;
-            let cause = Cause::new(refusal, FailureCause::GreenWithheld).and(&format!(": {reason}"));
-            return Cause { kind: reported::cause_in(reason).or(cause.kind), ..cause };
+            let cause = RefusalCause::new(refusal, FailureCause::GreenWithheld).and(&format!(": {reason}"));
+            return RefusalCause { kind: reported::cause_in(reason).or(cause.kind), ..cause };
         }
         // If the leader's notes name the refusal, the journal has refused a step although the sentinel gave GREEN. That
         // happens only while the stop path is not proven.
@@ -208,42 +205,45 @@ impl Observation<'_> {
         } else {
             FailureCause::SentinelSilent
         };
-        Cause { prospect: self.waiting_or(Prospect::Interrupted), ..Cause::new(refusal, kind) }
+        RefusalCause { prospect: self.waiting_or(CommitProspect::Interrupted), ..RefusalCause::new(refusal, kind) }
     }
 
     /// The cause of a ballot that has ended without a quorum. It is an outage if offline verifiers could have completed
     /// the quorum. Otherwise the refusal is final.
-    fn missing_votes(&self, refusal: Refusal) -> Cause {
+    fn missing_votes(&self, refusal: Refusal) -> RefusalCause {
         let reported: Vec<_> = self.progress.votes.iter().map(votes::of_node).collect();
-        match &votes::needed_back(self.floors, &reported)[..] {
-            [] => Cause::over(refusal, ""),
+        match &votes::offline_but_needed(self.floors, &reported)[..] {
+            [] => RefusalCause::over(refusal, ""),
             offline => {
-                let cause = Cause::new(refusal, FailureCause::VerifiersOffline);
-                Cause { prospect: Prospect::Interrupted, ..cause.and(&format!(": {}", offline.join(", "))) }
+                let cause = RefusalCause::new(refusal, FailureCause::VerifiersOffline);
+                RefusalCause {
+                    prospect: CommitProspect::Interrupted,
+                    ..cause.and(&format!(": {}", offline.join(", ")))
+                }
             }
         }
     }
 }
 
-impl Cause {
+impl RefusalCause {
     /// A cause that ends the intent, described by the standard words for `kind`.
-    pub(crate) fn new(refusal: Refusal, kind: impl Into<Option<FailureCause>>) -> Cause {
+    pub(crate) fn new(refusal: Refusal, kind: impl Into<Option<FailureCause>>) -> RefusalCause {
         let kind = kind.into();
-        Cause { kind, ..Cause::over(refusal, kind.map_or("", FailureCause::words)) }
+        RefusalCause { kind, ..RefusalCause::over(refusal, kind.map_or("", FailureCause::words)) }
     }
 
     /// A cause that ends the intent, and has no `kind`. Only the text `what` describes it.
-    pub(crate) fn over(refusal: Refusal, what: impl Into<String>) -> Cause {
-        Cause { code: refusal.code().to_owned(), kind: None, what: what.into(), prospect: Prospect::Over }
+    pub(crate) fn over(refusal: Refusal, what: impl Into<String>) -> RefusalCause {
+        RefusalCause { code: refusal.code().to_owned(), kind: None, what: what.into(), prospect: CommitProspect::Over }
     }
 
     /// A refusal of the journal that ends the intent.
-    pub(crate) fn of_refusal(refusal: Refusal) -> Cause {
-        Cause::new(refusal, usual_cause(refusal))
+    pub(crate) fn of_refusal(refusal: Refusal) -> RefusalCause {
+        RefusalCause::new(refusal, usual_cause(refusal))
     }
 
     /// Appends details to the words.
-    pub(crate) fn and(mut self, details: &str) -> Cause {
+    pub(crate) fn and(mut self, details: &str) -> RefusalCause {
         self.what += details;
         self
     }
@@ -313,15 +313,17 @@ fn usual_cause(refusal: Refusal) -> Option<FailureCause> {
 
 /// Checks that an approval of an undecided intent can still lead to its commit.
 pub async fn check_approvable(client: &Client, digest: IntentDigest, intent: &Intent) -> Result<(), Failure> {
-    let surroundings = Surroundings::fetch(client, intent, NODE_TIMEOUT).await;
+    let context = IntentContext::fetch(client, intent, NODE_TIMEOUT).await;
     let progress = client.nodes.progress(digest, NODE_TIMEOUT).await;
     let progress = progress.unwrap_or_default();
     let observation =
-        Observation { intent, surroundings: surroundings.as_ref(), progress: &progress, floors: None, now: 0 };
+        IntentObservation { intent, context: context.as_ref(), progress: &progress, floors: None, now: 0 };
     match observation.cause() {
-        Some(cause) if cause.prospect == Prospect::Over && progress.stage == UNDECIDED_STAGE => Err(cause.failure()),
+        Some(cause) if cause.prospect == CommitProspect::Over && progress.stage == UNDECIDED_STAGE => {
+            Err(cause.failure())
+        }
         _ if progress.stage != UNDECIDED_STAGE && is_voided(client, digest).await => {
-            Err(Cause::of_refusal(Refusal::EpochFenced).failure())
+            Err(RefusalCause::of_refusal(Refusal::EpochFenced).failure())
         }
         _ => Ok(()),
     }
@@ -337,17 +339,23 @@ async fn is_voided(client: &Client, intent: IntentDigest) -> bool {
 ///
 /// Both a change of the organism and a stop begin a new epoch, which voids the proposal. Comparing these values with
 /// later ones shows which of the two has happened.
-pub struct Circumstances {
+pub struct ProposalBaseline {
     epoch: AutonomyEpoch,
-    /// The number of the latest latch, the number of the root's acts, and the stops in force.
-    stops: (LatchNumber, u64, Vec<Ground>),
+    latest_latch: LatchNumber,
+    root_acts: u64,
+    stops: Vec<Ground>,
 }
 
-impl Circumstances {
-    /// The circumstances under these rules.
-    pub async fn of(client: &Client, rules: &InForce) -> Result<Circumstances, Failure> {
-        let latch = client.signed_status().await?.record().latch_epoch;
-        Ok(Circumstances { epoch: rules.epoch.autonomy_epoch, stops: (latch, rules.root_acts, rules.grounds.clone()) })
+impl ProposalBaseline {
+    /// The baseline under these rules.
+    pub async fn of(client: &Client, rules: &InForce) -> Result<ProposalBaseline, Failure> {
+        let latest_latch = client.signed_status().await?.record().latch_epoch;
+        Ok(ProposalBaseline {
+            epoch: rules.epoch.autonomy_epoch,
+            latest_latch,
+            root_acts: rules.root_acts,
+            stops: rules.stops.clone(),
+        })
     }
 
     /// Whether the caller may propose again, because its proposal has failed only due to a change of the organism.
@@ -366,7 +374,9 @@ impl Circumstances {
                 return false;
             };
             if rules.epoch.autonomy_epoch > self.epoch {
-                return Circumstances::of(client, &rules).await.is_ok_and(|now| now.stops == self.stops);
+                return ProposalBaseline::of(client, &rules).await.is_ok_and(|now| {
+                    now.latest_latch == self.latest_latch && now.root_acts == self.root_acts && now.stops == self.stops
+                });
             }
             client.nodes.prefer_next_node();
         }
@@ -380,7 +390,7 @@ mod tests {
 
     #[test]
     fn a_refusal_says_its_cause_once_and_the_journal_can_store_it() {
-        let text = Cause::of_refusal(Refusal::Frozen).failure().text;
+        let text = RefusalCause::of_refusal(Refusal::Frozen).failure().text;
         assert_eq!(text, "refused: frozen: a RED or another stop covers this intent");
         assert_eq!(reported::cause_in(&text), Some(FailureCause::Stopped));
         assert_eq!(reported::refusal_in(&text), Some(Refusal::Frozen));
@@ -388,7 +398,7 @@ mod tests {
 
     #[test]
     fn the_cause_and_not_the_text_tells_an_outage() {
-        let outage = Cause::new(Refusal::InsufficientQuorum, FailureCause::VerifiersOffline).failure();
+        let outage = RefusalCause::new(Refusal::InsufficientQuorum, FailureCause::VerifiersOffline).failure();
         assert!(Failure { text: "other words".to_owned(), ..outage.clone() }.is_caused_by_outage());
         // A person's reason for a decline, or the log of a check, can quote such a text.
         assert!(!Failure::new(ExitCode::Refused, outage.text).is_caused_by_outage());

@@ -1,4 +1,4 @@
-//! Fetches a stored (*frozen*) intent by its digest, and verifies the receipt of the leaf that has stored it.
+//! Fetches a frozen intent by its digest, and verifies the receipt of the leaf that has stored it.
 
 use redlatch_base::exit::ExitCode;
 use redlatch_journal::IndexKey;

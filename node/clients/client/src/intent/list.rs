@@ -1,4 +1,4 @@
-//! `redlatch intent list`: the *live* intents, which have not ended yet, and which of them wait for persons.
+//! `redlatch intent list`: the intents that have not ended yet, and which of them wait for persons.
 //!
 //! The list comes from one node, and is not verified. `redlatch approve` verifies an intent before a person decides.
 
@@ -9,7 +9,7 @@ use redlatch_types::time::rfc3339;
 use crate::answer::{LiveIntent, LiveIntents};
 use crate::client::Client;
 use crate::failure::Failure;
-use crate::follow_up::{WithFollowUp, FollowUp};
+use crate::follow_up::{FollowUp, WithFollowUp};
 
 impl Client {
     /// The intents that are not over, the latest first.
@@ -22,21 +22,21 @@ impl Client {
     }
 }
 
-fn live_intent(it: v1::LiveIntent) -> LiveIntent {
+fn live_intent(live: v1::LiveIntent) -> LiveIntent {
     LiveIntent {
-        intent: hex::encode(&it.intent_digest),
-        stage: it.stage,
-        decided_by: it.variant,
-        action: it.action,
-        change: it.change,
-        resource: it.resource,
-        proposer: it.proposer,
-        risk: it.risk,
-        approvers: it.approvers,
-        required: it.required,
-        decliners: it.decliners,
-        awaited: it.awaited.unwrap_or_default().persons,
-        expires_at: rfc3339(it.expires_at_ms),
+        intent: hex::encode(&live.intent_digest),
+        stage: live.stage,
+        decided_by: live.variant,
+        action: live.action,
+        change: live.change,
+        resource: live.resource,
+        proposer: live.proposer,
+        risk: live.risk,
+        approvers: live.approvers,
+        required: live.required,
+        decliners: live.decliners,
+        awaited: live.awaited.unwrap_or_default().persons,
+        expires_at: rfc3339(live.expires_at_ms),
     }
 }
 

@@ -1,9 +1,6 @@
-//! Collects what persons and verifiers say against an intent, while a command waits for its decision.
+//! Collects persons' declines and verifiers' rejecting findings, while a command waits for the decision on an intent.
 //!
-//! An *objection* is a person's decline, or a rejecting *finding*: what one evaluator of a verifier says about the
-//! intent.
-//! Agents and workers read only the failure with which the command ends, so the objections are appended to that
-//! failure.
+//! Agents and workers read only the failure with which the command ends, so these objections are appended to it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -31,8 +28,10 @@ impl Objections {
     /// Adds the rejecting findings from the verifiers' votes, and from their advice on an intent that persons decide.
     pub(super) fn add_findings(&mut self, progress: &v1::ProgressResponse) {
         self.votes.clone_from(&progress.votes);
-        let votes = progress.votes.iter().map(|it| (&it.verifier, &it.findings));
-        for (verifier, findings) in votes.chain(progress.advice.iter().map(|it| (&it.verifier, &it.findings))) {
+        let votes = progress.votes.iter().map(|vote| (&vote.verifier, &vote.findings));
+        for (verifier, findings) in
+            votes.chain(progress.advice.iter().map(|advice| (&advice.verifier, &advice.findings)))
+        {
             for finding in findings.iter().filter(|it| it.verdict != "APPROVE") {
                 for sentence in &finding.sentences {
                     let verifiers = self.findings.entry(format!("{}: {sentence}", finding.evaluator)).or_default();
@@ -44,7 +43,7 @@ impl Objections {
 
     /// Whether a verifier has rejected, but its findings have not arrived.
     pub(crate) fn lacks_findings(&self) -> bool {
-        self.votes.iter().any(|it| it.verdict == VoteVerdict::Reject.word() && it.findings.is_empty())
+        self.votes.iter().any(|vote| vote.verdict == VoteVerdict::Reject.word() && vote.findings.is_empty())
     }
 
     /// If only its size keeps the change from being approved, returns the sentence that names the exceeded limit.
@@ -56,7 +55,7 @@ impl Objections {
             finding.is_only_too_large || (intent_level.is_none() && marks_only_too_large(&finding.sentences))
         };
         let accepts_content = |vote: &&v1::ProgressVote| {
-            let mut against = vote.findings.iter().filter(|it| it.verdict != VoteVerdict::Approve.word());
+            let mut against = vote.findings.iter().filter(|finding| finding.verdict != VoteVerdict::Approve.word());
             let objects_only_to_size = !vote.findings.is_empty() && against.all(|it| is_size(&it));
             vote.verdict == VoteVerdict::Approve.word() || objects_only_to_size
         };
@@ -67,7 +66,7 @@ impl Objections {
 
     /// Appends one line for each objection to the failure's text.
     pub(crate) fn explain(&self, mut failure: Failure) -> Failure {
-        failure.text.extend(self.declines.iter().map(|it| format!("\n  {}", escape::line(it))));
+        failure.text.extend(self.declines.iter().map(|decline| format!("\n  {}", escape::line(decline))));
         self.explain_findings(failure)
     }
 

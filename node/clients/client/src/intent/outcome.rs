@@ -1,7 +1,7 @@
 //! Derives the outcome of an intent from the journal's last leaf about it, for `redlatch intent show`.
 //!
 //! Each outcome has a stable word for programs, a sentence for people, and often a next step for the reader. An intent
-//! that succeeds is frozen (stored), authorized (decided), prepared and committed. Then its executor claims the effect
+//! that succeeds is frozen, authorized, prepared and committed. Then its executor claims the effect
 //! and reports the result, or the journal itself puts a change to the organism into force.
 
 use redlatch_gate::rules::binding::call_of;
@@ -14,7 +14,7 @@ use redlatch_types::records::{
 use redlatch_types::time::rfc3339;
 use redlatch_types::{Bytes, Canonical, IntentDigest, Refusal, TransactionId};
 
-use super::cause::Cause;
+use super::cause::RefusalCause;
 use super::report::IntentFacts;
 use super::request_end::{REPLACED, describe_end};
 use crate::authenticator;
@@ -84,8 +84,8 @@ impl IntentOutcome {
             }
             Event::Declined(_, person, reason) => IntentOutcome::Declined(declined_by(person, reason)),
             // The landing queue has ended this intent. Either its request has ended, or it goes on with another intent.
-            Event::Queue(it, _) => {
-                it.end().map_or(IntentOutcome::Withdrawn(REPLACED.to_owned()), IntentOutcome::of_request)
+            Event::Queue(queued, _) => {
+                queued.end().map_or(IntentOutcome::Withdrawn(REPLACED.to_owned()), IntentOutcome::of_request)
             }
             Event::Voided(..) => IntentOutcome::Voided,
             Event::EffectClaimed(..) => IntentOutcome::Claimed,
@@ -143,13 +143,13 @@ impl IntentOutcome {
     }
 
     /// The sentence for people. `cause` is why the intent has not committed, as the nodes report it.
-    pub(super) fn summary(&self, intent: &Intent, cause: Option<&Cause>) -> String {
+    pub(super) fn summary(&self, intent: &Intent, cause: Option<&RefusalCause>) -> String {
         // Without an executor, the journal itself carries out the change.
         let executor = intent.executor_subject_id.as_ref();
         let executor = executor.map_or("the journal", |it| it.as_str());
         let resource = intent.payload.resource();
         let why = |refusal| explanation(refusal, cause);
-        let current_refusal = cause.and_then(Cause::refusal);
+        let current_refusal = cause.and_then(RefusalCause::refusal);
         match self {
             IntentOutcome::Undecided => match current_refusal {
                 Some(refusal) => format!("not decided yet, because of {}", why(refusal)),
@@ -181,7 +181,7 @@ impl IntentOutcome {
             }
             IntentOutcome::Claimed => format!("committed; {executor} is carrying it out"),
             IntentOutcome::Withheld => "committed, but a stop came first: it was not carried out".to_owned(),
-            IntentOutcome::Ended(outcome, head) => ended(*outcome, head, executor, &resource),
+            IntentOutcome::Ended(outcome, head) => describe_report(*outcome, head, executor, &resource),
             IntentOutcome::Undoing(None) => {
                 format!("a stop came after the effect; {executor} must undo it")
             }
@@ -200,12 +200,12 @@ impl IntentOutcome {
         &self,
         facts: &IntentFacts,
         transaction: Option<&TransactionId>,
-        cause: Option<&Cause>,
+        cause: Option<&RefusalCause>,
     ) -> Option<String> {
         let digest = &facts.digest;
         let intent = &facts.intent;
-        let hint = |refusal: Refusal| Cause::of_refusal(refusal).hint().map(str::to_owned);
-        let cause_hint = cause.and_then(Cause::hint);
+        let hint = |refusal: Refusal| RefusalCause::of_refusal(refusal).hint().map(str::to_owned);
+        let cause_hint = cause.and_then(RefusalCause::hint);
         let by_persons = intent.required_authority_variant == AuthorityVariant::Human;
         match self {
             IntentOutcome::Spent(by) => Some(format!("redlatch intent show {by}")),
@@ -253,8 +253,8 @@ impl IntentOutcome {
     }
 }
 
-/// What an executor has reported.
-fn ended(outcome: OutcomeKind, head: &Bytes, executor: &str, resource: &ResourceRef) -> String {
+/// Says what an executor has reported.
+fn describe_report(outcome: OutcomeKind, head: &Bytes, executor: &str, resource: &ResourceRef) -> String {
     let head = summary::head(head);
     match outcome {
         OutcomeKind::Done => format!("{resource} is at {head}"),
@@ -285,7 +285,7 @@ pub(super) fn rollback<'a>(events: impl IntoIterator<Item = &'a Event>) -> Optio
 }
 
 /// The code of a refusal, its meaning, and its cause if that is known.
-fn explanation(refusal: Refusal, cause: Option<&Cause>) -> String {
+fn explanation(refusal: Refusal, cause: Option<&RefusalCause>) -> String {
     let meaning = format!("{}: {}", refusal.code(), clause(refusal.what()));
     match cause.filter(|it| !it.what.is_empty()) {
         Some(cause) => format!("{meaning}; cause: {}", cause.what),

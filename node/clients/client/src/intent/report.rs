@@ -7,7 +7,7 @@
 //! ```
 //!
 //! If the intent is decided, the decision is read from its leaf, and a receipt proves that leaf. Before that, only the
-//! leader knows the *progress* of the decision (the sentinel's verdict, the votes and some notes), and its report
+//! leader knows the progress of the decision (the sentinel's verdict, the votes and some notes), and its report
 //! cannot be verified. The output says whether the decision is proven.
 
 use futures::future::join_all;
@@ -22,10 +22,10 @@ use redlatch_types::records::{Intent, NoteKind, OrganismKind, QuorumDecision, Se
 use redlatch_types::time::rfc3339;
 use redlatch_types::{Canonical, IntentDigest, Refusal};
 
-use super::cause::{Cause, NODE_TIMEOUT, Observation, Prospect, Surroundings, UNDECIDED_STAGE};
+use super::cause::{CommitProspect, IntentContext, IntentObservation, NODE_TIMEOUT, RefusalCause, UNDECIDED_STAGE};
 use super::outcome::{self, IntentOutcome};
 use super::{stopped, votes};
-use crate::answer::{VerifierAdvice, Decimal, DecisionView, IntentLeaf, IntentReport, LeafView, SentinelVerdictView};
+use crate::answer::{Decimal, DecisionView, IntentLeaf, IntentReport, LeafView, SentinelVerdictView, VerifierAdvice};
 use crate::client::Client;
 use crate::describe;
 use crate::escape;
@@ -50,7 +50,7 @@ pub(super) struct IntentFacts {
     /// Progress of the decision, from the node that knows most.
     progress: v1::ProgressResponse,
     /// The current rules and the resource. `None` if no node reports them.
-    pub(super) surroundings: Option<Surroundings>,
+    pub(super) context: Option<IntentContext>,
     /// How many approvals, from how many failure domains, the verifiers' decision needs.
     floors: Option<Floors>,
     /// Set if the intent is committed, but its effect can never be claimed: the refusal that a claim would get.
@@ -98,7 +98,7 @@ const EARLIER_NOTE: &str = "earlier: ";
 /// The notes that begin with the prefix `kind`, without that prefix.
 fn notes(progress: &v1::ProgressResponse, kind: &str) -> Vec<String> {
     let notes = progress.notes.iter();
-    notes.filter_map(|it| Some(it.strip_prefix(kind)?.to_owned())).collect()
+    notes.filter_map(|note| Some(note.strip_prefix(kind)?.to_owned())).collect()
 }
 
 async fn fetch_facts(client: &Client, digest: IntentDigest) -> Result<IntentFacts, Failure> {
@@ -115,7 +115,7 @@ async fn fetch_facts(client: &Client, digest: IntentDigest) -> Result<IntentFact
         steps.extend(fetch_leaf(client, IndexKey::Effect(order)).await?);
     }
     steps.sort_by_key(|it| it.position);
-    let frozen = steps.iter().find_map(|it| match &it.event {
+    let frozen = steps.iter().find_map(|step| match &step.event {
         Event::Frozen(of, _, intent, _) if *of == digest => Some((**intent).clone()),
         _ => None,
     });
@@ -123,7 +123,7 @@ async fn fetch_facts(client: &Client, digest: IntentDigest) -> Result<IntentFact
         let text = format!("the journal has no intent {digest}");
         return Err(Failure::new(ExitCode::Error, text).hint("redlatch journal tail lists the latest intents"));
     };
-    let surroundings = Surroundings::fetch(client, &intent, NODE_TIMEOUT).await;
+    let context = IntentContext::fetch(client, &intent, NODE_TIMEOUT).await;
     let claim_refusal = match steps.last().map(|it| &it.event) {
         Some(Event::Committed(_)) if intent.action.is_external() => {
             stopped::fetch_claim_refusal(client, digest, intent.autonomy_epoch).await
@@ -135,8 +135,8 @@ async fn fetch_facts(client: &Client, digest: IntentDigest) -> Result<IntentFact
         kind: client.genesis.kind,
         digest,
         progress: fetch_progress(client, digest).await,
-        floors: surroundings.as_ref().and_then(|it| it.floors(&intent)),
-        surroundings,
+        floors: context.as_ref().and_then(|it| it.floors(&intent)),
+        context,
         // Without a status, no intent counts as expired.
         now: client.signed_status().await.map_or(0, |status| status.record().state_time),
         intent,
@@ -178,19 +178,19 @@ async fn fetch_progress(client: &Client, digest: IntentDigest) -> v1::ProgressRe
         node.progress(digest, NODE_TIMEOUT).await.ok()
     });
     let answers = join_all(questions).await.into_iter().flatten();
-    let known_votes = |it: &v1::ProgressResponse| {
-        let votes = it.votes.iter().filter(|vote| vote.state != "silent");
+    let known_votes = |progress: &v1::ProgressResponse| {
+        let votes = progress.votes.iter().filter(|vote| vote.state != "silent");
         let votes = votes.count();
-        let advice = it.advice.len();
-        (votes, it.votes.len(), advice, it.notes.len())
+        let advice = progress.advice.len();
+        (votes, progress.votes.len(), advice, progress.notes.len())
     };
     answers.max_by_key(known_votes).unwrap_or_default()
 }
 
 /// If the intent is a committed change whose activation time is still ahead, returns the summary for that case.
-fn delay(facts: &IntentFacts, outcome: &IntentOutcome) -> Option<String> {
+fn summary_of_delay(facts: &IntentFacts, outcome: &IntentOutcome) -> Option<String> {
     let begins_at = facts.intent.payload.activates_at();
-    let void = facts.surroundings.as_ref().and_then(|it| it.void_reason(&facts.intent));
+    let void = facts.context.as_ref().and_then(|it| it.void_reason(&facts.intent));
     let is_delayed = matches!(outcome, IntentOutcome::Committed(_)) && begins_at > facts.now;
     is_delayed.then(|| match void {
         Some(Refusal::Frozen | Refusal::EpochFenced) => {
@@ -204,20 +204,15 @@ fn delay(facts: &IntentFacts, outcome: &IntentOutcome) -> Option<String> {
 fn report(facts: &IntentFacts) -> IntentReport {
     let intent = &facts.intent;
     let progress = &facts.progress;
-    let observation = Observation {
-        intent,
-        surroundings: facts.surroundings.as_ref(),
-        progress,
-        floors: facts.floors,
-        now: facts.now,
-    };
+    let observation =
+        IntentObservation { intent, context: facts.context.as_ref(), progress, floors: facts.floors, now: facts.now };
     let cause = observation.cause();
     let intent_outcome = outcome_of(facts, cause.as_ref());
     // Keep the cause only before PREPARE. From then on, refusals of earlier attempts do not matter.
     let awaits_prepare = intent_outcome == IntentOutcome::Authorized;
     let cause = cause.filter(|_| intent_outcome.is_undecided() || awaits_prepare);
     let cause = cause.as_ref();
-    let decision = decision(facts, cause.and_then(Cause::refusal));
+    let decision = decision(facts, cause.and_then(RefusalCause::refusal));
     // The sentinel's WITHHELD ends the ballot before the verifiers can answer, so their votes are not listed as
     // missing.
     let is_withheld = progress.verdict == Verdict::Withheld.word();
@@ -226,18 +221,18 @@ fn report(facts: &IntentFacts) -> IntentReport {
     } else {
         Vec::new()
     };
-    let offline = votes::needed_back(facts.floors, &decision.votes);
-    let is_outage = cause.is_some_and(Cause::is_outage_of_verifiers);
+    let offline = votes::offline_but_needed(facts.floors, &decision.votes);
+    let is_outage = cause.is_some_and(RefusalCause::is_outage_of_verifiers);
     let transaction = outcome::transaction(facts.steps.iter().map(|it| &it.event));
-    let leaves = facts.steps.iter().map(|it| IntentLeaf {
-        proven: it.proven,
-        leaf: LeafView { position: Decimal(it.position), event_view: describe::event_view(&it.event) },
+    let leaves = facts.steps.iter().map(|step| IntentLeaf {
+        proven: step.proven,
+        leaf: LeafView { position: Decimal(step.position), event_view: describe::event_view(&step.event) },
     });
     let executor = intent.executor_subject_id.as_ref();
     IntentReport {
         intent: facts.digest.to_string(),
         state: intent_outcome.word().to_owned(),
-        summary: delay(facts, &intent_outcome).unwrap_or_else(|| intent_outcome.summary(intent, cause)),
+        summary: summary_of_delay(facts, &intent_outcome).unwrap_or_else(|| intent_outcome.summary(intent, cause)),
         action: intent.action.to_string(),
         change: summary::what(&intent.payload),
         resource: intent.payload.resource().to_string(),
@@ -258,11 +253,11 @@ fn report(facts: &IntentFacts) -> IntentReport {
 }
 
 /// What has become of the intent so far.
-fn outcome_of(facts: &IntentFacts, cause: Option<&Cause>) -> IntentOutcome {
+fn outcome_of(facts: &IntentFacts, cause: Option<&RefusalCause>) -> IntentOutcome {
     let Some(last) = facts.steps.last() else { return IntentOutcome::Undecided };
     let rollback = outcome::rollback(facts.steps.iter().map(|it| &it.event));
-    let final_cause = cause.filter(|it| it.prospect != Prospect::Waiting);
-    let final_refusal = final_cause.and_then(Cause::refusal);
+    let final_cause = cause.filter(|cause| cause.prospect != CommitProspect::Waiting);
+    let final_refusal = final_cause.and_then(RefusalCause::refusal);
     match facts.claim_refusal {
         Some(Refusal::EpochFenced) => IntentOutcome::Voided,
         Some(_) => IntentOutcome::Withheld,
@@ -279,12 +274,12 @@ fn decision(facts: &IntentFacts, refusal: Option<Refusal>) -> DecisionView {
     let progress = &facts.progress;
     let earlier_decline = facts.intent.declined.iter();
     let earlier_decline = earlier_decline.map(|it| format!("persons decide: {it}"));
-    let noted = facts.intent.notes().into_iter().map(|(name, it)| match it.kind {
-        NoteKind::FailedTry => format!("check {name} has {it}"),
-        NoteKind::Owners => format!("owners in {name} decide: {it}"),
-        NoteKind::Repeat => it.to_string(),
-        NoteKind::TooLarge | NoteKind::NotRun => format!("persons decide: {it}"),
-        _ => format!("persons decide: check {name}: {it}"),
+    let noted = facts.intent.notes().into_iter().map(|(name, note)| match note.kind {
+        NoteKind::FailedTry => format!("check {name} has {note}"),
+        NoteKind::Owners => format!("owners in {name} decide: {note}"),
+        NoteKind::Repeat => note.to_string(),
+        NoteKind::TooLarge | NoteKind::NotRun => format!("persons decide: {note}"),
+        _ => format!("persons decide: check {name}: {note}"),
     });
     let reported = DecisionView {
         decided_by: facts.intent.required_authority_variant.to_string(),
@@ -307,7 +302,12 @@ fn decision(facts: &IntentFacts, refusal: Option<Refusal>) -> DecisionView {
 }
 
 /// The decision as recorded in its leaf. `reported` has the fields that the leaf does not contain.
-fn decision_of_leaf(body: &Authorized, proven: bool, votes: &[v1::ProgressVote], reported: DecisionView) -> DecisionView {
+fn decision_of_leaf(
+    body: &Authorized,
+    proven: bool,
+    votes: &[v1::ProgressVote],
+    reported: DecisionView,
+) -> DecisionView {
     let green = SentinelVerdict::from_canonical(&body.green.body.0);
     let green = green.is_ok_and(|it| it.verdict == Verdict::Green);
     let mut decision = DecisionView {

@@ -10,7 +10,7 @@ use redlatch_types::Canonical;
 use redlatch_types::Refusal;
 use redlatch_types::records::{EndedRequest, GateReceipt, RequestEnd};
 
-use super::cause::Cause;
+use super::cause::RefusalCause;
 use crate::clone::without_login;
 use crate::escape::{self, shell_word};
 use crate::failure::{Failure, FailureCause, refused};
@@ -26,9 +26,9 @@ const ALREADY_CONTAINED: &str = "the branch has the change already";
 /// the agent has a grant, or persons are asked.
 pub(crate) fn freeze_failure(refusal: Refusal, for_mission: bool, has_authority: bool) -> Failure {
     let hint = match refusal {
-        Refusal::StaleHead => return Cause::new(refusal, FailureCause::BranchMoved).failure(),
+        Refusal::StaleHead => return RefusalCause::new(refusal, FailureCause::BranchMoved).failure(),
         Refusal::CheckMissing => {
-            return Cause::over(Refusal::EpochFenced, "the checks or their runners have changed")
+            return RefusalCause::over(Refusal::EpochFenced, "the checks or their runners have changed")
                 .failure()
                 .hint("run redlatch land again");
         }
@@ -36,7 +36,7 @@ pub(crate) fn freeze_failure(refusal: Refusal, for_mission: bool, has_authority:
             "a stop covers a mission of yours that lands on this branch, or you: redlatch red show names the cause"
         }
         Refusal::Unauthorized if !has_authority => {
-            let failure = Cause::over(refusal, "no grant lets you land this alone").failure();
+            let failure = RefusalCause::over(refusal, "no grant lets you land this alone").failure();
             return failure.caused_by(FailureCause::NoGrant).hint(
                 "add --ask, and a person decides. To land alone, you need redlatch propose grant restore (after a \
                  stop) or redlatch propose grant promote",
@@ -75,15 +75,18 @@ pub fn describe_end(end: &EndedRequest) -> String {
         });
         Vec::from_iter(remarks.map(|line| escape::line(&line))).join("\n  ")
     };
-    let receipt = end.receipt.as_ref().and_then(|it| GateReceipt::from_canonical(&it.body.0).ok());
+    let receipt = end.receipt.as_ref().and_then(|signed| GateReceipt::from_canonical(&signed.body.0).ok());
     match (end.cause, receipt) {
         (RequestEnd::Landed, _) => "the change has landed".to_owned(),
         (RequestEnd::Withdrawn, _) => lines("withdrawn"),
         (RequestEnd::Removed, _) => lines("taken out of the queue"),
         (RequestEnd::SentBack, _) => lines("declined"),
         (RequestEnd::Conflict | RequestEnd::Refused, _) if !end.remarks.is_empty() => lines(""),
-        (RequestEnd::CheckFailed, Some(it)) => {
-            format!("check {} has failed: redlatch check log {}", it.gate_id, it.verdict_and_findings.log_digest)
+        (RequestEnd::CheckFailed, Some(receipt)) => {
+            format!(
+                "check {} has failed: redlatch check log {}",
+                receipt.gate_id, receipt.verdict_and_findings.log_digest
+            )
         }
         (RequestEnd::Stopped, _) => "a stop has ended the request".to_owned(),
         (RequestEnd::Revoked, _) => {
@@ -113,7 +116,7 @@ pub(crate) fn end_failure(end: &EndedRequest) -> Failure {
             failure.hint("fetch the branch, run git rebase on it, resolve the conflicts, run git rebase --continue, and run redlatch land again")
         }
         (RequestEnd::Empty, _) => already_contained(),
-        (RequestEnd::Stopped, Some(stop)) => Cause::of_refusal(stop).failure(),
+        (RequestEnd::Stopped, Some(stop)) => RefusalCause::of_refusal(stop).failure(),
         (RequestEnd::Removed, _) => {
             failure.hint("if the change is still wanted, run redlatch land again; persons may decide it")
         }
@@ -122,10 +125,10 @@ pub(crate) fn end_failure(end: &EndedRequest) -> Failure {
     }
 }
 
-/// The failure for a change that has landed, but whose commit is not the head of the branch.
+/// The failure for a change that has landed, but whose commit is not the tip of the branch.
 pub(crate) fn already_contained() -> Failure {
-    let cause = Cause::new(Refusal::UnlandableCandidate, FailureCause::AlreadyLanded);
-    Cause { what: ALREADY_CONTAINED.to_owned(), ..cause }.failure()
+    let cause = RefusalCause::new(Refusal::UnlandableCandidate, FailureCause::AlreadyLanded);
+    RefusalCause { what: ALREADY_CONTAINED.to_owned(), ..cause }.failure()
 }
 
 /// Says how to resolve a conflict with a branch of the gated repository at `address`. If `address` is a relative path,

@@ -1,8 +1,8 @@
 //! Describes the verifiers' votes on an intent, and what its decision still needs, for `redlatch intent show`.
 //!
-//! Once an intent is decided, its votes are read from the decision's leaf. A vote's *findings* are what the verifier's
-//! evaluators have said. The leaf has only their digest, so a node supplies the findings, and they are shown only if
-//! they match that digest. Everything else is what a node reports, and is not verified.
+//! Once an intent is decided, its votes are read from the decision's leaf. The leaf has only the digest of a vote's
+//! findings, so a node supplies them, and they are shown only if they match that digest. Everything else is what a node
+//! reports, and is not verified.
 
 use redlatch_ballot::missing::MissingApprovals;
 use redlatch_ballot::tally::Floors;
@@ -10,7 +10,7 @@ use redlatch_proto::v1;
 use redlatch_types::records::{CountedVote, EvaluatorFinding, EvaluatorFindings, QuorumDecision, Text, VoteVerdict};
 use redlatch_types::{FailureDomain, IntentDigest, VerifierId};
 
-use crate::answer::{VerifierAdvice, FindingsView, VoteView};
+use crate::answer::{FindingsView, VerifierAdvice, VoteView};
 
 /// State of a vote that neither a node nor the decision mentions.
 const ABSENT: &str = "absent";
@@ -31,7 +31,7 @@ pub(super) fn of_decision(decision: &QuorumDecision, reported: &[v1::ProgressVot
 }
 
 fn of_counted(intent: &IntentDigest, vote: &CountedVote, reported: Option<&v1::ProgressVote>) -> VoteView {
-    let findings = reported.filter(|it| are_findings_of(intent, vote, &it.findings));
+    let findings = reported.filter(|reported| are_findings_of(intent, vote, &reported.findings));
     VoteView {
         verifier: vote.verifier_id.to_string(),
         failure_domain: vote.failure_domain.to_string(),
@@ -44,13 +44,13 @@ fn of_counted(intent: &IntentDigest, vote: &CountedVote, reported: Option<&v1::P
 
 /// Whether the digest in the vote matches these findings.
 fn are_findings_of(intent: &IntentDigest, vote: &CountedVote, reported: &[v1::ProgressFinding]) -> bool {
-    let finding = |it: &v1::ProgressFinding| {
-        let sentences = it.sentences.iter().map(|sentence| Text::new(sentence).ok());
+    let finding = |finding: &v1::ProgressFinding| {
+        let sentences = finding.sentences.iter().map(|sentence| Text::new(sentence).ok());
         Some(EvaluatorFinding {
-            evaluator: it.evaluator.parse().ok()?,
-            verdict: it.verdict.parse().ok()?,
+            evaluator: finding.evaluator.parse().ok()?,
+            verdict: finding.verdict.parse().ok()?,
             sentences: sentences.collect::<Option<_>>()?,
-            is_only_too_large: it.is_only_too_large,
+            is_only_too_large: finding.is_only_too_large,
         })
     };
     let findings = reported.iter().map(finding).collect::<Option<Vec<_>>>();
@@ -86,10 +86,10 @@ pub(super) fn of_node(reported: &v1::ProgressVote) -> VoteView {
 
 /// Findings as a node reports them.
 pub(super) fn findings_of_node(reported: &[v1::ProgressFinding]) -> Vec<FindingsView> {
-    let finding = |it: &v1::ProgressFinding| FindingsView {
-        evaluator: it.evaluator.clone(),
-        verdict: it.verdict.clone(),
-        sentences: it.sentences.clone(),
+    let finding = |finding: &v1::ProgressFinding| FindingsView {
+        evaluator: finding.evaluator.clone(),
+        verdict: finding.verdict.clone(),
+        sentences: finding.sentences.clone(),
     };
     reported.iter().map(finding).collect()
 }
@@ -98,7 +98,7 @@ pub(super) fn findings_of_node(reported: &[v1::ProgressFinding]) -> Vec<Findings
 /// that does not approve. Empty if no node reports a ballot.
 pub(super) fn missing(floors: Option<Floors>, votes: &[VoteView]) -> Vec<String> {
     let not_approving = votes.iter().filter(|it| !approves(it));
-    let not_approving = not_approving.map(|it| format!("{} {}", it.verifier, reason(it)));
+    let not_approving = not_approving.map(|vote| format!("{} {}", vote.verifier, reason(vote)));
     let approvals = floors.filter(|_| !votes.is_empty());
     let approvals = approvals.map(|floors| approvals_of(floors, votes));
     approvals.into_iter().chain(not_approving).collect()
@@ -109,7 +109,7 @@ fn approvals_of(floors: Floors, votes: &[VoteView]) -> String {
     let approving: Vec<(VerifierId, FailureDomain)> = votes
         .iter()
         .filter(|it| approves(it))
-        .filter_map(|it| Some((it.verifier.parse().ok()?, it.failure_domain.parse().ok()?)))
+        .filter_map(|vote| Some((vote.verifier.parse().ok()?, vote.failure_domain.parse().ok()?)))
         .collect();
     let missing = MissingApprovals::of(floors, approving.iter().map(|(name, domain)| (name, domain)));
     let approvals = floors.threshold - missing.approvals;
@@ -123,14 +123,14 @@ fn approvals_of(floors: Floors, votes: &[VoteView]) -> String {
 }
 
 /// Offline verifiers that could still complete the quorum. Empty if rejections already rule it out.
-pub(super) fn needed_back(floors: Option<Floors>, votes: &[VoteView]) -> Vec<&str> {
-    let rejections = votes.iter().filter(|it| it.verdict.is_some() && !approves(it));
+pub(super) fn offline_but_needed(floors: Option<Floors>, votes: &[VoteView]) -> Vec<&str> {
+    let rejections = votes.iter().filter(|vote| vote.verdict.is_some() && !approves(vote));
     let possible_approvals = votes.len().saturating_sub(rejections.count()) as u64;
     let is_quorum_possible = floors.is_some_and(|floors| possible_approvals >= floors.threshold);
     if !is_quorum_possible {
         return Vec::new();
     }
-    let offline = votes.iter().filter(|it| matches!(it.state.as_str(), "silent" | "not_ready"));
+    let offline = votes.iter().filter(|vote| matches!(vote.state.as_str(), "silent" | "not_ready"));
     offline.map(|it| it.verifier.as_str()).collect()
 }
 
@@ -155,11 +155,11 @@ fn reason(vote: &VoteView) -> String {
 
 /// The advice as a node reports it.
 pub(super) fn advice_of_node(reported: &[v1::Advice]) -> Vec<VerifierAdvice> {
-    let advice = reported.iter().map(|it| VerifierAdvice {
-        verifier: it.verifier.clone(),
-        failure_domain: it.failure_domain.clone(),
-        verdict: it.verdict.clone(),
-        findings: findings_of_node(&it.findings),
+    let advice = reported.iter().map(|advice| VerifierAdvice {
+        verifier: advice.verifier.clone(),
+        failure_domain: advice.failure_domain.clone(),
+        verdict: advice.verdict.clone(),
+        findings: findings_of_node(&advice.findings),
     });
     advice.collect()
 }

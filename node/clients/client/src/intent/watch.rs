@@ -1,7 +1,7 @@
-//! Follows one intent in the journal: frozen, authorized (decided), prepared, committed, and then its effect.
+//! Follows one intent in the journal: frozen, authorized, prepared, committed, and then its effect.
 //!
-//! A command that waits for an intent, such as `land` or `approve`, uses a `Watch`. It reads the leaves from the
-//! intent's freeze on, and reports each step to the user. While no leaf arrives, it asks the nodes for the *progress*
+//! A command that waits for an intent, such as `land` or `approve`, uses a `IntentWatch`. It reads the leaves from the
+//! intent's freeze on, and reports each step to the user. While no leaf arrives, it asks the nodes for the progress
 //! of the decision, so that it can give up early if the intent will not commit.
 
 use std::collections::BTreeSet;
@@ -21,9 +21,9 @@ use redlatch_types::time::rfc3339;
 use redlatch_types::{Canonical, IntentDigest, MarkerNumber, Refusal, SubjectId, TransactionId};
 
 use crate::client::request::RequestIdentity;
-use crate::client::{Client, SubjectSigner, Stamp};
+use crate::client::{Client, Stamp, SubjectSigner};
 use crate::failure::{Failure, FailureCause, refused};
-use crate::intent::cause::{Cause, Observation, Prospect, Surroundings};
+use crate::intent::cause::{CommitProspect, IntentContext, IntentObservation, RefusalCause};
 use crate::intent::objections::Objections;
 use crate::intent::request_end::{REPLACED, end_failure};
 use crate::intent::stopped::fetch_claim_refusal;
@@ -46,14 +46,14 @@ pub(crate) enum CommitWait {
     /// The journal shows that the intent was aborted or withdrawn.
     Ended(Failure),
     /// The nodes say that this intent will not commit.
-    Rejected(Cause),
+    Rejected(RefusalCause),
     /// The wait has ended, or the intent has expired. Contains the last known obstacle, if there was any.
-    TimedOut(Option<Cause>),
+    TimedOut(Option<RefusalCause>),
 }
 
 /// How an intent took effect. Each variant has the position of the leaf that shows it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Completion {
+pub(crate) enum IntentCompletion {
     /// The commit marker is written. Its executor carries out the effect.
     Committed(u64),
     /// The change to the organism is in force.
@@ -62,19 +62,21 @@ pub(crate) enum Completion {
     Approved(u64),
 }
 
-impl Completion {
+impl IntentCompletion {
     /// The word in JSON answers.
     pub(crate) fn word(self) -> &'static str {
         match self {
-            Completion::Committed(_) => "committed",
-            Completion::InForce(_) => "in_force",
-            Completion::Approved(_) => "approved",
+            IntentCompletion::Committed(_) => "committed",
+            IntentCompletion::InForce(_) => "in_force",
+            IntentCompletion::Approved(_) => "approved",
         }
     }
 
     /// Position of the leaf.
     pub(crate) fn position(self) -> u64 {
-        let (Completion::Committed(position) | Completion::InForce(position) | Completion::Approved(position)) = self;
+        let (IntentCompletion::Committed(position)
+        | IntentCompletion::InForce(position)
+        | IntentCompletion::Approved(position)) = self;
         position
     }
 }
@@ -90,7 +92,7 @@ pub(crate) struct CommitLeaf {
 }
 
 /// Follows an intent from its freeze on.
-pub(crate) struct Watch<'a> {
+pub(crate) struct IntentWatch<'a> {
     client: &'a Client,
     intent: IntentDigest,
     record: Intent,
@@ -106,9 +108,9 @@ pub(crate) struct Watch<'a> {
     pub(crate) objections: Objections,
 }
 
-impl<'a> Watch<'a> {
+impl<'a> IntentWatch<'a> {
     /// Starts at the leaf that froze the intent.
-    pub(crate) async fn new(client: &'a Client, intent: IntentDigest) -> Result<Watch<'a>, Failure> {
+    pub(crate) async fn new(client: &'a Client, intent: IntentDigest) -> Result<IntentWatch<'a>, Failure> {
         let (next, leaf) = match client.leaf(&IndexKey::Frozen(intent)).await {
             Ok(found) => found,
             Err(CallError::Absent(_)) => return Err(refused(Refusal::UnknownIntent)),
@@ -120,7 +122,7 @@ impl<'a> Watch<'a> {
                 Failure::new(ExitCode::Error, text).hint("install the same version of redlatch as on the nodes")
             );
         };
-        Ok(Watch {
+        Ok(IntentWatch {
             client,
             intent,
             transaction: None,
@@ -199,7 +201,7 @@ impl<'a> Watch<'a> {
                 // No further leaf has arrived, so ask the nodes what the intent is waiting for.
                 None => {
                     cause = self.fetch_cause().await;
-                    if let Some(cause) = cause.take_if(|it| it.prospect != Prospect::Waiting) {
+                    if let Some(cause) = cause.take_if(|cause| cause.prospect != CommitProspect::Waiting) {
                         return Ok(CommitWait::Rejected(cause));
                     }
                     poll = Monotonic::now().plus(PROGRESS_INTERVAL);
@@ -213,7 +215,7 @@ impl<'a> Watch<'a> {
     ///
     /// # Errors
     /// [`Failure`] if the intent was aborted or refused, or if the time is up.
-    pub(crate) async fn await_effect(&mut self, until: Monotonic) -> Result<Completion, Failure> {
+    pub(crate) async fn await_effect(&mut self, until: Monotonic) -> Result<IntentCompletion, Failure> {
         let commit_leaf = match self.await_commit(until).await? {
             CommitWait::Committed(commit_leaf) => commit_leaf,
             CommitWait::Ended(failure) => return Err(failure),
@@ -224,18 +226,18 @@ impl<'a> Watch<'a> {
         // An external effect is left to its executor. Any other change takes effect in the journal, with the leaf
         // `Activated`.
         if self.record.action.is_external() {
-            return Ok(Completion::Committed(commit_leaf.position));
+            return Ok(IntentCompletion::Committed(commit_leaf.position));
         }
         let begins_at = self.record.payload.activates_at();
         if self.record.action == ActionClass::ModeActivate && begins_at > self.now {
             self.client.reporter().notice(format!("the mode begins at {}", rfc3339(begins_at)));
-            return Ok(Completion::Committed(commit_leaf.position));
+            return Ok(IntentCompletion::Committed(commit_leaf.position));
         }
         while let Some((position, event)) = self.next_event(until).await? {
             match event {
                 Event::Activated(id, ..) if id == commit_leaf.transaction => {
                     self.report(position, Step::Activated);
-                    return Ok(Completion::InForce(position));
+                    return Ok(IntentCompletion::InForce(position));
                 }
                 _ => {}
             }
@@ -247,10 +249,14 @@ impl<'a> Watch<'a> {
     ///
     /// # Errors
     /// [`Failure`] if the review has ended, or if the time is up.
-    pub(crate) async fn await_approval(&mut self, person: &SubjectId, until: Monotonic) -> Result<Completion, Failure> {
+    pub(crate) async fn await_approval(
+        &mut self,
+        person: &SubjectId,
+        until: Monotonic,
+    ) -> Result<IntentCompletion, Failure> {
         while let Some((position, event)) = self.next_event(until).await? {
             if matches!(&event, Event::ApprovalRecorded(intent, by, _) if *intent == self.intent && by == person) {
-                return Ok(Completion::Approved(position));
+                return Ok(IntentCompletion::Approved(position));
             }
             self.report_step(position, &event)?;
         }
@@ -261,27 +267,27 @@ impl<'a> Watch<'a> {
     ///
     /// Returns `None` if no obstacle is known, or if no node answers. A missing answer is no error, because success is
     /// always read from the journal's leaves.
-    pub(crate) async fn fetch_cause(&mut self) -> Option<Cause> {
+    pub(crate) async fn fetch_cause(&mut self) -> Option<RefusalCause> {
         let client = self.client;
         let intent = &self.record;
-        let surroundings = Surroundings::fetch(client, intent, PROGRESS_INTERVAL).await;
+        let context = IntentContext::fetch(client, intent, PROGRESS_INTERVAL).await;
         let progress = client.nodes.progress(self.intent, PROGRESS_INTERVAL).await;
         let progress = progress.ok()?;
         self.ballot_time = Duration::from_millis(progress.ballot_ms.min(VERDICT_TTL_MS_MAX));
         self.progress_lines.report_new(client, &progress);
         self.objections.add_findings(&progress);
-        let observation = Observation {
+        let observation = IntentObservation {
             intent,
-            surroundings: surroundings.as_ref(),
+            context: context.as_ref(),
             progress: &progress,
-            floors: surroundings.as_ref().and_then(|it| it.floors(intent)),
+            floors: context.as_ref().and_then(|it| it.floors(intent)),
             now: self.now,
         };
         let mut cause = observation.cause()?;
         // Without the rules, an outage of verifiers looks like their rejection. So keep waiting: a later answer with
         // the rules tells the two apart.
-        if surroundings.is_none() {
-            cause.prospect = Prospect::Waiting;
+        if context.is_none() {
+            cause.prospect = CommitProspect::Waiting;
         }
         Some(cause)
     }
@@ -295,7 +301,7 @@ impl<'a> Watch<'a> {
         let Some(refusal) = fetch_claim_refusal(self.client, self.intent, epoch).await else {
             return Ok(());
         };
-        let mut failure = Cause::of_refusal(refusal).failure();
+        let mut failure = RefusalCause::of_refusal(refusal).failure();
         failure.text += ", and the commit has not landed";
         if let Some(stops) = self.client.describe_stops().await {
             failure.text += &format!(" ({stops})");
@@ -323,7 +329,7 @@ impl<'a> Watch<'a> {
     }
 
     fn report(&self, position: u64, step: Step) {
-        self.client.report(Progress::Step(position, step));
+        self.client.report(Progress::Step { position, step });
     }
 
     /// Reports a leaf of this intent that comes before the commit marker. Fails if the leaf ends the intent.
@@ -352,9 +358,9 @@ impl<'a> Watch<'a> {
             Event::Voided(intent, _) if *intent == self.intent => {
                 return Err(aborted(position, &AbortReason::EpochFenced));
             }
-            Event::Queue(it, _) if it.ended_intents.contains(&self.intent) => {
+            Event::Queue(queued, _) if queued.ended_intents.contains(&self.intent) => {
                 let replaced = || Failure::new(ExitCode::Refused, format!("refused: withdrawn: {REPLACED}"));
-                return Err(it.end().map_or_else(replaced, end_failure));
+                return Err(queued.end().map_or_else(replaced, end_failure));
             }
             Event::DeclineRecorded(intent, person, decline) if *intent == self.intent => {
                 let decline = declined_by(person, &decline.reason);
@@ -441,8 +447,8 @@ pub(crate) fn failure_of_code(code: &str) -> Failure {
     }
 }
 
-fn not_in_time(intent: IntentDigest, cause: Option<Cause>) -> Failure {
-    let reason = cause.map_or_else(String::new, |it| format!(": {} {}", it.code, it.what));
+fn not_in_time(intent: IntentDigest, cause: Option<RefusalCause>) -> Failure {
+    let reason = cause.map_or_else(String::new, |cause| format!(": {} {}", cause.code, cause.what));
     let reason = Text::lossy(reason.trim_end());
     let text = format!("intent {intent} did not take effect in time{reason}");
     Failure::new(ExitCode::Unavailable, text)
@@ -466,7 +472,7 @@ fn aborted(position: u64, reason: &AbortReason) -> Failure {
     let mut failure = match reason {
         AbortReason::Withdrawn => Failure::new(ExitCode::Refused, "refused: withdrawn: the intent was withdrawn")
             .hint("redlatch intent show has the reason; propose the action again if it is still wanted"),
-        _ => Cause::of_refusal(refusal_of(reason)).failure(),
+        _ => RefusalCause::of_refusal(refusal_of(reason)).failure(),
     };
     failure.text += &format!(" (position {position})");
     failure
@@ -490,7 +496,12 @@ pub(crate) fn declined_by(person: &SubjectId, reason: &Text) -> String {
 ///
 /// # Errors
 /// [`ExitCode::Indeterminate`] if the outcome is unknown, or if the intent was committed first.
-pub(crate) async fn withdraw(client: &Client, signer: &SubjectSigner, watch: &Watch<'_>, reason: &str) -> Result<(), Failure> {
+pub(crate) async fn withdraw(
+    client: &Client,
+    signer: &SubjectSigner,
+    watch: &IntentWatch<'_>,
+    reason: &str,
+) -> Result<(), Failure> {
     let intent = watch.intent();
     // Earlier slow answers must not prevent the withdrawal.
     client.restart_deadline();

@@ -1,5 +1,5 @@
-//! Lists the *contents* of a landing: the commits and trees that it *brings* (adds to the branch), the lines that it
-//! changes, and the owner rules that it touches.
+//! Lists the commits and trees that a landing adds to its branch, the lines that it changes, and the owner rules that
+//! it touches.
 //!
 //! The proposer puts this list into the intent, so that the journal can recognise refused work and find the owners. The
 //! git gate does not trust the proposer, and lists the commits, trees and lines again to compare them.
@@ -14,18 +14,25 @@ use redlatch_types::records::{ChangedLines, LandingContents, PathRules};
 
 use crate::git::{Git, GitError, ObjectId};
 
-fn id(text: &str) -> Result<Bytes, GitError> {
+fn parse_id(text: &str) -> Result<Bytes, GitError> {
     hex::decode(text).map(Bytes).map_err(|_| GitError::Unreadable("rev-list"))
 }
 
 /// Whether a change of these paths is within the limits of a verifier's comparison.
 fn verifiers_can_compare(changed: &[String]) -> bool {
-    let is_short = |it: &String| it.len() <= COMPARED_PATH_BYTES_MAX && it.matches('/').count() <= COMPARED_DEPTH_MAX;
+    let is_short =
+        |path: &String| path.len() <= COMPARED_PATH_BYTES_MAX && path.matches('/').count() <= COMPARED_DEPTH_MAX;
     if changed.len() as u64 > LANDING_FILES_MAX || !changed.iter().all(is_short) {
         return false;
     }
     let folders = changed.iter().flat_map(|path| path.match_indices('/').map(|(end, _)| &path[..end]));
     (BTreeSet::from_iter(folders).len() as u64) < COMPARED_FOLDERS_MAX
+}
+
+pub(crate) struct NewestContents {
+    pub(crate) contents: LandingContents,
+    /// Whether the list lacks some ancestors.
+    is_cut: bool,
 }
 
 impl Git {
@@ -39,17 +46,13 @@ impl Git {
 
     /// Like [`Git::contents`], but leaves out the histories of several bases.
     fn contents_above(&self, commit: &ObjectId, bases: &[&ObjectId]) -> Result<LandingContents, GitError> {
-        let (newest, is_cut) = self.newest_contents(commit, bases)?;
+        let NewestContents { contents: newest, is_cut } = self.newest_contents(commit, bases)?;
         Ok(LandingContents { listing: newest.listing.filter(|_| !is_cut), ..newest })
     }
 
     /// Lists the tree of `commit` and its newest ancestors outside the histories of `bases`, at most `ANCESTORS_MAX` of
-    /// them. The second result is true if the list lacks some ancestors.
-    pub(crate) fn newest_contents(
-        &self,
-        commit: &ObjectId,
-        bases: &[&ObjectId],
-    ) -> Result<(LandingContents, bool), GitError> {
+    /// them.
+    pub(crate) fn newest_contents(&self, commit: &ObjectId, bases: &[&ObjectId]) -> Result<NewestContents, GitError> {
         let name = commit.to_string();
         // Ask for two more than the limit: the commit itself, and one extra ancestor that shows whether the list is
         // cut.
@@ -69,25 +72,25 @@ impl Git {
             };
             has_root |= parents.is_empty();
             if *commit_id == name {
-                tree = Some(id(tree_id)?);
+                tree = Some(parse_id(tree_id)?);
             } else {
-                ancestors.extend([id(commit_id)?, id(tree_id)?]);
+                ancestors.extend([parse_id(commit_id)?, parse_id(tree_id)?]);
             }
         }
         let tree = match tree {
             Some(tree) => tree,
             // Git has not listed the commit itself, because it is in the history of a base.
-            None => id(&self.line(&["rev-parse", "--verify", &format!("{name}^{{tree}}")])?)?,
+            None => parse_id(&self.line(&["rev-parse", "--verify", &format!("{name}^{{tree}}")])?)?,
         };
         // A shallow clone shows its oldest commits without their parents. So there, a root commit may hide more
         // ancestors.
         let is_cut = ancestors.len() > 2 * LandingContents::ANCESTORS_MAX || (has_root && self.is_shallow());
         ancestors.truncate(2 * LandingContents::ANCESTORS_MAX);
-        Ok((LandingContents::new(tree, Some(ancestors)), is_cut))
+        Ok(NewestContents { contents: LandingContents::new(tree, Some(ancestors)), is_cut })
     }
 
     /// Like [`Git::contents`], for a commit that is a rebase of `original`. The list also includes `original` and the
-    /// commits and trees that it brings.
+    /// commits and trees that it adds.
     ///
     /// `parent` is a commit on which `original` was built, and whose change has already landed under other ids. Its
     /// history is left out.
@@ -105,7 +108,7 @@ impl Git {
         let all = lists.map(|(rebased_ids, original_ids)| {
             [rebased_ids, original_ids, &[original.clone(), of_original.tree.clone()]].concat()
         });
-        let all = all.filter(|it| it.len() <= 2 * LandingContents::ANCESTORS_MAX);
+        let all = all.filter(|ids| ids.len() <= 2 * LandingContents::ANCESTORS_MAX);
         Ok(LandingContents { rebased_from: Some(original), ..LandingContents::new(of_rebased.tree, all) })
     }
 
@@ -141,11 +144,11 @@ impl Git {
         Ok(if verifiers_can_compare(&changed) { contents.with_owned(rules, &changed) } else { contents })
     }
 
-    /// Whether `commit` brings only the listed commits and trees, and changes exactly the listed lines.
+    /// Whether `commit` adds only the listed commits and trees, and changes exactly the listed lines.
     ///
     /// # Errors
     /// [`GitError`] if git cannot tell.
-    pub fn brings_only(
+    pub fn adds_only(
         &self,
         commit: &ObjectId,
         base: Option<&ObjectId>,

@@ -75,7 +75,7 @@ impl CheckEdit {
     pub fn current<'a>(&self, in_force: &'a InForce) -> Result<Option<&'a CheckRule>, Failure> {
         let repository = in_force.named_repository(&self.repository)?;
         let mut checks = in_force.constitution.checks.iter();
-        Ok(checks.find(|it| it.repository.as_str() == repository && it.name.as_str() == self.name))
+        Ok(checks.find(|check| check.repository.as_str() == repository && check.name.as_str() == self.name))
     }
 
     /// The resulting check, if it needs a trial: its command, setup or hosts are new, or its setup has no hosts. `None`
@@ -141,7 +141,8 @@ impl CheckEdit {
             check.test_paths.clear();
         }
         check.no_test_paths = self.no_test_paths || (old.no_test_paths && self.test_paths.is_empty());
-        let protection = self.report.map(|it| if it { Protects::Report } else { Protects::Scripts });
+        let protection =
+            self.report.map(|reads_report| if reads_report { Protects::Report } else { Protects::Scripts });
         Check {
             time_limit: self.time_limit.unwrap_or(check.time_limit),
             old_tests_may_change: self.old_tests_may_change.unwrap_or(check.old_tests_may_change),
@@ -187,7 +188,7 @@ impl CheckEdit {
         if (&check.command, &check.setup, &check.ci) != (&old.command, &old.setup, &old.ci) {
             let old_defaults = old.usual_paths();
             let new_defaults = check.usual_paths();
-            check.paths.retain(|it| !old_defaults.contains(it) || new_defaults.contains(it));
+            check.paths.retain(|path| !old_defaults.contains(path) || new_defaults.contains(path));
             check.keeps_paths = false;
             check.overlay = false;
             check.cannot_fail = false;

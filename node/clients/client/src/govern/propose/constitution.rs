@@ -28,7 +28,7 @@ use crate::progress::Reporter;
 /// The part of the constitution that an amendment may change.
 #[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-struct Edited {
+struct ConstitutionFile {
     /// State time in milliseconds after which no autonomous action is allowed. If absent, there is no limit.
     #[serde(skip_serializing_if = "Option::is_none")]
     expires_at: Option<u64>,
@@ -115,15 +115,20 @@ impl Client {
     pub async fn constitution(&self) -> Result<String, Failure> {
         let client = &self.for_call().await?;
         let in_force = client.in_force().await?;
-        Ok(config::print(&Edited::of(&in_force.constitution))?)
+        Ok(config::print(&ConstitutionFile::of(&in_force.constitution))?)
     }
 }
 
 /// Reads an edited file and returns the successor of the current constitution.
-pub(super) fn edited(path: &Path, in_force: &InForce, now: u64, reporter: &Reporter) -> Result<Constitution, Failure> {
+pub(super) fn successor_from_file(
+    path: &Path,
+    in_force: &InForce,
+    now: u64,
+    reporter: &Reporter,
+) -> Result<Constitution, Failure> {
     let current = &in_force.constitution;
     let invalid = |what: String| Failure::usage(format!("{}: {what}", path.display()));
-    let edited: Edited = config::load(&Sources::none().file(path))?;
+    let edited: ConstitutionFile = config::load(&Sources::none().file(path))?;
     let next = edited.apply(current, now).map_err(invalid)?;
     let sets_rules_of_work = next.checks != current.checks
         || next.protections != current.protections
@@ -133,12 +138,12 @@ pub(super) fn edited(path: &Path, in_force: &InForce, now: u64, reporter: &Repor
     if sets_rules_of_work {
         in_force.check_not_held()?;
     }
-    for added in next.change_approvals.iter().filter(|it| !current.change_approvals.contains(it)) {
+    for added in next.change_approvals.iter().filter(|repository| !current.change_approvals.contains(repository)) {
         // Fails unless the repository has a git gate.
         in_force.named_repository(added.as_str())?;
     }
     check_new_rules(in_force, &next)?;
-    for scope in next.reserved_resources.iter().filter(|it| !current.reserved_resources.contains(it)) {
+    for scope in next.reserved_resources.iter().filter(|scope| !current.reserved_resources.contains(scope)) {
         let prefix = scope.ref_prefix.as_str();
         // The resources of an effector that can be reserved are its calls, whose names begin with `CALLS`.
         let is_of_effector = in_force.effector_address(&scope.repository).is_some();
@@ -146,7 +151,7 @@ pub(super) fn edited(path: &Path, in_force: &InForce, now: u64, reporter: &Repor
         if prefix.starts_with("refs/") || prefix.contains('*') || misses_calls {
             return Err(invalid(format!(
                 "reserved_resources: {} would reserve nothing: write a prefix such as ops:calls/npm/",
-                parse::written(scope)
+                parse::scope_text(scope)
             )));
         }
     }
@@ -172,25 +177,25 @@ fn flaws(constitution: &Constitution) -> Vec<String> {
     let of_missions = of_missions.iter().map(|it| format!("mission_refs: {it}"));
     let of_clauses = clauses.iter().flat_map(|clause| {
         let flaws = parse::flaws(&clause.resource_environment_scope, &clause.action_classes, known_scopes());
-        flaws.into_iter().map(|it| format!("clause {}: {it}", clause.clause_id))
+        flaws.into_iter().map(|flaw| format!("clause {}: {flaw}", clause.clause_id))
     });
     let of_reserved = parse::flaws(&constitution.reserved_resources, &[], [].iter());
-    let of_reserved = of_reserved.iter().map(|it| format!("reserved_resources: {it}"));
+    let of_reserved = of_reserved.iter().map(|flaw| format!("reserved_resources: {flaw}"));
     let checks = constitution.all_checks().map(|it| Check::of(it).record().err());
     let protections = constitution.protections.iter().map(|it| Protection::of(it).record().err());
     let served = constitution.served_paths.iter().map(|it| ServedPaths::of(it).record().err());
     let blocks = constitution.blocks.iter().flat_map(|block| {
         let flaws = block.paths.iter().filter_map(|it| pattern_flaw(it.as_str()));
-        flaws.map(|it| Some(format!("block {}: {it}", block.name)))
+        flaws.map(|flaw| Some(format!("block {}: {flaw}", block.name)))
     });
     let of_records = checks.chain(blocks).chain(protections).chain(served).flatten();
     of_missions.chain(of_clauses).chain(of_reserved).chain(of_records).collect()
 }
 
-impl Edited {
-    fn of(constitution: &Constitution) -> Edited {
+impl ConstitutionFile {
+    fn of(constitution: &Constitution) -> ConstitutionFile {
         let spec = &constitution.independence_spec;
-        Edited {
+        ConstitutionFile {
             expires_at: constitution.expires_at,
             allowed_autonomy_modes: texts_of(&constitution.allowed_autonomy_modes),
             human_approvals_required: constitution.human_approvals_required,
@@ -221,7 +226,7 @@ impl Edited {
         next.old_runtime_approval_digest = Digest::ZERO;
         next.effective_at = now;
         next.expires_at = self.expires_at;
-        next.allowed_autonomy_modes = read::<Mode>(&self.allowed_autonomy_modes)?;
+        next.allowed_autonomy_modes = parse_all::<Mode>(&self.allowed_autonomy_modes)?;
         next.human_approvals_required = self.human_approvals_required;
         next.independence_spec.quorum_threshold = self.quorum_threshold;
         next.independence_spec.minimum_failure_domains = self.minimum_failure_domains;
@@ -267,10 +272,10 @@ impl Clause {
         let runners = self.runners.iter().map(|it| public_key(it));
         Ok(PolicyClause {
             clause_id: self.name.parse().map_err(|error| invalid_value(&self.name, &error))?,
-            action_classes: read::<ActionClass>(&self.actions)?,
-            risk_domains: read::<RiskClass>(&self.risks)?,
+            action_classes: parse_all::<ActionClass>(&self.actions)?,
+            risk_domains: parse_all::<RiskClass>(&self.risks)?,
             resource_environment_scope: scopes.collect::<Result<Vec<ResourceScope>, _>>()?,
-            required_gates: read::<Name>(&self.required_gates)?,
+            required_gates: parse_all::<Name>(&self.required_gates)?,
             runners: runners.collect::<Result<Vec<PublicKey>, _>>()?,
         })
     }
@@ -287,14 +292,14 @@ impl RelyingParty {
 }
 
 fn scopes_of(scopes: &[ResourceScope]) -> Vec<String> {
-    scopes.iter().map(parse::written).collect()
+    scopes.iter().map(parse::scope_text).collect()
 }
 
 fn texts_of<T: ToString>(values: &[T]) -> Vec<String> {
     values.iter().map(ToString::to_string).collect()
 }
 
-fn read<T: std::str::FromStr>(values: &[String]) -> Result<Vec<T>, String>
+fn parse_all<T: std::str::FromStr>(values: &[String]) -> Result<Vec<T>, String>
 where
     T::Err: std::fmt::Display,
 {
@@ -342,12 +347,12 @@ mod tests {
         let current = current();
         let folder = tempfile::tempdir().expect("a folder");
         let file = folder.path().join("constitution.toml");
-        let printed = config::print(&Edited::of(&current)).expect("printed");
+        let printed = config::print(&ConstitutionFile::of(&current)).expect("printed");
         file::create_file(&file, printed.as_bytes(), Access::Public).expect("written");
-        let next = edited(&file, &in_force(&current), 7, &Reporter::default()).expect("read");
+        let next = successor_from_file(&file, &in_force(&current), 7, &Reporter::default()).expect("read");
         assert_eq!(next.constitution_epoch, current.constitution_epoch.next());
         assert_eq!(next.previous_constitution_digest, current.digest());
-        assert_eq!(Edited::of(&next), Edited::of(&current));
+        assert_eq!(ConstitutionFile::of(&next), ConstitutionFile::of(&current));
     }
 
     #[test]
@@ -356,7 +361,7 @@ mod tests {
         let owners = Owners::new(1, [redlatch_kit::id("deputy")]);
         let rules = [OwnerRule { realm: redlatch_kit::id("demo"), owned: Owned::Realm, owners }];
         current.set_owner_rules(&rules);
-        let edited = Edited::of(&current);
+        let edited = ConstitutionFile::of(&current);
         assert!(edited.policy_clauses.is_empty() && flaws(&current).is_empty());
         assert_eq!(edited.apply(&current, 0).expect("read").owner_rules(), rules);
     }
@@ -364,7 +369,7 @@ mod tests {
     #[test]
     fn keeps_relying_parties() {
         let current = current();
-        let mut edited = Edited::of(&current);
+        let mut edited = ConstitutionFile::of(&current);
         edited
             .relying_parties
             .push(RelyingParty { rp_id: "ops.example".into(), origins: vec!["https://ops.example".into()] });
@@ -372,14 +377,14 @@ mod tests {
         let folder = tempfile::tempdir().expect("a folder");
         let file = folder.path().join("constitution.toml");
         file::create_file(&file, printed.as_bytes(), Access::Public).expect("written");
-        let next = super::edited(&file, &in_force(&current), 0, &Reporter::default()).expect("read");
-        assert_eq!(Edited::of(&next).relying_parties, edited.relying_parties);
+        let next = super::successor_from_file(&file, &in_force(&current), 0, &Reporter::default()).expect("read");
+        assert_eq!(ConstitutionFile::of(&next).relying_parties, edited.relying_parties);
     }
 
     #[test]
     fn keeps_clauses_and_lists_valid_words_after_an_unknown_one() {
         let current = current();
-        let mut edited = Edited::of(&current);
+        let mut edited = ConstitutionFile::of(&current);
         edited.policy_clauses.push(Clause {
             name: "tested".into(),
             actions: vec!["land".into()],
@@ -389,7 +394,7 @@ mod tests {
             runners: vec!["11".repeat(32)],
         });
         let next = edited.apply(&current, 0).expect("read");
-        assert_eq!(Edited::of(&next).policy_clauses, edited.policy_clauses);
+        assert_eq!(ConstitutionFile::of(&next).policy_clauses, edited.policy_clauses);
         edited.policy_clauses[0].actions = vec!["fly".into()];
         let fault = edited.apply(&current, 0).expect_err("unknown");
         assert!(fault.contains("\"fly\"") && fault.contains("land"), "{fault}");
@@ -398,15 +403,16 @@ mod tests {
     #[test]
     fn refuses_a_new_prefix_that_matches_nothing_but_not_one_in_force() {
         let current = current();
-        let mut typed = Edited::of(&current);
+        let mut typed = ConstitutionFile::of(&current);
         typed.mission_refs = vec!["demo:main".into()];
         let folder = tempfile::tempdir().expect("a folder");
         let file = folder.path().join("constitution.toml");
         std::fs::write(&file, config::print(&typed).expect("printed")).expect("written");
-        let failure = edited(&file, &in_force(&current), 0, &Reporter::default()).expect_err("it reserves nothing");
+        let failure =
+            successor_from_file(&file, &in_force(&current), 0, &Reporter::default()).expect_err("it reserves nothing");
         assert!(failure.text.ends_with("write \"demo:refs/heads/main\""), "{failure}");
         let flawed = typed.apply(&current, 0).expect("read");
-        edited(&file, &in_force(&flawed), 0, &Reporter::default()).expect("only a warning");
+        successor_from_file(&file, &in_force(&flawed), 0, &Reporter::default()).expect("only a warning");
     }
 
     #[test]
@@ -432,10 +438,10 @@ mod tests {
         });
         let folder = tempfile::tempdir().expect("a folder");
         let file = folder.path().join("constitution.toml");
-        std::fs::write(&file, config::print(&Edited::of(&flawed)).expect("printed")).expect("written");
-        let next = edited(&file, &in_force(&flawed), 0, &Reporter::default()).expect("only warnings");
-        assert_eq!((Edited::of(&next), flaws(&next).len()), (Edited::of(&flawed), 3));
-        let failure = edited(&file, &in_force(&sound), 0, &Reporter::default()).expect_err("new");
+        std::fs::write(&file, config::print(&ConstitutionFile::of(&flawed)).expect("printed")).expect("written");
+        let next = successor_from_file(&file, &in_force(&flawed), 0, &Reporter::default()).expect("only warnings");
+        assert_eq!((ConstitutionFile::of(&next), flaws(&next).len()), (ConstitutionFile::of(&flawed), 3));
+        let failure = successor_from_file(&file, &in_force(&sound), 0, &Reporter::default()).expect_err("new");
         assert!(failure.text.ends_with("write \"refs/heads/release/\""), "{failure}");
     }
 }

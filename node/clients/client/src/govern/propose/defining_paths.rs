@@ -48,19 +48,19 @@ const SETTINGS: [(&str, &str); 17] = [
     ("bun", "package.json bunfig.toml .npmrc"),
 ];
 /// The folders into which a setup installs. They are defining paths, because a commit could put its own programs there.
-const INSTALLED: [&str; 2] = ["**/.venv", "**/node_modules"];
+const INSTALL_FOLDERS: [&str; 2] = ["**/.venv", "**/node_modules"];
 const SHELLS: &str = "sh bash dash zsh";
 /// Words that are usually followed by the path of a script.
 const INTERPRETERS: &str = "sh bash dash zsh . source python node run exec";
 /// Words of the shell after which a command begins.
 const KEYWORDS: &str = "if then elif else while until do ! { time";
 /// Variables that stand for the folder of the checkout.
-const TOP_FOLDERS: &str = "$PWD ${PWD} $GITHUB_WORKSPACE ${GITHUB_WORKSPACE} $CI_PROJECT_DIR ${CI_PROJECT_DIR}";
+const CHECKOUT_VARIABLES: &str = "$PWD ${PWD} $GITHUB_WORKSPACE ${GITHUB_WORKSPACE} $CI_PROJECT_DIR ${CI_PROJECT_DIR}";
 /// Python modules that a commit could replace: `python -m NAME` prefers a file or folder of that name in the checkout.
 const MODULES: &str = "pip venv pytest unittest tox nox";
 /// Options that are usually followed by the path of a settings file.
 const FILE_OPTIONS: &str = "-c -f -s --config --config-file --file --settings";
-const SETTINGS_ENDINGS: &str = "ini toml cfg json xml yml yaml mk mak js cjs mjs ts mts";
+const SETTINGS_EXTENSIONS: &str = "ini toml cfg json xml yml yaml mk mak js cjs mjs ts mts";
 
 /// The usual files that define what a command checks: the scripts that it names, and the settings of its programs.
 pub fn usual_paths(command: &str) -> Vec<String> {
@@ -71,7 +71,7 @@ pub fn usual_paths(command: &str) -> Vec<String> {
 pub(super) fn of_commands(command: &str, setup: &str) -> Vec<String> {
     let mut settings = BTreeSet::new();
     if !setup.is_empty() {
-        settings.extend(INSTALLED.map(str::to_owned));
+        settings.extend(INSTALL_FOLDERS.map(str::to_owned));
     }
     for word in words(command).chain(words(setup)) {
         let rows_of_program = SETTINGS.iter().filter(|(programs, _)| has_word(programs, program(word)));
@@ -83,10 +83,10 @@ pub(super) fn of_commands(command: &str, setup: &str) -> Vec<String> {
     if settings.len() + named.len() > CHECK_LISTED_MAX {
         // There are too many patterns, so widen them: one for all shell scripts, and a file's folder in place of the
         // file. If there are still too many, the check is refused later.
-        let widen = |it: &String| match it.rsplit_once('/') {
-            _ if ending(it) == "sh" => "**/*.sh".to_owned(),
+        let widen = |path: &String| match path.rsplit_once('/') {
+            _ if extension(path) == "sh" => "**/*.sh".to_owned(),
             Some((folder, _)) if folder != "**" => folder.to_owned(),
-            _ => it.clone(),
+            _ => path.clone(),
         };
         named = named.iter().map(widen).collect();
     }
@@ -125,10 +125,10 @@ fn named_files(command: &str) -> Vec<String> {
                 word.starts_with("./") && tool.is_none() && !has_word("cd python node", program(previous));
             let is_started_by_path = (previous.is_empty() || has_word(KEYWORDS, previous)) && word.contains('/');
             let is_executed = is_path && (is_started_by_path || is_interpreted);
-            let is_script = ending(word) == "sh" || is_local_program || is_executed;
+            let is_script = extension(word) == "sh" || is_local_program || is_executed;
             let is_makefile = tool == Some("make") && previous == "-f";
             let is_settings =
-                has_word(FILE_OPTIONS, previous) && (has_word(SETTINGS_ENDINGS, ending(word)) || is_makefile);
+                has_word(FILE_OPTIONS, previous) && (has_word(SETTINGS_EXTENSIONS, extension(word)) || is_makefile);
             if previous == "-m" && has_word(MODULES, word) {
                 files.extend([word.to_owned(), format!("{word}.py")]);
             } else if is_script || is_settings {
@@ -137,8 +137,8 @@ fn named_files(command: &str) -> Vec<String> {
                     Some((folder, _)) if folder.contains("env") => folder,
                     _ => word,
                 };
-                let from_top = path.split_once('/').filter(|it| has_word(TOP_FOLDERS, it.0));
-                files.push(from_top.map_or(path, |it| it.1).to_owned());
+                let from_top = path.split_once('/').filter(|(first, _)| has_word(CHECKOUT_VARIABLES, first));
+                files.push(from_top.map_or(path, |(_, rest)| rest).to_owned());
             }
             let is_tool = SETTINGS.iter().any(|(programs, _)| has_word(programs, program(word)));
             previous = word;
@@ -149,32 +149,32 @@ fn named_files(command: &str) -> Vec<String> {
     }
     // If the command changes its folder, a relative path may start anywhere, so let it match in every folder.
     let changes_folder = words(command).any(|it| has_word("cd pushd -C", it));
-    let patterns = files.iter().map(|it| match plain_pattern(it) {
+    let patterns = files.iter().map(|file| match plain_pattern(file) {
         path if changes_folder && !path.starts_with('/') => {
             format!("**/{}", path.trim_start_matches("../"))
         }
         path => path.to_owned(),
     });
-    patterns.filter(|it| pattern_flaw(it).is_none() && !it.contains(['$', ':', '<', '>'])).collect()
+    patterns.filter(|pattern| pattern_flaw(pattern).is_none() && !pattern.contains(['$', ':', '<', '>'])).collect()
 }
 
 fn words(command: &str) -> impl Iterator<Item = &str> {
-    let words = command.split(|it: char| it.is_whitespace() || ";&|()'\"`".contains(it));
+    let words = command.split(|character: char| character.is_whitespace() || ";&|()'\"`".contains(character));
     // Drop an assignment such as `PYTHONPATH=./src`, whose value is no script. Split `--option=value` into two words.
-    let words = words.filter(|it| it.starts_with('-') || !it.contains('='));
+    let words = words.filter(|word| word.starts_with('-') || !word.contains('='));
     words.flat_map(|it| it.split('=')).filter(|it| !it.is_empty())
 }
 
 /// The name of a program, without its folder and its version: `pip` for `.venv/bin/pip3.12`.
 fn program(word: &str) -> &str {
     let name = word.rsplit('/').next().unwrap_or(word);
-    match name.trim_end_matches(|it: char| it.is_ascii_digit() || it == '.') {
+    match name.trim_end_matches(|character: char| character.is_ascii_digit() || character == '.') {
         "" => name,
         plain => plain,
     }
 }
 
-fn ending(path: &str) -> &str {
+fn extension(path: &str) -> &str {
     path.rsplit_once('.').map_or("", |(_, extension)| extension)
 }
 

@@ -35,7 +35,7 @@ const METADATA: &str = "README* LICEN* COPYING* NOTICE* AUTHORS* CHANGE* HISTORY
 /// A setup that names no program of `READ_BY`, such as a script or `make`, could start any of them. It gets the files
 /// of all these programs.
 pub(super) fn of_setup(setup: &str) -> Vec<String> {
-    let words = setup.split(|it: char| it.is_whitespace() || ";&|()'\"".contains(it));
+    let words = setup.split(|character: char| character.is_whitespace() || ";&|()'\"".contains(character));
     let words = Vec::from_iter(words.filter(|it| !it.is_empty()));
     // `.venv/bin/pip3` counts as `pip`.
     let mentions = |name: &str| {
@@ -52,9 +52,9 @@ pub(super) fn of_setup(setup: &str) -> Vec<String> {
     if mentions("make") {
         paths.insert("Makefile".to_owned());
     }
-    let scripts = words.iter().filter(|it| it.ends_with(".sh") || (it.starts_with("./") && it.len() > 2));
-    let scripts = scripts.map(|it| it.trim_start_matches("./").to_owned());
-    paths.extend(scripts.filter(|it| redlatch_link::spelling::pattern_flaw(it).is_none()));
+    let scripts = words.iter().filter(|word| word.ends_with(".sh") || (word.starts_with("./") && word.len() > 2));
+    let scripts = scripts.map(|script| script.trim_start_matches("./").to_owned());
+    paths.extend(scripts.filter(|script| redlatch_link::spelling::pattern_flaw(script).is_none()));
     Vec::from_iter(paths)
 }
 

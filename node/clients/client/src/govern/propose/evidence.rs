@@ -1,8 +1,7 @@
 //! Builds the proposal of `redlatch propose evidence`, which sets, changes or removes the evidence rule.
 //!
-//! The rule says which track record an agent or a reviewer needs. A track record consists of *cases*: actions that
-//! persons have decided. Runners *measure* a subject by counting its cases and errors. A *spec* has the thresholds that
-//! the subjects of one *role* (agent or reviewer) must reach.
+//! The rule says which track record an agent or a reviewer needs. Runners measure that record by counting the subject's
+//! cases (actions that persons have decided) and errors.
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -22,7 +21,7 @@ use crate::in_force::InForce;
 
 /// Changes to the rule in force, or to the default rule if none is in force. A field that is `None` changes nothing.
 #[derive(Clone, Debug, Default)]
-pub struct Evidence {
+pub struct EvidenceEdit {
     /// The runners that measure. If this is empty, the rule keeps its runners. If those are too few for a measurement,
     /// the rule gets all enrolled runners, up to its limit.
     pub runners: Vec<SubjectId>,
@@ -31,7 +30,7 @@ pub struct Evidence {
     /// Whether these reviewers seal a verdict on each landing that persons decide. Otherwise they get no cases.
     pub hide_verdicts: Option<bool>,
     /// Changes to the thresholds of agents or of reviewers.
-    pub spec: Spec,
+    pub thresholds: ThresholdsEdit,
     /// How many trial actions a grant allows at first, after it has been raised to A3 or above.
     pub canary: Option<u64>,
     /// How many seconds must pass without an error in these trial actions before the grant's whole budget applies.
@@ -42,14 +41,14 @@ pub struct Evidence {
     pub releases: Vec<PathBuf>,
     /// Releases to remove.
     pub dropped_releases: Vec<Name>,
-    /// The release that must have passed its gates and its review before the mode can rise. `Some(None)` removes this
+    /// The release that must have passed its tests and its review before the mode can rise. `Some(None)` removes this
     /// condition.
     pub mode_release: Option<Option<Name>>,
 }
 
 /// Changes to the thresholds that agents or reviewers must reach.
 #[derive(Clone, Debug, Default)]
-pub struct Spec {
+pub struct ThresholdsEdit {
     /// The role whose thresholds change. Default: agents.
     pub role: Option<CaseRole>,
     /// The minimum number of cases.
@@ -66,27 +65,28 @@ pub struct Spec {
     pub valid_for: Option<u64>,
 }
 
-impl Evidence {
+impl EvidenceEdit {
     pub(super) fn content(&self) -> RequestContent {
-        let spec = &self.spec;
-        let reviewers = self.reviewers.as_ref().map(|it| Vec::from_iter(it.iter().map(SubjectId::as_str)).join(" "));
+        let thresholds = &self.thresholds;
+        let reviewers =
+            self.reviewers.as_ref().map(|reviewers| Vec::from_iter(reviewers.iter().map(SubjectId::as_str)).join(" "));
         RequestContent::of("propose evidence")
             .texts("runners", &self.runners)
             .texts("reviewers", reviewers)
             .texts("hide_verdicts", self.hide_verdicts)
-            .texts("role", spec.role)
-            .texts("cases", spec.cases)
-            .texts("approvals", spec.approvals)
-            .texts("high_risk", spec.high_risk)
-            .texts("error_bound", spec.error_bound_ppm)
-            .texts("reversal_window", spec.reversal_window)
-            .texts("valid_for", spec.valid_for)
+            .texts("role", thresholds.role)
+            .texts("cases", thresholds.cases)
+            .texts("approvals", thresholds.approvals)
+            .texts("high_risk", thresholds.high_risk)
+            .texts("error_bound", thresholds.error_bound_ppm)
+            .texts("reversal_window", thresholds.reversal_window)
+            .texts("valid_for", thresholds.valid_for)
             .texts("canary", self.canary)
             .texts("canary_wait", self.canary_wait)
             .texts("mode_delay", self.mode_delay)
             .files("releases", &self.releases)
             .texts("dropped_releases", &self.dropped_releases)
-            .texts("mode_release", self.mode_release.as_ref().map(|it| it.as_ref().map_or("", Name::as_str)))
+            .texts("mode_release", self.mode_release.as_ref().map(|release| release.as_ref().map_or("", Name::as_str)))
     }
 
     pub(super) async fn payload(&self, client: &Client, in_force: &InForce) -> Result<ActionPayload, Failure> {
@@ -111,7 +111,7 @@ impl Evidence {
     /// `self.releases`.
     fn rule(&self, in_force: &InForce, releases: Vec<ReleaseTerms>) -> Result<EvidenceRequirements, Failure> {
         let mut rule = in_force.evidence_rule().cloned().unwrap_or_else(|| EvidenceRequirements::new(Vec::new()));
-        let [runners, agents] = [ActorKind::Runner, ActorKind::Agent].map(|it| enrolled(in_force, it));
+        let [runners, agents] = [ActorKind::Runner, ActorKind::Agent].map(|it| enrolled_subjects(in_force, it));
         // Drop the runners and reviewers that are not enrolled any more. A reviewer is enrolled as an agent.
         rule.runners.retain(|it| runners.contains(it));
         rule.reviewers.retain(|it| agents.contains(it));
@@ -122,7 +122,7 @@ impl Evidence {
         }
         rule.reviewers = self.reviewers.clone().unwrap_or(rule.reviewers);
         rule.hides_verdicts = self.hide_verdicts.unwrap_or(rule.hides_verdicts && !rule.reviewers.is_empty());
-        self.spec.apply(&mut rule);
+        self.thresholds.apply(&mut rule);
         rule.canary_actions = self.canary.unwrap_or(rule.canary_actions);
         rule.canary_seconds = self.canary_wait.unwrap_or(rule.canary_seconds);
         rule.mode_delay_seconds = self.mode_delay.unwrap_or(rule.mode_delay_seconds);
@@ -135,11 +135,11 @@ impl Evidence {
             .retain(|old| !self.dropped_releases.contains(&old.name) && releases.iter().all(|it| it.name != old.name));
         rule.releases.extend(releases);
         rule.releases.sort_by(|a, b| a.name.cmp(&b.name));
-        check(&rule, in_force).map(|()| rule)
+        check_rule(&rule, in_force).map(|()| rule)
     }
 }
 
-impl Spec {
+impl ThresholdsEdit {
     fn apply(&self, rule: &mut EvidenceRequirements) {
         let (spec, approvals) = match self.role {
             Some(CaseRole::Reviewer) => (&mut rule.reviewer_spec, self.approvals),
@@ -169,14 +169,15 @@ pub(super) fn removal(in_force: &InForce) -> Result<ActionPayload, Failure> {
     Ok(ActionPayload::EvidenceChange(None))
 }
 
-fn enrolled(in_force: &InForce, kind: ActorKind) -> BTreeSet<SubjectId> {
-    let subjects = in_force.subjects.iter().filter(|it| it.actor_kind == kind && it.revoked_at.is_none());
+fn enrolled_subjects(in_force: &InForce, kind: ActorKind) -> BTreeSet<SubjectId> {
+    let subjects =
+        in_force.subjects.iter().filter(|subject| subject.actor_kind == kind && subject.revoked_at.is_none());
     subjects.map(|it| it.subject_id.clone()).collect()
 }
 
 /// Fails with a reason if the journal would refuse the rule, because the journal's own refusal names no reason.
 /// Also fails if the rule hides verdicts but lists no reviewer, or if it is in force already.
-fn check(rule: &EvidenceRequirements, in_force: &InForce) -> Result<(), Failure> {
+fn check_rule(rule: &EvidenceRequirements, in_force: &InForce) -> Result<(), Failure> {
     rule.validate().map_err(|fault| {
         Failure::usage(format!("invalid evidence rule: {fault}")).hint(match fault {
             BadRule::Counts => "check --cases, --approvals and --high-risk together",
@@ -186,12 +187,13 @@ fn check(rule: &EvidenceRequirements, in_force: &InForce) -> Result<(), Failure>
             _ => "redlatch help propose evidence lists the options",
         })
     })?;
-    let of_releases = rule.releases.iter().map(|it| (format!("release {}", it.name), &it.runners, &it.reviewers));
+    let of_releases =
+        rule.releases.iter().map(|release| (format!("release {}", release.name), &release.runners, &release.reviewers));
     for (part, runners, reviewers) in
         of_releases.chain([("the evidence rule".to_owned(), &rule.runners, &rule.reviewers)])
     {
         for (names, kind) in [(runners, ActorKind::Runner), (reviewers, ActorKind::Agent)] {
-            if let Some(name) = names.iter().find(|it| !enrolled(in_force, kind).contains(it)) {
+            if let Some(name) = names.iter().find(|name| !enrolled_subjects(in_force, kind).contains(name)) {
                 return Err(Failure::usage(format!("{part} lists {name}, which is no enrolled {kind}"))
                     .hint("redlatch governance lists the subjects"));
             }
@@ -212,7 +214,7 @@ fn check(rule: &EvidenceRequirements, in_force: &InForce) -> Result<(), Failure>
 /// The consequences of a rule that its proposer may not expect.
 fn warnings(in_force: &InForce, rule: &EvidenceRequirements) -> Vec<String> {
     let mut texts = Vec::from_iter(lack_of_runners(in_force, rule));
-    let runners = enrolled(in_force, ActorKind::Runner).len();
+    let runners = enrolled_subjects(in_force, ActorKind::Runner).len();
     if rule.runners.len() == RUN_PARTIES_MAX && runners > RUN_PARTIES_MAX {
         texts.push(format!(
             "the rule lists only {RUN_PARTIES_MAX} of {runners} runners, which is the limit: choose them with --runner"
@@ -241,11 +243,11 @@ fn warnings(in_force: &InForce, rule: &EvidenceRequirements) -> Vec<String> {
             texts.push(format!("a bound below {limit} needs {} approvals without an error; {trials} reach only {bound}: see --error-bound", trials + more));
         }
         let grants_to_act_alone =
-            in_force.grants.iter().filter(|(it, _)| role == CaseRole::Agent && it.max_tier >= Tier::A3);
-        texts.extend(grants_to_act_alone.map(|(it, _)| {
+            in_force.grants.iter().filter(|(grant, _)| role == CaseRole::Agent && grant.max_tier >= Tier::A3);
+        texts.extend(grants_to_act_alone.map(|(grant, _)| {
             format!(
                 "{} keeps {} without cases: an early error demotes it, and it needs cases to be renewed or restored",
-                it.subject_id, it.max_tier
+                grant.subject_id, grant.max_tier
             )
         }));
     }
@@ -269,8 +271,8 @@ mod tests {
         rules
     }
 
-    fn changed(rules: &InForce, change: impl FnOnce(&mut Evidence)) -> Result<EvidenceRequirements, String> {
-        let mut evidence = Evidence::default();
+    fn changed(rules: &InForce, change: impl FnOnce(&mut EvidenceEdit)) -> Result<EvidenceRequirements, String> {
+        let mut evidence = EvidenceEdit::default();
         change(&mut evidence);
         evidence.rule(rules, Vec::new()).map_err(|it| it.text)
     }
@@ -300,7 +302,7 @@ mod tests {
     #[test]
     fn warns_that_new_numbers_restart_the_cases_and_that_the_bound_needs_more() {
         let rules = with_runners(&["r1", "r2"], Some(&EvidenceRequirements::new(Vec::new())));
-        let rule = changed(&rules, |it| it.spec.cases = Some(5)).expect("valid");
+        let rule = changed(&rules, |it| it.thresholds.cases = Some(5)).expect("valid");
         assert_eq!((rule.agent_spec.approvals_min, &rule.reviewer_spec), (5, &RequiredMetrics::REVIEWER));
         let warnings = warnings(&rules, &rule).join("\n");
         for part in ["every agent begin again", "needs 59 approvals", "5 reach only 45.072%", "keeps A3 without cases"]
@@ -312,9 +314,9 @@ mod tests {
     #[test]
     fn names_what_is_wrong_with_a_rule() {
         let rules = with_runners(&["r1"], Some(&EvidenceRequirements::new(vec![id("r1")])));
-        let fault = |change: fn(&mut Evidence)| changed(&rules, change).expect_err("invalid");
+        let fault = |change: fn(&mut EvidenceEdit)| changed(&rules, change).expect_err("invalid");
         assert!(fault(|_| {}).contains("in force already"));
-        assert!(fault(|it| it.spec.approvals = Some(0)).contains("at least 1 approval"));
+        assert!(fault(|it| it.thresholds.approvals = Some(0)).contains("at least 1 approval"));
         assert!(fault(|it| it.runners = vec![id("agent")]).contains("agent, which is no enrolled runner"));
         assert!(fault(|it| it.hide_verdicts = Some(true)).contains("no reviewer"));
         assert!(fault(|it| it.dropped_releases = vec![id("shop")]).contains("no release shop"));

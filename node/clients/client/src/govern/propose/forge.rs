@@ -1,7 +1,7 @@
 //! Builds the proposal of `redlatch propose forge`: who can ask for a landing by a comment on a pull request, and how
 //! many approvals a pull request needs on the forge.
 //!
-//! The rules map each *account* (a user of the forge, identified by a number) to the subject in whose name it asks.
+//! The rules map the number of each forge account to the subject in whose name it asks.
 
 use std::collections::BTreeMap;
 
@@ -31,12 +31,12 @@ pub struct ForgeRules {
 }
 
 impl ForgeRules {
-    pub(super) fn of(it: &PullRequestRules) -> ForgeRules {
+    pub(super) fn of(rules: &PullRequestRules) -> ForgeRules {
         ForgeRules {
-            repository: it.repository.to_string(),
-            accounts: it.accounts.iter().map(|(id, subject)| format!("{id}={subject}")).collect(),
-            others: it.others.as_ref().map(SubjectId::to_string),
-            approvals: Some(it.approvals),
+            repository: rules.repository.to_string(),
+            accounts: rules.accounts.iter().map(|(id, subject)| format!("{id}={subject}")).collect(),
+            others: rules.others.as_ref().map(SubjectId::to_string),
+            approvals: Some(rules.approvals),
         }
     }
 
@@ -56,14 +56,14 @@ impl ForgeRules {
         for account in &self.accounts {
             let parts = account.split_once('=').and_then(|(id, name)| Some((id.parse().ok()?, name)));
             let (id, name) = parts.ok_or(format!("write {account:?} as ID=SUBJECT, with the number of the account"))?;
-            match subject(name)? {
+            match parse_subject(name)? {
                 Some(subject_id) => accounts.insert(id, subject_id),
                 None => accounts.remove(&id),
             };
         }
         rules.accounts = Vec::from_iter(accounts);
         if let Some(name) = &self.others {
-            rules.others = subject(name)?;
+            rules.others = parse_subject(name)?;
         }
         rules.approvals = self.approvals.unwrap_or(rules.approvals);
         if !rules.is_valid() {
@@ -88,8 +88,8 @@ impl ForgeRules {
     }
 }
 
-/// Parses the name of a subject. Returns `None` for an empty name.
-fn subject(name: &str) -> Result<Option<SubjectId>, String> {
+/// Returns `None` for an empty name.
+fn parse_subject(name: &str) -> Result<Option<SubjectId>, String> {
     if name.is_empty() {
         return Ok(None);
     }
@@ -103,15 +103,15 @@ pub(super) fn check_new_rules(in_force: &InForce, next: &Constitution) -> Result
         let of_accounts = rules.accounts.into_iter().map(|(_, subject_id)| subject_id);
         Vec::from_iter(of_accounts.chain(rules.others))
     };
-    for rules in next.forges.iter().filter(|it| !in_force.constitution.forges.contains(it)) {
+    for rules in next.forges.iter().filter(|rules| !in_force.constitution.forges.contains(rules)) {
         let repository = &rules.repository;
         if !in_force.relayed.contains(repository.as_str()) {
             return Err(Failure::usage(format!("{repository} has no relay")).hint("run redlatch gate connect first"));
         }
-        let may_act = in_force.subjects.iter().filter(|it| {
-            matches!(it.actor_kind, ActorKind::Agent | ActorKind::Human | ActorKind::Operator)
-                && it.revoked_at.is_none()
-                && it.scopes.contains(repository)
+        let may_act = in_force.subjects.iter().filter(|subject| {
+            matches!(subject.actor_kind, ActorKind::Agent | ActorKind::Human | ActorKind::Operator)
+                && subject.revoked_at.is_none()
+                && subject.scopes.contains(repository)
         });
         // A subject that the rules in force already map may stay, even if it cannot act any more.
         let mut accepted_subjects = subjects(in_force.constitution.forge_rules_of(repository));

@@ -1,7 +1,7 @@
-//! Builds the proposals that renew a grant or restore grants, and finds the grant that a user has named.
+//! Builds the proposals that renew a grant or give back the tiers that a reset has taken, and finds the grant that a
+//! user has named.
 //!
-//! A reset lowers the tiers of grants, and a *restoration* gives the lost tiers back. Each proposal of more autonomy
-//! carries two digests as its justification: one of a dataset, and one of a rollback plan.
+//! Each proposal of more autonomy has two digests as its justification: one of a dataset, and one of a rollback plan.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -20,9 +20,9 @@ pub const BUDGET: u64 = 15_000;
 /// The default lifetime of a grant, in seconds.
 pub const LIFE_S: u64 = 30 * 86_400;
 /// The text that is hashed in place of the dataset, if a change needs no file.
-pub(super) const MEASURED: &str = "No file: the journal has the evidence that this change needs.";
+pub(super) const DEFAULT_DATASET: &str = "No file: the journal has the evidence that this change needs.";
 /// The text that is hashed in place of the rollback plan, if a change needs no file.
-pub(super) const WAY_BACK: &str = "Demote the grant, or propose the previous mode.";
+pub(super) const DEFAULT_ROLLBACK_PLAN: &str = "Demote the grant, or propose the previous mode.";
 
 /// The files that justify more autonomy. Under an evidence rule they are optional, and prove nothing.
 #[derive(Clone, Debug, Default)]
@@ -33,9 +33,15 @@ pub struct Justification {
     pub rollback_plan: Option<PathBuf>,
 }
 
+/// The digests that stand for a [`Justification`] in a proposal.
+pub(super) struct JustificationDigests {
+    pub(super) dataset: Digest,
+    pub(super) rollback_plan: Digest,
+}
+
 /// A new budget and a new expiry time for a grant.
 #[derive(Clone, Debug)]
-pub struct Renewal {
+pub struct GrantRenewal {
     /// The grant: its id, the first digits of its id, or a subject that has only this grant.
     pub grant: String,
     /// How many actions may be committed under the grant from now on.
@@ -50,7 +56,7 @@ pub struct Renewal {
 
 /// Grants that get back the tier that a reset has taken.
 #[derive(Clone, Debug)]
-pub struct Restoration {
+pub struct GrantRestoration {
     /// Ids of grants, their first digits, or subjects. Empty means all lowered grants.
     pub grants: Vec<String>,
     /// No grant gets more than this tier.
@@ -65,19 +71,27 @@ impl Justification {
         content.files("dataset", &self.dataset).files("rollback_plan", &self.rollback_plan)
     }
 
-    /// Returns the digests of the dataset and of the rollback plan. Without an evidence rule, both files are required.
-    pub(super) fn digests(&self, in_force: &InForce) -> Result<(Digest, Digest), Failure> {
+    /// Without an evidence rule, both files are required.
+    pub(super) fn digests(&self, in_force: &InForce) -> Result<JustificationDigests, Failure> {
         let rule = in_force.evidence_rule();
-        Ok((
-            justifying("--dataset", self.dataset.as_ref(), rule.map(|_| MEASURED))?,
-            justifying("--rollback-plan", self.rollback_plan.as_ref(), rule.map(|_| WAY_BACK))?,
-        ))
+        Ok(JustificationDigests {
+            dataset: digest_of_file_or_text("--dataset", self.dataset.as_ref(), rule.map(|_| DEFAULT_DATASET))?,
+            rollback_plan: digest_of_file_or_text(
+                "--rollback-plan",
+                self.rollback_plan.as_ref(),
+                rule.map(|_| DEFAULT_ROLLBACK_PLAN),
+            )?,
+        })
     }
 }
 
 /// Returns the digest of the file at `path`, or else of the text `default`. If both are `None`, fails with a message
 /// that asks for the command line option `option`.
-pub(super) fn justifying(option: &str, path: Option<&PathBuf>, default: Option<&str>) -> Result<Digest, Failure> {
+pub(super) fn digest_of_file_or_text(
+    option: &str,
+    path: Option<&PathBuf>,
+    default: Option<&str>,
+) -> Result<Digest, Failure> {
     match (path, default) {
         (Some(path), _) => Ok(file::digest_file(path)?),
         (None, Some(text)) => Ok(Digest::of(text.as_bytes())),
@@ -88,7 +102,7 @@ pub(super) fn justifying(option: &str, path: Option<&PathBuf>, default: Option<&
     }
 }
 
-impl Renewal {
+impl GrantRenewal {
     pub(super) fn content(&self) -> RequestContent {
         let content = RequestContent::of("propose grant renew")
             .text("grant", &self.grant)
@@ -99,23 +113,24 @@ impl Renewal {
     }
 
     pub(super) fn payload(&self, in_force: &InForce, now: u64) -> Result<RenewalPayload, Failure> {
-        let grant = only(in_force, &self.grant)?;
-        let (dataset_digest, rollback_digest) = self.justification.digests(in_force)?;
+        let grant = find_one(in_force, &self.grant)?;
+        let digests = self.justification.digests(in_force)?;
         Ok(RenewalPayload {
             grant_id: grant.id(),
             subject_id: grant.subject_id.clone(),
             budget: self.budget,
             daily_budget: self.daily_budget.or(grant.daily_budget).filter(|it| *it > 0),
             expires_at: now.saturating_add(self.life.saturating_mul(1_000)),
-            dataset_digest,
-            rollback_digest,
+            dataset_digest: digests.dataset,
+            rollback_digest: digests.rollback_plan,
         })
     }
 }
 
-impl Restoration {
+impl GrantRestoration {
     pub(super) fn content(&self) -> RequestContent {
-        let content = RequestContent::of("propose grant restore").texts("grants", &self.grants).texts("tier", self.tier);
+        let content =
+            RequestContent::of("propose grant restore").texts("grants", &self.grants).texts("tier", self.tier);
         self.justification.add_to(content)
     }
 
@@ -125,7 +140,7 @@ impl Restoration {
             grants = self.restored(in_force.grants.iter().map(|(it, _)| it), "the organism")?;
         }
         for name in &self.grants {
-            grants.extend(self.restored(named(in_force, name)?.into_iter(), name)?);
+            grants.extend(self.restored(find_all(in_force, name)?.into_iter(), name)?);
         }
         grants.sort_by_key(|it| it.grant_id);
         grants.dedup();
@@ -145,10 +160,14 @@ impl Restoration {
         grants: impl Iterator<Item = &'a AutonomyGrant>,
         name: &str,
     ) -> Result<Vec<RestoredGrant>, Failure> {
-        let restored = |it: &AutonomyGrant| {
-            let highest = it.restorable_tier?;
+        let restored = |grant: &AutonomyGrant| {
+            let highest = grant.restorable_tier?;
             let tier = self.tier.map_or(highest, |limit| limit.min(highest));
-            (tier > it.max_tier).then(|| RestoredGrant { grant_id: it.id(), subject_id: it.subject_id.clone(), tier })
+            (tier > grant.max_tier).then(|| RestoredGrant {
+                grant_id: grant.id(),
+                subject_id: grant.subject_id.clone(),
+                tier,
+            })
         };
         let restored: Vec<RestoredGrant> = grants.filter_map(restored).collect();
         if restored.is_empty() {
@@ -173,16 +192,16 @@ fn earlier_evidence(in_force: &InForce, restored: &[RestoredGrant]) -> Digest {
 
 /// The id of the grant that `name` identifies. A whole id needs no lookup: the journal refuses an unknown one.
 pub(super) fn id_of(in_force: &InForce, name: &str) -> Result<GrantId, Failure> {
-    name.parse().or_else(|_| only(in_force, name).map(AutonomyGrant::id))
+    name.parse().or_else(|_| find_one(in_force, name).map(AutonomyGrant::id))
 }
 
 /// Returns the one grant that `name` identifies: `name` is the start of the grant's id, or a subject with only this
 /// grant.
-pub(super) fn only<'a>(in_force: &'a InForce, name: &str) -> Result<&'a AutonomyGrant, Failure> {
-    match named(in_force, name)?[..] {
+pub(super) fn find_one<'a>(in_force: &'a InForce, name: &str) -> Result<&'a AutonomyGrant, Failure> {
+    match find_all(in_force, name)?[..] {
         [grant] => Ok(grant),
         ref several => {
-            Err(Failure::from(LookupError::ambiguous("grant", name, several.iter().copied().map(described)))
+            Err(Failure::from(LookupError::ambiguous("grant", name, several.iter().copied().map(id_and_description)))
                 .hint("name one of them by its id"))
         }
     }
@@ -191,12 +210,13 @@ pub(super) fn only<'a>(in_force: &'a InForce, name: &str) -> Result<&'a Autonomy
 /// Returns the grant whose id starts with `name`, or all grants of the subject `name`. Fails if no grant matches.
 ///
 /// A name such as `cafe` can be both a subject and the start of an id. Then both meanings must give the same grants.
-fn named<'a>(in_force: &'a InForce, name: &str) -> Result<Vec<&'a AutonomyGrant>, Failure> {
+fn find_all<'a>(in_force: &'a InForce, name: &str) -> Result<Vec<&'a AutonomyGrant>, Failure> {
     let grants = || in_force.grants.iter().map(|(it, _)| it);
     let of_subject = Vec::from_iter(grants().filter(|it| it.subject_id.as_str() == name));
     let short_id = name.parse::<ShortId>().ok();
-    let of_id_prefix =
-        Vec::from_iter(grants().filter(|it| short_id.as_ref().is_some_and(|short_id| short_id.matches(&it.id()))));
+    let of_id_prefix = Vec::from_iter(
+        grants().filter(|grant| short_id.as_ref().is_some_and(|short_id| short_id.matches(&grant.id()))),
+    );
     if of_subject.is_empty() && of_id_prefix.is_empty() {
         let text = format!("no grant has the id or the subject {name}");
         return Err(Failure::usage(text).hint("redlatch governance lists the grants"));
@@ -208,18 +228,18 @@ fn named<'a>(in_force: &'a InForce, name: &str) -> Result<Vec<&'a AutonomyGrant>
     let is_subject = !of_subject.is_empty() || in_force.subjects.iter().any(|it| it.subject_id.as_str() == name);
     // A complete id always means the grant, even if a subject has that name.
     if is_subject && of_subject != of_id_prefix && short_id.whole::<GrantId>().is_none() {
-        let both = BTreeMap::from_iter(of_subject.into_iter().chain(of_id_prefix).map(described));
+        let both = BTreeMap::from_iter(of_subject.into_iter().chain(of_id_prefix).map(id_and_description));
         let lines = String::from_iter(both.iter().map(|(id, about)| format!("\n  {id}  {about}")));
         return Err(Failure::usage(format!("{name} is a subject, and also the start of a grant's id:{lines}"))
             .hint("name the grant by its whole id"));
     }
     // Fails if the digits match several grants.
-    short_id.select("grant", of_id_prefix.iter().copied().map(described))?;
+    short_id.select("grant", of_id_prefix.iter().copied().map(id_and_description))?;
     Ok(of_id_prefix)
 }
 
 /// The id of a grant, and a few words that tell it from other grants.
-fn described(grant: &AutonomyGrant) -> (GrantId, String) {
+fn id_and_description(grant: &AutonomyGrant) -> (GrantId, String) {
     let resources = Vec::from_iter(grant.resource_environment_scope.iter().map(|it| it.repository.as_str()));
     (grant.id(), format!("of {}, {} in {}", grant.subject_id, grant.max_tier, resources.join(", ")))
 }
@@ -252,7 +272,7 @@ mod tests {
         let file = PathBuf::from("Cargo.toml");
         let (earlier, given) = (Digest::of(&receipt.0), file::digest_file(&file).expect("readable"));
         for (dataset, expected) in [(None, earlier), (Some(file), given)] {
-            let restoration = Restoration {
+            let restoration = GrantRestoration {
                 grants: Vec::new(),
                 tier: None,
                 justification: Justification { dataset, rollback_plan: None },
@@ -272,7 +292,7 @@ mod tests {
     }
 
     fn find(rules: &InForce, name: &str) -> Result<String, String> {
-        only(rules, name).map(|it| it.id().to_string()).map_err(|it| it.text)
+        find_one(rules, name).map(|it| it.id().to_string()).map_err(|it| it.text)
     }
 
     #[test]
@@ -303,7 +323,7 @@ mod tests {
         assert!(text.contains("is a subject") && text.contains(&id), "{text}");
 
         let own = add_grant(&mut rules, name);
-        let text = named(&rules, name).expect_err("two meanings").text;
+        let text = find_all(&rules, name).expect_err("two meanings").text;
         assert!(text.contains(&id) && text.contains(&own), "{text}");
         assert_eq!(find(&rules, &format!("{name}…")), Ok(id.clone()));
 
@@ -319,15 +339,15 @@ mod tests {
         let latest = rules.feature_level;
         for (subject, level, is_named) in [("agent", 8, false), ("agent", latest, true), ("runner", latest, false)] {
             rules.feature_level = level;
-            rules.grounds = vec![Ground {
+            rules.stops = vec![Ground {
                 number: GroundNumber(1),
                 scopes: vec![RedScope::Subject(subject.parse().expect("a name"))],
                 cause: GroundCause::Latch(LatchNumber(1)),
             }];
-            assert_eq!(rules.step_after(&reset).is_some(), is_named, "{subject} at {level}");
+            assert_eq!(rules.restoration_notice(&reset).is_some(), is_named, "{subject} at {level}");
         }
-        rules.grounds.clear();
+        rules.stops.clear();
         lower(&mut rules);
-        assert!(rules.step_after(&reset).is_some_and(|it| it.contains("each landing of agent (land --ask)")));
+        assert!(rules.restoration_notice(&reset).is_some_and(|it| it.contains("each landing of agent (land --ask)")));
     }
 }

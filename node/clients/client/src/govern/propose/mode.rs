@@ -1,7 +1,6 @@
 //! Builds the proposal of `redlatch propose mode`, which activates a mode.
 //!
-//! An evidence rule can set a *delay*: a higher mode then begins no earlier than that long after its proposal, even if
-//! it is decided sooner.
+//! An evidence rule can delay a higher mode. The delay counts from the proposal, even if that is decided sooner.
 
 use std::path::PathBuf;
 
@@ -11,7 +10,7 @@ use redlatch_types::records::{ActionClass, ActionPayload, Mode, ModePayload};
 use redlatch_types::time::rfc3339;
 use redlatch_types::{Canonical, Digest};
 
-use super::grants::{MEASURED, WAY_BACK, justifying};
+use super::grants::{DEFAULT_DATASET, DEFAULT_ROLLBACK_PLAN, digest_of_file_or_text};
 use crate::client::Client;
 use crate::failure::Failure;
 use crate::in_force::InForce;
@@ -20,7 +19,7 @@ use crate::in_force::InForce;
 /// that much when the intent is frozen.
 const SLACK_MS: u64 = 2 * 60 * 1_000;
 
-/// Builds the action that activates `mode`. Its activation time is 0, and `delay` sets that time later if needed.
+/// Builds the action that activates `mode`. Its activation time is 0, and `apply_delay` sets that time later if needed.
 pub(super) fn activation(
     mode: Mode,
     evidence: &[PathBuf],
@@ -41,11 +40,15 @@ pub(super) fn activation(
         mode,
         activates_at: 0,
         gate_receipts_digest: if digests.is_empty() {
-            justifying("--evidence", None, (!needs_files).then_some(MEASURED))?
+            digest_of_file_or_text("--evidence", None, (!needs_files).then_some(DEFAULT_DATASET))?
         } else {
             Digest::of(&digests.to_canonical())
         },
-        rollback_plan_digest: justifying("--rollback-plan", rollback_plan, (!needs_files).then_some(WAY_BACK))?,
+        rollback_plan_digest: digest_of_file_or_text(
+            "--rollback-plan",
+            rollback_plan,
+            (!needs_files).then_some(DEFAULT_ROLLBACK_PLAN),
+        )?,
     }))
 }
 
@@ -53,12 +56,12 @@ pub(super) fn activation(
 /// counted from the state time `now`.
 ///
 /// Returns the wait in seconds, or 0 if there is no wait.
-pub(super) fn delay(payload: &mut ActionPayload, in_force: &InForce, now: u64) -> u64 {
+pub(super) fn apply_delay(payload: &mut ActionPayload, in_force: &InForce, now: u64) -> u64 {
     let seconds = in_force.evidence_rule().map_or(0, |it| it.mode_delay_seconds);
     match payload {
-        ActionPayload::ModeActivate(it) if seconds > 0 && it.mode > in_force.epoch.active_mode => {
+        ActionPayload::ModeActivate(activation) if seconds > 0 && activation.mode > in_force.epoch.active_mode => {
             let wait_ms = seconds.saturating_mul(1_000).saturating_add(SLACK_MS);
-            it.activates_at = now.saturating_add(wait_ms);
+            activation.activates_at = now.saturating_add(wait_ms);
             wait_ms / 1_000
         }
         _ => 0,
@@ -71,13 +74,17 @@ pub(super) async fn report_delays(client: &Client, payload: &ActionPayload, in_f
     if in_force.evidence_rule().is_none() || payload.class().is_external() {
         return;
     }
-    if let ActionPayload::ModeActivate(it) = payload
-        && it.activates_at > 0
+    if let ActionPayload::ModeActivate(activation) = payload
+        && activation.activates_at > 0
     {
-        client.reporter().notice(format!("once it is decided, {} begins at {}", it.mode, rfc3339(it.activates_at)));
+        client.reporter().notice(format!(
+            "once it is decided, {} begins at {}",
+            activation.mode,
+            rfc3339(activation.activates_at)
+        ));
     }
     let live = client.nodes.all_intents(client.left()).await.unwrap_or_default();
-    if live.iter().any(|it| it.action == ActionClass::ModeActivate.word() && it.stage == "committed") {
+    if live.iter().any(|intent| intent.action == ActionClass::ModeActivate.word() && intent.stage == "committed") {
         client
             .reporter()
             .notice("warning: this change would void a mode that waits for its delay: see redlatch autonomy");

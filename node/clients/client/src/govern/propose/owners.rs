@@ -1,8 +1,7 @@
 //! Builds the proposal of `redlatch propose owners`: who must approve the actions in a realm, on a resource or on a
 //! path.
 //!
-//! An owner *rule* names what is owned, the persons who own it, and how many of them must approve. A proposal sets or
-//! removes one rule, or imports all rules for paths from a CODEOWNERS file.
+//! A proposal sets or removes one owner rule, or imports all rules for paths from a CODEOWNERS file.
 
 mod codeowners;
 mod dialect;
@@ -22,11 +21,11 @@ use crate::git::Git;
 use crate::in_force::InForce;
 use crate::progress::Reporter;
 
-use codeowners::Handles;
-use dialect::Dialect;
+use codeowners::PersonsByHandle;
+use dialect::ForgeDialect;
 
 /// Where the forges look for the file. The folder of a forge comes first, because it says how to read the file.
-const LOCATIONS: [&str; 5] =
+const CODEOWNERS_PATHS: [&str; 5] =
     [".github/CODEOWNERS", ".gitlab/CODEOWNERS", ".gitea/CODEOWNERS", "CODEOWNERS", "docs/CODEOWNERS"];
 /// GitHub ignores a larger file.
 const CODEOWNERS_BYTES_MAX: u64 = 3_000_000;
@@ -34,7 +33,7 @@ const CODEOWNERS_BYTES_MAX: u64 = 3_000_000;
 /// A change of the owners in one realm.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
-pub struct Ownership {
+pub struct OwnersProposal {
     /// The repository, or the realm of an effector. `None` if the organism has only one repository.
     pub realm: Option<Name>,
     /// How many owners of each rule must approve.
@@ -47,11 +46,20 @@ pub struct Ownership {
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub enum OwnersEdit {
-    /// Replace all rules for paths with this CODEOWNERS file. Each string maps an account or team in the file to
-    /// persons, as in `@team=anna,ben`.
-    Import(PathBuf, Vec<String>),
-    /// Add a rule with these persons, or replace the owners of the existing rule.
-    Set(Owned, Vec<SubjectId>),
+    /// Replace all rules for paths with a CODEOWNERS file.
+    Import {
+        /// The file.
+        path: PathBuf,
+        /// Each maps an account or team in the file to persons, as in `@team=anna,ben`.
+        mappings: Vec<String>,
+    },
+    /// Add a rule, or replace the owners of the existing rule.
+    Set {
+        /// What the rule covers.
+        owned: Owned,
+        /// Its owners.
+        persons: Vec<SubjectId>,
+    },
     /// Remove a rule.
     Remove(Owned),
 }
@@ -63,23 +71,24 @@ pub enum OwnersEdit {
 pub fn find_codeowners(folder: &Path) -> Result<PathBuf, Failure> {
     let top = Git::in_folder(folder).line(&["rev-parse", "--show-toplevel"]);
     let top = top.map_or_else(|_| folder.to_owned(), PathBuf::from);
-    LOCATIONS.iter().map(|it| top.join(it)).find(|it| it.is_file()).ok_or_else(|| {
-        Failure::usage(format!("{} has none of the files {}", top.display(), LOCATIONS.join(", ")))
+    CODEOWNERS_PATHS.iter().map(|it| top.join(it)).find(|it| it.is_file()).ok_or_else(|| {
+        Failure::usage(format!("{} has none of the files {}", top.display(), CODEOWNERS_PATHS.join(", ")))
             .hint("run this in a clone, name the file, or name the owners with --person")
     })
 }
 
-impl Ownership {
+impl OwnersProposal {
     /// A change in the only repository, where one owner approves.
-    pub fn new(edit: OwnersEdit) -> Ownership {
-        Ownership { realm: None, approvals: 1, edit }
+    pub fn new(edit: OwnersEdit) -> OwnersProposal {
+        OwnersProposal { realm: None, approvals: 1, edit }
     }
 
     pub(super) fn content(&self) -> RequestContent {
-        let content = RequestContent::of("propose owners").texts("realm", &self.realm).text("approvals", self.approvals);
+        let content =
+            RequestContent::of("propose owners").texts("realm", &self.realm).text("approvals", self.approvals);
         match &self.edit {
-            OwnersEdit::Import(path, mappings) => content.files("file", [path]).texts("map", mappings),
-            OwnersEdit::Set(owned, persons) => content.text("owned", owned).texts("persons", persons),
+            OwnersEdit::Import { path, mappings } => content.files("file", [path]).texts("map", mappings),
+            OwnersEdit::Set { owned, persons } => content.text("owned", owned).texts("persons", persons),
             OwnersEdit::Remove(owned) => content.text("remove", owned),
         }
     }
@@ -87,7 +96,7 @@ impl Ownership {
     /// The next constitution, with these owners. Tells the user of each rule that is added or removed.
     pub(super) fn amended(&self, in_force: &InForce, now: u64, reporter: &Reporter) -> Result<Constitution, Failure> {
         let current = in_force.constitution.owner_rules();
-        let rules = self.edited(in_force, reporter)?;
+        let rules = self.resulting_rules(in_force, reporter)?;
         if rules == current {
             return Err(Failure::usage("this changes no rule about owners").hint("redlatch governance lists them"));
         }
@@ -99,14 +108,14 @@ impl Ownership {
             check_rule(rule, in_force)?;
             reporter.notice(format!("adds {rule}"));
         }
-        let needing_every_owner = added.iter().filter(|it| it.owners.approvals == it.owners.persons.len() as u64);
+        let needing_every_owner = added.iter().filter(|rule| rule.owners.approvals == rule.owners.persons.len() as u64);
         for person in BTreeSet::from_iter(needing_every_owner.flat_map(|it| &it.owners.persons)) {
             reporter.notice(format!("warning: a rule needs {person}, who cannot approve their own requests"));
         }
         // A CODEOWNERS file often has lines for files that are gone, and the forge accepts those too.
-        if let OwnersEdit::Import(path, _) = &self.edit {
+        if let OwnersEdit::Import { path, .. } = &self.edit {
             let folder = path.parent().filter(|it| it.is_dir()).unwrap_or(Path::new("."));
-            unmatched_in(folder, &added).iter().for_each(|it| reporter.notice(format!("note: {it}")));
+            unmatched_in(folder, &added).iter().for_each(|sentence| reporter.notice(format!("note: {sentence}")));
         }
         let mut next = Constitution {
             old_runtime_approval_digest: Digest::ZERO,
@@ -121,7 +130,7 @@ impl Ownership {
     /// Returns the rules of all realms after this change.
     ///
     /// A changed rule keeps its position in the list, because only the last matching rule applies to a file.
-    fn edited(&self, in_force: &InForce, reporter: &Reporter) -> Result<Vec<OwnerRule>, Failure> {
+    fn resulting_rules(&self, in_force: &InForce, reporter: &Reporter) -> Result<Vec<OwnerRule>, Failure> {
         let realm = match (&self.realm, &in_force.gated_repositories()[..]) {
             (Some(named), _) => named.clone(),
             (None, &[only]) => only.clone(),
@@ -129,30 +138,31 @@ impl Ownership {
         };
         let mut rules = in_force.constitution.owner_rules();
         match &self.edit {
-            OwnersEdit::Import(path, mappings) => {
-                let handles = Handles::new(persons(in_force), mappings).map_err(Failure::usage)?;
+            OwnersEdit::Import { path, mappings } => {
+                let handles = PersonsByHandle::new(enrolled_persons(in_force), mappings).map_err(Failure::usage)?;
                 let bytes = file::read_at_most(path, CODEOWNERS_BYTES_MAX)?;
                 let dialect =
-                    Dialect::of(&path.canonicalize().unwrap_or(path.clone()), &addresses(path, &realm, in_force));
+                    ForgeDialect::of(&path.canonicalize().unwrap_or(path.clone()), &addresses(path, &realm, in_force));
                 let import =
                     codeowners::read(&String::from_utf8_lossy(&bytes), dialect, &handles, &realm, self.approvals);
                 for warning in &import.warnings {
                     reporter.notice(format!("warning: {warning}"));
                 }
-                if !import.unmapped.is_empty() {
-                    let text = format!("cannot map these parts of {}: {}", path.display(), import.unmapped.join(", "));
+                if !import.unconverted.is_empty() {
+                    let text =
+                        format!("cannot map these parts of {}: {}", path.display(), import.unconverted.join(", "));
                     return Err(Failure::usage(text)
                         .hint("name the persons with --map @NAME=anna,ben, or leave a name out with --map @NAME="));
                 }
-                let is_replaced = |it: &OwnerRule| it.realm == realm && matches!(it.owned, Owned::Paths(_));
-                let place = rules.iter().position(is_replaced).unwrap_or(rules.len());
+                let is_replaced = |rule: &OwnerRule| rule.realm == realm && matches!(rule.owned, Owned::Paths(_));
+                let index = rules.iter().position(is_replaced).unwrap_or(rules.len());
                 rules.retain(|it| !is_replaced(it));
-                rules.splice(place..place, import.rules);
+                rules.splice(index..index, import.rules);
             }
-            OwnersEdit::Set(owned, persons) => {
+            OwnersEdit::Set { owned, persons } => {
                 let owners = Owners::new(self.approvals, persons.iter().cloned());
-                match rules.iter().rposition(|it| it.realm == realm && it.owned == *owned) {
-                    Some(place) => rules[place].owners = owners,
+                match rules.iter().rposition(|rule| rule.realm == realm && rule.owned == *owned) {
+                    Some(index) => rules[index].owners = owners,
                     None => {
                         if matches!(owned, Owned::Paths(_)) && in_force.constitution.path_rules(&realm).has_owners() {
                             reporter.notice(format!("{owned} comes last, so it takes its files from earlier rules"));
@@ -161,17 +171,19 @@ impl Ownership {
                     }
                 }
             }
-            OwnersEdit::Remove(owned) => rules.retain(|it| it.realm != realm || it.owned != *owned),
+            OwnersEdit::Remove(owned) => rules.retain(|rule| rule.realm != realm || rule.owned != *owned),
         }
         Ok(rules)
     }
 
     /// Returns a sentence if the typed pattern matches no file in the clone that contains the current folder.
     pub(super) fn unmatched(&self, in_force: &InForce) -> Vec<String> {
-        let OwnersEdit::Set(owned @ Owned::Paths(_), _) = &self.edit else { return Vec::new() };
-        let rules = self.edited(in_force, &Reporter::default()).unwrap_or_default();
+        let OwnersEdit::Set { owned: owned @ Owned::Paths(_), .. } = &self.edit else { return Vec::new() };
+        let rules = self.resulting_rules(in_force, &Reporter::default()).unwrap_or_default();
         let current = in_force.constitution.owner_rules();
-        let is_new = |rule: &&OwnerRule| current.iter().all(|it| it.realm != rule.realm || it.owned != rule.owned);
+        let is_new = |rule: &&OwnerRule| {
+            current.iter().all(|existing| existing.realm != rule.realm || existing.owned != rule.owned)
+        };
         let is_here = |rule: &&OwnerRule| is_clone_of(&Git::in_folder(Path::new(".")), rule.realm.as_str(), in_force);
         let typed = rules.iter().filter(|it| it.owned == *owned).filter(is_new).filter(is_here);
         unmatched_in(Path::new("."), &Vec::from_iter(typed))
@@ -185,9 +197,13 @@ fn unmatched_in(folder: &Path, rules: &[&OwnerRule]) -> Vec<String> {
     let files = String::from_utf8_lossy(&files);
     let matches_nothing = |rule: &&&OwnerRule| {
         let only_this_rule = PathRules::new([OwnerRule::clone(rule)]);
-        files.split_terminator('\0').all(|it| only_this_rule.rule_of(it).is_none())
+        files.split_terminator('\0').all(|file| only_this_rule.rule_of(file).is_none())
     };
-    rules.iter().filter(matches_nothing).map(|it| format!("{} matches no file of this clone today", it.owned)).collect()
+    rules
+        .iter()
+        .filter(matches_nothing)
+        .map(|rule| format!("{} matches no file of this clone today", rule.owned))
+        .collect()
 }
 
 /// The addresses of the repository: the one that persons have approved, and `origin` of the clone that has the file.
@@ -197,10 +213,11 @@ fn addresses(file: &Path, realm: &Name, in_force: &InForce) -> Vec<String> {
     approved.chain(Git::in_folder(folder).line(&["config", "remote.origin.url"])).collect()
 }
 
-/// The enrolled persons. A subject that is only an additional client of a person is left out.
-fn persons(in_force: &InForce) -> Vec<SubjectId> {
+/// Leaves out a subject that is only an additional client of a person.
+fn enrolled_persons(in_force: &InForce) -> Vec<SubjectId> {
     let enrolled = in_force.subjects.iter().filter(|it| it.revoked_at.is_none());
-    let persons = enrolled.filter(|it| it.actor_kind == ActorKind::Human && *it.person() == it.subject_id);
+    let persons =
+        enrolled.filter(|subject| subject.actor_kind == ActorKind::Human && *subject.person() == subject.subject_id);
     persons.map(|it| it.subject_id.clone()).collect()
 }
 
@@ -209,7 +226,7 @@ fn check_rule(rule: &OwnerRule, in_force: &InForce) -> Result<(), Failure> {
     let invalid = |why: String| Failure::usage(format!("{rule}: {why}"));
     let realm = &rule.realm;
     rule.validate().map_err(|it| invalid(it.to_string()))?;
-    if !in_force.gated_realms().contains(realm) {
+    if !in_force.realms_with_executor().contains(realm) {
         return Err(invalid(format!("{realm} has no git gate and no effector")).hint("redlatch governance lists them"));
     }
     match &rule.owned {
@@ -219,12 +236,12 @@ fn check_rule(rule: &OwnerRule, in_force: &InForce) -> Result<(), Failure> {
         Owned::Resources(prefix) => check_prefix(prefix, realm, in_force).map_err(invalid)?,
         Owned::Realm | Owned::Paths(_) => {}
     }
-    let enrolled_persons = persons(in_force);
+    let enrolled = enrolled_persons(in_force);
     for person in &rule.owners.persons {
-        if !enrolled_persons.contains(person) {
+        if !enrolled.contains(person) {
             return Err(invalid(format!("{person} is no enrolled person")).hint("redlatch governance lists them"));
         }
-        if !in_force.answers_in(person.as_str(), realm.as_str()) {
+        if !in_force.may_answer_in(person.as_str(), realm.as_str()) {
             return Err(invalid(format!("{person} lacks the scope {realm}"))
                 .hint("add it first, with redlatch propose subject scopes"));
         }
@@ -244,7 +261,7 @@ fn check_prefix(prefix: &Text, realm: &Name, in_force: &InForce) -> Result<(), S
     let is_repository = has_checks
         || in_force.constitution.change_approvals.contains(realm)
         || in_force.repositories.iter().any(|it| it.name == *realm)
-        || granted.any(|it| it.repository == *realm && it.ref_prefix.as_str().starts_with("refs/"));
+        || granted.any(|scope| scope.repository == *realm && scope.ref_prefix.as_str().starts_with("refs/"));
     let beginnings: &[&str] = if in_force.effector_address(realm).is_some() {
         &[CALLS, RELEASES]
     } else if is_repository {
@@ -279,12 +296,12 @@ mod tests {
         Owned::Paths(Text::lossy(pattern))
     }
 
-    fn set(owned: Owned, person: &str) -> Ownership {
-        Ownership::new(OwnersEdit::Set(owned, vec![id(person)]))
+    fn set(owned: Owned, person: &str) -> OwnersProposal {
+        OwnersProposal::new(OwnersEdit::Set { owned, persons: vec![id(person)] })
     }
 
     /// Puts a change into force, and returns all rules.
-    fn apply(rules: &mut InForce, change: &Ownership) -> Result<Vec<String>, String> {
+    fn apply(rules: &mut InForce, change: &OwnersProposal) -> Result<Vec<String>, String> {
         rules.constitution = change.amended(rules, 0, &Reporter::default()).map_err(|it| it.text)?;
         Ok(rules.constitution.owner_rules().iter().map(ToString::to_string).collect())
     }
@@ -301,7 +318,8 @@ mod tests {
             let found = find_codeowners(&folder.path().join("docs")).expect("a file");
             assert_eq!(found, path.canonicalize().expect("it exists"));
         }
-        let import = Ownership::new(OwnersEdit::Import(folder.path().join("CODEOWNERS"), Vec::new()));
+        let import =
+            OwnersProposal::new(OwnersEdit::Import { path: folder.path().join("CODEOWNERS"), mappings: Vec::new() });
         let mut rules = organism();
         for change in [&set(paths("/old"), "deputy"), &set(Owned::Realm, "deputy"), &import] {
             apply(&mut rules, change).expect("valid");
@@ -309,7 +327,7 @@ mod tests {
         assert!(apply(&mut rules, &import).expect_err("the same").contains("changes no rule"));
         let all = apply(&mut rules, &set(paths("/a"), "approver")).expect("valid");
         assert_eq!(all, ["/a in demo: 1 of approver", "/b in demo: 1 of deputy", "all actions in demo: 1 of deputy"]);
-        assert_eq!(apply(&mut rules, &Ownership::new(OwnersEdit::Remove(Owned::Realm))).expect("valid"), all[..2]);
+        assert_eq!(apply(&mut rules, &OwnersProposal::new(OwnersEdit::Remove(Owned::Realm))).expect("valid"), all[..2]);
     }
 
     #[test]
@@ -329,7 +347,7 @@ mod tests {
             ("ops", resources("calls/*"), "deputy", "no wildcards"),
             ("ops", resources("calls/refunds"), "deputy", "lacks the scope ops"),
         ] {
-            let change = Ownership { realm: Some(id(realm)), ..set(owned, person) };
+            let change = OwnersProposal { realm: Some(id(realm)), ..set(owned, person) };
             let text = apply(&mut rules, &change).expect_err(cause);
             assert!(text.contains(cause), "{text}");
         }

@@ -1,8 +1,5 @@
 //! Parses the values that people type in a proposal: durations, percentages, resource scopes, patterns of paths and
 //! prefixes of refs.
-//!
-//! A *resource scope* is a realm with a prefix of resource names, such as `demo:refs/heads/`. A *flaw* is a sentence
-//! that says why a pattern, a prefix or a scope can never match.
 
 use redlatch_link::prefix::Realms;
 use redlatch_link::spelling::{pattern_flaw, plain_pattern, ref_prefix_flaw};
@@ -24,7 +21,7 @@ pub fn duration(text: &str) -> Result<u64, String> {
 
 /// Seconds in the form that [`duration`] reads.
 pub fn duration_text(seconds: u64) -> String {
-    let largest_exact_unit = UNITS.into_iter().find(|(_, it)| seconds > 0 && seconds.is_multiple_of(*it));
+    let largest_exact_unit = UNITS.into_iter().find(|(_, size)| seconds > 0 && seconds.is_multiple_of(*size));
     let (unit, size) = largest_exact_unit.unwrap_or(('s', 1));
     format!("{}{unit}", seconds / size)
 }
@@ -51,18 +48,18 @@ pub fn scope(text: &str) -> Result<ResourceScope, String> {
 
 /// Parses patterns of paths, and refuses one that can never match.
 pub(super) fn patterns(typed: &[String]) -> Result<Vec<Text>, String> {
-    let read = |it: &String| match pattern_flaw(it) {
+    let read = |pattern: &String| match pattern_flaw(pattern) {
         Some(flaw) => Err(flaw),
-        None => Text::new(plain_pattern(it)).map_err(|fault| format!("{it:?}: {fault}")),
+        None => Text::new(plain_pattern(pattern)).map_err(|fault| format!("{pattern:?}: {fault}")),
     };
     typed.iter().map(read).collect()
 }
 
 /// Parses prefixes of refs, either short (`main`) or full (`refs/heads/main`). Refuses a prefix that can never match.
 pub(super) fn ref_prefixes(typed: &[String]) -> Result<Vec<Text>, String> {
-    let read = |it: &String| match ref_prefix_flaw(it) {
+    let read = |prefix: &String| match ref_prefix_flaw(prefix) {
         Some(flaw) => Err(flaw),
-        None => Text::new(&full_ref(it)).map_err(|fault| format!("{it:?}: {fault}")),
+        None => Text::new(&full_ref(prefix)).map_err(|fault| format!("{prefix:?}: {fault}")),
     };
     typed.iter().map(read).collect()
 }
@@ -84,11 +81,11 @@ pub(super) fn records<'a, Written: PartialEq + 'a, Record: Clone>(
 }
 
 /// A scope as people write it.
-pub(crate) fn written(scope: &ResourceScope) -> String {
+pub(crate) fn scope_text(scope: &ResourceScope) -> String {
     format!("{}:{}", scope.repository, scope.ref_prefix)
 }
 
-/// Returns a flaw for each of `scopes` that can never match. `actions` are the action classes that the scopes are for.
+/// Explains each of `scopes` that can never match. `actions` are the action classes that the scopes are for.
 ///
 /// `known` has further scopes. They are not checked, and only help to tell which realms are repositories.
 pub(super) fn flaws<'a>(
@@ -96,8 +93,8 @@ pub(super) fn flaws<'a>(
     actions: &[ActionClass],
     known: impl Iterator<Item = &'a ResourceScope>,
 ) -> Vec<String> {
-    let to_check: Vec<String> = scopes.iter().map(written).collect();
-    let known: Vec<String> = known.map(written).collect();
+    let to_check: Vec<String> = scopes.iter().map(scope_text).collect();
+    let known: Vec<String> = known.map(scope_text).collect();
     let mut realms = Realms::of_rules(to_check.iter().chain(&known).map(String::as_str));
     if actions == [ActionClass::Land] {
         // A scope that is only for landings must name a repository.

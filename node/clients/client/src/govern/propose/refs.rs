@@ -1,7 +1,7 @@
 //! Builds two proposals about the refs of a repository.
 //!
 //! `redlatch propose protect` chooses which refs are protected. `redlatch propose adopt` accepts a ref that has moved
-//! without its git gate, so that the journal records the ref's present head.
+//! without its git gate, so that the journal records the ref's present tip.
 
 use std::path::PathBuf;
 
@@ -39,11 +39,11 @@ pub struct Protection {
 }
 
 impl Protection {
-    pub(super) fn of(it: &RefProtection) -> Protection {
+    pub(super) fn of(record: &RefProtection) -> Protection {
         Protection {
-            repository: it.repository.to_string(),
-            refs: it.ref_prefixes.iter().map(Text::to_string).collect(),
-            submodules: it.allows_submodules,
+            repository: record.repository.to_string(),
+            refs: record.ref_prefixes.iter().map(Text::to_string).collect(),
+            submodules: record.allows_submodules,
         }
     }
 
@@ -78,7 +78,7 @@ impl Protection {
             .unless("free", free.join(" "), "")
     }
 
-    /// The prefixes of `current` without those in `free`, and then these. With nothing to add or free, and no word about
+    /// The prefixes of `current` without those in `free`, and then these. With nothing to add or free, and without
     /// submodules, the list is empty, which protects every ref.
     fn added_to(&self, current: &Protection, free: &[String]) -> Result<Vec<String>, String> {
         let free = Vec::from_iter(free.iter().map(|it| full_ref(it)));
@@ -88,7 +88,7 @@ impl Protection {
         if current.refs.is_empty() && self.refs.is_empty() && !free.is_empty() {
             return Err("all refs are protected, so name those that stay protected".to_owned());
         }
-        if let Some(unlisted) = free.iter().find(|it| !current.refs.is_empty() && !current.refs.contains(it)) {
+        if let Some(unlisted) = free.iter().find(|prefix| !current.refs.is_empty() && !current.refs.contains(prefix)) {
             return Err(format!("{unlisted} is not in the list, which has {}", current.refs.join(", ")));
         }
         let mut refs = Vec::from_iter(current.refs.iter().filter(|it| !free.contains(it)).cloned());
@@ -118,7 +118,8 @@ impl Protection {
                 .reporter()
                 .notice("the forge enforces this only after the approval and another redlatch gate connect");
         }
-        let current = in_force.constitution.protections.iter().find(|it| it.repository.as_str() == repository);
+        let current =
+            in_force.constitution.protections.iter().find(|protection| protection.repository.as_str() == repository);
         let refs = self.added_to(&current.map(Protection::of).unwrap_or_default(), free).map_err(Failure::usage)?;
         let record = Protection { repository, refs, submodules: self.submodules }.record().map_err(Failure::usage)?;
         if in_force.constitution.protection_of(&record.repository).ref_prefixes.is_empty() {
@@ -173,13 +174,13 @@ pub struct Adoption {
 }
 
 impl Adoption {
-    /// Returns the move from the head that the journal has recorded to the ref's present head in the gated repository.
+    /// Returns the move from the head that the journal has recorded to the ref's present tip in the gated repository.
     /// Tells the user which commits this move adds and drops.
     pub(super) async fn payload(&self, client: &Client) -> Result<LandPayload, Failure> {
         let (signer, in_force) = client.signer().await?;
         let git = Git::in_folder(&self.source);
         let format =
-            git.format().map_err(|it| Failure::from(it).hint("run this command in a clone of the repository"))?;
+            git.format().map_err(|error| Failure::from(error).hint("run this command in a clone of the repository"))?;
         let remote = GatedRemote::find(client, &signer, &in_force, &git, self.repository.as_ref(), &self.repo)?;
         let reference = match self.reference.as_str() {
             "" => clone::branch(&git, &remote.address, |_| false)?.name,
@@ -190,19 +191,19 @@ impl Adoption {
             reference: Text::new(&reference).map_err(|it| Failure::usage(it.to_string()))?,
         };
         let recorded_head = client.ask(async |left| client.nodes.resource(resource.id(), left).await).await?.head;
-        let head = push::remote_head(&git, &remote.address, &reference, format)?;
+        let tip = push::remote_tip(&git, &remote.address, &reference, format)?;
         // An empty head means that the ref does not exist.
-        let new = head.as_ref().map_or(Vec::new(), |it| it.bytes().to_vec());
+        let new = tip.as_ref().map_or(Vec::new(), |it| it.bytes().to_vec());
         let Some(old) = recorded_head.filter(|it| *it != new) else {
             let flaw = ref_name_flaw(&self.reference).filter(|_| !self.reference.is_empty());
             return Err(Failure::usage(format!("the journal has no other head of {reference}"))
                 .hint(flaw.unwrap_or("there is nothing to adopt".to_owned())));
         };
-        if let Some(head) = &head {
-            fetch(&git, &remote.address, &reference, head, format)?;
+        if let Some(tip) = &tip {
+            fetch(&git, &remote.address, &reference, tip, format)?;
         }
         let moved = LandPayload { resource, old: Bytes(old), new: Bytes(new) };
-        git.describe_move(&moved).iter().for_each(|it| client.reporter().notice(format!("the adoption {it}")));
+        git.describe_move(&moved).iter().for_each(|line| client.reporter().notice(format!("the adoption {line}")));
         Ok(moved)
     }
 }
@@ -210,7 +211,7 @@ impl Adoption {
 impl Git {
     /// One line for each commit that a move adds or drops.
     pub(crate) fn describe_move(&self, moved: &LandPayload) -> Vec<String> {
-        let [old, new] = [&moved.old, &moved.new].map(|it| ObjectId::of_bytes(&it.0).map(|(id, _)| id));
+        let [old, new] = [&moved.old, &moved.new].map(|bytes| ObjectId::of_bytes(&bytes.0).map(|(id, _)| id));
         let mut lines = Vec::new();
         for (what, from, to) in [("adds", &old, &new), ("drops", &new, &old)] {
             let Some(to) = to else { continue };

@@ -22,8 +22,11 @@ pub struct ServedPaths {
 }
 
 impl ServedPaths {
-    pub(super) fn of(it: &ServedFiles) -> ServedPaths {
-        ServedPaths { repository: it.repository.to_string(), paths: it.paths.iter().map(Text::to_string).collect() }
+    pub(super) fn of(record: &ServedFiles) -> ServedPaths {
+        ServedPaths {
+            repository: record.repository.to_string(),
+            paths: record.paths.iter().map(Text::to_string).collect(),
+        }
     }
 
     pub(super) fn content(&self) -> RequestContent {

@@ -1,4 +1,4 @@
-//! Describes a subject for a proposal that enrols it, or that gives it a new key (a *rotation*).
+//! Describes a subject for a proposal that enrols it or rotates its key.
 
 use redlatch_types::records::{ActorKind, ClientIdentity, Text};
 use redlatch_types::{Digest, Name, PublicKey, SubjectId};
@@ -7,7 +7,7 @@ use crate::client::request::RequestContent;
 
 /// A subject with its key.
 #[derive(Clone, Debug)]
-pub struct Subject {
+pub struct SubjectDefinition {
     /// Name of the subject.
     pub subject: SubjectId,
     /// The subject's Ed25519 public key.
@@ -21,7 +21,7 @@ pub struct Subject {
     pub person: Option<SubjectId>,
 }
 
-impl Subject {
+impl SubjectDefinition {
     pub(super) fn content(&self, command: &'static str) -> RequestContent {
         RequestContent::of(command)
             .text("subject", &self.subject)

@@ -4,7 +4,7 @@
 ///
 /// `*Test.java` is left out on purpose: patterns ignore letter case, so it would match `Contest.java`. A folder `spec`
 /// can also hold a written specification, so only the source files in that folder are listed.
-const USUAL: [&str; 63] = [
+const USUAL_TEST_PATHS: [&str; 63] = [
     "**/test",
     "**/tests",
     "**/*_test/**",
@@ -72,7 +72,7 @@ const USUAL: [&str; 63] = [
 
 /// Patterns of the usual tests, snapshots and test data, in any folder of a repository.
 pub fn usual_test_paths() -> Vec<String> {
-    USUAL.map(str::to_owned).to_vec()
+    USUAL_TEST_PATHS.map(str::to_owned).to_vec()
 }
 
 #[cfg(test)]
@@ -83,7 +83,7 @@ mod tests {
 
     #[test]
     fn the_usual_test_paths_cover_tests_and_no_sources() {
-        let is_test = path_matcher(&USUAL.map(Text::lossy));
+        let is_test = path_matcher(&USUAL_TEST_PATHS.map(Text::lossy));
         let tests = "api_test/main.c tests/data/a.json app/tests.py a/b/test_x.py test.js web/src/a.test.tsx a/b.spec.ts \
             src/__snapshots__/a.js.snap crates/a/tests/it.rs src/a/tests.rs x/a_test.go x/testdata/in.txt \
             fixtures/a.env spec/fixtures/a.yml core/src/test/java/ATest.java lib/src/integrationTest/kotlin/A.kt";

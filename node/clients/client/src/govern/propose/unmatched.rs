@@ -1,7 +1,6 @@
 //! Finds the rules of a proposal that are valid, but match nothing, so that a typing error guards nothing.
 //!
-//! `Client::propose` calls this before it submits a proposal. A *definition* consists of the path patterns and ref
-//! prefixes that the user has typed for one rule, such as a check or a block.
+//! `Client::propose` calls this before it submits a proposal.
 
 use redlatch_types::Name;
 use redlatch_types::records::{ActionPayload, Constitution, Text};
@@ -14,9 +13,14 @@ use crate::unmatched::Definition;
 
 /// Returns a sentence for each new guard that matches nothing today. A permission that matches nothing does no harm, so
 /// the user is only told of it. `payload` is the action that was built from `change`.
-pub(super) fn guards(client: &Client, change: &ProposedChange, payload: &ActionPayload, in_force: &InForce) -> Vec<String> {
+pub(super) fn guards(
+    client: &Client,
+    change: &ProposedChange,
+    payload: &ActionPayload,
+    in_force: &InForce,
+) -> Vec<String> {
     let definitions = match (change, payload) {
-        (ProposedChange::Owners(it), _) => return it.unmatched(in_force),
+        (ProposedChange::Owners(owners), _) => return owners.unmatched(in_force),
         (ProposedChange::RatifyBlock(block), _) => {
             let of_block = Definition {
                 repository: block.repository.as_ref().map(ToString::to_string).unwrap_or_default(),
@@ -27,24 +31,26 @@ pub(super) fn guards(client: &Client, change: &ProposedChange, payload: &ActionP
                 is_guard: true,
                 old_prefixes: Vec::new(),
             };
-            let checks =
-                block.checks.iter().map(|it| Definition { repository: of_block.repository.clone(), ..it.definition() });
+            let checks = block
+                .checks
+                .iter()
+                .map(|check| Definition { repository: of_block.repository.clone(), ..check.definition() });
             checks.chain([of_block.clone()]).collect()
         }
-        (ProposedChange::PromoteGrant(it), _) if it.replaces.is_none() => {
-            let scopes = it.resources.iter();
-            scopes.filter_map(|it| Definition::of_scope("--resource", it)).collect()
+        (ProposedChange::PromoteGrant(promotion), _) if promotion.replaces.is_none() => {
+            let scopes = promotion.resources.iter();
+            scopes.filter_map(|scope| Definition::of_scope("--resource", scope)).collect()
         }
         (_, ActionPayload::ConstitutionAmend(it)) => added(&in_force.constitution, &it.constitution),
         _ => Vec::new(),
     };
     let mut unmatched = client.unmatched_guards(in_force, definitions);
-    if let ActionPayload::ConstitutionAmend(it) = payload {
-        let reserved = it.constitution.reserved_resources.iter();
-        let new = reserved.filter(|it| !in_force.constitution.reserved_resources.contains(it));
+    if let ActionPayload::ConstitutionAmend(amendment) = payload {
+        let reserved = amendment.constitution.reserved_resources.iter();
+        let new = reserved.filter(|scope| !in_force.constitution.reserved_resources.contains(scope));
         let is_known = |realm: &Name| in_force.subjects.iter().any(|it| it.scopes.contains(realm));
         let unknown = new.map(|it| &it.repository).filter(|it| !is_known(it));
-        unmatched.extend(unknown.map(|it| format!("reserved_resources: no subject has the realm {it}")));
+        unmatched.extend(unknown.map(|realm| format!("reserved_resources: no subject has the realm {realm}")));
     }
     unmatched
 }
@@ -55,11 +61,13 @@ fn added(current: &Constitution, next: &Constitution) -> Vec<Definition> {
     let mut all = definitions(next);
     all.retain(|it| !current_definitions.contains(it));
     // A check's definition lacks its default paths, and those of an earlier command may still be listed.
-    let of_checks = current.checks.iter().flat_map(|it| it.defining_paths.iter().chain(&it.terms.dependency_paths));
+    let of_checks =
+        current.checks.iter().flat_map(|check| check.defining_paths.iter().chain(&check.terms.dependency_paths));
     let of_checks = Vec::from_iter(of_checks.map(Text::to_string));
     for new in &mut all {
         new.patterns.retain(|it| !of_checks.contains(it));
-        for old in current_definitions.iter().filter(|it| (&it.repository, &it.name) == (&new.repository, &new.name)) {
+        for old in current_definitions.iter().filter(|old| (&old.repository, &old.name) == (&new.repository, &new.name))
+        {
             new.old_prefixes.extend(old.prefixes.iter().cloned());
             new.patterns.retain(|it| !old.patterns.contains(it));
         }
@@ -71,24 +79,24 @@ fn added(current: &Constitution, next: &Constitution) -> Vec<Definition> {
 fn definitions(constitution: &Constitution) -> Vec<Definition> {
     let texts = |list: &[Text]| list.iter().map(Text::to_string).collect();
     let checks = constitution.checks.iter().map(|it| Check::of(it).definition());
-    let protections = constitution.protections.iter().map(|it| Definition {
-        repository: it.repository.to_string(),
+    let protections = constitution.protections.iter().map(|protection| Definition {
+        repository: protection.repository.to_string(),
         name: "protection".to_owned(),
-        prefixes: texts(&it.ref_prefixes),
+        prefixes: texts(&protection.ref_prefixes),
         is_guard: true,
         ..Definition::default()
     });
-    let served = constitution.served_paths.iter().map(|it| Definition {
-        repository: it.repository.to_string(),
+    let served = constitution.served_paths.iter().map(|served| Definition {
+        repository: served.repository.to_string(),
         name: "served paths".to_owned(),
-        patterns: texts(&it.paths),
+        patterns: texts(&served.paths),
         ..Definition::default()
     });
-    let missions = constitution.mission_refs.iter().filter_map(|it| Definition::of_scope("mission_refs", it));
-    let missions = missions.map(|it| Definition { is_guard: true, ..it });
+    let missions = constitution.mission_refs.iter().filter_map(|scope| Definition::of_scope("mission_refs", scope));
+    let missions = missions.map(|definition| Definition { is_guard: true, ..definition });
     let clauses = constitution.policy_clauses().flat_map(|clause| {
         let scopes = clause.resource_environment_scope.iter();
-        scopes.filter_map(|it| Definition::of_scope(&format!("clause {}", clause.clause_id), it))
+        scopes.filter_map(|scope| Definition::of_scope(&format!("clause {}", clause.clause_id), scope))
     });
     checks.chain(protections).chain(served).chain(missions).chain(clauses).collect()
 }

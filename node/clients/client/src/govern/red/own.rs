@@ -1,7 +1,4 @@
 //! Finds out whether a stop covers the caller itself. The tools and hooks for agents ask this, to halt a stopped agent.
-//!
-//! A RED is *pending* while a node holds it unlatched, or while the stop of its latch is not finished. The journal
-//! records each stop as a *ground*, which lists the stopped scopes.
 
 use std::time::Duration;
 
@@ -34,25 +31,26 @@ impl Client {
     /// [`Failure`] if no node answers that is in contact with a majority of the nodes. A stop may then exist.
     pub async fn own_stop(&self) -> Result<Option<OwnStop>, Failure> {
         let client = &self.for_call().await?;
-        // Ask for pending REDs first, and for the grounds second. A pending RED becomes a ground, so in this order at
-        // least one of the two questions sees it.
+        // Ask for pending REDs first, and for the stops in force second. A pending RED becomes such a stop, so in this
+        // order at least one of the two questions sees it.
         let is_pending = has_pending_red(client).await?;
         let (signer, rules) = client.signer().await?;
         if rules.epoch.issuance_frozen {
             return Ok(Some(OwnStop::Covers("everything is stopped".to_owned())));
         }
-        let scopes = || rules.grounds.iter().flat_map(|it| &it.scopes);
+        let scopes = || rules.stops.iter().flat_map(|it| &it.scopes);
         let mut reach = Reach::of_subject(&signer.subject);
         if scopes().any(|it| matches!(it, RedScope::Mission(_))) {
             let missions = client.missions_of(&signer.subject.subject_id).await?;
             reach.missions.extend(missions.iter().map(|it| it.id()));
         }
         let covering = scopes().find(|it| reach.contains(it));
-        let covering = covering.map(|it| OwnStop::Covers(format!("{it} is stopped")));
+        let covering = covering.map(|scope| OwnStop::Covers(format!("{scope} is stopped")));
         Ok(covering.or(is_pending.then_some(OwnStop::Pending)))
     }
 }
 
+/// Whether a node has a RED that is not latched yet, or the stop of a latch is not finished.
 async fn has_pending_red(client: &Client) -> Result<bool, Failure> {
     // Use only half of the deadline, so that waiting for a node that is down leaves time for the caller's later
     // questions.
@@ -62,7 +60,7 @@ async fn has_pending_red(client: &Client) -> Result<bool, Failure> {
         let status = node_status::of_nodes(&hurried).await?;
         if status.nodes.iter().any(|it| it.unreachable.is_none()) {
             // `status.stops` has a line for each latch, which says "(terminal)" once the stop is finished.
-            let is_pending = |it: &String| it.starts_with("latch ") && !it.contains("(terminal)");
+            let is_pending = |line: &String| line.starts_with("latch ") && !line.contains("(terminal)");
             return Ok(status.stops.iter().any(is_pending) || status.nodes.iter().any(|it| it.held_reds.0 > 0));
         }
         world::sleep(RETRY_PAUSE).await;

@@ -1,6 +1,4 @@
 //! Sends readings of signals to the sentinel, for `redlatch red report`.
-//!
-//! A *reading* is the range of values that a signal has had since the last report.
 
 use std::str::FromStr;
 
@@ -16,7 +14,7 @@ use crate::failure::Failure;
 
 /// The values of a signal since the last report. As text it is NAME=VALUE, or NAME=LOWEST..HIGHEST.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Reading {
+pub struct SignalRange {
     /// The signal.
     pub name: Name,
     /// Its lowest value.
@@ -25,17 +23,17 @@ pub struct Reading {
     pub highest: i64,
 }
 
-impl FromStr for Reading {
+impl FromStr for SignalRange {
     type Err = String;
 
-    fn from_str(text: &str) -> Result<Reading, String> {
+    fn from_str(text: &str) -> Result<SignalRange, String> {
         let (name, values) = text.split_once('=').ok_or_else(|| format!("{text}: expected NAME=VALUE"))?;
         let (lowest, highest) = values.split_once("..").unwrap_or((values, values));
         let number = |value: &str| {
             let number = value.parse();
             number.map_err(|error| format!("{text}: {value:?}: {error}"))
         };
-        Ok(Reading {
+        Ok(SignalRange {
             name: name.parse().map_err(|error| format!("{text}: {error}"))?,
             lowest: number(lowest)?,
             highest: number(highest)?,
@@ -48,11 +46,11 @@ impl Client {
     ///
     /// # Errors
     /// [`Failure`] if the sentinel refuses them or does not answer.
-    pub async fn report_readings(&self, readings: &[Reading]) -> Result<SignalReds, Failure> {
-        let readings = readings.iter().map(|it| v1::Reading {
-            name: it.name.to_string(),
-            lowest: it.lowest,
-            highest: it.highest,
+    pub async fn report_readings(&self, readings: &[SignalRange]) -> Result<SignalReds, Failure> {
+        let readings = readings.iter().map(|reading| v1::Reading {
+            name: reading.name.to_string(),
+            lowest: reading.lowest,
+            highest: reading.highest,
             ..v1::Reading::default()
         });
         self.send_readings(readings.collect()).await
@@ -80,7 +78,7 @@ mod tests {
     #[test]
     fn parses_single_values_and_ranges() {
         let read = |text: &str| {
-            let reading = text.parse::<Reading>();
+            let reading = text.parse::<SignalRange>();
             reading.map(|it| (it.name.to_string(), it.lowest, it.highest))
         };
         assert_eq!(read("load=-5"), Ok(("load".to_owned(), -5, -5)));

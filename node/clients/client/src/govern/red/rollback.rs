@@ -14,25 +14,20 @@ use crate::node_status;
 ///
 /// # Errors
 /// [`Failure`] if the rollback has undone nothing, or has no outcome within the client's deadline.
-pub(super) async fn await_undone(
-    client: &Client,
-    red: u64,
-    intent: IntentDigest,
-    way_out: &str,
-) -> Result<(), Failure> {
+pub(super) async fn await_undone(client: &Client, red: u64, intent: IntentDigest, advice: &str) -> Result<(), Failure> {
     let until = Monotonic::now().plus(client.deadline());
-    let not_undone = |why: &str| Failure::new(ExitCode::Error, format!("{NOT_UNDONE}: {why}")).hint(way_out);
+    let not_undone = |why: &str| Failure::new(ExitCode::Error, format!("{NOT_UNDONE}: {why}")).hint(advice);
     let mut outage = None;
     while Monotonic::now() < until {
-        match outcome(&client.with_whole_deadline(), red, intent).await {
-            Ok(Rollback::Done) => return Ok(()),
-            Ok(Rollback::NotOrdered) => {
+        match fetch_progress(&client.with_whole_deadline(), red, intent).await {
+            Ok(RollbackProgress::Done) => return Ok(()),
+            Ok(RollbackProgress::NotOrdered) => {
                 return Err(not_undone("the intent has had no effect that a rollback could undo"));
             }
-            Ok(Rollback::Failed) => {
+            Ok(RollbackProgress::Failed) => {
                 return Err(not_undone("the rollback has failed, for example because later work lies on top"));
             }
-            Ok(Rollback::Open) => outage = None,
+            Ok(RollbackProgress::Open) => outage = None,
             Err(failure) => outage = Some(format!(": {}", failure.text)),
         }
         world::sleep(RETRY_PAUSE).await;
@@ -45,27 +40,27 @@ pub(super) async fn await_undone(
 /// How every failure of a rollback begins.
 pub(super) const NOT_UNDONE: &str = "the stop is stored, but nothing was undone";
 
-enum Rollback {
+enum RollbackProgress {
     Open,
     NotOrdered,
     Done,
     Failed,
 }
 
-async fn outcome(client: &Client, red: u64, intent: IntentDigest) -> Result<Rollback, Failure> {
+async fn fetch_progress(client: &Client, red: u64, intent: IntentDigest) -> Result<RollbackProgress, Failure> {
     // The sentinel closes its entry after a majority of the nodes has signed the end of the stop.
     let outbox = show::outbox(client).await?;
-    if outbox.open.iter().any(|it| it.outbox_epoch == Some(red.into()) && it.progress != "closed") {
-        return Ok(Rollback::Open);
+    if outbox.open.iter().any(|entry| entry.outbox_epoch == Some(red.into()) && entry.progress != "closed") {
+        return Ok(RollbackProgress::Open);
     }
     let status = node_status::of_nodes(client).await?;
     if !status.has_majority() {
         return Err(Failure::new(ExitCode::Unavailable, "no majority of the nodes answers"));
     }
     Ok(match status.rollbacks.iter().rfind(|it| it.intent == intent.to_string()) {
-        None => Rollback::NotOrdered,
-        Some(it) if it.state == OutcomeKind::Done.word() => Rollback::Done,
-        Some(it) if it.state == OutcomeKind::Failed.word() => Rollback::Failed,
-        Some(_) => Rollback::Open,
+        None => RollbackProgress::NotOrdered,
+        Some(it) if it.state == OutcomeKind::Done.word() => RollbackProgress::Done,
+        Some(it) if it.state == OutcomeKind::Failed.word() => RollbackProgress::Failed,
+        Some(_) => RollbackProgress::Open,
     })
 }

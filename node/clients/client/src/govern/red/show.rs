@@ -1,14 +1,12 @@
-//! Collects what three parties know about stops, for `redlatch red show`.
+//! Collects the sentinel's outbox, the journal's latches and the actuator's HOLD, for `redlatch red show`.
 //!
-//! The answer has three *parts*: the sentinel's outbox (a signed list of REDs), the journal's latches (one for each
-//! recorded RED), and the actuator's HOLD (the scopes that it blocks). Each part is fetched independently of the
-//! others.
+//! Each of the three is fetched independently of the others.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use redlatch_base::exit::ExitCode;
-use redlatch_base::transport::{self, TransportFailure, NotTrusted};
+use redlatch_base::transport::{self, NotTrusted, TransportFailure};
 use redlatch_base::world::{self, Monotonic};
 use redlatch_proto::v1;
 use redlatch_proto::v1::hold_line_client::HoldLineClient;
@@ -21,7 +19,9 @@ use redlatch_types::{Canonical, Envelope, IntentDigest, LatchNumber, SubjectId, 
 use tonic::Status;
 
 use super::{failure_of_status, sentinel};
-use crate::answer::{RedCauseView, Decimal, HoldView, LatchView, OutboxReport, OutboxEntry, RollbackView, StopReport, SourceReply};
+use crate::answer::{
+    Decimal, HoldView, LatchView, OutboxEntry, OutboxReport, RedCauseView, RollbackView, SourceReply, StopReport,
+};
 use crate::client::{Client, random};
 use crate::failure::Failure;
 use crate::in_force::InForce;
@@ -49,9 +49,9 @@ impl Client {
             return Err(failure.clone());
         }
         Ok(StopReport {
-            outbox: view(outbox),
-            latches: view(latches),
-            hold: view(hold),
+            outbox: source_reply(outbox),
+            latches: source_reply(latches),
+            hold: source_reply(hold),
             open: status.as_ref().map(crate::answer::OrganismStatus::open_lines).unwrap_or_default(),
             unsettled: status.map(|it| it.unsettled).unwrap_or_default(),
         })
@@ -61,12 +61,12 @@ impl Client {
 /// Waits until the stops that `reset` names are complete. Before that, the sentinel would refuse the reset after
 /// persons have approved it. Does not wait if the sentinel does not show its outbox to this caller.
 pub(crate) async fn until_complete(client: &Client, in_force: &InForce, reset: &ResetPayload) -> Result<(), Failure> {
-    let named = in_force.grounds.iter().filter(|it| reset.grounds.contains(&it.number));
-    let latches = BTreeSet::from_iter(named.filter_map(|it| match it.cause {
+    let named = in_force.stops.iter().filter(|it| reset.grounds.contains(&it.number));
+    let latches = BTreeSet::from_iter(named.filter_map(|stop| match stop.cause {
         GroundCause::Latch(number) => Some(number.0),
         _ => None,
     }));
-    let is_open = |it: &OutboxEntry| it.latch.is_some_and(|it| latches.contains(&it.0));
+    let is_open = |entry: &OutboxEntry| entry.latch.is_some_and(|latch| latches.contains(&latch.0));
     let begun = Monotonic::now();
     while outbox(client).await.is_ok_and(|it| it.open.iter().any(is_open)) {
         if begun.elapsed() >= client.deadline() {
@@ -79,8 +79,8 @@ pub(crate) async fn until_complete(client: &Client, in_force: &InForce, reset: &
     Ok(())
 }
 
-/// Converts the result of one part into a view, which has either the party's answer or the text of the failure.
-pub fn view<T>(part: Result<T, Failure>) -> SourceReply<T> {
+/// Keeps either the party's answer or the text of the failure.
+pub fn source_reply<T>(part: Result<T, Failure>) -> SourceReply<T> {
     match part {
         Ok(part) => SourceReply::Seen(part),
         Err(failure) => SourceReply::Silent { error: failure.text },
@@ -118,7 +118,9 @@ fn cause(cause: v1::Cause) -> RedCauseView {
 fn failure_of_answer(status: &Status) -> Failure {
     let failure = failure_of_status(status);
     match transport::classify_failure(status) {
-        TransportFailure::NotTrusted(NotTrusted::TheirCertificate { .. }) => Failure { code: ExitCode::Error, ..failure },
+        TransportFailure::NotTrusted(NotTrusted::TheirCertificate { .. }) => {
+            Failure { code: ExitCode::Error, ..failure }
+        }
         _ => failure,
     }
 }
@@ -127,32 +129,34 @@ fn late_failure(late: &world::DeadlinePassed) -> Failure {
     Failure::new(ExitCode::Unavailable, late.to_string())
 }
 
-/// Number and verdict in a signed outbox entry, if this build can read them.
-pub fn verdict_of(envelope: &Envelope) -> Option<(u64, RedVerdict)> {
+/// The verdict in a signed outbox entry, if this build can read it.
+pub fn verdict_of(envelope: &Envelope) -> Option<RedVerdict> {
     let record = RedRecord::from_canonical(&envelope.body.0).ok()?;
-    let verdict = RedVerdict::from_canonical(&record.red_verdict.0).ok()?;
-    Some((record.outbox_epoch.0, verdict))
+    RedVerdict::from_canonical(&record.red_verdict.0).ok()
 }
 
 /// Converts an outbox entry. An entry that cannot be read stops everything, so it is shown with that scope.
 fn entry(entry: &v1::OutboxEntry) -> OutboxEntry {
     let envelope = Envelope::from_canonical(&entry.entry).ok();
-    let read = envelope.as_ref().and_then(verdict_of);
-    let scope = read.as_ref().and_then(|(_, it)| RedScope::from_kind_and_value(it.scope_kind, &it.scope_value));
+    let verdict = envelope.as_ref().and_then(verdict_of);
+    let record =
+        envelope.and_then(|signed| RedRecord::from_canonical(&signed.body.0).ok()).filter(|_| verdict.is_some());
+    let scope =
+        verdict.as_ref().and_then(|verdict| RedScope::from_kind_and_value(verdict.scope_kind, &verdict.scope_value));
     OutboxEntry {
-        outbox_epoch: read.as_ref().map(|(number, _)| Decimal(*number)),
+        outbox_epoch: record.map(|it| Decimal(it.outbox_epoch.0)),
         scope: scope.unwrap_or(RedScope::Everything).to_string(),
         ordered_by: entry.ordered_by.clone(),
-        ordered_at: entry.ordered_by.as_ref().and(read.as_ref()).map(|(_, it)| rfc3339(it.issued_at)),
-        reason: read.map_or_else(String::new, |(_, it)| it.reason.to_string()),
+        ordered_at: entry.ordered_by.as_ref().and(verdict.as_ref()).map(|it| rfc3339(it.issued_at)),
+        reason: verdict.map_or_else(String::new, |it| it.reason.to_string()),
         progress: entry.progress.clone(),
         latch: entry.latch.map(Decimal),
     }
 }
 
-/// What has been collected about latches and their rollbacks, while the journal is read from its start.
+/// Collects the latches and their rollbacks, while the journal is read from its start.
 #[derive(Default)]
-struct Latches {
+struct LatchCollector {
     /// All subjects so far. The officer who has ordered a RED is looked up among them.
     subjects: BTreeSet<SubjectId>,
     latches: BTreeMap<LatchNumber, LatchView>,
@@ -173,7 +177,7 @@ struct Latches {
 /// # Errors
 /// [`Failure`] if no node answers.
 pub async fn latches(client: &Client) -> Result<Vec<LatchView>, Failure> {
-    let mut journal = Latches::default();
+    let mut journal = LatchCollector::default();
     let mut leaves = Tail::until_end(&client.nodes, 0);
     loop {
         // Each leaf gets the full deadline, however many leaves there are.
@@ -190,7 +194,7 @@ pub async fn latches(client: &Client) -> Result<Vec<LatchView>, Failure> {
     }
 }
 
-impl Latches {
+impl LatchCollector {
     fn apply(&mut self, position: u64, event: &Event) {
         let at = Decimal(position);
         match event {
@@ -198,17 +202,16 @@ impl Latches {
                 self.subjects.extend(genesis.subjects.iter().map(|it| it.subject_id.clone()))
             }
             Event::SubjectChanged(subject) => self.subjects.extend([subject.subject_id.clone()]),
-            Event::RedLatched(receipt, _, ground, envelope) => {
+            Event::RedLatched(receipt, _, stop, envelope) => {
                 let verdict = verdict_of(envelope);
-                let officer =
-                    verdict.as_ref().and_then(|(_, red)| self.subjects.iter().find(|it| red.is_ordered_by(it)));
+                let officer = verdict.as_ref().and_then(|red| self.subjects.iter().find(|it| red.is_ordered_by(it)));
                 let latch = LatchView {
                     ordered_by: officer.map(ToString::to_string),
-                    ordered_at: officer.and(verdict.as_ref()).map(|(_, it)| rfc3339(it.issued_at)),
+                    ordered_at: officer.and(verdict.as_ref()).map(|it| rfc3339(it.issued_at)),
                     latch: receipt.latch_epoch.0.into(),
                     outbox_epoch: receipt.sentinel_outbox_epoch.0.into(),
-                    scopes: ground.scopes.iter().map(ToString::to_string).collect(),
-                    reason: verdict.map_or_else(String::new, |(_, it)| it.reason.to_string()),
+                    scopes: stop.scopes.iter().map(ToString::to_string).collect(),
+                    reason: verdict.map_or_else(String::new, |it| it.reason.to_string()),
                     latched_at: at,
                     terminal_at: None,
                     acknowledged_at: None,
@@ -216,7 +219,7 @@ impl Latches {
                 };
                 self.latches.insert(receipt.latch_epoch, latch);
             }
-            // These two events mark the end of a stop. They always follow its latch, so the lookup finds the latch.
+            // These two events record the end of a stop. They always follow its latch, so the lookup finds the latch.
             Event::SafetyTerminal(number, _) => {
                 if let Some(latch) = self.latches.get_mut(number) {
                     latch.terminal_at = Some(at);

@@ -33,7 +33,7 @@ const FIRST_AGENT: &str = "agent";
 
 /// What a name stands for.
 #[derive(Clone, Debug)]
-pub(super) struct Target {
+pub(super) struct StopTarget {
     pub(super) scope: RedScope,
     /// The intent that the name means. If the journal has dropped it, `scope` is its proposer.
     pub(super) intent: Option<Intent>,
@@ -41,7 +41,7 @@ pub(super) struct Target {
 
 /// Why a name stops everything.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Doubt {
+pub(super) enum WideningReason {
     Unknown,
     /// The name fits all of these.
     Ambiguous(Vec<String>),
@@ -50,31 +50,33 @@ pub(super) enum Doubt {
     NoRoom,
 }
 
-impl fmt::Display for Doubt {
+impl fmt::Display for WideningReason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Doubt::Unknown => f.write_str("names nothing that is at work in this organism"),
-            Doubt::Ambiguous(meanings) => write!(f, "can mean {}", escape::line(&meanings.join(" or "))),
-            Doubt::NoAnswer => f.write_str("could not be looked up at once"),
-            Doubt::NoRoom => f.write_str("has found no room in the sentinel's outbox"),
+            WideningReason::Unknown => f.write_str("names nothing that is at work in this organism"),
+            WideningReason::Ambiguous(meanings) => write!(f, "can mean {}", escape::line(&meanings.join(" or "))),
+            WideningReason::NoAnswer => f.write_str("could not be looked up at once"),
+            WideningReason::NoRoom => f.write_str("has found no room in the sentinel's outbox"),
         }
     }
 }
 
-impl From<Failure> for Doubt {
-    fn from(_: Failure) -> Doubt {
-        Doubt::NoAnswer
+impl From<Failure> for WideningReason {
+    fn from(_: Failure) -> WideningReason {
+        WideningReason::NoAnswer
     }
 }
 
 /// Looks up a scope, a bare name, or an id or commit with or without `intent:`.
-pub(super) async fn find(client: &Client, name: &str) -> Result<Target, Doubt> {
+pub(super) async fn find(client: &Client, name: &str) -> Result<StopTarget, WideningReason> {
     let limit = client.deadline() / DEADLINE_DIVISOR;
     let client = &client.with_deadline(limit);
     let lookup = async {
         let id = name.strip_prefix("intent:").unwrap_or(name).parse::<ShortId>();
         let scopes = match name.parse() {
-            Ok(scope @ (RedScope::Everything | RedScope::ActionClass(_))) => return Ok(Target { scope, intent: None }),
+            Ok(scope @ (RedScope::Everything | RedScope::ActionClass(_))) => {
+                return Ok(StopTarget { scope, intent: None });
+            }
             Ok(RedScope::Intent(_)) => Vec::new(),
             Ok(scope) => vec![scope],
             Err(_) => Vec::from_iter(
@@ -83,18 +85,22 @@ pub(super) async fn find(client: &Client, name: &str) -> Result<Target, Doubt> {
         };
         match (known_among(client, scopes).await?.as_slice(), id) {
             ([], Ok(id)) => of_id(client, &id).await,
-            ([], Err(_)) => Err(Doubt::Unknown),
-            ([scope], _) => check_not_shared(client, scope).map(|()| Target { scope: scope.clone(), intent: None }),
-            (several, _) => Err(Doubt::Ambiguous(several.iter().map(ToString::to_string).collect())),
+            ([], Err(_)) => Err(WideningReason::Unknown),
+            ([scope], _) => check_not_shared(client, scope).map(|()| StopTarget { scope: scope.clone(), intent: None }),
+            (several, _) => Err(WideningReason::Ambiguous(several.iter().map(ToString::to_string).collect())),
         }
     };
-    world::timeout(limit, lookup).await.unwrap_or(Err(Doubt::NoAnswer))
+    world::timeout(limit, lookup).await.unwrap_or(Err(WideningReason::NoAnswer))
 }
 
-fn check_not_shared(client: &Client, scope: &RedScope) -> Result<(), Doubt> {
+fn check_not_shared(client: &Client, scope: &RedScope) -> Result<(), WideningReason> {
     let RedScope::Subject(subject) = scope else { return Ok(()) };
     let others = client.other_meanings_of(subject.as_str());
-    if others.is_empty() { Ok(()) } else { Err(Doubt::Ambiguous([vec![subject.to_string()], others].concat())) }
+    if others.is_empty() {
+        Ok(())
+    } else {
+        Err(WideningReason::Ambiguous([vec![subject.to_string()], others].concat()))
+    }
 }
 
 impl Client {
@@ -105,7 +111,7 @@ impl Client {
     }
 }
 
-async fn known_among(client: &Client, scopes: Vec<RedScope>) -> Result<Vec<RedScope>, Doubt> {
+async fn known_among(client: &Client, scopes: Vec<RedScope>) -> Result<Vec<RedScope>, WideningReason> {
     let mut known = Vec::new();
     for scope in scopes {
         if ask_nodes(client, &scope).await?.scope_is_known == Some(true) {
@@ -117,70 +123,72 @@ async fn known_among(client: &Client, scopes: Vec<RedScope>) -> Result<Vec<RedSc
 
 /// Asks each node once about a scope, and returns the most recent answer. Does not wait for a node that hangs, once a
 /// majority has answered.
-async fn ask_nodes(client: &Client, scope: &RedScope) -> Result<v1::ClusterResponse, Doubt> {
+async fn ask_nodes(client: &Client, scope: &RedScope) -> Result<v1::ClusterResponse, WideningReason> {
     let request = v1::ClusterRequest { scope: scope.to_string(), ..v1::ClusterRequest::default() };
-    let questions = client.nodes.members().map(|it| client.nodes.cluster_with(&it.name, request.clone(), client.left()));
+    let questions =
+        client.nodes.members().map(|member| client.nodes.cluster_with(&member.name, request.clone(), client.left()));
     let questions = FuturesUnordered::from_iter(questions);
     let majority = questions.len() / 2 + 1;
     let answers: Vec<_> = questions.filter_map(|it| ready(it.ok())).take(majority).collect().await;
-    answers.into_iter().max_by_key(|it| it.applied).ok_or(Doubt::NoAnswer)
+    answers.into_iter().max_by_key(|it| it.applied).ok_or(WideningReason::NoAnswer)
 }
 
 /// What an id belongs to.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum Owner {
+enum IdOwner {
     /// A landing request of this agent, or a grant or passkey of this subject.
     Subject(SubjectId),
     Intent(IntentDigest),
 }
 
-async fn of_id(client: &Client, typed: &ShortId) -> Result<Target, Doubt> {
+async fn of_id(client: &Client, typed: &ShortId) -> Result<StopTarget, WideningReason> {
     // This fails at once while the nodes are down. The later calls would try again until the deadline.
     ask_nodes(client, &RedScope::Everything).await?;
     let whole = match typed.whole() {
-        Some(digest) => frozen(client, digest).await?,
+        Some(digest) => fetch_intent(client, digest).await?,
         None => None,
     };
     let intent = match whole {
         Some(intent) => intent,
         None => match owner_of(client, typed).await? {
-            Owner::Subject(subject) => return Ok(Target { scope: RedScope::Subject(subject), intent: None }),
-            Owner::Intent(digest) => frozen(client, digest).await?.ok_or(Doubt::Unknown)?,
+            IdOwner::Subject(subject) => return Ok(StopTarget { scope: RedScope::Subject(subject), intent: None }),
+            IdOwner::Intent(digest) => fetch_intent(client, digest).await?.ok_or(WideningReason::Unknown)?,
         },
     };
     // Persons have read a review, but a later intent lands its change.
     let review_of = intent.request.as_ref().filter(|_| intent.is_review());
-    let last = OptionFuture::from(review_of.map(|it| client.last_intent_of(it.request_id))).await.flatten();
+    let last = OptionFuture::from(review_of.map(|request| client.last_intent_of(request.request_id))).await.flatten();
     let intent = match last {
-        Some(landing) => frozen(client, landing).await?.unwrap_or(intent),
+        Some(landing) => fetch_intent(client, landing).await?.unwrap_or(intent),
         None => intent,
     };
     let own = RedScope::Intent(intent.digest());
     let is_live = ask_nodes(client, &own).await?.scope_is_known == Some(true);
     let scope = if is_live { own } else { RedScope::Subject(intent.proposer_subject_id.clone()) };
-    Ok(Target { scope, intent: Some(intent) })
+    Ok(StopTarget { scope, intent: Some(intent) })
 }
 
-async fn frozen(client: &Client, digest: IntentDigest) -> Result<Option<Intent>, Doubt> {
+async fn fetch_intent(client: &Client, digest: IntentDigest) -> Result<Option<Intent>, WideningReason> {
     let at = At::IndexKey(IndexKey::Frozen(digest).to_bytes());
     match client.ask(async |left| client.nodes.leaf(at, left).await).await {
         Ok((_, leaf)) => match Event::from_canonical(&leaf) {
             Ok(Event::Frozen(_, _, intent, _)) if intent.digest() == digest => Ok(Some(*intent)),
-            _ => Err(Doubt::NoAnswer),
+            _ => Err(WideningReason::NoAnswer),
         },
         Err(CallError::Absent(_)) => Ok(None),
-        Err(_) => Err(Doubt::NoAnswer),
+        Err(_) => Err(WideningReason::NoAnswer),
     }
 }
 
 /// Searches the grants and passkeys, and then the journal from its end, up to the first page that has the id.
-async fn owner_of(client: &Client, typed: &ShortId) -> Result<Owner, Doubt> {
+async fn owner_of(client: &Client, typed: &ShortId) -> Result<IdOwner, WideningReason> {
     let client = &client.for_call().await?;
     let rules = client.in_force().await?;
-    let grants = rules.grants.iter().map(|(it, _)| (it.id().to_string(), it.subject_id.clone()));
-    let keys = rules.human_keys.iter().map(|it| (it.id().to_string(), it.subject_id.clone()));
-    let held = grants.chain(keys).map(|(id, subject)| Found { id, owner: Owner::Subject(subject.clone()), subject });
-    let mut found = Vec::from_iter(held.filter(|it| typed.matches(&it.id)));
+    let grants = rules.grants.iter().map(|(grant, _)| (grant.id().to_string(), grant.subject_id.clone()));
+    let keys = rules.human_keys.iter().map(|key| (key.id().to_string(), key.subject_id.clone()));
+    let of_subjects =
+        grants.chain(keys).map(|(id, subject)| FoundId { id, owner: IdOwner::Subject(subject.clone()), subject });
+    let mut found = Vec::from_iter(of_subjects.filter(|it| typed.matches(&it.id)));
     let mut end = client.signed_status().await.map_err(Failure::from)?.record().tree_size;
     while (found.is_empty() || typed.digits().len() < UNIQUE_DIGITS) && end > 0 {
         let start = end.saturating_sub(PAGE_LEAVES);
@@ -193,45 +201,56 @@ async fn owner_of(client: &Client, typed: &ShortId) -> Result<Owner, Doubt> {
 
 /// An id in the journal.
 #[derive(Clone, Debug)]
-struct Found {
+struct FoundId {
     id: String,
-    owner: Owner,
+    owner: IdOwner,
     /// The subject whose work has the id.
     subject: SubjectId,
 }
 
 /// The ids that the tool prints for the work in this event.
-fn ids_in(event: &Event) -> Vec<Found> {
-    let all = |ids: Vec<String>, owner: Owner, subject: &SubjectId| {
-        Vec::from_iter(ids.into_iter().map(|id| Found { id, owner: owner.clone(), subject: subject.clone() }))
+fn ids_in(event: &Event) -> Vec<FoundId> {
+    let all = |ids: Vec<String>, owner: IdOwner, subject: &SubjectId| {
+        Vec::from_iter(ids.into_iter().map(|id| FoundId { id, owner: owner.clone(), subject: subject.clone() }))
     };
     match event {
         Event::Frozen(digest, _, intent, _) => {
             let mut ids = vec![digest.to_string(), intent.idempotency_key.to_string()];
             ids.extend(intent.payload.swap().map(|(_, new)| hex::encode(&new.0)));
-            ids.extend(intent.request.iter().flat_map(|it| [it.request_id.to_string(), hex::encode(&it.head.0)]));
-            all(ids, Owner::Intent(*digest), &intent.proposer_subject_id)
+            ids.extend(
+                intent
+                    .request
+                    .iter()
+                    .flat_map(|request| [request.request_id.to_string(), hex::encode(&request.head.0)]),
+            );
+            all(ids, IdOwner::Intent(*digest), &intent.proposer_subject_id)
         }
-        Event::Prepared(id, it) => {
-            all(vec![id.to_string()], Owner::Intent(it.binding.intent_digest), &it.binding.proposer_subject_id)
-        }
-        Event::Queue(it, Some(by)) if let QueueChange::Requested(request) = &it.change => {
+        Event::Prepared(id, transaction) => all(
+            vec![id.to_string()],
+            IdOwner::Intent(transaction.binding.intent_digest),
+            &transaction.binding.proposer_subject_id,
+        ),
+        Event::Queue(queued, Some(by)) if let QueueChange::Requested(request) = &queued.change => {
             let agent = request.agent(&by.subject_id);
-            all(vec![it.request_id.to_string(), hex::encode(&request.land.new.0)], Owner::Subject(agent.clone()), agent)
+            all(
+                vec![queued.request_id.to_string(), hex::encode(&request.land.new.0)],
+                IdOwner::Subject(agent.clone()),
+                agent,
+            )
         }
         _ => Vec::new(),
     }
 }
 
-/// Chooses among the places where typed digits occur, which are in the order of the journal. One commit has a request
+/// Chooses among the matches of the typed digits, which are in the order of the journal. One commit has a request
 /// and often several intents, and then the last intent is meant.
-fn only_owner(found: Vec<Found>) -> Result<Owner, Doubt> {
-    let meanings = BTreeSet::from_iter(found.iter().map(|it| format!("{} of {}", it.id, it.subject)));
+fn only_owner(found: Vec<FoundId>) -> Result<IdOwner, WideningReason> {
+    let meanings = BTreeSet::from_iter(found.iter().map(|found| format!("{} of {}", found.id, found.subject)));
     if meanings.len() > 1 {
-        return Err(Doubt::Ambiguous(Vec::from_iter(meanings)));
+        return Err(WideningReason::Ambiguous(Vec::from_iter(meanings)));
     }
-    let latest = found.into_iter().map(|it| it.owner).max_by_key(|it| !matches!(it, Owner::Subject(_)));
-    latest.ok_or(Doubt::Unknown)
+    let latest = found.into_iter().map(|it| it.owner).max_by_key(|it| !matches!(it, IdOwner::Subject(_)));
+    latest.ok_or(WideningReason::Unknown)
 }
 
 #[cfg(test)]
@@ -240,10 +259,11 @@ mod tests {
 
     use super::*;
 
-    fn found(id: &str, subject: &str, intent: Option<u8>) -> Found {
+    fn found(id: &str, subject: &str, intent: Option<u8>) -> FoundId {
         let subject: SubjectId = subject.parse().expect("a name");
-        let owner = intent.map_or(Owner::Subject(subject.clone()), |it| Owner::Intent(IntentDigest(Digest([it; 32]))));
-        Found { id: id.to_owned(), owner, subject }
+        let owner =
+            intent.map_or(IdOwner::Subject(subject.clone()), |it| IdOwner::Intent(IntentDigest(Digest([it; 32]))));
+        FoundId { id: id.to_owned(), owner, subject }
     }
 
     #[test]
@@ -251,14 +271,14 @@ mod tests {
         let [request, first, second] = [None, Some(1), Some(2)].map(|it| found("abcd", "agent", it));
         assert_eq!(only_owner(vec![request.clone(), first, second.clone(), request.clone()]), Ok(second.owner));
         assert_eq!(only_owner(vec![request.clone()]), Ok(request.owner));
-        assert_eq!(only_owner(Vec::new()), Err(Doubt::Unknown));
+        assert_eq!(only_owner(Vec::new()), Err(WideningReason::Unknown));
     }
 
     #[test]
     fn digits_of_two_ids_and_a_commit_of_two_agents_are_ambiguous() {
         for other in [found("abce", "agent", Some(2)), found("abcd", "sam", Some(2))] {
             let chosen = only_owner(vec![found("abcd", "agent", Some(1)), other]);
-            assert!(matches!(chosen, Err(Doubt::Ambiguous(meanings)) if meanings.len() == 2));
+            assert!(matches!(chosen, Err(WideningReason::Ambiguous(meanings)) if meanings.len() == 2));
         }
     }
 }

@@ -1,10 +1,10 @@
 //! The last step of an audit: compares the moves that receipts prove with the commits of the branch. This module reads
 //! no file and verifies no signature.
 //!
-//! A *move* is a landing, an adoption or a rollback of the branch. The audit begins at the commit `since`, which the
-//! auditor accepts without proof, together with its ancestors. From there on, the branch is proven if:
+//! The audit begins at the commit `since`, which the auditor accepts without proof, together with its ancestors. From
+//! there on, the branch is proven if:
 //!
-//! 1. Each move begins where the previous move has ended, and the last move ends at the head.
+//! 1. Each move begins where the previous move has ended, and the last move ends at the tip.
 //! 2. Each commit was added by a move. A landing that a stop has moved back does not count as adding its commits.
 //! 3. Each ordered rollback is done, or was closed by a later landing that persons decided.
 //!
@@ -14,12 +14,12 @@ use std::collections::{BTreeSet, HashMap, HashSet};
 
 use crate::answer::{AuditedBranch, AuditedCommit, AuditedMove};
 
-/// The word for [`Kind::Ordered`] in an answer.
-pub(super) const ORDERED: &str = "rollback_ordered";
+/// The word for [`MoveKind::OpenRollback`] in an answer.
+pub(super) const OPEN_ROLLBACK: &str = "rollback_ordered";
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Kind {
-    /// A landing. `base` is the old head, or the commit at which a new branch begins.
+pub(super) enum MoveKind {
+    /// A landing. `base` is the old tip, or the commit at which a new branch begins.
     Landing {
         base: String,
     },
@@ -31,66 +31,69 @@ pub(super) enum Kind {
         restored: String,
     },
     /// A rollback that was ordered, but that no receipt shows as done. It does not move the branch.
-    Ordered,
+    OpenRollback,
 }
 
-pub(super) struct Move {
-    pub(super) kind: Kind,
+/// A landing, an adoption or a rollback of the branch.
+pub(super) struct BranchMove {
+    pub(super) kind: MoveKind,
     /// The move as the answer shows it.
     pub(super) view: AuditedMove,
     /// A sentence for each case of missing receipts that this move reveals.
     pub(super) problems: Vec<String>,
 }
 
-impl Move {
+impl BranchMove {
     /// The commit from which a landing or an adoption was decided to start. `None` for a rollback.
     fn base(&self) -> Option<&str> {
         match &self.kind {
-            Kind::Landing { base } => Some(base),
-            Kind::Adoption => Some(&self.view.old),
-            Kind::MoveBack | Kind::Revert { .. } | Kind::Ordered => None,
+            MoveKind::Landing { base } => Some(base),
+            MoveKind::Adoption => Some(&self.view.old),
+            MoveKind::MoveBack | MoveKind::Revert { .. } | MoveKind::OpenRollback => None,
         }
     }
 
     fn word(&self) -> &'static str {
         match self.kind {
-            Kind::Landing { .. } => "landing",
-            Kind::Adoption => "adoption",
-            Kind::MoveBack | Kind::Revert { .. } => "rollback",
-            Kind::Ordered => ORDERED,
+            MoveKind::Landing { .. } => "landing",
+            MoveKind::Adoption => "adoption",
+            MoveKind::MoveBack | MoveKind::Revert { .. } => "rollback",
+            MoveKind::OpenRollback => OPEN_ROLLBACK,
         }
     }
 }
 
-struct Commit {
+struct GraphCommit {
     tree: String,
     parents: Vec<String>,
     summary: String,
 }
 
-/// The head of a branch and its ancestors.
-pub(super) struct Graph(HashMap<String, Commit>);
+/// The tip of a branch and its ancestors.
+pub(super) struct CommitGraph(HashMap<String, GraphCommit>);
 
-impl Graph {
+impl CommitGraph {
     /// The git arguments that produce the input of `parse`. They make git read the commits themselves, and not its
     /// commit-graph cache.
-    pub(super) const LIST: [&str; 5] =
+    pub(super) const REV_LIST: [&str; 5] =
         ["-c", "core.commitGraph=false", "rev-list", "--encoding=none", "--format=%H %T %P%x09%s"];
 
-    pub(super) fn parse(listed: &str) -> Graph {
+    pub(super) fn parse(listed: &str) -> CommitGraph {
         let commit = |line: &str| {
             let (ids, summary) = line.split_once('\t')?;
             let mut ids = ids.split_whitespace().map(str::to_owned);
-            Some((ids.next()?, Commit { tree: ids.next()?, parents: ids.collect(), summary: summary.to_owned() }))
+            Some((ids.next()?, GraphCommit { tree: ids.next()?, parents: ids.collect(), summary: summary.to_owned() }))
         };
-        Graph(listed.lines().filter_map(commit).collect())
+        CommitGraph(listed.lines().filter_map(commit).collect())
     }
 
     /// Whether one of the moves is a landing of `since`, or of one of its ancestors.
-    pub(super) fn accepts_a_landing(&self, since: &str, moves: &[Move]) -> bool {
+    pub(super) fn accepts_a_landing(&self, since: &str, moves: &[BranchMove]) -> bool {
         let mut accepted = HashSet::new();
         self.visit(since, &mut accepted);
-        moves.iter().any(|it| matches!(it.kind, Kind::Landing { .. }) && accepted.contains(it.view.new.as_str()))
+        moves
+            .iter()
+            .any(|step| matches!(step.kind, MoveKind::Landing { .. }) && accepted.contains(step.view.new.as_str()))
     }
 
     fn has(&self, id: &str) -> bool {
@@ -131,54 +134,59 @@ impl Graph {
     }
 }
 
-/// Returns the moves that must be audited, and the commit at which the branch was before the first of them.
-///
-/// These are the moves after the branch first reached `since`. `accepted` has `since` and its ancestors.
+struct MovesToAudit<'a> {
+    moves: &'a [BranchMove],
+    /// The commit at which the branch was before the first of the moves.
+    start: &'a str,
+}
+
+/// Returns the moves after the branch first reached `since`. `accepted` has `since` and its ancestors.
 fn moves_since<'a>(
-    graph: &Graph,
-    moves: &'a [Move],
+    graph: &CommitGraph,
+    moves: &'a [BranchMove],
     since: &'a str,
     accepted: &HashSet<&str>,
-) -> (&'a [Move], &'a str) {
-    for (index, it) in moves.iter().enumerate().filter(|(_, it)| it.kind != Kind::Ordered) {
-        if it.base() == Some(since) {
-            return (&moves[index..], since);
-        } else if it.view.new == since {
-            return (&moves[index + 1..], since);
+) -> MovesToAudit<'a> {
+    for (index, step) in moves.iter().enumerate().filter(|(_, it)| it.kind != MoveKind::OpenRollback) {
+        if step.base() == Some(since) {
+            return MovesToAudit { moves: &moves[index..], start: since };
+        } else if step.view.new == since {
+            return MovesToAudit { moves: &moves[index + 1..], start: since };
         }
     }
     // No move begins or ends exactly at `since`. Continue after the last move that ends at an accepted commit.
     let last_accepted =
-        moves.iter().rposition(|it| it.kind != Kind::Ordered && accepted.contains(it.view.new.as_str()));
+        moves.iter().rposition(|step| step.kind != MoveKind::OpenRollback && accepted.contains(step.view.new.as_str()));
     let later = &moves[last_accepted.map_or(0, |it| it + 1)..];
     // The next move may add several commits. If `since` is one of them, the audit begins at that move's base.
     let base = later.first().and_then(|next| {
         let base = next.base()?;
         let mut seen = HashSet::new();
         graph.visit(base, &mut seen);
-        let brought = graph.visit(&next.view.new, &mut seen);
-        brought.iter().any(|it| it.commit == since).then_some(base)
+        let added = graph.visit(&next.view.new, &mut seen);
+        added.iter().any(|it| it.commit == since).then_some(base)
     });
-    (later, base.unwrap_or(since))
+    MovesToAudit { moves: later, start: base.unwrap_or(since) }
 }
 
 /// Applies the three rules of this module, and writes the moves, the problems, the unproven commits and the verdict
 /// into `answer`. The caller has set `answer.head`, and may have set `answer.since`.
-pub(super) fn compare(graph: &Graph, moves: &[Move], answer: &mut AuditedBranch) {
+pub(super) fn compare(graph: &CommitGraph, moves: &[BranchMove], answer: &mut AuditedBranch) {
     // A landing says how many changes came before it, which reveals missing receipts. An adoption does not. So the
     // moves may begin with an adoption only if the auditor has chosen `since`.
     let first_decided = moves.iter().find(|it| it.base().is_some());
-    if answer.since.is_none() && first_decided.is_some_and(|it| it.kind == Kind::Adoption) {
+    if answer.since.is_none() && first_decided.is_some_and(|it| it.kind == MoveKind::Adoption) {
         answer.problems.push("receipts are missing before the first adoption".to_owned());
     }
-    let since = answer.since.take().unwrap_or_else(|| moves.iter().find_map(Move::base).unwrap_or_default().to_owned());
+    let since =
+        answer.since.take().unwrap_or_else(|| moves.iter().find_map(BranchMove::base).unwrap_or_default().to_owned());
     let mut seen = HashSet::new();
     graph.visit(&since, &mut seen);
-    // `at` is the commit at which the branch is after the moves so far.
-    let (moves, mut at) = moves_since(graph, moves, &since, &seen);
-    let moved_back = BTreeSet::from_iter(moves.iter().filter(|it| it.kind == Kind::MoveBack).map(|it| &it.view.intent));
+    let MovesToAudit { moves, start: mut tip } = moves_since(graph, moves, &since, &seen);
+    let moved_back =
+        BTreeSet::from_iter(moves.iter().filter(|it| it.kind == MoveKind::MoveBack).map(|it| &it.view.intent));
     let gap = |from: &str, to: &str| {
-        let [from, to] = [from, to].map(|it| if it.is_empty() { "no commit" } else { it });
+        let [from, to] = [from, to].map(|id| if id.is_empty() { "no commit" } else { id });
         format!("no receipt proves the move from {from} to {to}")
     };
     for step in moves {
@@ -186,30 +194,32 @@ pub(super) fn compare(graph: &Graph, moves: &[Move], answer: &mut AuditedBranch)
         let old = step.view.old.as_str();
         let new = step.view.new.as_str();
         let (from, to) = match &step.kind {
-            Kind::Ordered => (at, at),
+            MoveKind::OpenRollback => (tip, tip),
             // The branch is already at the rollback's target: the landing never moved it, or was undone before.
-            Kind::MoveBack | Kind::Revert { .. } if new == at => (at, at),
+            MoveKind::MoveBack | MoveKind::Revert { .. } if new == tip => (tip, tip),
             // Only the gate's report names the revert commit, so check its files. If they are wrong, report a gap
             // below.
-            Kind::Revert { restored } => (graph.parent_of_revert(&step.view, restored).unwrap_or(new), new),
-            Kind::Landing { base } => (base.as_str(), new),
-            Kind::Adoption | Kind::MoveBack => (old, new),
+            MoveKind::Revert { restored } => (graph.parent_of_revert(&step.view, restored).unwrap_or(new), new),
+            MoveKind::Landing { base } => (base.as_str(), new),
+            MoveKind::Adoption | MoveKind::MoveBack => (old, new),
         };
-        let creates_branch = at.is_empty() && old.is_empty();
-        if from != at && !creates_branch {
-            answer.problems.push(gap(at, from));
+        let creates_branch = tip.is_empty() && old.is_empty();
+        if from != tip && !creates_branch {
+            answer.problems.push(gap(tip, from));
         }
         // A revert that adds no commit is wrong, unless the landed commit already has the files to restore.
-        if matches!(&step.kind, Kind::Revert { restored } if new == old && graph.tree(new) != graph.tree(restored)) {
+        if matches!(&step.kind, MoveKind::Revert { restored } if new == old && graph.tree(new) != graph.tree(restored))
+        {
             answer.problems.push(format!("the rollback of {old} has left that commit at the head"));
         }
-        if step.kind == Kind::Ordered && view.closed_by.is_none() {
+        if step.kind == MoveKind::OpenRollback && view.closed_by.is_none() {
             answer.problems.push(format!(
                 "the rollback of {old} is open: run redlatch land --revert {}, or accept a later commit with --since",
                 view.intent
             ));
         }
-        let adds_commits = !matches!(step.kind, Kind::Ordered | Kind::MoveBack) && !moved_back.contains(&view.intent);
+        let adds_commits =
+            !matches!(step.kind, MoveKind::OpenRollback | MoveKind::MoveBack) && !moved_back.contains(&view.intent);
         if adds_commits {
             // Unseen commits up to `from` have no proof. The further commits up to `to` belong to this move.
             answer.unproven.extend(graph.visit(from, &mut seen));
@@ -217,12 +227,12 @@ pub(super) fn compare(graph: &Graph, moves: &[Move], answer: &mut AuditedBranch)
         }
         answer.problems.extend_from_slice(&step.problems);
         answer.moves.push(view);
-        at = to;
+        tip = to;
     }
-    if at != answer.head {
+    if tip != answer.head {
         let cause =
-            if at.is_empty() || graph.has(at) { "" } else { ": the clone is behind, or the branch was moved back" };
-        answer.problems.push(gap(at, &answer.head) + cause);
+            if tip.is_empty() || graph.has(tip) { "" } else { ": the clone is behind, or the branch was moved back" };
+        answer.problems.push(gap(tip, &answer.head) + cause);
     }
     answer.unproven.extend(graph.visit(&answer.head, &mut seen));
     answer.proven = answer.unproven.is_empty() && answer.problems.is_empty();

@@ -16,7 +16,7 @@ use crate::clone::without_login;
 use crate::failure::Failure;
 use crate::git::{Git, listed_refs};
 
-/// Pause between two looks at the gated repository.
+/// Pause between two queries of the gated repository.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Replaces the receipts of the clone in `source` with those of the repository at `address`. Verifies no receipt.
@@ -76,8 +76,16 @@ mod tests {
             fetched.map(|it| it.receipts.0).map_err(|it| it.code)
         };
         let publish = |positions: &[u64]| {
-            let added = Vec::from_iter(positions.iter().map(|it| (path_of(*it), "a receipt".to_owned())));
-            gated.run(&["update-ref", RECEIPTS, &files::commit(&gated, &[], true, &[], &added).unwrap()]).unwrap();
+            let added = Vec::from_iter(
+                positions.iter().map(|it| files::NewReceipt { path: path_of(*it), text: "a receipt".to_owned() }),
+            );
+            gated
+                .run(&[
+                    "update-ref",
+                    RECEIPTS,
+                    &files::commit(&gated, &[], files::StartingTree::Empty, &[], &added).unwrap(),
+                ])
+                .unwrap();
         };
         assert_eq!(fetch(None).await, Err(ExitCode::Unavailable));
         publish(&[7]);

@@ -1,7 +1,7 @@
 //! Reads, verifies and writes the files in `refs/redlatch/receipts`, for the auditor and for the publishing git gate.
 //!
 //! Each file is an ordinary receipt of one leaf, and its path gives the leaf's position. A receipt proves that its leaf
-//! is included in a signed *head* of the journal. Agents may be able to write to the ref, so no file is trusted.
+//! is included in a signed tree head. Agents may be able to write to the ref, so no file is trusted.
 
 use std::collections::HashMap;
 use std::time::Duration;
@@ -24,7 +24,7 @@ const BATCH_LENGTH: usize = 128;
 
 /// An entry of the ref's tree.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct File {
+pub(super) struct ReceiptFile {
     pub(super) path: String,
     pub(super) blob: String,
     /// The size in bytes. `None` if the entry is not a regular file, or is too large to be a receipt.
@@ -32,9 +32,9 @@ pub(super) struct File {
 }
 
 /// A leaf that a file proves.
-pub(super) struct Leaf {
+pub(super) struct ReceiptLeaf {
     pub(super) position: u64,
-    /// The time of the signed head that includes the leaf, in seconds.
+    /// The time of the signed tree head that includes the leaf, in seconds.
     pub(super) time_s: u64,
     pub(super) event: Event,
 }
@@ -58,7 +58,7 @@ async fn listing(git: &Git, arguments: &[&str]) -> Result<Option<String>, GitErr
 
 /// Lists the files of `commit` in these folders, or all files. Fails if the listing is over its limit, or has a line
 /// that cannot be parsed.
-pub(super) async fn list(git: &Git, commit: &str, folders: &[&str]) -> Result<Vec<File>, GitError> {
+pub(super) async fn list(git: &Git, commit: &str, folders: &[&str]) -> Result<Vec<ReceiptFile>, GitError> {
     let listed = listing(git, &[&["ls-tree", "-r", "-l", "-z", "--full-tree", commit], folders].concat()).await?;
     let file = |line: &str| {
         let (fields, path) = line.split_once('\t')?;
@@ -66,9 +66,13 @@ pub(super) async fn list(git: &Git, commit: &str, folders: &[&str]) -> Result<Ve
             return None;
         };
         let size = if mode == "100644" { Some(size.parse().ok()?) } else { None };
-        Some(File { path: path.to_owned(), blob: blob.to_owned(), size: size.filter(|it| *it <= RECEIPT_BYTES_MAX) })
+        Some(ReceiptFile {
+            path: path.to_owned(),
+            blob: blob.to_owned(),
+            size: size.filter(|it| *it <= RECEIPT_BYTES_MAX),
+        })
     };
-    listed.and_then(|it| it.split_terminator('\0').map(file).collect()).ok_or(GitError::Unreadable("ls-tree"))
+    listed.and_then(|text| text.split_terminator('\0').map(file).collect()).ok_or(GitError::Unreadable("ls-tree"))
 }
 
 /// The numbered folders in `parent`, the highest first. `parent` is empty, or ends with a slash.
@@ -76,13 +80,13 @@ async fn folders(git: &Git, commit: &str, parent: &str) -> Result<Vec<String>, G
     let tree = format!("{commit}:{parent}");
     let listed = listing(git, &["ls-tree", "-d", "-z", "--name-only", "--full-tree", &tree]).await?.unwrap_or_default();
     let mut numbered =
-        Vec::from_iter(listed.split_terminator('\0').filter_map(|it| Some((it.parse::<u64>().ok()?, it))));
+        Vec::from_iter(listed.split_terminator('\0').filter_map(|name| Some((name.parse::<u64>().ok()?, name))));
     numbered.sort_unstable();
     Ok(numbered.iter().rev().map(|(_, it)| format!("{parent}{it}/")).collect())
 }
 
 /// Lists the `count` receipts of the latest leaves, the oldest first. Returns `None` if there are no more than those.
-pub(super) async fn newest(git: &Git, commit: &str, count: usize) -> Result<Option<Vec<File>>, GitError> {
+pub(super) async fn newest(git: &Git, commit: &str, count: usize) -> Result<Option<Vec<ReceiptFile>>, GitError> {
     let mut files = Vec::new();
     for million in folders(git, commit, "").await? {
         for thousand in folders(git, commit, &million).await? {
@@ -97,16 +101,15 @@ pub(super) async fn newest(git: &Git, commit: &str, count: usize) -> Result<Opti
 }
 
 /// A path at which two commits differ.
-pub(super) struct Change {
+pub(super) struct ReceiptChange {
     pub(super) path: String,
-    /// Whether the old commit has a file there.
-    pub(super) is_old: bool,
+    pub(super) is_in_old_commit: bool,
     /// The file of the new commit, if any.
-    pub(super) file: Option<File>,
+    pub(super) file: Option<ReceiptFile>,
 }
 
 /// Compares two commits or trees. Git reads only the folders that differ. `None` if the listing is over its limit.
-pub(super) async fn changes(git: &Git, old: &str, new: &str) -> Result<Option<Vec<Change>>, GitError> {
+pub(super) async fn changes(git: &Git, old: &str, new: &str) -> Result<Option<Vec<ReceiptChange>>, GitError> {
     let arguments = ["diff-tree", "-r", "-z", "--raw", "--no-renames", "--ignore-submodules=none", old, new];
     let Some(listed) = listing(git, &arguments).await? else {
         return Ok(None);
@@ -118,8 +121,9 @@ pub(super) async fn changes(git: &Git, old: &str, new: &str) -> Result<Option<Ve
         let [_, mode, _, blob, status] = Vec::from_iter(pair[0].split(' '))[..] else {
             return Err(GitError::Unreadable("diff-tree"));
         };
-        let file = (mode == "100644").then(|| File { path: pair[1].to_owned(), blob: blob.to_owned(), size: None });
-        changes.push(Change { path: pair[1].to_owned(), is_old: status != "A", file });
+        let file =
+            (mode == "100644").then(|| ReceiptFile { path: pair[1].to_owned(), blob: blob.to_owned(), size: None });
+        changes.push(ReceiptChange { path: pair[1].to_owned(), is_in_old_commit: status != "A", file });
     }
     let files = Vec::from_iter(changes.iter_mut().filter_map(|it| it.file.as_mut()));
     if !files.is_empty() {
@@ -136,15 +140,15 @@ pub(super) async fn changes(git: &Git, old: &str, new: &str) -> Result<Option<Ve
 /// it.
 pub(super) fn verify(
     git: &Git,
-    files: &[File],
+    files: &[ReceiptFile],
     policy: &Policy,
-    mut each: impl FnMut(&File, Result<Leaf, Rejection>),
+    mut each: impl FnMut(&ReceiptFile, Result<ReceiptLeaf, Rejection>),
 ) -> Result<(), GitError> {
     for batch in files.chunks(BATCH_LENGTH) {
         let blobs: String = batch.iter().filter(|it| it.size.is_some()).map(|it| it.blob.clone() + "\n").collect();
         let read = git.run_with_input(&["cat-file", "--batch="], blobs.as_bytes())?;
         let mut rest = &read[..];
-        let mut checker = Checker::new(policy);
+        let mut checker = ReceiptChecker::new(policy);
         for file in batch {
             // A file without a size was not read. Its content stays empty, so the checker rejects it.
             let mut content: &[u8] = &[];
@@ -160,52 +164,63 @@ pub(super) fn verify(
     Ok(())
 }
 
-/// Verifies receipts, and remembers the verified heads. The receipts of one move mostly share a head, so its signatures
-/// need to be verified only once.
-pub(super) struct Checker<'a> {
+/// Verifies receipts, and remembers the verified tree heads. The receipts of one move mostly share a tree head, so its
+/// signatures are verified only once.
+pub(super) struct ReceiptChecker<'a> {
     policy: &'a Policy,
-    heads: HashMap<(Note, RequiredSigners), Verified>,
+    tree_heads: HashMap<(Note, RequiredSigners), Verified>,
 }
 
-impl Checker<'_> {
-    pub(super) fn new(policy: &Policy) -> Checker<'_> {
-        Checker { policy, heads: HashMap::new() }
+impl ReceiptChecker<'_> {
+    pub(super) fn new(policy: &Policy) -> ReceiptChecker<'_> {
+        ReceiptChecker { policy, tree_heads: HashMap::new() }
     }
 
     /// Returns the leaf that `content` proves, if it is a valid receipt and `path` is the right path for that leaf.
-    pub(super) fn check(&mut self, path: &str, content: &[u8]) -> Result<Leaf, Rejection> {
+    pub(super) fn check(&mut self, path: &str, content: &[u8]) -> Result<ReceiptLeaf, Rejection> {
         let receipt = Receipt::parse(content).map_err(ReceiptError::from)?;
         let proof = &receipt.proof;
         let event = Event::from_canonical(&receipt.leaf).ok();
         let signers = proven::required_signers(event.as_ref());
         let hash = merkle::leaf_hash(&receipt.leaf);
-        let head = (proof.head.clone(), signers);
-        let has_leaf =
-            |it: &&Verified| merkle::verify_inclusion(proof.index, it.size, &hash, &proof.hashes, &it.root).is_ok();
-        // If the head is verified already, only the leaf's inclusion needs a check. Otherwise verify the whole receipt.
-        let time_s = match self.heads.get(&head).filter(has_leaf) {
+        let tree_head = (proof.tree_head.clone(), signers);
+        let has_leaf = |verified: &&Verified| {
+            merkle::verify_inclusion(proof.index, verified.size, &hash, &proof.hashes, &verified.root).is_ok()
+        };
+        // If the tree head is verified already, check only the leaf's inclusion. Otherwise verify the whole receipt.
+        let time_s = match self.tree_heads.get(&tree_head).filter(has_leaf) {
             Some(verified) => verified.time_s,
-            None => self.heads.entry(head).or_insert(verify_for(&receipt, self.policy, signers)?).time_s,
+            None => self.tree_heads.entry(tree_head).or_insert(verify_for(&receipt, self.policy, signers)?).time_s,
         };
         if path != path_of(proof.index) {
             return Err(Rejection::Invalid(format!("the receipt is for another leaf, at position {}", proof.index)));
         }
         let event =
             event.ok_or_else(|| Rejection::Invalid("this version of redlatch cannot read the leaf".to_owned()))?;
-        Ok(Leaf { position: proof.index, time_s, event })
+        Ok(ReceiptLeaf { position: proof.index, time_s, event })
     }
 }
 
-/// Writes a commit, and returns its id. Moves no ref.
-///
-/// The commit has the files of its first parent, or none if `is_fresh`. It also has the files `kept`, and the new
-/// receipts `added`, each given as path and text.
+/// A receipt that is not in git yet.
+pub(super) struct NewReceipt {
+    pub(super) path: String,
+    pub(super) text: String,
+}
+
+/// The files with which a new commit begins.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum StartingTree {
+    FirstParent,
+    Empty,
+}
+
+/// Writes a commit that has the files of `start`, `kept` and `added`, and returns its id. Moves no ref.
 pub(super) fn commit(
     git: &Git,
     parents: &[&str],
-    is_fresh: bool,
-    kept: &[File],
-    added: &[(String, String)],
+    start: StartingTree,
+    kept: &[ReceiptFile],
+    added: &[NewReceipt],
 ) -> Result<String, GitError> {
     // `git fast-import` needs a ref for the commit. The script resets this ref at its end, so git never writes it.
     const UNUSED_REF: &str = "refs/redlatch/import";
@@ -214,9 +229,11 @@ pub(super) fn commit(
     let mut script =
         format!("commit {UNUSED_REF}\nmark :1\ncommitter redlatch <redlatch@localhost> 0 +0000\ndata 9\nReceipts\n");
     script.extend(["from", "merge"].iter().zip(parents).map(|(word, parent)| format!("{word} {parent}\n")));
-    script += if is_fresh { "deleteall\n" } else { "" };
-    script.extend(kept.iter().map(|it| format!("M 100644 {} {}\n", it.blob, it.path)));
-    script.extend(added.iter().map(|(path, text)| format!("M 100644 inline {path}\ndata {}\n{text}\n", text.len())));
+    script += if start == StartingTree::Empty { "deleteall\n" } else { "" };
+    script.extend(kept.iter().map(|file| format!("M 100644 {} {}\n", file.blob, file.path)));
+    script.extend(
+        added.iter().map(|NewReceipt { path, text }| format!("M 100644 inline {path}\ndata {}\n{text}\n", text.len())),
+    );
     script += &format!("\nget-mark :1\nreset {UNUSED_REF}\n\n");
     let id = git.run_with_input(&["fast-import", "--quiet"], script.as_bytes())?;
     Ok(String::from_utf8_lossy(id.trim_ascii_end()).into_owned())

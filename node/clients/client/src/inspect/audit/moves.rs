@@ -1,8 +1,8 @@
-//! Joins the leaves that an audit has verified into the *moves* of a branch: its landings, adoptions and rollbacks.
+//! Joins the leaves that an audit has verified into the moves of a branch: its landings, adoptions and rollbacks.
 //!
 //! A landing or an adoption needs four leaves: its freeze (which stores the intent), its decision, its COMMIT and the
 //! outcome `done`. A COMMIT alone proves no move, because a stop may have prevented the effect. A rollback needs two
-//! leaves: the *order* that a stop has given, and its outcome.
+//! leaves: the stop's rollback order, and its outcome.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,28 +15,28 @@ use redlatch_types::records::{
 use redlatch_types::time::rfc3339;
 use redlatch_types::{Bytes, Canonical, Digest, IntentDigest, Name, TransactionId};
 
-use super::compare::{Kind, Move};
+use super::compare::{BranchMove, MoveKind};
 use crate::answer::{AuditedCheck, AuditedMove, Decimal};
 
 /// The final outcome of a transaction.
-struct Outcome {
+struct FinalOutcome {
     position: u64,
     is_done: bool,
     /// The head of the ref, as the outcome reports it.
     head: Bytes,
     /// The digest of the claim or the rollback order that a gate's report refers to. `None` if the outcome is not a
     /// gate's report.
-    answered: Option<Digest>,
+    refers_to: Option<Digest>,
 }
 
 /// The proven leaves of a repository. The keys of `markers` and `orders` are positions in the journal.
 #[derive(Default)]
-pub(super) struct Leaves {
+pub(super) struct ProvenLeaves {
     intents: BTreeMap<IntentDigest, Box<Intent>>,
     decisions: BTreeMap<IntentDigest, Box<Authorized>>,
     markers: BTreeMap<u64, Box<CommitMarker>>,
     orders: BTreeMap<u64, Box<RollbackOrder>>,
-    outcomes: BTreeMap<TransactionId, Outcome>,
+    outcomes: BTreeMap<TransactionId, FinalOutcome>,
     checks: BTreeMap<Digest, AuditedCheck>,
     /// For the id of each landing request, the evidence that the agent itself has attached.
     requests: BTreeMap<Digest, Vec<Digest>>,
@@ -50,14 +50,15 @@ pub(super) fn move_of(intent: &Intent) -> Option<&LandPayload> {
     }
 }
 
-impl Leaves {
+impl ProvenLeaves {
     pub(super) fn add(&mut self, position: u64, event: Event) {
-        let mut add_outcome = |id, kind, head, answered| {
+        let mut add_outcome = |id, kind, head, refers_to| {
             // A later outcome replaces an earlier one, because a failed rollback can succeed later. Only `done` is
             // final.
             let was_done = self.outcomes.get(&id).is_some_and(|it| it.is_done);
             if kind != OutcomeKind::OutcomeUnknown && !was_done {
-                self.outcomes.insert(id, Outcome { position, is_done: kind == OutcomeKind::Done, head, answered });
+                self.outcomes
+                    .insert(id, FinalOutcome { position, is_done: kind == OutcomeKind::Done, head, refers_to });
             }
         };
         match event {
@@ -94,7 +95,7 @@ impl Leaves {
     }
 
     pub(super) fn repositories(&self) -> BTreeSet<Name> {
-        self.intents.values().filter_map(|it| Some(move_of(it)?.resource.repository.clone())).collect()
+        self.intents.values().filter_map(|intent| Some(move_of(intent)?.resource.repository.clone())).collect()
     }
 
     /// The moves of a branch, in the order of their outcomes.
@@ -102,12 +103,12 @@ impl Leaves {
     /// The journal keeps a version of the branch, which each outcome raises by one. Each landing names the version that
     /// it expects. If the receipts account for fewer outcomes than that, the landing gets a problem. This reveals
     /// hidden moves even if they end at the commit where they began.
-    pub(super) fn moves(&self, branch: &GitRef, origin: &Origin) -> Vec<Move> {
-        let orders = self.orders.iter().filter(|(_, it)| it.resource.git_ref() == Some(branch));
-        let mut moves: BTreeMap<u64, Move> =
-            orders.map(|(position, it)| self.rollback(*position, it, origin)).collect();
+    pub(super) fn moves(&self, branch: &GitRef, origin: &Origin) -> Vec<BranchMove> {
+        let orders = self.orders.iter().filter(|(_, order)| order.resource.git_ref() == Some(branch));
+        let mut moves: BTreeMap<u64, BranchMove> =
+            orders.map(|(position, order)| self.rollback_move(*position, order, origin)).collect();
         let done_rollback_positions =
-            Vec::from_iter(moves.iter().filter(|(_, it)| it.kind != Kind::Ordered).map(|(at, _)| *at));
+            Vec::from_iter(moves.iter().filter(|(_, it)| it.kind != MoveKind::OpenRollback).map(|(at, _)| *at));
         // The number of outcomes so far, not counting rollbacks. It includes the outcomes that were reported as
         // missing, so that each gap is reported once.
         let mut counted = 0;
@@ -119,12 +120,12 @@ impl Leaves {
             let Some(decision) = self.decisions.get(&marker.intent_digest) else { continue };
             let Some(outcome) = self.outcomes.get(&marker.transaction_id) else { continue };
             if outcome.is_done {
-                let mut moved = self.decided(marker, intent, land, decision);
+                let mut moved = self.decided_move(marker, intent, land, decision);
                 moved.view.one_server = origin.class_at(*position) == OrganismClass::OneServer;
                 let earlier_rollbacks = done_rollback_positions.partition_point(|it| it < position) as u64;
                 let version = counted + earlier_rollbacks;
                 let missing = intent.expected_store_version.saturating_sub(version);
-                if moved.kind != Kind::Adoption && missing > 0 {
+                if moved.kind != MoveKind::Adoption && missing > 0 {
                     moved.problems.push(format!(
                         "receipts are missing for {missing} of the changes before marker {}",
                         marker.marker
@@ -133,11 +134,11 @@ impl Leaves {
                 }
                 moves.insert(outcome.position, moved);
                 let closed = intent.declined.as_ref().and_then(|it| it.closed_rollback());
-                closers.extend(closed.map(|it| (it.to_string(), marker.intent_digest.to_string())));
+                closers.extend(closed.map(|undone| (undone.to_string(), marker.intent_digest.to_string())));
             }
             counted += 1;
         }
-        for order in moves.values_mut().filter(|it| it.kind == Kind::Ordered) {
+        for order in moves.values_mut().filter(|it| it.kind == MoveKind::OpenRollback) {
             order.view.closed_by = closers.remove(&order.view.intent);
         }
         moves.into_values().collect()
@@ -145,17 +146,19 @@ impl Leaves {
 
     /// Returns the move for the rollback order at `position`, and the position by which that move is sorted. That is
     /// the position of the outcome, or of the order itself if the rollback is not done.
-    fn rollback(&self, position: u64, order: &RollbackOrder, origin: &Origin) -> (u64, Move) {
+    fn rollback_move(&self, position: u64, order: &RollbackOrder, origin: &Origin) -> (u64, BranchMove) {
         let one_server = origin.class_at(position) == OrganismClass::OneServer;
         // The receipt of an order has only the signatures of nodes, but that of an outcome is witnessed. So a gate's
         // report counts only if it names the digest of this order.
-        let is_done = |it: &&Outcome| it.is_done && it.answered.is_none_or(|answered| answered == order.digest());
+        let is_done = |outcome: &&FinalOutcome| {
+            outcome.is_done && outcome.refers_to.is_none_or(|refers_to| refers_to == order.digest())
+        };
         let (position, kind, head) = match self.outcomes.get(&order.transaction_id).filter(is_done) {
-            None => (position, Kind::Ordered, &order.old),
-            Some(it) if order.plan == RollbackPlan::Revert && it.head != order.old => {
-                (it.position, Kind::Revert { restored: hex::encode(&order.old.0) }, &it.head)
+            None => (position, MoveKind::OpenRollback, &order.old),
+            Some(outcome) if order.plan == RollbackPlan::Revert && outcome.head != order.old => {
+                (outcome.position, MoveKind::Revert { restored: hex::encode(&order.old.0) }, &outcome.head)
             }
-            Some(it) => (it.position, Kind::MoveBack, &order.old),
+            Some(outcome) => (outcome.position, MoveKind::MoveBack, &order.old),
         };
         // `order.old` and `order.new` describe the undone landing, so the rollback starts at `order.new`.
         let view = AuditedMove {
@@ -168,13 +171,19 @@ impl Leaves {
             deciders: vec![format!("latch {}", order.latch_epoch)],
             ..AuditedMove::default()
         };
-        (position, Move { kind, view, problems: Vec::new() })
+        (position, BranchMove { kind, view, problems: Vec::new() })
     }
 
     /// Returns the move for a landing or an adoption that is done.
-    fn decided(&self, marker: &CommitMarker, intent: &Intent, land: &LandPayload, decision: &Authorized) -> Move {
+    fn decided_move(
+        &self,
+        marker: &CommitMarker,
+        intent: &Intent,
+        land: &LandPayload,
+        decision: &Authorized,
+    ) -> BranchMove {
         let request = intent.request.as_ref();
-        let (decided_by, deciders, dissenters) = deciders(decision);
+        let AuditedDeciders { authority, approvers, dissenters } = deciders(decision);
         let other_evidence = Vec::from_iter(intent.evidence.iter().filter(|it| !self.checks.contains_key(it)));
         // A landing from the queue needs the receipt of its request. Any evidence that the agent has not attached to
         // that request must be a check's result, which needs a receipt too.
@@ -192,8 +201,8 @@ impl Leaves {
             proposer: Some(intent.proposer_subject_id.to_string()),
             asker: request.and_then(|it| it.asker.as_ref()).map(ToString::to_string),
             pull_request: intent.pull_request.as_ref().map(|it| it.number.into()),
-            decided_by: decided_by.to_owned(),
-            deciders,
+            decided_by: authority.to_owned(),
+            deciders: approvers,
             dissenters,
             owners: intent.needed_owners().iter().map(ToString::to_string).collect(),
             review: intent.approved_review().map(|it| it.intent_digest.to_string()),
@@ -203,9 +212,9 @@ impl Leaves {
             ..AuditedMove::default()
         };
         let base = hex::encode(&land.base_commit(intent.base.as_ref()).0);
-        let kind = if intent.payload.land().is_some() { Kind::Landing { base } } else { Kind::Adoption };
-        let problem = missing.map(|it| format!("marker {} lacks the receipt of {it}", marker.marker));
-        Move { kind, view, problems: Vec::from_iter(problem) }
+        let kind = if intent.payload.land().is_some() { MoveKind::Landing { base } } else { MoveKind::Adoption };
+        let problem = missing.map(|part| format!("marker {} lacks the receipt of {part}", marker.marker));
+        BranchMove { kind, view, problems: Vec::from_iter(problem) }
     }
 
     fn checks_of(&self, intent: &Intent) -> Vec<AuditedCheck> {
@@ -213,7 +222,7 @@ impl Leaves {
             let notes = intent
                 .notes()
                 .into_iter()
-                .filter(|(name, it)| name.as_str() == check && it.kind == NoteKind::FailedTry);
+                .filter(|(name, note)| name.as_str() == check && note.kind == NoteKind::FailedTry);
             notes.filter_map(|(_, it)| Some(it.log?.to_string())).collect()
         };
         let reported = intent.evidence.iter().filter_map(|it| self.checks.get(it)).map(|check| AuditedCheck {
@@ -227,19 +236,31 @@ impl Leaves {
     }
 }
 
-/// Returns the kind of authority that has decided, the names of the approvers (or of the policy's clauses), and the
-/// names of the verifiers that have voted without approving.
-fn deciders(decision: &Authorized) -> (&'static str, Vec<String>, Vec<String>) {
+struct AuditedDeciders {
+    authority: &'static str,
+    /// For a policy, its clauses.
+    approvers: Vec<String>,
+    /// The verifiers that have voted without approving.
+    dissenters: Vec<String>,
+}
+
+fn deciders(decision: &Authorized) -> AuditedDeciders {
+    let without_dissent = |authority, approvers| AuditedDeciders { authority, approvers, dissenters: Vec::new() };
     match &decision.basis {
-        Basis::Human(it, _) => ("persons", texts(&it.approvers), Vec::new()),
-        Basis::Policy(it, _) => ("policy", texts(&it.matched_clauses), Vec::new()),
-        Basis::Quorum(it) => {
-            let signed = QuorumDecision::from_canonical(&it.decision.body.0);
-            let voters = |approves| {
-                let votes = signed.iter().flat_map(|it| &it.signed_votes_dissents);
-                texts(votes.filter(|it| (it.verdict == VoteVerdict::Approve) == approves).map(|it| &it.verifier_id))
-            };
-            ("verifiers", voters(true), voters(false))
+        Basis::Human(human, _) => without_dissent("persons", texts(&human.approvers)),
+        Basis::Policy(policy, _) => without_dissent("policy", texts(&policy.matched_clauses)),
+        Basis::Quorum(quorum) => {
+            let signed = QuorumDecision::from_canonical(&quorum.decision.body.0);
+            let votes = || signed.iter().flat_map(|it| &it.signed_votes_dissents);
+            AuditedDeciders {
+                authority: "verifiers",
+                approvers: texts(
+                    votes().filter(|vote| vote.verdict == VoteVerdict::Approve).map(|vote| &vote.verifier_id),
+                ),
+                dissenters: texts(
+                    votes().filter(|vote| vote.verdict != VoteVerdict::Approve).map(|vote| &vote.verifier_id),
+                ),
+            }
         }
     }
 }

@@ -1,8 +1,8 @@
 //! The git gate's side of an audit: its service publishes the repository's receipts in `refs/redlatch/receipts`, and
 //! repairs that ref if it is damaged.
 //!
-//! The gate *scans* the journal for the leaves that an audit needs. A file in its state folder has the last commit that
-//! it has *verified*, and the leaves that this commit lacks. The gate reads only what differs from that commit, so
+//! The gate scans the journal for the leaves that an audit needs. A file in its state folder has the last commit that
+//! it has verified, and the leaves that this commit lacks. The gate reads only what differs from that commit, so
 //! neither a landing nor a restart costs more in a long history. If another relay has added a valid receipt, the gate
 //! keeps it, so two relays do not undo each other's work.
 //!
@@ -24,7 +24,7 @@ use redlatch_types::{Canonical, Digest, Envelope, Name, TransactionId};
 use serde::{Deserialize, Serialize};
 
 use super::RECEIPTS;
-use super::files::{self, Change, Checker, File, path_of, position_of};
+use super::files::{self, NewReceipt, ReceiptChange, ReceiptChecker, ReceiptFile, StartingTree, path_of, position_of};
 use super::moves::move_of;
 use crate::answer::{Decimal, PublishedReceipts};
 use crate::client::Client;
@@ -34,13 +34,13 @@ use crate::git::{Git, GitError, listed_refs};
 use crate::services::carrier::GatedRepository;
 use crate::tail::{Next, Tail};
 
-/// The file of the [`Scan`] in the gate's state.
+/// The file of the [`JournalScan`] in the gate's state.
 const SCAN_FILE: &str = "receipts.json";
 /// The scan is stored each time it has advanced by this many leaves.
 const SAVE_INTERVAL_LEAVES: u64 = 4_096;
 /// Most new receipts in one commit.
 const ADDED_MAX: usize = 2_048;
-/// How often git may refuse to read a head that others have pushed, before the head counts as damaged.
+/// How often git may refuse to read a tip that others have pushed, before the tip counts as damaged.
 const REFUSALS_MAX: u32 = 3;
 /// How long one call to a forge may take.
 const FORGE_TIMEOUT: Duration = Duration::from_secs(120);
@@ -49,19 +49,19 @@ const FETCH_TIMEOUT: Duration = Duration::from_secs(3_600);
 
 /// What the gate has found in the journal.
 #[derive(Default, Serialize, Deserialize)]
-struct Scan {
+struct JournalScan {
     /// The origin and the repository. A recovery changes the origin, and the scan begins again.
     source: String,
     /// The first unread position.
     next: u64,
     /// The positions of the leaves whose receipts belong in the ref, and are not in the verified commit.
     positions: BTreeSet<u64>,
-    verified: Option<Verified>,
+    verified: Option<VerifiedCommit>,
 }
 
 /// A commit that has only valid receipts of needed leaves.
 #[derive(Clone, Serialize, Deserialize)]
-struct Verified {
+struct VerifiedCommit {
     commit: String,
     /// How many receipts it has.
     receipts: u64,
@@ -69,39 +69,53 @@ struct Verified {
     policy: String,
 }
 
-/// What a head of the ref adds to the verified commit.
+/// What a tip of the ref adds to the verified commit.
 #[derive(Default)]
-struct Additions {
+struct RefAdditions {
     /// The valid receipts of needed leaves.
-    valid: Vec<File>,
+    valid: Vec<ReceiptFile>,
     /// The files that do not belong there.
-    dropped: Vec<File>,
+    dropped: Vec<ReceiptFile>,
     /// Whether it differs in anything but `valid`.
     is_damaged: bool,
     /// Whether git can read it as a commit.
     is_commit: bool,
 }
 
-/// Publishes the receipts of one repository.
-pub struct Publisher {
-    repository: Name,
-    scan: Scan,
-    /// The first unread position in the stored scan.
-    saved: u64,
-    /// A head that git has refused to read, and how often.
-    refused: (String, u32),
+/// The commit that should be in the ref.
+struct NextCommit {
+    commit: String,
+    /// The positions of the receipts that it adds to the verified commit.
+    published: BTreeSet<u64>,
 }
 
-impl Publisher {
+/// Publishes the receipts of one repository.
+pub struct ReceiptPublisher {
+    repository: Name,
+    scan: JournalScan,
+    /// The value of `next` in the stored scan.
+    saved_position: u64,
+    /// A tip that git has refused to read, and how often.
+    refused_tip: String,
+    refusals: u32,
+}
+
+impl ReceiptPublisher {
     /// Creates a publisher. It contacts no node until it is used.
-    pub fn new(repository: Name) -> Publisher {
-        Publisher { repository, scan: Scan::default(), saved: 0, refused: Default::default() }
+    pub fn new(repository: Name) -> ReceiptPublisher {
+        ReceiptPublisher {
+            repository,
+            scan: JournalScan::default(),
+            saved_position: 0,
+            refused_tip: String::new(),
+            refusals: 0,
+        }
     }
 
     fn save(&mut self, client: &Client) -> Result<(), Failure> {
-        let text = serde_json::to_vec(&self.scan).map_err(|it| Failure::new(ExitCode::Error, it.to_string()))?;
+        let text = serde_json::to_vec(&self.scan).map_err(|error| Failure::new(ExitCode::Error, error.to_string()))?;
         file::replace_file(&client.config().state.join(SCAN_FILE), &text, Access::Public)?;
-        self.saved = self.scan.next;
+        self.saved_position = self.scan.next;
         Ok(())
     }
 
@@ -110,9 +124,10 @@ impl Publisher {
         let source = format!("{} {}", client.rosters().origin(), self.repository);
         if self.scan.source != source {
             let stored = file::read_file(&client.config().state.join(SCAN_FILE)).ok();
-            let stored = stored.and_then(|it| serde_json::from_slice::<Scan>(&it).ok());
-            self.scan = stored.filter(|it| it.source == source).unwrap_or(Scan { source, ..Scan::default() });
-            self.saved = self.scan.next;
+            let stored = stored.and_then(|bytes| serde_json::from_slice::<JournalScan>(&bytes).ok());
+            self.scan =
+                stored.filter(|it| it.source == source).unwrap_or(JournalScan { source, ..JournalScan::default() });
+            self.saved_position = self.scan.next;
         }
     }
 
@@ -144,7 +159,9 @@ impl Publisher {
             }
             self.scan.next = tail.position();
             // A first scan has many positions, so it is saved more rarely as it grows.
-            if self.scan.next.saturating_sub(self.saved) >= SAVE_INTERVAL_LEAVES.max(self.scan.positions.len() as u64) {
+            if self.scan.next.saturating_sub(self.saved_position)
+                >= SAVE_INTERVAL_LEAVES.max(self.scan.positions.len() as u64)
+            {
                 self.save(client)?;
             }
         }
@@ -159,8 +176,8 @@ impl Publisher {
         let (committed, leaf) = client.leaf(&IndexKey::Committed(id)).await?;
         let digest = match event_of(&leaf)? {
             Event::Committed(marker) => marker.intent_digest,
-            Event::RollbackOrdered(it)
-                if it.resource.git_ref().is_some_and(|git_ref| git_ref.repository == self.repository) =>
+            Event::RollbackOrdered(order)
+                if order.resource.git_ref().is_some_and(|git_ref| git_ref.repository == self.repository) =>
             {
                 return Ok(vec![committed]);
             }
@@ -170,14 +187,14 @@ impl Publisher {
         let Event::Frozen(_, _, intent, _) = event_of(&leaf)? else {
             return Ok(Vec::new());
         };
-        let Some(land) = move_of(&intent).filter(|it| it.resource.repository == self.repository) else {
+        let Some(land) = move_of(&intent).filter(|land| land.resource.repository == self.repository) else {
             return Ok(Vec::new());
         };
         let candidate = land.candidate_digest();
         let results = client.nodes.checks(candidate, client.deadline()).await?.results;
-        let results = results.iter().filter_map(|it| Envelope::from_canonical(&it.receipt).ok());
-        let checks = results.filter(|it| intent.evidence.contains(&it.evidence_digest()));
-        let mut keys = Vec::from_iter(checks.map(|it| IndexKey::CheckResult(candidate, it.digest())));
+        let results = results.iter().filter_map(|result| Envelope::from_canonical(&result.receipt).ok());
+        let checks = results.filter(|receipt| intent.evidence.contains(&receipt.evidence_digest()));
+        let mut keys = Vec::from_iter(checks.map(|receipt| IndexKey::CheckResult(candidate, receipt.digest())));
         keys.extend(intent.request.iter().map(|it| IndexKey::Requested(it.request_id)));
         keys.push(IndexKey::Authorized(digest));
         let mut positions = vec![frozen, committed];
@@ -198,7 +215,7 @@ impl Publisher {
             .map_err(|it| Failure::usage(it.to_string()))?;
         // Read the ref before the journal. Otherwise a second relay could publish receipts of leaves that this scan has
         // not read yet, and this gate would remove them.
-        let mut head = read_ref(gated)?;
+        let mut tip = read_ref(gated)?;
         self.load(client);
         let policy_id = Digest::of(policy.to_string().as_bytes()).to_string();
         self.check_verified(&gated.git, &policy_id).await?;
@@ -206,16 +223,17 @@ impl Publisher {
         loop {
             let verified = self.scan.verified.clone();
             let receipts = verified.as_ref().map_or(0, |it| it.receipts);
-            if self.scan.positions.is_empty() && verified.as_ref().is_none_or(|it| it.commit == head) {
+            if self.scan.positions.is_empty() && verified.as_ref().is_none_or(|it| it.commit == tip) {
                 return Ok(PublishedReceipts { receipts: Decimal(receipts) });
             }
-            let (commit, published) = self.next_commit(client, gated, &policy, &head).await?;
-            if commit != head {
-                move_ref(gated, &head, &commit)?;
+            let NextCommit { commit, published } = self.next_commit(client, gated, &policy, &tip).await?;
+            if commit != tip {
+                move_ref(gated, &tip, &commit)?;
             }
-            let new = published.iter().filter(|it| self.scan.positions.remove(it)).count() as u64;
-            head.clone_from(&commit);
-            self.scan.verified = Some(Verified { commit, receipts: receipts + new, policy: policy_id.clone() });
+            let new = published.intersection(&self.scan.positions).count() as u64;
+            self.scan.positions.retain(|position| !published.contains(position));
+            tip.clone_from(&commit);
+            self.scan.verified = Some(VerifiedCommit { commit, receipts: receipts + new, policy: policy_id.clone() });
             self.save(client)?;
         }
     }
@@ -226,8 +244,8 @@ impl Publisher {
             return Ok(());
         };
         if kind_of(git, &verified.commit)? != "commit" {
-            self.scan = Scan { source: self.scan.source.clone(), ..Scan::default() };
-            self.saved = 0;
+            self.scan = JournalScan { source: self.scan.source.clone(), ..JournalScan::default() };
+            self.saved_position = 0;
         } else if verified.policy != policy {
             let files = files::list(git, &verified.commit, &[]).await?;
             self.scan.positions.extend(files.iter().filter_map(|it| position_of(&it.path)));
@@ -236,28 +254,33 @@ impl Publisher {
         Ok(())
     }
 
-    /// Compares `head` with the verified commit. An error of git is no damage, unless git keeps refusing this head.
-    async fn additions(&mut self, gated: &GatedRepository, policy: &Policy, head: &str) -> Result<Additions, GitError> {
+    /// Compares `tip` with the verified commit. An error of git is no damage, unless git keeps refusing this tip.
+    async fn additions(
+        &mut self,
+        gated: &GatedRepository,
+        policy: &Policy,
+        tip: &str,
+    ) -> Result<RefAdditions, GitError> {
         let git = &gated.git;
         let old = match &self.scan.verified {
-            Some(verified) if verified.commit == head => {
-                return Ok(Additions { is_commit: true, ..Additions::default() });
+            Some(verified) if verified.commit == tip => {
+                return Ok(RefAdditions { is_commit: true, ..RefAdditions::default() });
             }
             Some(verified) => verified.commit.clone(),
             None => hex::encode(git.format()?.id_of("tree", b"").unwrap_or_default()),
         };
         let read = async {
-            if head.is_empty() || !fetch_commit(gated, head)? {
+            if tip.is_empty() || !fetch_commit(gated, tip)? {
                 return Ok(None);
             }
-            files::changes(git, &old, head).await
+            files::changes(git, &old, tip).await
         };
         let changes = match read.await {
             Err(error @ (GitError::Failed { .. } | GitError::TimeLimit { .. })) if git.has_room() => {
-                let count = if self.refused.0 == head { self.refused.1 + 1 } else { 1 };
-                self.refused = (head.to_owned(), count);
+                self.refusals = if self.refused_tip == tip { self.refusals + 1 } else { 1 };
+                self.refused_tip = tip.to_owned();
                 // Without a verified commit as parent, the history of the receipts would be lost.
-                if count < REFUSALS_MAX || self.scan.verified.is_none() {
+                if self.refusals < REFUSALS_MAX || self.scan.verified.is_none() {
                     return Err(error);
                 }
                 None
@@ -265,66 +288,71 @@ impl Publisher {
             read => read?,
         };
         let Some(changes) = changes else {
-            return Ok(Additions { is_damaged: true, ..Additions::default() });
+            return Ok(RefAdditions { is_damaged: true, ..RefAdditions::default() });
         };
         let count = changes.len();
         // If a crafted tree lists a path twice, only one file counts.
         let mut seen = BTreeSet::new();
-        let mut is_needed = |it: &Change| {
-            (it.is_old || position_of(&it.path).is_some_and(|it| self.scan.positions.contains(&it)))
-                && seen.insert(it.path.clone())
-        };
-        let (needed, others): (Vec<_>, Vec<_>) = changes.into_iter().partition(|it| is_needed(it));
-        let needed = Vec::from_iter(needed.into_iter().filter_map(|it| it.file));
+        let mut needed: Vec<ReceiptFile> = Vec::new();
+        let mut dropped: Vec<ReceiptFile> = Vec::new();
+        for ReceiptChange { path, is_in_old_commit, file } in changes {
+            let is_needed =
+                is_in_old_commit || position_of(&path).is_some_and(|position| self.scan.positions.contains(&position));
+            if is_needed && seen.insert(path) {
+                needed.extend(file);
+            } else {
+                dropped.extend(file);
+            }
+        }
         let mut valid = Vec::new();
         files::verify(git, &needed, policy, |file, verdict| valid.extend(verdict.is_ok().then(|| file.clone())))?;
-        let dropped = others.into_iter().filter_map(|it| it.file).collect();
-        Ok(Additions { is_damaged: valid.len() < count, valid, dropped, is_commit: true })
+        Ok(RefAdditions { is_damaged: valid.len() < count, valid, dropped, is_commit: true })
     }
 
-    /// Returns the commit that should be in the ref, and the positions of the receipts that it adds to the verified
-    /// commit. That is `head` itself if it has exactly the needed receipts.
+    /// The result is `tip` itself if it has exactly the needed receipts.
     async fn next_commit(
         &mut self,
         client: &Client,
         gated: &GatedRepository,
         policy: &Policy,
-        head: &str,
-    ) -> Result<(String, BTreeSet<u64>), Failure> {
+        tip: &str,
+    ) -> Result<NextCommit, Failure> {
         let git = &gated.git;
-        let found = self.additions(gated, policy, head).await?;
+        let found = self.additions(gated, policy, tip).await?;
         let mut published = BTreeSet::from_iter(found.valid.iter().filter_map(|it| position_of(&it.path)));
         let missing = Vec::from_iter(self.scan.positions.difference(&published).take(ADDED_MAX).copied());
         let verified = self.scan.verified.as_ref().map(|it| it.commit.as_str());
         let keeps_history = match verified {
-            Some(verified) if verified != head && found.is_commit => {
-                git.line(&["rev-list", "--max-count=1", verified, "--not", head])?.is_empty()
+            Some(verified) if verified != tip && found.is_commit => {
+                git.line(&["rev-list", "--max-count=1", verified, "--not", tip])?.is_empty()
             }
             _ => true,
         };
         let is_intact = !found.is_damaged && keeps_history;
         if is_intact && missing.is_empty() {
-            return Ok((head.to_owned(), published));
+            return Ok(NextCommit { commit: tip.to_owned(), published });
         }
-        let added = fetch(client, policy, &missing).await?;
+        let added = fetch_from_nodes(client, policy, &missing).await?;
         published.extend(missing);
         if is_intact {
-            return Ok((files::commit(git, &[head], false, &[], &added)?, published));
+            let commit = files::commit(git, &[tip], StartingTree::FirstParent, &[], &added)?;
+            return Ok(NextCommit { commit, published });
         }
-        // Without a verified commit, the head may be all that is left of the history.
-        let keeps_head = found.is_commit
+        // Without a verified commit, the tip may be all that is left of the history.
+        let keeps_tip = found.is_commit
             && (!found.valid.is_empty() && verified.is_none() || may_prove_lost_leaves(git, &found.dropped, policy)?);
-        let parents = Vec::from_iter(verified.into_iter().chain(keeps_head.then_some(head)));
-        Ok((files::commit(git, &parents, verified.is_none(), &found.valid, &added)?, published))
+        let parents = Vec::from_iter(verified.into_iter().chain(keeps_tip.then_some(tip)));
+        let start = if verified.is_some() { StartingTree::FirstParent } else { StartingTree::Empty };
+        Ok(NextCommit { commit: files::commit(git, &parents, start, &found.valid, &added)?, published })
     }
 }
 
-/// Asks the nodes for the receipts of these leaves. Returns each with its path.
-async fn fetch(client: &Client, policy: &Policy, positions: &[u64]) -> Result<Vec<(String, String)>, Failure> {
+/// Asks the nodes for the receipts of these leaves.
+async fn fetch_from_nodes(client: &Client, policy: &Policy, positions: &[u64]) -> Result<Vec<NewReceipt>, Failure> {
     let mut added = Vec::new();
-    let mut checker = Checker::new(policy);
-    // Ask for the latest leaf first. That call waits for a signed head of the journal that includes the leaf, and the
-    // receipts of the earlier leaves then get the same head.
+    let mut checker = ReceiptChecker::new(policy);
+    // Ask for the latest leaf first. That call waits for a signed tree head that includes the leaf, and the
+    // receipts of the earlier leaves then get the same tree head.
     for position in positions.iter().rev() {
         let path = path_of(*position);
         let receipt = client.nodes.receipt(At::Position(*position), client.deadline()).await?;
@@ -335,7 +363,7 @@ async fn fetch(client: &Client, policy: &Policy, positions: &[u64]) -> Result<Ve
                 format!("a node cannot prove leaf {position}: {rejection}"),
             ));
         }
-        added.push((path, receipt));
+        added.push(NewReceipt { path, text: receipt });
     }
     Ok(added)
 }
@@ -346,7 +374,7 @@ async fn fetch(client: &Client, policy: &Policy, positions: &[u64]) -> Result<Ve
 /// After a recovery the answer is always yes, because any ancestor may have such receipts. If this gate knows of no
 /// recovery, it may just not have learned of one yet. The receipts of lost leaves then still meet its policy, so the
 /// answer is yes if a dropped file is valid. Files that are merely damaged need not stay.
-fn may_prove_lost_leaves(git: &Git, dropped: &[File], policy: &Policy) -> Result<bool, GitError> {
+fn may_prove_lost_leaves(git: &Git, dropped: &[ReceiptFile], policy: &Policy) -> Result<bool, GitError> {
     if policy.origin().history > 0 {
         return Ok(true);
     }
@@ -379,10 +407,10 @@ fn kind_of(git: &Git, id: &str) -> Result<String, GitError> {
     Ok(String::from_utf8_lossy(kind.trim_ascii_end()).into_owned())
 }
 
-/// Fetches the head of the ref if a relay's copy lacks it. Returns whether it is a commit that git accepts.
-fn fetch_commit(gated: &GatedRepository, head: &str) -> Result<bool, GitError> {
+/// Fetches the tip of the ref if a relay's copy lacks it. Returns whether it is a commit that git accepts.
+fn fetch_commit(gated: &GatedRepository, tip: &str) -> Result<bool, GitError> {
     if let Some((remote, url)) = &gated.forge
-        && kind_of(&gated.git, head)? != "commit"
+        && kind_of(&gated.git, tip)? != "commit"
     {
         let spec = format!("+{RECEIPTS}:refs/kept/receipts");
         let fetch = checked_fetch(&["-q", "--no-tags", "--no-write-fetch-head", "--end-of-options", url, &spec]);
@@ -391,7 +419,7 @@ fn fetch_commit(gated: &GatedRepository, head: &str) -> Result<bool, GitError> {
             fetched => fetched?,
         };
     }
-    Ok(kind_of(&gated.git, head)? == "commit")
+    Ok(kind_of(&gated.git, tip)? == "commit")
 }
 
 /// Moves the ref by compare-and-swap.
@@ -423,14 +451,15 @@ mod tests {
         let before = policy(genesis.scope());
         let after = Policy::of(&Origin { history: 1, ..*before.origin() }, &genesis.roster).unwrap();
         let lost = receipt(genesis.scope(), &Event::RedChained(OutboxEpoch(1), Digest::ZERO), &[1, 2]).to_string();
-        let old =
-            files::commit(&git, &[], true, &[], &[(path_of(0), lost), (path_of(1), "damage".to_owned())]).unwrap();
+        let added =
+            [NewReceipt { path: path_of(0), text: lost }, NewReceipt { path: path_of(1), text: "damage".to_owned() }];
+        let old = files::commit(&git, &[], StartingTree::Empty, &[], &added).unwrap();
         let listed = files::list(&git, &old, &[]).await.unwrap();
         assert!(may_prove_lost_leaves(&git, &listed, &before).unwrap());
         assert!(may_prove_lost_leaves(&git, &listed, &after).unwrap());
         assert!(!may_prove_lost_leaves(&git, &listed[1..], &before).unwrap());
 
-        let new = files::commit(&git, &[&old], true, &listed[1..], &[]).unwrap();
+        let new = files::commit(&git, &[&old], StartingTree::Empty, &listed[1..], &[]).unwrap();
         assert_eq!(files::list(&git, &new, &[]).await.unwrap(), listed[1..]);
         assert_eq!(files::list(&git, &format!("{new}^"), &[]).await.unwrap(), listed);
     }

@@ -1,23 +1,27 @@
 //! Tests of the comparison, on a graph whose commits are letters.
 
-use super::compare::{Graph, Kind, Move, compare};
+use super::compare::{BranchMove, CommitGraph, MoveKind, compare};
 use crate::answer::{AuditedBranch, AuditedMove};
 
 /// Each commit with its tree and its parents. `r` has the files of `b`, and `s` those of `a`. `m` is a merge.
 const COMMITS: [&str; 8] = ["a 1", "b 2 a", "c 3 b", "r 2 c", "s 1 r", "x 4 a", "m 5 s x", "n 6 m"];
 
 /// A move is its kind, its old and its new commit, and for a revert the restored commit.
-fn parse(word: &str) -> Move {
+fn parse(word: &str) -> BranchMove {
     let [old, new, restored] = [1, 2, 3].map(|it| word.get(it..=it).unwrap_or_default().replace('-', ""));
     let (kind, intent) = match &word[..1] {
-        "L" => (Kind::Landing { base: old.clone() }, new.clone()),
-        "A" => (Kind::Adoption, String::new()),
-        "B" => (Kind::MoveBack, old.clone()),
-        "R" => (Kind::Revert { restored }, old.clone()),
-        _ => (Kind::Ordered, old.clone()),
+        "L" => (MoveKind::Landing { base: old.clone() }, new.clone()),
+        "A" => (MoveKind::Adoption, String::new()),
+        "B" => (MoveKind::MoveBack, old.clone()),
+        "R" => (MoveKind::Revert { restored }, old.clone()),
+        _ => (MoveKind::OpenRollback, old.clone()),
     };
     let closed_by = word.starts_with('C').then(String::new);
-    Move { kind, view: AuditedMove { old, new, intent, closed_by, ..AuditedMove::default() }, problems: Vec::new() }
+    BranchMove {
+        kind,
+        view: AuditedMove { old, new, intent, closed_by, ..AuditedMove::default() },
+        problems: Vec::new(),
+    }
 }
 
 #[test]
@@ -52,7 +56,7 @@ fn names_each_commit_and_each_move_without_proof() {
     ] {
         let (since, head) = range.split_once("..").expect("a range");
         let last = COMMITS.iter().position(|it| it.starts_with(head)).expect("a commit");
-        let graph = Graph::parse(&(COMMITS[..=last].join("\t\n") + "\t"));
+        let graph = CommitGraph::parse(&(COMMITS[..=last].join("\t\n") + "\t"));
         let since = Some(since.to_owned()).filter(|it| !it.is_empty());
         let mut answer = AuditedBranch { since, head: head.to_owned(), ..AuditedBranch::default() };
         compare(&graph, &Vec::from_iter(moves.split_whitespace().map(parse)), &mut answer);
@@ -67,7 +71,7 @@ fn names_each_commit_and_each_move_without_proof() {
 
 #[test]
 fn advises_the_revert_and_no_fetch_if_an_open_rollback_is_the_only_problem() {
-    let graph = Graph::parse(&(COMMITS[..3].join("\t\n") + "\t"));
+    let graph = CommitGraph::parse(&(COMMITS[..3].join("\t\n") + "\t"));
     for (moves, is_behind) in [("Lab Lbc Oba", false), ("Lab Oba", true), ("Lab Lbc Cba Lcr", true)] {
         let mut answer = AuditedBranch { head: "c".to_owned(), ..AuditedBranch::default() };
         compare(&graph, &Vec::from_iter(moves.split_whitespace().map(parse)), &mut answer);
@@ -110,7 +114,7 @@ fn a_landing_from_before_the_growth_still_says_one_server() {
     let stage = Stage::Grown(world.state.kept().size);
     world.land(MAIN, 1, 2);
     let origin = Origin { stage, organism: world.scope().organism_id, history: 1 };
-    let mut leaves = super::Leaves::default();
+    let mut leaves = super::ProvenLeaves::default();
     for (position, event) in (0..).zip(world.events) {
         leaves.add(position, event);
     }

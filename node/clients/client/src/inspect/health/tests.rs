@@ -13,7 +13,7 @@ use crate::answer::{OutboxEntry, PendingRollback, UnlistedBuild};
 struct Facts {
     status: OrganismStatus,
     rules: InForce,
-    observed: Observed,
+    observed: ServiceObservations,
 }
 
 impl Facts {
@@ -32,19 +32,23 @@ impl Facts {
             options: redlatch_types::records::CheckOptions::NONE,
             terms: redlatch_types::records::CheckTerms::default(),
         });
-        let node =
-            |role: &str| NodeStatusView { name: role.to_owned(), role: role.to_owned(), clock_fit: true, ..NodeStatusView::default() };
+        let node = |role: &str| NodeStatusView {
+            name: role.to_owned(),
+            role: role.to_owned(),
+            clock_fit: true,
+            ..NodeStatusView::default()
+        };
         let status = OrganismStatus {
             nodes: ["leader", "follower", "follower"].map(node).into(),
             quorum_key_epoch: 1.into(),
             stop_path_proven: true,
             ..OrganismStatus::default()
         };
-        let all = parties(&status, Some(&rules), &Observed::default());
-        let observed = Observed {
+        let all = parties(&status, Some(&rules), &ServiceObservations::default());
+        let observed = ServiceObservations {
             last_calls: all.iter().map(|it| (it.id(), 0)).collect(),
             knows_all_calls: true,
-            ..Observed::default()
+            ..ServiceObservations::default()
         };
         Facts { status, rules, observed }
     }
@@ -138,7 +142,9 @@ fn any_overdue_routine_of_any_service_needs_attention() {
 
 #[test]
 fn a_failed_backup_and_a_silent_gate_service_need_attention() {
-    expect(OrganismState::Attention, "has failed: no space", |it| it.report("agent/watcher").backup_error = "no space".into());
+    expect(OrganismState::Attention, "has failed: no space", |it| {
+        it.report("agent/watcher").backup_error = "no space".into()
+    });
     expect(OrganismState::Attention, "no drift is noticed", |it| {
         it.rules.relayed.clear();
         it.report("gate/gate").silent_ms = 180_000;
@@ -160,8 +166,12 @@ fn an_open_red_is_a_stop_before_any_node_knows_it() {
             progress: "chained".to_owned(),
             latch: None,
         };
-        it.observed.outbox =
-            Some(SourceReply::Seen(OutboxReport { head: 1.into(), health: String::new(), open: vec![red], raised_for: Vec::new() }));
+        it.observed.outbox = Some(SourceReply::Seen(OutboxReport {
+            head: 1.into(),
+            health: String::new(),
+            open: vec![red],
+            raised_for: Vec::new(),
+        }));
         it.status.nodes.clear();
     });
     expect(OrganismState::Stopped, "blocks everything", |it| {
@@ -284,7 +294,7 @@ fn believes_the_nodes_about_what_keeps_landings_back() {
 fn what_is_unknown_of_a_protection_or_a_party_is_no_problem() {
     expect(OrganismState::Green, "", |it| it.drift("unknown", "may not read the rules"));
     expect(OrganismState::Green, "drift in demo", |it| it.drift("moved", ""));
-    expect(OrganismState::Green, "", |it| it.observed = Observed::default());
+    expect(OrganismState::Green, "", |it| it.observed = ServiceObservations::default());
 }
 
 #[test]
@@ -365,7 +375,9 @@ fn a_stalled_or_moved_branch_is_an_outage_and_a_warning_is_none() {
     expect(OrganismState::Green, "drift in demo", |it| it.drift("moved", "refs/tags/v1 has moved"));
     expect(OrganismState::Green, "in demo, fails", |it| it.fault("node/leader", "demo", false));
     expect(OrganismState::Green, "the gate gate fails", |it| it.fault("gate/gate", "demo", false));
-    expect(OrganismState::Green, "actuator: nearly full", |it| it.report("actuator/actuator").disk = "nearly full".into());
+    expect(OrganismState::Green, "actuator: nearly full", |it| {
+        it.report("actuator/actuator").disk = "nearly full".into()
+    });
 }
 
 #[test]

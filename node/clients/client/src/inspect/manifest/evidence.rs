@@ -30,7 +30,10 @@ pub(super) fn of_modes(modes: &[v1::ModeEvidence]) -> [Fact; 3] {
     [
         Fact::unknown("supported_modes", "this program").without_revision(supported),
         fact("proven_modes", proven.iter().map(|it| it.mode.clone()).collect()),
-        fact("unproven_modes", unproven.iter().map(|it| format!("{} ({})", it.mode, it.missing)).collect()),
+        fact(
+            "unproven_modes",
+            unproven.iter().map(|evidence| format!("{} ({})", evidence.mode, evidence.missing)).collect(),
+        ),
     ]
 }
 
@@ -42,8 +45,8 @@ pub(super) async fn blocks(client: Client) -> Vec<Fact> {
     let facts = ratified.map(|block| {
         let repository = block.branch.repository.as_str();
         let unknown = Fact::unknown(&format!("block:{repository}/{}", block.name), "journal");
-        match listed.iter().find(|it| it.repository == repository && it.name == block.name.as_str()) {
-            Some(it) => unknown.with(receipts(it), rules.epoch.constitution_epoch.0, None),
+        match listed.iter().find(|listed| listed.repository == repository && listed.name == block.name.as_str()) {
+            Some(listed) => unknown.with_value(receipts(listed), rules.epoch.constitution_epoch.0, None),
             None => unknown,
         }
     });
@@ -52,7 +55,7 @@ pub(super) async fn blocks(client: Client) -> Vec<Fact> {
 
 /// The value of a block's fact: its summary, then each check with the first 12 digits of its fresh receipt.
 fn receipts(block: &ListedBlock) -> String {
-    let check = |it: &BlockCheck| format!("; {}: {:.12}", it.name, it.receipt.as_deref().unwrap_or("none"));
+    let check = |check: &BlockCheck| format!("; {}: {:.12}", check.name, check.receipt.as_deref().unwrap_or("none"));
     block.summary.clone() + &String::from_iter(block.checks.iter().map(check))
 }
 

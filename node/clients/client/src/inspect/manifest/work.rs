@@ -1,7 +1,7 @@
 //! The manifest's facts about the work that is done in the organism: missions, releases, evidence and repositories.
 //!
-//! For each repository there is its latest commit, its *graph* (the brain's index of the code), and its *garden* (the
-//! brain's counts of stale notes, broken citations and drift).
+//! For each repository there is its latest commit, the brain's index of its code, and the brain's counts of stale
+//! notes, broken citations and drift.
 //!
 //! None of these facts affects the verdict on the organism's health. A fact is unknown if its source does not answer in
 //! time.
@@ -32,7 +32,7 @@ const USUAL_BRANCHES: [&str; 2] = ["refs/heads/main", "refs/heads/master"];
 /// What the journal and the brain have reported about the work. In the default value, the facts from these sources are
 /// unknown.
 #[derive(Clone, Debug)]
-pub struct Work {
+pub struct WorkFacts {
     /// The garden of each repository in the caller's scopes.
     pub gardens: Vec<RepositoryGarden>,
     facts: Vec<Fact>,
@@ -53,27 +53,38 @@ pub struct RepositoryGarden {
     pub problem: String,
 }
 
-impl Default for Work {
-    fn default() -> Work {
+struct RepositoryFacts {
+    garden: RepositoryGarden,
+    facts: Vec<Fact>,
+}
+
+/// A branch, and the commit in hexadecimal that the journal has recorded for it.
+struct RecordedTip {
+    branch: String,
+    commit: String,
+}
+
+impl Default for WorkFacts {
+    fn default() -> WorkFacts {
         let mut facts = vec![Fact::unknown("missions", "journal"), Fact::unknown("release", "journal")];
         facts.extend(evidence::of_modes(&[]));
-        Work { gardens: Vec::new(), facts, read_at: Monotonic::now() }
+        WorkFacts { gardens: Vec::new(), facts, read_at: Monotonic::now() }
     }
 }
 
 impl Manifest {
     /// The manifest with the facts about the work, and with its new digest.
     #[must_use]
-    pub fn with_work(mut self, work: &Work) -> Manifest {
+    pub fn with_work(mut self, work: &WorkFacts) -> Manifest {
         let age = Decimal(u64::try_from(work.read_at.elapsed().as_millis()).unwrap_or(u64::MAX));
-        self.facts.extend(work.facts.iter().map(|it| Fact { age_ms: it.age_ms.and(Some(age)), ..it.clone() }));
+        self.facts.extend(work.facts.iter().map(|fact| Fact { age_ms: fact.age_ms.and(Some(age)), ..fact.clone() }));
         self.with_digest()
     }
 }
 
-impl Work {
+impl WorkFacts {
     /// Asks the nodes and the brain's service. Ends after the client's deadline at the latest.
-    pub async fn read(client: &Client) -> Work {
+    pub async fn read(client: &Client) -> WorkFacts {
         let (missions, release, modes, blocks, repositories) = futures::join!(
             missions(client.clone()),
             release(client.clone()),
@@ -82,8 +93,8 @@ impl Work {
             Box::pin(repositories(client.clone())),
         );
         let facts = [missions, release].into_iter().chain(modes).chain(blocks).collect();
-        let mut work = Work { facts, ..Work::default() };
-        for (garden, facts) in repositories {
+        let mut work = WorkFacts { facts, ..WorkFacts::default() };
+        for RepositoryFacts { garden, facts } in repositories {
             work.gardens.push(garden);
             work.facts.extend(facts);
         }
@@ -95,10 +106,10 @@ async fn missions(client: Client) -> Fact {
     let fact = Fact::unknown("missions", "journal");
     let Ok(listed) = fetch_live(&client, None).await else { return fact };
     let mut value = format!("{} live, {} ended", listed.missions.len(), listed.ended);
-    for it in listed.missions.iter().filter(|it| it.has_slot) {
-        value += &format!(", {} has the slot", MissionNumber(it.mission).id());
+    for mission in listed.missions.iter().filter(|it| it.has_slot) {
+        value += &format!(", {} has the slot", MissionNumber(mission.mission).id());
     }
-    fact.with(value, listed.last, None)
+    fact.with_value(value, listed.last, None)
 }
 
 /// The fact about the latest release candidate.
@@ -106,8 +117,8 @@ async fn release(client: Client) -> Fact {
     let fact = Fact::unknown("release", "journal");
     let Ok(all) = candidates(&client).await else { return fact };
     match all.iter().max_by_key(|it| it.mission) {
-        Some(it) => fact.with(describe(it), it.mission.0, Some(it.manifest.digest())),
-        None => fact.with("none".to_owned(), 0, None),
+        Some(latest) => fact.with_value(describe(latest), latest.mission.0, Some(latest.manifest.digest())),
+        None => fact.with_value("none".to_owned(), 0, None),
     }
 }
 
@@ -123,12 +134,12 @@ fn describe(candidate: &Candidate) -> String {
     escape::line(&format!("{} {} of commit {commit:.12}: {state}", manifest.terms.name, manifest.version))
 }
 
-async fn repositories(client: Client) -> Vec<(RepositoryGarden, Vec<Fact>)> {
+async fn repositories(client: Client) -> Vec<RepositoryFacts> {
     let begun = Monotonic::now();
     let Ok(rules) = client.in_force().await else { return Vec::new() };
     let caller = client.credentials().identity().name.to_string();
     let subject = rules.subjects.iter().find(|it| it.subject_id.as_str() == caller);
-    let names = subject.map(|it| rules.repositories_among(&it.scopes)).unwrap_or_default();
+    let names = subject.map(|subject| rules.repositories_among(&subject.scopes)).unwrap_or_default();
     let mut all = Vec::new();
     for batch in names.chunks(REPOSITORIES_PER_READ) {
         let left = client.deadline().saturating_sub(begun.elapsed());
@@ -138,58 +149,56 @@ async fn repositories(client: Client) -> Vec<(RepositoryGarden, Vec<Fact>)> {
     all
 }
 
-async fn repository(client: &Client, name: &Name, within: Duration) -> (RepositoryGarden, Vec<Fact>) {
+async fn repository(client: &Client, name: &Name, within: Duration) -> RepositoryFacts {
     let request = Request::Garden(Survey {});
-    let (answer, landed) =
-        futures::join!(client.ask_brain(name.as_str(), &request, within), world::timeout(within, landed(client, name)));
-    of_repository(name.as_str(), answer, landed.ok().flatten())
+    let (answer, recorded) = futures::join!(
+        client.ask_brain(name.as_str(), &request, within),
+        world::timeout(within, recorded_tip(client, name))
+    );
+    of_repository(name.as_str(), answer, recorded.ok().flatten())
 }
 
-/// Returns the first of `USUAL_BRANCHES` that has a head in the journal, and that head in hexadecimal.
-async fn landed(client: &Client, repository: &Name) -> Option<(String, String)> {
+/// Returns the first of `USUAL_BRANCHES` that has a head in the journal.
+async fn recorded_tip(client: &Client, repository: &Name) -> Option<RecordedTip> {
     for reference in USUAL_BRANCHES {
         let branch = GitRef { repository: repository.clone(), reference: Text::lossy(reference) };
         let state = client.nodes.resource(branch.id(), client.deadline()).await.ok()?;
         if !state.head().is_empty() {
-            return Some((reference.to_owned(), hex::encode(state.head())));
+            return Some(RecordedTip { branch: reference.to_owned(), commit: hex::encode(state.head()) });
         }
     }
     None
 }
 
-/// Returns the brain's answer and the digest of its snapshot, if the answer describes the branch as it is now.
+/// Returns the digest of the brain's snapshot, if the answer describes the branch as it is now.
 /// Otherwise returns the reason why the answer cannot be used.
-fn current(answer: Result<Answer, Failure>) -> Result<(Answer, Digest), String> {
-    let answer = answer.map_err(|it| it.text)?;
+fn current_snapshot(answer: &Answer) -> Result<Digest, String> {
     if let Some(lag) = answer.limits.iter().find(|it| it.kind == LimitKind::Lag) {
         return Err(format!("the brain is behind: {}", lag.text));
     }
     let mut snapshot = [0; 32];
-    let is_commit = hex::decode(&answer.commit).is_ok_and(|it| matches!(it.len(), 20 | 32));
+    let is_commit = hex::decode(&answer.commit).is_ok_and(|id| matches!(id.len(), 20 | 32));
     if is_commit && hex::decode_to_slice(&answer.snapshot, &mut snapshot).is_ok() {
-        Ok((answer, Digest(snapshot)))
+        Ok(Digest(snapshot))
     } else {
         Err("the brain's answer names no valid snapshot".to_owned())
     }
 }
 
-/// Builds the garden and the facts of one repository from the brain's `answer`. `landed` is the branch and the commit
-/// from the journal, which are used only if the brain has no current answer.
-fn of_repository(
-    name: &str,
-    answer: Result<Answer, Failure>,
-    landed: Option<(String, String)>,
-) -> (RepositoryGarden, Vec<Fact>) {
+/// Builds the garden and the facts of one repository from the brain's `answer`. `recorded` is used only if the
+/// brain has no current answer.
+fn of_repository(name: &str, answer: Result<Answer, Failure>, recorded: Option<RecordedTip>) -> RepositoryFacts {
     let unknown = |fact: &str, source: &str| Fact::unknown(&format!("{fact}:{name}"), source);
     let mut garden = RepositoryGarden { repository: name.to_owned(), ..RepositoryGarden::default() };
     let mut graph = unknown("graph", "brain");
     let mut generation = 0;
     // The name of the source that tells the repository's commit, and that commit.
-    let mut source = landed.map(|(branch, commit)| (format!("journal, {branch}"), commit));
-    match current(answer) {
-        Ok((answer, snapshot)) => {
+    let mut source = recorded.map(|RecordedTip { branch, commit }| (format!("journal, {branch}"), commit));
+    let current = answer.map_err(|it| it.text).and_then(|answer| Ok((current_snapshot(&answer)?, answer)));
+    match current {
+        Ok((snapshot, answer)) => {
             generation = answer.generation;
-            graph = graph.with(format!("snapshot of commit {:.12}", answer.commit), generation, Some(snapshot));
+            graph = graph.with_value(format!("snapshot of commit {:.12}", answer.commit), generation, Some(snapshot));
             source = Some(("brain".to_owned(), answer.commit.clone()));
             garden.commit = answer.commit;
             garden.counts = answer.garden.unwrap_or_default();
@@ -204,10 +213,10 @@ fn of_repository(
         None => unknown("source_commit", "journal"),
     };
     let counts = garden.counts.counts().map(|(fact, count)| match count {
-        Some(count) => unknown(fact, "brain").with(count.to_string(), generation, None),
+        Some(count) => unknown(fact, "brain").with_value(count.to_string(), generation, None),
         None => unknown(fact, "brain"),
     });
-    (garden, [source, graph].into_iter().chain(counts).collect())
+    RepositoryFacts { garden, facts: [source, graph].into_iter().chain(counts).collect() }
 }
 
 #[cfg(test)]
@@ -216,7 +225,7 @@ mod tests {
 
     use super::*;
     use crate::answer::{OrganismStatus, json};
-    use crate::inspect::health::Observed;
+    use crate::inspect::health::ServiceObservations;
     use crate::inspect::manifest::assemble;
 
     fn counted() -> Answer {
@@ -225,8 +234,10 @@ mod tests {
     }
 
     fn manifest(answer: Result<Answer, Failure>) -> Manifest {
-        let (_, facts) = of_repository("app", answer, Some(("main".to_owned(), "c0".to_owned())));
-        assemble(&OrganismStatus::default(), None, &Observed::default(), 1).with_work(&Work { facts, ..Work::default() })
+        let recorded = RecordedTip { branch: "main".to_owned(), commit: "c0".to_owned() };
+        let facts = of_repository("app", answer, Some(recorded)).facts;
+        assemble(&OrganismStatus::default(), None, &ServiceObservations::default(), 1)
+            .with_work(&WorkFacts { facts, ..WorkFacts::default() })
     }
 
     #[test]

@@ -1,7 +1,7 @@
 //! Finds out how old the journal's backups are, so that `redlatch status` can warn if there is no recent backup.
 //!
 //! There are two sources: the backup folder in this machine's configuration, and the backups that subjects have
-//! reported to the nodes. The time of a backup is the time at which its *head*, the journal's checkpoint, was signed.
+//! reported to the nodes. The time of a backup is the time at which its tree head was signed.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -15,18 +15,19 @@ use redlatch_types::limits::DAY_MS;
 use crate::answer::{Decimal, OrganismStatus};
 use crate::client::Client;
 use crate::failure::Failure;
-use crate::inspect::health::Observed;
+use crate::inspect::health::ServiceObservations;
 use crate::node_status::NODE_TIMEOUT;
 use crate::snapshot::folder::{SignedHead, signed_head};
 
 /// A backup that is older than this is not recent. Nightly backups stay within the limit even if one night fails.
 const AGE_MS_MAX: u64 = 2 * DAY_MS;
 
-/// Tells the nodes about the backup in the configured folder. Returns the time of its head, in milliseconds since 1970.
+/// Tells the nodes about the backup in the configured folder. Returns its time, in milliseconds since 1970.
 /// Returns `None` if the folder has no usable backup of the journal's present history.
 pub async fn report_backup(client: &Client) -> Option<u64> {
-    let head = last(client.backup()?, client.genesis.organism_id()).ok().flatten();
-    let at_ms = head.filter(|it| it.checkpoint.origin.history >= client.history()).map(|it| it.signed_at_ms);
+    let tree_head = last(client.backup()?, client.genesis.organism_id()).ok().flatten();
+    let at_ms =
+        tree_head.filter(|backup| backup.checkpoint.origin.history >= client.history()).map(|it| it.signed_at_ms);
     let report = PartyReport { backup_at_ms: at_ms.unwrap_or(0), ..PartyReport::default() };
     client.nodes.send_report(report, client.left().min(NODE_TIMEOUT)).await;
     at_ms
@@ -34,9 +35,9 @@ pub async fn report_backup(client: &Client) -> Option<u64> {
 
 /// The age of each subject's reported backup, in milliseconds. Ignores the time 0, which means no backup, and a time
 /// that is a day or more in the future, because such a backup would never look old.
-pub(super) fn reported(observed: &Observed, now_ms: u64) -> BTreeMap<String, Decimal> {
-    let reports = observed.reports.iter().filter(|(_, it)| (1..now_ms + DAY_MS).contains(&it.backup_at_ms));
-    reports.map(|(party, it)| (party.clone(), now_ms.saturating_sub(it.backup_at_ms).into())).collect()
+pub(super) fn reported(observed: &ServiceObservations, now_ms: u64) -> BTreeMap<String, Decimal> {
+    let reports = observed.reports.iter().filter(|(_, report)| (1..now_ms + DAY_MS).contains(&report.backup_at_ms));
+    reports.map(|(party, report)| (party.clone(), now_ms.saturating_sub(report.backup_at_ms).into())).collect()
 }
 
 /// The warning, if no recent backup is known.
@@ -50,18 +51,18 @@ pub(super) fn hint(status: &OrganismStatus) -> Option<String> {
     ages.all(|it| it.0 > AGE_MS_MAX).then(|| text.to_owned())
 }
 
-/// The head of the last backup. `None` if the folder has none yet.
+/// The tree head of the last backup. `None` if the folder has none yet.
 ///
 /// # Errors
-/// [`Failure`] if the head is damaged, or belongs to another organism.
+/// [`Failure`] if the tree head is damaged, or belongs to another organism.
 pub(super) fn last(path: &Path, organism: OrganismId) -> Result<Option<SignedHead>, Failure> {
     let folder = TileFolder::new(path);
     if folder.checkpoint()?.is_none() {
         return Ok(None);
     }
-    let head = signed_head(&folder)?;
-    if head.checkpoint.origin.organism == organism {
-        return Ok(Some(head));
+    let tree_head = signed_head(&folder)?;
+    if tree_head.checkpoint.origin.organism == organism {
+        return Ok(Some(tree_head));
     }
     let text = format!("{} has the journal of another organism", path.display());
     Err(Failure::new(ExitCode::Error, text))
@@ -79,8 +80,12 @@ mod tests {
     fn warns_unless_a_subject_has_a_recent_backup() {
         for (day, warns) in [(0, true), (7, true), (9, false), (99, true)] {
             let report = PartyReport { backup_at_ms: day * DAY_MS, ..PartyReport::default() };
-            let observed = Observed { reports: [("client/watcher".to_owned(), report)].into(), ..Observed::default() };
-            let status = OrganismStatus { reported_backups: reported(&observed, 10 * DAY_MS), ..OrganismStatus::default() };
+            let observed = ServiceObservations {
+                reports: [("client/watcher".to_owned(), report)].into(),
+                ..ServiceObservations::default()
+            };
+            let status =
+                OrganismStatus { reported_backups: reported(&observed, 10 * DAY_MS), ..OrganismStatus::default() };
             assert_eq!(hint(&status).is_some(), warns, "day {day}");
             assert_eq!(hint(&OrganismStatus { backup_age_ms: Some(Decimal(0)), ..status }), None);
         }

@@ -1,7 +1,7 @@
 //! The part of `redlatch status` about the builds of services: git gates, effectors, runners, brains, workers,
 //! reviewers.
 //!
-//! The roster can list the builds that services should run. A service that reports another build gets an *alarm*. A
+//! The roster can list the builds that services should run. A service that reports another build gets an alarm. A
 //! production organism without such a list gets a hint.
 
 use redlatch_base::Role;
@@ -9,10 +9,10 @@ use redlatch_types::Digest;
 
 use crate::answer::UnlistedBuild;
 use crate::in_force::InForce;
-use crate::inspect::health::Observed;
+use crate::inspect::health::ServiceObservations;
 
 /// The services that report a build that is not in the roster's list for services.
-pub(super) fn alarms(rules: &InForce, observed: &Observed) -> Vec<UnlistedBuild> {
+pub(super) fn alarms(rules: &InForce, observed: &ServiceObservations) -> Vec<UnlistedBuild> {
     let alarms = observed.reports.iter().filter_map(|(party, report)| {
         let (role, name) = party.split_once('/')?;
         let role = match role.parse::<Role>().ok()? {
@@ -46,7 +46,7 @@ mod tests {
     #[test]
     fn only_a_service_that_reports_a_build_outside_its_list_has_an_alarm() {
         let mut rules = InForce::of_genesis(redlatch_kit::genesis_of_init()).expect("a mode");
-        let mut observed = Observed::default();
+        let mut observed = ServiceObservations::default();
         for (party, build_id) in [
             ("client/worker", Some("0; rm -r ~".to_owned())),
             ("client/watcher", None),

@@ -7,7 +7,7 @@ use redlatch_base::validity::{CertificateHealth, Validity};
 use redlatch_proto::v1::ClusterResponse;
 
 use crate::answer::CertificateExpiry;
-use crate::inspect::health::Observed;
+use crate::inspect::health::ServiceObservations;
 
 /// Holder and validity of a node's certificate.
 pub(super) fn of_node(shown: &ClusterResponse) -> Option<(String, Validity)> {
@@ -17,9 +17,10 @@ pub(super) fn of_node(shown: &ClusterResponse) -> Option<(String, Validity)> {
 
 /// Adds to `known` the certificates from the parties' reports whose holders it does not list yet. These are mostly
 /// certificates that only the leader has seen.
-pub(super) fn add_reported(known: &mut Vec<CertificateExpiry>, observed: &Observed, now_ms: u64) {
+pub(super) fn add_reported(known: &mut Vec<CertificateExpiry>, observed: &ServiceObservations, now_ms: u64) {
     let others = observed.reports.iter().filter(|(holder, _)| known.iter().all(|it| it.holder != **holder));
-    let others = others.filter_map(|(holder, it)| Some((holder.clone(), Validity::from(it.certificate.clone()?))));
+    let others =
+        others.filter_map(|(holder, report)| Some((holder.clone(), Validity::from(report.certificate.clone()?))));
     let judged = judge(others, now_ms);
     known.extend(judged);
 }

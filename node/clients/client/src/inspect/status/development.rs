@@ -1,6 +1,6 @@
 //! Adds to a status what only `redlatch dev` needs: its own next steps, and the warnings from the trial of the check.
 //!
-//! `redlatch dev` tries the check on the repository, and stores the result of that *trial* in the organism's folder.
+//! `redlatch dev` tries the check on the repository, and stores the result in the organism's folder.
 //! The result is shown only while the constitution still has exactly the check that was tried.
 
 use redlatch_journal::summary::TrialVerdict;
@@ -17,7 +17,7 @@ impl ClientConfig {
         let folder = self.development_folder().filter(|_| self.is_locked() == Some(true));
         let Some(folder) = folder.and_then(|it| it.canonicalize().ok()) else { return };
         let logs = folder.join("logs");
-        for problem in problems.iter_mut().filter(|it| it.next.contains("redlatch doctor")) {
+        for problem in problems.iter_mut().filter(|problem| problem.next.contains("redlatch doctor")) {
             problem.next = format!("Read the logs in {}, then stop redlatch dev and start it again", logs.display());
         }
     }

@@ -16,11 +16,11 @@ pub(super) fn hints(rules: &InForce) -> Vec<String> {
         hints.push(text.to_owned());
     }
     let built_by_agents = rule.releases.iter().filter(|it| it.build.is_none());
-    hints.extend(built_by_agents.map(|it| {
+    hints.extend(built_by_agents.map(|release| {
         format!(
             "agents build the release {} themselves. Add builders = 1 to its brief, and run redlatch propose \
              evidence --release FILE",
-            it.name
+            release.name
         )
     }));
     hints

@@ -1,12 +1,12 @@
 //! Hints for `redlatch status`: what operators should do next after a loss of nodes, and after a recovery.
 //!
-//! A recovery is an act of the root. It begins a new *history* of the journal, with the next number, and stops
+//! A recovery is an act of the root. It begins a new history of the journal, with the next number, and stops
 //! everything until persons reset.
 
 use redlatch_types::event::{Ground, GroundCause};
 
 /// What the hints depend on.
-pub(super) struct Situation<'a> {
+pub(super) struct RecoverySituation<'a> {
     /// Number of voters in the roster.
     pub(super) voters: usize,
     /// How many of them answer, without those that have missed a recovery.
@@ -16,14 +16,14 @@ pub(super) struct Situation<'a> {
     /// The number of the root's act that began this history. `None` if there has been no recovery.
     pub(super) begun_by: Option<u64>,
     /// The stops in force. Also empty if no node has reported them.
-    pub(super) grounds: &'a [Ground],
+    pub(super) stops: &'a [Ground],
     /// The folder with the backups, if it is known.
     pub(super) folder: Option<String>,
     /// The number of the history that the last backup contains, if a backup is known.
     pub(super) backed_up: Option<u64>,
 }
 
-impl Situation<'_> {
+impl RecoverySituation<'_> {
     /// One sentence with a command for each thing to do.
     pub(super) fn hints(&self) -> Vec<String> {
         let folder = self.folder.as_deref().unwrap_or("FOLDER");
@@ -38,11 +38,11 @@ impl Situation<'_> {
         let Some(act) = self.begun_by else {
             return hints;
         };
-        let mut causes = self.grounds.iter().map(|it| &it.cause);
-        let is_frozen_by_recovery = causes.any(|it| *it == GroundCause::RootAct(act));
-        if is_frozen_by_recovery {
-            let is_red = |it: &&Ground| !matches!(it.cause, GroundCause::RootAct(_));
-            let stopped = match self.grounds.iter().filter(is_red).count() {
+        let mut causes = self.stops.iter().map(|it| &it.cause);
+        let is_stopped_by_recovery = causes.any(|it| *it == GroundCause::RootAct(act));
+        if is_stopped_by_recovery {
+            let is_red = |stop: &&Ground| !matches!(stop.cause, GroundCause::RootAct(_));
+            let stopped = match self.stops.iter().filter(is_red).count() {
                 0 => "everything is stopped since the recovery".to_owned(),
                 1 => "1 RED is in force again".to_owned(),
                 reds => format!("{reds} REDs are in force again"),
@@ -55,7 +55,7 @@ impl Situation<'_> {
             Some(history) => history >= self.history,
             // This machine knows no backup, but another machine may have one. So ask for a backup only until persons
             // have ended the recovery's stop.
-            None => !is_frozen_by_recovery,
+            None => !is_stopped_by_recovery,
         };
         if !has_backup {
             hints.push(format!(
@@ -74,24 +74,24 @@ mod tests {
 
     const ACT: u64 = 1_001;
 
-    fn ground(number: u64, cause: GroundCause) -> Ground {
+    fn stop(number: u64, cause: GroundCause) -> Ground {
         Ground { number: GroundNumber(number), scopes: Vec::new(), cause }
     }
 
-    fn healthy(grounds: &[Ground]) -> Situation<'_> {
-        Situation {
+    fn healthy(stops: &[Ground]) -> RecoverySituation<'_> {
+        RecoverySituation {
             voters: 3,
             answering: 3,
             history: 0,
             begun_by: None,
-            grounds,
+            stops,
             folder: Some("/backup".to_owned()),
             backed_up: Some(0),
         }
     }
 
     /// The commands that the hints name, without their last argument.
-    fn commands(situation: &Situation<'_>) -> Vec<String> {
+    fn commands(situation: &RecoverySituation<'_>) -> Vec<String> {
         let hints = situation.hints();
         let command = |hint: &String| {
             let (_, command) = hint.split_once(": redlatch ").expect("a command");
@@ -103,7 +103,7 @@ mod tests {
 
     #[test]
     fn leads_to_a_recovery_only_without_a_majority() {
-        let by_answering = |answering| commands(&Situation { answering, ..healthy(&[]) });
+        let by_answering = |answering| commands(&RecoverySituation { answering, ..healthy(&[]) });
         assert!(by_answering(3).is_empty() && by_answering(2).is_empty());
         assert_eq!(by_answering(1), ["recover collect"]);
         assert_eq!(by_answering(0), ["recover collect"]);
@@ -111,19 +111,20 @@ mod tests {
 
     #[test]
     fn leads_from_a_recovery_to_resets_and_a_new_backup() {
-        let grounds = [
-            ground(ACT, GroundCause::RootAct(ACT)),
-            ground(ACT + 1, GroundCause::Latch(LatchNumber(ACT))),
-            ground(ACT + 2, GroundCause::Latch(LatchNumber(ACT + 1))),
+        let stops = [
+            stop(ACT, GroundCause::RootAct(ACT)),
+            stop(ACT + 1, GroundCause::Latch(LatchNumber(ACT))),
+            stop(ACT + 2, GroundCause::Latch(LatchNumber(ACT + 1))),
         ];
-        let after = |grounds, backed_up| Situation { history: 1, begun_by: Some(ACT), backed_up, ..healthy(grounds) };
+        let after =
+            |stops, backed_up| RecoverySituation { history: 1, begun_by: Some(ACT), backed_up, ..healthy(stops) };
         let [reset, save] = ["propose reset --cause", "snapshot save"];
-        assert_eq!(commands(&after(&grounds, Some(0))), [reset, save]);
-        assert_eq!(commands(&after(&grounds, None)), [reset, save]);
-        assert_eq!(commands(&after(&grounds, Some(1))), [reset]);
+        assert_eq!(commands(&after(&stops, Some(0))), [reset, save]);
+        assert_eq!(commands(&after(&stops, None)), [reset, save]);
+        assert_eq!(commands(&after(&stops, Some(1))), [reset]);
         assert_eq!(commands(&after(&[], Some(0))), [save]);
         assert!(commands(&after(&[], None)).is_empty());
-        let hints = after(&grounds, Some(1)).hints();
+        let hints = after(&stops, Some(1)).hints();
         assert!(hints[0].starts_with("2 REDs are in force again"), "{hints:?}");
     }
 }

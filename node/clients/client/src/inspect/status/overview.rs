@@ -1,8 +1,6 @@
 //! Answers the three daily questions in plain words: can we land, what waits for whom, and what is stopped.
 //!
-//! `redlatch status` shows these answers to people. A *ground* is one stop in force, and a *reset* is the proposal to
-//! end stops. Wherever a function takes `only`, that is the name of the organism's only repository, which the answers
-//! then leave out. It is `None` if there are several repositories.
+//! `redlatch status` shows these answers to people. They leave out the name of an organism's only repository.
 //!
 //! The facts are not verified. If no node has sent a fact, the answer says "unknown", and never "yes" or "nothing".
 
@@ -18,7 +16,8 @@ use redlatch_types::event::{Event, Ground, GroundCause};
 use redlatch_types::records::{ActionClass, Mode, OrganismKind, RedScope};
 use redlatch_types::{Canonical, MissionNumber, Name};
 
-use crate::answer::{ProblemEffect, LiveIntent, LiveIntents, Problem, QueueEntry, OrganismState, OrganismStatus};
+use super::JudgedStatus;
+use crate::answer::{LiveIntent, LiveIntents, OrganismState, OrganismStatus, Problem, ProblemEffect, QueueEntry};
 use crate::authenticator::command_for_person;
 use crate::client::Client;
 use crate::escape;
@@ -65,7 +64,7 @@ impl Client {
     /// [`Failure`] as from [`Client::status`]. If a call for further details fails, the answer says that these details
     /// are unknown.
     pub async fn overview(&self) -> Result<Overview, Failure> {
-        let (status, rules) = self.status_with_rules().await?;
+        let JudgedStatus { status, rules } = self.status_with_rules().await?;
         if self.has_dev_ended()
             && let Some(start) = self.config().start_hint()
         {
@@ -75,20 +74,20 @@ impl Client {
         }
         let rules = rules.as_ref();
         let client = &self.with_deadline(self.deadline().min(DETAILS_TIMEOUT));
-        let failing = rules.and_then(|it| self.config().repository_with_failed_trial(it));
-        let repositories = rules.map(|it| Repositories { failing, ..Repositories::of(it, status.state_time()) });
-        let only = repositories.as_ref().and_then(Repositories::only);
-        let ((waiting, reset), grounds) =
-            futures::join!(fetch_waiting(client, &status, rules, only), fetch_grounds(client, rules));
+        let failing = rules.and_then(|rules| self.config().repository_with_failed_trial(rules));
+        let repositories = rules.map(|rules| LandingRules { failing, ..LandingRules::of(rules, status.state_time()) });
+        let only_repository = repositories.as_ref().and_then(LandingRules::only_repository);
+        let (WaitingLines { lines: waiting, reset }, stop_lines) =
+            futures::join!(fetch_waiting(client, &status, rules, only_repository), fetch_stop_lines(client, rules));
         let landing = landing(&status, repositories);
-        let stops = stops(&status, grounds, reset);
+        let stops = stops(&status, stop_lines, reset);
         Ok(Overview { status, landing, waiting, stops, has_dev_ended: false })
     }
 }
 
 /// What the rules say about landings.
 #[derive(Default)]
-struct Repositories {
+struct LandingRules {
     names: BTreeSet<String>,
     /// The scopes of all stops in force.
     stopped: Vec<RedScope>,
@@ -100,21 +99,21 @@ struct Repositories {
     failing: Option<String>,
 }
 
-impl Repositories {
-    fn of(rules: &InForce, now: u64) -> Repositories {
+impl LandingRules {
+    fn of(rules: &InForce, now: u64) -> LandingRules {
         let mut names = rules.gated_repositories();
         names.extend(rules.constitution.checks.iter().map(|it| &it.repository));
-        Repositories {
+        LandingRules {
             names: names.iter().map(ToString::to_string).collect(),
             without_grant: names.iter().filter(|it| !has_grant(rules, it, now)).map(ToString::to_string).collect(),
-            stopped: rules.grounds.iter().flat_map(|it| it.scopes.clone()).collect(),
+            stopped: rules.stops.iter().flat_map(|it| it.scopes.clone()).collect(),
             needs_persons: rules.epoch.active_mode == Mode::HumanGated,
             failing: None,
         }
     }
 
     /// The name of the repository, if there is exactly one.
-    fn only(&self) -> Option<&str> {
+    fn only_repository(&self) -> Option<&str> {
         self.names.first().filter(|_| self.names.len() == 1).map(String::as_str)
     }
 
@@ -143,11 +142,15 @@ fn with_next(problem: &Problem) -> String {
 }
 
 /// Answers "can we land?". Repositories with the same answer share a line, and the causes of outages follow.
-fn landing(status: &OrganismStatus, repositories: Option<Repositories>) -> Vec<String> {
+fn landing(status: &OrganismStatus, repositories: Option<LandingRules>) -> Vec<String> {
     // Work can land in an open repository. The status names such a repository above these lines.
     let open = status.open_repositories();
-    let outages =
-        Vec::from_iter(status.problems.iter().filter(|it| it.effect == ProblemEffect::Unavailable && !open.contains(it)));
+    let outages = Vec::from_iter(
+        status
+            .problems
+            .iter()
+            .filter(|problem| problem.effect == ProblemEffect::Unavailable && !open.contains(problem)),
+    );
     let causes = outages.iter().copied().map(with_next);
     // The answer is a plain "no" if the rules are unknown, or if an outage is not limited to one repository.
     let Some(repositories) = repositories.filter(|_| outages.iter().all(|it| !it.repository.is_empty())) else {
@@ -176,7 +179,7 @@ fn landing(status: &OrganismStatus, repositories: Option<Repositories>) -> Vec<S
     };
     let answers = BTreeSet::from_iter(repositories.names.iter().map(|it| answer(it)));
     let lines = answers.into_iter().map(|(words, link)| {
-        if repositories.only().is_some() {
+        if repositories.only_repository().is_some() {
             return words.to_owned();
         }
         let names = repositories.names.iter().filter(|it| answer(it) == (words, link));
@@ -190,32 +193,40 @@ async fn in_time<T, E>(call: impl Future<Output = Result<T, E>>) -> Option<T> {
     world::timeout(DETAILS_TIMEOUT, call).await.ok()?.ok()
 }
 
-/// Returns the lines that answer "what waits for whom?". If a proposal to end all stops is waiting, also returns the
-/// command that approves it.
+/// The answer to "what waits for whom?".
+struct WaitingLines {
+    lines: Vec<String>,
+    /// If a proposal to end all stops is waiting, the command that approves it.
+    reset: Option<String>,
+}
+
 async fn fetch_waiting(
     client: &Client,
     status: &OrganismStatus,
     rules: Option<&InForce>,
-    only: Option<&str>,
-) -> (Vec<String>, Option<String>) {
+    only_repository: Option<&str>,
+) -> WaitingLines {
     if !status.has_majority() {
-        return (vec![TOO_FEW_NODES.to_owned()], None);
+        return WaitingLines { lines: vec![TOO_FEW_NODES.to_owned()], reset: None };
     }
     let (intents, queue, missions) =
         futures::join!(in_time(client.intents()), in_time(client.timed_queue()), fetch_missions(client));
     let intents = intents.map(|it| it.answer);
     let kind = client.genesis.kind;
-    let ground_numbers = Vec::from_iter(rules.iter().flat_map(|it| &it.grounds).map(|it| it.number.to_string()));
-    let reset = intents.iter().flat_map(|it| &it.intents).find(|it| would_end_all(it, &ground_numbers));
-    let reset = reset.map(|it| command_for_person(kind, format!("redlatch approve {}", short(&it.intent))));
-    let mut lines = waiting(intents, queue.map(|it| it.entries), missions, kind, only);
-    lines.retain(|it| status.unresolved.is_empty() || it != NOTHING);
-    let unresolved =
-        status.unresolved.iter().map(|it| format!("{} has an unknown outcome: {}", it.action, it.command()));
-    (cut_list(unresolved.map(|it| escape::line(&it)), LINES_MAX).into_iter().chain(lines).collect(), reset)
+    let stop_numbers = Vec::from_iter(rules.iter().flat_map(|it| &it.stops).map(|it| it.number.to_string()));
+    let reset = intents.iter().flat_map(|it| &it.intents).find(|it| would_end_all(it, &stop_numbers));
+    let reset = reset.map(|reset| command_for_person(kind, format!("redlatch approve {}", short(&reset.intent))));
+    let mut lines = waiting(intents, queue.map(|it| it.entries), missions, kind, only_repository);
+    lines.retain(|line| status.unresolved.is_empty() || line != NOTHING);
+    let unresolved = status
+        .unresolved
+        .iter()
+        .map(|action| format!("{} has an unknown outcome: {}", action.action, action.command()));
+    let unresolved = cut_list(unresolved.map(|it| escape::line(&it)), LINES_MAX);
+    WaitingLines { lines: unresolved.into_iter().chain(lines).collect(), reset }
 }
 
-/// Whether the intent is a reset that waits for persons, and that would end all grounds with these numbers.
+/// Whether the intent is a reset that waits for persons, and that would end all stops with these numbers.
 fn would_end_all(intent: &LiveIntent, numbers: &[String]) -> bool {
     // The description of a reset begins like "clear ground 1, 2;".
     let listed = intent.change.strip_prefix("clear ground ").and_then(|it| it.split_once(';'));
@@ -227,9 +238,9 @@ fn would_end_all(intent: &LiveIntent, numbers: &[String]) -> bool {
 /// One line for each mission that waits for persons. `None` if no node lists the missions in time.
 async fn fetch_missions(client: &Client) -> Option<Vec<String>> {
     let mut missions = in_time(client.nodes.missions(None, client.left())).await?.missions;
-    missions.retain(|it| matches!(it.next.as_str(), "confirm" | "judge" | "unready"));
+    missions.retain(|mission| matches!(mission.next.as_str(), "confirm" | "judge" | "unready"));
     let numbers = Vec::from_iter(missions.into_iter().map(|it| MissionNumber(it.mission)));
-    let steps = join_all(numbers.iter().take(LINES_MAX).map(|it| in_time(client.next_step(Some(*it))))).await;
+    let steps = join_all(numbers.iter().take(LINES_MAX).map(|number| in_time(client.next_step(Some(*number))))).await;
     let lines = numbers.iter().enumerate().map(|(index, number)| {
         let names = steps.get(index).and_then(Option::as_ref).map(|it| it.who.clone()).unwrap_or_default();
         let id = number.id();
@@ -255,20 +266,20 @@ fn short(id: &str) -> &str {
     id.get(..SHORT_DIGITS).unwrap_or(id)
 }
 
-/// Says which commit should land where. Leaves out the name of the `only` repository.
-fn asks_to_land(commit: &str, repository: &str, reference: &str, only: Option<&str>) -> String {
-    let digits = commit.get(..COMMIT_DIGITS).filter(|it| it.bytes().all(|it| it.is_ascii_hexdigit()));
+/// Says which commit should land where. Leaves out the name of `only_repository`.
+fn asks_to_land(commit: &str, repository: &str, reference: &str, only_repository: Option<&str>) -> String {
+    let digits = commit.get(..COMMIT_DIGITS).filter(|prefix| prefix.bytes().all(|byte| byte.is_ascii_hexdigit()));
     let branch = reference.strip_prefix("refs/heads/").unwrap_or(reference);
-    let place = if only == Some(repository) { String::new() } else { format!(" in {repository}") };
-    format!("asks to land {} on {branch}{place}", digits.unwrap_or("a change"))
+    let in_repository = if only_repository == Some(repository) { String::new() } else { format!(" in {repository}") };
+    format!("asks to land {} on {branch}{in_repository}", digits.unwrap_or("a change"))
 }
 
 /// What the proposer wants, with a plain verb for the common actions.
-fn proposal_words(intent: &LiveIntent, only: Option<&str>) -> String {
+fn proposal_words(intent: &LiveIntent, only_repository: Option<&str>) -> String {
     let verb = match (intent.action.as_str(), intent.resource.split_once(' ')) {
         ("land", Some((repository, reference))) => {
             let commit = intent.change.rsplit(' ').next().unwrap_or_default();
-            return asks_to_land(commit, repository, reference, only);
+            return asks_to_land(commit, repository, reference, only_repository);
         }
         ("reset_frozen", _) => "end the stop",
         ("grant_change", _) => "change what an agent may do alone",
@@ -280,16 +291,16 @@ fn proposal_words(intent: &LiveIntent, only: Option<&str>) -> String {
     format!("asks to {verb}")
 }
 
-fn decision_line(intent: &LiveIntent, kind: OrganismKind, only: Option<&str>) -> String {
+fn decision_line(intent: &LiveIntent, kind: OrganismKind, only_repository: Option<&str>) -> String {
     let missing = usize::try_from(intent.required).unwrap_or(usize::MAX).saturating_sub(intent.approvers.len());
     let who = persons(&intent.awaited, missing);
     let id = short(&intent.intent);
     let command = command_for_person(kind, format!("redlatch approve {id} or redlatch decline {id} --reason TEXT"));
-    format!("for {who}: {} {}; answer with {command}", intent.proposer, proposal_words(intent, only))
+    format!("for {who}: {} {}; answer with {command}", intent.proposer, proposal_words(intent, only_repository))
 }
 
-fn request_line(entry: &QueueEntry, only: Option<&str>) -> String {
-    let wish = asks_to_land(&entry.head, &entry.repository, &entry.r#ref, only);
+fn request_line(entry: &QueueEntry, only_repository: Option<&str>) -> String {
+    let wish = asks_to_land(&entry.head, &entry.repository, &entry.r#ref, only_repository);
     let state = entry.summary.lines().next().unwrap_or_default();
     format!("{} {wish}; request {} {state}", entry.agent, short(&entry.request))
 }
@@ -303,7 +314,7 @@ fn waiting(
     requests: Option<Vec<QueueEntry>>,
     missions: Option<Vec<String>>,
     kind: OrganismKind,
-    only: Option<&str>,
+    only_repository: Option<&str>,
 ) -> Vec<String> {
     let parts = [
         (intents.is_none(), "unknown which decisions wait: try redlatch intent list"),
@@ -314,10 +325,10 @@ fn waiting(
     let decisions = Vec::from_iter(intents.iter().rev().filter(|it| it.waits_for_persons()));
     let mut requests = requests.unwrap_or_default();
     // Leave out a request whose intent is already listed as a decision.
-    requests.retain(|request| decisions.iter().all(|it| request.intent.as_ref() != Some(&it.intent)));
-    let mut lines = Vec::from_iter(decisions.iter().map(|it| decision_line(it, kind, only)));
+    requests.retain(|request| decisions.iter().all(|decision| request.intent.as_ref() != Some(&decision.intent)));
+    let mut lines = Vec::from_iter(decisions.iter().map(|decision| decision_line(decision, kind, only_repository)));
     lines.extend(missions.unwrap_or_default());
-    lines.extend(requests.iter().map(|it| request_line(it, only)));
+    lines.extend(requests.iter().map(|it| request_line(it, only_repository)));
     let is_long = lines.len() > LINES_MAX;
     let mut lines = cut_list(lines.iter().map(|it| escape::value(it)), LINES_MAX);
     lines.extend(is_long.then(|| "see redlatch intent list, redlatch queue and redlatch mission list".to_owned()));
@@ -327,16 +338,15 @@ fn waiting(
 
 /// The stops that persons must end.
 #[derive(Default)]
-struct Grounds {
+struct StopLines {
     /// One line for each stop: what it covers, and why.
     lines: Vec<String>,
     /// The scopes of all these stops, as text.
     scopes: Vec<String>,
 }
 
-impl Grounds {
-    /// Whether the lines already say what this problem says.
-    fn explain(&self, problem: &Problem) -> bool {
+impl StopLines {
+    fn already_say(&self, problem: &Problem) -> bool {
         let is_all_stopped = self.scopes.iter().any(|it| it == "everything");
         (!self.lines.is_empty() && problem.text == NODES_HAVE_STOP)
             || (is_all_stopped && problem.party.starts_with("actuator/"))
@@ -344,16 +354,16 @@ impl Grounds {
 }
 
 /// Describes the stops in force, and asks the nodes for their reasons. Returns `None` if the rules are unknown.
-async fn fetch_grounds(client: &Client, rules: Option<&InForce>) -> Option<Grounds> {
+async fn fetch_stop_lines(client: &Client, rules: Option<&InForce>) -> Option<StopLines> {
     let rules = rules?;
-    let causes = join_all(rules.grounds.iter().take(LINES_MAX).map(|it| fetch_cause(client, rules, it))).await;
-    let lines = rules.grounds.iter().enumerate().map(|(index, ground)| {
-        let scopes = Vec::from_iter(ground.scopes.iter().map(scope_words)).join(", ");
+    let causes = join_all(rules.stops.iter().take(LINES_MAX).map(|it| fetch_cause(client, rules, it))).await;
+    let lines = rules.stops.iter().enumerate().map(|(index, stop)| {
+        let scopes = Vec::from_iter(stop.scopes.iter().map(scope_words)).join(", ");
         let cause = causes.get(index).and_then(Option::as_deref).unwrap_or("; no node has sent the reason");
         format!("{} is stopped{cause}", escape::value(&scopes))
     });
-    let scopes = rules.grounds.iter().flat_map(|it| &it.scopes).map(ToString::to_string).collect();
-    Some(Grounds { lines: cut_list(lines, LINES_MAX), scopes })
+    let scopes = rules.stops.iter().flat_map(|it| &it.scopes).map(ToString::to_string).collect();
+    Some(StopLines { lines: cut_list(lines, LINES_MAX), scopes })
 }
 
 fn scope_words(scope: &RedScope) -> String {
@@ -368,8 +378,8 @@ fn scope_words(scope: &RedScope) -> String {
 }
 
 /// The end of a sentence that says who has ordered a stop, and why. `None` if no node sends its journal event.
-async fn fetch_cause(client: &Client, rules: &InForce, ground: &Ground) -> Option<String> {
-    let key = match ground.cause {
+async fn fetch_cause(client: &Client, rules: &InForce, stop: &Ground) -> Option<String> {
+    let key = match stop.cause {
         GroundCause::Latch(latch) => IndexKey::Latch(latch),
         GroundCause::RootAct(act) => IndexKey::RootAct(act),
         GroundCause::ChainGap(_) => return Some(", because an earlier order to stop is missing".to_owned()),
@@ -378,7 +388,7 @@ async fn fetch_cause(client: &Client, rules: &InForce, ground: &Ground) -> Optio
     let (_, leaf) = in_time(client.leaf(&key)).await?;
     let (by, words) = match &Event::from_canonical(&leaf).ok()? {
         Event::RedLatched(_, _, _, envelope) => {
-            let (_, red) = verdict_of(envelope)?;
+            let red = verdict_of(envelope)?;
             let officer = rules.subjects.iter().find(|it| red.is_ordered_by(&it.subject_id));
             (officer.map(|it| format!(" by {}", it.subject_id)).unwrap_or_default(), red.reason.to_string())
         }
@@ -388,21 +398,25 @@ async fn fetch_cause(client: &Client, rules: &InForce, ground: &Ground) -> Optio
     Some(format!("{by}: \"{}\"", escape::prose(&words).replace('"', "'")))
 }
 
-/// Answers "what is stopped?". `grounds` is `None` if the rules are unknown. `reset` is the command that approves a
+/// Answers "what is stopped?". `stop_lines` is `None` if the rules are unknown. `reset` is the command that approves a
 /// waiting proposal to end all stops, if there is such a proposal.
-fn stops(status: &OrganismStatus, grounds: Option<Grounds>, reset: Option<String>) -> Vec<String> {
-    let has_rules = grounds.is_some();
-    let grounds = grounds.unwrap_or_default();
-    let others = status.problems.iter().filter(|it| it.effect == ProblemEffect::Stopped && !grounds.explain(it));
-    let mut lines = grounds.lines.clone();
+fn stops(status: &OrganismStatus, stop_lines: Option<StopLines>, reset: Option<String>) -> Vec<String> {
+    let has_rules = stop_lines.is_some();
+    let stop_lines = stop_lines.unwrap_or_default();
+    let others = status
+        .problems
+        .iter()
+        .filter(|problem| problem.effect == ProblemEffect::Stopped && !stop_lines.already_say(problem));
+    let mut lines = stop_lines.lines.clone();
     lines.extend(cut_list(others.map(|it| escape::line(&it.text)), LINES_MAX));
-    if !grounds.lines.is_empty() {
+    if !stop_lines.lines.is_empty() {
         lines.push(match reset {
             Some(command) => format!("to go on, persons must approve the proposal to end the stop: {command}"),
             None => "to go on, run redlatch propose reset --cause TEXT, and let persons approve it".to_owned(),
         });
     }
-    let misses_sentinel = |it: &Problem| it.effect == ProblemEffect::Unavailable && it.party.starts_with("sentinel/");
+    let misses_sentinel =
+        |problem: &Problem| problem.effect == ProblemEffect::Unavailable && problem.party.starts_with("sentinel/");
     let last = if !lines.is_empty() {
         Overview::STOP_DETAILS
     } else if !status.has_majority() {
@@ -428,9 +442,9 @@ mod tests {
         OrganismStatus { state, problems, nodes, ..OrganismStatus::default() }
     }
 
-    fn repositories(stopped: &[&str]) -> Option<Repositories> {
+    fn repositories(stopped: &[&str]) -> Option<LandingRules> {
         let stopped = stopped.iter().map(|it| it.parse::<RedScope>().expect("a scope")).collect();
-        Some(Repositories { names: ["app", "lib"].map(str::to_owned).into(), stopped, ..Repositories::default() })
+        Some(LandingRules { names: ["app", "lib"].map(str::to_owned).into(), stopped, ..LandingRules::default() })
     }
 
     fn decision(digit: char) -> LiveIntent {
@@ -468,7 +482,7 @@ mod tests {
         let newer = landing(&status(OrganismState::Green, Vec::new()), repositories(&["subject:robin"]));
         assert_eq!(newer, ["only what no stop below covers, in app, lib"]);
 
-        let lowered = repositories(&[]).map(|it| Repositories { without_grant: ["app".to_owned()].into(), ..it });
+        let lowered = repositories(&[]).map(|it| LandingRules { without_grant: ["app".to_owned()].into(), ..it });
         let only_asked = "only with a person's approval (land --ask), because no agent may land alone, in app";
         assert_eq!(landing(&status(OrganismState::Green, Vec::new()), lowered), [only_asked, "yes, in lib"]);
     }
@@ -489,7 +503,7 @@ mod tests {
     #[test]
     fn leaves_out_the_only_repository_and_says_no_yes_after_a_failed_trial() {
         let green = status(OrganismState::Green, Vec::new());
-        let one = |failing| Some(Repositories { names: ["app".to_owned()].into(), failing, ..Repositories::default() });
+        let one = |failing| Some(LandingRules { names: ["app".to_owned()].into(), failing, ..LandingRules::default() });
         assert_eq!(landing(&green, one(None)), ["yes"]);
         assert!(landing(&green, one(Some("app".to_owned())))[0].starts_with("only if the check passes"));
         assert_eq!(proposal_words(&decision('1'), Some("app")), "asks to land bbbbbbb on main");
@@ -503,11 +517,12 @@ mod tests {
             ..Problem::unavailable("blocks subject:robin", "")
         };
         let stopped = status(OrganismState::Stopped, vec![blocked]);
-        let grounds = |scope: &str| Some(Grounds { lines: vec!["stopped".to_owned()], scopes: vec![scope.to_owned()] });
+        let stop_lines =
+            |scope: &str| Some(StopLines { lines: vec!["stopped".to_owned()], scopes: vec![scope.to_owned()] });
         let next = "to go on, persons must approve the proposal to end the stop: command";
-        let lines = stops(&stopped, grounds("everything"), Some("command".to_owned()));
+        let lines = stops(&stopped, stop_lines("everything"), Some("command".to_owned()));
         assert_eq!(lines, ["stopped", next, Overview::STOP_DETAILS]);
-        let lines = stops(&stopped, grounds("subject:sam"), None);
+        let lines = stops(&stopped, stop_lines("subject:sam"), None);
         assert!(lines[1].ends_with("subject:robin") && lines[2].contains("propose reset"), "{lines:?}");
 
         let change = "clear ground 1, 2; cause: 3".to_owned();
@@ -524,9 +539,10 @@ mod tests {
         assert_eq!(stops(&OrganismStatus::default(), None, None), [TOO_FEW_NODES]);
         let silent = Problem { party: "sentinel/s".to_owned(), ..Problem::unavailable("down", "Start it") };
         assert!(
-            stops(&status(OrganismState::Unavailable, vec![silent]), Some(Grounds::default()), None)[0].starts_with("unknown")
+            stops(&status(OrganismState::Unavailable, vec![silent]), Some(StopLines::default()), None)[0]
+                .starts_with("unknown")
         );
         assert!(stops(&status(OrganismState::Unavailable, Vec::new()), None, None)[0].starts_with("unknown"));
-        assert_eq!(stops(&status(OrganismState::Green, Vec::new()), Some(Grounds::default()), None), ["none"]);
+        assert_eq!(stops(&status(OrganismState::Green, Vec::new()), Some(StopLines::default()), None), ["none"]);
     }
 }

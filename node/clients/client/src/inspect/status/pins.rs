@@ -1,5 +1,5 @@
 //! Asks the sentinel and the actuator which build and policy they run, and compares the answers with the roster, for
-//! `redlatch status`. The roster *pins* their keys, builds and policies: it lists the only ones that are allowed.
+//! `redlatch status`.
 
 use std::time::Duration;
 
@@ -12,16 +12,29 @@ use crate::answer::{PinnedPartyReport, RosterPins};
 use crate::client::Client;
 use crate::failure::Failure;
 
-/// Asks the sentinel and the actuator at the same time, each for at most `within`. Returns how each compares with its
-/// pins, and their certificates with the holders' names.
-pub(super) async fn ask(client: &Client, within: Duration) -> (Vec<PinnedPartyReport>, Vec<(String, Validity)>) {
+/// How the sentinel and the actuator compare with their pins.
+pub(super) struct PinnedParties {
+    pub(super) reports: Vec<PinnedPartyReport>,
+    /// By the holder's name.
+    pub(super) certificates: Vec<(String, Validity)>,
+}
+
+struct PinnedAnswer {
+    report: PinnedPartyReport,
+    certificate: Option<(String, Validity)>,
+}
+
+/// Asks the sentinel and the actuator at the same time, each for at most `within`.
+pub(super) async fn ask(client: &Client, within: Duration) -> PinnedParties {
     let roster = client.rosters().roster();
     let (sentinel, actuator) = futures::join!(
         ask_party(client, &roster.sentinel, client.sentinel(), within),
         ask_party(client, &roster.actuator, client.hold_line(), within),
     );
-    let (parties, certificates): (_, Vec<_>) = [sentinel, actuator].into_iter().unzip();
-    (parties, certificates.into_iter().flatten().collect())
+    PinnedParties {
+        reports: vec![sentinel.report, actuator.report],
+        certificates: sentinel.certificate.into_iter().chain(actuator.certificate).collect(),
+    }
 }
 
 async fn ask_party(
@@ -29,7 +42,7 @@ async fn ask_party(
     party: &PinnedParty,
     link: Result<Link, Failure>,
     within: Duration,
-) -> (PinnedPartyReport, Option<(String, Validity)>) {
+) -> PinnedAnswer {
     let name = party.name.to_string();
     let pins = RosterPins {
         key: party.key.to_string(),
@@ -43,7 +56,7 @@ async fn ask_party(
     match answer {
         Err(why) => {
             let silent = PinnedPartyReport { name, pins, build_id: None, policy: None, as_pinned: None, note: why };
-            (silent, None)
+            PinnedAnswer { report: silent, certificate: None }
         }
         Ok(met) => {
             let mismatch = met.runs_as.check(party, client.genesis.kind).err();
@@ -56,7 +69,7 @@ async fn ask_party(
                 as_pinned: Some(mismatch.is_none()),
                 note: mismatch.map_or_else(String::new, |it| it.to_string()),
             };
-            (pinned, met.certificate.map(|it| (holder, it)))
+            PinnedAnswer { report: pinned, certificate: met.certificate.map(|it| (holder, it)) }
         }
     }
 }

@@ -1,7 +1,4 @@
-//! Finds the seats that share a server, for `redlatch status`.
-//!
-//! A *seat* is a party of the roster: a node, a verifier, the sentinel or the actuator. Seats share a server if their
-//! addresses have the same host.
+//! Finds the parties of the roster whose addresses have the same host, for `redlatch status`.
 
 use std::collections::BTreeMap;
 
@@ -9,9 +6,9 @@ use redlatch_types::records::{Roster, TlsAdmission};
 
 use crate::config::ClientConfig;
 
-/// Maps each host that has several seats to these seats.
+/// Maps each host that has several parties to these parties.
 ///
-/// The address in a seat's admission overrides the address in the client's configuration, because a seat can move to
+/// The address in a party's admission overrides the address in the client's configuration, because a party can move to
 /// another host.
 pub(super) fn shared(config: &ClientConfig, roster: &Roster) -> BTreeMap<String, Vec<String>> {
     let mut servers: BTreeMap<String, Vec<String>> = BTreeMap::new();
@@ -21,12 +18,12 @@ pub(super) fn shared(config: &ClientConfig, roster: &Roster) -> BTreeMap<String,
             servers.entry(host.to_owned()).or_default().push(party);
         }
     };
-    for it in &roster.nodes {
-        add(format!("node/{}", it.name), it.admission.as_deref(), config.nodes.get(it.name.as_str()));
+    for node in &roster.nodes {
+        add(format!("node/{}", node.name), node.admission.as_deref(), config.nodes.get(node.name.as_str()));
     }
-    for it in &roster.verifiers {
-        let name = it.verifier_id.as_str();
-        add(format!("verifier/{name}"), it.admission.as_deref(), config.verifiers.get(name));
+    for verifier in &roster.verifiers {
+        let name = verifier.verifier_id.as_str();
+        add(format!("verifier/{name}"), verifier.admission.as_deref(), config.verifiers.get(name));
     }
     add(format!("sentinel/{}", roster.sentinel.name), roster.sentinel_admission().as_ref(), Some(&config.sentinel));
     add(format!("actuator/{}", roster.actuator.name), roster.actuator_admission().as_ref(), Some(&config.actuator));

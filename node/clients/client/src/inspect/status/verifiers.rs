@@ -20,19 +20,19 @@ pub(super) async fn ask(client: &Client, within: Duration) -> Vec<AskedVerifier>
         return Vec::new();
     }
     let verifiers = client.rosters().roster().verifiers.iter();
-    join_all(verifiers.map(|it| ask_one(client, it.verifier_id.as_str(), within))).await
+    join_all(verifiers.map(|verifier| ask_one(client, verifier.verifier_id.as_str(), within))).await
 }
 
 async fn ask_one(client: &Client, name: &str, within: Duration) -> AskedVerifier {
     let note = match client.verifier(name) {
-        Ok(link) => silence(&link, within).await.unwrap_or_default(),
+        Ok(link) => reason_for_silence(&link, within).await.unwrap_or_default(),
         Err(failure) => failure.text,
     };
     AskedVerifier { name: name.to_owned(), note }
 }
 
-/// Why a verifier does not answer. `None` if it does.
-async fn silence(link: &Link, within: Duration) -> Option<String> {
+/// `None` if the verifier answers.
+async fn reason_for_silence(link: &Link, within: Duration) -> Option<String> {
     let mut verifier = VerifierClient::with_interceptor(link.channel(), link.interceptor());
     match world::timeout(within, verifier.last(v1::LastRequest {})).await {
         Ok(Ok(_)) => None,

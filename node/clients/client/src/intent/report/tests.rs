@@ -43,7 +43,7 @@ fn facts(world: &World, digest: IntentDigest, progress: v1::ProgressResponse) ->
         intent,
         steps: steps.collect(),
         progress,
-        surroundings: None,
+        context: None,
         floors: Some(FLOORS),
         now: world.now(),
     }
@@ -237,12 +237,12 @@ fn report_now(world: &World, digest: IntentDigest, progress: v1::ProgressRespons
     let rules = view::in_force(authority).expect("after genesis");
     let stage = view::live_stage(authority, &digest).expect("live");
     let progress = v1::ProgressResponse { stage: stage.into(), ..progress };
-    let surroundings = Surroundings {
+    let context = IntentContext {
         is_kept_review: false,
         rules: crate::in_force::InForce::read(&rules).expect("readable"),
         resource: v1::ResourceResponse::default(),
     };
-    report(&IntentFacts { surroundings: Some(surroundings), ..facts(world, digest, progress) })
+    report(&IntentFacts { context: Some(context), ..facts(world, digest, progress) })
 }
 
 #[test]

@@ -1,34 +1,33 @@
 //! Converts a CODEOWNERS file into owner rules, for `redlatch propose owners`. This module does no I/O.
 //!
-//! It reads the file as its forge does, and maps each *handle* (an account, a team or an email address) to persons.
+//! It reads the file as its forge does, and maps the accounts, teams and email addresses to persons.
 //!
 //! A line that GitHub skips is skipped with a warning. A line that a forge obeys is never dropped silently, because its
-//! files would then lose their owners. If such a line cannot be converted, it is reported as *unmapped*, and the caller
-//! refuses the import.
+//! files would then lose their owners. If such a line cannot be converted, the caller refuses the import.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use redlatch_types::records::{Owned, OwnerRule, Owners, Text};
 use redlatch_types::{Name, SubjectId};
 
-use super::dialect::{Dialect, may_overlap};
+use super::dialect::{ForgeDialect, may_overlap};
 
-/// Maps each handle to its persons. The handles are in lower case, because forges ignore their case.
-pub(super) struct Handles(BTreeMap<String, Vec<SubjectId>>);
+/// The keys, such as `@team`, are in lower case, because forges ignore their case.
+pub(super) struct PersonsByHandle(BTreeMap<String, Vec<SubjectId>>);
 
 /// The result of reading a CODEOWNERS file.
 #[derive(Default)]
-pub(super) struct Import {
+pub(super) struct CodeownersImport {
     pub(super) rules: Vec<OwnerRule>,
     pub(super) warnings: Vec<String>,
     /// The handles, patterns and GitLab sections that could not be converted, each with the number of the line where it
     /// first occurs. If this list is not empty, `rules` is incomplete.
-    pub(super) unmapped: Vec<String>,
+    pub(super) unconverted: Vec<String>,
 }
 
-impl Handles {
+impl PersonsByHandle {
     /// Builds the map. `@anna` means the person `anna`, unless a mapping such as `@anna=ben,cleo` says otherwise.
-    pub(super) fn new(persons: Vec<SubjectId>, mappings: &[String]) -> Result<Handles, String> {
+    pub(super) fn new(persons: Vec<SubjectId>, mappings: &[String]) -> Result<PersonsByHandle, String> {
         let mut handles: BTreeMap<String, Vec<SubjectId>> = BTreeMap::new();
         for person in persons {
             handles.entry(format!("@{person}").to_lowercase()).or_default().push(person);
@@ -46,7 +45,7 @@ impl Handles {
             }
         }
         handles.extend(mapped);
-        Ok(Handles(handles))
+        Ok(PersonsByHandle(handles))
     }
 }
 
@@ -57,8 +56,14 @@ fn is_handle(word: &str) -> bool {
 
 /// Converts each line of the file into a rule, in the file's order. A rule needs the approval of `approvals` owners, or
 /// of all its owners if it has fewer than that.
-pub(super) fn read(text: &str, dialect: Dialect, handles: &Handles, realm: &Name, approvals: u64) -> Import {
-    let mut import = Import::default();
+pub(super) fn read(
+    text: &str,
+    dialect: ForgeDialect,
+    handles: &PersonsByHandle,
+    realm: &Name,
+    approvals: u64,
+) -> CodeownersImport {
+    let mut import = CodeownersImport::default();
     let mut reported_handles = BTreeSet::new();
     for (number, line) in (1_u64..).zip(text.trim_start_matches('\u{feff}').lines()) {
         let words = words(line);
@@ -66,28 +71,28 @@ pub(super) fn read(text: &str, dialect: Dialect, handles: &Handles, realm: &Name
         // A line such as `[Section] @team` is a heading of GitLab. The paths below it inherit its owners, so skipping
         // the line would lose owners.
         if pattern.trim_start_matches('^').starts_with('[') && words.iter().any(|it| it.ends_with(']')) {
-            import.unmapped.push(format!("a section of GitLab (line {number}; name the owners in each line)"));
+            import.unconverted.push(format!("a section of GitLab (line {number}; name the owners in each line)"));
             continue;
         }
         let pattern = &match dialect.convert(pattern) {
             Ok(converted) => converted,
             Err(why) => {
-                import.unmapped.push(format!("the pattern {pattern} (line {number}; {why})"));
+                import.unconverted.push(format!("the pattern {pattern} (line {number}; {why})"));
                 continue;
             }
         };
         if let Some(flaw) = syntax_flaw(pattern, names) {
-            if dialect == Dialect::GitHub {
+            if dialect == ForgeDialect::GitHub {
                 import.warnings.push(format!("line {number} is skipped, as on GitHub: {flaw}"));
             } else {
-                import.unmapped.push(format!("line {number} ({flaw})"));
+                import.unconverted.push(format!("line {number} ({flaw})"));
             }
             continue;
         }
         let owned = Text::new(pattern).ok().map(Owned::Paths);
         let rule = owned.map(|owned| OwnerRule { realm: realm.clone(), owned, owners: Owners::new(0, []) });
         let Some(mut rule) = rule.filter(|it| it.validate().is_ok()) else {
-            import.unmapped.push(format!("the pattern {pattern} (line {number}; write ? for an escaped character)"));
+            import.unconverted.push(format!("the pattern {pattern} (line {number}; write ? for an escaped character)"));
             continue;
         };
         let mut persons = BTreeSet::new();
@@ -96,7 +101,7 @@ pub(super) fn read(text: &str, dialect: Dialect, handles: &Handles, realm: &Name
             let members = handles.0.get(&name.to_lowercase());
             are_all_mapped &= members.is_some();
             if members.is_none() && reported_handles.insert(name.to_lowercase()) {
-                import.unmapped.push(format!("{name} (line {number})"));
+                import.unconverted.push(format!("{name} (line {number})"));
             }
             persons.extend(members.into_iter().flatten().cloned());
         }
@@ -108,10 +113,10 @@ pub(super) fn read(text: &str, dialect: Dialect, handles: &Handles, realm: &Name
             earlier.owners != rule.owners
                 && matches!(&earlier.owned, Owned::Paths(it) if may_overlap(it.as_str(), pattern))
         };
-        if dialect == Dialect::Gitea && import.rules.iter().any(loses_files) {
+        if dialect == ForgeDialect::Gitea && import.rules.iter().any(loses_files) {
             let why =
                 "on Gitea every matching line counts, and here only the last, so rewrite it as .github/CODEOWNERS";
-            import.unmapped.push(format!("line {number}, which overlaps an earlier line ({why})"));
+            import.unconverted.push(format!("line {number}, which overlaps an earlier line ({why})"));
         }
         import.rules.push(rule);
     }
@@ -143,7 +148,7 @@ fn syntax_flaw(pattern: &str, names: &[String]) -> Option<String> {
     } else if pattern.replace("\\[", "").contains('[') {
         Some("a pattern cannot have a range in [ ]".to_owned())
     } else {
-        names.iter().find(|it| !is_handle(it)).map(|it| format!("{it} is no account, team or address"))
+        names.iter().find(|it| !is_handle(it)).map(|name| format!("{name} is no account, team or address"))
     }
 }
 
@@ -154,25 +159,31 @@ mod tests {
 
     use super::*;
 
-    fn import(lines: &[&str], mappings: &[&str], approvals: u64) -> Import {
+    fn import(lines: &[&str], mappings: &[&str], approvals: u64) -> CodeownersImport {
         let mappings = Vec::from_iter(mappings.iter().map(ToString::to_string));
-        let handles = Handles::new(vec![id("anna"), id("ben")], &mappings).expect("valid");
-        read(&lines.join("\r\n"), Dialect::GitHub, &handles, &id("demo"), approvals)
+        let handles = PersonsByHandle::new(vec![id("anna"), id("ben")], &mappings).expect("valid");
+        read(&lines.join("\r\n"), ForgeDialect::GitHub, &handles, &id("demo"), approvals)
     }
 
     #[test]
     fn the_files_of_gitlab_and_gitea_keep_their_owners_or_are_refused() {
-        let handles = Handles::new(vec![id("anna"), id("ben")], &[]).expect("valid");
+        let handles = PersonsByHandle::new(vec![id("anna"), id("ben")], &[]).expect("valid");
         let import = |dialect, text: &str| read(text, dialect, &handles, &id("demo"), 1);
         let owns = |dialect, text, file| PathRules::new(import(dialect, text).rules).rule_of(file).is_some();
-        assert!(owns(Dialect::GitLab, "db/schema.sql @anna", "api/db/schema.sql"));
-        assert!(!owns(Dialect::GitHub, "db/schema.sql @anna", "api/db/schema.sql"));
-        assert!(owns(Dialect::Gitea, ".* @anna", "code.txt") && owns(Dialect::Gitea, ".* @anna", "src/deep/code.txt"));
+        assert!(owns(ForgeDialect::GitLab, "db/schema.sql @anna", "api/db/schema.sql"));
+        assert!(!owns(ForgeDialect::GitHub, "db/schema.sql @anna", "api/db/schema.sql"));
         assert!(
-            owns(Dialect::Gitea, r"web/.*\\.js @anna", "web/a/b.js") && owns(Dialect::Gitea, "web/.* @anna", "web/b")
+            owns(ForgeDialect::Gitea, ".* @anna", "code.txt")
+                && owns(ForgeDialect::Gitea, ".* @anna", "src/deep/code.txt")
         );
-        for (dialect, text) in [(Dialect::Gitea, ".* @anna\nweb/.* @ben"), (Dialect::GitLab, "* @anna\n!/docs/")] {
-            assert_eq!(import(dialect, text).unmapped.len(), 1, "{text}");
+        assert!(
+            owns(ForgeDialect::Gitea, r"web/.*\\.js @anna", "web/a/b.js")
+                && owns(ForgeDialect::Gitea, "web/.* @anna", "web/b")
+        );
+        for (dialect, text) in
+            [(ForgeDialect::Gitea, ".* @anna\nweb/.* @ben"), (ForgeDialect::GitLab, "* @anna\n!/docs/")]
+        {
+            assert_eq!(import(dialect, text).unconverted.len(), 1, "{text}");
         }
     }
 
@@ -193,7 +204,7 @@ mod tests {
             "/pay/ ben",
         ];
         let import = import(&lines, &["@Shop/money=anna", "@shop/money=cleo", "ben@example.com=ben"], 1);
-        assert!(import.unmapped.is_empty(), "{:?}", import.unmapped);
+        assert!(import.unconverted.is_empty(), "{:?}", import.unconverted);
         assert_eq!(import.warnings.len(), 4);
         assert!(import.warnings[0].starts_with("line 9 is skipped"));
         let rules = PathRules::new(import.rules);
@@ -214,13 +225,13 @@ mod tests {
     #[test]
     fn names_all_that_it_cannot_map_and_each_line_that_gets_weaker() {
         let lines = ["/a @zoe @anna", "/b @Zoe anna@example.com", r"/\[id\]/ @anna", "[Back end] @anna"];
-        let unmapped = import(&lines, &[], 1).unmapped;
-        assert_eq!(unmapped[..2], ["@zoe (line 1)", "anna@example.com (line 2)"]);
-        assert!(unmapped[2].contains("line 3") && unmapped[3].contains("section"));
+        let unconverted = import(&lines, &[], 1).unconverted;
+        assert_eq!(unconverted[..2], ["@zoe (line 1)", "anna@example.com (line 2)"]);
+        assert!(unconverted[2].contains("line 3") && unconverted[3].contains("section"));
         let warnings = import(&lines[..2], &["@zoe=", "anna@example.com="], 2).warnings;
         assert!(warnings[0].ends_with("/a needs 1 of anna") && warnings[1].ends_with("/b needs no owners"));
         for mapping in ["zoe=anna", "@zoe", "@zoe=anna ben"] {
-            assert!(Handles::new(Vec::new(), &[mapping.to_owned()]).is_err(), "{mapping}");
+            assert!(PersonsByHandle::new(Vec::new(), &[mapping.to_owned()]).is_err(), "{mapping}");
         }
     }
 }
