@@ -1,5 +1,5 @@
-//! An *instance* is a node, verifier, sentinel, actuator or runner that shares its server with other parties. So it has
-//! a folder, a Unix account and a systemd unit of its own. This module derives their names, and the text of the units:
+//! The names and systemd units of a node, verifier, sentinel, actuator or runner that shares its server with other
+//! parties. Each such party runs as an instance of its role's unit, with a folder and a Unix account of its own:
 //!
 //! ```text
 //!   /etc/redlatch/ROLE@NAME ─▶ unit redlatch-ROLE@NAME ─▶ account redlatch-ROLE-NAME ─▶ /var/lib/redlatch-ROLE-NAME
@@ -49,7 +49,7 @@ impl Instance {
     /// Checks that systemd accepts the names.
     pub(crate) fn check(&self) -> Result<(), String> {
         let is_plain =
-            self.name.bytes().all(|it| it.is_ascii_lowercase() || it.is_ascii_digit() || b"-_".contains(&it));
+            self.name.bytes().all(|byte| byte.is_ascii_lowercase() || byte.is_ascii_digit() || b"-_".contains(&byte));
         let account = self.account();
         if is_plain && !self.name.is_empty() && account.len() <= ACCOUNT_LEN_MAX {
             return Ok(());
@@ -71,7 +71,7 @@ impl Instance {
     }
 
     /// The home of its account.
-    pub(crate) fn state(&self) -> PathBuf {
+    pub(crate) fn home(&self) -> PathBuf {
         Path::new("/var/lib").join(self.account())
     }
 
@@ -82,7 +82,7 @@ impl Instance {
 
     /// The line with which `systemd-sysusers` creates its account.
     pub(crate) fn sysusers(&self) -> String {
-        format!("u {} - \"redlatch {}\" {} /usr/sbin/nologin\n", self.account(), self.role, self.state().display())
+        format!("u {} - \"redlatch {}\" {} /usr/sbin/nologin\n", self.account(), self.role, self.home().display())
     }
 
     /// The file name and the text of each unit. `programs` is the folder of redlatch's executables.
@@ -100,7 +100,7 @@ impl Instance {
         let account = self.account();
         let text = shipped
             .replace("/etc/redlatch/", &format!("{folder}/"))
-            .replace("/var/lib/redlatch", &self.state().to_string_lossy())
+            .replace("/var/lib/redlatch", &self.home().to_string_lossy())
             .replace(&format!("User=redlatch-{}\n", self.role), &format!("User={account}\n"))
             .replace("StateDirectory=redlatch\n", &format!("StateDirectory={account}\n"))
             .replace("redlatch-firewall.service", &self.copy_of("redlatch-firewall.service"))
@@ -117,7 +117,7 @@ impl Instance {
 /// instance, the command stays as it is.
 pub(crate) fn with_unit_of(folder: &Path, command: &str) -> String {
     match Instance::of(folder) {
-        Some(it) => command.replace(&format!("redlatch-{}", it.role), &it.unit()),
+        Some(instance) => command.replace(&format!("redlatch-{}", instance.role), &instance.unit()),
         None => command.to_owned(),
     }
 }

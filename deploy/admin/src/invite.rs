@@ -5,8 +5,8 @@
 //!                                └── the code, by another channel ──▶ persons compare it, and decide
 //! ```
 //!
-//! The *served console* is the console that runs on a server, `redlatch console serve`. The *code* is the fingerprint
-//! of the newcomer's keys. The newcomer tells it to the persons, so they notice if a thief has used the link instead.
+//! The console runs on a server (`redlatch console serve`). The newcomer tells the persons the fingerprint of the new
+//! keys as a code, so they notice if a thief has used the link instead.
 //!
 //! The journal knows no invitations. A link only makes the console propose what an operator could propose by hand.
 
@@ -32,14 +32,14 @@ use redlatch_types::{Name, SubjectId};
 use crate::Advised;
 use crate::found::enrolment::check_name;
 pub use join::{Join, join};
-pub use propose::propose_claims;
-use store::Claim;
-pub use store::{Invitation, Invitations, InvitedRole, Stage, person_key};
+pub use propose::propose_newcomers;
+use store::NewcomerKeys;
+pub use store::{Invitation, InvitationLookup, InvitationStage, Invitations, InvitedRole, person_key};
 
 /// The default folder of the served console.
 pub const CONSOLE_FOLDER: &str = "/var/lib/redlatch-console";
-/// Default validity of a link, in hours.
-const HOURS: u64 = 24;
+/// Default validity of a link.
+const DEFAULT_HOURS: u64 = 24;
 const HOURS_MAX: u64 = 7 * 24;
 /// During a founding, the pause between two checks whether an invited person has sent a passkey.
 const POLL_INTERVAL: Duration = Duration::from_millis(300);
@@ -60,11 +60,16 @@ pub struct Invite {
     #[arg(long)]
     pub lost: bool,
     /// Hours for which the link works, at most 168.
-    #[arg(long, value_name = "HOURS", default_value_t = HOURS)]
+    #[arg(long, value_name = "HOURS", default_value_t = DEFAULT_HOURS)]
     pub hours: u64,
     /// Folder of the served console.
     #[arg(long, value_name = "DIR", default_value = CONSOLE_FOLDER)]
     pub folder: PathBuf,
+}
+
+struct CreatedInvitation {
+    invitation: Invitation,
+    link: String,
 }
 
 impl Invite {
@@ -75,13 +80,13 @@ impl Invite {
             name: name.to_owned(),
             repositories: Vec::new(),
             lost: false,
-            hours: HOURS,
+            hours: DEFAULT_HOURS,
             folder: folder.to_owned(),
         }
     }
 
-    /// Stores a new invitation, which replaces any earlier one for this name. Returns the invitation and its link.
-    fn create(&self, origin: &str) -> Result<(Invitation, String), Failure> {
+    /// Stores a new invitation, which replaces any earlier one for this name.
+    fn create(&self, origin: &str) -> Result<CreatedInvitation, Failure> {
         check_name(&self.name).map_err(Failure::usage)?;
         if !(1..=HOURS_MAX).contains(&self.hours) {
             return Err(Failure::usage(format!("--hours must be between 1 and {HOURS_MAX}")));
@@ -103,7 +108,7 @@ impl Invite {
         Invitations::of_console(&self.folder).add(&invitation)?;
         // The secret is the URL's fragment, after the `#`. Browsers do not send that part, so the secret reaches
         // neither a server's log nor a chat's link preview.
-        Ok((invitation, format!("{origin}{}{secret}", join::LINK_PATH)))
+        Ok(CreatedInvitation { invitation, link: format!("{origin}{}{secret}", join::LINK_PATH) })
     }
 }
 
@@ -112,7 +117,7 @@ impl Invite {
 /// # Errors
 /// [`Failure`] if the request is invalid, or if no served console has used the folder.
 pub fn invite(request: &Invite) -> Result<Advised<InvitedParty>, Failure> {
-    let (invitation, link) = request.create(&Invitations::of_console(&request.folder).origin()?)?;
+    let CreatedInvitation { invitation, link } = request.create(&Invitations::of_console(&request.folder).origin()?)?;
     let name = &request.name;
     let step = match request.role {
         InvitedRole::Person => format!("send the link to {name}"),
@@ -137,17 +142,21 @@ pub async fn first_passkeys(
 ) -> Result<Vec<EnrolledKey>, Failure> {
     let store = Invitations::of_console(folder);
     let invite = |person: &SubjectId| {
-        let (invitation, link) = Invite::new(InvitedRole::Person, person.as_str(), folder).create(origin)?;
+        let CreatedInvitation { invitation, link } =
+            Invite::new(InvitedRole::Person, person.as_str(), folder).create(origin)?;
         reporter.notice(format!("invitation for {person}: {link}"));
         Ok::<_, Failure>(invitation)
     };
-    let received_passkey = |invitation: &Invitation| match store.claim_of(invitation) {
-        Ok(Some(Claim::Passkey(key))) if key.app_host_identity.as_str() == origin => Some(*key),
+    let received_passkey = |invitation: &Invitation| match store.newcomer_keys(invitation) {
+        Ok(Some(NewcomerKeys::Passkey(key))) if key.app_host_identity.as_str() == origin => Some(*key),
         _ => None,
     };
     let mut invitations = Vec::new();
     for person in persons {
-        let earlier = store.all().into_iter().find(|it| it.name == person.as_str() && received_passkey(it).is_some());
+        let earlier = store
+            .all()
+            .into_iter()
+            .find(|invitation| invitation.name == person.as_str() && received_passkey(invitation).is_some());
         invitations.push(earlier.map_or_else(|| invite(person), Ok)?);
     }
     let mut passkeys = Vec::new();

@@ -15,7 +15,7 @@ use crate::found::configs::{BRAIN_FILE, EFFECTOR_FILE, FORGE_FILE};
 pub(crate) struct ProcessKind {
     pub(crate) role: &'static str,
     /// Folder that contains the configuration file, or one subfolder for each process.
-    pub(crate) place: &'static str,
+    pub(crate) subfolder: &'static str,
     /// Name of the configuration file.
     pub(crate) file: &'static str,
     pub(crate) binary: &'static str,
@@ -23,32 +23,32 @@ pub(crate) struct ProcessKind {
 
 /// The kinds that start first, in the order of their start. The kinds further below start later.
 pub(crate) const PROCESS_KINDS: [ProcessKind; 5] = [
-    ProcessKind { role: "node", place: "nodes", file: "node.toml", binary: "redlatch-node" },
-    ProcessKind { role: "verifier", place: "verifiers", file: "verifier.toml", binary: "redlatch-verifier" },
-    ProcessKind { role: "actuator", place: "actuator", file: "actuator.toml", binary: "redlatch-actuator" },
-    ProcessKind { role: "sentinel", place: "sentinel", file: "sentinel.toml", binary: "redlatch-sentinel" },
+    ProcessKind { role: "node", subfolder: "nodes", file: "node.toml", binary: "redlatch-node" },
+    ProcessKind { role: "verifier", subfolder: "verifiers", file: "verifier.toml", binary: "redlatch-verifier" },
+    ProcessKind { role: "actuator", subfolder: "actuator", file: "actuator.toml", binary: "redlatch-actuator" },
+    ProcessKind { role: "sentinel", subfolder: "sentinel", file: "sentinel.toml", binary: "redlatch-sentinel" },
     RUNNER,
 ];
 /// A runner, worker or reviewer.
 pub(crate) const RUNNER: ProcessKind =
-    ProcessKind { role: "runner", place: "clients", file: "runner.toml", binary: "redlatch-runner" };
+    ProcessKind { role: "runner", subfolder: "clients", file: "runner.toml", binary: "redlatch-runner" };
 
 /// The relay, which is the git gate for a forge. It starts last. Nothing waits until it is ready, because it stays
 /// unready as long as a branch on the forge has drifted.
 pub(crate) const RELAY: ProcessKind =
-    ProcessKind { role: "relay", place: "clients", file: FORGE_FILE, binary: "redlatch" };
+    ProcessKind { role: "relay", subfolder: "clients", file: FORGE_FILE, binary: "redlatch" };
 
 /// An effector. It starts after its admission.
 pub(crate) const EFFECTOR: ProcessKind =
-    ProcessKind { role: "effector", place: "clients", file: EFFECTOR_FILE, binary: "redlatch" };
+    ProcessKind { role: "effector", subfolder: "clients", file: EFFECTOR_FILE, binary: "redlatch" };
 /// The brain's service. It starts after its admission.
 pub(crate) const BRAIN: ProcessKind =
-    ProcessKind { role: "brain", place: "clients", file: BRAIN_FILE, binary: "redlatch-brain" };
+    ProcessKind { role: "brain", subfolder: "clients", file: BRAIN_FILE, binary: "redlatch-brain" };
 
 /// The configuration of every gate.
 pub(crate) const GATE_FILE: &str = "gate.toml";
 pub(crate) const GATE: ProcessKind =
-    ProcessKind { role: "gate", place: "clients", file: GATE_FILE, binary: "redlatch" };
+    ProcessKind { role: "gate", subfolder: "clients", file: GATE_FILE, binary: "redlatch" };
 
 /// The path of the bare repository that a git gate with hooks protects. `file` is the gate's configuration, and
 /// `folder` is the organism's folder. `None` if the gate is a relay, or if the repository is not in that folder.
@@ -72,12 +72,17 @@ pub fn nodes(folder: &Path) -> Result<BTreeMap<String, PathBuf>, Failure> {
     configurations(folder, &PROCESS_KINDS[0])
 }
 
+pub(crate) struct ConfiguredProcess {
+    pub(crate) kind: ProcessKind,
+    pub(crate) file: PathBuf,
+}
+
 /// The kind and the configuration file of the process with this name.
-pub(crate) fn find(folder: &Path, name: &str) -> Result<(ProcessKind, PathBuf), Failure> {
+pub(crate) fn find(folder: &Path, name: &str) -> Result<ConfiguredProcess, Failure> {
     // A relay and an effector also have a `gate.toml`, so the kind `GATE` is tried last.
     for kind in PROCESS_KINDS.into_iter().chain([RELAY, EFFECTOR, BRAIN, GATE]) {
         if let Some(file) = configurations(folder, &kind)?.remove(name) {
-            return Ok((kind, file));
+            return Ok(ConfiguredProcess { kind, file });
         }
     }
     Err(no_process(name))
@@ -89,7 +94,7 @@ pub(crate) fn no_process(name: &str) -> Failure {
 
 /// Names and configuration files of all processes of one kind.
 pub(crate) fn configurations(folder: &Path, kind: &ProcessKind) -> Result<BTreeMap<String, PathBuf>, Failure> {
-    let folder_of_kind = folder.join(kind.place);
+    let folder_of_kind = folder.join(kind.subfolder);
     let only_file = folder_of_kind.join(kind.file);
     if only_file.is_file() {
         return Ok(BTreeMap::from([(kind.role.to_owned(), only_file)]));

@@ -5,8 +5,8 @@
 //!   node in quarantine: rejoin ─▶ promote ─▶ approve
 //! ```
 //!
-//! This command only proposes that a node joins, is promoted or leaves. Persons decide. A node that has lost data is in
-//! *quarantine*. It needs no decision to rejoin, because it rejoins as a *learner*, which has no vote.
+//! This command only proposes that a node joins, is promoted or leaves. Persons decide. A node that has lost data needs
+//! no decision to leave its quarantine, because it rejoins as a learner, without a vote.
 
 mod development;
 pub mod record;
@@ -21,16 +21,16 @@ use redlatch_client::answer::{ProposedIntent, RejoinedNode};
 use redlatch_client::in_force::InForce;
 use redlatch_client::propose::{ProposalOptions, propose_action};
 use redlatch_client::request::RequestContent;
-use redlatch_client::{WithFollowUp, Client, Failure};
+use redlatch_client::{Client, Failure, WithFollowUp};
 use redlatch_journal::majority;
 use redlatch_model::config::NodeConfig;
 use redlatch_node::NodeFiles;
 use redlatch_proto::v1::{ClusterRequest, ClusterResponse};
 use redlatch_terminal::RESERVED;
-use redlatch_types::records::{ActionPayload, RosterNode, RosterPayload, NodeSeat};
+use redlatch_types::records::{ActionPayload, NodeSeat, RosterNode, RosterPayload};
 
 use crate::Advised;
-pub use development::{New, create};
+pub use development::{CreateNode, create};
 
 /// Pause between two checks of the roster while waiting for a node to rejoin.
 const POLL_INTERVAL: Duration = Duration::from_millis(300);
@@ -45,41 +45,54 @@ const LAG_ENTRIES_MAX: u64 = 64;
 ///
 /// # Errors
 /// [`Failure`] if its name or number is used, or if the journal refuses the proposal.
-pub async fn join(client: &Client, file: &Path, terms: ProposalOptions) -> Result<WithFollowUp<ProposedIntent>, Failure> {
+pub async fn join(
+    client: &Client,
+    file: &Path,
+    options: ProposalOptions,
+) -> Result<WithFollowUp<ProposedIntent>, Failure> {
     let node = record::read(file)?;
     let join = async |in_force: &InForce| {
         check_can_join(in_force, &node)?;
         Ok(RosterPayload::Join(node))
     };
     let content = RequestContent::of("node join").files("file", [&file.to_owned()]);
-    propose_change(&client.for_call().await?, content, join, terms).await
+    propose_change(&client.for_call().await?, content, join, options).await
 }
 
-/// Proposes that a learner becomes a voter. It must have caught up; `unseen` skips that check.
+/// Proposes that a learner becomes a voter. It must have caught up, unless `skip_checks` is set.
 ///
 /// # Errors
 /// [`Failure`] if the node is not a learner, if it has not caught up, or if the journal refuses the proposal.
-pub async fn promote(client: &Client, name: &str, unseen: bool, terms: ProposalOptions) -> Result<WithFollowUp<ProposedIntent>, Failure> {
+pub async fn promote(
+    client: &Client,
+    name: &str,
+    skip_checks: bool,
+    options: ProposalOptions,
+) -> Result<WithFollowUp<ProposedIntent>, Failure> {
     let client = client.for_call().await?;
     let promote = async |in_force: &InForce| {
         let node = find_node(in_force, name)?;
         check_can_promote(node)?;
         let change = RosterPayload::Promote(node.node_id);
-        if !unseen {
+        if !skip_checks {
             check_caught_up(&client, node).await?;
             check_majority(&client, in_force, &change).await?;
         }
         Ok(change)
     };
     let content = RequestContent::of("node promote").text("node", name);
-    propose_change(&client, content, promote, terms).await
+    propose_change(&client, content, promote, options).await
 }
 
 /// Proposes that a node leaves the organism.
 ///
 /// # Errors
 /// [`Failure`] if the roster has no such node, if no running majority would remain, or if the journal refuses.
-pub async fn remove(client: &Client, name: &str, terms: ProposalOptions) -> Result<WithFollowUp<ProposedIntent>, Failure> {
+pub async fn remove(
+    client: &Client,
+    name: &str,
+    options: ProposalOptions,
+) -> Result<WithFollowUp<ProposedIntent>, Failure> {
     let client = client.for_call().await?;
     let remove = async |in_force: &InForce| {
         let change = RosterPayload::Remove(find_node(in_force, name)?.node_id);
@@ -87,7 +100,7 @@ pub async fn remove(client: &Client, name: &str, terms: ProposalOptions) -> Resu
         Ok(change)
     };
     let content = RequestContent::of("node remove").text("node", name);
-    propose_change(&client, content, remove, terms).await
+    propose_change(&client, content, remove, options).await
 }
 
 /// Proposes the change of the roster that `change` derives from the rules in force.
@@ -95,13 +108,13 @@ async fn propose_change(
     client: &Client,
     content: RequestContent,
     change: impl AsyncFnOnce(&InForce) -> Result<RosterPayload, Failure>,
-    terms: ProposalOptions,
+    options: ProposalOptions,
 ) -> Result<WithFollowUp<ProposedIntent>, Failure> {
     let change = async |in_force: &InForce| {
         let payload = ActionPayload::RosterChange(Box::new(change(in_force).await?));
         Ok((payload, None))
     };
-    propose_action(client, content, change, terms).await
+    propose_action(client, content, change, options).await
 }
 
 /// Finds a node in the current roster.
@@ -142,14 +155,20 @@ async fn check_majority(client: &Client, in_force: &InForce, change: &RosterPayl
     let Some(voters) = majority::voters_after(roster, change) else {
         return Ok(());
     };
-    let is_whole = async |node: &RosterNode| match client.node_of_roster(node) {
+    let has_whole_journal = async |node: &RosterNode| match client.node_of_roster(node) {
         Ok(asked) => asked.cluster(node.name.as_str(), NODE_TIMEOUT).await.is_ok_and(|it| it.leaves_missing == 0),
         Err(_) => true,
     };
-    let answers = futures::future::join_all(roster.nodes.iter().map(is_whole)).await;
-    let whole = roster.nodes.iter().zip(answers).filter(|(_, is_whole)| *is_whole).map(|(it, _)| it.node_id);
-    majority::check(&voters, &whole.collect()).map_err(|lacking| {
-        let names = Vec::from_iter(lacking.iter().filter_map(|it| Some(roster.node(*it)?.name.as_str()))).join(", ");
+    let answers = futures::future::join_all(roster.nodes.iter().map(has_whole_journal)).await;
+    let up_to_date = roster
+        .nodes
+        .iter()
+        .zip(answers)
+        .filter(|(_, has_whole_journal)| *has_whole_journal)
+        .map(|(node, _)| node.node_id);
+    majority::check(&voters, &up_to_date.collect()).map_err(|lacking| {
+        let names =
+            Vec::from_iter(lacking.iter().filter_map(|node_id| Some(roster.node(*node_id)?.name.as_str()))).join(", ");
         let text = format!("no majority of the nodes would run with the whole journal, because of {names}");
         Failure::new(ExitCode::Refused, text).hint(format!("first start, replace or remove these nodes: {names}"))
     })

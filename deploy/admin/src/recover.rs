@@ -10,8 +10,8 @@
 //! last values of the journal's counters, such as marker numbers and epochs. `collect` asks every party and person that
 //! may still know them, and `draft` writes them into an act of the root.
 //!
-//! The act begins a new history after the *kept leaves*. Those are the leaves of the backup, followed by the later
-//! leaves that a surviving node still has. All leaves after the kept ones are *lost*.
+//! The act begins a new history after the *kept leaves*: those of the backup, followed by the later leaves that a
+//! surviving node still has. All leaves after them are lost.
 
 mod collect;
 pub(crate) mod development;
@@ -24,6 +24,6 @@ mod tail;
 #[cfg(test)]
 mod tests;
 
-pub use collect::{Collect, collect};
+pub use collect::{CollectRecovery, collect};
 pub use draft::{DraftRecovery, ReplacedNode, draft_act};
-pub use known::Known;
+pub use known::KnownFacts;

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   where the nodes are       where the root key is                      where the nodes are
-//!   draft: current roster  ─▶ sign: shows every term, asks for `sign` ─▶ bring ─▶ everything frozen
+//!   draft: current roster  ─▶ sign: shows every term, asks for `sign` ─▶ bring ─▶ everything stops
 //!          and the changes                                                         └─▶ redlatch propose reset
 //! ```
 //!
@@ -10,8 +10,6 @@
 //! give new keys to persons who have lost theirs. The draft contains the complete record, so the root's machine needs
 //! no network. An act grants no rights. It raises the organism's epoch, and stops everything until persons reset the
 //! organism. The exception is an act that only adds builds or repositories: it stops nothing.
-//!
-//! A roster is *proven* if the client has verified every change of the roster since the genesis.
 
 mod additions;
 mod allowances;
@@ -42,11 +40,11 @@ use redlatch_types::{Canonical, Digest, Envelope, Refusal, Signed, SigningKey};
 
 use crate::advised::{Advised, check_confirmed};
 use crate::found::act_file::{EncodedActFile, HostSetup, is_in_roster};
-use additions::{Addition, Pin};
-pub use additions::{Additions, Build};
+pub use additions::{AddedBuild, Additions};
+use additions::{Addition, AdditionKind};
 pub use allowances::Allowances;
-use draft::Draft;
-pub use draft::{Changes, PersonKey};
+use draft::ActDraft;
+pub use draft::{ActChanges, PersonKey};
 pub use replace::Replacements;
 use replace::Successors;
 
@@ -58,7 +56,7 @@ pub struct DraftAct {
     pub out: PathBuf,
     /// What the act changes.
     #[command(flatten)]
-    pub changes: Changes,
+    pub changes: ActChanges,
     /// The lost parties that the act replaces.
     #[command(flatten)]
     pub replacements: Replacements,
@@ -106,8 +104,8 @@ pub async fn draft(client: &Client, arguments: &DraftAct) -> Result<Advised<Draf
     let mut act = if allowances.is_empty() {
         changes.act(&in_force, &additions, now)?
     } else if additions.is_empty() {
-        // Unlike `act`, `for_recovery` accepts an act without other changes. Here the allowances are the change.
-        changes.for_recovery(&in_force, now)?
+        // Unlike `act`, `base_act` accepts an act without other changes. Here the allowances are the change.
+        changes.base_act(&in_force, now)?
     } else {
         return Err(Failure::usage("an act that adds builds or repositories cannot change an allowance"));
     };
@@ -115,9 +113,9 @@ pub async fn draft(client: &Client, arguments: &DraftAct) -> Result<Advised<Draf
     // A new sentinel raises its predecessor's REDs again only if the act has a statement of the replacement. So add
     // that statement. The two `None`s keep the admissions of sentinel and actuator as they are.
     if in_force.feature_level >= REPLACEMENT_LEVEL && act.roster.sentinel.key != in_force.roster.sentinel.key {
-        act.record_replacement(&in_force.roster, last_head(&client).await?, None, None);
+        act.record_replacement(&in_force.roster, latest_tree_head(&client).await?, None, None);
     }
-    let draft = Draft { scope: *status.scope(), act, setup: None };
+    let draft = ActDraft { scope: *status.scope(), act, setup: None };
     if changes.boot_policy == Some(BootPolicy::Refuse) {
         warn_of_refused_builds(&client).await?;
     }
@@ -126,9 +124,10 @@ pub async fn draft(client: &Client, arguments: &DraftAct) -> Result<Advised<Draf
     }
     out.create(draft.text().as_bytes(), Access::Public)?;
     let answer = drafted(&draft, &arguments.out, &Successors::default());
-    let lists = additions.iter().filter(|it| it.pin == Pin::Builds);
-    let advice_about =
-        |it: &Addition| format!("the new list of builds for {} is in {}", it.added.party, it.file.display());
+    let lists = additions.iter().filter(|it| it.kind == AdditionKind::Builds);
+    let advice_about = |addition: &Addition| {
+        format!("the new list of builds for {} is in {}", addition.added.party, addition.file.display())
+    };
     let advice = lists.map(advice_about).collect();
     Ok(Advised { answer, advice }.and_if(!additions.is_empty(), effect_of_additions(&draft.act)).and(SIGN_NEXT))
 }
@@ -139,23 +138,23 @@ async fn draft_replacement(client: &Client, arguments: &DraftAct) -> Result<Advi
     let client = client.for_call().await?;
     let mut successors = Successors::read(&arguments.replacements, &client)?;
     let in_force = proven_rules(&client).await?;
-    successors.parties.retain(|it| !is_in_roster(it, &in_force.roster));
+    successors.parties.retain(|party| !is_in_roster(party, &in_force.roster));
     if successors.parties.is_empty() {
         return Err(Failure::usage("nothing would change: these enrolments are in force")
             .hint("install the signed act on their hosts"));
     }
     let status = client.signed_status().await?;
-    let head = last_head(&client).await?;
-    // A repeated command must write the same draft, although the journal has grown since. So it reuses the head from
-    // the draft of the first run.
-    let first_run = out.file().and_then(|it| Draft::read(it).ok()?.act.replacement());
-    let kept = first_run.map_or(head, |it| it.kept);
+    let tree_head = latest_tree_head(&client).await?;
+    // A repeated command must write the same draft, although the journal has grown since. So it reuses the tree head
+    // from the draft of the first run.
+    let first_run = out.file().and_then(|path| ActDraft::read(path).ok()?.act.replacement());
+    let kept = first_run.map_or(tree_head, |it| it.kept);
     let act = replacing_act(arguments, &successors, &in_force, kept, status.record().state_time)?;
     let setup = Some(successors.setup(&client, &in_force, &act.roster)?);
-    let draft = Draft { scope: *status.scope(), act, setup };
+    let draft = ActDraft { scope: *status.scope(), act, setup };
     create_once(&out, draft.text().as_bytes())?;
     let answer = drafted(&draft, &arguments.out, &successors);
-    Ok(Advised { answer, advice: successors.refused_builds(&draft.act) }.and(SIGN_NEXT))
+    Ok(Advised { answer, advice: successors.refused_build_warnings(&draft.act) }.and(SIGN_NEXT))
 }
 
 /// Builds the act that seats the successors, and makes the request's other changes. `now` is the state time.
@@ -166,9 +165,9 @@ fn replacing_act(
     kept: JournalTreeHead,
     now: u64,
 ) -> Result<RootAct, Failure> {
-    let mut act = arguments.changes.for_recovery(in_force, now)?;
+    let mut act = arguments.changes.base_act(in_force, now)?;
     arguments.allowances.add_to(&mut act, in_force)?;
-    successors.seat(&mut act, &in_force.roster, kept, in_force.feature_level)?;
+    successors.put_into_roster(&mut act, &in_force.roster, kept, in_force.feature_level)?;
     check_voters(&in_force.roster, &act.roster)?;
     if act.roster.sentinel.key != in_force.roster.sentinel.key {
         act.old_outbox_root = Some(in_force.outbox_root.unwrap_or(Digest::ZERO));
@@ -193,8 +192,8 @@ fn check_voters(before: &Roster, after: &Roster) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Returns the rules in force, if their roster matches the proven roster. The root signs every key in the draft, so the
-/// report of one node is not enough.
+/// Returns the rules in force, if their roster is the one that the client has verified since the genesis. The root
+/// signs every key in the draft, so the report of one node is not enough.
 async fn proven_rules(client: &Client) -> Result<InForce, Failure> {
     let in_force = client.in_force().await?;
     if !has_proven_parties(&in_force.roster, client.rosters().roster()) {
@@ -218,12 +217,12 @@ fn has_proven_parties(reported: &Roster, proven: &Roster) -> bool {
     with_proven_votes == *proven
 }
 
-/// The latest head that a majority of the nodes has signed.
-async fn last_head(client: &Client) -> Result<JournalTreeHead, Failure> {
-    client.fresh_tree_head().await.map(|it| JournalTreeHead { size: it.size, root: it.root })
+/// The latest tree head that a majority of the nodes has signed.
+async fn latest_tree_head(client: &Client) -> Result<JournalTreeHead, Failure> {
+    client.fresh_tree_head().await.map(|receipt| JournalTreeHead { size: receipt.size, root: receipt.root })
 }
 
-pub(crate) fn drafted(draft: &Draft, file: &Path, successors: &Successors) -> DraftedAct {
+pub(crate) fn drafted(draft: &ActDraft, file: &Path, successors: &Successors) -> DraftedAct {
     DraftedAct {
         act: draft.act.number.into(),
         file: file.display().to_string(),
@@ -244,18 +243,19 @@ pub(crate) fn create_once(out: &Destination, bytes: &[u8]) -> Result<(), Failure
 async fn warn_of_refused_builds(client: &Client) -> Result<(), Failure> {
     let upgrade = Box::pin(client.check_upgrade(None)).await?;
     for (role, listed) in [("node/", &upgrade.node_builds), ("verifier/", &upgrade.verifier_builds)] {
-        let answering = upgrade.parties.iter().filter(|it| it.party.starts_with(role) && !it.build_id.is_empty());
-        for it in answering.filter(|it| !listed.contains(&it.build_id)) {
-            let party = &it.party;
+        let answering =
+            upgrade.parties.iter().filter(|running| running.party.starts_with(role) && !running.build_id.is_empty());
+        for refused in answering.filter(|it| !listed.contains(&it.build_id)) {
+            let party = &refused.party;
             client.reporter().notice(format!("warning: this act refuses {party}, whose build is not listed"));
         }
     }
     Ok(())
 }
 
-/// Returns the advice that says whether this act, which adds builds or repositories, will freeze everything.
+/// Returns the advice that says whether this act, which adds builds or repositories, will stop everything.
 ///
-/// A higher feature level avoids the freeze. The advice says to upgrade every process before raising the level, because
+/// A higher feature level avoids the stop. The advice says to upgrade every process before raising the level, because
 /// sentinel, actuator and gates also read the journal, and old builds cannot read the records of a higher level.
 fn effect_of_additions(act: &RootAct) -> String {
     if act.only_adds_pins() {
@@ -288,7 +288,7 @@ pub(crate) fn sign_with(
     confirm: impl FnOnce(&str) -> Result<bool, Failure>,
 ) -> Result<Advised<SignedAct>, Failure> {
     let out = reporter.destination(&arguments.out)?;
-    let draft = Draft::read(&arguments.file)?;
+    let draft = ActDraft::read(&arguments.file)?;
     let key = open_key()?;
     let summary = format!(
         "organism: {}\norganism epoch: {}\n{}",
@@ -396,7 +396,7 @@ async fn is_in_journal(client: &Client, act: &RootAct, envelope: &Envelope) -> R
 mod tests {
     use clap::Parser;
     use redlatch_kit::{ROOT, World, one_server_genesis, sealed_root_act};
-    use redlatch_types::records::{RootAllowance, NodeSeat};
+    use redlatch_types::records::{NodeSeat, RootAllowance};
 
     use super::*;
     use crate::found::{PartyRole, samples};

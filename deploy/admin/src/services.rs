@@ -19,8 +19,15 @@ pub(crate) const FORGE_FILE: &str = "forge.toml";
 /// Timeout for a diagnostics page.
 const PAGE_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Fetches a diagnostics page. Returns the HTTP status code and the body.
-pub(crate) async fn page(address: SocketAddr, path: &str) -> io::Result<(u16, String)> {
+#[derive(Debug, PartialEq)]
+pub(crate) struct DiagnosticsPage {
+    /// The HTTP status code.
+    pub(crate) status: u16,
+    pub(crate) body: String,
+}
+
+/// Fetches a diagnostics page.
+pub(crate) async fn page(address: SocketAddr, path: &str) -> io::Result<DiagnosticsPage> {
     let fetch = async {
         let mut stream = TcpStream::connect(address).await?;
         let request = format!("GET {path} HTTP/1.1\r\nHost: {address}\r\nConnection: close\r\n\r\n");
@@ -37,10 +44,10 @@ pub(crate) async fn page(address: SocketAddr, path: &str) -> io::Result<(u16, St
     parse_page(&answer).ok_or_else(|| io::Error::from(io::ErrorKind::InvalidData))
 }
 
-fn parse_page(answer: &str) -> Option<(u16, String)> {
-    let (head, body) = answer.split_once("\r\n\r\n")?;
-    let code = head.split(' ').nth(1)?.parse().ok()?;
-    Some((code, body.to_owned()))
+fn parse_page(answer: &str) -> Option<DiagnosticsPage> {
+    let (headers, body) = answer.split_once("\r\n\r\n")?;
+    let status = headers.split(' ').nth(1)?.parse().ok()?;
+    Some(DiagnosticsPage { status, body: body.to_owned() })
 }
 
 /// The path of an executable that must be beside this one, because all come from the same build.
@@ -58,21 +65,27 @@ pub(crate) fn binary(name: &str) -> Result<PathBuf, Failure> {
     if path.is_file() { Ok(path) } else { Err(missing(format!("no executable {}", path.display()))) }
 }
 
-/// Name, user id and group id of each account in the text of `/etc/passwd`.
-pub(crate) fn accounts(passwd: &str) -> impl Iterator<Item = (&str, u32, u32)> {
+#[derive(Debug, PartialEq)]
+pub(crate) struct AccountIds {
+    pub(crate) uid: u32,
+    pub(crate) gid: u32,
+}
+
+/// Name and ids of each account in the text of `/etc/passwd`.
+pub(crate) fn accounts(passwd: &str) -> impl Iterator<Item = (&str, AccountIds)> {
     let lines = passwd.lines().map(|it| it.split(':'));
     lines.filter_map(|mut fields| {
         let name = fields.next()?;
         let _password = fields.next()?;
-        let user = fields.next()?.parse().ok()?;
-        let group = fields.next()?.parse().ok()?;
-        Some((name, user, group))
+        let uid = fields.next()?.parse().ok()?;
+        let gid = fields.next()?.parse().ok()?;
+        Some((name, AccountIds { uid, gid }))
     })
 }
 
 /// The user id and group id of the account `name` in the text of `/etc/passwd`.
-pub(crate) fn ids_of(passwd: &str, name: &str) -> Option<(u32, u32)> {
-    accounts(passwd).find_map(|(it, user, group)| (it == name).then_some((user, group)))
+pub(crate) fn ids_of(passwd: &str, name: &str) -> Option<AccountIds> {
+    accounts(passwd).find_map(|(account, ids)| (account == name).then_some(ids))
 }
 
 /// The standard output of a finished program. If the program has failed, returns an error with its standard error.
@@ -91,7 +104,7 @@ mod tests {
     #[test]
     fn parses_status_code_and_body() {
         let answer = "HTTP/1.1 503 Service Unavailable\r\ncontent-length: 3\r\n\r\nno\n";
-        assert_eq!(parse_page(answer), Some((503, "no\n".to_owned())));
+        assert_eq!(parse_page(answer), Some(DiagnosticsPage { status: 503, body: "no\n".to_owned() }));
         assert_eq!(parse_page("HTTP/1.1"), None);
     }
 }

@@ -1,10 +1,8 @@
-//! Says how many servers a plan needs, which losses it survives, and what it gives up.
+//! Says how many servers a founding plan needs, which losses it survives, and what it gives up. People read these texts
+//! before the root signs the plan.
 //!
-//! The *plan* is the file `founding.toml`, which the root signs to found an organism. People read these texts before
-//! the signature. A *seat* is a node, a verifier, the sentinel or the actuator, and a *domain* is a failure domain.
-//!
-//! Seats with the same address share a server. Two addresses may also lead to one server, so the number of servers is a
-//! lower bound.
+//! Parties with the same address share a server. Two addresses may also lead to one server, so the number of servers is
+//! a lower bound.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,23 +10,27 @@ use super::check::{can_decide, tolerances};
 use super::enrolment::{Enrolment, PartyRole};
 use super::plan::Plan;
 
-/// Maps each failure domain to its number of nodes and its number of verifiers. Domains with neither are left out.
-fn domains(plan: &Plan) -> BTreeMap<&str, (usize, usize)> {
-    let mut domains: BTreeMap<&str, (usize, usize)> = BTreeMap::new();
+#[derive(Clone, Copy, Default)]
+struct SeatCounts {
+    nodes: usize,
+    verifiers: usize,
+}
+
+/// Counts the nodes and verifiers in each failure domain. Domains with neither are left out.
+fn domains(plan: &Plan) -> BTreeMap<&str, SeatCounts> {
+    let mut domains: BTreeMap<&str, SeatCounts> = BTreeMap::new();
     for node in plan.of_role(PartyRole::Node) {
-        let (nodes, _) = domains.entry(&node.domain).or_default();
-        *nodes += 1;
+        domains.entry(&node.domain).or_default().nodes += 1;
     }
     for verifier in plan.of_role(PartyRole::Verifier) {
-        let (_, verifiers) = domains.entry(&verifier.domain).or_default();
-        *verifiers += 1;
+        domains.entry(&verifier.domain).or_default().verifiers += 1;
     }
     domains
 }
 
 /// Three labelled sentences about the server at `address`: which seats it runs, what still works if it is lost, and
 /// what an intruder there can do.
-fn costs(plan: &Plan, address: &str, seats: &[&Enrolment]) -> [(&'static str, String); 3] {
+fn shared_server_risks(plan: &Plan, address: &str, seats: &[&Enrolment]) -> [(&'static str, String); 3] {
     let count = |role| seats.iter().filter(|it| it.role == role).count();
     let votes = count(PartyRole::Verifier);
     let has_sentinel = count(PartyRole::Sentinel) > 0;
@@ -43,17 +45,18 @@ fn costs(plan: &Plan, address: &str, seats: &[&Enrolment]) -> [(&'static str, St
     } else {
         "verifiers decide nothing, and persons can still approve and stop"
     };
-    let powers = [
+    let intruder_powers = [
         (count(PartyRole::Node) > 0, "has one node".to_owned()),
         (votes > 0, format!("has {votes} of the 3 votes that decide")),
         (has_sentinel, "can ignore an order to stop".to_owned()),
         (has_actuator, "can hide a stop from the hold line".to_owned()),
     ];
-    let powers = Vec::from_iter(powers.into_iter().filter_map(|(has, text)| has.then_some(text))).join(", ");
+    let intruder_powers =
+        Vec::from_iter(intruder_powers.into_iter().filter_map(|(has, text)| has.then_some(text))).join(", ");
     [
         ("server", format!("{address} runs {}", Vec::from_iter(seats.iter().map(|it| it.party())).join(", "))),
         ("without it", loss.to_owned()),
-        ("an intruder", format!("{powers}, and can cause a stop")),
+        ("an intruder", format!("{intruder_powers}, and can cause a stop")),
     ]
 }
 
@@ -66,12 +69,12 @@ pub(super) fn summary(plan: &Plan) -> Vec<(&'static str, String)> {
     let domains = domains(plan);
     let all_nodes = plan.of_role(PartyRole::Node).count();
     // Lists the domains whose numbers of nodes and verifiers pass `test`.
-    let domains_where = |test: &dyn Fn((usize, usize)) -> bool| {
-        Vec::from_iter(domains.iter().filter(|(_, it)| test(**it)).map(|(name, _)| *name)).join(", ")
+    let domains_where = |test: &dyn Fn(SeatCounts) -> bool| {
+        Vec::from_iter(domains.iter().filter(|(_, counts)| test(**counts)).map(|(name, _)| *name)).join(", ")
     };
     let servers = plan.servers();
     let stop_path = plan.of_role(PartyRole::Sentinel).chain(plan.of_role(PartyRole::Actuator));
-    let on_own_server = stop_path.filter(|it| servers[it.address.as_str()].len() == 1);
+    let on_own_server = stop_path.filter(|party| servers[party.address.as_str()].len() == 1);
     let on_own_server = Vec::from_iter(on_own_server.map(|it| format!("the {}", it.role)));
     let other_servers = if on_own_server.is_empty() {
         "for the runners".to_owned()
@@ -89,7 +92,7 @@ pub(super) fn summary(plan: &Plan) -> Vec<(&'static str, String)> {
         (
             "survives",
             "the journal goes on without any one of the domains",
-            domains_where(&|(nodes, _)| 2 * nodes < all_nodes),
+            domains_where(&|counts| 2 * counts.nodes < all_nodes),
         ),
         (
             "survives",
@@ -99,13 +102,13 @@ pub(super) fn summary(plan: &Plan) -> Vec<(&'static str, String)> {
         (
             "gives up",
             "a node and a verifier can fail or be taken over together in",
-            domains_where(&|(nodes, verifiers)| nodes > 0 && verifiers > 0),
+            domains_where(&|counts| counts.nodes > 0 && counts.verifiers > 0),
         ),
     ];
     let true_sentences = sentences.into_iter().filter(|(_, _, names)| !names.is_empty());
     [("servers", server_count)]
         .into_iter()
-        .chain(shared_servers.flat_map(|(address, seats)| costs(plan, address, seats)))
+        .chain(shared_servers.flat_map(|(address, seats)| shared_server_risks(plan, address, seats)))
         .chain(true_sentences.map(|(label, text, names)| (label, format!("{text} {names}"))))
         .collect()
 }
@@ -126,7 +129,7 @@ pub(super) fn warnings(plan: &Plan) -> Vec<String> {
             needed.join(", ")
         ));
     }
-    for (name, (nodes, verifiers)) in &domains {
+    for (name, SeatCounts { nodes, verifiers }) in &domains {
         if *verifiers > 1 {
             warnings.push(format!(
                 "without the domain {name} even persons cannot land or replace a verifier: protect its disks"

@@ -22,16 +22,22 @@ const AUTHORITY: &str = "ca.pem";
 /// Name of the authority in its certificate.
 const AUTHORITY_NAME: &str = "redlatch authority";
 
-/// The folders of all media.
-pub(super) struct Media(Vec<PathBuf>);
+/// The fewest media that must hold the keys.
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum RequiredCopies {
+    One,
+    Two,
+}
 
-impl Media {
+/// The folders of all media.
+pub(super) struct RootKeyMedia(Vec<PathBuf>);
+
+impl RootKeyMedia {
     /// Checks the media, and changes nothing. All copies of a file must be equal.
     ///
     /// # Errors
-    /// [`Failure`] if a folder does not exist, if two copies differ, or if there is only one medium and `one_copy` is
-    /// not set.
-    pub(super) fn open(folders: &[PathBuf], one_copy: bool) -> Result<Media, Failure> {
+    /// [`Failure`] if a folder does not exist, if two copies differ, or if there are too few media.
+    pub(super) fn open(folders: &[PathBuf], required: RequiredCopies) -> Result<RootKeyMedia, Failure> {
         let mut distinct: Vec<PathBuf> = Vec::new();
         for folder in folders {
             let real = folder.canonicalize().ok().filter(|it| it.is_dir());
@@ -43,14 +49,14 @@ impl Media {
                 distinct.push(real);
             }
         }
-        if distinct.len() < 2 && !one_copy {
+        if distinct.len() < 2 && required == RequiredCopies::Two {
             let text = "the second copy of the root's key is missing";
             return Err(Failure::new(ExitCode::Usage, text).hint(
                 "name a folder on another medium with a second --root, or pass --one-copy: without this key you cannot \
                  replace a lost sentinel or actuator",
             ));
         }
-        let media = Media(distinct);
+        let media = RootKeyMedia(distinct);
         // Reading compares the copies.
         media.read(ROOT_KEY)?;
         let has_key = media.read(AUTHORITY_KEY)?.is_some();
@@ -70,9 +76,9 @@ impl Media {
     /// [`Failure`] if a medium cannot be written, or reads back other bytes.
     pub(crate) fn root_key(&self, token: Option<&keys::TokenUri>) -> Result<SigningKey, Failure> {
         let existing = self.0.iter().map(|it| it.join(ROOT_KEY)).find(|it| it.exists());
-        let path = existing.map_or_else(|| self.first(ROOT_KEY), Ok)?;
+        let path = existing.map_or_else(|| self.path_on_first(ROOT_KEY), Ok)?;
         let key = keys::open_or_create_key(&path, token, "root", &mut world::rng())?;
-        self.copy(ROOT_KEY)?;
+        self.copy_to_all(ROOT_KEY)?;
         Ok(key)
     }
 
@@ -83,11 +89,11 @@ impl Media {
             let generated = AuthorityFiles::generate(AUTHORITY_NAME)?;
             let key = generated.key.as_bytes();
             let certificate = generated.certificate.as_bytes();
-            file::create_file(&self.first(AUTHORITY_KEY)?, key, Access::Private)?;
-            file::create_file(&self.first(AUTHORITY)?, certificate, Access::Public)?;
+            file::create_file(&self.path_on_first(AUTHORITY_KEY)?, key, Access::Private)?;
+            file::create_file(&self.path_on_first(AUTHORITY)?, certificate, Access::Public)?;
         }
-        let key = self.copy(AUTHORITY_KEY)?;
-        let certificate = self.copy(AUTHORITY)?;
+        let key = self.copy_to_all(AUTHORITY_KEY)?;
+        let certificate = self.copy_to_all(AUTHORITY)?;
         Ok(AuthorityFiles {
             certificate: String::from_utf8_lossy(&certificate).into_owned(),
             key: Zeroizing::new(String::from_utf8_lossy(&key).into_owned()),
@@ -95,13 +101,13 @@ impl Media {
     }
 
     /// Path of a file on the first medium.
-    fn first(&self, name: &str) -> Result<PathBuf, Failure> {
+    fn path_on_first(&self, name: &str) -> Result<PathBuf, Failure> {
         let first = self.0.first().map(|folder| folder.join(name));
         first.ok_or_else(|| Failure::new(ExitCode::Usage, "no medium is named: pass --root"))
     }
 
     /// Writes a file to every medium that lacks it, and reads all copies back.
-    fn copy(&self, name: &str) -> Result<Zeroizing<Vec<u8>>, Failure> {
+    fn copy_to_all(&self, name: &str) -> Result<Zeroizing<Vec<u8>>, Failure> {
         let missing = || {
             let text = format!("{name} cannot be read back");
             Failure::new(ExitCode::Error, text).hint("use another medium")
@@ -172,17 +178,17 @@ mod tests {
     #[test]
     fn both_media_get_the_same_private_key() {
         let (_folder, media) = two();
-        let drawn = Media::open(&media, false).expect("media").root_key(None);
-        let drawn = drawn.expect("a key").public_key();
+        let generated = RootKeyMedia::open(&media, RequiredCopies::Two).expect("media").root_key(None);
+        let generated = generated.expect("a key").public_key();
         for medium in &media {
             let path = medium.join(ROOT_KEY);
             let mode = std::fs::metadata(&path).expect("a file").permissions();
             assert_eq!(mode.mode() & 0o777, 0o600);
-            assert_eq!(keys::load_key(&path).expect("a key").public_key(), drawn);
+            assert_eq!(keys::load_key(&path).expect("a key").public_key(), generated);
         }
         std::fs::remove_file(media[0].join(ROOT_KEY)).expect("removed");
-        let again = Media::open(&media, false).expect("media").root_key(None);
-        assert_eq!(again.expect("copied").public_key(), drawn);
+        let again = RootKeyMedia::open(&media, RequiredCopies::Two).expect("media").root_key(None);
+        assert_eq!(again.expect("copied").public_key(), generated);
     }
 
     #[test]
@@ -190,10 +196,10 @@ mod tests {
         let (_folder, media) = two();
         for medium in &media {
             let medium = std::slice::from_ref(medium);
-            let media = Media::open(medium, true).expect("a medium");
+            let media = RootKeyMedia::open(medium, RequiredCopies::One).expect("a medium");
             media.root_key(None).expect("a key");
         }
-        let refused = Media::open(&media, false).err().expect("refused");
+        let refused = RootKeyMedia::open(&media, RequiredCopies::Two).err().expect("refused");
         assert!(refused.text.contains("differ"), "{refused}");
     }
 
@@ -201,27 +207,27 @@ mod tests {
     fn a_single_medium_must_be_wanted() {
         let (_folder, [medium, _]) = two();
         for folders in [vec![medium.clone()], vec![medium.clone(), medium.clone()]] {
-            let refused = Media::open(&folders, false).err().expect("refused");
+            let refused = RootKeyMedia::open(&folders, RequiredCopies::Two).err().expect("refused");
             assert!(refused.text.contains("second copy"), "{refused}");
-            assert!(Media::open(&folders, true).is_ok());
+            assert!(RootKeyMedia::open(&folders, RequiredCopies::One).is_ok());
         }
         let unmounted = [medium.join("unmounted")];
-        assert!(Media::open(&unmounted, true).is_err());
+        assert!(RootKeyMedia::open(&unmounted, RequiredCopies::One).is_err());
     }
 
     #[test]
     fn an_authority_survives_the_loss_of_one_medium() {
         let (_folder, media) = two();
-        let made = Media::open(&media, false).expect("media").authority();
+        let made = RootKeyMedia::open(&media, RequiredCopies::Two).expect("media").authority();
         let made = made.expect("an authority").certificate;
         std::fs::remove_file(media[0].join(AUTHORITY)).expect("removed");
         std::fs::remove_file(media[0].join(AUTHORITY_KEY)).expect("removed");
-        let again = Media::open(&media, false).expect("media").authority();
+        let again = RootKeyMedia::open(&media, RequiredCopies::Two).expect("media").authority();
         assert_eq!(again.expect("copied").certificate, made);
         for medium in &media {
             std::fs::remove_file(medium.join(AUTHORITY)).expect("removed");
         }
-        let refused = Media::open(&media, false).err().expect("refused");
+        let refused = RootKeyMedia::open(&media, RequiredCopies::Two).err().expect("refused");
         assert!(refused.text.contains("not ca.pem"), "{refused}");
     }
 }

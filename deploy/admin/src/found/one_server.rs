@@ -1,7 +1,7 @@
-//! Makes the plan and signs the bundle of an organism of the class "one server", for `redlatch server found`.
+//! Makes the founding plan and signs the bundle of an organism of the class "one server", for `redlatch server found`.
 //!
-//! The *plan* lists the parties and the first rules. On separate servers, people write it with `found plan` and sign it
-//! with `found sign`. Here one command does both, and the key of the certificate authority stays on the server.
+//! On separate servers, people do that with `found plan` and `found sign`. Here one command does both, and the key of
+//! the certificate authority stays on the server.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -10,10 +10,10 @@ use redlatch_base::file::{self, Access};
 use redlatch_base::world;
 use redlatch_client::{Failure, client};
 use redlatch_journal::founding::on_one_server;
-use redlatch_types::records::{RootAllowance, CheckRule, EnrolledKey, PullRequestRules, RefProtection};
+use redlatch_types::records::{CheckRule, EnrolledKey, PullRequestRules, RefProtection, RootAllowance};
 use redlatch_types::{OrganismId, SigningKey};
 
-use super::authority::{CertificateAuthority, AuthorityFiles};
+use super::authority::{AuthorityFiles, CertificateAuthority};
 use super::bundle::Bundle;
 use super::enrolment::{Enrolment, PartyRole};
 use super::plan::{BootChoice, EvidenceRule, Plan};
@@ -83,5 +83,11 @@ pub(crate) fn sign(
 /// Issues a certificate, as PEM, for a party that replaces a lost one. It lasts as many days as those of the founding.
 pub(crate) fn certify(authority: &Path, organism: OrganismId, party: &Enrolment) -> Result<String, Failure> {
     let key = certificates::public_key(party)?;
-    CertificateAuthority::open(authority)?.issue_for(organism, party.role.tls_role(), &party.name, &key, CERTIFICATE_DAYS)
+    CertificateAuthority::open(authority)?.issue_for(
+        organism,
+        party.role.tls_role(),
+        &party.name,
+        &key,
+        CERTIFICATE_DAYS,
+    )
 }

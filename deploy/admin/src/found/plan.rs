@@ -1,6 +1,5 @@
-//! The founding plan, `founding.toml`: the first rules of a new organism, and its first *parties* (its processes and
-//! people). `redlatch found plan` writes the file, and people read and edit it. The root then signs an organism with
-//! exactly these terms.
+//! The founding plan, `founding.toml`: the first rules, processes and people of a new organism. `redlatch found plan`
+//! writes the file, and people read and edit it. The root then signs an organism with exactly these terms.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -194,7 +193,9 @@ pub(crate) fn read(path: &Path) -> Result<Plan, Failure> {
 
 /// Refuses a plan that leaves out a key whose absence means the unsafe choice, as plans of earlier releases do.
 pub(crate) fn check_states_its_choices(path: &Path) -> Result<(), Failure> {
-    let keys = text::parse(&file::read_file(path)?, "#", |it| it.parse::<toml::Table>().map_err(|it| it.to_string()));
+    let keys = text::parse(&file::read_file(path)?, "#", |content| {
+        content.parse::<toml::Table>().map_err(|error| error.to_string())
+    });
     let keys = keys.map_err(Failure::usage)?;
     let lacking = match (keys.get("boot_policy"), keys.get("sentinel").and_then(|it| it.get("demotes"))) {
         (None, _) => r#"boot_policy = "refuse" at its top"#,

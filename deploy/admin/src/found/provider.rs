@@ -1,9 +1,8 @@
 //! Turns the option `--worker` or `--reviewer` into a section of `runner.toml`. The runner itself checks the settings
 //! in that section.
 //!
-//! The option names a *provider*: the coding agent or model that does the work. A *sample* is a built-in section for a
-//! well-known provider, from `deploy/providers`. A *gateway* is a server that the user's environment names in place of
-//! the provider's own API.
+//! Well-known providers have a built-in section from `deploy/providers`. The user's environment can direct it to an API
+//! gateway.
 
 use std::path::Path;
 
@@ -22,48 +21,58 @@ pub(crate) const REVIEWER: &str = "reviewer";
 /// The hint that says what `--worker` and `--reviewer` accept.
 pub(crate) const CHOICES: &str = "name claude, codex, gemini, a file NAME.toml, or a command";
 
-/// The samples, by the name of their program.
-const SAMPLES: [(&str, &str); 3] = [
+/// The built-in provider files, by the name of their program.
+const BUILT_IN_PROVIDERS: [(&str, &str); 3] = [
     ("claude", include_str!("../../../providers/claude.toml")),
     ("codex", include_str!("../../../providers/codex.toml")),
     ("gemini", include_str!("../../../providers/gemini.toml")),
 ];
 
-/// Each row: a kind of API, the environment variable with its gateway's URL, and the variable with its key.
-const APIS: [(&str, &str, &str); 3] = [
-    ("anthropic", "ANTHROPIC_BASE_URL", "ANTHROPIC_API_KEY"),
-    ("openai", "OPENAI_BASE_URL", "OPENAI_API_KEY"),
-    ("gemini", "GOOGLE_GEMINI_BASE_URL", "GEMINI_API_KEY"),
+/// The environment variables of each kind of API.
+const APIS: [(&str, ApiVariables); 3] = [
+    ("anthropic", ApiVariables { gateway_url: "ANTHROPIC_BASE_URL", key: "ANTHROPIC_API_KEY" }),
+    ("openai", ApiVariables { gateway_url: "OPENAI_BASE_URL", key: "OPENAI_API_KEY" }),
+    ("gemini", ApiVariables { gateway_url: "GOOGLE_GEMINI_BASE_URL", key: "GEMINI_API_KEY" }),
 ];
 /// The variable with a bearer token for Anthropic's API. It takes the place of the key.
 const TOKEN_VARIABLE: &str = "ANTHROPIC_AUTH_TOKEN";
-/// The default `tokens_max` of a new reviewer, and of a new worker without prices. The samples have the same value.
+/// The default `tokens_max` of a new reviewer, and of a new worker without prices. The built-in files say the same.
 const TOKENS_MAX: i64 = 20_000_000;
 
-/// Looks up one of the user's environment variables.
-type Variables<'a> = &'a dyn Fn(&str) -> Option<String>;
+/// The names of the environment variables for one API.
+struct ApiVariables {
+    gateway_url: &'static str,
+    key: &'static str,
+}
 
-/// The program or model behind a worker or reviewer.
+/// Looks up one of the user's environment variables.
+type VariableLookup<'a> = &'a dyn Fn(&str) -> Option<String>;
+
+/// The section of `runner.toml` that names the program or model behind a worker or reviewer.
 #[derive(Clone)]
-pub(crate) struct Provider {
+pub(crate) struct ProviderSection {
     /// [`WORKER`] or [`REVIEWER`].
     pub(crate) role: &'static str,
     pub(crate) section: Table,
 }
 
-impl Provider {
-    /// Returns the provider for `choice`, which is the name of a sample, the path of a file like the samples, or a
-    /// command. A sample uses the gateway that the user's environment names.
+impl ProviderSection {
+    /// Returns the section for `choice`: the name of a built-in provider, the path of a provider file, or a command.
+    /// Only a built-in provider uses the gateway that the user's environment names.
     ///
     /// # Errors
     /// [`Failure`] if the choice is empty, if its file has no section for this role, or if the gateway or the name of a
     /// price is invalid.
-    pub(crate) fn read(role: &'static str, choice: &str, variables: Variables<'_>) -> Result<Provider, Failure> {
+    pub(crate) fn read(
+        role: &'static str,
+        choice: &str,
+        variables: VariableLookup<'_>,
+    ) -> Result<ProviderSection, Failure> {
         let invalid = |what: &str| Failure::new(ExitCode::Usage, format!("--{role} {choice:?} {what}")).hint(CHOICES);
         // A command can also end with `.toml`, so a choice with a space is a file only if that file exists.
         let is_file = choice.ends_with(".toml") && (!choice.contains(' ') || Path::new(choice).is_file());
-        let sample = SAMPLES.iter().find(|(name, _)| *name == choice);
-        let mut file: Table = match sample {
+        let built_in = BUILT_IN_PROVIDERS.iter().find(|(name, _)| *name == choice);
+        let mut file: Table = match built_in {
             Some((_, text)) => text.parse().map_err(|_| invalid("is not TOML"))?,
             None if is_file && !Path::new(choice).exists() => {
                 return Err(invalid("does not exist"));
@@ -73,13 +82,13 @@ impl Provider {
             None => {
                 let settings = [("provider", "command"), ("command", choice)];
                 let section = Table::from_iter(settings.map(|(key, it)| (key.to_owned(), it.into())));
-                return Ok(Provider { role, section });
+                return Ok(ProviderSection { role, section });
             }
         };
         let Some(Value::Table(mut section)) = file.remove(role) else {
             return Err(invalid(&format!("has no section [{role}]")));
         };
-        if let (Some(_), Some(Value::Table(api))) = (sample, section.get_mut("api")) {
+        if let (Some(_), Some(Value::Table(api))) = (built_in, section.get_mut("api")) {
             set_gateway(api, choice, variables)?;
         }
         let prices = section.get("prices").and_then(Value::as_table).filter(|it| !it.is_empty());
@@ -92,7 +101,7 @@ impl Provider {
         if lacks_budget && (section.contains_key("api") || section.contains_key("model")) {
             section.entry("tokens_max").or_insert(TOKENS_MAX.into());
         }
-        Ok(Provider { role, section })
+        Ok(ProviderSection { role, section })
     }
 
     /// The file with the provider's API key. `None` unless the section names exactly one key file.
@@ -108,10 +117,7 @@ impl Provider {
         let files = self.section.get("key_files").and_then(Value::as_table);
         let of_program = files.into_iter().flatten().map(|(variable, file)| (variable.as_str(), file));
         let api = self.section.get("api").and_then(Value::as_table);
-        let of_proxy = api.and_then(|api| {
-            let (_, key_variable) = variable_names(api)?;
-            Some((key_variable, api.get("key_file")?))
-        });
+        let of_proxy = api.and_then(|api| Some((variable_names(api)?.key, api.get("key_file")?)));
         of_program.chain(of_proxy).filter_map(|(variable, file)| {
             let file = file.as_str().filter(|it| !it.is_empty())?;
             Some((variable, Path::new(file.trim_start_matches("./"))))
@@ -123,23 +129,22 @@ fn is_anthropic(api: &Table) -> bool {
     api.get("kind").and_then(Value::as_str) == Some("anthropic")
 }
 
-/// The names of two environment variables for a section `api`: the one with the gateway's URL, and the one with the
-/// key. `None` for an unknown kind of API.
-fn variable_names(api: &Table) -> Option<(&'static str, &'static str)> {
+/// The environment variables for a section `api`. `None` for an unknown kind of API.
+fn variable_names(api: &Table) -> Option<ApiVariables> {
     let kind = api.get("kind")?.as_str()?;
-    let (_, gateway, key) = APIS.into_iter().find(|(it, ..)| *it == kind)?;
+    let (_, names) = APIS.into_iter().find(|(it, _)| *it == kind)?;
     let has_token = is_anthropic(api) && api.get("bearer") == Some(&Value::Boolean(true));
-    Some((gateway, if has_token { TOKEN_VARIABLE } else { key }))
+    Some(if has_token { ApiVariables { key: TOKEN_VARIABLE, ..names } } else { names })
 }
 
 /// Updates the section `api` with the gateway and the kind of login that the user's environment names.
 ///
 /// The name of the key file includes the gateway's host. So if the command is repeated with another gateway, the stored
 /// key of the first gateway is not sent there.
-fn set_gateway(api: &mut Table, sample: &str, variables: Variables<'_>) -> Result<(), Failure> {
+fn set_gateway(api: &mut Table, provider_name: &str, variables: VariableLookup<'_>) -> Result<(), Failure> {
     let value = |name: &str| variables(name).map(|it| it.trim().to_owned()).filter(|it| !it.is_empty());
-    let mut file = sample.to_owned();
-    if let Some((name, _)) = variable_names(api)
+    let mut file = provider_name.to_owned();
+    if let Some(ApiVariables { gateway_url: name, .. }) = variable_names(api)
         && let Some(url) = value(name)
     {
         // The message leaves out the value, which can have a password.
@@ -166,7 +171,7 @@ mod tests {
     #[test]
     fn only_a_sample_takes_a_gateway_and_keeps_its_key_in_another_file() {
         let keys = |choice: &str, url: &str| -> Result<String, Failure> {
-            let provider = Provider::read(WORKER, choice, &|_| Some(url.to_owned()))?;
+            let provider = ProviderSection::read(WORKER, choice, &|_| Some(url.to_owned()))?;
             Ok(provider.key_files().map(|(variable, file)| format!("{variable} {}", file.display())).collect())
         };
         let copy = "../providers/codex.toml";
@@ -190,14 +195,14 @@ mod tests {
         let folder = tempfile::tempdir().expect("a folder");
         let file = folder.path().join("own.toml");
         let limit = |choice: &str| {
-            Provider::read(REVIEWER, choice, &|_| None)
+            ProviderSection::read(REVIEWER, choice, &|_| None)
                 .map(|it| it.section.get("tokens_max").and_then(Value::as_integer))
         };
         let of_file = |keys: &str| {
             std::fs::write(&file, format!("[reviewer]\n{keys}")).expect("written");
             limit(file.to_str().expect("a path"))
         };
-        for choice in SAMPLES.map(|(name, _)| name).into_iter().chain(["../providers/model.toml"]) {
+        for choice in BUILT_IN_PROVIDERS.map(|(name, _)| name).into_iter().chain(["../providers/model.toml"]) {
             assert_eq!(limit(choice).expect(choice), Some(TOKENS_MAX));
         }
         for (keys, expected) in [
@@ -214,13 +219,13 @@ mod tests {
     #[test]
     fn reads_samples_files_and_commands() {
         let model = "../providers/model.toml";
-        let samples = SAMPLES.map(|(name, _)| (name, name));
+        let samples = BUILT_IN_PROVIDERS.map(|(name, _)| (name, name));
         for (choice, name) in samples.into_iter().chain([(model, "model"), ("claude --settings a.toml", "command")]) {
-            let provider = Provider::read(REVIEWER, choice, &|_| None).expect(choice);
+            let provider = ProviderSection::read(REVIEWER, choice, &|_| None).expect(choice);
             assert_eq!(provider.section["provider"].as_str(), Some(name));
         }
         for (choice, reason) in [(model, "no section [worker]"), (" ", "is empty"), ("lost.toml", "does not exist")] {
-            let failure = Provider::read(WORKER, choice, &|_| None).err().expect(choice);
+            let failure = ProviderSection::read(WORKER, choice, &|_| None).err().expect(choice);
             assert!(failure.text.contains(reason), "{failure}");
         }
     }

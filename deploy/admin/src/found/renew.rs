@@ -32,7 +32,7 @@ const DAYS_MAX: i64 = 3_650;
 
 /// Options of `redlatch certificate issue`.
 #[derive(Args)]
-pub struct Issue {
+pub struct IssueCertificates {
     /// The enrolment file of each party.
     #[arg(required = true, value_name = "ENROLMENT")]
     pub enrolments: Vec<PathBuf>,
@@ -52,7 +52,7 @@ pub struct Issue {
 
 /// Options of `redlatch certificate install`.
 #[derive(Args)]
-pub struct Install {
+pub struct InstallCertificate {
     /// The new certificate.
     #[arg(value_name = "CERTIFICATE")]
     pub certificate: PathBuf,
@@ -65,7 +65,7 @@ pub struct Install {
 ///
 /// # Errors
 /// [`Failure`] if a file cannot be read. Nothing is written then.
-pub fn issue(arguments: &Issue) -> Result<Advised<IssuedCertificates>, Failure> {
+pub fn issue(arguments: &IssueCertificates) -> Result<Advised<IssuedCertificates>, Failure> {
     if !(1..=DAYS_MAX).contains(&arguments.days.into()) {
         let text = format!("a certificate is valid for 1 to {DAYS_MAX} days");
         return Err(Failure::new(ExitCode::Usage, text));
@@ -121,7 +121,7 @@ fn write_certificates(
 ///
 /// # Errors
 /// [`Failure`] if the host's processes would refuse it, or if it expires no later than the certificate in use.
-pub fn install(arguments: &Install) -> Result<InstalledCertificate, Failure> {
+pub fn install(arguments: &InstallCertificate) -> Result<InstalledCertificate, Failure> {
     let path = &arguments.certificate;
     let folder = &arguments.folder;
     let new = read_certificate(path)?;
@@ -137,9 +137,9 @@ pub fn install(arguments: &Install) -> Result<InstalledCertificate, Failure> {
     }
     if configurations.is_empty() {
         let below = configuration::find_below(folder).into_iter().filter_map(|(_, found)| found.ok());
-        configurations.extend(
-            below.filter(|it| read_certificate(&it.tls.certificate).is_ok_and(|old| old.identity == new.identity)),
-        );
+        configurations.extend(below.filter(|candidate| {
+            read_certificate(&candidate.tls.certificate).is_ok_and(|old| old.identity == new.identity)
+        }));
     }
     if configurations.is_empty() {
         let text = format!("no configuration in {} is that of {holder}", folder.display());
@@ -152,7 +152,7 @@ pub fn install(arguments: &Install) -> Result<InstalledCertificate, Failure> {
         let now_ms = world::now_unix_ms();
         let is_repeat = file::read_file(&tls.certificate)? == bytes && now_ms < new.validity().expires_at_ms;
         if !is_repeat {
-            check(path, &new, &read_certificate(&tls.certificate)?, tls, now_ms)?;
+            check_renewal(path, &new, &read_certificate(&tls.certificate)?, tls, now_ms)?;
             files.insert(tls.certificate.as_path());
         }
     }
@@ -173,7 +173,13 @@ fn reload_command(configuration: &Configuration) -> Option<String> {
 }
 
 /// Refuses a certificate that the running process would refuse at its reload, or that is no newer than the old one.
-fn check(path: &Path, new: &ProcessCertificate, old: &ProcessCertificate, tls: &Tls, now_ms: u64) -> Result<(), Failure> {
+fn check_renewal(
+    path: &Path,
+    new: &ProcessCertificate,
+    old: &ProcessCertificate,
+    tls: &Tls,
+    now_ms: u64,
+) -> Result<(), Failure> {
     let refuse = |why: &str, hint: &str| {
         let text = format!("{} {why}", path.display());
         Err(Failure::new(ExitCode::Refused, text).hint(hint))
@@ -246,8 +252,10 @@ mod tests {
 
         fn install(&self, certificate: &str) -> Result<InstalledCertificate, Failure> {
             self.write("new.pem", certificate);
-            let arguments =
-                Install { certificate: self.folder.path().join("new.pem"), folder: self.folder.path().to_owned() };
+            let arguments = InstallCertificate {
+                certificate: self.folder.path().join("new.pem"),
+                folder: self.folder.path().to_owned(),
+            };
             install(&arguments)
         }
 
@@ -269,7 +277,7 @@ mod tests {
         let party = &plan.parties[0];
         let text = enrolment::print(party).expect("an enrolment");
         std::fs::write(path("later.enrol"), text).expect("written");
-        let arguments = Issue {
+        let arguments = IssueCertificates {
             enrolments: vec![path("later.enrol")],
             authority: None,
             organism: path("founding/genesis.cbor"),
@@ -282,7 +290,7 @@ mod tests {
             let read = |of: &str| std::fs::read_to_string(path(of).join(name)).expect("a file");
             assert_eq!(read("later"), read("founding"), "{name}");
         }
-        let endless = Issue { days: u32::MAX, ..arguments };
+        let endless = IssueCertificates { days: u32::MAX, ..arguments };
         assert_eq!(issue(&endless).expect_err("too long").code, ExitCode::Usage);
         let written = std::fs::read_dir(path("later")).expect("a folder");
         assert_eq!(written.count(), names.len());

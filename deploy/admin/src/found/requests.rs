@@ -1,5 +1,5 @@
-//! Gets the parties' certificates from a company's own certificate authority. redlatch writes a *request* for each
-//! party: its public key (`.pub`), and the extensions that its certificate needs (`.ext`).
+//! Gets the parties' certificates from a company's own certificate authority. The request for each party consists
+//! of its public key (`.pub`), and the extensions that its certificate needs (`.ext`).
 //!
 //! ```text
 //!   found sign --requests DIR ─▶ genesis.cbor, README.txt, and for each party NODE-n1.pub and NODE-n1.ext
@@ -32,19 +32,19 @@ pub(crate) const NEXT: &str = "next: have the authority issue the certificates, 
 /// Characters in a line of a PEM file.
 const PEM_LINE_LEN: usize = 64;
 
-/// Writes the requests of all parties, and then the signed genesis `sealed`. The genesis marks the folder as complete,
+/// Writes the requests of all parties, and then the signed genesis. The genesis marks the folder as complete,
 /// so an interrupted command can be repeated.
 ///
 /// # Errors
 /// [`Failure`] if the folder already has a genesis, or if a file cannot be written.
-pub(crate) fn write(folder: &Path, sealed: &Envelope, plan: &Plan) -> Result<(), Failure> {
+pub(crate) fn write(folder: &Path, signed_genesis: &Envelope, plan: &Plan) -> Result<(), Failure> {
     let genesis_file = folder.join(GENESIS);
     if genesis_file.exists() {
         return Err(FileError::Exists { path: genesis_file }.into());
     }
-    let organism = sealed.scope.organism_id;
+    let organism = signed_genesis.scope.organism_id;
     write_parties(folder, organism, &plan.parties, plan.certificate_days)?;
-    Ok(file::create_file(&genesis_file, &sealed.to_canonical(), Access::Public)?)
+    Ok(file::create_file(&genesis_file, &signed_genesis.to_canonical(), Access::Public)?)
 }
 
 /// Writes the requests of these parties, and says in README.txt how an authority issues the certificates.
@@ -127,14 +127,14 @@ pub(super) fn read_genesis(folder: &Path, plan: &Plan) -> Result<Signed<Genesis>
 pub(crate) fn issued(
     folder: &Path,
     authority: &[u8],
-    sealed: &Envelope,
+    signed_genesis: &Envelope,
     plan: &Plan,
     now: u64,
 ) -> Result<Vec<PartyCertificate>, Failure> {
     let read = |party: &Enrolment| -> Result<PartyCertificate, Failure> {
         let file = path(folder, party, "pem");
         let pem = file::read_file(&file)?;
-        let leaf = certificates::check(authority, sealed.scope.organism_id, party, &pem)?;
+        let leaf = certificates::check(authority, signed_genesis.scope.organism_id, party, &pem)?;
         let validity = leaf.validity();
         if !(validity.starts_at_ms..validity.expires_at_ms).contains(&now) {
             let text = format!("{} is not valid now", file.display());
@@ -159,16 +159,16 @@ mod tests {
         let plan = samples::plan();
         let made = genesis::of(&plan, root.public_key(), samples::CREATED_AT, Digest::ZERO);
         let made = made.expect("a genesis");
-        let sealed = Envelope::sign(made.scope(), &root, &made);
+        let signed_genesis = Envelope::sign(made.scope(), &root, &made);
         let folder = tempfile::tempdir().expect("a folder");
         let folder = folder.path();
         // A command that fails halfway can be repeated.
         let obstacle = folder.join("person-anna.ext");
         std::fs::create_dir(&obstacle).expect("created");
-        assert!(write(folder, &sealed, &plan).is_err(), "a folder is there");
+        assert!(write(folder, &signed_genesis, &plan).is_err(), "a folder is there");
         std::fs::remove_dir(&obstacle).expect("removed");
-        write(folder, &sealed, &plan).expect("written");
-        assert!(write(folder, &sealed, &plan).is_err(), "requests are kept");
+        write(folder, &signed_genesis, &plan).expect("written");
+        assert!(write(folder, &signed_genesis, &plan).is_err(), "requests are kept");
         let extensions = std::fs::read_to_string(folder.join("person-anna.ext")).expect("a file");
         let uri = format!("URI:spiffe://{}/client/anna\n", made.organism_id());
         assert!(extensions.contains(&uri), "{extensions}");

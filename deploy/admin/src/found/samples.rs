@@ -9,7 +9,7 @@ use redlatch_journal::development::authenticator::SoftAuthenticator;
 use redlatch_types::records::{AttestationClass, EnrolledKey, Text};
 use redlatch_types::{Canonical, Digest, Envelope, SigningKey};
 
-use super::authority::{CertificateAuthority, AuthorityFiles};
+use super::authority::{AuthorityFiles, CertificateAuthority};
 use super::bundle::Bundle;
 use super::configs::stops::own_resources;
 use super::enrolment::{self, Enrolment, PartyRole};
@@ -115,7 +115,7 @@ pub(crate) fn bundle(plan: &Plan, root: &SigningKey) -> Bundle {
     let files = AuthorityFiles::generate("test authority").expect("an authority");
     let authority = CertificateAuthority::of_pem(&files.certificate, &files.key).expect("an authority");
     let issued = certificates::issue(&authority, &genesis, plan).expect("certificates");
-    let sealed = Envelope::sign(genesis.scope(), root, &genesis);
+    let signed_genesis = Envelope::sign(genesis.scope(), root, &genesis);
     let authority = files.certificate.into_bytes();
-    Bundle::sign(root, sealed, plan, authority, issued).expect("a bundle")
+    Bundle::sign(root, signed_genesis, plan, authority, issued).expect("a bundle")
 }

@@ -1,10 +1,11 @@
-//! `redlatch key seal` and `key unseal`, for the keys of a node, verifier, sentinel or actuator.
+//! `redlatch key seal` and `key unseal`: encrypt the keys of a node, verifier, sentinel or actuator with the host's
+//! TPM, and decrypt them again.
 //!
-//! To *seal* a key is to encrypt it with the host's TPM. The key then *opens* only while the TPM's measurements of the
-//! boot stay the same. A drop-in for the party's systemd unit passes each sealed key to the service as a *credential*.
+//! The TPM decrypts a key only while its measurements of the boot stay the same. A drop-in for the party's unit passes
+//! each key to the service as a systemd credential.
 //!
 //! ```text
-//!   seal and open each key ─▶ KEY.sealed ─▶ the unit's drop-in ─▶ reload systemd ─▶ delete KEY
+//!   encrypt and test each key ─▶ KEY.sealed ─▶ the unit's drop-in ─▶ reload systemd ─▶ delete KEY
 //! ```
 //!
 //! The service can start after each of these steps, and repeating an interrupted command completes the work.
@@ -27,7 +28,7 @@ const UNITS: &str = "/etc/systemd/system";
 
 /// Where a party has its keys and its unit.
 #[derive(Args)]
-pub struct Place {
+pub struct PartyPaths {
     /// Folder of the party, as given to `redlatch enrol`.
     #[arg(long, value_name = "DIR", default_value = "/etc/redlatch")]
     pub folder: PathBuf,
@@ -38,7 +39,7 @@ pub struct Place {
 
 /// Options of `redlatch key seal`.
 #[derive(Args)]
-pub struct Seal {
+pub struct SealKeys {
     /// Registers of the TPM whose measurements must stay the same, from 0 to 15, such as 4+7.
     #[arg(long, required = true, value_delimiter = '+', value_parser = clap::value_parser!(u8).range(..16))]
     pub pcrs: Vec<u8>,
@@ -47,18 +48,18 @@ pub struct Seal {
     pub keep: bool,
     /// The party.
     #[command(flatten)]
-    pub place: Place,
+    pub place: PartyPaths,
 }
 
 /// The secrets of a party, as its unit loads them.
-struct Secrets {
+struct UnitCredentials {
     /// Name of each credential, and its plain file.
     files: Vec<(String, PathBuf)>,
     drop_in: PathBuf,
 }
 
-impl Place {
-    fn secrets(&self) -> Result<Secrets, Failure> {
+impl PartyPaths {
+    fn credentials(&self) -> Result<UnitCredentials, Failure> {
         let keys = self.folder.canonicalize().map_err(FileError::io("read", &self.folder))?.join("keys");
         let party = String::from_utf8_lossy(&file::read_file(&keys.join("party"))?).into_owned();
         let role = party.split_once('/').and_then(|(role, _)| PartyRole::from_str(role, false).ok());
@@ -66,12 +67,12 @@ impl Place {
             Failure::new(ExitCode::Usage, format!("the keys of {party} cannot be sealed"))
                 .hint("name the --folder of a node, verifier, sentinel or actuator")
         })?;
-        let signing = role.key_names().iter().map(|it| (format!("{it}.key"), keys.join(format!("{it}.key"))));
+        let signing = role.key_names().iter().map(|name| (format!("{name}.key"), keys.join(format!("{name}.key"))));
         let share = (role == PartyRole::Verifier).then(|| ("share".to_owned(), keys.join("share.passphrase")));
         // systemd reads drop-ins in the order of their names. `sealed.conf` must come after `beside-a-node.conf`, which
         // resets the unit's credentials.
         let drop_in = self.units.join(with_unit_of(&self.folder, &format!("redlatch-{role}.service.d/sealed.conf")));
-        Ok(Secrets { files: signing.chain(share).collect(), drop_in })
+        Ok(UnitCredentials { files: signing.chain(share).collect(), drop_in })
     }
 
     /// Makes systemd read its units again, if systemd runs and `units` is its real folder.
@@ -87,9 +88,9 @@ impl Place {
 /// Seals the keys to the TPM's current measurements, even if they are already sealed. Returns the sealed files.
 ///
 /// # Errors
-/// [`Failure`] without a change, if the TPM cannot seal and open every key.
-pub fn seal(request: &Seal) -> Result<Vec<PathBuf>, Failure> {
-    let Secrets { files, drop_in } = request.place.secrets()?;
+/// [`Failure`] without a change, if the TPM cannot encrypt and decrypt every key.
+pub fn seal(request: &SealKeys) -> Result<Vec<PathBuf>, Failure> {
+    let UnitCredentials { files, drop_in } = request.place.credentials()?;
     if files.iter().any(|(_, plain)| matches!(load_key(plain), Err(KeyError::InToken(_)))) {
         return Err(Failure::new(ExitCode::Usage, "a key in a token cannot be sealed")
             .hint("seal its PIN with systemd-creds, and pass it with LoadCredentialEncrypted=token.pin"));
@@ -115,17 +116,16 @@ pub fn seal(request: &Seal) -> Result<Vec<PathBuf>, Failure> {
 /// Stores the keys as plain files again, and returns their paths. Needs no TPM for a plain file that exists.
 ///
 /// # Errors
-/// [`Failure`] if a key does not open, or if its sealed and its plain file hold different secrets. All sealed files
-/// then stay.
-pub fn unseal(place: &Place) -> Result<Vec<PathBuf>, Failure> {
-    let Secrets { files, drop_in } = place.secrets()?;
+/// [`Failure`] if a key cannot be decrypted, or if its sealed and plain files differ. All sealed files then stay.
+pub fn unseal(paths: &PartyPaths) -> Result<Vec<PathBuf>, Failure> {
+    let UnitCredentials { files, drop_in } = paths.credentials()?;
     files.iter().filter(|(_, plain)| sealed::can_decrypt(plain)).try_for_each(|(_, plain)| sealed::compare(plain))?;
     for (_, plain) in &files {
-        // This unseals the key: `read_private` opens the sealed file if that has replaced the plain one.
+        // `read_private` decrypts the sealed file if that has replaced the plain one.
         file::replace_file(plain, &file::read_private(plain)?, Access::Private)?;
     }
     remove(&drop_in)?;
-    place.reload()?;
+    paths.reload()?;
     files.iter().try_for_each(|(_, plain)| remove(&sealed::path_of(plain)))?;
     Ok(files.into_iter().map(|(_, plain)| plain).collect())
 }

@@ -4,9 +4,8 @@
 //!   founding.toml ─▶ check ─▶ every term on the screen ─▶ `sign` ─▶ keys on two media ─▶ genesis ─▶ certificates ─▶ bundle
 //! ```
 //!
-//! The *terms* are the content of the plan in plain words, and the *media* are the drives that store the root's key.
-//! Nothing is written before the person has confirmed the terms. An interrupted command can be repeated: it uses the
-//! keys that are on the media.
+//! Nothing is written before the person has confirmed the plan's terms. An interrupted command can be repeated: it uses
+//! the keys that are on the storage media.
 
 use std::path::{Path, PathBuf};
 use std::time::UNIX_EPOCH;
@@ -19,14 +18,14 @@ use redlatch_base::world;
 use redlatch_client::answer::SignedFounding;
 use redlatch_client::{Failure, client, escape};
 use redlatch_journal::founding::on_one_server;
-use redlatch_types::records::{RootAllowance, Genesis, PartyCertificate};
+use redlatch_types::records::{Genesis, RootAllowance};
 use redlatch_types::time::rfc3339;
 use redlatch_types::{Canonical, Envelope, Signed, SigningKey};
 
 use super::authority::CertificateAuthority;
 use super::bundle::Bundle;
 use super::certificates::{self, DAY_MS};
-use super::media::Media;
+use super::media::{RequiredCopies, RootKeyMedia};
 use super::plan::{self, Plan};
 use super::{check, genesis, requests, terms};
 use crate::advised::{Advised, check_confirmed};
@@ -37,7 +36,7 @@ const CLOCK_MIN_MS: u64 = 1_767_225_600_000;
 /// Options of `redlatch found sign`.
 #[derive(Args, Default)]
 #[group(id = "founding")]
-pub struct Sign {
+pub struct SignFounding {
     /// The founding plan, from `redlatch found plan`.
     pub plan: PathBuf,
     /// Folder for the keys of the root and of the certificate authority. Name two, each on a medium of its own.
@@ -65,18 +64,18 @@ pub struct Sign {
 }
 
 /// What the root's machine writes.
-enum Target<'a> {
+enum SigningOutput<'a> {
     /// The bundle, to this file.
     Bundle(&'a Path),
     /// Requests for a company's own certificate authority, to this folder. A second run then writes the bundle.
     Requests(&'a Path),
 }
 
-impl Sign {
-    fn target(&self) -> Result<Target<'_>, Failure> {
+impl SignFounding {
+    fn target(&self) -> Result<SigningOutput<'_>, Failure> {
         match (&self.out, &self.requests, &self.authority, &self.certificates) {
-            (Some(out), None, None, None) | (Some(out), None, Some(_), Some(_)) => Ok(Target::Bundle(out)),
-            (None, Some(folder), None, None) => Ok(Target::Requests(folder)),
+            (Some(out), None, None, None) | (Some(out), None, Some(_), Some(_)) => Ok(SigningOutput::Bundle(out)),
+            (None, Some(folder), None, None) => Ok(SigningOutput::Requests(folder)),
             _ => Err(Failure::new(ExitCode::Usage, "these options do not fit together")
                 .hint("name only --out, only --requests, or --out with --authority and --certificates")),
         }
@@ -88,7 +87,7 @@ impl Sign {
 /// # Errors
 /// [`Failure`] if the plan has problems, the clock is wrong, or a medium or the token cannot be used.
 pub fn sign(
-    arguments: &Sign,
+    arguments: &SignFounding,
     confirm: impl FnOnce(&str) -> Result<bool, Failure>,
 ) -> Result<Advised<SignedFounding>, Failure> {
     if arguments.token.is_some() && !arguments.one_copy {
@@ -96,14 +95,15 @@ pub fn sign(
             .hint("pass --one-copy to accept that: without this key you cannot replace a lost sentinel or actuator"));
     }
     let target = arguments.target()?;
-    let plan = checked_plan(&arguments.plan)?;
+    let plan = read_valid_plan(&arguments.plan)?;
     super::plan::check_states_its_choices(&arguments.plan)?;
     let now = world::now_unix_ms();
     check_clock(now, &arguments.plan)?;
     if let Some(path) = &arguments.out {
         check_new(path)?;
     }
-    let media = Media::open(&arguments.media, arguments.one_copy)?;
+    let required_copies = if arguments.one_copy { RequiredCopies::One } else { RequiredCopies::Two };
+    let media = RootKeyMedia::open(&arguments.media, required_copies)?;
     // With `--certificates`, an earlier run with `--requests` has already signed the genesis.
     let earlier_genesis = match &arguments.certificates {
         Some(folder) => Some(requests::read_genesis(folder, &plan)?),
@@ -117,14 +117,12 @@ pub fn sign(
         None => signed_genesis(&plan, &root, now)?,
     };
     match target {
-        Target::Requests(folder) => {
+        SigningOutput::Requests(folder) => {
             requests::write(folder, genesis.envelope(), &plan)?;
             Ok(Advised::new(answer(genesis.envelope(), folder, None)).and(requests::NEXT))
         }
-        Target::Bundle(out) => {
-            let (authority, issued) = certify(arguments, &media, &genesis, &plan, now)?;
-            let sealed = genesis.envelope().clone();
-            let bundle = Bundle::sign(&root, sealed, &plan, authority, issued)?;
+        SigningOutput::Bundle(out) => {
+            let bundle = sign_bundle(arguments, &media, &root, &genesis, &plan, now)?;
             file::create_file(out, &bundle.envelope.to_canonical(), Access::Public)?;
             let answer = answer(&bundle.envelope, out, Some(bundle.fingerprint()));
             Ok(Advised::new(answer).and(
@@ -156,13 +154,13 @@ fn answer(signed: &Envelope, file: &Path, fingerprint: Option<String>) -> Signed
 }
 
 /// Reads a plan that can be signed.
-fn checked_plan(path: &Path) -> Result<Plan, Failure> {
+fn read_valid_plan(path: &Path) -> Result<Plan, Failure> {
     let plan = plan::read(path)?;
     let problems = check::problems(&plan);
     if problems.is_empty() {
         return Ok(plan);
     }
-    let problems = problems.iter().map(|it| format!("\n- {}", escape::value(it)));
+    let problems = problems.iter().map(|problem| format!("\n- {}", escape::value(problem)));
     let problems: String = problems.collect();
     let text = format!("{} cannot be signed:{problems}", path.display());
     Err(Failure::new(ExitCode::Usage, text).hint("correct the plan, or create it again with redlatch found plan"))
@@ -173,7 +171,7 @@ fn checked_plan(path: &Path) -> Result<Plan, Failure> {
 fn check_clock(now: u64, plan: &Path) -> Result<(), Failure> {
     let modified = std::fs::metadata(plan).and_then(|it| it.modified()).ok();
     let modified = modified.and_then(|it| it.duration_since(UNIX_EPOCH).ok());
-    let modified = modified.map_or(0, |it| u64::try_from(it.as_millis()).unwrap_or(u64::MAX));
+    let modified = modified.map_or(0, |since_epoch| u64::try_from(since_epoch.as_millis()).unwrap_or(u64::MAX));
     let earliest = modified.saturating_sub(DAY_MS).max(CLOCK_MIN_MS);
     if now >= earliest {
         return Ok(());
@@ -196,24 +194,25 @@ fn signed_genesis(plan: &Plan, root: &SigningKey, now: u64) -> Result<Signed<Gen
     signed.map_err(|error| Failure::new(ExitCode::Error, error.to_string()))
 }
 
-/// Returns the authority's certificate and the parties' certificates. These are read from the files of a company's own
-/// authority if the options name one. Otherwise the authority on the media issues them.
-fn certify(
-    arguments: &Sign,
-    media: &Media,
+/// Signs the bundle. Reads the certificates from the files of a company's own authority if the options name one.
+/// Otherwise the authority on the media issues them.
+fn sign_bundle(
+    arguments: &SignFounding,
+    media: &RootKeyMedia,
+    root: &SigningKey,
     genesis: &Signed<Genesis>,
     plan: &Plan,
     now: u64,
-) -> Result<(Vec<u8>, Vec<PartyCertificate>), Failure> {
+) -> Result<Bundle, Failure> {
     if let (Some(authority), Some(folder)) = (&arguments.authority, &arguments.certificates) {
         let authority = file::read_file(authority)?;
         let issued = requests::issued(folder, &authority, genesis.envelope(), plan, now)?;
-        return Ok((authority, issued));
+        return Bundle::sign(root, genesis.envelope().clone(), plan, authority, issued);
     }
     let files = media.authority()?;
     let authority = CertificateAuthority::of_pem(&files.certificate, &files.key)?;
     let issued = certificates::issue(&authority, genesis.record(), plan)?;
-    Ok((files.certificate.into_bytes(), issued))
+    Bundle::sign(root, genesis.envelope().clone(), plan, files.certificate.into_bytes(), issued)
 }
 
 #[cfg(test)]
@@ -233,12 +232,17 @@ mod tests {
         assert!(sign(&request, |_| Ok(true)).is_err_and(|it| it.text.contains("leaves a choice open")));
     }
 
-    fn arguments(folder: &Path, out: &str) -> Sign {
+    fn arguments(folder: &Path, out: &str) -> SignFounding {
         let media = ["a", "b"].map(|name| folder.join(name));
         for medium in &media {
             std::fs::create_dir_all(medium).expect("created");
         }
-        Sign { plan: folder.join("founding.toml"), media: media.into(), out: Some(folder.join(out)), ..Sign::default() }
+        SignFounding {
+            plan: folder.join("founding.toml"),
+            media: media.into(),
+            out: Some(folder.join(out)),
+            ..SignFounding::default()
+        }
     }
 
     #[test]

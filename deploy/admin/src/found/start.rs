@@ -2,14 +2,14 @@
 //!
 //! ```text
 //!   seats, by themselves ──┐
-//!   found agree, persons ──┴▶ signed words on the nodes ─▶ found start: all there? ─▶ the journal begins
+//!   found agree, persons ──┴▶ consents on the nodes ─▶ found start: all there? ─▶ the journal begins
 //! ```
 //!
-//! A *word* is a party's signed agreement that the journal begins with this bundle. The *seats* (nodes, verifiers,
-//! sentinel and actuator) send their words automatically, and each person sends one with `found agree`.
+//! Every party signs its consent that the journal begins with this bundle. Nodes, verifiers, sentinel and actuator do
+//! so automatically, and each person with `found agree`.
 //!
-//! The nodes decide whether the journal may begin. These commands show which words are missing, and forward each word
-//! to the nodes that do not have it yet. Both commands are safe to repeat.
+//! The nodes decide whether the journal may begin. These commands show which consents are missing, and forward each
+//! consent to the nodes that lack it. Both commands are safe to repeat.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -24,7 +24,7 @@ use redlatch_base::world::{self, Monotonic};
 use redlatch_client::answer::{FoundingAnswer, OrganismState};
 use redlatch_client::client::time_limit;
 use redlatch_client::{Client, Failure, Reporter, status};
-use redlatch_link::founding::{FoundingNode, ConsentingParty};
+use redlatch_link::founding::{ConsentingParty, FoundingNode};
 use redlatch_proto::v1::WordsResponse;
 use redlatch_types::founding::{ConsentProblem, parties};
 use redlatch_types::records::FoundingConsent;
@@ -33,12 +33,12 @@ use tonic::Status;
 
 use super::bundle::Bundle;
 
-/// Pause between two rounds of questions to the nodes.
-const ROUND_PAUSE: Duration = Duration::from_secs(2);
+/// Pause before the nodes are asked again.
+const POLL_INTERVAL: Duration = Duration::from_secs(2);
 
 /// Arguments of `found start`.
 #[derive(Args)]
-pub struct Start {
+pub struct StartFounding {
     /// The bundle that `redlatch found sign` has written.
     pub bundle: PathBuf,
     /// Longest wait for the parties and for the first decisions, in seconds.
@@ -48,16 +48,16 @@ pub struct Start {
 
 /// Arguments of `found agree`.
 #[derive(Args)]
-pub struct Agree {
+pub struct AgreeToFounding {
     /// The bundle that `redlatch found sign` has written.
     pub bundle: PathBuf,
 }
 
-/// What the nodes answer, by node.
-type Answers = BTreeMap<String, Result<WordsResponse, Status>>;
+/// The consents that each node has and lacks, by the name of the node.
+type ConsentsByNode = BTreeMap<String, Result<WordsResponse, Status>>;
 
 /// Reads a bundle, which must belong to the client's organism.
-fn open(path: &Path, client: &Client) -> Result<Bundle, Failure> {
+fn read_bundle(path: &Path, client: &Client) -> Result<Bundle, Failure> {
     let bundle = Bundle::read(path)?;
     if *client.genesis == bundle.genesis {
         return Ok(bundle);
@@ -67,26 +67,27 @@ fn open(path: &Path, client: &Client) -> Result<Bundle, Failure> {
         .hint("run `redlatch install BUNDLE` on this host, and pass its client.toml with --config"))
 }
 
-fn answer(bundle: &Bundle, party: String, begun: bool, missing: Vec<String>) -> FoundingAnswer {
+/// The answer for a journal that has begun.
+fn begun_answer(bundle: &Bundle, party: String) -> FoundingAnswer {
     FoundingAnswer {
         organism: bundle.genesis.organism_id().to_string(),
         bundle: bundle.fingerprint(),
         party,
-        begun,
-        missing,
+        begun: true,
+        missing: Vec::new(),
     }
 }
 
 /// Agrees to the beginning as a person.
 ///
 /// # Errors
-/// [`Failure`] if the key belongs to no person of the bundle, or if no node receives the word.
-pub async fn agree(client: &Client, request: &Agree) -> Result<FoundingAnswer, Failure> {
-    let bundle = open(&request.bundle, client)?;
+/// [`Failure`] if the key belongs to no person of the bundle, or if no node receives the consent.
+pub async fn agree(client: &Client, request: &AgreeToFounding) -> Result<FoundingAnswer, Failure> {
+    let bundle = read_bundle(&request.bundle, client)?;
     let reporter = client.reporter();
     let key = client.key()?;
     let mut parties = parties(&bundle.genesis).into_iter();
-    let person = parties.find(|it| !it.is_service && it.key == key.public_key());
+    let person = parties.find(|party| !party.is_service && party.key == key.public_key());
     let Some(person) = person else {
         let text = "the configured signing key belongs to no person of this bundle";
         return Err(Failure::new(ExitCode::Refused, text)
@@ -98,13 +99,17 @@ pub async fn agree(client: &Client, request: &Agree) -> Result<FoundingAnswer, F
         bundle.genesis.organism_name,
         bundle.fingerprint()
     ));
-    let speaker =
-        ConsentingParty { scope: bundle.genesis.scope(), party: person.name.clone(), key, bundle_digest: bundle.digest() };
+    let consenting_party = ConsentingParty {
+        scope: bundle.genesis.scope(),
+        party: person.name.clone(),
+        key,
+        bundle_digest: bundle.digest(),
+    };
     // Only a seat can declare that its store is empty.
     let is_empty = false;
-    let word = speaker.sign_consent(is_empty);
+    let consent = consenting_party.sign_consent(is_empty);
     let nodes = client.founding_nodes()?;
-    let replies = join_all(nodes.iter().map(|node| node.send_consent(&word))).await;
+    let replies = join_all(nodes.iter().map(|node| node.send_consent(&consent))).await;
     let mut first_error = None;
     for (node, result) in nodes.iter().zip(&replies) {
         if let Err(status) = result {
@@ -120,16 +125,17 @@ pub async fn agree(client: &Client, request: &Agree) -> Result<FoundingAnswer, F
             .hint("run the same command again when the nodes run: a repeat is safe"));
     }
     let begun = replies.iter().flatten().any(|begun| *begun);
-    let missing = if begun { Vec::new() } else { missing_words(&bundle, &ask(&nodes).await).into_keys().collect() };
-    Ok(answer(&bundle, person.name, begun, missing))
+    let missing =
+        if begun { Vec::new() } else { missing_consents(&bundle, &ask_all_nodes(&nodes).await).into_keys().collect() };
+    Ok(FoundingAnswer { begun, missing, ..begun_answer(&bundle, person.name) })
 }
 
 /// Waits for every party, begins the journal, and waits until the organism can decide.
 ///
 /// # Errors
 /// [`Failure`] that names what is missing when the time is over.
-pub async fn start(client: &Client, request: &Start) -> Result<FoundingAnswer, Failure> {
-    let bundle = open(&request.bundle, client)?;
+pub async fn start(client: &Client, request: &StartFounding) -> Result<FoundingAnswer, Failure> {
+    let bundle = read_bundle(&request.bundle, client)?;
     let reporter = client.reporter();
     let until = Monotonic::now().plus(time_limit(request.wait));
     reporter.notice(format!("founding {} with the bundle {}", bundle.genesis.organism_name, bundle.fingerprint()));
@@ -137,64 +143,64 @@ pub async fn start(client: &Client, request: &Start) -> Result<FoundingAnswer, F
     reporter.notice("the journal has begun; waiting for a leader and the verifiers' key");
     wait_until_ready(&client.clone(), until).await?;
     let (party, _) = client.certificate();
-    Ok(answer(&bundle, party, true, Vec::new()))
+    Ok(begun_answer(&bundle, party))
 }
 
-/// Begins the journal on the first node that has all words.
+/// Begins the journal on the first node that has all consents.
 async fn begin(bundle: &Bundle, nodes: &[FoundingNode], until: Monotonic, reporter: &Reporter) -> Result<(), Failure> {
     let digest = bundle.digest();
     let mut shown = String::new();
     loop {
-        let answers = ask(nodes).await;
+        let answers = ask_all_nodes(nodes).await;
         if answers.values().flatten().any(|it| it.begun) {
             return Ok(());
         }
-        forward_words(nodes, &answers).await;
-        let mut reasons = lacking(bundle, &answers);
+        forward_consents(nodes, &answers).await;
+        let mut reasons = obstacles(bundle, &answers);
         if reasons.is_empty() {
             match begin_on_any(nodes, digest).await {
                 Ok(()) => return Ok(()),
                 Err(reason) => reasons.push(reason),
             }
         }
-        let lacking = reasons.join("\n  ");
+        let report = reasons.join("\n  ");
         if until.since(Monotonic::now()).is_zero() {
-            let text = format!("the journal has not begun:\n  {lacking}");
+            let text = format!("the journal has not begun:\n  {report}");
             return Err(
                 Failure::new(ExitCode::Unavailable, text).hint("nothing has changed; run the same command again")
             );
         }
-        if lacking != shown {
-            reporter.notice(format!("waiting for:\n  {lacking}"));
-            shown = lacking;
+        if report != shown {
+            reporter.notice(format!("waiting for:\n  {report}"));
+            shown = report;
         }
-        world::sleep(ROUND_PAUSE).await;
+        world::sleep(POLL_INTERVAL).await;
     }
 }
 
 /// Asks every node who has not agreed.
-async fn ask(nodes: &[FoundingNode]) -> Answers {
+async fn ask_all_nodes(nodes: &[FoundingNode]) -> ConsentsByNode {
     let answers = join_all(nodes.iter().map(FoundingNode::missing_consents)).await;
     let names = nodes.iter().map(|it| it.name.clone());
     names.zip(answers).collect()
 }
 
-/// Forwards each word to the nodes that lack it. A restarted node has forgotten the words of persons, and persons send
-/// their word only once.
-async fn forward_words(nodes: &[FoundingNode], answers: &Answers) {
-    let words: BTreeSet<&Vec<u8>> = answers.values().flatten().flat_map(|it| &it.words).collect();
+/// Forwards each consent to the nodes that lack it. A restarted node has forgotten the consents of persons, who send
+/// them only once.
+async fn forward_consents(nodes: &[FoundingNode], answers: &ConsentsByNode) {
+    let consents: BTreeSet<&Vec<u8>> = answers.values().flatten().flat_map(|it| &it.words).collect();
     for node in nodes {
         let Some(Ok(answer)) = answers.get(&node.name) else {
             continue;
         };
-        let is_missing = |word: &Envelope| {
-            let word = word.open::<FoundingConsent>();
-            let party = word.map(|it| it.record().party.to_string());
+        let is_missing = |consent: &Envelope| {
+            let consent = consent.open::<FoundingConsent>();
+            let party = consent.map(|it| it.record().party.to_string());
             party.is_ok_and(|party| answer.missing.iter().any(|it| it.party == party))
         };
-        let envelopes = words.iter().map(|word| Envelope::from_canonical(word));
-        for word in envelopes.flatten().filter(is_missing) {
-            node.send_consent(&word).await.ignore("the next round shows that the node still lacks the word");
+        let envelopes = consents.iter().map(|consent| Envelope::from_canonical(consent));
+        for consent in envelopes.flatten().filter(is_missing) {
+            node.send_consent(&consent).await.ignore("the next round shows that the node still lacks the word");
         }
     }
 }
@@ -212,14 +218,13 @@ async fn begin_on_any(nodes: &[FoundingNode], digest: Digest) -> Result<(), Stri
     Err(reason)
 }
 
-/// The parties whose word is on none of the answering nodes, each with the reason that the first node gives. The map is
-/// empty if no node answers.
-fn missing_words(bundle: &Bundle, answers: &Answers) -> BTreeMap<String, String> {
+/// The parties whose consent no answering node has, each with the first node's reason. Empty if no node answers.
+fn missing_consents(bundle: &Bundle, answers: &ConsentsByNode) -> BTreeMap<String, String> {
     let answers = || answers.values().flatten();
     let parties = parties(&bundle.genesis).into_iter();
     let missing = parties.filter_map(|party| {
         let reasons = answers().map(|answer| answer.missing.iter().find(|it| it.party == party.name));
-        // `None` if any node has the party's word.
+        // `None` if any node has the party's consent.
         let reasons: Option<Vec<_>> = reasons.collect();
         let reason = reasons?.first()?.reason.clone();
         Some((party.name, reason))
@@ -228,20 +233,20 @@ fn missing_words(bundle: &Bundle, answers: &Answers) -> BTreeMap<String, String>
 }
 
 /// One line for each thing that prevents the beginning, with what to do.
-fn lacking(bundle: &Bundle, answers: &Answers) -> Vec<String> {
+fn obstacles(bundle: &Bundle, answers: &ConsentsByNode) -> Vec<String> {
     let digest = bundle.digest();
     let mut lines = Vec::new();
     for (node, answer) in answers {
         match answer {
             Err(status) => lines.push(format!("node/{node} does not answer: {}", status_text(status))),
-            Ok(it) if !it.obstacle.is_empty() => lines.push(format!("node/{node}: {}", it.obstacle)),
-            Ok(it) if it.bundle_digest != digest.0 => {
+            Ok(reply) if !reply.obstacle.is_empty() => lines.push(format!("node/{node}: {}", reply.obstacle)),
+            Ok(reply) if reply.bundle_digest != digest.0 => {
                 lines.push(format!("node/{node} has another bundle: run `redlatch install` there"))
             }
             Ok(_) => {}
         }
     }
-    let missing = missing_words(bundle, answers).into_iter();
+    let missing = missing_consents(bundle, answers).into_iter();
     lines.extend(missing.map(|(party, reason)| {
         let todo = advice(bundle, &party, &reason);
         format!("{party} {reason}: {todo}")
@@ -249,12 +254,13 @@ fn lacking(bundle: &Bundle, answers: &Answers) -> Vec<String> {
     lines
 }
 
-/// What people must do so that the nodes get and accept this party's word. `reason` is the text of an [`ConsentProblem`].
+/// What people must do so that the nodes get and accept this party's consent. `reason` is the text of a
+/// [`ConsentProblem`].
 fn advice(bundle: &Bundle, party: &str, reason: &str) -> String {
     let seat = bundle.plan.parties.iter().find(|it| it.party() == party);
     let address = seat.map_or("", |it| it.address.as_str());
     let host = if address.is_empty() { "its host" } else { address };
-    let is = |objection: ConsentProblem| reason == objection.to_string();
+    let is = |problem: ConsentProblem| reason == problem.to_string();
     if is(ConsentProblem::AheadOfClock) {
         return format!("compare the clocks of {host} and of the nodes");
     } else if is(ConsentProblem::OtherBundle) {
@@ -292,7 +298,7 @@ async fn wait_until_ready(client: &Client, until: Monotonic) -> Result<(), Failu
                 Failure::new(ExitCode::Unavailable, text).hint("see `redlatch status`, or run the same command again")
             );
         }
-        world::sleep(ROUND_PAUSE).await;
+        world::sleep(POLL_INTERVAL).await;
     }
 }
 
@@ -308,7 +314,7 @@ mod tests {
         samples::bundle(&samples::plan(), &SigningKey::from_seed([9; 32]))
     }
 
-    /// The answer of a node that lacks the word of one party.
+    /// The answer of a node that lacks the consent of one party.
     fn lacks(bundle: &Bundle, party: &str, reason: ConsentProblem) -> Result<WordsResponse, Status> {
         Ok(WordsResponse {
             bundle_digest: bundle.digest().0.to_vec(),
@@ -319,8 +325,8 @@ mod tests {
 
     #[test]
     fn names_only_the_nodes_while_none_answers() {
-        let answers = Answers::from([("n1".to_owned(), Err(Status::unavailable("refused")))]);
-        let lines = lacking(&bundle(), &answers);
+        let answers = ConsentsByNode::from([("n1".to_owned(), Err(Status::unavailable("refused")))]);
+        let lines = obstacles(&bundle(), &answers);
         assert_eq!(lines.len(), 1, "{lines:?}");
         assert!(lines[0].contains("node/n1 does not answer"), "{lines:?}");
     }
@@ -337,8 +343,8 @@ mod tests {
             ("verifier/v1", ConsentProblem::NotEmpty, "empty its data folder"),
         ];
         for (party, reason, expected) in cases {
-            let answers = Answers::from([("n1".to_owned(), lacks(&bundle, party, reason))]);
-            let lines = lacking(&bundle, &answers);
+            let answers = ConsentsByNode::from([("n1".to_owned(), lacks(&bundle, party, reason))]);
+            let lines = obstacles(&bundle, &answers);
             assert_eq!(lines.len(), 1, "{lines:?}");
             assert!(lines[0].contains(expected), "{lines:?}");
         }

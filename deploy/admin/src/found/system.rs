@@ -1,10 +1,7 @@
 //! The folders and Unix accounts that redlatch's systemd units use on a host. `enrol` and `install` prepare them.
 //!
-//! In this file, *root* is the Unix superuser, not the organism's root key. An *instance* is a party that shares its
-//! server, and so has a folder, an account and a unit of its own.
-//!
-//! A service could put a symbolic link into a folder that it owns, and so redirect a write by root. So root writes into
-//! such a folder only through a process that runs as the service's account.
+//! A service could put a symbolic link into a folder that it owns, and so redirect a write by the Unix user root. So
+//! root writes into such a folder only through a process that runs as the service's account.
 
 use std::io::Write;
 use std::os::unix::fs::MetadataExt;
@@ -18,62 +15,69 @@ use redlatch_client::{Failure, environment};
 
 use super::enrolment::PartyRole;
 use crate::instance::Instance;
-use crate::services::{accounts, ids_of, stdout_of};
+use crate::services::{AccountIds, accounts, ids_of, stdout_of};
 
-/// The folder of a verifier that shares its host with a node, below [`System::settings`].
-pub(super) const BESIDE: &str = "verifier";
+/// The folder of a verifier that shares its host with a node, below [`HostSystem::default_folder`].
+pub(super) const VERIFIER_SUBFOLDER: &str = "verifier";
 /// The group `nogroup`, which has no rights.
 const NO_GROUP: u32 = 65_534;
-const DROP_IN: &str = "etc/systemd/system/redlatch-verifier.service.d/beside-a-node.conf";
+const VERIFIER_DROP_IN: &str = "etc/systemd/system/redlatch-verifier.service.d/beside-a-node.conf";
 /// A shell script that replaces the private file `$1` with its standard input, atomically and durably.
-const STORE: &str =
+const STORE_SCRIPT: &str =
     r#"umask 077; mkdir -p "${1%/*}"; cat >"$1.part"; sync "$1.part"; mv -f "$1.part" "$1"; sync "${1%/*}""#;
 
+/// The folders of one systemd unit.
+pub(super) struct UnitFolders {
+    /// The unit's state folder, which is the home of its account.
+    pub(super) home: PathBuf,
+    pub(super) data: PathBuf,
+}
+
 /// The file tree of a host.
-pub(crate) struct System {
+pub(crate) struct HostSystem {
     pub(super) root: PathBuf,
     /// Whether this process may act for other accounts.
     pub(super) is_privileged: bool,
 }
 
-impl System {
-    pub(crate) fn local() -> System {
-        System { root: "/".into(), is_privileged: rustix::process::geteuid().is_root() }
+impl HostSystem {
+    pub(crate) fn local() -> HostSystem {
+        HostSystem { root: "/".into(), is_privileged: rustix::process::geteuid().is_root() }
     }
 
     /// The default folder of a party.
-    pub(super) fn settings(&self) -> PathBuf {
+    pub(super) fn default_folder(&self) -> PathBuf {
         self.root.join("etc/redlatch")
     }
 
     /// The folder in which a new party is enrolled. That is `folder`, unless a verifier asks for the default folder and
-    /// a node already uses it. The verifier then gets the subfolder `BESIDE`.
+    /// a node already uses it. The verifier then gets the subfolder `VERIFIER_SUBFOLDER`.
     pub(super) fn folder_for(&self, role: PartyRole, folder: &Path) -> PathBuf {
         let has_node = || file::read_file(&folder.join("keys/party")).is_ok_and(|it| it.starts_with(b"node/"));
-        let is_beside = role == PartyRole::Verifier && folder == self.settings() && has_node();
-        if is_beside { folder.join(BESIDE) } else { folder.to_owned() }
+        let is_beside = role == PartyRole::Verifier && folder == self.default_folder() && has_node();
+        if is_beside { folder.join(VERIFIER_SUBFOLDER) } else { folder.to_owned() }
     }
 
-    /// The state folder and the data folder of the unit that reads `folder`. `None` if no unit reads it.
-    pub(super) fn unit_folders(&self, role: PartyRole, folder: &Path) -> Option<(PathBuf, PathBuf)> {
+    /// The folders of the unit that reads `folder`. `None` if no unit reads it.
+    pub(super) fn unit_folders(&self, role: PartyRole, folder: &Path) -> Option<UnitFolders> {
         if let Some(instance) = self.instance(folder) {
-            let state = self.root.join("var/lib").join(instance.account());
-            return Some((state.clone(), state.join("data")));
+            let home = self.root.join("var/lib").join(instance.account());
+            return Some(UnitFolders { data: home.join("data"), home });
         }
-        let (state, data) = match (role, folder.strip_prefix(self.settings()).ok()?.to_str()?) {
+        let (home_name, data_name) = match (role, folder.strip_prefix(self.default_folder()).ok()?.to_str()?) {
             (PartyRole::Gate, "effector") => ("redlatch-effector", None),
             (PartyRole::Gate, name) if !name.contains('/') => ("redlatch-gate", Some(name.strip_prefix("gate-")?)),
-            (PartyRole::Verifier, BESIDE) => ("redlatch-verifier", Some("data")),
+            (PartyRole::Verifier, VERIFIER_SUBFOLDER) => ("redlatch-verifier", Some("data")),
             (_, "") => ("redlatch", Some("data")),
             _ => return None,
         };
-        let state = self.root.join("var/lib").join(state);
-        Some((state.clone(), data.map(|it| state.join(it)).unwrap_or(state)))
+        let home = self.root.join("var/lib").join(home_name);
+        Some(UnitFolders { data: data_name.map_or_else(|| home.clone(), |it| home.join(it)), home })
     }
 
     /// The instance whose folder this is. `None` for any other folder.
     pub(super) fn instance(&self, folder: &Path) -> Option<Instance> {
-        Instance::of(folder).filter(|_| folder.starts_with(self.settings()))
+        Instance::of(folder).filter(|_| folder.starts_with(self.default_folder()))
     }
 
     /// Creates the account of the instance that is enrolled in `folder`, unless it exists.
@@ -110,9 +114,9 @@ impl System {
 
     /// Looks up an account that a package has created. `None` if it does not exist, or if this process is not
     /// privileged.
-    pub(crate) fn account(&self, name: &str, home: &Path) -> Option<Account> {
-        let (uid, gid) = ids_of(&self.passwd(), name).filter(|_| self.is_privileged)?;
-        Some(Account { uid, gid, home: home.to_owned() })
+    pub(crate) fn account(&self, name: &str, home: &Path) -> Option<UnixAccount> {
+        let AccountIds { uid, gid } = ids_of(&self.passwd(), name).filter(|_| self.is_privileged)?;
+        Some(UnixAccount { uid, gid, home: home.to_owned() })
     }
 
     fn passwd(&self) -> String {
@@ -121,17 +125,17 @@ impl System {
 
     /// The account that owns `path`. `None` if the path is missing, if it belongs to this process's own account, or if
     /// this process is not privileged.
-    pub(crate) fn owner(&self, path: &Path, home: &Path) -> Option<Account> {
-        let found = path.metadata().ok().filter(|it| self.is_privileged && it.uid() != own_uid())?;
+    pub(crate) fn owner(&self, path: &Path, home: &Path) -> Option<UnixAccount> {
+        let found = path.metadata().ok().filter(|metadata| self.is_privileged && metadata.uid() != own_uid())?;
         // Use the owner's primary group, because the owner need not be a member of the file's group.
-        let gid = accounts(&self.passwd()).find_map(|(_, uid, gid)| (uid == found.uid()).then_some(gid));
-        Some(Account { uid: found.uid(), gid: gid.unwrap_or(NO_GROUP), home: home.to_owned() })
+        let gid = accounts(&self.passwd()).find_map(|(_, ids)| (ids.uid == found.uid()).then_some(ids.gid));
+        Some(UnixAccount { uid: found.uid(), gid: gid.unwrap_or(NO_GROUP), home: home.to_owned() })
     }
 
     /// Writes the systemd drop-in that gives a verifier its own folders on a host with a node. Returns the path of the
     /// drop-in if it is new.
-    pub(super) fn write_drop_in(&self) -> Result<Option<PathBuf>, Failure> {
-        let path = self.root.join(DROP_IN);
+    pub(super) fn write_verifier_drop_in(&self) -> Result<Option<PathBuf>, Failure> {
+        let path = self.root.join(VERIFIER_DROP_IN);
         let is_new = !path.exists();
         if is_new {
             run(Command::new("install").arg("-d").args(path.parent()), b"")?;
@@ -159,19 +163,19 @@ fn write_if_changed(path: &Path, text: &str) -> Result<bool, Failure> {
     Ok(true)
 }
 
-/// The account of a service.
-pub(crate) struct Account {
+/// The Unix account of a service.
+pub(crate) struct UnixAccount {
     uid: u32,
     gid: u32,
     /// The state folder of its unit.
     pub(super) home: PathBuf,
 }
 
-impl Account {
+impl UnixAccount {
     /// The account of this process, if its `HOME` is the service's folder `home`. That is the case in a container.
-    pub(super) fn own(home: PathBuf) -> Option<Account> {
+    pub(super) fn own(home: PathBuf) -> Option<UnixAccount> {
         let gid = rustix::process::getegid().as_raw();
-        (home == Path::new(&environment::variable("HOME")?)).then(|| Account { uid: own_uid(), gid, home })
+        (home == Path::new(&environment::variable("HOME")?)).then(|| UnixAccount { uid: own_uid(), gid, home })
     }
 
     pub(super) fn owns(&self, path: &Path) -> bool {
@@ -179,8 +183,8 @@ impl Account {
     }
 
     /// Refuses a folder that belongs neither to this account nor to the account of this process.
-    pub(super) fn check_free(&self, folder: &Path) -> Result<(), Failure> {
-        if folder.metadata().is_ok_and(|it| it.uid() != self.uid && it.uid() != own_uid()) {
+    pub(super) fn check_not_foreign(&self, folder: &Path) -> Result<(), Failure> {
+        if folder.metadata().is_ok_and(|metadata| metadata.uid() != self.uid && metadata.uid() != own_uid()) {
             let text = format!("{} belongs to the account of another service", folder.display());
             return Err(Failure::new(ExitCode::Refused, text)
                 .hint("use another host; if that service is gone for good, give the folder to root with chown"));
@@ -189,7 +193,7 @@ impl Account {
     }
 
     /// Hands a file or folder tree from root to this account, and removes the access of all other users.
-    pub(crate) fn take(&self, path: &Path) -> Result<(), Failure> {
+    pub(crate) fn take_ownership(&self, path: &Path) -> Result<(), Failure> {
         if self.owns(path) || self.uid == own_uid() {
             return Ok(());
         }
@@ -201,9 +205,10 @@ impl Account {
     /// Gives `folder` to this account if the folder is missing or empty, and returns whether it did so. Every existing
     /// part of the path must be a real folder of root or of this process's account, so that no other account controls
     /// the path.
-    pub(super) fn take_empty(&self, folder: &Path) -> Result<bool, Failure> {
+    pub(super) fn take_if_empty(&self, folder: &Path) -> Result<bool, Failure> {
         let mut existing = folder.ancestors().filter_map(|it| it.symlink_metadata().ok());
-        let is_path_trusted = existing.all(|it| it.is_dir() && (it.uid() == 0 || it.uid() == own_uid()));
+        let is_path_trusted =
+            existing.all(|metadata| metadata.is_dir() && (metadata.uid() == 0 || metadata.uid() == own_uid()));
         if !is_path_trusted || self.owns(folder) || folder.read_dir().is_ok_and(|mut it| it.next().is_some()) {
             return Ok(false);
         }
@@ -225,7 +230,7 @@ impl Account {
 
     /// Writes a private file below a folder of this account.
     pub(crate) fn store(&self, path: &Path, bytes: &[u8]) -> Result<(), Failure> {
-        run(self.command("sh").args(["-ec", STORE, "sh"]).arg(path), bytes)
+        run(self.command("sh").args(["-ec", STORE_SCRIPT, "sh"]).arg(path), bytes)
     }
 
     /// Makes the account's git read a configuration file. Returns whether that is a change.

@@ -1,5 +1,5 @@
-//! Puts a founding plan into plain words: its *terms*. `redlatch found sign` shows them to the person who holds the
-//! root key, who must confirm them before anything is signed.
+//! Puts the terms of a founding plan into plain words. `redlatch found sign` shows them to the holder of the root key,
+//! who must confirm them before anything is signed.
 
 use redlatch_client::Failure;
 use redlatch_terminal::output;
@@ -108,7 +108,7 @@ fn builds(plan: &Plan) -> String {
     let seats = [PartyRole::Node, PartyRole::Verifier, PartyRole::Sentinel, PartyRole::Actuator];
     let row = |role: PartyRole| {
         let builds = genesis::builds(plan, role);
-        let builds = builds.map_or_else(|| "any".to_owned(), |it| it.trim_end().replace('\n', ", "));
+        let builds = builds.map_or_else(|| "any".to_owned(), |list| list.trim_end().replace('\n', ", "));
         vec![role.to_string(), builds]
     };
     output::table(&["ROLE", "ALLOWED BUILDS"], &seats.map(row))

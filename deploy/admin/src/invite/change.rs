@@ -1,7 +1,7 @@
 //! Works out which change of the organism the served console must propose next for an invited person. Does no I/O.
 //!
 //! A person who uses the served console needs two things in the journal: a passkey, with which the person approves, and
-//! a *client*. That is a subject whose key the console holds, and with which the console signs the person's commands.
+//! a client subject, whose key the console holds and uses to sign the person's commands.
 
 use std::collections::BTreeSet;
 
@@ -46,8 +46,9 @@ pub(super) fn of_person(
         subject_id,
     };
     let find = |id: &SubjectId| rules.subjects.iter().find(|it| it.subject_id == *id);
-    let is_active_client_of_person =
-        |it: &ClientIdentity| it.actor_kind == ActorKind::Human && it.person() == name && it.revoked_at.is_none();
+    let is_active_client_of_person = |subject: &ClientIdentity| {
+        subject.actor_kind == ActorKind::Human && subject.person() == name && subject.revoked_at.is_none()
+    };
     let Some(person) = find(name) else {
         return Ok(Some(admit(client(name.clone(), scopes(invitation, rules)?), vec![passkey.clone()])));
     };
@@ -59,10 +60,10 @@ pub(super) fn of_person(
             .hint("invite without --repository; redlatch propose subject scopes changes them"));
     }
     if rules.human_keys.iter().all(|it| it.id() != passkey.id()) {
-        let change = if invitation.replaces_passkey { replacement(passkey, rules)? } else { None };
+        let change = if invitation.replaces_passkey { end_lost_passkey(passkey, rules)? } else { None };
         return Ok(Some(ActionPayload::KeyChange(Box::new(change.unwrap_or(KeyPayload::Enrol(passkey.clone()))))));
     }
-    if rules.subjects.iter().any(|it| is_active_client_of_person(it) && it.public_key == console_key) {
+    if rules.subjects.iter().any(|subject| is_active_client_of_person(subject) && subject.public_key == console_key) {
         return Ok(None);
     }
     // The new client needs a name that no subject has ever had, because a name is never used twice.
@@ -76,18 +77,19 @@ pub(super) fn of_person(
 ///
 /// If an owner rule needs that passkey, no other person may approve its replacement. Then this only revokes it, so that a
 /// thief cannot use it while the root acts.
-fn replacement(passkey: &EnrolledKey, rules: &InForce) -> Result<Option<KeyPayload>, Failure> {
-    let is_at_console = |it: &&EnrolledKey| {
-        it.subject_id == passkey.subject_id && it.relying_party == passkey.relying_party && it.revoked_at.is_none()
+fn end_lost_passkey(passkey: &EnrolledKey, rules: &InForce) -> Result<Option<KeyPayload>, Failure> {
+    let is_at_console = |key: &&EnrolledKey| {
+        key.subject_id == passkey.subject_id && key.relying_party == passkey.relying_party && key.revoked_at.is_none()
     };
     match Vec::from_iter(rules.human_keys.iter().filter(is_at_console))[..] {
         [] => Ok(None),
         [lost] if rules.closed_owner_rules(Some(lost.id())) != rules.closed_owner_rules(None) => {
             Ok(Some(KeyPayload::Revoke(lost.id())))
         }
-        [lost] => {
-            Ok(Some(KeyPayload::Rotate { old_id: lost.id(), key: EnrolledKey { scopes: lost.scopes.clone(), ..passkey.clone() } }))
-        }
+        [lost] => Ok(Some(KeyPayload::Rotate {
+            old_id: lost.id(),
+            key: EnrolledKey { scopes: lost.scopes.clone(), ..passkey.clone() },
+        })),
         _ => Err(Failure::new(
             ExitCode::Refused,
             format!("{} has several passkeys for this console", passkey.subject_id),

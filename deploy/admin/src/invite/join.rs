@@ -23,7 +23,7 @@ use redlatch_client::{ExitCode, Failure, Reporter, environment, escape};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::store::{InvitedRole, Stage};
+use super::store::{InvitationStage, InvitedRole};
 use crate::found::enrol::enrol_locally;
 use crate::found::enrolment::check_name;
 use crate::found::install::options::repository;
@@ -59,7 +59,7 @@ pub struct Join {
 struct LinkState {
     role: InvitedRole,
     name: String,
-    stage: Stage,
+    stage: InvitationStage,
 }
 
 /// Enrols this host, waits for the persons, and writes its configuration. Repeating an interrupted call continues the
@@ -68,8 +68,8 @@ struct LinkState {
 /// # Errors
 /// [`Failure`] if the link does not work, if persons decline, or if the time is over.
 pub async fn join(request: &Join, reporter: &Reporter) -> Result<InstallOutcome, Failure> {
-    let link = Link::parse(&request.link)?;
-    let LinkState { role, name, .. } = link.ask("state", Value::Null).await?;
+    let link = InvitationLink::parse(&request.link)?;
+    let LinkState { role, name, .. } = link.post("state", Value::Null).await?;
     check_name(&name).map_err(Failure::usage)?;
     let folder = match (role, &request.folder) {
         (InvitedRole::Person, _) => {
@@ -83,7 +83,7 @@ pub async fn join(request: &Join, reporter: &Reporter) -> Result<InstallOutcome,
         }
     };
     let party = enrol_locally(role.party_role(), &name, &folder, Ipv4Addr::LOCALHOST.into())?;
-    link.ask("host", json!(party)).await?;
+    link.post("host", json!(party)).await?;
     // Persons compare this code with the one on their console. The host computes the code from its own keys, so the
     // console cannot substitute other keys unnoticed.
     reporter.notice(format!("code of {}: {}", party.party(), party.fingerprint()));
@@ -108,22 +108,22 @@ pub async fn join(request: &Join, reporter: &Reporter) -> Result<InstallOutcome,
 }
 
 /// The parts of an invitation's link, `ORIGIN/join#SECRET`.
-struct Link<'a> {
+struct InvitationLink<'a> {
     origin: &'a str,
     secret: &'a str,
 }
 
-impl Link<'_> {
-    fn parse(text: &str) -> Result<Link<'_>, Failure> {
+impl InvitationLink<'_> {
+    fn parse(text: &str) -> Result<InvitationLink<'_>, Failure> {
         let parts = text.trim().split_once(LINK_PATH).filter(|(origin, _)| HttpService::parse_url(origin).is_ok());
-        parts.map(|(origin, secret)| Link { origin, secret }).ok_or_else(|| {
+        parts.map(|(origin, secret)| InvitationLink { origin, secret }).ok_or_else(|| {
             Failure::usage("this is no link of redlatch invite")
                 .hint("pass the whole link in quotes: 'https://HOST/join#SECRET'")
         })
     }
 
     /// Posts the secret and `content` to the console's path `/join/STEP`, and returns the state of the link.
-    async fn ask(&self, step: &str, content: Value) -> Result<LinkState, Failure> {
+    async fn post(&self, step: &str, content: Value) -> Result<LinkState, Failure> {
         let origin = self.origin;
         let unavailable = |why: String| Failure::new(ExitCode::Unavailable, format!("the console at {origin} {why}"));
         let url = HttpService::parse_url(&format!("{origin}/join/{step}")).map_err(Failure::usage)?;
@@ -158,13 +158,13 @@ impl Link<'_> {
                 Failure::new(ExitCode::Refused, format!("this host was not admitted: {why}"))
                     .hint("remove the cause, and ask for a new invitation")
             };
-            let state = match self.ask("state", Value::Null).await.map(|it| it.stage) {
-                Ok(Stage::Joined(file)) => {
+            let state = match self.post("state", Value::Null).await.map(|it| it.stage) {
+                Ok(InvitationStage::Joined(file)) => {
                     return BASE64_STANDARD.decode(file).map_err(|it| not_admitted(it.to_string()));
                 }
-                Ok(Stage::Ended(why)) => return Err(not_admitted(why)),
-                Ok(Stage::Open) => return Err(not_admitted("the console has lost its keys".to_owned())),
-                Ok(Stage::Waiting(text)) => text,
+                Ok(InvitationStage::Ended(why)) => return Err(not_admitted(why)),
+                Ok(InvitationStage::Open) => return Err(not_admitted("the console has lost its keys".to_owned())),
+                Ok(InvitationStage::Waiting(text)) => text,
                 Err(failure) if failure.code == ExitCode::Unavailable => failure.text,
                 Err(failure) => return Err(failure),
             };

@@ -1,5 +1,5 @@
-//! The background task of the served console for invitations. When a newcomer has used a link to send public keys (a
-//! *claim*), the task proposes to admit the newcomer, and follows that proposal to its end.
+//! The background task of the served console for invitations. When a newcomer has used a link to send public keys,
+//! the task proposes to admit the newcomer, and follows that proposal to its end.
 //!
 //! The console proposes again only if another change of the organism has voided the intent. A decline, a RED or the
 //! expiry ends the invitation, even while the console is down.
@@ -22,7 +22,7 @@ use redlatch_client::{Client, ExitCode, Failure, FailureCause, Refusal, Reporter
 use redlatch_types::{IntentDigest, PublicKey, SubjectId};
 
 use super::change;
-use super::store::{Claim, Invitation, Invitations, Progress, Stage, person_key};
+use super::store::{Invitation, InvitationProgress, InvitationStage, Invitations, NewcomerKeys, person_key};
 use crate::admit::{self, AdmissionStep};
 
 /// Pause between two searches for used links, and between two steps for one link.
@@ -32,13 +32,13 @@ const STEP_TIMEOUT: Duration = Duration::from_secs(600);
 
 /// Looks for used links, and advances each one step by step, with at most one running step for each link. Never
 /// returns. `open` returns the console's own client.
-pub async fn propose_claims(store: &Invitations, open: impl Fn() -> Result<Client, Failure>) -> ! {
+pub async fn propose_newcomers(store: &Invitations, open: impl Fn() -> Result<Client, Failure>) -> ! {
     let mut running_ids = BTreeSet::new();
     let mut running = FuturesUnordered::new();
     loop {
         for invitation in store.all() {
             if progress_if_waiting(store, &invitation).is_some() && running_ids.insert(invitation.id.clone()) {
-                running.push(follow(store, invitation, &open));
+                running.push(step_and_store(store, invitation, &open));
             }
         }
         // Drive the running steps for one `POLL_INTERVAL`. `work` never ends by itself, so the timeout is also the
@@ -55,15 +55,19 @@ pub async fn propose_claims(store: &Invitations, open: impl Fn() -> Result<Clien
 
 /// The invitation's progress, if its link is used and the newcomer still waits. `None` if the console has nothing to
 /// do.
-fn progress_if_waiting(store: &Invitations, invitation: &Invitation) -> Option<Progress> {
+fn progress_if_waiting(store: &Invitations, invitation: &Invitation) -> Option<InvitationProgress> {
     if invitation.is_over(world::now_unix_ms()) {
         return None;
     }
-    store.progress(invitation).ok().filter(|it| matches!(it.stage, Stage::Waiting(_)))
+    store.progress(invitation).ok().filter(|progress| matches!(progress.stage, InvitationStage::Waiting(_)))
 }
 
 /// Takes one step, and stores the result. Returns the invitation's id.
-async fn follow(store: &Invitations, invitation: Invitation, open: &impl Fn() -> Result<Client, Failure>) -> String {
+async fn step_and_store(
+    store: &Invitations,
+    invitation: Invitation,
+    open: &impl Fn() -> Result<Client, Failure>,
+) -> String {
     if let (Some(mut progress), Ok(client)) = (progress_if_waiting(store, &invitation), open()) {
         let client = client.with_reporter(Reporter::default());
         match step(store, &invitation, &client, &mut progress).await {
@@ -71,9 +75,10 @@ async fn follow(store: &Invitations, invitation: Invitation, open: &impl Fn() ->
             Err(failure) if is_temporary(&failure) => {}
             // An operator can repair such an error, for example a full disk, so the invitation keeps waiting.
             Err(failure) if failure.code == ExitCode::Error => {
-                progress.stage = Stage::Waiting(format!("waiting for a repair of the console: {}", failure.text));
+                progress.stage =
+                    InvitationStage::Waiting(format!("waiting for a repair of the console: {}", failure.text));
             }
-            Err(failure) => progress.stage = Stage::Ended(failure.to_string()),
+            Err(failure) => progress.stage = InvitationStage::Ended(failure.to_string()),
         }
         // Retry until the progress is stored. Otherwise the console would forget its intent, and could miss a decline.
         while store.set_progress(&invitation, &progress).is_err() {
@@ -121,7 +126,7 @@ async fn step(
     store: &Invitations,
     invitation: &Invitation,
     client: &Client,
-    progress: &mut Progress,
+    progress: &mut InvitationProgress,
 ) -> Result<(), Failure> {
     let damaged = || Failure::new(ExitCode::Error, "the invitation's files are damaged");
     if let Some(intent) = &progress.proposed {
@@ -139,27 +144,26 @@ async fn step(
     if is_replaced {
         return Ok(());
     }
-    let next = match store.claim_of(invitation)?.ok_or_else(damaged)? {
-        Claim::Passkey(passkey) => {
+    let next = match store.newcomer_keys(invitation)?.ok_or_else(damaged)? {
+        NewcomerKeys::Passkey(passkey) => {
             let key = console_key(store, &passkey.subject_id, &rules)?;
             let change = change::of_person(invitation, &passkey, key, &rules)?;
             // A person installs nothing, so the file is empty.
-            change.map_or(AdmissionStep::Install(Vec::new()), |it| AdmissionStep::Propose(Box::new(it)))
+            change.map_or(AdmissionStep::Install(Vec::new()), |payload| AdmissionStep::Propose(Box::new(payload)))
         }
-        Claim::Host(party) => {
+        NewcomerKeys::Host(party) => {
             let realms = change::named_realms(invitation, &rules)?;
             admit::next_step(&client, *party, realms, &rules, invitation.created_at)?
         }
     };
     progress.stage = match next {
-        AdmissionStep::Install(file) => Stage::Joined(BASE64_STANDARD.encode(file)),
-        // `grounds` are the stops in force.
-        AdmissionStep::Propose(_) if !rules.grounds.is_empty() => {
-            Stage::Waiting("waiting for the reset of a stop, because every stop holds an admission".to_owned())
-        }
+        AdmissionStep::Install(file) => InvitationStage::Joined(BASE64_STANDARD.encode(file)),
+        AdmissionStep::Propose(_) if !rules.grounds.is_empty() => InvitationStage::Waiting(
+            "waiting for the reset of a stop, because every stop holds an admission".to_owned(),
+        ),
         AdmissionStep::Propose(payload) => {
             progress.proposed = Some(propose_once(&client, *payload).await?.to_string());
-            Stage::Waiting("waiting for persons, who approve on their console".to_owned())
+            InvitationStage::Waiting("waiting for persons, who approve on their console".to_owned())
         }
     };
     Ok(())
@@ -171,7 +175,7 @@ fn console_key(store: &Invitations, person: &SubjectId, rules: &InForce) -> Resu
     file::create_private_folder(path.parent().unwrap_or(&store.console))?;
     let open = || open_or_create_key(&path, None, "", &mut world::rng()).map(|it| it.public_key());
     let key = open()?;
-    if rules.subjects.iter().any(|it| it.public_key == key && it.revoked_at.is_some()) {
+    if rules.subjects.iter().any(|subject| subject.public_key == key && subject.revoked_at.is_some()) {
         std::fs::remove_file(&path).map_err(file::FileError::io("remove", &path))?;
         return Ok(open()?);
     }

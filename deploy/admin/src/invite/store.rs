@@ -18,9 +18,9 @@ use redlatch_types::{Canonical, Digest, SubjectId};
 use serde::{Deserialize, Serialize};
 
 use crate::found::enrolment::{Enrolment, PartyRole, check_name};
-use crate::found::system::System;
+use crate::found::system::HostSystem;
 
-const ENDING: &str = "invitation";
+const INVITATION_EXTENSION: &str = "invitation";
 const ORIGIN_FILE: &str = "origin";
 const ASK_AGAIN: &str = "ask for a new invitation";
 
@@ -94,20 +94,20 @@ pub(super) fn id_of(secret: &str) -> String {
 }
 
 /// The public keys of the newcomer who has used a link.
-pub(super) enum Claim {
+pub(super) enum NewcomerKeys {
     Passkey(Box<EnrolledKey>),
     Host(Box<Enrolment>),
 }
 
-impl Claim {
+impl NewcomerKeys {
     /// Parses the newcomer's keys. Refuses keys whose role or name differs from the invitation.
-    fn read(invitation: &Invitation, bytes: &[u8]) -> Result<Claim, Failure> {
+    fn read(invitation: &Invitation, bytes: &[u8]) -> Result<NewcomerKeys, Failure> {
         let claim = if invitation.role == InvitedRole::Person {
             let key = EnrolledKey::from_canonical(bytes).ok();
-            key.filter(|it| it.subject_id.as_str() == invitation.name).map(|it| Claim::Passkey(Box::new(it)))
+            key.filter(|key| key.subject_id.as_str() == invitation.name).map(|key| NewcomerKeys::Passkey(Box::new(key)))
         } else {
             let party = serde_json::from_slice::<Box<Enrolment>>(bytes).ok();
-            party.filter(|it| it.party() == invitation.party() && it.check().is_ok()).map(Claim::Host)
+            party.filter(|party| party.party() == invitation.party() && party.check().is_ok()).map(NewcomerKeys::Host)
         };
         claim.ok_or_else(|| Failure::usage(format!("these are no valid keys for {}", invitation.party())))
     }
@@ -119,7 +119,7 @@ impl Claim {
 /// person must never see the thief's code, and read it out as their own.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "state", content = "detail", rename_all = "lowercase")]
-pub enum Stage {
+pub enum InvitationStage {
     /// The link is unused.
     Open,
     /// The link is used. The text says what the newcomer waits for.
@@ -130,10 +130,18 @@ pub enum Stage {
     Ended(String),
 }
 
+/// The result of [`Invitations::find`].
+pub struct InvitationLookup {
+    /// The invitation with the link's secret.
+    pub invitation: Invitation,
+    /// How far the newcomer has come.
+    pub stage: InvitationStage,
+}
+
 /// What the console remembers about a used link.
 #[derive(Clone, PartialEq, Serialize, Deserialize)]
-pub(super) struct Progress {
-    pub(super) stage: Stage,
+pub(super) struct InvitationProgress {
+    pub(super) stage: InvitationStage,
     /// The digest of the last intent that the console has proposed for this link.
     pub(super) proposed: Option<String>,
 }
@@ -163,7 +171,7 @@ impl Invitations {
     fn write(&self, name: &str, content: &impl Serialize) -> Result<(), Failure> {
         let path = self.folder().join(name);
         let bytes = serde_json::to_vec(content).expect("texts and numbers are JSON");
-        if let Some(owner) = System::local().owner(&self.console, &self.console) {
+        if let Some(owner) = HostSystem::local().owner(&self.console, &self.console) {
             return owner.store(&path, &bytes);
         }
         file::create_private_folder(&self.folder())?;
@@ -181,40 +189,44 @@ impl Invitations {
     pub(super) fn origin(&self) -> Result<String, Failure> {
         let stored = file::read_file(&self.folder().join(ORIGIN_FILE)).unwrap_or_default();
         // People paste the link into a shell, so accept only harmless characters.
-        let is_plain = |text: &str| text.chars().all(|it| it.is_ascii_alphanumeric() || "/.-:[]".contains(it));
+        let is_plain = |text: &str| {
+            text.chars().all(|character| character.is_ascii_alphanumeric() || "/.-:[]".contains(character))
+        };
         let origin = serde_json::from_slice::<String>(&stored).ok();
-        origin.filter(|it| is_plain(it) && HttpService::parse_url(it).is_ok()).ok_or_else(|| {
+        origin.filter(|origin| is_plain(origin) && HttpService::parse_url(origin).is_ok()).ok_or_else(|| {
             Failure::usage(format!("cannot find a served console in {}", self.console.display()))
                 .hint("run this command as root on the host of redlatch console serve, with the same --folder")
         })
     }
 
     pub(super) fn add(&self, invitation: &Invitation) -> Result<(), Failure> {
-        self.write(&format!("{}.{ENDING}", invitation.name), invitation)
+        self.write(&format!("{}.{INVITATION_EXTENSION}", invitation.name), invitation)
     }
 
     /// The last invitation for each name. Unreadable or invalid files are skipped.
     pub(super) fn all(&self) -> Vec<Invitation> {
         let files = std::fs::read_dir(self.folder()).into_iter().flatten().flatten().map(|it| it.path());
-        let files = files.filter(|path| path.extension().is_some_and(|it| it == ENDING));
-        let read = files.filter_map(|it| serde_json::from_slice::<Invitation>(&file::read_file(&it).ok()?).ok());
-        read.filter(|it| it.id.parse::<Digest>().is_ok() && check_name(&it.name).is_ok()).collect()
+        let files = files.filter(|path| path.extension().is_some_and(|it| it == INVITATION_EXTENSION));
+        let read = files.filter_map(|path| serde_json::from_slice::<Invitation>(&file::read_file(&path).ok()?).ok());
+        read.filter(|invitation| invitation.id.parse::<Digest>().is_ok() && check_name(&invitation.name).is_ok())
+            .collect()
     }
 
     /// Returns the invitation with this secret, and its stage at the time `now`.
     ///
     /// # Errors
     /// [`Failure`] if the link is wrong, replaced or expired.
-    pub fn find(&self, secret: &str, now: u64) -> Result<(Invitation, Stage), Failure> {
+    pub fn find(&self, secret: &str, now: u64) -> Result<InvitationLookup, Failure> {
         let id = id_of(secret);
-        let invitation = self.all().into_iter().find(|it| it.id == id && !it.is_over(now)).ok_or_else(|| {
-            Failure::new(ExitCode::Refused, "this link is incomplete, expired or replaced").hint(ASK_AGAIN)
-        })?;
+        let invitation =
+            self.all().into_iter().find(|invitation| invitation.id == id && !invitation.is_over(now)).ok_or_else(
+                || Failure::new(ExitCode::Refused, "this link is incomplete, expired or replaced").hint(ASK_AGAIN),
+            )?;
         let stage = self.progress(&invitation)?.stage;
-        if stage == Stage::Open {
+        if stage == InvitationStage::Open {
             invitation.check_unexpired(now)?;
         }
-        Ok((invitation, stage))
+        Ok(InvitationLookup { invitation, stage })
     }
 
     /// Stores the newcomer's keys, which uses the link up. `keys` is the record of a passkey, or a host's enrolment as
@@ -223,8 +235,8 @@ impl Invitations {
     /// # Errors
     /// As [`Invitations::find`], or if the keys do not fit, or if other keys have used the link.
     pub fn claim(&self, secret: &str, keys: &[u8], now: u64) -> Result<(), Failure> {
-        let (invitation, _) = self.find(secret, now)?;
-        Claim::read(&invitation, keys)?;
+        let invitation = self.find(secret, now)?.invitation;
+        NewcomerKeys::read(&invitation, keys)?;
         let path = self.claim_file(&invitation);
         match file::create_file(&path, keys, Access::Private) {
             Err(FileError::Exists { .. }) if file::read_file(&path)? == keys => Ok(()),
@@ -239,21 +251,24 @@ impl Invitations {
             .hint(format!("if you have not used it, tell your team to decline the proposal, and {ASK_AGAIN}"))
     }
 
-    pub(super) fn claim_of(&self, invitation: &Invitation) -> Result<Option<Claim>, Failure> {
-        file::read_if_exists(&self.claim_file(invitation))?.map(|it| Claim::read(invitation, &it)).transpose()
+    pub(super) fn newcomer_keys(&self, invitation: &Invitation) -> Result<Option<NewcomerKeys>, Failure> {
+        file::read_if_exists(&self.claim_file(invitation))?
+            .map(|bytes| NewcomerKeys::read(invitation, &bytes))
+            .transpose()
     }
 
-    pub(super) fn progress(&self, invitation: &Invitation) -> Result<Progress, Failure> {
+    pub(super) fn progress(&self, invitation: &Invitation) -> Result<InvitationProgress, Failure> {
         if let Some(bytes) = file::read_if_exists(&self.claim_file(invitation).with_extension("progress"))? {
             let damaged = |_| Failure::new(ExitCode::Error, "the invitation's file is damaged").hint(ASK_AGAIN);
             return serde_json::from_slice(&bytes).map_err(damaged);
         }
         let is_used = self.claim_file(invitation).exists();
-        let stage = if is_used { Stage::Waiting("waiting for your team".to_owned()) } else { Stage::Open };
-        Ok(Progress { stage, proposed: None })
+        let stage =
+            if is_used { InvitationStage::Waiting("waiting for your team".to_owned()) } else { InvitationStage::Open };
+        Ok(InvitationProgress { stage, proposed: None })
     }
 
-    pub(super) fn set_progress(&self, invitation: &Invitation, progress: &Progress) -> Result<(), Failure> {
+    pub(super) fn set_progress(&self, invitation: &Invitation, progress: &InvitationProgress) -> Result<(), Failure> {
         if self.progress(invitation).is_ok_and(|it| it == *progress) {
             return Ok(());
         }

@@ -14,7 +14,7 @@ fn secret_of(link: &str) -> String {
 }
 
 fn create(folder: &Path, role: InvitedRole, name: &str) -> (Invitation, String) {
-    let (invitation, link) = Invite::new(role, name, folder).create(ORIGIN).unwrap();
+    let CreatedInvitation { invitation, link } = Invite::new(role, name, folder).create(ORIGIN).unwrap();
     (invitation, secret_of(&link))
 }
 

@@ -31,7 +31,7 @@ use crate::found::init::party::{DevParty, identity};
 
 /// Options of `redlatch node new`.
 #[derive(Args, Default)]
-pub struct New {
+pub struct CreateNode {
     /// Name of the new node. Default: `n` and its number.
     pub name: Option<Name>,
     /// Number of the new node. No node may ever have had it. Default: the next free number.
@@ -43,15 +43,15 @@ pub struct New {
 ///
 /// # Errors
 /// [`Failure`] if the folder has no development organism, or already has a node with this name.
-pub fn create(folder: &Path, new: &New) -> Result<Advised<NewNode>, Failure> {
-    let folder = folder_of(folder)?;
+pub fn create(folder: &Path, request: &CreateNode) -> Result<Advised<NewNode>, Failure> {
+    let folder = development_folder(folder)?;
     let genesis = genesis(&folder)?;
     let node_files = configurations(&folder.join("nodes"), "node.toml")?;
-    let number = match new.number {
+    let number = match request.number {
         Some(number) => number,
         None => next_number(&genesis, &node_files)?,
     };
-    let name = match &new.name {
+    let name = match &request.name {
         Some(name) => name.clone(),
         None => Name::new(&format!("n{number}")).map_err(|error| Failure::usage(error.to_string()))?,
     };
@@ -63,8 +63,8 @@ pub fn create(folder: &Path, new: &New) -> Result<Advised<NewNode>, Failure> {
     let Some(template) = node_files.first() else {
         return Err(Failure::usage(format!("{} has no node", folder.display())));
     };
-    let new_node = make(&folder, &genesis, template, number, &name)?;
-    for (file, table, address) in other_configurations(&folder, &new_node)? {
+    let new_node = write_node_files(&folder, &genesis, template, number, &name)?;
+    for NodeTable { file, table, address } in other_configurations(&folder, &new_node)? {
         announce_node(&file, table, &name, &address, &new_node)?;
     }
     let config = node_folder.join("node.toml");
@@ -76,7 +76,7 @@ pub fn create(folder: &Path, new: &New) -> Result<Advised<NewNode>, Failure> {
 }
 
 /// Returns the canonical path of `folder`. Refuses a folder without a development organism.
-fn folder_of(folder: &Path) -> Result<PathBuf, Failure> {
+fn development_folder(folder: &Path) -> Result<PathBuf, Failure> {
     if !folder.join("DEVELOPMENT").is_file() {
         let text =
             format!("refused: {}: {} has no development organism", Refusal::NotSupported.code(), folder.display());
@@ -132,7 +132,13 @@ struct CreatedNode {
 
 /// Creates the new node's keys, certificate and configuration. Copies all other settings from `template`, which is the
 /// configuration file of an existing node.
-fn make(folder: &Path, genesis: &Genesis, template: &Path, number: u64, name: &Name) -> Result<CreatedNode, Failure> {
+fn write_node_files(
+    folder: &Path,
+    genesis: &Genesis,
+    template: &Path,
+    number: u64,
+    name: &Name,
+) -> Result<CreatedNode, Failure> {
     let template = load(template)?;
     let node_folder = ProcessFolder::new(folder, &format!("nodes/{name}"));
     let authority = CertificateAuthority::open(&folder.join("authority"))?;
@@ -182,12 +188,17 @@ fn peers(folder: &Path) -> Result<std::collections::BTreeMap<String, String>, Fa
     Ok(peers)
 }
 
-/// Returns every configuration file except the new node's. Each tuple has the file's path, the name of its table that
-/// lists nodes, and the address of the new node that belongs in that table.
-fn other_configurations(
-    folder: &Path,
-    new_node: &CreatedNode,
-) -> Result<Vec<(PathBuf, &'static str, String)>, Failure> {
+/// A configuration file that must learn the new node's address.
+struct NodeTable {
+    file: PathBuf,
+    /// The name of the file's table that lists nodes.
+    table: &'static str,
+    /// The address of the new node that belongs in that table.
+    address: String,
+}
+
+/// Returns every configuration file except the new node's.
+fn other_configurations(folder: &Path, new_node: &CreatedNode) -> Result<Vec<NodeTable>, Failure> {
     // Each row: the subfolder, the name of the configuration file, and its table of nodes.
     let locations = [
         ("nodes", "node.toml", "peers"),
@@ -206,7 +217,7 @@ fn other_configurations(
         };
         for found in configurations(&folder.join(subfolder), file)? {
             if found != new_node.file {
-                all.push((found, table, address.to_string()));
+                all.push(NodeTable { file: found, table, address: address.to_string() });
             }
         }
     }
@@ -258,8 +269,8 @@ mod tests {
         let unique = format!("redlatch-node-new-{}", std::process::id());
         let temporary = TemporaryFolder(std::env::temp_dir().join(unique));
         crate::found::init::make_for_tests(&temporary.0);
-        create(&temporary.0, &New::default()).expect("made");
-        create(&temporary.0, &New::default()).expect("a second node must be possible");
+        create(&temporary.0, &CreateNode::default()).expect("made");
+        create(&temporary.0, &CreateNode::default()).expect("a second node must be possible");
         let folder = temporary.0.canonicalize().expect("the folder must exist");
         for (name, number) in [("n4", 4), ("n5", 5)] {
             let config = load(&folder.join("nodes").join(name).join("node.toml")).expect("valid");
@@ -287,7 +298,7 @@ mod tests {
         let temporary =
             TemporaryFolder(std::env::temp_dir().join(format!("redlatch-node-none-{}", std::process::id())));
         std::fs::create_dir(&temporary.0).expect("made");
-        let failure = folder_of(&temporary.0).expect_err("refused");
+        let failure = development_folder(&temporary.0).expect_err("refused");
         assert_eq!(failure.code, ExitCode::Refused);
         assert!(failure.text.contains("not_supported"), "{failure}");
     }

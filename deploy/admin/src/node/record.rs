@@ -10,7 +10,7 @@ use redlatch_base::{file, text};
 use redlatch_client::Failure;
 use redlatch_node::NodeFiles;
 use redlatch_terminal::pasted;
-use redlatch_types::records::{RosterNode, NodeSeat};
+use redlatch_types::records::{NodeSeat, RosterNode};
 use redlatch_types::sign::check_key;
 use redlatch_types::{Name, NodeId, PublicKey};
 use serde::Deserialize;

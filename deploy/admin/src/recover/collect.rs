@@ -1,15 +1,13 @@
 //! `redlatch recover collect`: finds out what a backup lacks.
 //!
 //! ```text
-//!   backup, decided again ─▶ longest tail of a survivor, decided again ─▶ recovery/leaves
-//!   signed heads, receipts, boots, last RED, what people know ──────────▶ recovery/findings
+//!   replay the backup ─▶ replay the best tail of a surviving node ─▶ recovery/leaves
+//!   signed tree heads, receipts, boots, last RED, what people know ─▶ recovery/findings
 //! ```
 //!
-//! A *survivor* is a node that still runs, or whose store can still be read. Its *tail* is its leaves after those of
-//! the backup. To *decide a leaf again* is to replay it through the journal's rules, which checks that the leaf is
-//! valid. The new history will keep the backup and the best tail: these are the *kept leaves*. The *findings* record
-//! all that is known about the lost leaves after them. A *head* is the size and Merkle root of the journal at one
-//! point.
+//! Each leaf is replayed through the journal's rules, which checks that the leaf is valid. The new history will keep
+//! the backup and the best tail of a surviving node. The findings record what is known about the lost leaves after
+//! them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
@@ -33,11 +31,11 @@ use redlatch_types::policy::{Policy, RequiredSigners};
 use redlatch_types::records::{JournalTreeHead, RootAct, Roster};
 use redlatch_types::{Digest, OrganismId, Signed};
 
-use super::findings::{EvaluatorFindings, check_writable};
+use super::findings::{RecoveryFindings, check_writable};
 use super::history::{earlier_acts, last_sentinel};
-use super::known::{Known, add_revocations, add_revoked_keys};
-use super::survivors::Answers;
-use super::tail::{Tail, contradiction};
+use super::known::{KnownFacts, add_revocations, add_revoked_keys};
+use super::survivors::SurvivorAnswers;
+use super::tail::{SurvivorTail, TailProgress, contradiction};
 use crate::Advised;
 
 /// What persons must know after a recovery with lost leaves.
@@ -46,7 +44,7 @@ pub(super) const REFUSALS_MAY_BE_LOST: &str = "tell the persons that refusals ma
 
 /// Options of `redlatch recover collect`.
 #[derive(Args, Default)]
-pub struct Collect {
+pub struct CollectRecovery {
     /// Folder with the backup. The findings are stored in its folder `recovery`.
     pub folder: PathBuf,
     /// Data folder of a node that is stopped on this host; may be repeated. Reads also the end of its log, which a
@@ -55,7 +53,7 @@ pub struct Collect {
     pub stores: Vec<PathBuf>,
     /// What people know about lost leaves.
     #[command(flatten)]
-    pub known: Known,
+    pub known: KnownFacts,
 }
 
 /// Collects what parties and people know about the leaves after a backup, and stores it in the backup's folder.
@@ -65,27 +63,27 @@ pub struct Collect {
 /// [`Failure`] if the folder has no backup of this organism, or if two parties contradict each other.
 pub async fn collect(
     operator: impl FnOnce() -> Result<Client, Failure>,
-    arguments: &Collect,
+    arguments: &CollectRecovery,
     reporter: &Reporter,
 ) -> Result<Advised<RecoveryInventory>, Failure> {
-    // Check every input first, because deciding the leaves again takes long.
-    let (_lock, head) = lock_backup(&arguments.folder, reporter)?;
+    // Check every input first, because the replay takes long.
+    let LockedBackup { _lock, tree_head } = lock_backup(&arguments.folder, reporter)?;
     arguments.known.check_files()?;
-    let organism = head.checkpoint.origin.organism;
+    let organism = tree_head.checkpoint.origin.organism;
     let folders: BTreeSet<&PathBuf> = arguments.stores.iter().collect();
     let stores = folders.into_iter().map(|it| open_store(it, organism, reporter));
     let stores: Vec<StoppedNode> = stores.collect::<Result<_, _>>()?;
     let mut client = None;
     if stores.is_empty() {
         let client = client.insert(operator()?.with_reporter(reporter.clone()).for_call().await?);
-        check_organism(&arguments.folder, &head, client)?;
+        check_organism(&arguments.folder, &tree_head, client)?;
     }
-    let backup = Backup::read(&arguments.folder, reporter)?;
-    let mut answers = Answers::default();
+    let backup = VerifiedBackup::read(&arguments.folder, reporter)?;
+    let mut answers = SurvivorAnswers::default();
     let mut rosters = Vec::new();
     if let Some(client) = &client {
         let history = backup.history();
-        let size = backup.head().size;
+        let size = backup.tree_head().size;
         answers.ask_nodes(client, history, size).await?;
         answers.ask_parties(client, Duration::ZERO).await;
         rosters.push(client.rosters().roster().clone());
@@ -93,7 +91,7 @@ pub async fn collect(
     for node in stores {
         answers.tails.push(backup.read_store(&node).await?);
     }
-    let has_no_head = arguments.stores.is_empty() && answers.heads.is_empty();
+    let has_no_head = arguments.stores.is_empty() && answers.tree_heads.is_empty();
     let collected = backup.collect(answers, &rosters, &arguments.known)?;
     let has_lost_leaves = collected.lost.0 > 0;
     Ok(Advised::new(collected)
@@ -112,23 +110,29 @@ pub async fn collect(
         .and("next: redlatch recover draft BACKUP --reason TEXT --out DRAFT"))
 }
 
-/// Locks a backup in which findings will be stored. Returns the lock and the signed head.
+/// A backup that stays locked until `_lock` is dropped.
+pub(super) struct LockedBackup {
+    pub(super) _lock: File,
+    pub(super) tree_head: SignedHead,
+}
+
+/// Locks a backup in which findings will be stored.
 ///
 /// # Errors
 /// [`Failure`] if the path is not a backup, or if its folder is read-only.
-pub(super) fn lock_backup(path: &Path, reporter: &Reporter) -> Result<(File, SignedHead), Failure> {
+pub(super) fn lock_backup(path: &Path, reporter: &Reporter) -> Result<LockedBackup, Failure> {
     let lock = lock_saved(path, Lock::Write, reporter)?;
     let folder = TileFolder::new(path);
-    let head = signed_head(&folder)?;
+    let tree_head = signed_head(&folder)?;
     check_writable(&folder)?;
     // Refuse damaged findings before the long work.
-    EvaluatorFindings::read(&folder)?;
-    Ok((lock, head))
+    RecoveryFindings::read(&folder)?;
+    Ok(LockedBackup { _lock: lock, tree_head })
 }
 
 /// Refuses a backup that does not belong to the client's organism.
-pub(super) fn check_organism(backup: &Path, head: &SignedHead, client: &Client) -> Result<(), Failure> {
-    if client.genesis.organism_id() == head.checkpoint.origin.organism {
+pub(super) fn check_organism(backup: &Path, tree_head: &SignedHead, client: &Client) -> Result<(), Failure> {
+    if client.genesis.organism_id() == tree_head.checkpoint.origin.organism {
         return Ok(());
     }
     let text = format!("{} has the journal of another organism", backup.display());
@@ -155,8 +159,27 @@ pub(super) fn open_store(data: &Path, organism: OrganismId, reporter: &Reporter)
     Ok(node)
 }
 
-/// A backup whose leaves were decided again.
-pub(super) struct Backup {
+/// What earlier runs of `collect` have stored.
+struct EarlierRuns {
+    findings: RecoveryFindings,
+    /// The tail that those runs have chosen.
+    tail: SurvivorTail,
+}
+
+/// The usable part of a tail, and the state after it.
+struct ReplayedTail {
+    tail: SurvivorTail,
+    state: State,
+}
+
+/// The state after the kept leaves, and the findings about the lost leaves.
+pub(super) struct RecoveryBasis {
+    pub(super) state: State,
+    pub(super) findings: RecoveryFindings,
+}
+
+/// A backup whose leaves were replayed.
+pub(super) struct VerifiedBackup {
     folder: TileFolder,
     /// The journal's name, which includes the history in which the backup ends.
     origin: Origin,
@@ -164,20 +187,20 @@ pub(super) struct Backup {
     reporter: Reporter,
 }
 
-impl Backup {
-    /// Reads a backup and decides every leaf again.
+impl VerifiedBackup {
+    /// Reads a backup and replays every leaf.
     ///
     /// # Errors
     /// [`Failure`] if the folder has no backup, or if nodes and witnesses have not signed its leaves.
-    pub(super) fn read(path: &Path, reporter: &Reporter) -> Result<Backup, Failure> {
+    pub(super) fn read(path: &Path, reporter: &Reporter) -> Result<VerifiedBackup, Failure> {
         let folder = TileFolder::new(path);
-        let head = signed_head(&folder)?;
-        let replay = replay_under(&folder, &head, reporter)?;
-        Ok(Backup { folder, origin: head.checkpoint.origin, replay, reporter: reporter.clone() })
+        let tree_head = signed_head(&folder)?;
+        let replay = replay_under(&folder, &tree_head, reporter)?;
+        Ok(VerifiedBackup { folder, origin: tree_head.checkpoint.origin, replay, reporter: reporter.clone() })
     }
 
     /// Size and root of the backup.
-    pub(super) fn head(&self) -> JournalTreeHead {
+    pub(super) fn tree_head(&self) -> JournalTreeHead {
         self.replay.state().kept()
     }
 
@@ -186,9 +209,9 @@ impl Backup {
         self.origin.history
     }
 
-    /// The trust policies under which a signed head of `history` is accepted. There is one for each known roster: the
-    /// backup's roster, those in `rosters`, and those in the leaves of `tail`.
-    fn policies(&self, history: u64, rosters: &[Roster], tail: &Tail) -> Vec<Policy> {
+    /// The trust policies under which a signed tree head of `history` is accepted. There is one for each known roster:
+    /// the backup's roster, those in `rosters`, and those in the leaves of `tail`.
+    fn policies(&self, history: u64, rosters: &[Roster], tail: &SurvivorTail) -> Vec<Policy> {
         let mut origin = Origin { history, ..self.origin };
         for event in tail.events() {
             if let Event::RootActed { act, .. } = event {
@@ -208,20 +231,20 @@ impl Backup {
     ///
     /// # Errors
     /// [`Failure`] if the store cannot be read, or if it contradicts the backup.
-    pub(super) async fn read_store(&self, node: &StoppedNode) -> Result<Tail, Failure> {
+    pub(super) async fn read_store(&self, node: &StoppedNode) -> Result<SurvivorTail, Failure> {
         let data = node.data();
-        let backup = self.head();
+        let backup = self.tree_head();
         let size = node.size()?;
         // A node that is behind the backup needs the replay up to its own last leaf.
         let replay =
             if size < backup.size { replay(&self.folder, Some(size), &self.reporter)? } else { self.replay.clone() };
-        let mut tail = Tail::applied(node.leaves(backup.size)?);
+        let mut tail = SurvivorTail::applied(node.leaves(backup.size)?);
         if !node.has_log()? {
             // The node was restored, but has never run in the new history. So drop the leaves of that history.
-            tail.leave_history();
+            tail.drop_last_history();
         }
         let no_heads = BTreeMap::new();
-        let (_, replay) = tail.decide(replay, &no_heads)?;
+        let replay = tail.replay_onto(replay, &no_heads)?.replay;
         let state = replay.clone().finish();
         let state = state.map_err(|fault| contradiction(size, &fault.to_string()))?;
         let Some(log_end) = node.log_end(state).await? else {
@@ -230,10 +253,11 @@ impl Backup {
         // If the node is behind the backup, the first leaves from its log overlap with the backup.
         let overlap = usize::try_from(backup.size.saturating_sub(size)).unwrap_or(usize::MAX);
         let (backed_up, beyond_backup) = log_end.leaves.split_at(overlap.min(log_end.leaves.len()));
-        let backed_up = Tail { leaves: backed_up.to_vec(), ..Tail::default() };
-        let (_, replay) = backed_up.decide(replay, &no_heads)?;
+        let backed_up = SurvivorTail { leaves: backed_up.to_vec(), ..SurvivorTail::default() };
+        let replay = backed_up.replay_onto(replay, &no_heads)?.replay;
         if size < backup.size && replay.state().kept() != backup {
-            // The node's log does not lead to the backup's head: it ends earlier, or its entries were never committed.
+            // The node's log does not lead to the backup's tree head: it ends earlier, or its entries were never
+            // committed.
             self.reporter.notice(format!("{} has nothing that the backup lacks", data.display()));
             return Ok(tail);
         }
@@ -248,13 +272,13 @@ impl Backup {
         Ok(tail)
     }
 
-    /// The findings that earlier runs of `collect` have stored, and the tail that those runs have chosen. Both are
-    /// empty if there was no earlier run, or if its findings are about an older history than the backup's.
-    fn earlier(&self) -> Result<(EvaluatorFindings, Tail), Failure> {
+    /// The result is empty if there was no earlier run, or if its findings are about an older history than the backup.
+    fn earlier_runs(&self) -> Result<EarlierRuns, Failure> {
         let history = self.history();
-        let head = self.head();
-        let empty = || (EvaluatorFindings::new(history, head), Tail::default());
-        let Some(findings) = EvaluatorFindings::read(&self.folder)? else {
+        let tree_head = self.tree_head();
+        let empty =
+            || EarlierRuns { findings: RecoveryFindings::new(history, tree_head), tail: SurvivorTail::default() };
+        let Some(findings) = RecoveryFindings::read(&self.folder)? else {
             return Ok(empty());
         };
         if findings.history < history {
@@ -262,21 +286,21 @@ impl Backup {
                 .notice(format!("the earlier findings are about history {} and are replaced", findings.history));
             return Ok(empty());
         }
-        let leaves = self.folder.survivors(head.size)?;
-        let committed = findings.committed.saturating_sub(head.size);
-        let tail = Tail {
+        let leaves = self.folder.survivors(tree_head.size)?;
+        let committed = findings.committed.saturating_sub(tree_head.size);
+        let tail = SurvivorTail {
             committed: usize::try_from(committed).map_or(leaves.len(), |it| it.min(leaves.len())),
             log_end: findings.log_end.filter(|_| !leaves.is_empty()),
             leaves,
         };
-        Ok((findings, tail))
+        Ok(EarlierRuns { findings, tail })
     }
 
     /// Chooses, among `earlier` and `tails`, the tail that a newly elected Raft leader would have.
-    fn choose(&self, earlier: Tail, tails: Vec<Tail>) -> Result<Tail, Failure> {
+    fn best_tail(&self, earlier: SurvivorTail, tails: Vec<SurvivorTail>) -> Result<SurvivorTail, Failure> {
         tails.into_iter().try_fold(earlier, |tail, next| {
-            tail.or(next).map_err(|index| {
-                let position = self.head().size.saturating_add(index as u64);
+            tail.better_of(next).map_err(|index| {
+                let position = self.tree_head().size.saturating_add(index as u64);
                 contradiction(position, "another survivor has other bytes here")
             })
         })
@@ -285,24 +309,25 @@ impl Backup {
     /// Applies the earlier recoveries among `acts` that the tail does not have yet. Each one cuts the tail back to the
     /// leaves that the recovery kept, and appends the first leaves of its new history. Those first leaves follow from
     /// the act alone, so no survivor needs to have them.
-    fn with_recoveries(&self, mut tail: Tail, acts: &[Signed<RootAct>]) -> Result<Tail, Failure> {
+    fn with_recoveries(&self, mut tail: SurvivorTail, acts: &[Signed<RootAct>]) -> Result<SurvivorTail, Failure> {
         for act in acts {
             let recovery = act.record().recovery.as_ref();
             let last_history = tail.history().unwrap_or(self.history());
             let Some(recovery) = recovery.filter(|it| it.history > last_history) else {
                 continue;
             };
-            let kept_count = recovery.kept.size.saturating_sub(self.head().size);
+            let kept_count = recovery.kept.size.saturating_sub(self.tree_head().size);
             let mut leaves = tail.leaves;
             leaves.truncate(usize::try_from(kept_count).unwrap_or(usize::MAX));
-            let (kept, mut state) = self.decide(Tail::applied(leaves), &BTreeMap::new())?;
+            let ReplayedTail { tail: kept, mut state } =
+                self.replay_tail(SurvivorTail::applied(leaves), &BTreeMap::new())?;
             let begun = state.begin_history(act).map_err(|refusal| {
                 let number = act.record().number;
                 let history = recovery.history;
                 let text = format!("act {number} does not begin history {history} here: {refusal}");
                 Failure::new(ExitCode::Refused, text).hint("use the whole folder with which the nodes were restored")
             })?;
-            tail = Tail::applied([kept.leaves, begun.leaves].concat());
+            tail = SurvivorTail::applied([kept.leaves, begun.leaves].concat());
         }
         Ok(tail)
     }
@@ -312,22 +337,28 @@ impl Backup {
     ///
     /// # Errors
     /// [`Failure`] if two parties contradict each other, or if a file of `known` cannot be used.
-    pub(super) fn collect(&self, answers: Answers, rosters: &[Roster], known: &Known) -> Result<RecoveryInventory, Failure> {
-        let (mut findings, earlier_tail) = self.earlier()?;
+    pub(super) fn collect(
+        &self,
+        answers: SurvivorAnswers,
+        rosters: &[Roster],
+        known: &KnownFacts,
+    ) -> Result<RecoveryInventory, Failure> {
+        let EarlierRuns { mut findings, tail: earlier_tail } = self.earlier_runs()?;
         known.add_acts(&mut findings)?;
-        let tail = self.choose(earlier_tail, answers.tails)?;
+        let tail = self.best_tail(earlier_tail, answers.tails)?;
         let tail = self.with_recoveries(tail, &findings.signed_acts())?;
         findings.enter_history(tail.history().unwrap_or(self.history()));
-        let backup = self.head();
+        let backup = self.tree_head();
         let policies = self.policies(findings.history, rosters, &tail);
         let receipts = known.read_receipts(&policies)?;
-        let receipt_heads = receipts.iter().map(|(_, it)| JournalTreeHead { size: it.size, root: it.root });
-        let heads = answers.heads.iter().filter_map(|head| accepted(head, &policies));
-        // Use the earlier run's `last_seen` only if that run found lost leaves. Otherwise it is not a signed head, but
-        // only the end of the leaves that the run kept.
+        let receipt_heads =
+            receipts.iter().map(|leaf| JournalTreeHead { size: leaf.receipt.size, root: leaf.receipt.root });
+        let tree_heads = answers.tree_heads.iter().filter_map(|tree_head| verified_tree_head(tree_head, &policies));
+        // Use the earlier run's `last_seen` only if that run found lost leaves. Otherwise it is not a signed tree head,
+        // but only the end of the leaves that the run kept.
         let earlier_head = (findings.lost() > 0).then_some(findings.last_seen);
-        let heads = by_size(heads.chain(receipt_heads).chain(earlier_head).chain([backup]))?;
-        let (tail, state) = self.decide(tail, &heads)?;
+        let tree_heads = roots_by_size(tree_heads.chain(receipt_heads).chain(earlier_head).chain([backup]))?;
+        let ReplayedTail { tail, state } = self.replay_tail(tail, &tree_heads)?;
         for event in tail.events() {
             if let Event::RootActed { envelope: act, .. } = event {
                 findings.add_act(act);
@@ -336,13 +367,13 @@ impl Backup {
         let governance = self.replay.state().authority.governance.as_ref();
         findings.forget_acts(governance.map_or(0, |it| it.root_acts));
         let kept = state.kept();
-        let longest_head = heads.last_key_value().map(|(size, root)| JournalTreeHead { size: *size, root: *root });
+        let longest_head = tree_heads.last_key_value().map(|(size, root)| JournalTreeHead { size: *size, root: *root });
         findings.kept = kept;
         findings.last_seen = longest_head.filter(|it| it.size > kept.size).unwrap_or(kept);
-        let highest = state.highest_number().max(answers.highest);
-        findings.highest = findings.highest.max(highest);
-        if let Some((sentinel, end)) = answers.outbox {
-            findings.add_outbox(sentinel, end);
+        let highest_counter = state.highest_number().max(answers.highest_counter);
+        findings.highest_counter = findings.highest_counter.max(highest_counter);
+        if let Some(outbox) = answers.outbox {
+            findings.add_outbox(outbox.sentinel, outbox.end);
         }
         findings.committed = backup.size.saturating_add(tail.committed as u64);
         findings.log_end = tail.log_end;
@@ -368,17 +399,16 @@ impl Backup {
         })
     }
 
-    /// Decides the tail's leaves again, and returns the usable part of the tail with the state after it. Leaves from
-    /// the end of a log are dropped if they turn out never to have been committed. `heads` maps the size of each signed
-    /// head to its root.
-    fn decide(&self, mut tail: Tail, heads: &BTreeMap<u64, Digest>) -> Result<(Tail, State), Failure> {
+    /// Replays the tail's leaves. Leaves from the end of a log are dropped if they turn out never to have been
+    /// committed. `tree_heads` maps each signed size to its root.
+    fn replay_tail(&self, mut tail: SurvivorTail, tree_heads: &BTreeMap<u64, Digest>) -> Result<ReplayedTail, Failure> {
         loop {
-            let (usable, replay) = tail.decide(self.replay.clone(), heads)?;
+            let TailProgress { usable, replay } = tail.replay_onto(self.replay.clone(), tree_heads)?;
             if usable == tail.leaves.len() {
                 let position = replay.state().kept().size;
                 let state = replay.finish();
                 let state = state.map_err(|fault| contradiction(position, &fault.to_string()))?;
-                return Ok((tail, state));
+                return Ok(ReplayedTail { tail, state });
             }
             // The replay may have gone past the usable leaves, so cut the tail and replay it again.
             tail.leaves.truncate(usable);
@@ -386,21 +416,21 @@ impl Backup {
         }
     }
 
-    /// Returns the state after the kept leaves, and the findings about the lost leaves.
+    /// Replays the stored tail, and reads the stored findings.
     ///
     /// # Errors
     /// [`Failure`] if nothing was collected for this backup, or if the backup has changed since.
-    pub(super) fn into_kept(self) -> Result<(State, EvaluatorFindings), Failure> {
+    pub(super) fn into_basis(self) -> Result<RecoveryBasis, Failure> {
         let again = |text: &str| collect_again(&self.folder, text);
-        let findings = collected(&self.folder)?;
-        let size = self.head().size;
+        let findings = stored_findings(&self.folder)?;
+        let size = self.tree_head().size;
         let leaves = self.folder.survivors(size)?;
         if findings.kept.size != size.saturating_add(leaves.len() as u64) {
             return Err(again("the backup has changed since the survivors were asked"));
         }
-        let (_, state) = self.decide(Tail::applied(leaves), &BTreeMap::new())?;
+        let state = self.replay_tail(SurvivorTail::applied(leaves), &BTreeMap::new())?.state;
         if state.kept() == findings.kept {
-            Ok((state, findings))
+            Ok(RecoveryBasis { state, findings })
         } else {
             Err(again("the findings belong to other leaves"))
         }
@@ -411,8 +441,8 @@ impl Backup {
 ///
 /// # Errors
 /// [`Failure`] if nothing was collected for it.
-pub(super) fn collected(folder: &TileFolder) -> Result<EvaluatorFindings, Failure> {
-    let findings = EvaluatorFindings::read(folder)?;
+pub(super) fn stored_findings(folder: &TileFolder) -> Result<RecoveryFindings, Failure> {
+    let findings = RecoveryFindings::read(folder)?;
     let why = "the survivors were not asked yet for leaves that the backup lacks";
     findings.ok_or_else(|| collect_again(folder, why))
 }
@@ -422,19 +452,19 @@ fn collect_again(folder: &TileFolder, why: &str) -> Failure {
     Failure::new(ExitCode::Usage, format!("{path}: {why}")).hint(format!("run redlatch recover collect {path}"))
 }
 
-/// Size and root of a head, if one of the policies accepts its signatures.
-fn accepted(head: &Note, policies: &[Policy]) -> Option<JournalTreeHead> {
-    let mut accepted = policies.iter().filter_map(|policy| policy.accept(head, RequiredSigners::Nodes).ok());
-    accepted.next().map(|it| JournalTreeHead { size: it.checkpoint.size, root: it.checkpoint.root })
+/// Size and root of a tree head, if one of the policies accepts its signatures.
+fn verified_tree_head(tree_head: &Note, policies: &[Policy]) -> Option<JournalTreeHead> {
+    let mut accepted = policies.iter().filter_map(|policy| policy.accept(tree_head, RequiredSigners::Nodes).ok());
+    accepted.next().map(|verified| JournalTreeHead { size: verified.checkpoint.size, root: verified.checkpoint.root })
 }
 
-/// Maps the size of each signed head to its root. Fails if two heads of the same size have different roots.
-fn by_size(heads: impl Iterator<Item = JournalTreeHead>) -> Result<BTreeMap<u64, Digest>, Failure> {
+/// Maps the size of each signed tree head to its root. Fails if two tree heads of the same size have different roots.
+fn roots_by_size(tree_heads: impl Iterator<Item = JournalTreeHead>) -> Result<BTreeMap<u64, Digest>, Failure> {
     let mut roots = BTreeMap::new();
-    for head in heads {
-        let earlier_root = roots.insert(head.size, head.root);
-        if earlier_root.is_some_and(|root| root != head.root) {
-            let last = head.size.saturating_sub(1);
+    for tree_head in tree_heads {
+        let earlier_root = roots.insert(tree_head.size, tree_head.root);
+        if earlier_root.is_some_and(|root| root != tree_head.root) {
+            let last = tree_head.size.saturating_sub(1);
             return Err(contradiction(last, "two signed heads contradict each other"));
         }
     }

@@ -13,12 +13,12 @@ use redlatch_tiles::TileFolder;
 use redlatch_types::records::RootAct;
 use redlatch_types::{Envelope, Signed};
 
-use super::collect::{Backup, check_organism, lock_backup, open_store};
+use super::collect::{LockedBackup, RecoveryBasis, VerifiedBackup, check_organism, lock_backup, open_store};
 use super::draft::{check, draft};
-use super::known::Known;
-use super::survivors::Answers;
+use super::known::KnownFacts;
+use super::survivors::SurvivorAnswers;
 use crate::dev;
-use crate::root::draft::Changes;
+use crate::root::draft::ActChanges;
 
 /// How long verifiers and sentinel may take to start.
 const START_TIMEOUT: Duration = Duration::from_secs(20);
@@ -36,17 +36,17 @@ pub(crate) async fn sign_act(
     reporter: &Reporter,
     confirm: impl FnOnce() -> Result<(), Failure>,
 ) -> Result<Signed<RootAct>, Failure> {
-    let (_lock, head) = lock_backup(backup, reporter)?;
+    let LockedBackup { _lock, tree_head } = lock_backup(backup, reporter)?;
     let client = Common::of_folder(folder).client("operator")?;
     let client = client.with_reporter(reporter.clone());
-    check_organism(backup, &head, &client)?;
+    check_organism(backup, &tree_head, &client)?;
     let root = keys::load_key(&folder.join("authority").join("root.key"))?;
     confirm()?;
     let backup_folder = TileFolder::new(backup);
-    let backup = Backup::read(backup, reporter)?;
-    let mut answers = Answers::default();
+    let backup = VerifiedBackup::read(backup, reporter)?;
+    let mut answers = SurvivorAnswers::default();
     for (name, node) in nodes {
-        match open_store(&node.data, head.checkpoint.origin.organism, reporter) {
+        match open_store(&node.data, tree_head.checkpoint.origin.organism, reporter) {
             Ok(store) => answers.tails.push(backup.read_store(&store).await?),
             // The node has lost its disk.
             Err(failure) if failure.code == ExitCode::Usage => {
@@ -65,13 +65,13 @@ pub(crate) async fn sign_act(
     answers.ask_parties(&client, START_TIMEOUT).await;
     dev::stop(&mut parties).await;
     let rosters = [client.rosters().roster().clone()];
-    let collected = backup.collect(answers, &rosters, &Known::default())?;
+    let collected = backup.collect(answers, &rosters, &KnownFacts::default())?;
     if collected.lost.0 > 0 {
         reporter.notice(format!("{} leaves are lost", collected.lost));
         reporter.notice(super::collect::REFUSALS_MAY_BE_LOST);
     }
-    let (state, mut findings) = backup.into_kept()?;
-    let changes = Changes::with_reason("restored from a backup");
+    let RecoveryBasis { state, mut findings } = backup.into_basis()?;
+    let changes = ActChanges::with_reason("restored from a backup");
     // The act replaces no node, and its history gets the next number.
     let draft = draft(&state, &findings, &changes, &[], None)?;
     check(state, &draft)?;

@@ -1,10 +1,7 @@
-//! `redlatch recover draft`: drafts the act of the root that begins a new history after a backup.
+//! `redlatch recover draft`: drafts the act of the root that begins a new history after the kept leaves.
 //!
-//! The new history continues after the *kept leaves*, which `recover collect` has gathered. The *findings* say what is
-//! known about the lost leaves after them. A *lost act* is an act of the root whose leaf is among those lost leaves.
-//!
-//! The new act keeps the last rules and parties, including the changes of lost acts. It can also replace nodes whose
-//! keys are lost, and make the changes of `redlatch root draft`. A *successor* is a new party that replaces a lost one.
+//! The new act keeps the last rules and parties, including the changes of acts whose leaves are lost. It can also
+//! replace nodes whose keys are lost, and make the changes of `redlatch root draft`.
 
 use std::path::{Path, PathBuf};
 
@@ -22,15 +19,17 @@ use redlatch_journal::authority::Governance;
 use redlatch_model::view;
 use redlatch_tiles::TileFolder;
 use redlatch_types::limits::{EVIDENCE_LEVEL, REPLACEMENT_LEVEL, SERVICE_BUILDS_LEVEL, VOTERS_MIN};
-use redlatch_types::records::{RootAllowance, ClientIdentity, ReplacedPersons, RootAct, Roster, RosterNode, NodeSeat};
-use redlatch_types::{Digest, Envelope, OutboxEpoch, PublicKey, RosterEpoch, SignatureScope, Signed, SigningKey, SubjectId};
+use redlatch_types::records::{ClientIdentity, NodeSeat, ReplacedPersons, RootAct, RootAllowance, Roster, RosterNode};
+use redlatch_types::{
+    Digest, Envelope, OutboxEpoch, PublicKey, RosterEpoch, SignatureScope, Signed, SigningKey, SubjectId,
+};
 
-use super::collect::{Backup, check_organism, collected};
-use super::findings::EvaluatorFindings;
+use super::collect::{RecoveryBasis, VerifiedBackup, check_organism, stored_findings};
+use super::findings::RecoveryFindings;
 use super::history::{earlier_acts, governance, last_number, no_genesis, recovery};
 use crate::Advised;
 use crate::node::record;
-use crate::root::draft::{Changes, Draft};
+use crate::root::draft::{ActChanges, ActDraft};
 use crate::root::replace::Successors;
 use crate::root::{Replacements, SIGN_NEXT, create_once, drafted};
 
@@ -57,7 +56,7 @@ pub struct DraftRecovery {
     pub history: Option<u64>,
     /// What else the act changes.
     #[command(flatten)]
-    pub changes: Changes,
+    pub changes: ActChanges,
     /// The lost parties that the act replaces.
     #[command(flatten)]
     pub replacements: Replacements,
@@ -92,9 +91,9 @@ pub fn draft_act(
     let replacements = &arguments.replacements;
     let operator = (!replacements.enrolments.is_empty()).then(operator).transpose()?;
     let out = reporter.destination(&arguments.out)?;
-    // Check every input first, because deciding the leaves again takes long.
+    // Check every input first, because the replay takes long.
     let _lock = lock_saved(&arguments.folder, Lock::Read, reporter)?;
-    collected(&TileFolder::new(&arguments.folder))?;
+    stored_findings(&TileFolder::new(&arguments.folder))?;
     // With successors, a repeat may find its own draft. `create_once` accepts that below.
     if operator.is_none() && out.file().is_some_and(std::path::Path::exists) {
         let path = arguments.out.clone();
@@ -104,13 +103,13 @@ pub fn draft_act(
     for node in &arguments.nodes {
         replaced.push((node.name.as_str(), record::read(&node.record)?));
     }
-    let successors = operator.as_ref().map(|it| read_successors(it, replacements, &arguments.folder));
+    let successors = operator.as_ref().map(|client| read_successors(client, replacements, &arguments.folder));
     let mut successors = successors.transpose()?.unwrap_or_default();
-    let (state, findings) = Backup::read(&arguments.folder, reporter)?.into_kept()?;
+    let RecoveryBasis { state, findings } = VerifiedBackup::read(&arguments.folder, reporter)?.into_basis()?;
     findings.acts.iter().for_each(|it| successors.learn_act(it));
     let mut draft = draft_with(&state, &findings, &arguments.changes, &replaced, arguments.history, &successors)?;
     let rules = InForce::read(&view::in_force(&state.authority).ok_or_else(no_genesis)?)?;
-    draft.setup = operator.map(|it| successors.setup(&it, &rules, &draft.act.roster)).transpose()?;
+    draft.setup = operator.map(|client| successors.setup(&client, &rules, &draft.act.roster)).transpose()?;
     check(state, &draft)?;
     create_once(&out, draft.text().as_bytes())?;
     let mut must_replace = missing_verifiers(&draft.act.roster, &findings, &successors);
@@ -118,8 +117,8 @@ pub fn draft_act(
     if successors.growth.is_some() && draft.act.kernel.allows(RootAllowance::ServedPasskeys) {
         advice.push(SERVED_PASSKEYS_STAY.to_owned());
     }
-    advice.extend(successors.refused_builds(&draft.act));
-    let cut_off = successors.cut_off(&draft.act.roster);
+    advice.extend(successors.refused_build_warnings(&draft.act));
+    let cut_off = successors.parties_cut_off(&draft.act.roster);
     if !cut_off.is_empty() {
         advice.push(format!("warning: this act replaces every node, so it must also replace {}", cut_off.join(", ")));
         must_replace = cut_off;
@@ -151,10 +150,10 @@ fn read_successors(operator: &Client, request: &Replacements, backup: &Path) -> 
 }
 
 /// The verifiers that did not answer `recover collect`, and that the act does not replace.
-fn missing_verifiers(roster: &Roster, findings: &EvaluatorFindings, successors: &Successors) -> Vec<String> {
+fn missing_verifiers(roster: &Roster, findings: &RecoveryFindings, successors: &Successors) -> Vec<String> {
     let names = roster.verifiers.iter().map(|it| it.verifier_id.to_string());
-    let kept = names.filter(|name| successors.parties.iter().all(|it| it.name != *name));
-    kept.filter(|name| findings.silent.contains(name)).map(|name| format!("verifier/{name}")).collect()
+    let staying = names.filter(|name| successors.parties.iter().all(|it| it.name != *name));
+    staying.filter(|name| findings.silent.contains(name)).map(|name| format!("verifier/{name}")).collect()
 }
 
 fn verifiers_advice(missing: &[String], feature_level: u64) -> Option<String> {
@@ -179,89 +178,89 @@ fn verifiers_advice(missing: &[String], feature_level: u64) -> Option<String> {
 /// unknown.
 pub(super) fn draft(
     state: &State,
-    findings: &EvaluatorFindings,
-    changes: &Changes,
+    findings: &RecoveryFindings,
+    changes: &ActChanges,
     nodes: &[(&str, RosterNode)],
     history: Option<u64>,
-) -> Result<Draft, Failure> {
+) -> Result<ActDraft, Failure> {
     draft_with(state, findings, changes, nodes, history, &Successors::default())
 }
 
-/// Like `draft`, but also gives the `successors` their seats. In this function and its helpers, `kept` is the
-/// governance after the kept leaves.
+/// Like `draft`, but also gives the `successors` their seats.
 fn draft_with(
     state: &State,
-    findings: &EvaluatorFindings,
-    changes: &Changes,
+    findings: &RecoveryFindings,
+    changes: &ActChanges,
     nodes: &[(&str, RosterNode)],
     history: Option<u64>,
     successors: &Successors,
-) -> Result<Draft, Failure> {
-    let kept = governance(state)?;
+) -> Result<ActDraft, Failure> {
+    let kept_governance = governance(state)?;
     let acts = earlier_acts(state, findings)?;
     let answer = view::in_force(&state.authority).ok_or_else(no_genesis)?;
     let mut in_force = InForce::read(&answer)?;
     let mut persons = None;
-    let lost_acts = acts.iter().map(Signed::record).filter(|act| act.number > kept.root_acts);
+    let lost_acts = acts.iter().map(Signed::record).filter(|act| act.number > kept_governance.root_acts);
     for act in lost_acts {
         in_force.kernel = act.kernel.clone();
         in_force.roster = act.roster.clone();
-        persons = merged(persons, act.persons.clone());
+        persons = merge_persons(persons, act.persons.clone());
     }
-    let persons = persons.map(|it| with_later_changes(it, kept, findings));
+    let persons = persons.map(|persons| with_later_changes(persons, kept_governance, findings));
     let persons = persons.transpose()?;
-    recover_roster(&mut in_force.roster, kept, findings, nodes)?;
+    recover_roster(&mut in_force.roster, kept_governance, findings, nodes)?;
     let sentinel_before = in_force.roster.sentinel.key;
-    let last = last_number(kept, findings)?;
+    let last = last_number(kept_governance, findings)?;
     // The lost journal never reached the number `last`. So the new act and its roster come after every act and roster
     // that any party may know.
     in_force.root_acts = last;
     in_force.roster.roster_epoch = RosterEpoch(last);
-    let mut act = changes.for_recovery(&in_force, state.authority.clock.state_time)?;
-    act.persons = merged(persons, act.persons);
+    let mut act = changes.base_act(&in_force, state.authority.clock.state_time)?;
+    act.persons = merge_persons(persons, act.persons);
     if let Some(persons) = &mut act.persons {
         let revoked = &findings.revoked_keys;
         persons.human_keys.retain(|key| !revoked.contains(&key.id()));
     }
-    successors.seat(&mut act, &kept.roster, findings.kept, kept.feature_level)?;
+    successors.put_into_roster(&mut act, &kept_governance.roster, findings.kept, kept_governance.feature_level)?;
     let sentinel_after = act.roster.sentinel.key;
     // If this act keeps the sentinel, a lost act may have replaced it. The old sentinel is then that of the kept
     // leaves.
-    let old_sentinel = if sentinel_after == sentinel_before { kept.roster.sentinel.key } else { sentinel_before };
-    act.old_outbox_root = (sentinel_after != kept.roster.sentinel.key).then(|| {
-        let (_, root) = outbox(state, kept, findings, &old_sentinel);
+    let old_sentinel =
+        if sentinel_after == sentinel_before { kept_governance.roster.sentinel.key } else { sentinel_before };
+    act.old_outbox_root = (sentinel_after != kept_governance.roster.sentinel.key).then(|| {
+        let (_, root) = outbox_end(state, kept_governance, findings, &old_sentinel);
         root
     });
-    let mut recovery = recovery(kept, findings, &acts, last);
+    let mut recovery = recovery(kept_governance, findings, &acts, last);
     recovery.history = history.unwrap_or(recovery.history);
-    (recovery.outbox_epoch, recovery.outbox_root) = outbox(state, kept, findings, &sentinel_after);
+    (recovery.outbox_epoch, recovery.outbox_root) = outbox_end(state, kept_governance, findings, &sentinel_after);
     act.recovery = Some(recovery);
     if successors.growth.is_some() {
         act.grow();
     }
     let scope = SignatureScope { organism_epoch: last, ..kept.scope() };
-    Ok(Draft { scope, act, setup: None })
+    Ok(ActDraft { scope, act, setup: None })
 }
 
 /// Updates `roster` from the newest roster in the findings, and replaces the lost `nodes`.
 fn recover_roster(
     roster: &mut Roster,
-    kept: &Governance,
-    findings: &EvaluatorFindings,
+    kept_governance: &Governance,
+    findings: &RecoveryFindings,
     nodes: &[(&str, RosterNode)],
 ) -> Result<(), Failure> {
     // The leaf that removed a node or a verifier may be lost, but the removed party's keys must not return.
     let last_roster = findings.roster.as_ref();
-    let is_later = |it: &&Roster| it.roster_epoch > roster.roster_epoch;
+    let is_later = |last: &&Roster| last.roster_epoch > roster.roster_epoch;
     if let Some(last) = last_roster.filter(is_later) {
         roster.nodes.clone_from(&last.nodes);
         roster.verifiers.clone_from(&last.verifiers);
         roster.builds.clone_from(&last.builds);
     }
     // The leaf that raised the feature level may be lost too. Drop the lists of builds that the kept level cannot have.
-    if kept.feature_level < EVIDENCE_LEVEL {
+    if kept_governance.feature_level < EVIDENCE_LEVEL {
         roster.builds = Default::default();
-    } else if kept.feature_level < SERVICE_BUILDS_LEVEL {
+    } else if kept_governance.feature_level < SERVICE_BUILDS_LEVEL {
         roster.builds.services.clear();
     }
     for (name, node) in nodes {
@@ -273,15 +272,15 @@ fn recover_roster(
 
 /// The number of the last known entry in this sentinel's outbox, and the outbox root after that entry. Both are zero if
 /// neither the kept leaves nor the findings know an entry.
-fn outbox(
+fn outbox_end(
     state: &State,
-    kept: &Governance,
-    findings: &EvaluatorFindings,
+    kept_governance: &Governance,
+    findings: &RecoveryFindings,
     sentinel: &PublicKey,
 ) -> (OutboxEpoch, Digest) {
     let journal = &state.authority.outbox;
     let latched = (journal.number, journal.root.unwrap_or(Digest::ZERO));
-    let latched = (kept.roster.sentinel.key == *sentinel).then_some(latched);
+    let latched = (kept_governance.roster.sentinel.key == *sentinel).then_some(latched);
     let last = latched.max(findings.outboxes.get(sentinel).copied());
     last.unwrap_or((OutboxEpoch(0), Digest::ZERO))
 }
@@ -293,23 +292,25 @@ fn outbox(
 /// [`Failure`] if it is unknown which key of a person is the last one.
 fn with_later_changes(
     mut persons: ReplacedPersons,
-    kept: &Governance,
-    findings: &EvaluatorFindings,
+    kept_governance: &Governance,
+    findings: &RecoveryFindings,
 ) -> Result<ReplacedPersons, Failure> {
     let is_revoked = |name: &SubjectId| {
         let mut changed = findings.subjects.iter();
-        changed.any(|it| it.subject_id == *name && it.revoked_at.is_some())
+        changed.any(|subject| subject.subject_id == *name && subject.revoked_at.is_some())
     };
     persons.subjects.retain(|it| !is_revoked(&it.subject_id));
     persons.human_keys.retain(|it| !is_revoked(&it.subject_id));
     for person in &mut persons.subjects {
-        if let Some(later) = later_record(person, kept, findings)? {
+        if let Some(later) = later_record(person, kept_governance, findings)? {
             *person = later.clone();
         }
     }
     // Leave out a person who is enrolled in the kept leaves, and whose record is in the findings. The recovery itself
     // applies that record.
-    let is_repeated = |it: &ClientIdentity| kept.enrolled(&it.subject_id).is_some() && findings.subjects.contains(it);
+    let is_repeated = |subject: &ClientIdentity| {
+        kept_governance.enrolled(&subject.subject_id).is_some() && findings.subjects.contains(subject)
+    };
     persons.subjects.retain(|it| !is_repeated(it));
     Ok(persons)
 }
@@ -325,8 +326,8 @@ fn with_later_changes(
 /// [`Failure`] if it is unknown which of two keys is the last one.
 fn later_record<'a>(
     person: &ClientIdentity,
-    kept: &Governance,
-    findings: &'a EvaluatorFindings,
+    kept_governance: &Governance,
+    findings: &'a RecoveryFindings,
 ) -> Result<Option<&'a ClientIdentity>, Failure> {
     let name = &person.subject_id;
     let mut changed = findings.subjects.iter();
@@ -335,7 +336,7 @@ fn later_record<'a>(
     };
     // The lost act is later than all kept leaves. So it is also later than a change that those leaves have or
     // supersede.
-    let is_in_kept_leaves = kept
+    let is_in_kept_leaves = kept_governance
         .subjects
         .get(name)
         .is_some_and(|known| known.created_at > changed.created_at || known.public_key == changed.public_key);
@@ -361,12 +362,12 @@ fn later_record<'a>(
 
 /// Combines the persons that two acts name. Only the later act's approval keys remain, because such an act revokes all
 /// earlier keys. A subject of the earlier act remains unless the later act names it too.
-fn merged(earlier: Option<ReplacedPersons>, later: Option<ReplacedPersons>) -> Option<ReplacedPersons> {
+fn merge_persons(earlier: Option<ReplacedPersons>, later: Option<ReplacedPersons>) -> Option<ReplacedPersons> {
     match (earlier, later) {
         (Some(earlier), Some(mut later)) => {
-            let is_only_in_earlier = |it: &ClientIdentity| {
+            let is_only_in_earlier = |candidate: &ClientIdentity| {
                 let mut subjects = later.subjects.iter();
-                subjects.all(|subject| subject.subject_id != it.subject_id)
+                subjects.all(|subject| subject.subject_id != candidate.subject_id)
             };
             let subjects: Vec<_> = earlier.subjects.into_iter().filter(is_only_in_earlier).collect();
             later.subjects.extend(subjects);
@@ -384,7 +385,7 @@ fn replace_node(roster: &mut Roster, name: &str, node: &RosterNode) -> Result<()
     };
     let replaced = roster.nodes.remove(position);
     let mut others = roster.nodes.iter();
-    if others.any(|it| it.node_id == node.node_id || it.name == node.name) {
+    if others.any(|other| other.node_id == node.node_id || other.name == node.name) {
         let text = format!("another node is named {} or has its number", node.name);
         return Err(Failure::usage(text).hint("give the new node a name and a number that no node has"));
     }
@@ -414,14 +415,14 @@ fn restore_votes(roster: &mut Roster) {
 ///
 /// # Errors
 /// [`Failure`] with the reason for which the nodes would refuse it.
-pub(super) fn check(mut state: State, draft: &Draft) -> Result<(), Failure> {
+pub(super) fn check(mut state: State, draft: &ActDraft) -> Result<(), Failure> {
     let key = SigningKey::from_seed(random().0);
     let mut act = draft.act.clone();
-    if let (Some(kept), Some(recovery)) = (&mut state.authority.governance, &mut act.recovery) {
-        kept.kernel.pinned_external_root_key = key.public_key();
-        act.previous_kernel_digest = kept.kernel.digest();
+    if let (Some(kept_governance), Some(recovery)) = (&mut state.authority.governance, &mut act.recovery) {
+        kept_governance.kernel.pinned_external_root_key = key.public_key();
+        act.previous_kernel_digest = kept_governance.kernel.digest();
         recovery.earlier_acts.clear();
-        recovery.root_acts = kept.root_acts;
+        recovery.root_acts = kept_governance.root_acts;
     }
     let signed = Envelope::sign(draft.scope, &key, &act).open::<RootAct>();
     let signed = signed.map_err(|why| Failure::new(ExitCode::Error, why.to_string()))?;
@@ -446,7 +447,7 @@ mod tests {
     use redlatch_terminal::screen;
 
     /// The state of a new organism in `folder`, the key of its root, and findings without a loss.
-    fn new_organism(folder: &Path) -> (State, SigningKey, EvaluatorFindings) {
+    fn new_organism(folder: &Path) -> (State, SigningKey, RecoveryFindings) {
         let organism = folder.join("organism");
         init::make_for_tests(&organism);
         let genesis = setup::read_genesis(&organism.join("genesis.cbor")).expect("signed");
@@ -454,12 +455,12 @@ mod tests {
         let mut state = State::new();
         state.apply(EntryId::default(), &[command]);
         let root = keys::load_key(&organism.join("authority/root.key")).expect("a key");
-        let mut findings = EvaluatorFindings::new(0, state.kept());
-        findings.highest = state.highest_number();
+        let mut findings = RecoveryFindings::new(0, state.kept());
+        findings.highest_counter = state.highest_number();
         (state, root, findings)
     }
 
-    fn begin(state: &State, draft: &Draft, root: &SigningKey) -> Governance {
+    fn begin(state: &State, draft: &ActDraft, root: &SigningKey) -> Governance {
         let mut state = state.clone();
         check(state.clone(), draft).expect("sound");
         let signed = Envelope::sign(draft.scope, root, &draft.act);
@@ -480,14 +481,14 @@ mod tests {
         let command = RawCommand::Bootstrap(Envelope::sign(genesis.scope(), &root, &genesis)).to_canonical();
         let mut state = State::new();
         state.apply(EntryId::default(), &[command]);
-        let mut findings = EvaluatorFindings::new(0, state.kept());
-        findings.highest = state.highest_number();
+        let mut findings = RecoveryFindings::new(0, state.kept());
+        findings.highest_counter = state.highest_number();
         let moving = samples::plan().parties.into_iter();
         let moving = moving.filter(|it| ["n2", "n3", "v2", "v3", "actuator"].contains(&it.name.as_str()));
         let moved = moving.zip(20..).map(|(it, number)| samples::party(number, it.role, &it.name));
         let mut successors = Successors::of(moved.collect()).expect("five parties");
         successors.growth = "a".parse().ok();
-        let draft = draft_with(&state, &findings, &Changes::with_reason("growth"), &[], None, &successors);
+        let draft = draft_with(&state, &findings, &ActChanges::with_reason("growth"), &[], None, &successors);
         let after = begin(&state, &draft.expect("sound"), &root);
         assert_eq!(after.kernel.grown_at(), Some(findings.kept.size));
     }
@@ -498,7 +499,7 @@ mod tests {
         let (state, root, mut findings) = new_organism(folder.path());
         findings.last_seen.size += 7;
         findings.add_subject(ClientIdentity { revoked_at: Some(1), ..subject(&state, "agent") });
-        let changes = Changes::with_reason("n2 and n3 burnt");
+        let changes = ActChanges::with_reason("n2 and n3 burnt");
         let draft = draft(&state, &findings, &changes, &[], None).expect("sound");
         let after = begin(&state, &draft, &root);
         assert_eq!((after.history, after.root_acts), (1, 1_000_001));
@@ -524,11 +525,11 @@ mod tests {
         let governance = governance(&state).expect("a genesis");
         let rules = view::in_force(&state.authority).expect("a genesis");
         let rules = InForce::read(&rules).expect("the rules");
-        let lost = Changes::with_reason("a new root").for_recovery(&rules, 0);
+        let lost = ActChanges::with_reason("a new root").base_act(&rules, 0);
         let mut lost = lost.expect("an act");
         lost.kernel.pinned_external_root_key = new_root.public_key();
         findings.add_act(Envelope::sign(governance.scope(), &root, &lost));
-        let changes = Changes::with_reason("the nodes burnt");
+        let changes = ActChanges::with_reason("the nodes burnt");
         let draft = draft(&state, &findings, &changes, &[], Some(4)).expect("sound");
         let after = begin(&state, &draft, &new_root);
         assert_eq!(after.history, 4);
@@ -548,8 +549,8 @@ mod tests {
         let current = subject(&state, "agent");
         let with_key =
             |key, created_at| ClientIdentity { public_key: PublicKey([key; 32]), created_at, ..current.clone() };
-        let repeated = |findings: &EvaluatorFindings| {
-            let changes = Changes::with_reason("the nodes burnt");
+        let repeated = |findings: &RecoveryFindings| {
+            let changes = ActChanges::with_reason("the nodes burnt");
             let draft = draft(&state, findings, &changes, &[], None).expect("sound");
             draft.act.recovery.expect("a recovery").subjects
         };
@@ -575,7 +576,7 @@ mod tests {
         };
         let stored = governance.human_keys.values().next().expect("a key");
         let approval_key = |name: &str| EnrolledKey { subject_id: name.parse().expect("a name"), ..stored.key.clone() };
-        let lost = Changes::with_reason("new persons").for_recovery(&rules, 0);
+        let lost = ActChanges::with_reason("new persons").base_act(&rules, 0);
         let mut lost = lost.expect("an act");
         lost.persons = Some(ReplacedPersons {
             subjects: vec![person("stays", 1, 10), person("leaves", 2, 10), person("rotates", 3, 10)],
@@ -584,8 +585,8 @@ mod tests {
         findings.add_act(Envelope::sign(governance.scope(), &root, &lost));
         findings.add_subject(ClientIdentity { revoked_at: Some(20), ..person("leaves", 2, 10) });
         findings.add_subject(person("rotates", 4, 20));
-        let changes = Changes::with_reason("the nodes burnt");
-        let drafted = |findings: &EvaluatorFindings| {
+        let changes = ActChanges::with_reason("the nodes burnt");
+        let drafted = |findings: &RecoveryFindings| {
             let draft = draft(&state, findings, &changes, &[], None)?;
             Ok::<_, Failure>(draft.act.persons.expect("persons"))
         };
@@ -617,7 +618,7 @@ mod tests {
             record_key: key(3),
             ..nodes[0].clone()
         };
-        let changes = Changes::with_reason("n2 burnt");
+        let changes = ActChanges::with_reason("n2 burnt");
         let replaced = [("n2", new.clone())];
         let draft = draft(&state, &findings, &changes, &replaced, None).expect("sound");
         let after = begin(&state, &draft, &root);
@@ -632,9 +633,9 @@ mod tests {
     fn a_node_that_has_lost_its_disk_votes_again() {
         let folder = tempfile::tempdir().expect("a folder");
         let (mut state, root, findings) = new_organism(folder.path());
-        let kept = state.authority.governance.as_mut().expect("a genesis");
-        kept.roster.nodes[2].seat = NodeSeat::Learner;
-        let changes = Changes::with_reason("n2 burnt before n3 was promoted");
+        let kept_governance = state.authority.governance.as_mut().expect("a genesis");
+        kept_governance.roster.nodes[2].seat = NodeSeat::Learner;
+        let changes = ActChanges::with_reason("n2 burnt before n3 was promoted");
         let draft = draft(&state, &findings, &changes, &[], None).expect("sound");
         let after = begin(&state, &draft, &root);
         assert_eq!(after.roster.voters().count(), 3);
@@ -644,11 +645,11 @@ mod tests {
     fn a_new_sentinel_begins_a_new_outbox() {
         let folder = tempfile::tempdir().expect("a folder");
         let (state, _, mut findings) = new_organism(folder.path());
-        let kept = governance(&state).expect("a genesis");
-        let sentinel = kept.roster.sentinel.key;
-        assert_eq!(outbox(&state, kept, &findings, &sentinel).0, OutboxEpoch(0));
+        let kept_governance = governance(&state).expect("a genesis");
+        let sentinel = kept_governance.roster.sentinel.key;
+        assert_eq!(outbox_end(&state, kept_governance, &findings, &sentinel).0, OutboxEpoch(0));
         findings.add_outbox(sentinel, (OutboxEpoch(5), Digest([5; 32])));
-        let last = outbox(&state, kept, &findings, &sentinel);
+        let last = outbox_end(&state, kept_governance, &findings, &sentinel);
         assert_eq!(last, (OutboxEpoch(5), Digest([5; 32])));
     }
 
@@ -656,20 +657,20 @@ mod tests {
     fn the_successor_of_a_sentinel_does_not_get_its_outbox() {
         let folder = tempfile::tempdir().expect("a folder");
         let (state, root, mut findings) = new_organism(folder.path());
-        let kept = governance(&state).expect("a genesis");
+        let kept_governance = governance(&state).expect("a genesis");
         let rules = view::in_force(&state.authority).expect("a genesis");
         let rules = InForce::read(&rules).expect("the rules");
-        let (old, new) = (kept.roster.sentinel.key, SigningKey::from_seed([7; 32]).public_key());
+        let (old, new) = (kept_governance.roster.sentinel.key, SigningKey::from_seed([7; 32]).public_key());
         let old_end = (OutboxEpoch(41), Digest([4; 32]));
-        let lost = Changes::with_reason("a new sentinel").for_recovery(&rules, 0);
+        let lost = ActChanges::with_reason("a new sentinel").base_act(&rules, 0);
         let mut lost = lost.expect("an act");
         lost.roster.sentinel.key = new;
         lost.kernel.sentinel_identity_binary_policy_digest = lost.roster.sentinel.pin_digest();
         lost.old_outbox_root = Some(old_end.1);
-        findings.add_act(Envelope::sign(kept.scope(), &root, &lost));
+        findings.add_act(Envelope::sign(kept_governance.scope(), &root, &lost));
         findings.add_outbox(old, old_end);
-        let drafted = |findings: &EvaluatorFindings| {
-            let changes = Changes::with_reason("the nodes burnt");
+        let drafted = |findings: &RecoveryFindings| {
+            let changes = ActChanges::with_reason("the nodes burnt");
             let draft = draft(&state, findings, &changes, &[], None).expect("sound");
             check(state.clone(), &draft).expect("sound");
             assert_eq!(draft.act.old_outbox_root, Some(old_end.1));

@@ -3,9 +3,8 @@
 //! Each run of `recover collect` adds to it, so that several hosts can be asked one after the other. `recover draft`
 //! makes the act of the root from it.
 //!
-//! The *kept leaves* are those of the backup, and then those that *survivors* (surviving nodes) still have. All later
-//! leaves are lost. A *number* is a value of any of the journal's counters, such as a marker's number or an epoch. The
-//! new history must never repeat a number that the lost leaves have used.
+//! The new history must never repeat a value that the lost leaves have used for one of the journal's counters, such as
+//! a marker's number or an epoch.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -16,7 +15,7 @@ use redlatch_base::file::{self, Access};
 use redlatch_client::Failure;
 use redlatch_tiles::TileFolder;
 use redlatch_types::limits::RECOVERY_MARGIN_MAX;
-use redlatch_types::records::{ClientIdentity, JournalTreeHead, JournalRecovery, RootAct, Roster};
+use redlatch_types::records::{ClientIdentity, JournalRecovery, JournalTreeHead, RootAct, Roster};
 use redlatch_types::{Canonical, Digest, Envelope, HumanKeyId, OutboxEpoch, PublicKey, Signed, SubjectId};
 
 /// The file, in the folder of a backup. Beside it are the leaves of survivors.
@@ -30,16 +29,16 @@ const LAST_NUMBER_MIN: u64 = 1_000_000;
 /// What the survivors and people know about a journal that its nodes have lost.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
-pub(crate) struct EvaluatorFindings {
+pub(crate) struct RecoveryFindings {
     /// The leaves that the new history will keep: those of the backup, and then those of survivors.
     #[n(0)]
     pub(crate) kept: JournalTreeHead,
-    /// The last head that any party knows.
+    /// The last tree head that any party knows.
     #[n(1)]
     pub(crate) last_seen: JournalTreeHead,
-    /// The highest number that any party knows.
+    /// The highest value of a counter that any party knows.
     #[n(2)]
-    pub(crate) highest: u64,
+    pub(crate) highest_counter: u64,
     /// The last RED of each sentinel that has answered, and the outbox root after it, by the sentinel's key. A new
     /// sentinel begins a new outbox.
     #[n(3)]
@@ -77,13 +76,13 @@ pub(crate) struct EvaluatorFindings {
     pub(crate) last_keys: BTreeMap<SubjectId, PublicKey>,
 }
 
-impl EvaluatorFindings {
+impl RecoveryFindings {
     /// Empty findings, which know only the kept leaves.
-    pub(super) fn new(history: u64, kept: JournalTreeHead) -> EvaluatorFindings {
-        EvaluatorFindings {
+    pub(super) fn new(history: u64, kept: JournalTreeHead) -> RecoveryFindings {
+        RecoveryFindings {
             kept,
             last_seen: kept,
-            highest: 0,
+            highest_counter: 0,
             outboxes: BTreeMap::new(),
             acts: Vec::new(),
             subjects: Vec::new(),
@@ -101,12 +100,12 @@ impl EvaluatorFindings {
     ///
     /// # Errors
     /// [`Failure`] if the file is damaged.
-    pub(super) fn read(folder: &TileFolder) -> Result<Option<EvaluatorFindings>, Failure> {
+    pub(super) fn read(folder: &TileFolder) -> Result<Option<RecoveryFindings>, Failure> {
         let path = path(folder);
         let Some(bytes) = file::read_if_exists(&path)? else {
             return Ok(None);
         };
-        let findings = EvaluatorFindings::from_canonical(&bytes).map_err(|error| {
+        let findings = RecoveryFindings::from_canonical(&bytes).map_err(|error| {
             let text = format!("{} is damaged: {error}", path.display());
             Failure::new(ExitCode::Error, text)
                 .hint("move it away, and run redlatch recover collect again with all its options")
@@ -120,7 +119,7 @@ impl EvaluatorFindings {
     }
 
     /// Sets the history in which the kept leaves end. If that is another history than before, resets `last_seen`,
-    /// because a head of the earlier history says nothing about this one.
+    /// because a tree head of the earlier history says nothing about this one.
     pub(super) fn enter_history(&mut self, history: u64) {
         if self.history != history {
             self.history = history;
@@ -135,10 +134,11 @@ impl EvaluatorFindings {
 
     /// Returns a number that the lost journal has never reached, or `None` on overflow.
     ///
-    /// No leaf raises a number by more than one, so the known leaves have reached at most `highest + lost()`. The result
-    /// adds the margin that the journal requires, and is a round number: a power of ten, or a multiple of a billion.
+    /// No leaf raises a counter by more than one, so the known leaves have reached at most `highest_counter + lost()`.
+    /// The result adds the margin that the journal requires, and is a round number: a power of ten, or a multiple of a
+    /// billion.
     pub(super) fn last_number(&self, feature_level: u64) -> Option<u64> {
-        let lowest = JournalRecovery::last_number_min(self.highest.checked_add(self.lost())?, feature_level)?;
+        let lowest = JournalRecovery::last_number_min(self.highest_counter.checked_add(self.lost())?, feature_level)?;
         let mut step = LAST_NUMBER_MIN;
         while step <= lowest && step < RECOVERY_MARGIN_MAX {
             step *= 10;
@@ -149,9 +149,9 @@ impl EvaluatorFindings {
     /// Adds a subject that was revoked or got a new key. A revocation is final. Otherwise the newer record of a subject
     /// wins.
     pub(super) fn add_subject(&mut self, subject: ClientIdentity) {
-        let order = |it: &ClientIdentity| (it.revoked_at.is_some(), it.created_at);
+        let order = |record: &ClientIdentity| (record.revoked_at.is_some(), record.created_at);
         let mut known = self.subjects.iter_mut();
-        match known.find(|it| it.subject_id == subject.subject_id) {
+        match known.find(|record| record.subject_id == subject.subject_id) {
             Some(known) if order(known) < order(&subject) => *known = subject,
             Some(_) => {}
             None => self.subjects.push(subject),
@@ -221,11 +221,12 @@ impl EvaluatorFindings {
 /// # Errors
 /// [`Failure`] if the backup is read-only.
 pub(super) fn check_writable(folder: &TileFolder) -> Result<(), Failure> {
-    let place = path(folder).with_file_name("");
-    let probe = std::fs::create_dir_all(&place).and_then(|()| tempfile::tempfile_in(&place));
+    let directory = path(folder).with_file_name("");
+    let probe = std::fs::create_dir_all(&directory).and_then(|()| tempfile::tempfile_in(&directory));
     probe.map(drop).map_err(|error| {
         let backup = folder.path().display();
-        let text = format!("a recovery stores its findings in {}, and cannot write there: {error}", place.display());
+        let text =
+            format!("a recovery stores its findings in {}, and cannot write there: {error}", directory.display());
         Failure::new(ExitCode::Error, text)
             .hint(format!("use a copy that you can write: cp -RL {backup} COPY && chmod -R u+w COPY"))
     })
@@ -242,7 +243,7 @@ mod tests {
 
     use super::*;
 
-    /// A head with `size` leaves.
+    /// A tree head with `size` leaves.
     fn head(size: u64) -> JournalTreeHead {
         JournalTreeHead { size, root: Digest::of(&size.to_be_bytes()) }
     }
@@ -265,9 +266,9 @@ mod tests {
 
     #[test]
     fn numbers_go_on_far_above_everything_that_was_issued() {
-        let last_number = |highest: u64, lost: u64| {
-            let mut findings = EvaluatorFindings::new(0, head(5));
-            findings.highest = highest;
+        let last_number = |highest_counter: u64, lost: u64| {
+            let mut findings = RecoveryFindings::new(0, head(5));
+            findings.highest_counter = highest_counter;
             findings.last_seen = head(5 + lost);
             findings.last_number(FIXED_MARGIN_LEVEL)
         };
@@ -283,7 +284,7 @@ mod tests {
 
     #[test]
     fn a_revocation_is_final_and_a_newer_key_replaces_an_older_one() {
-        let mut findings = EvaluatorFindings::new(0, head(5));
+        let mut findings = RecoveryFindings::new(0, head(5));
         for next in [subject(1, 10, false), subject(2, 20, false), subject(3, 15, false)] {
             findings.add_subject(next);
         }
@@ -295,18 +296,18 @@ mod tests {
 
     #[test]
     fn findings_of_several_runs_add_up() {
-        let place = tempfile::tempdir().expect("a folder");
-        let folder = TileFolder::new(place.path());
-        assert_eq!(EvaluatorFindings::read(&folder), Ok(None));
-        let mut findings = EvaluatorFindings::new(2, head(5));
+        let directory = tempfile::tempdir().expect("a folder");
+        let folder = TileFolder::new(directory.path());
+        assert_eq!(RecoveryFindings::read(&folder), Ok(None));
+        let mut findings = RecoveryFindings::new(2, head(5));
         let names = |names: &[&str]| -> Vec<String> { names.iter().map(|it| (*it).to_owned()).collect() };
         findings.note_answers(&names(&["n1"]), &names(&["n2", "v1"]));
         findings.note_answers(&names(&["v1"]), &names(&["n3", "n2"]));
         assert_eq!(findings.silent, names(&["n2", "n3"]));
         findings.add_outbox(PublicKey([1; 32]), (OutboxEpoch(3), Digest::ZERO));
         findings.log_end = Some((4, 7));
-        std::fs::create_dir(place.path().join("recovery")).expect("made");
+        std::fs::create_dir(directory.path().join("recovery")).expect("made");
         findings.store(&folder).expect("written");
-        assert_eq!(EvaluatorFindings::read(&folder), Ok(Some(findings)));
+        assert_eq!(RecoveryFindings::read(&folder), Ok(Some(findings)));
     }
 }

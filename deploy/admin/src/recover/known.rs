@@ -1,8 +1,6 @@
 //! The options with which people tell `recover collect` what they know about lost leaves: acts of the root, receipts
-//! and revocations. This module checks that knowledge, and adds it to the *findings*, the file from which the recovery
-//! is drafted. It also adds the revocations that verifiers remember.
-//!
-//! The *kept leaves* are the leaves that the new history keeps. All later leaves are lost.
+//! and revocations. This module checks these facts, and adds them to the findings. It also adds the revocations that
+//! verifiers remember.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -20,12 +18,13 @@ use redlatch_types::receipt::{Receipt, VerifiedReceipt, verify_for};
 use redlatch_types::records::{ClientIdentity, ReplacedPersons};
 use redlatch_types::{Canonical, HumanKeyId, PublicKey, SubjectId};
 
-use super::findings::EvaluatorFindings;
+use super::findings::RecoveryFindings;
+use super::survivors::RememberedRevocation;
 use crate::root;
 
 /// What people know about lost leaves.
 #[derive(Args, Default)]
-pub struct Known {
+pub struct KnownFacts {
     /// A signed act of the root that was submitted; may be repeated. So a replaced key stays replaced. Also the act of
     /// an earlier recovery, if the nodes have run since and no later backup exists. An act that the backup has changes
     /// nothing.
@@ -54,7 +53,13 @@ fn last_key(text: &str) -> Result<(SubjectId, PublicKey), String> {
     Ok((name, key))
 }
 
-impl Known {
+/// The event of a leaf, and the receipt that proves the leaf.
+pub(super) struct ProvenLeaf {
+    event: Event,
+    pub(super) receipt: VerifiedReceipt,
+}
+
+impl KnownFacts {
     /// Checks that the named files are acts and receipts.
     ///
     /// # Errors
@@ -69,11 +74,11 @@ impl Known {
         receipts.try_for_each(|path| parse_receipt(path).map(drop))
     }
 
-    /// Verifies the receipts. Returns their events and what they prove.
+    /// Verifies the receipts.
     ///
     /// # Errors
     /// [`Failure`] if a file is not a receipt, or if no policy accepts it.
-    pub(super) fn read_receipts(&self, policies: &[Policy]) -> Result<Vec<(Event, VerifiedReceipt)>, Failure> {
+    pub(super) fn read_receipts(&self, policies: &[Policy]) -> Result<Vec<ProvenLeaf>, Failure> {
         let read = |path: &PathBuf| read_receipt(path, policies);
         self.receipts.iter().map(read).collect()
     }
@@ -82,7 +87,7 @@ impl Known {
     ///
     /// # Errors
     /// [`Failure`] if a file is not an act.
-    pub(super) fn add_acts(&self, findings: &mut EvaluatorFindings) -> Result<(), Failure> {
+    pub(super) fn add_acts(&self, findings: &mut RecoveryFindings) -> Result<(), Failure> {
         for path in &self.acts {
             findings.add_act(root::read_act(path)?.envelope().clone());
         }
@@ -97,15 +102,15 @@ impl Known {
     /// `--last-key` names.
     pub(super) fn add_to(
         &self,
-        findings: &mut EvaluatorFindings,
+        findings: &mut RecoveryFindings,
         state: &State,
-        receipts: Vec<(Event, VerifiedReceipt)>,
+        receipts: Vec<ProvenLeaf>,
         reporter: &Reporter,
     ) -> Result<(), Failure> {
-        for (event, proven) in receipts {
+        for ProvenLeaf { event, receipt } in receipts {
             match event {
                 // This leaf is kept, so its receipt adds nothing.
-                _ if proven.index < findings.kept.size => {}
+                _ if receipt.index < findings.kept.size => {}
                 Event::SubjectChanged { subject } => findings.add_subject(*subject),
                 Event::HumanKeyChanged { key } if key.revoked_at.is_some() => {
                     findings.add_revoked_key(key.id());
@@ -114,16 +119,16 @@ impl Known {
                 Event::RosterChanged { roster } | Event::NodeRejoined { roster, .. } => {
                     findings.add_roster(&roster);
                 }
-                lost => reporter.notice(format!("leaf {} is lost: {}", proven.index, lost.word())),
+                lost => reporter.notice(format!("leaf {} is lost: {}", receipt.index, lost.word())),
             }
         }
         let Some(governance) = &state.authority.governance else {
             return Ok(());
         };
-        let persons = lost_persons(findings);
+        let persons = persons_of_lost_acts(findings);
         let now = state.authority.clock.state_time;
         for name in &self.revoked {
-            findings.add_subject(revoked(governance, &persons, name, now)?);
+            findings.add_subject(revoked_record(governance, &persons, name, now)?);
         }
         for key in &self.revoked_keys {
             let mut keys_of_lost_acts = persons.iter().flat_map(|it| &it.human_keys);
@@ -135,7 +140,7 @@ impl Known {
         for (name, key) in &self.last_keys {
             let of_lost_acts = persons.iter().flat_map(|it| &it.subjects);
             let mut records = of_lost_acts.chain(&findings.subjects);
-            if !records.any(|it| it.subject_id == *name && it.public_key == *key) {
+            if !records.any(|record| record.subject_id == *name && record.public_key == *key) {
                 let text = format!("no receipt or act of the root shows the key {key} of {name}");
                 return Err(
                     Failure::new(ExitCode::Usage, text).hint("pass the receipt with --receipt, or the act with --act")
@@ -149,36 +154,37 @@ impl Known {
 
 /// The persons and keys that the acts in the findings have enrolled. The recovery enrols them again, so they can be
 /// revoked like those of the kept leaves.
-fn lost_persons(findings: &EvaluatorFindings) -> Vec<ReplacedPersons> {
+fn persons_of_lost_acts(findings: &RecoveryFindings) -> Vec<ReplacedPersons> {
     let acts = findings.signed_acts().into_iter();
     let persons = acts.filter_map(|act| act.record().persons.clone());
     persons.collect()
 }
 
-/// Adds the subjects that verifiers remember as revoked. `remembered` maps each subject's name to the time of its
-/// revocation and the name of the verifier.
+/// Adds the subjects that verifiers remember as revoked.
 ///
-/// A revocation permits nothing, so the word of one verifier is enough. A subject that was enrolled in the lost leaves
-/// is itself lost, and needs no revocation.
+/// A revocation permits nothing, so the report of one verifier is enough. A subject that was enrolled in the lost
+/// leaves is itself lost, and needs no revocation.
 pub(super) fn add_revocations(
-    findings: &mut EvaluatorFindings,
+    findings: &mut RecoveryFindings,
     state: &State,
-    remembered: &BTreeMap<SubjectId, (u64, String)>,
+    remembered: &BTreeMap<SubjectId, RememberedRevocation>,
     reporter: &Reporter,
 ) {
     let Some(governance) = &state.authority.governance else {
         return;
     };
-    let persons = lost_persons(findings);
+    let persons = persons_of_lost_acts(findings);
     let is_already_revoked = |name: &SubjectId| {
         let subject = governance.subjects.get(name);
         subject.is_some_and(|it| it.revoked_at.is_some())
     };
-    for (name, (at, verifier)) in remembered.iter().filter(|(name, _)| !is_already_revoked(name)) {
+    for (name, RememberedRevocation { revoked_at, verifier }) in
+        remembered.iter().filter(|(name, _)| !is_already_revoked(name))
+    {
         // After an earlier recovery, people may have enrolled a lost name again. So a revocation does not apply to a
         // record that was created after it.
-        let subject = revoked(governance, &persons, name, *at).ok();
-        if let Some(subject) = subject.filter(|it| it.created_at <= *at) {
+        let subject = revoked_record(governance, &persons, name, *revoked_at).ok();
+        if let Some(subject) = subject.filter(|it| it.created_at <= *revoked_at) {
             reporter.notice(format!("{verifier} remembers that {name} was revoked"));
             findings.add_subject(subject);
         }
@@ -188,12 +194,12 @@ pub(super) fn add_revocations(
 /// Adds the approval keys that verifiers remember as revoked, if the recovery would otherwise put them in force.
 /// `remembered` maps each key to the name of the verifier.
 pub(super) fn add_revoked_keys(
-    findings: &mut EvaluatorFindings,
+    findings: &mut RecoveryFindings,
     state: &State,
     remembered: &BTreeMap<HumanKeyId, String>,
     reporter: &Reporter,
 ) {
-    let persons = lost_persons(findings);
+    let persons = persons_of_lost_acts(findings);
     let kept = state.authority.governance.iter().flat_map(|it| it.human_keys.values());
     let lost = persons.iter().flat_map(|it| &it.human_keys);
     let keys = kept.map(|it| &it.key).chain(lost);
@@ -209,7 +215,7 @@ pub(super) fn add_revoked_keys(
 
 /// Returns the subject's record, marked as revoked at `now` unless it is already revoked. Searches the kept leaves
 /// first, and then `persons`, who come from lost acts of the root.
-fn revoked(
+fn revoked_record(
     governance: &Governance,
     persons: &[ReplacedPersons],
     name: &SubjectId,
@@ -228,14 +234,14 @@ fn unknown(what: &str, name: &dyn std::fmt::Display) -> Failure {
         .hint("check the spelling. If it was enrolled after the backup, it is lost and needs no revocation")
 }
 
-fn read_receipt(path: &Path, policies: &[Policy]) -> Result<(Event, VerifiedReceipt), Failure> {
+fn read_receipt(path: &Path, policies: &[Policy]) -> Result<ProvenLeaf, Failure> {
     let bad = |why: &dyn std::fmt::Display| proves_nothing(path, why);
     let receipt = parse_receipt(path)?;
     let event = Event::from_canonical(&receipt.leaf).map_err(|why| bad(&why))?;
     let mut last_error = None;
     for policy in policies {
         match verify_for(&receipt, policy, RequiredSigners::Nodes) {
-            Ok(proven) => return Ok((event, proven)),
+            Ok(verified) => return Ok(ProvenLeaf { event, receipt: verified }),
             Err(why) => last_error = Some(why),
         }
     }

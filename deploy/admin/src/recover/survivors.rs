@@ -3,7 +3,7 @@
 //! | party | knows |
 //! |---|---|
 //! | node | leaves after those of the backup |
-//! | verifier | the last head that it has witnessed, the numbers of its boots, revoked subjects and approval keys |
+//! | verifier | its last witnessed tree head, the numbers of its boots, revoked subjects and approval keys |
 //! | sentinel | its last RED, and which REDs are in force |
 
 use std::collections::BTreeMap;
@@ -22,7 +22,7 @@ use redlatch_types::records::BootClaim;
 use redlatch_types::{Canonical, Digest, Envelope, HumanKeyId, OutboxEpoch, PublicKey, SubjectId};
 use tonic::{Response, Status};
 
-use super::tail::Tail;
+use super::tail::SurvivorTail;
 
 /// Timeout of one answer.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(3);
@@ -31,20 +31,18 @@ const RETRY_PAUSE: Duration = Duration::from_millis(200);
 
 /// What the parties have answered.
 #[derive(Debug, Default)]
-pub(super) struct Answers {
+pub(super) struct SurvivorAnswers {
     /// The leaves of each node that has more than the backup.
-    pub(super) tails: Vec<Tail>,
-    /// Signed heads, not verified yet.
-    pub(super) heads: Vec<Note>,
+    pub(super) tails: Vec<SurvivorTail>,
+    /// Signed tree heads, not verified yet.
+    pub(super) tree_heads: Vec<Note>,
     /// The highest boot number or key epoch that any verifier reports.
-    pub(super) highest: u64,
-    /// The subjects that a verifier remembers as revoked, each with the time of its last revocation and that verifier's
-    /// name.
-    pub(super) revoked: BTreeMap<SubjectId, (u64, String)>,
+    pub(super) highest_counter: u64,
+    /// The latest revocation of each subject that a verifier remembers as revoked.
+    pub(super) revoked: BTreeMap<SubjectId, RememberedRevocation>,
     /// The approval keys that a verifier remembers as revoked, each with the name of that verifier.
     pub(super) revoked_keys: BTreeMap<HumanKeyId, String>,
-    /// The sentinel's key, the number of its last RED, and the outbox root after it.
-    pub(super) outbox: Option<(PublicKey, (OutboxEpoch, Digest))>,
+    pub(super) outbox: Option<ReportedOutbox>,
     /// Number of REDs that the sentinel has not closed.
     pub(super) open_reds: usize,
     /// The names of the parties that have answered.
@@ -53,7 +51,21 @@ pub(super) struct Answers {
     pub(super) silent: Vec<String>,
 }
 
-impl Answers {
+/// A revocation that one verifier remembers. Later revocations compare as greater.
+#[derive(Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct RememberedRevocation {
+    pub(super) revoked_at: u64,
+    pub(super) verifier: String,
+}
+
+#[derive(Debug)]
+pub(super) struct ReportedOutbox {
+    pub(super) sentinel: PublicKey,
+    /// The number of the sentinel's last RED, and the outbox root after it.
+    pub(super) end: (OutboxEpoch, Digest),
+}
+
+impl SurvivorAnswers {
     /// Notes whether a party has answered, and returns the answer.
     fn note_answer<T>(&mut self, client: &Client, party: &str, answer: Result<T, String>) -> Option<T> {
         match answer {
@@ -94,14 +106,14 @@ impl Answers {
                 continue;
             };
             has_leader |= status.role == "leader";
-            self.heads.extend(parsed_head(client.reporter(), name, &status.witnessed));
+            self.tree_heads.extend(parse_tree_head(client.reporter(), name, &status.witnessed));
             let leaves = leaves_of(client, name, from..status.tree_size).await?;
             client.reporter().notice(format!(
                 "{name}: {} leaves, {} more than the backup",
                 status.tree_size,
                 leaves.len()
             ));
-            self.tails.push(Tail::applied(leaves));
+            self.tails.push(SurvivorTail::applied(leaves));
         }
         if has_leader {
             client.reporter().notice(
@@ -112,9 +124,9 @@ impl Answers {
         Ok(())
     }
 
-    /// Asks the verifiers and the sentinel. A party that does not answer is asked again for as long as `patience`.
-    pub(super) async fn ask_parties(&mut self, client: &Client, patience: Duration) {
-        let until = Monotonic::now().plus(patience);
+    /// Asks the verifiers and the sentinel. A party that does not answer is asked again for as long as `retry_for`.
+    pub(super) async fn ask_parties(&mut self, client: &Client, retry_for: Duration) {
+        let until = Monotonic::now().plus(retry_for);
         let verifiers = client.rosters().roster().verifiers.iter();
         let names: Vec<String> = verifiers.map(|it| it.verifier_id.to_string()).collect();
         let questions = names.iter().map(|name| ask_verifier(client, name, until));
@@ -123,21 +135,22 @@ impl Answers {
             let Some(answer) = self.note_answer(client, name, answer) else {
                 continue;
             };
-            self.heads.extend(parsed_head(client.reporter(), name, &answer.head));
+            self.tree_heads.extend(parse_tree_head(client.reporter(), name, &answer.head));
             let claim = Envelope::from_canonical(&answer.claim).ok();
             let claim = claim.and_then(|claim| claim.open::<BootClaim>().ok());
             let highest_claimed = claim.map_or(0, |claim| {
                 let claim = claim.record();
                 claim.generation.max(claim.key_epoch.0)
             });
-            self.highest = self.highest.max(highest_claimed);
+            self.highest_counter = self.highest_counter.max(highest_claimed);
             let keys = answer.revoked_keys.into_iter().filter_map(|id| id.try_into().ok());
             self.revoked_keys.extend(keys.map(|id| (HumanKeyId(Digest(id)), name.clone())));
             for revoked in answer.revoked {
                 if let Ok(subject) = revoked.name.parse() {
                     // Keep the latest revocation.
                     let last = self.revoked.entry(subject).or_default();
-                    *last = (revoked.revoked_at, name.clone()).max(std::mem::take(last));
+                    let revocation = RememberedRevocation { revoked_at: revoked.revoked_at, verifier: name.clone() };
+                    *last = revocation.max(std::mem::take(last));
                 }
             }
         }
@@ -146,7 +159,7 @@ impl Answers {
             self.open_reds = answer.entries.len();
             let root = <[u8; 32]>::try_from(answer.head_root).map_or(Digest::ZERO, Digest);
             let key = <[u8; 32]>::try_from(answer.sentinel_key).map(PublicKey);
-            self.outbox = key.ok().map(|key| (key, (OutboxEpoch(answer.head), root)));
+            self.outbox = key.ok().map(|key| ReportedOutbox { sentinel: key, end: (OutboxEpoch(answer.head), root) });
         }
     }
 }
@@ -178,7 +191,7 @@ async fn ask_verifier(client: &Client, name: &str, until: Monotonic) -> Result<v
         let mut verifier = verifier.clone();
         async move { verifier.last(v1::LastRequest {}).await }
     };
-    answer_of(ask, until).await
+    ask_until(ask, until).await
 }
 
 async fn ask_sentinel(client: &Client, until: Monotonic) -> Result<v1::OutboxResponse, String> {
@@ -188,7 +201,7 @@ async fn ask_sentinel(client: &Client, until: Monotonic) -> Result<v1::OutboxRes
         let mut sentinel = sentinel.clone();
         async move { sentinel.outbox(v1::OutboxRequest {}).await }
     };
-    let answer = answer_of(ask, until).await?;
+    let answer = ask_until(ask, until).await?;
     let is_complete = answer.head_root.len() == 32 && answer.sentinel_key.len() == 32;
     if answer.head > 0 && !is_complete {
         Err("it does not say where its outbox ends: install this version there first".to_owned())
@@ -199,7 +212,7 @@ async fn ask_sentinel(client: &Client, until: Monotonic) -> Result<v1::OutboxRes
 
 /// Calls `ask`, and retries until it succeeds or the time `until` has passed. The error is the reason of the last
 /// failure.
-async fn answer_of<T, F: Future<Output = Result<Response<T>, Status>>>(
+async fn ask_until<T, F: Future<Output = Result<Response<T>, Status>>>(
     ask: impl Fn() -> F,
     until: Monotonic,
 ) -> Result<T, String> {
@@ -216,9 +229,9 @@ async fn answer_of<T, F: Future<Output = Result<Response<T>, Status>>>(
     }
 }
 
-/// Parses the signed head that a party has sent. `None` if the text is empty, which means that the party has no head,
-/// or if the text is invalid.
-fn parsed_head(reporter: &Reporter, party: &str, text: &str) -> Option<Note> {
+/// Parses the signed tree head that a party has sent. `None` if the text is empty, which means that the party has no
+/// tree head, or if the text is invalid.
+fn parse_tree_head(reporter: &Reporter, party: &str, text: &str) -> Option<Note> {
     if text.is_empty() {
         return None;
     }

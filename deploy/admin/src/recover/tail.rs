@@ -1,5 +1,4 @@
-//! A *tail* is the leaves that one *survivor* (a surviving node) has beyond a backup. `recover collect` compares the
-//! tails of all survivors, and keeps the best one.
+//! The leaves that one surviving node has beyond a backup. `recover collect` compares these tails, and keeps the best.
 //!
 //! Leaves that a node has applied are certainly committed. The Raft log of a stopped node may end with further entries,
 //! whose leaves may or may not have been committed.
@@ -21,7 +20,7 @@ use redlatch_types::{Canonical, Digest};
 
 /// Leaves after those of a backup.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub(super) struct Tail {
+pub(super) struct SurvivorTail {
     pub(super) leaves: Vec<Vec<u8>>,
     /// How many leaves at the start of `leaves` were certainly committed.
     pub(super) committed: usize,
@@ -30,17 +29,30 @@ pub(super) struct Tail {
     pub(super) log_end: Option<(u64, u64)>,
 }
 
-impl Tail {
+struct RecoveryLeaf {
+    index: usize,
+    /// The number of the history that the leaf begins.
+    history: u64,
+}
+
+/// How far the replay of a tail has come.
+pub(super) struct TailProgress {
+    /// How many leaves can be kept. They end where a Raft entry can end, so `replay` may have taken more.
+    pub(super) usable: usize,
+    pub(super) replay: Replay,
+}
+
+impl SurvivorTail {
     /// Leaves that a node has applied.
-    pub(super) fn applied(leaves: Vec<Vec<u8>>) -> Tail {
-        Tail { committed: leaves.len(), leaves, log_end: None }
+    pub(super) fn applied(leaves: Vec<Vec<u8>>) -> SurvivorTail {
+        SurvivorTail { committed: leaves.len(), leaves, log_end: None }
     }
 
-    /// Index of the last leaf that begins a new history of the journal, and the number of that history.
-    fn last_recovery(&self) -> Option<(usize, u64)> {
+    /// The last leaf that begins a new history of the journal.
+    fn last_recovery(&self) -> Option<RecoveryLeaf> {
         let begun = |(index, leaf): (usize, &Vec<u8>)| {
             let event = Event::from_canonical(leaf).ok()?;
-            Some((index, event.recovery()?.history))
+            Some(RecoveryLeaf { index, history: event.recovery()?.history })
         };
         self.leaves.iter().enumerate().rev().find_map(begun)
     }
@@ -53,14 +65,14 @@ impl Tail {
 
     /// The last history that begins in these leaves.
     pub(super) fn history(&self) -> Option<u64> {
-        self.last_recovery().map(|(_, history)| history)
+        self.last_recovery().map(|it| it.history)
     }
 
     /// Drops the last history that begins in these leaves: the leaf of its recovery act, and all leaves after it.
-    pub(super) fn leave_history(&mut self) {
-        if let Some((act, _)) = self.last_recovery() {
-            self.leaves.truncate(act);
-            self.committed = self.committed.min(act);
+    pub(super) fn drop_last_history(&mut self) {
+        if let Some(RecoveryLeaf { index, .. }) = self.last_recovery() {
+            self.leaves.truncate(index);
+            self.committed = self.committed.min(index);
         }
     }
 
@@ -70,7 +82,7 @@ impl Tail {
     ///
     /// # Errors
     /// The index of the first committed leaf in which the two differ.
-    pub(super) fn or(self, other: Tail) -> Result<Tail, usize> {
+    pub(super) fn better_of(self, other: SurvivorTail) -> Result<SurvivorTail, usize> {
         match self.history().cmp(&other.history()) {
             Ordering::Less => return Ok(other),
             Ordering::Greater => return Ok(self),
@@ -82,23 +94,24 @@ impl Tail {
             return Err(common_prefix);
         }
         let committed = self.committed.max(other.committed);
-        let rank = |tail: &Tail| {
+        let rank = |tail: &SurvivorTail| {
             let has_all_committed = common_prefix >= committed || tail.committed == committed;
             (has_all_committed, tail.log_end, tail.leaves.len())
         };
         let chosen = if rank(&other) > rank(&self) { other } else { self };
-        Ok(Tail { committed, ..chosen })
+        Ok(SurvivorTail { committed, ..chosen })
     }
 
     /// Continues `replay` with these leaves, which checks each leaf against the journal's rules. Also compares the
-    /// leaves with `heads`, which maps the size of each signed head to its root. Stops at the first bad leaf.
-    ///
-    /// Returns how many leaves can be kept, and the replay. The kept leaves end where a Raft entry can end, so the
-    /// replay may have taken more leaves than can be kept.
+    /// leaves with `tree_heads`, which maps each signed size to its root. Stops at the first bad leaf.
     ///
     /// # Errors
     /// [`Failure`] if a committed leaf is bad.
-    pub(super) fn decide(&self, mut replay: Replay, heads: &BTreeMap<u64, Digest>) -> Result<(usize, Replay), Failure> {
+    pub(super) fn replay_onto(
+        &self,
+        mut replay: Replay,
+        tree_heads: &BTreeMap<u64, Digest>,
+    ) -> Result<TailProgress, Failure> {
         let mut usable = 0;
         for (count, leaf) in (1..).zip(&self.leaves) {
             let position = replay.state().kept().size;
@@ -106,8 +119,8 @@ impl Tail {
             let why = match taken {
                 Err(fault) => fault.to_string(),
                 Ok(_) => {
-                    let head = replay.state().kept();
-                    if heads.get(&head.size).is_none_or(|root| *root == head.root) {
+                    let tree_head = replay.state().kept();
+                    if tree_heads.get(&tree_head.size).is_none_or(|root| *root == tree_head.root) {
                         if replay.is_complete() {
                             usable = count;
                         }
@@ -122,7 +135,7 @@ impl Tail {
             }
             break;
         }
-        Ok((usable, replay))
+        Ok(TailProgress { usable, replay })
     }
 }
 
@@ -143,14 +156,14 @@ mod tests {
     use crate::found::init;
     use redlatch_kit::{World, recovery_act};
 
-    fn tail(leaves: &[u8], committed: usize, log_end: Option<(u64, u64)>) -> Tail {
-        Tail { leaves: leaves.iter().map(|leaf| vec![*leaf]).collect(), committed, log_end }
+    fn tail(leaves: &[u8], committed: usize, log_end: Option<(u64, u64)>) -> SurvivorTail {
+        SurvivorTail { leaves: leaves.iter().map(|leaf| vec![*leaf]).collect(), committed, log_end }
     }
 
     #[track_caller]
-    fn assert_chosen(one: &Tail, another: &Tail, expected: &Tail) {
+    fn assert_chosen(one: &SurvivorTail, another: &SurvivorTail, expected: &SurvivorTail) {
         for (first, second) in [(one, another), (another, one)] {
-            let chosen = first.clone().or(second.clone()).expect("no contradiction");
+            let chosen = first.clone().better_of(second.clone()).expect("no contradiction");
             assert_eq!(chosen, *expected);
         }
     }
@@ -159,7 +172,7 @@ mod tests {
     fn more_committed_leaves_win() {
         let (short, long) = (tail(&[1], 1, None), tail(&[1, 2], 2, None));
         assert_chosen(&short, &long, &long);
-        assert_chosen(&Tail::default(), &long, &long);
+        assert_chosen(&SurvivorTail::default(), &long, &long);
     }
 
     #[test]
@@ -185,17 +198,17 @@ mod tests {
         let mut world = World::new();
         let act = recovery_act(&world, |_| {});
         let begun = world.state.begin_history(&act);
-        let mut later = Tail::applied(begun.expect("the act must follow").leaves);
+        let mut later = SurvivorTail::applied(begun.expect("the act must follow").leaves);
         assert_eq!(later.history(), Some(1));
         assert_chosen(&tail(&[1, 2, 3], 3, None), &later, &later);
-        later.leave_history();
-        assert_eq!(later, Tail::default());
+        later.drop_last_history();
+        assert_eq!(later, SurvivorTail::default());
     }
 
     #[test]
     fn names_the_first_committed_leaf_that_differs() {
         let (one, another) = (tail(&[1, 2, 3], 3, None), tail(&[1, 7, 3], 3, None));
-        assert_eq!(one.or(another), Err(1));
+        assert_eq!(one.better_of(another), Err(1));
     }
 
     /// The first leaves of a new organism.
@@ -214,18 +227,17 @@ mod tests {
         let mut leaves = first_leaves();
         let good = leaves.len();
         let none = BTreeMap::new();
-        let decide = |leaves: &[Vec<u8>], committed, heads: &BTreeMap<u64, Digest>| {
-            let tail = Tail { leaves: leaves.to_vec(), committed, log_end: None };
-            let decided = tail.decide(Replay::default(), heads);
-            decided.map(|(usable, _)| usable)
+        let usable_leaves = |leaves: &[Vec<u8>], committed, tree_heads: &BTreeMap<u64, Digest>| {
+            let tail = SurvivorTail { leaves: leaves.to_vec(), committed, log_end: None };
+            tail.replay_onto(Replay::default(), tree_heads).map(|it| it.usable)
         };
-        assert_eq!(decide(&leaves, good, &none), Ok(good));
+        assert_eq!(usable_leaves(&leaves, good, &none), Ok(good));
         let signed = BTreeMap::from([(1, Digest::ZERO)]);
-        assert_eq!(decide(&leaves, 0, &signed), Ok(0));
-        assert!(decide(&leaves, good, &signed).is_err());
+        assert_eq!(usable_leaves(&leaves, 0, &signed), Ok(0));
+        assert!(usable_leaves(&leaves, good, &signed).is_err());
         leaves.push(vec![0xff]);
-        assert_eq!(decide(&leaves, good, &none), Ok(good));
-        let refused = decide(&leaves, good + 1, &none).expect_err("a bad leaf");
+        assert_eq!(usable_leaves(&leaves, good, &none), Ok(good));
+        let refused = usable_leaves(&leaves, good + 1, &none).expect_err("a bad leaf");
         assert!(refused.text.contains(&format!("leaf {good} ")), "{refused}");
     }
 }

@@ -17,18 +17,18 @@ use redlatch_types::in_force::RootInForce;
 use redlatch_types::records::{ClientIdentity, JournalRecovery, ReplacedPersons, RootAct};
 use redlatch_types::{Canonical, SubjectId};
 
-use super::collect::Backup;
+use super::collect::{RecoveryBasis, VerifiedBackup};
 use super::draft::{check, draft};
-use super::known::Known;
-use super::survivors::Answers;
-use super::tail::Tail;
-use crate::root::draft::Changes;
+use super::known::KnownFacts;
+use super::survivors::{RememberedRevocation, SurvivorAnswers};
+use super::tail::SurvivorTail;
+use crate::root::draft::ActChanges;
 
 /// The options of `collect` that name what people know.
 #[derive(Parser)]
 struct Arguments {
     #[command(flatten)]
-    known: Known,
+    known: KnownFacts,
 }
 
 fn save(folder: &TileFolder, world: &World) {
@@ -44,22 +44,23 @@ fn saved(world: &World) -> (tempfile::TempDir, TileFolder) {
     (place, folder)
 }
 
-fn backup(folder: &TileFolder) -> Backup {
-    Backup::read(folder.path(), &redlatch_client::Reporter::default()).expect("a good backup")
+fn backup(folder: &TileFolder) -> VerifiedBackup {
+    VerifiedBackup::read(folder.path(), &redlatch_client::Reporter::default()).expect("a good backup")
 }
 
 /// The act of the root that follows from what was collected. The nodes accept it.
 fn drafted(folder: &TileFolder) -> RootAct {
-    let (state, findings) = backup(folder).into_kept().expect("collected");
-    let changes = Changes::with_reason("the nodes burnt");
+    let RecoveryBasis { state, findings } = backup(folder).into_basis().expect("collected");
+    let changes = ActChanges::with_reason("the nodes burnt");
     let draft = draft(&state, &findings, &changes, &[], None).expect("sound");
     check(state, &draft).expect("the nodes must accept it");
     draft.act
 }
 
 /// Collects the leaves of one survivor, and what people know. Returns the act that follows.
-fn collected(folder: &TileFolder, survivor: &[Vec<u8>], known: &Known) -> RootAct {
-    let answers = Answers { tails: vec![Tail::applied(survivor.to_vec())], ..Answers::default() };
+fn collected(folder: &TileFolder, survivor: &[Vec<u8>], known: &KnownFacts) -> RootAct {
+    let answers =
+        SurvivorAnswers { tails: vec![SurvivorTail::applied(survivor.to_vec())], ..SurvivorAnswers::default() };
     let collected = backup(folder).collect(answers, &[], known);
     collected.expect("nothing contradicts the backup");
     drafted(folder)
@@ -84,7 +85,7 @@ fn names_an_act_of_the_root_that_only_survivors_have() {
     let act = root_act(&world, |_| {});
     let command = sealed_root_act(&world, &act, ROOT);
     world.ok(command);
-    let drafted = collected(&folder, &world.leaves[size..], &Known::default());
+    let drafted = collected(&folder, &world.leaves[size..], &KnownFacts::default());
     assert_eq!(drafted.roster.sentinel, act.roster.sentinel);
     let recovery = recovery(&world, drafted);
     assert_eq!((recovery.root_acts, recovery.earlier_acts.len()), (1, 1));
@@ -101,7 +102,7 @@ fn a_second_loss_before_the_next_backup_leads_to_a_third_history() {
     let begun = world.state.begin_history(&act);
     let leaves = begun.expect("the act must follow").leaves;
 
-    let by_survivor = collected(&with_survivor.1, &leaves, &Known::default());
+    let by_survivor = collected(&with_survivor.1, &leaves, &KnownFacts::default());
     let file = file.display().to_string();
     let known = Arguments::parse_from(["collect", "--act", &file]).known;
     let by_act = collected(&without.1, &[], &known);
@@ -123,8 +124,12 @@ fn a_backup_from_one_server_keeps_the_growth_and_counts_later_heads() {
     let signers = [4, 5].map(|n| Signer { name: format!("n{n}"), keys: [key(100 + n), key(110 + n)] });
     let head = History::of(genesis.origin().under(kernel, 1), with_lost_leaf, signers).head(size);
 
-    let answers = Answers { tails: vec![Tail::applied(begun)], heads: vec![head], ..Answers::default() };
-    backup(&folder).collect(answers, &[], &Known::default()).expect("nothing contradicts the backup");
+    let answers = SurvivorAnswers {
+        tails: vec![SurvivorTail::applied(begun)],
+        tree_heads: vec![head],
+        ..SurvivorAnswers::default()
+    };
+    backup(&folder).collect(answers, &[], &KnownFacts::default()).expect("nothing contradicts the backup");
     let act = drafted(&folder);
     assert_eq!(act.kernel, *kernel);
     let recovery = recovery(&world, act);
@@ -137,7 +142,7 @@ fn a_backup_that_grows_after_collect_changes_nothing() {
     let (_place, folder) = saved(&world);
     let size = world.leaves.len();
     world.land(MAIN, NO_COMMIT, 7);
-    let before = collected(&folder, &world.leaves[size..], &Known::default());
+    let before = collected(&folder, &world.leaves[size..], &KnownFacts::default());
     save(&folder, &world);
     assert_eq!(drafted(&folder), before);
 }
@@ -149,9 +154,9 @@ fn a_node_whose_removal_is_lost_does_not_return() {
     let mut last = world.governance().roster;
     last.roster_epoch = last.roster_epoch.next();
     last.nodes[2] = redlatch_kit::roster_node(4, last.nodes[2].seat);
-    let known = Known::default();
+    let known = KnownFacts::default();
     let rosters = [last.clone(), world.governance().roster];
-    let collected = backup(&folder).collect(Answers::default(), &rosters, &known);
+    let collected = backup(&folder).collect(SurvivorAnswers::default(), &rosters, &known);
     collected.expect("nothing contradicts the backup");
     assert_eq!(drafted(&folder).roster.nodes, last.nodes);
 }
@@ -165,7 +170,7 @@ fn keeps_a_lost_list_of_builds_if_the_level_of_the_backup_has_lists() {
         last.roster_epoch = last.roster_epoch.next();
         last.builds.nodes = vec![redlatch_types::Digest::of(b"new")];
         last.builds.services = last.builds.nodes.clone();
-        let collected = backup(&folder).collect(Answers::default(), &[last], &Known::default());
+        let collected = backup(&folder).collect(SurvivorAnswers::default(), &[last], &KnownFacts::default());
         collected.expect("nothing contradicts the backup");
         let builds = drafted(&folder).roster.builds;
         assert_eq!((builds.nodes.len(), builds.services.len()), kept);
@@ -179,9 +184,14 @@ fn a_subject_that_a_verifier_remembers_as_revoked_does_not_return() {
     let enrolled_at = world.governance().subjects[&name].created_at;
     let revoked_again = |at: u64| {
         let (_place, folder) = saved(&world);
-        let answers =
-            Answers { revoked: BTreeMap::from([(name.clone(), (at, "v1".to_owned()))]), ..Answers::default() };
-        let collected = backup(&folder).collect(answers, &[], &Known::default());
+        let answers = SurvivorAnswers {
+            revoked: BTreeMap::from([(
+                name.clone(),
+                RememberedRevocation { revoked_at: at, verifier: "v1".to_owned() },
+            )]),
+            ..SurvivorAnswers::default()
+        };
+        let collected = backup(&folder).collect(answers, &[], &KnownFacts::default());
         collected.expect("nothing contradicts the backup");
         let subjects = recovery(&world, drafted(&folder)).subjects.into_iter();
         let names = subjects.map(|it| (it.subject_id, it.revoked_at));
@@ -211,10 +221,10 @@ fn a_person_of_a_lost_act_can_be_revoked() {
     file::replace_file(&file, &signed.to_canonical(), Access::Public).expect("written");
     let file = file.display().to_string();
     let known = Arguments::parse_from(["collect", "--act", &file, "--revoked", "leaves"]).known;
-    let collected = backup(&folder).collect(Answers::default(), &[], &known);
+    let collected = backup(&folder).collect(SurvivorAnswers::default(), &[], &known);
     collected.expect("the act must name the person");
-    let (state, findings) = backup(&folder).into_kept().expect("collected");
-    let changes = Changes::with_reason("the nodes burnt");
+    let RecoveryBasis { state, findings } = backup(&folder).into_basis().expect("collected");
+    let changes = ActChanges::with_reason("the nodes burnt");
     let draft = draft(&state, &findings, &changes, &[], None).expect("sound");
     let persons = draft.act.persons.expect("persons");
     assert_eq!(persons.subjects, [person("stays")]);

@@ -1,9 +1,8 @@
 //! The options of `root draft` that only add something: a build that the sentinel or the actuator may run, or a
-//! repository in the sentinel's policy. An act with only such *additions* stops nothing.
+//! repository in the sentinel's policy. An act that does nothing else stops nothing.
 //!
-//! The roster *pins* each list of builds and each policy, which means that it holds only the digest of that text. So
-//! the act carries the whole text before and after the addition. The journal can then check that the act drops no build
-//! and changes no other rule.
+//! The roster holds only the digest of each list of builds and each policy. So the act contains the whole text before
+//! and after the addition. The journal can then check that the act drops no build and changes no other rule.
 
 use std::path::{Path, PathBuf};
 
@@ -25,14 +24,14 @@ pub struct Additions {
     /// builds stops nothing.
     #[arg(long = "add-sentinel-build", value_name = "FILE|DIGEST", value_parser = build)]
     #[arg(requires = "sentinel_builds_file")]
-    pub add_sentinel_builds: Vec<Build>,
+    pub add_sentinel_builds: Vec<AddedBuild>,
     /// The list of builds that the sentinel may run now. The new list is written beside it, as FILE.new.
     #[arg(long, value_name = "FILE", requires = "add_sentinel_builds")]
     pub sentinel_builds_file: Option<PathBuf>,
     /// Another build that the actuator may run: the executable, or its SHA-256; may be repeated.
     #[arg(long = "add-actuator-build", value_name = "FILE|DIGEST", value_parser = build)]
     #[arg(requires = "actuator_builds_file")]
-    pub add_actuator_builds: Vec<Build>,
+    pub add_actuator_builds: Vec<AddedBuild>,
     /// The list of builds that the actuator may run now. The new list is written beside it, as FILE.new.
     #[arg(long, value_name = "FILE", requires = "add_actuator_builds")]
     pub actuator_builds_file: Option<PathBuf>,
@@ -47,26 +46,26 @@ pub struct Additions {
 
 /// A build to add.
 #[derive(Clone, Debug)]
-pub enum Build {
+pub enum AddedBuild {
     /// Its SHA-256.
-    Known(Digest),
+    Digest(Digest),
     /// Its executable.
     Executable(PathBuf),
 }
 
-fn build(text: &str) -> Result<Build, String> {
+fn build(text: &str) -> Result<AddedBuild, String> {
     match pasted::id(text) {
-        Ok(digest) => Ok(Build::Known(digest)),
+        Ok(digest) => Ok(AddedBuild::Digest(digest)),
         Err(_) if text.is_empty() => Err("expected a file or a SHA-256".to_owned()),
-        Err(_) => Ok(Build::Executable(text.into())),
+        Err(_) => Ok(AddedBuild::Executable(text.into())),
     }
 }
 
-impl Build {
+impl AddedBuild {
     fn digest(&self) -> Result<Digest, Failure> {
         let path = match self {
-            Build::Known(digest) => return Ok(*digest),
-            Build::Executable(path) => path,
+            AddedBuild::Digest(digest) => return Ok(*digest),
+            AddedBuild::Executable(path) => path,
         };
         let cannot_read = |why: String| {
             let text = format!("cannot read the build {}: {why}", path.display());
@@ -79,7 +78,7 @@ impl Build {
 
 /// The kind of pinned text that an addition extends.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub(super) enum Pin {
+pub(super) enum AdditionKind {
     /// A longer list of builds.
     Builds,
     /// A policy that allows more repositories.
@@ -88,7 +87,7 @@ pub(super) enum Pin {
 
 /// A longer list of builds or a policy that allows more repositories, and its file.
 pub(super) struct Addition {
-    pub(super) pin: Pin,
+    pub(super) kind: AdditionKind,
     pub(super) added: AddedPin,
     pub(super) file: PathBuf,
 }
@@ -97,7 +96,7 @@ impl Addition {
     /// Writes a new list of builds beside the one in force. Writes nothing for a policy, because the user has supplied
     /// that file.
     pub(super) fn store(&self) -> Result<(), Failure> {
-        if self.pin == Pin::Builds {
+        if self.kind == AdditionKind::Builds {
             file::replace_file(&self.file, &self.added.later.0, Access::Public)?;
         }
         Ok(())
@@ -119,7 +118,7 @@ impl Additions {
         let sentinel = (&self.sentinel_builds_file, &self.add_sentinel_builds);
         let actuator = (&self.actuator_builds_file, &self.add_actuator_builds);
         // A file without builds, or builds without a file.
-        let is_incomplete = |(file, builds): (&Option<PathBuf>, &Vec<Build>)| file.is_some() == builds.is_empty();
+        let is_incomplete = |(file, builds): (&Option<PathBuf>, &Vec<AddedBuild>)| file.is_some() == builds.is_empty();
         if is_incomplete(sentinel)
             || is_incomplete(actuator)
             || self.sentinel_policy_file.is_some() != self.add_sentinel_policy.is_some()
@@ -129,11 +128,11 @@ impl Additions {
         let mut additions = Vec::new();
         for (party, (file, builds)) in [(&roster.sentinel, sentinel), (&roster.actuator, actuator)] {
             if let Some(file) = file {
-                additions.push(longer_list(party, file, builds)?);
+                additions.push(add_builds(party, file, builds)?);
             }
         }
         if let (Some(earlier), Some(later)) = (&self.sentinel_policy_file, &self.add_sentinel_policy) {
-            additions.push(longer_policy(&roster.sentinel, earlier, later)?);
+            additions.push(add_repositories(&roster.sentinel, earlier, later)?);
         }
         Ok(additions)
     }
@@ -152,7 +151,7 @@ fn read_pinned(path: &Path, pinned: Digest, what: &str) -> Result<Bytes, Failure
 }
 
 /// The addition that leads from the pinned policy in the file `earlier` to the policy in the file `later`.
-fn longer_policy(party: &PinnedParty, earlier: &Path, later: &Path) -> Result<Addition, Failure> {
+fn add_repositories(party: &PinnedParty, earlier: &Path, later: &Path) -> Result<Addition, Failure> {
     let pinned = party.latest_policy();
     if pinned == any_policy() {
         let text = format!("{} may apply any policy, so there is none to add to", party.name);
@@ -172,11 +171,11 @@ fn longer_policy(party: &PinnedParty, earlier: &Path, later: &Path) -> Result<Ad
                     --sentinel-policy, which freezes everything";
         return Err(Failure::usage(text).hint(hint));
     }
-    Ok(Addition { pin: Pin::Policy, added, file: later.to_owned() })
+    Ok(Addition { kind: AdditionKind::Policy, added, file: later.to_owned() })
 }
 
 /// The addition that extends the pinned list of builds in the file `path` with the builds in `new`.
-fn longer_list(party: &PinnedParty, path: &Path, new: &[Build]) -> Result<Addition, Failure> {
+fn add_builds(party: &PinnedParty, path: &Path, new: &[AddedBuild]) -> Result<Addition, Failure> {
     let name = &party.name;
     let shown = path.display();
     let pinned = party.latest_builds();
@@ -197,7 +196,7 @@ fn longer_list(party: &PinnedParty, path: &Path, new: &[Build]) -> Result<Additi
         let text = format!("{shown} already has these builds, or would have more than {most}");
         return Err(Failure::usage(text));
     }
-    Ok(Addition { pin: Pin::Builds, added, file: file::beside(path, ".new") })
+    Ok(Addition { kind: AdditionKind::Builds, added, file: file::beside(path, ".new") })
 }
 
 #[cfg(test)]
@@ -205,14 +204,14 @@ mod tests {
     use clap::Parser;
 
     use super::*;
-    use crate::root::draft::Changes;
+    use crate::root::draft::ActChanges;
     use crate::root::effect_of_additions;
     use redlatch_client::in_force::InForce;
 
     #[derive(Parser)]
     struct Arguments {
         #[command(flatten)]
-        changes: Changes,
+        changes: ActChanges,
     }
 
     /// An organism whose roster pins this list for the sentinel.

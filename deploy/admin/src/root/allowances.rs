@@ -1,11 +1,11 @@
-//! The options `--allow` and `--forbid` of `redlatch root draft`. They change *allowances*: the permissions in the
-//! kernel that only an act of the root can give or remove.
+//! The options `--allow` and `--forbid` of `redlatch root draft`. They change the permissions in the kernel that only
+//! an act of the root can give or remove.
 
 use clap::Args;
 use redlatch_client::Failure;
 use redlatch_client::in_force::InForce;
 use redlatch_journal::founding::needs_served_passkeys;
-use redlatch_types::records::{RootAllowance, EnrolledKey, RootAct, SafetyKernel};
+use redlatch_types::records::{EnrolledKey, RootAct, RootAllowance, SafetyKernel};
 
 /// The allowances that an act gives or removes.
 #[derive(Args, Default)]
@@ -44,7 +44,7 @@ impl Allowances {
     }
 
     /// Sets the named allowances in the kernel. Refuses an allowance that would not change, because the act would then
-    /// freeze everything for nothing.
+    /// stop everything for nothing.
     fn apply(&self, kernel: &mut SafetyKernel) -> Result<(), Failure> {
         if self.forbid.contains(&RootAllowance::AgentsAlone) && !kernel.is_one_server() {
             return Err(Failure::usage("on separate servers, persons choose whether agents act alone")

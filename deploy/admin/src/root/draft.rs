@@ -1,8 +1,7 @@
 //! The draft of an act of the root, for `root draft` and `recover draft`.
 //!
-//! `Changes` holds the command's options, and applies them to the kernel and roster in force. The result is a complete,
-//! unsigned act. `Draft` is the file that carries this act to the root's offline machine. *Additions* are builds or
-//! repositories that an act adds without changing anything else.
+//! `ActChanges` holds the command's options, and applies them to the kernel and roster in force. The result is a
+//! complete, unsigned act. `ActDraft` is the file in which this act travels to the root's offline machine.
 
 use std::path::{Path, PathBuf};
 
@@ -22,12 +21,12 @@ use redlatch_types::records::{
 use redlatch_types::{Canonical, Digest, OrganismId, PublicKey, SignatureScope, VerifierId};
 use serde::{Deserialize, Serialize};
 
-use super::additions::{Addition, Additions, Pin};
+use super::additions::{Addition, AdditionKind, Additions};
 use crate::found::act_file::HostSetup;
 
 /// The changes in an act. Everything that is not named stays the same.
 #[derive(Args, Default)]
-pub struct Changes {
+pub struct ActChanges {
     /// Reason for the act, for people.
     #[arg(long)]
     pub reason: String,
@@ -71,10 +70,10 @@ pub struct Changes {
     #[arg(long, value_name = "HEX")]
     pub actuator_policy: Option<Digest>,
     /// Digest of the list of builds that a verifier may run; may be repeated.
-    #[arg(long = "verifier-builds", value_name = "NAME=HEX", value_parser = named)]
+    #[arg(long = "verifier-builds", value_name = "NAME=HEX", value_parser = verifier_digest)]
     pub verifier_builds: Vec<(VerifierId, Digest)>,
     /// Digest of a verifier's policy; may be repeated.
-    #[arg(long = "verifier-policy", value_name = "NAME=HEX", value_parser = named)]
+    #[arg(long = "verifier-policy", value_name = "NAME=HEX", value_parser = verifier_digest)]
     pub verifier_policies: Vec<(VerifierId, Digest)>,
     /// Builds and repositories to add.
     #[command(flatten)]
@@ -125,17 +124,22 @@ fn check_boot_policy(in_force: &InForce, next: &SafetyKernel) -> Result<(), Fail
 }
 
 /// Parses `NAME=HEX`: the name of a verifier, and a digest.
-fn named(text: &str) -> Result<(VerifierId, Digest), String> {
+fn verifier_digest(text: &str) -> Result<(VerifierId, Digest), String> {
     let (name, digest) = text.split_once('=').ok_or("expected NAME=HEX")?;
     let name = name.parse().map_err(|_| "invalid verifier name".to_owned())?;
     let digest = pasted::id(digest)?;
     Ok((name, digest))
 }
 
-impl Changes {
+struct ActWithoutAdditions {
+    act: RootAct,
+    changes_nothing: bool,
+}
+
+impl ActChanges {
     /// An act that names only its reason.
-    pub fn with_reason(reason: &str) -> Changes {
-        Changes { reason: reason.to_owned(), ..Changes::default() }
+    pub fn with_reason(reason: &str) -> ActChanges {
+        ActChanges { reason: reason.to_owned(), ..ActChanges::default() }
     }
 
     /// Builds the next root act from the current settings, these changes and the additions. `now` is the state time.
@@ -144,7 +148,7 @@ impl Changes {
     /// [`Failure`] if the reason is empty, nothing changes, a verifier is not in the roster, or a person or key cannot
     /// be enrolled. Also if the act adds builds or repositories and changes anything else.
     pub(super) fn act(&self, in_force: &InForce, additions: &[Addition], now: u64) -> Result<RootAct, Failure> {
-        let (act, changes_nothing) = self.without_additions(in_force, now)?;
+        let ActWithoutAdditions { act, changes_nothing } = self.without_additions(in_force, now)?;
         if !additions.is_empty() {
             if !changes_nothing {
                 let text = "an act that adds builds or repositories cannot change anything else";
@@ -152,7 +156,7 @@ impl Changes {
                     Failure::usage(text).hint("draft one act for the additions, and another for the other changes")
                 );
             }
-            return self.adding(in_force, additions, act.reason);
+            return self.additions_act(in_force, additions, act.reason);
         }
         // An act that changes nothing is how the root keeps the defaults of an earlier release.
         if changes_nothing && !in_force.root_review_is_due {
@@ -167,20 +171,19 @@ impl Changes {
     /// change in itself, so it is no error if these options change nothing.
     ///
     /// # Errors
-    /// As from [`Changes::act`]. Also if the act adds builds or repositories.
-    pub(crate) fn for_recovery(&self, in_force: &InForce, now: u64) -> Result<RootAct, Failure> {
+    /// As from [`ActChanges::act`]. Also if the act adds builds or repositories.
+    pub(crate) fn base_act(&self, in_force: &InForce, now: u64) -> Result<RootAct, Failure> {
         if !self.additions.is_empty() {
             let text = "an act that replaces parties or begins a new history cannot add builds or repositories";
             return Err(Failure::usage(text)
                 .hint("pin the whole list with --sentinel-builds, --actuator-builds or --sentinel-policy"));
         }
-        let (act, _changes_nothing) = self.without_additions(in_force, now)?;
-        Ok(act)
+        Ok(self.without_additions(in_force, now)?.act)
     }
 
-    /// Returns the act with all changes except the additions, and `true` if that act changes nothing.
-    fn without_additions(&self, in_force: &InForce, now: u64) -> Result<(RootAct, bool), Failure> {
-        let reason = Text::new(&self.reason).map_err(|it| Failure::usage(format!("--reason: {it}")))?;
+    /// Returns the act with all changes except the additions.
+    fn without_additions(&self, in_force: &InForce, now: u64) -> Result<ActWithoutAdditions, Failure> {
+        let reason = Text::new(&self.reason).map_err(|error| Failure::usage(format!("--reason: {error}")))?;
         if reason.as_str().trim().is_empty() {
             return Err(Failure::usage("--reason is empty: an act of the root says why"));
         }
@@ -215,19 +218,19 @@ impl Changes {
             added_policies: Vec::new(),
             recovery: None,
         };
-        Ok((act, changes_nothing))
+        Ok(ActWithoutAdditions { act, changes_nothing })
     }
 
     /// Builds the act that only adds builds or repositories. A journal below `APPROVAL_LEVEL` does not know such acts.
-    /// There, an ordinary act pins the new texts in place of the old ones, and freezes everything.
-    fn adding(&self, in_force: &InForce, additions: &[Addition], reason: Text) -> Result<RootAct, Failure> {
+    /// There, an ordinary act pins the new texts in place of the old ones, and stops everything.
+    fn additions_act(&self, in_force: &InForce, additions: &[Addition], reason: Text) -> Result<RootAct, Failure> {
         let mut added_builds = Vec::new();
         let mut added_policies = Vec::new();
         let (roster, kernel) = if in_force.feature_level >= APPROVAL_LEVEL {
-            for it in additions {
-                match it.pin {
-                    Pin::Builds => added_builds.push(it.added.clone()),
-                    Pin::Policy => added_policies.push(it.added.clone()),
+            for addition in additions {
+                match addition.kind {
+                    AdditionKind::Builds => added_builds.push(addition.added.clone()),
+                    AdditionKind::Policy => added_policies.push(addition.added.clone()),
                 }
             }
             let before = &in_force.roster;
@@ -240,12 +243,12 @@ impl Changes {
         } else {
             let mut roster = in_force.roster.clone();
             roster.roster_epoch = roster.roster_epoch.next();
-            for it in additions {
-                let latest = Digest::of(&it.added.later.0);
-                if let Some(party) = roster.pinned_party_mut(&it.added.party) {
-                    match it.pin {
-                        Pin::Builds => party.builds_digest = latest,
-                        Pin::Policy => party.policy_digest = latest,
+            for addition in additions {
+                let latest = Digest::of(&addition.added.later.0);
+                if let Some(party) = roster.pinned_party_mut(&addition.added.party) {
+                    match addition.kind {
+                        AdditionKind::Builds => party.builds_digest = latest,
+                        AdditionKind::Policy => party.policy_digest = latest,
                     }
                 }
             }
@@ -269,8 +272,8 @@ impl Changes {
     /// The new approval keys and client records of persons. `None` if the act changes no person.
     fn persons(&self, in_force: &InForce, now: u64) -> Result<Option<ReplacedPersons>, Failure> {
         let mut human_keys = Vec::new();
-        for it in &self.person_keys {
-            if let PersonKey::Record(path) = it {
+        for person_key in &self.person_keys {
+            if let PersonKey::Record(path) = person_key {
                 human_keys.push(new_key(path, in_force)?);
             }
         }
@@ -278,7 +281,7 @@ impl Changes {
         let subjects: Vec<ClientIdentity> = subjects.map(|it| person(it, in_force, now)).collect::<Result<_, _>>()?;
         if human_keys.is_empty() && !subjects.is_empty() {
             let text = "--person-subject needs --person-key FILE: the act revokes all approval keys";
-            return Err(Failure::usage(text).hint(NEW_KEY));
+            return Err(Failure::usage(text).hint(NEW_KEY_HINT));
         }
         Ok((!human_keys.is_empty()).then_some(ReplacedPersons { subjects, human_keys }))
     }
@@ -323,7 +326,7 @@ impl Changes {
         let boot = self.boot_policy.map(BootPolicy::digest).or(self.verified_boot);
         next.verified_boot_policy_digest = boot.unwrap_or(current.verified_boot_policy_digest);
         next.evidence_rule_required = self.require_evidence_rule.unwrap_or(current.evidence_rule_required);
-        let classes = self.person_keys.iter().filter_map(|it| match it {
+        let classes = self.person_keys.iter().filter_map(|key| match key {
             PersonKey::Class(class) => Some(*class),
             PersonKey::Record(_) => None,
         });
@@ -336,15 +339,15 @@ impl Changes {
 }
 
 /// How to get a key for `--person-key`.
-const NEW_KEY: &str = "create a key for each person: redlatch authenticator --person NAME --out FILE";
+const NEW_KEY_HINT: &str = "create a key for each person: redlatch authenticator --person NAME --out FILE";
 
 /// Reads the record of a new approval key. Refuses a known key, because the journal never accepts a key a second time.
 fn new_key(path: &Path, in_force: &InForce) -> Result<EnrolledKey, Failure> {
     let key = key_record(path)?;
     let mut known = in_force.human_keys.iter();
-    if known.any(|it| it.credential_id == key.credential_id) {
+    if known.any(|enrolled| enrolled.credential_id == key.credential_id) {
         let text = format!("{} is a known key, and the act revokes all earlier keys", path.display());
-        return Err(Failure::usage(text).hint(NEW_KEY));
+        return Err(Failure::usage(text).hint(NEW_KEY_HINT));
     }
     Ok(key)
 }
@@ -375,7 +378,7 @@ fn verifier<'a>(
 
 /// A complete act, with the scope for its signature.
 #[derive(Debug, PartialEq)]
-pub(crate) struct Draft {
+pub(crate) struct ActDraft {
     pub scope: SignatureScope,
     pub(crate) act: RootAct,
     /// What the new hosts need for their installation. `None` unless the draft was made for replacing parties.
@@ -394,10 +397,10 @@ struct DraftFile {
     setup: Option<String>,
 }
 
-impl Draft {
+impl ActDraft {
     /// Formats the draft as a text file.
     pub(crate) fn text(&self) -> String {
-        let setup = self.setup.as_ref().map(|it| format!("setup = \"{}\"\n", hex::encode(it.to_canonical())));
+        let setup = self.setup.as_ref().map(|setup| format!("setup = \"{}\"\n", hex::encode(setup.to_canonical())));
         format!(
             "# A draft of a root act. `redlatch root sign` shows its content.\n\
              organism = \"{}\"\norganism_epoch = \"{}\"\nact = \"{}\"\n{}",
@@ -408,26 +411,26 @@ impl Draft {
         )
     }
 
-    /// Reads a file written by [`Draft::text`].
+    /// Reads a file written by [`ActDraft::text`].
     ///
     /// # Errors
     /// [`Failure`] if the file is not a draft.
-    pub(super) fn read(path: &Path) -> Result<Draft, Failure> {
+    pub(super) fn read(path: &Path) -> Result<ActDraft, Failure> {
         let bytes = file::read_file(path)?;
-        text::parse(&bytes, "#", Draft::parse).map_err(|what| {
+        text::parse(&bytes, "#", ActDraft::parse).map_err(|what| {
             Failure::usage(format!("{} is not a draft of a root act: {what}", path.display()))
                 .hint("create one with redlatch root draft")
         })
     }
 
-    fn parse(text: &str) -> Result<Draft, String> {
+    fn parse(text: &str) -> Result<ActDraft, String> {
         let draft_file: DraftFile = toml::from_str(text).map_err(|error| error.to_string())?;
         let act = hex::decode(&draft_file.act).map_err(|error| format!("act: {error}"))?;
         let organism = draft_file.organism.parse();
         let epoch = draft_file.organism_epoch.parse();
         let setup = |digits: String| HostSetup::from_canonical(&hex::decode(digits).ok()?).ok();
-        Ok(Draft {
-            setup: draft_file.setup.map(|it| setup(it).ok_or("setup: it is damaged")).transpose()?,
+        Ok(ActDraft {
+            setup: draft_file.setup.map(|digits| setup(digits).ok_or("setup: it is damaged")).transpose()?,
             scope: SignatureScope {
                 organism_id: OrganismId(organism.map_err(|_| "organism: not a digest")?),
                 organism_epoch: epoch.map_err(|_| "organism_epoch: not a number")?,
@@ -446,14 +449,14 @@ mod tests {
     use super::*;
     use redlatch_client::authenticator;
 
-    fn changes() -> Changes {
-        Changes::with_reason("a laptop is lost")
+    fn changes() -> ActChanges {
+        ActChanges::with_reason("a laptop is lost")
     }
 
     #[test]
     fn the_refusing_boot_policy_needs_its_level_and_both_lists_and_can_always_end() {
         let mut rules = InForce::of_genesis(redlatch_kit::genesis_of_init()).expect("a mode");
-        let with = |word| Changes { boot_policy: boot_policy(word).ok(), ..changes() };
+        let with = |word| ActChanges { boot_policy: boot_policy(word).ok(), ..changes() };
         let refusal = |rules: &InForce| with("refuse").act(rules, &[], 5).expect_err("refused").to_string();
         rules.feature_level = SCOPE_LEVEL - 1;
         assert!(refusal(&rules).contains("raise-level"));
@@ -465,8 +468,8 @@ mod tests {
         assert_eq!(BootPolicy::of(&rules.kernel), BootPolicy::Refuse);
 
         rules.roster.builds.nodes.clear();
-        assert_eq!(changes().for_recovery(&rules, 5).expect("an act").kernel, rules.kernel);
-        assert_eq!(with("alarm").for_recovery(&rules, 5).expect("an act").kernel, founded);
+        assert_eq!(changes().base_act(&rules, 5).expect("an act").kernel, rules.kernel);
+        assert_eq!(with("alarm").base_act(&rules, 5).expect("an act").kernel, founded);
     }
 
     #[test]
@@ -481,7 +484,7 @@ mod tests {
     #[test]
     fn requires_only_an_evidence_rule_that_is_in_force() {
         let mut rules = InForce::of_genesis(redlatch_kit::genesis_of_init()).expect("a mode");
-        let requiring = |it| Changes { require_evidence_rule: Some(it), ..changes() };
+        let requiring = |it| ActChanges { require_evidence_rule: Some(it), ..changes() };
         assert!(requiring(true).act(&rules, &[], 5).expect_err("no rule").text.contains("that is in force"));
         rules.constitution.evidence = Some(Box::new(redlatch_types::records::EvidenceRequirements::new(Vec::new())));
         for is_required in [true, false] {

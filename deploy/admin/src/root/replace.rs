@@ -1,9 +1,8 @@
 //! The option `--replace` of `root draft` and `recover draft`: the part of an act that replaces lost parties.
 //!
-//! A *seat* is the place of a node, a verifier, the sentinel or the actuator in the roster. A *successor* is a new
-//! party that takes over a seat, under the old name and with new keys. The roster *pins* the list of builds and the
-//! policy of sentinel and actuator by their digests, so a successor also needs those *pinned texts* in full. *Growth*
-//! is the move from one server to separate servers.
+//! A successor takes over the seat of a node, a verifier, the sentinel or the actuator, under the old name and with new
+//! keys. The roster has only the digests of the build lists and policies of sentinel and actuator, so their successors
+//! also need those texts in full.
 
 mod growth;
 
@@ -28,7 +27,7 @@ use crate::found::configs::port;
 use crate::found::enrolment::{self, Enrolment, PartyRole};
 use crate::found::{certificates, contacts, genesis};
 
-/// 9999-12-31, the end of a successor's admission. Renewing the admission would take another act, which freezes
+/// 9999-12-31, the end of a successor's admission. Renewing the admission would take another act, which stops
 /// everything, so the admission never ends. The successor's certificate does need renewals.
 const NO_END: u64 = 253_402_300_799_000;
 
@@ -55,9 +54,9 @@ pub(crate) struct Successors {
     pub(crate) parties: Vec<Enrolment>,
     /// All known lists of builds and policies. The pinned texts are searched among them.
     texts: Vec<Bytes>,
-    /// The highest number that a node has had.
-    last_node: u64,
-    /// The failure domain of the first server, if the organism grows.
+    /// The highest number that a node has ever had.
+    highest_node_id: u64,
+    /// The failure domain of the first server, if the organism moves to separate servers (`--grow`).
     pub(crate) growth: Option<FailureDomain>,
 }
 
@@ -82,7 +81,7 @@ impl Successors {
     pub(crate) fn of(mut parties: Vec<Enrolment>) -> Result<Successors, Failure> {
         parties.sort_by_key(Enrolment::party);
         parties.dedup();
-        if let Some(pair) = parties.windows(2).find(|it| it[0].party() == it[1].party()) {
+        if let Some(pair) = parties.windows(2).find(|pair| pair[0].party() == pair[1].party()) {
             return Err(Failure::usage(format!("two different enrolments are for {}", pair[0].party())));
         }
         Ok(Successors { parties, ..Successors::default() })
@@ -104,7 +103,7 @@ impl Successors {
 
     /// Notes the highest node number in all rosters, and the texts in the acts that have changed the roster.
     pub(crate) fn learn_rosters(&mut self, rosters: &RosterChain) {
-        self.last_node = rosters.all_nodes().map(|it| it.node_id.0).fold(self.last_node, u64::max);
+        self.highest_node_id = rosters.all_nodes().map(|it| it.node_id.0).fold(self.highest_node_id, u64::max);
         for link in rosters.links() {
             if let Ok(Event::RootActed { envelope: act, .. }) = Event::from_canonical(&link.leaf) {
                 self.learn_act(&act);
@@ -126,11 +125,11 @@ impl Successors {
     }
 
     /// Puts each successor into the act's roster. Then adds the act's statement of all replacements since `before`,
-    /// which is the roster at the head `kept`. The act's roster must not change afterwards.
+    /// which is the roster at the tree head `kept`. The act's roster must not change afterwards.
     ///
     /// # Errors
     /// [`Failure`] if the feature level is too low, or if an enrolment fits no seat.
-    pub(crate) fn seat(
+    pub(crate) fn put_into_roster(
         &self,
         act: &mut RootAct,
         before: &Roster,
@@ -147,7 +146,7 @@ impl Successors {
                 Err(Failure::new(ExitCode::Refused, text).hint(hint))
             };
         }
-        self.name_domains(act)?;
+        self.set_failure_domains(act)?;
         let roster = &mut act.roster;
         let mut sentinel_admission = None;
         let mut actuator_admission = None;
@@ -157,7 +156,7 @@ impl Successors {
             match party.role {
                 PartyRole::Node => {
                     let numbers = before.nodes.iter().chain(&roster.nodes).map(|it| it.node_id.0);
-                    let number = numbers.fold(self.last_node, u64::max).saturating_add(1);
+                    let number = numbers.fold(self.highest_node_id, u64::max).saturating_add(1);
                     seat_node(roster, party, number)?;
                 }
                 PartyRole::Verifier => seat_verifier(roster, party)?,
@@ -178,9 +177,9 @@ impl Successors {
         Ok(())
     }
 
-    /// In a growth, sets each verifier's failure domain: a successor gets the domain of its enrolment, and a verifier
+    /// With `--grow`, sets each verifier's failure domain: a successor gets the domain of its enrolment, and a verifier
     /// that stays gets that of the first server. No other replacement changes a domain.
-    fn name_domains(&self, act: &mut RootAct) -> Result<(), Failure> {
+    fn set_failure_domains(&self, act: &mut RootAct) -> Result<(), Failure> {
         let Some(first_domain) = &self.growth else {
             return Ok(());
         };
@@ -188,7 +187,7 @@ impl Successors {
             return Err(Failure::usage("the organism already runs on separate servers").hint("leave out --grow"));
         }
         for seat in &mut act.roster.verifiers {
-            let successor = self.parties.iter().find(|it| it.name == seat.verifier_id.as_str());
+            let successor = self.parties.iter().find(|party| party.name == seat.verifier_id.as_str());
             seat.failure_domain =
                 successor.and_then(|it| it.domain.parse().ok()).unwrap_or_else(|| first_domain.clone());
         }
@@ -237,33 +236,37 @@ impl Successors {
 
     /// The surviving parties that would never learn of the act. They learn of it only from a node whose key they know.
     /// So the list is empty unless the act replaces every node.
-    pub(crate) fn cut_off(&self, roster: &Roster) -> Vec<String> {
+    pub(crate) fn parties_cut_off(&self, roster: &Roster) -> Vec<String> {
         let survives = |party: &String| self.parties.iter().all(|it| it.party() != *party);
-        if roster.nodes.iter().any(|it| survives(&format!("node/{}", it.name))) {
+        if roster.nodes.iter().any(|node| survives(&format!("node/{}", node.name))) {
             return Vec::new();
         }
-        let verifiers = roster.verifiers.iter().map(|it| format!("verifier/{}", it.verifier_id));
+        let verifiers = roster.verifiers.iter().map(|verifier| format!("verifier/{}", verifier.verifier_id));
         let stop_path = [format!("sentinel/{}", roster.sentinel.name), format!("actuator/{}", roster.actuator.name)];
         verifiers.chain(stop_path).filter(survives).collect()
     }
 
     /// Returns a warning for each new node and verifier whose build the boot policy will refuse. The warning says to
     /// list the build only after the act, because a change of the roster before the act would void the draft.
-    pub(crate) fn refused_builds(&self, act: &RootAct) -> Vec<String> {
-        let warnings = self.parties.iter().filter_map(|it| it.refused_build_warning(&act.kernel, &act.roster.builds));
-        warnings.map(|it| format!("{it} after this act is in force and persons have reset")).collect()
+    pub(crate) fn refused_build_warnings(&self, act: &RootAct) -> Vec<String> {
+        let warnings =
+            self.parties.iter().filter_map(|party| party.refused_build_warning(&act.kernel, &act.roster.builds));
+        warnings.map(|warning| format!("{warning} after this act is in force and persons have reset")).collect()
     }
 
     pub(crate) fn answer(&self) -> Vec<EnrolledParty> {
-        self.parties.iter().map(|it| EnrolledParty { party: it.party(), fingerprint: it.fingerprint() }).collect()
+        self.parties
+            .iter()
+            .map(|party| EnrolledParty { party: party.party(), fingerprint: party.fingerprint() })
+            .collect()
     }
 }
 
 /// Refuses an enrolment with a key that is in the roster. The successor starts with an empty disk, so it would not
 /// remember what that key has signed, and could sign twice.
 fn check_keys_are_new(party: &Enrolment, roster: &Roster) -> Result<(), Failure> {
-    let nodes = roster.nodes.iter().flat_map(|it| [it.log_key, it.cosigner_key, it.record_key]);
-    let verifiers = roster.verifiers.iter().flat_map(|it| [it.vote_key, it.witness_key]);
+    let nodes = roster.nodes.iter().flat_map(|node| [node.log_key, node.cosigner_key, node.record_key]);
+    let verifiers = roster.verifiers.iter().flat_map(|verifier| [verifier.vote_key, verifier.witness_key]);
     let mut used = nodes.chain(verifiers).chain([roster.sentinel.key, roster.actuator.key]).map(|it| it.to_string());
     if used.any(|key| party.keys.values().any(|it| *it == key)) {
         return Err(Failure::usage(format!("the enrolment of {} has a key that is in use", party.party()))
@@ -286,7 +289,7 @@ fn seat_node(roster: &mut Roster, party: &Enrolment, number: u64) -> Result<(), 
 
 fn seat_verifier(roster: &mut Roster, party: &Enrolment) -> Result<(), Failure> {
     let mut seats = roster.verifiers.iter_mut();
-    let seat = seats.find(|it| it.verifier_id.as_str() == party.name).ok_or_else(|| no_seat(party))?;
+    let seat = seats.find(|seat| seat.verifier_id.as_str() == party.name).ok_or_else(|| no_seat(party))?;
     let domain = seat.failure_domain.as_str();
     if domain != party.domain {
         return Err(Failure::usage(format!("{} must stay in the failure domain {domain}", party.party()))

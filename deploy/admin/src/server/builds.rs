@@ -1,6 +1,6 @@
 //! Gets the installed programs approved, when `server found` runs again after an upgrade, and in `server restore`.
 //!
-//! The roster lists the approved *builds*, by the digests of their executables. If the boot policy would refuse the
+//! The roster lists the digests of the approved executables. If the boot policy would refuse the
 //! installed programs, this module proposes to add their builds to those lists, and waits for persons to approve.
 
 use std::collections::BTreeSet;
@@ -20,12 +20,12 @@ use super::settings::ServerSettings;
 use super::{host, units};
 use crate::services::binary;
 
-const WAYS_OUT: &str = "the boot policy refuses the installed programs until persons approve them. End any stop, and \
+const UNAPPROVED_BUILDS_HINT: &str = "the boot policy refuses the installed programs until persons approve them. End any stop, and \
                         repeat this command; or install the previous packages";
 
 /// Gets the new builds approved while the old processes still run, so that landings go on while persons decide. Does
 /// nothing unless the organism is green, because an organism that does not work may need the restart first.
-pub(super) async fn list_before_restart(settings: &ServerSettings, reporter: &Reporter) -> Result<(), Failure> {
+pub(super) async fn approve_before_restart(settings: &ServerSettings, reporter: &Reporter) -> Result<(), Failure> {
     let green_rules = async {
         let client = host::operator().await?;
         host::require(
@@ -37,7 +37,7 @@ pub(super) async fn list_before_restart(settings: &ServerSettings, reporter: &Re
     let Ok(rules) = green_rules.await else {
         return Ok(());
     };
-    let Some(lists) = longer_lists(&rules, installed)? else {
+    let Some(lists) = extended_lists(&rules, installed)? else {
         return Ok(());
     };
     units::restart_console(settings).await?;
@@ -46,9 +46,9 @@ pub(super) async fn list_before_restart(settings: &ServerSettings, reporter: &Re
 
 /// Gets the installed builds approved after the restart. Nodes and verifiers process this change even while the boot
 /// policy refuses their builds.
-pub(super) async fn list_installed(settings: &ServerSettings, reporter: &Reporter) -> Result<(), Failure> {
+pub(super) async fn approve_installed(settings: &ServerSettings, reporter: &Reporter) -> Result<(), Failure> {
     let rules = host::retry(async || host::operator().await?.in_force().await).await?;
-    let Some(lists) = longer_lists(&rules, installed)? else {
+    let Some(lists) = extended_lists(&rules, installed)? else {
         return Ok(());
     };
     // Wait only for the nodes and the stop path. Every other problem counts as expected.
@@ -64,14 +64,14 @@ fn installed(program: &str) -> Result<Digest, Failure> {
 /// Returns the roster's lists of builds, extended by the installed builds. `None` if the boot policy already accepts
 /// all installed builds. The earlier builds stay in the lists, so the administrator can go back to the previous
 /// packages.
-pub(super) fn longer_lists(
+pub(super) fn extended_lists(
     rules: &InForce,
     installed: impl Fn(&str) -> Result<Digest, Failure>,
 ) -> Result<Option<AllowedBuilds>, Failure> {
     if BootPolicy::of(&rules.kernel) == BootPolicy::Alarm {
         return Ok(None);
     }
-    let longer = |list: &[Digest], programs: &[&str]| -> Result<Vec<Digest>, Failure> {
+    let extended = |list: &[Digest], programs: &[&str]| -> Result<Vec<Digest>, Failure> {
         let mut builds = programs.iter().map(|it| installed(it)).collect::<Result<BTreeSet<_>, _>>()?;
         builds.extend(list);
         Ok(Vec::from_iter(builds))
@@ -81,9 +81,9 @@ pub(super) fn longer_lists(
     // other hosts.
     let services: &[&str] = if listed.services.is_empty() { &[] } else { &["redlatch", "redlatch-runner"] };
     let lists = AllowedBuilds {
-        nodes: longer(&listed.nodes, &["redlatch-node"])?,
-        verifiers: longer(&listed.verifiers, &["redlatch-verifier"])?,
-        services: longer(&listed.services, services)?,
+        nodes: extended(&listed.nodes, &["redlatch-node"])?,
+        verifiers: extended(&listed.verifiers, &["redlatch-verifier"])?,
+        services: extended(&listed.services, services)?,
     };
     Ok(Some(lists).filter(|it| it != listed))
 }
@@ -97,5 +97,5 @@ async fn ask_persons(lists: AllowedBuilds, settings: &ServerSettings, reporter: 
         client.restart_deadline();
         await_change(&client, intent, Monotonic::now().plus(time_limit(ProposalOptions::default().ttl))).await
     };
-    listed.await.map_err(|it| it.hint(WAYS_OUT))
+    listed.await.map_err(|it| it.hint(UNAPPROVED_BUILDS_HINT))
 }

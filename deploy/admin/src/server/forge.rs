@@ -18,15 +18,15 @@ use tempfile::{NamedTempFile, TempDir};
 use zeroize::Zeroizing;
 
 use super::Dialogue;
-use super::host::{self, FORGE_AUTHORITY, PARTIES, TOKEN, own_file};
+use super::host::{self, FORGE_AUTHORITY, PARTIES_FOLDER, RELAY_TOKEN, server_file};
 use super::parties::{self, GUEST, RUNNERS};
-use super::settings::{ServerSettings, invalid};
+use super::settings::{ServerSettings, invalid_settings};
 use crate::check::survey::{CheckCommands, ProjectSurvey};
 use crate::found::configs::runner::SandboxSection;
 use crate::found::configs::verifiers::GitHost;
 use crate::found::install::service::git_settings;
 use crate::found::one_server::RepositoryRules;
-use crate::found::system::{Account, run};
+use crate::found::system::{UnixAccount, run};
 use crate::found::{Install, PartyRole};
 use crate::invite::CONSOLE_FOLDER;
 use crate::services::{FORGE_FILE, binary};
@@ -44,7 +44,7 @@ pub(super) fn ask_token(dialogue: &impl Dialogue, owner: &str) -> Result<Zeroizi
 }
 
 pub(super) fn store_token(token: &str) -> Result<(), Failure> {
-    Ok(file::replace_file(&own_file(TOKEN), token.as_bytes(), Access::Private)?)
+    Ok(file::replace_file(&server_file(RELAY_TOKEN), token.as_bytes(), Access::Private)?)
 }
 
 /// Replaces the token of each git gate that is connected to this forge.
@@ -52,19 +52,19 @@ pub(super) fn give_token_to_gates(settings: &ServerSettings, token: &str) -> Res
     // Skip the git gates of other forges, which would send this token to the wrong server. `forge_url` is the opening
     // quote, scheme and host of this forge's URL, as they appear in a gate's configuration.
     let forge_url = format!("\"{}/", Vec::from_iter(settings.url().split('/').take(3)).join("/"));
-    for folder in host::entries(PARTIES) {
+    for folder in host::entries(PARTIES_FOLDER) {
         let config = std::fs::read_to_string(folder.join(FORGE_FILE)).unwrap_or_default();
         // A relay's token alternates between two files. Replace the file that the configuration names.
         for path in ["git.token", "git.token.2"].map(|it| folder.join(it)) {
             if config.contains(&forge_url) && config.contains(&format!("\"{}\"", path.display())) {
-                relay()?.store(&path, token.as_bytes())?;
+                relay_account()?.store(&path, token.as_bytes())?;
             }
         }
     }
     Ok(())
 }
 
-/// Fetches the head of the default branch, which also tests the URL and the token.
+/// Fetches the tip of the default branch, which also tests the URL and the token.
 pub(super) fn fetch(settings: &ServerSettings, token: &str) -> Result<TempDir, Failure> {
     fetch_with(settings, token, "--depth=1")
 }
@@ -82,8 +82,8 @@ pub(super) fn fetch_with(settings: &ServerSettings, token: &str, option: &str) -
         .with("GIT_CONFIG_COUNT", "1")
         .with("GIT_CONFIG_KEY_0", "http.extraHeader")
         .with("GIT_CONFIG_VALUE_0", format!("Authorization: Basic {login}"));
-    if own_file(FORGE_AUTHORITY).exists() {
-        git = git.with("GIT_SSL_CAINFO", own_file(FORGE_AUTHORITY));
+    if server_file(FORGE_AUTHORITY).exists() {
+        git = git.with("GIT_SSL_CAINFO", server_file(FORGE_AUTHORITY));
     }
     let url = settings.url();
     git.run(&["-c", "http.followRedirects=false", "clone", "-q", "--bare", option, "--template=", url, "."]).map_err(
@@ -95,21 +95,29 @@ pub(super) fn fetch_with(settings: &ServerSettings, token: &str, option: &str) -
     Ok(folder)
 }
 
+pub(super) struct CheckWithSandbox {
+    pub(super) check: Check,
+    pub(super) sandbox: SandboxSection,
+}
+
 /// Returns the project's first check, and the sandbox settings that runners need for it. Commands that the settings
 /// leave open come from the files in the clone, and `reporter` gets the notes about them.
 pub(super) fn first_check(
     settings: &ServerSettings,
     clone: &Path,
     reporter: &Reporter,
-) -> Result<(Check, SandboxSection), Failure> {
+) -> Result<CheckWithSandbox, Failure> {
     let mut survey = ProjectSurvey::of(&clone.to_string_lossy());
     let setup = settings.setup.as_deref();
     let CheckCommands { command, setup } = match &settings.check {
-        Some(command) => CheckCommands { command: command.clone(), setup: setup.map_or(survey.usual_commands().setup, str::to_owned) },
+        Some(command) => CheckCommands {
+            command: command.clone(),
+            setup: setup.map_or(survey.usual_commands().setup, str::to_owned),
+        },
         None => survey.take_commands(setup, reporter).unwrap_or_default(),
     };
     let check = Check {
-        repository: settings.realm(),
+        repository: settings.repository_name(),
         name: "test".to_owned(),
         command,
         setup,
@@ -124,18 +132,18 @@ pub(super) fn first_check(
             .hint("name the command, such as --check \"make test\""));
     }
     let sandbox = survey.sandbox_of_service(&check);
-    Ok((check, sandbox))
+    Ok(CheckWithSandbox { check, sandbox })
 }
 
 /// The repository's first rules. They go into the genesis, so persons need not approve them after the founding.
 pub(super) fn rules(settings: &ServerSettings, check: Check, refs: Vec<String>) -> Result<RepositoryRules, Failure> {
     let check = check.with_options(CheckOptions::new(TestProtection::Report, None)).with_defaults();
-    let protection = Protection { repository: settings.realm(), refs, submodules: false };
+    let protection = Protection { repository: settings.repository_name(), refs, submodules: false };
     Ok(RepositoryRules {
         check: check.record().map_err(Failure::usage)?,
         protection: protection.record().map_err(Failure::usage)?,
         forge: PullRequestRules {
-            repository: settings.realm().parse().map_err(invalid)?,
+            repository: settings.repository_name().parse().map_err(invalid_settings)?,
             accounts: settings.accounts().map_err(Failure::usage)?,
             others: GUEST.parse().ok(),
             approvals: 0,
@@ -145,21 +153,22 @@ pub(super) fn rules(settings: &ServerSettings, check: Check, refs: Vec<String>) 
 
 /// Protects the repository, and installs its git gate.
 pub(super) fn connect(settings: &ServerSettings, admin_token: &str, reporter: &Reporter) -> Result<(), Failure> {
-    let token = in_memory(admin_token)?;
+    let token = token_file_in_memory(admin_token)?;
     // Give the token's file to the relay's account. If it belonged to root, `install` would copy it to /tmp, which can
     // be on a disk. No relay is running at this point, so none can read the token.
-    relay()?.take(token.path())?;
+    relay_account()?.take_ownership(token.path())?;
     let files = [
-        ("token-file", own_file(TOKEN)),
+        ("token-file", server_file(RELAY_TOKEN)),
         ("admin-token-file", token.path().to_owned()),
-        ("authority", own_file(FORGE_AUTHORITY)),
+        ("authority", server_file(FORGE_AUTHORITY)),
     ];
-    let files = files.iter().filter(|(_, it)| it.exists()).map(|(option, it)| format!("--{option}={}", it.display()));
+    let files =
+        files.iter().filter(|(_, path)| path.exists()).map(|(option, path)| format!("--{option}={}", path.display()));
     let kind = settings.forge.iter().map(|it| format!("--forge={it}"));
     let request = Install {
         connect: Some(settings.url().to_owned()),
         connect_options: files.chain(kind).chain(["--yes".to_owned()]).collect(),
-        ..parties::gate(settings).request(settings)
+        ..parties::gate(settings).install_request(settings)
     };
     parties::install(&request, reporter)
 }
@@ -167,43 +176,43 @@ pub(super) fn connect(settings: &ServerSettings, admin_token: &str, reporter: &R
 /// Runs `redlatch gate disconnect` for the git gate in `folder`, which removes redlatch's protection from its
 /// repository.
 pub(super) fn disconnect(folder: &Path, admin_token: &str) -> Result<(), Failure> {
-    let relay = relay()?;
-    let token = in_memory(admin_token)?;
-    relay.take(token.path())?;
+    let relay = relay_account()?;
+    let token = token_file_in_memory(admin_token)?;
+    relay.take_ownership(token.path())?;
     let mut command = relay.command(binary("redlatch")?);
     command.arg("--config").arg(folder.join("gate.toml"));
     run(command.args(["gate", "disconnect", "--yes", "--admin-token-file"]).arg(token.path()), b"")
 }
 
-pub(super) fn relay() -> Result<Account, Failure> {
+pub(super) fn relay_account() -> Result<UnixAccount, Failure> {
     host::account("redlatch-relay", "/var/lib/redlatch-gate")
 }
 
-pub(super) fn console() -> Result<Account, Failure> {
+pub(super) fn console_account() -> Result<UnixAccount, Failure> {
     host::account("redlatch-console", CONSOLE_FOLDER)
 }
 
 /// Writes the token to a temporary file in `/run`, which is in memory and not on a disk.
-fn in_memory(token: &str) -> Result<NamedTempFile, FileError> {
-    let written = NamedTempFile::new_in("/run").and_then(|mut it| it.write_all(token.as_bytes()).map(|()| it));
+fn token_file_in_memory(token: &str) -> Result<NamedTempFile, FileError> {
+    let written = NamedTempFile::new_in("/run").and_then(|mut file| file.write_all(token.as_bytes()).map(|()| file));
     written.map_err(FileError::io("write a file in", Path::new("/run")))
 }
 
 /// Gives the console's account a git login with the relay's token, so that the console can fetch the changes that it
 /// shows.
 pub(super) fn log_in_console(settings: &ServerSettings) -> Result<(), Failure> {
-    let account = console()?;
-    let folder = Path::new(PARTIES).join("console");
+    let account = console_account()?;
+    let folder = Path::new(PARTIES_FOLDER).join("console");
     let write_for_console = |name: &str, bytes: &[u8]| {
         let path = folder.join(name);
         file::replace_file(&path, bytes, Access::Private)?;
-        account.take(&path).map(|()| path)
+        account.take_ownership(&path).map(|()| path)
     };
-    let authority = file::read_if_exists(&own_file(FORGE_AUTHORITY))?;
+    let authority = file::read_if_exists(&server_file(FORGE_AUTHORITY))?;
     let login = GitHost {
         prefix: settings.url().to_owned(),
-        token_file: write_for_console("git.token", &file::read_private(&own_file(TOKEN))?)?,
-        authority: authority.map(|it| write_for_console("git-ca.pem", &it)).transpose()?.unwrap_or_default(),
+        token_file: write_for_console("git.token", &file::read_private(&server_file(RELAY_TOKEN))?)?,
+        authority: authority.map(|pem| write_for_console("git-ca.pem", &pem)).transpose()?.unwrap_or_default(),
         ..GitHost::default()
     };
     account

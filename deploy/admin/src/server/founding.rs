@@ -1,7 +1,7 @@
 //! `redlatch server found`: founds the organism, continues an interrupted founding, or repairs and restarts the server.
 //!
-//! The command finds out which steps are already done. The organism is *signed* once the root has signed its bundle,
-//! it has *begun* once its journal exists, and it is *connected* once the relay protects the repository on the forge.
+//! The command skips the steps that are done: signing the bundle, beginning the journal, and connecting the relay to
+//! the repository on the forge.
 
 use std::path::{Path, PathBuf};
 
@@ -16,20 +16,21 @@ use redlatch_types::{Canonical, SubjectId};
 use zeroize::Zeroizing;
 
 use super::host::{
-    self, AUTHORITY, BUNDLE, FORGE_AUTHORITY, OWN, PARTIES, READY_TIMEOUT, RESTORING, SANDBOX, own_file,
+    self, AUTHORITY, BUNDLE, FORGE_AUTHORITY, PARTIES_FOLDER, READY_TIMEOUT, RESTORE_FOLDER, SANDBOX, SERVER_FOLDER,
+    server_file,
 };
-use super::settings::{ServerSettings, invalid};
+use super::settings::{FoundingPhase, ServerSettings, invalid_settings};
 use super::{Dialogue, backup, builds, forge, parties, root_key, trial, units};
 use crate::advised::check_confirmed;
 use crate::check::trial::report_outcome;
 use crate::found::one_server::{self, RepositoryRules};
-use crate::found::{Agree, BootChoice, PartyRole, Start, agree, start};
+use crate::found::{AgreeToFounding, BootChoice, PartyRole, StartFounding, agree, start};
 use crate::invite::{self, CONSOLE_FOLDER};
 use crate::services::FORGE_FILE;
 
 /// This file exists once the journal has begun. It keeps a server that has lost its data from beginning a second
 /// journal.
-const BEGUN: &str = "begun";
+const BEGUN_FILE: &str = "begun";
 
 /// Options of `redlatch server found`.
 #[derive(Args)]
@@ -49,8 +50,8 @@ pub struct FoundServer {
 /// # Errors
 /// [`Failure`] of the first step that fails. A repeat continues there.
 pub async fn found(request: &FoundServer, dialogue: &impl Dialogue, reporter: &Reporter) -> Result<(), Failure> {
-    let _lock = host::enter()?;
-    let is_signed = own_file(BUNDLE).exists();
+    let _lock = host::begin_command()?;
+    let is_signed = server_file(BUNDLE).exists();
     if !is_signed {
         dialogue.check_hand_out()?;
     }
@@ -69,23 +70,23 @@ pub async fn found(request: &FoundServer, dialogue: &impl Dialogue, reporter: &R
     reporter.notice("starting the services");
     parties::install_all(&settings)?;
     forge::log_in_console(&settings)?;
-    let has_begun = own_file(BEGUN).exists();
+    let has_begun = server_file(BEGUN_FILE).exists();
     if has_begun {
-        Box::pin(builds::list_before_restart(&settings, reporter)).await?;
+        Box::pin(builds::approve_before_restart(&settings, reporter)).await?;
     }
     units::restart_seats()?;
     if !has_begun {
         Box::pin(begin(&settings)).await?;
     }
     let rules = host::retry(async || host::operator().await?.in_force().await).await?;
-    let connect_result = admin_token.map_or(Ok(()), |it| forge::connect(&settings, &it, reporter));
+    let connect_result = admin_token.map_or(Ok(()), |token| forge::connect(&settings, &token, reporter));
     // If the repository was already connected, start the services even if connecting again has failed. A wrong new
     // token must not leave a working server without its services.
     if connect_result.is_ok() || is_connected {
         units::start_services(&settings).await?;
     }
     connect_result?;
-    Box::pin(builds::list_installed(&settings, reporter)).await?;
+    Box::pin(builds::approve_installed(&settings, reporter)).await?;
     // If an act has replaced the root key, backups need a backup key that is derived from the new root key.
     let root = rules.kernel.pinned_external_root_key;
     if !root_key::backup_key_file(&root).exists() {
@@ -100,7 +101,7 @@ pub async fn found(request: &FoundServer, dialogue: &impl Dialogue, reporter: &R
 
 /// Checks the server and the options. Merges the options into the stored settings, and stores and returns the result.
 async fn check_and_store_settings(request: &FoundServer, is_signed: bool) -> Result<ServerSettings, Failure> {
-    if Path::new(RESTORING).exists() {
+    if Path::new(RESTORE_FOLDER).exists() {
         return Err(Failure::new(ExitCode::Refused, "a restore is unfinished").hint("repeat redlatch server restore"));
     }
     let stored = ServerSettings::read()?;
@@ -109,15 +110,16 @@ async fn check_and_store_settings(request: &FoundServer, is_signed: bool) -> Res
         units::check_console_port(&request.settings)?;
         units::check_fixed_ports()?;
     }
-    let settings = stored.unwrap_or_default().updated(&request.settings, is_signed)?;
+    let phase = if is_signed { FoundingPhase::Signed } else { FoundingPhase::Unsigned };
+    let settings = stored.unwrap_or_default().updated(&request.settings, phase)?;
     // This fails if two parties would have the same name.
     parties::all(&settings)?;
     host::check_programs()?;
-    host::check_not_grown().await?;
-    host::call("mkdir", &["-p", PARTIES])?;
-    file::create_private_folder(Path::new(OWN))?;
+    host::check_still_one_server().await?;
+    host::call("mkdir", &["-p", PARTIES_FOLDER])?;
+    file::create_private_folder(Path::new(SERVER_FOLDER))?;
     if let Some(path) = &request.authority {
-        file::replace_file(&own_file(FORGE_AUTHORITY), &file::read_file(path)?, Access::Public)?;
+        file::replace_file(&server_file(FORGE_AUTHORITY), &file::read_file(path)?, Access::Public)?;
     }
     settings.store()?;
     Ok(settings)
@@ -153,13 +155,13 @@ async fn confirm_terms(
     reporter: &Reporter,
 ) -> Result<RepositoryRules, Failure> {
     // The trial needs the branch's history, as a runner does.
-    let extent = if settings.has_runners() { "--single-branch" } else { "--depth=1" };
-    let fetched = forge::fetch_with(settings, token, extent)?;
+    let clone_option = if settings.has_runners() { "--single-branch" } else { "--depth=1" };
+    let fetched = forge::fetch_with(settings, token, clone_option)?;
     let clone = fetched.path().join("clone");
-    let (mut check, sandbox) = forge::first_check(settings, &clone, reporter)?;
+    let forge::CheckWithSandbox { mut check, sandbox } = forge::first_check(settings, &clone, reporter)?;
     let mut refs = settings.protect.clone();
     if refs.is_empty() {
-        refs.push(Git::of_directory(&clone).line(&["symbolic-ref", "HEAD"]).map_err(invalid)?);
+        refs.push(Git::of_directory(&clone).line(&["symbolic-ref", "HEAD"]).map_err(invalid_settings)?);
     }
     let refs = Protection { refs, ..Protection::default() }.with_tags().refs;
     let untried = forge::rules(settings, check.clone(), refs.clone())?;
@@ -186,7 +188,11 @@ async fn confirm_terms(
     ]));
     let rules = forge::rules(settings, check, refs)?;
     check_confirmed(dialogue.confirm("found", "to go on")?, "founded")?;
-    file::replace_file(&own_file(SANDBOX), toml::to_string(&sandbox).map_err(invalid)?.as_bytes(), Access::Public)?;
+    file::replace_file(
+        &server_file(SANDBOX),
+        toml::to_string(&sandbox).map_err(invalid_settings)?.as_bytes(),
+        Access::Public,
+    )?;
     Ok(rules)
 }
 
@@ -208,14 +214,14 @@ async fn sign(
     let passkeys =
         invite::first_passkeys(Path::new(CONSOLE_FOLDER), &origin, &persons(settings)?, reporter, compare).await?;
     let boot_policy = settings.boot_policy.unwrap_or_default();
-    let plan = one_server::plan(&settings.realm(), settings.host(), &origin, parties, &passkeys, boot_policy);
+    let plan = one_server::plan(&settings.repository_name(), settings.host(), &origin, parties, &passkeys, boot_policy);
     root_key::lock_memory(reporter);
     let root = root_key::generate();
-    let bundle = one_server::sign(&plan, rules, settings.allow_autonomy, &root, &own_file(AUTHORITY))?;
+    let bundle = one_server::sign(&plan, rules, settings.allow_autonomy, &root, &server_file(AUTHORITY))?;
     root_key::hand_out(&root, dialogue, reporter)?;
     root_key::store_backup_key(&root)?;
     backup::set_aside()?;
-    Ok(file::create_file(&own_file(BUNDLE), &bundle.envelope.to_canonical(), Access::Public)?)
+    Ok(file::create_file(&server_file(BUNDLE), &bundle.envelope.to_canonical(), Access::Public)?)
 }
 
 /// Whether the typed text is this code. Ignores white space and the case of letters.
@@ -225,22 +231,22 @@ pub(super) fn is_same_code(typed: &str, code: &str) -> bool {
 }
 
 fn persons(settings: &ServerSettings) -> Result<Vec<SubjectId>, Failure> {
-    settings.person.iter().map(|it| it.parse().map_err(invalid)).collect()
+    settings.person.iter().map(|name| name.parse().map_err(invalid_settings)).collect()
 }
 
 /// Copies each person's client key to the console, and runs `found agree` with that key. Then begins the journal.
 async fn begin(settings: &ServerSettings) -> Result<(), Failure> {
-    let request = Agree { bundle: own_file(BUNDLE) };
+    let request = AgreeToFounding { bundle: server_file(BUNDLE) };
     for person in persons(settings)? {
         let signing_key = parties::subject(PartyRole::Person, person.as_str()).folder.join("keys/signing.key");
         let copy = invite::person_key(Path::new(CONSOLE_FOLDER), &person);
-        forge::console()?.store(&copy, &file::read_private(&signing_key)?)?;
+        forge::console_account()?.store(&copy, &file::read_private(&signing_key)?)?;
         let client = Client::open(ClientConfig { signing_key, ..host::operator_config()? })?;
         host::retry(async || agree(&client.clone(), &request).await).await?;
     }
     let operator = Client::open(host::operator_config()?)?;
-    start(&operator, &Start { bundle: request.bundle, wait: READY_TIMEOUT.as_secs() }).await?;
-    Ok(file::create_file(&own_file(BEGUN), b"", Access::Public)?)
+    start(&operator, &StartFounding { bundle: request.bundle, wait: READY_TIMEOUT.as_secs() }).await?;
+    Ok(file::create_file(&server_file(BEGUN_FILE), b"", Access::Public)?)
 }
 
 /// Waits until the organism works, and backs it up.
@@ -249,7 +255,8 @@ pub(super) async fn finish(settings: &ServerSettings, reporter: &Reporter) -> Re
         reporter.notice("no check runs until r1 and r2 run on another machine: docs/operate/one-server.md");
     }
     // If the runners run elsewhere, their outage is expected.
-    for problem in host::await_health(|it| !settings.has_runners() && it.party.starts_with("runner/")).await? {
+    for problem in host::await_health(|problem| !settings.has_runners() && problem.party.starts_with("runner/")).await?
+    {
         reporter.notice(format!("warning: {}. {}", problem.text, problem.next));
     }
     backup::save(settings, reporter).await?;

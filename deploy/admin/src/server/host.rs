@@ -1,7 +1,5 @@
 //! What all `redlatch server` commands share: the server's paths, checks of the server, calls of its programs, and the
 //! operator's client, with which the commands query their own organism.
-//!
-//! In this file, *root* alone is the Unix superuser. The organism's highest key is called the *root key*.
 
 use std::fs::{File, OpenOptions};
 use std::io::Write;
@@ -12,47 +10,47 @@ use std::time::Duration;
 
 use redlatch_base::file::{self, FileError};
 use redlatch_base::world::{self, Monotonic};
-use redlatch_client::answer::{RepositoryDrift, ProblemEffect, Problem, OrganismState};
+use redlatch_client::answer::{OrganismState, Problem, ProblemEffect, RepositoryDrift};
 use redlatch_client::{Client, ClientConfig, ExitCode, Failure};
 use redlatch_types::records::ONE_SERVER_DOMAIN;
 
-use crate::found::system::{Account, System, run};
+use crate::found::system::{HostSystem, UnixAccount, run};
 use crate::services::binary;
 
 /// The folder that contains the folders of the parties.
-pub(super) const PARTIES: &str = "/etc/redlatch";
-/// The folder of the `server` commands themselves, which only root can enter. The next seven constants name its
-/// entries.
-pub(super) const OWN: &str = "/etc/redlatch/server";
+pub(super) const PARTIES_FOLDER: &str = "/etc/redlatch";
+/// The folder of the `server` commands themselves, which only the Unix user root can enter. The next seven constants
+/// name its entries.
+pub(super) const SERVER_FOLDER: &str = "/etc/redlatch/server";
 pub(super) const SETTINGS: &str = "server.toml";
 pub(super) const BUNDLE: &str = "bundle";
 pub(super) const AUTHORITY: &str = "authority";
-pub(super) const TOKEN: &str = "relay.token";
+pub(super) const RELAY_TOKEN: &str = "relay.token";
 pub(super) const FORGE_AUTHORITY: &str = "forge-ca.pem";
 /// The section `[sandbox]` of the runners.
 pub(super) const SANDBOX: &str = "sandbox.toml";
 pub(super) const WEBHOOK_SECRET: &str = "webhook.secret";
 
 pub(super) const OPERATOR_CONFIG: &str = "/etc/redlatch/operator/client.toml";
-pub(super) const BACKUP: &str = "/var/lib/redlatch-backup/organism";
-/// The folder with the signed head of the last backup that was copied off the server. The watcher, a monitoring
-/// service, reports the age of that head.
-pub(super) const COPIED: &str = "/var/lib/redlatch-copied";
+pub(super) const BACKUP_FOLDER: &str = "/var/lib/redlatch-backup/organism";
+/// The folder with the signed tree head of the last backup that was copied off the server. The watcher, a monitoring
+/// service, reports the age of that tree head.
+pub(super) const LAST_COPY_FOLDER: &str = "/var/lib/redlatch-copied";
 /// The working folder of a restore. It exists only while a restore is unfinished.
-pub(super) const RESTORING: &str = "/var/lib/redlatch-restoring";
+pub(super) const RESTORE_FOLDER: &str = "/var/lib/redlatch-restoring";
 
 pub(super) const READY_TIMEOUT: Duration = Duration::from_secs(300);
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// The ending of the line that `set_local_name` adds to `/etc/hosts`.
-const HOSTS_MARK: &str = " # redlatch server";
+const HOSTS_LINE_SUFFIX: &str = " # redlatch server";
 
-pub(super) fn own_file(name: &str) -> PathBuf {
-    Path::new(OWN).join(name)
+pub(super) fn server_file(name: &str) -> PathBuf {
+    Path::new(SERVER_FOLDER).join(name)
 }
 
 /// Begins a `server` command: checks that it runs as root on a server with systemd, and takes a lock. The lock keeps a
 /// second command out until the returned file is dropped.
-pub(super) fn enter() -> Result<File, Failure> {
+pub(super) fn begin_command() -> Result<File, Failure> {
     if !rustix::process::geteuid().is_root() || !Path::new("/run/systemd/system").exists() {
         return Err(Failure::usage("this command needs root, on a server that runs systemd")
             .hint("use sudo; to try redlatch on another machine, run redlatch dev"));
@@ -73,22 +71,25 @@ pub(super) fn check_programs() -> Result<(), Failure> {
     for ending in ["", "-node", "-verifier", "-sentinel", "-actuator", "-runner"] {
         let path = binary(&format!("redlatch{ending}")).map_err(|it| it.hint(HINT))?;
         // The program and each folder above it must belong to root, and must not be writable for everyone.
-        let is_protected = |it: &Path| it.metadata().is_ok_and(|it| it.uid() == 0 && it.mode() & 0o002 == 0);
+        let is_protected =
+            |path: &Path| path.metadata().is_ok_and(|metadata| metadata.uid() == 0 && metadata.mode() & 0o002 == 0);
         if !path.ancestors().all(is_protected) || !["/usr", "/opt"].iter().any(|it| path.starts_with(it)) {
             let text = format!("{} must belong to root, below /usr or /opt", path.display());
             return Err(Failure::usage(text).hint(HINT));
         }
     }
-    ["git", "bwrap"]
-        .iter()
-        .try_for_each(|program| call(program, &["--version"]).map_err(|it| it.hint("run apt install git bubblewrap")))
+    ["git", "bwrap"].iter().try_for_each(|program| {
+        call(program, &["--version"]).map_err(|failure| failure.hint("run apt install git bubblewrap"))
+    })
 }
 
 /// Refuses a server on which a party is enrolled.
 pub(super) fn check_unused() -> Result<(), Failure> {
-    match entries(PARTIES).into_iter().chain([PARTIES.into()]).find(|it| it.join("keys/party").exists()) {
-        Some(it) => Err(Failure::new(ExitCode::Refused, format!("{} already has a party's keys", it.display()))
-            .hint("use a new server; redlatch server remove deletes an organism that was founded here")),
+    match entries(PARTIES_FOLDER).into_iter().chain([PARTIES_FOLDER.into()]).find(|it| it.join("keys/party").exists()) {
+        Some(folder) => {
+            Err(Failure::new(ExitCode::Refused, format!("{} already has a party's keys", folder.display()))
+                .hint("use a new server; redlatch server remove deletes an organism that was founded here"))
+        }
         None => Ok(()),
     }
 }
@@ -97,8 +98,8 @@ pub(super) fn entries(folder: &str) -> Vec<PathBuf> {
     std::fs::read_dir(folder).into_iter().flatten().flatten().map(|it| it.path()).collect()
 }
 
-pub(super) fn call(program: &str, words: &[&str]) -> Result<(), Failure> {
-    run(Command::new(program).args(words), b"")
+pub(super) fn call(program: &str, arguments: &[&str]) -> Result<(), Failure> {
+    run(Command::new(program).args(arguments), b"")
 }
 
 /// Runs a program that talks to the administrator. Its output goes to standard error, because standard output is
@@ -116,8 +117,8 @@ pub(super) fn delete(path: impl AsRef<Path>) -> Result<(), Failure> {
     run(Command::new("rm").args(["-rf", "--one-file-system", "--"]).arg(path.as_ref()), b"")
 }
 
-pub(super) fn account(name: &str, home: &str) -> Result<Account, Failure> {
-    let found = System::local().account(name, Path::new(home));
+pub(super) fn account(name: &str, home: &str) -> Result<UnixAccount, Failure> {
+    let found = HostSystem::local().account(name, Path::new(home));
     found.ok_or_else(|| Failure::new(ExitCode::Error, format!("the account {name} is missing")))
 }
 
@@ -130,9 +131,9 @@ pub(super) fn set_local_name(name: Option<&str>) -> Result<(), Failure> {
     // In a container this file is a mount, which cannot be replaced. So if replacing fails, overwrite the file in
     // place.
     if new != old && file::replace_file(path, new.as_bytes(), file::Access::Public).is_err() {
-        let written = OpenOptions::new().write(true).open(path).and_then(|mut it| {
-            it.write_all(new.as_bytes())?;
-            it.set_len(new.len() as u64)
+        let written = OpenOptions::new().write(true).open(path).and_then(|mut hosts| {
+            hosts.write_all(new.as_bytes())?;
+            hosts.set_len(new.len() as u64)
         });
         written.map_err(FileError::io("write", path))?;
     }
@@ -140,8 +141,8 @@ pub(super) fn set_local_name(name: Option<&str>) -> Result<(), Failure> {
 }
 
 pub(super) fn with_local_name(hosts: &str, name: Option<&str>) -> String {
-    let kept = hosts.lines().filter(|it| !it.ends_with(HOSTS_MARK)).map(str::to_owned);
-    kept.chain(name.map(|it| format!("127.0.0.1 {it}{HOSTS_MARK}"))).map(|it| it + "\n").collect()
+    let kept = hosts.lines().filter(|it| !it.ends_with(HOSTS_LINE_SUFFIX)).map(str::to_owned);
+    kept.chain(name.map(|name| format!("127.0.0.1 {name}{HOSTS_LINE_SUFFIX}"))).map(|it| it + "\n").collect()
 }
 
 pub(super) fn operator_config() -> Result<ClientConfig, Failure> {
@@ -153,16 +154,17 @@ pub(super) async fn operator() -> Result<Client, Failure> {
     Client::open(operator_config()?)?.for_call().await
 }
 
-/// Fails if the organism has *grown*, which means that it has moved to separate servers. This server then has only a
+/// Fails if the organism has moved to separate servers. This server then has only a
 /// part of the organism, and the `server` commands must not treat that part as the whole.
-pub(super) async fn check_not_grown() -> Result<(), Failure> {
+pub(super) async fn check_still_one_server() -> Result<(), Failure> {
     if !Path::new(OPERATOR_CONFIG).exists() {
         return Ok(());
     }
     let client = operator().await?;
     let mut verifiers = client.rosters().roster().verifiers.iter();
     // The playbook `grow` writes this file.
-    if !own_file("grown").exists() && verifiers.all(|it| it.failure_domain.as_str() == ONE_SERVER_DOMAIN) {
+    if !server_file("grown").exists() && verifiers.all(|verifier| verifier.failure_domain.as_str() == ONE_SERVER_DOMAIN)
+    {
         return Ok(());
     }
     Err(Failure::new(ExitCode::Refused, "this organism has grown to separate servers")
@@ -175,15 +177,16 @@ pub(super) async fn retry<T>(step: impl AsyncFn() -> Result<T, Failure>) -> Resu
     loop {
         let result = step().await;
         if result.is_ok() || started.elapsed() > READY_TIMEOUT {
-            return result
-                .map_err(|it| it.hint("read journalctl -u 'redlatch-*', and repeat the command: it continues"));
+            return result.map_err(|failure| {
+                failure.hint("read journalctl -u 'redlatch-*', and repeat the command: it continues")
+            });
         }
         world::sleep(POLL_INTERVAL).await;
     }
 }
 
-pub(super) fn require(holds: bool, otherwise: &str) -> Result<(), Failure> {
-    if holds { Ok(()) } else { Err(Failure::new(ExitCode::Unavailable, otherwise)) }
+pub(super) fn require(condition: bool, otherwise: &str) -> Result<(), Failure> {
+    if condition { Ok(()) } else { Err(Failure::new(ExitCode::Unavailable, otherwise)) }
 }
 
 /// Waits until the organism is healthy, and returns the problems that remain.
@@ -195,11 +198,13 @@ pub(super) async fn await_health(is_expected: impl Fn(&Problem) -> bool) -> Resu
     retry(async || {
         let status = operator().await?.status().await?;
         let problems = Vec::from_iter(status.problems.iter().map(|it| it.text.as_str())).join("; ");
-        let are_nodes_ready = status.nodes.iter().all(|it| it.unreachable.is_none() && !it.witnesses_missing);
+        let are_nodes_ready = status.nodes.iter().all(|node| node.unreachable.is_none() && !node.witnesses_missing);
         let is_ready = are_nodes_ready && status.stop_path_proven;
-        let are_outages_expected = status.problems.iter().all(|it| it.effect != ProblemEffect::Unavailable || is_expected(it));
-        let works =
-            status.state != OrganismState::Unavailable || are_outages_expected || status.drifts.iter().any(RepositoryDrift::is_known);
+        let are_outages_expected =
+            status.problems.iter().all(|problem| problem.effect != ProblemEffect::Unavailable || is_expected(problem));
+        let works = status.state != OrganismState::Unavailable
+            || are_outages_expected
+            || status.drifts.iter().any(RepositoryDrift::is_known);
         require(is_ready && works, &format!("the organism is not ready: {problems}"))?;
         Ok(status.problems)
     })

@@ -6,7 +6,9 @@ use std::path::Path;
 use clap::Args;
 use redlatch_client::{Failure, Reporter};
 
-use super::host::{self, BACKUP, COPIED, OPERATOR_CONFIG, OWN, PARTIES, RESTORING};
+use super::host::{
+    self, BACKUP_FOLDER, LAST_COPY_FOLDER, OPERATOR_CONFIG, PARTIES_FOLDER, RESTORE_FOLDER, SERVER_FOLDER,
+};
 use super::parties;
 use super::settings::ServerSettings;
 use super::units::{self, PROFILE, UNITS};
@@ -27,15 +29,15 @@ pub struct RemoveServer {
 /// # Errors
 /// [`Failure`] of the first step that fails. A repeat continues there.
 pub async fn remove(request: &RemoveServer, dialogue: &impl Dialogue, reporter: &Reporter) -> Result<(), Failure> {
-    let _lock = host::enter()?;
-    if !Path::new(OWN).exists() && !Path::new(RESTORING).exists() {
+    let _lock = host::begin_command()?;
+    if !Path::new(SERVER_FOLDER).exists() && !Path::new(RESTORE_FOLDER).exists() {
         reporter.notice("this server has no organism");
         return Ok(());
     }
-    host::check_not_grown().await?;
+    host::check_still_one_server().await?;
     check_confirmed(dialogue.confirm("remove", "to delete this server's journal and keys")?, "removed")?;
-    let mut folders = host::entries(PARTIES);
-    folders.retain(|it| it.file_name().is_some_and(|name| name.to_string_lossy().starts_with("gate-")));
+    let mut folders = host::entries(PARTIES_FOLDER);
+    folders.retain(|folder| folder.file_name().is_some_and(|name| name.to_string_lossy().starts_with("gate-")));
     for gate in folders.iter().filter(|_| !request.keep_protection) {
         // After an interrupted `gate connect`, only `forge-undo.json` exists.
         if [FORGE_FILE, "forge-undo.json"].iter().any(|it| gate.join(it).exists()) {
@@ -50,10 +52,15 @@ pub async fn remove(request: &RemoveServer, dialogue: &impl Dialogue, reporter: 
     folders.extend(parties::instances().into_iter().chain(parties::clients()).map(|it| it.folder));
     folders.iter().try_for_each(host::delete)?;
     // Delete the home folder of every account, except the home that contains the backup.
-    units::accounts().iter().filter(|(_, home)| !BACKUP.starts_with(home)).try_for_each(|(_, it)| host::delete(it))?;
+    units::accounts()
+        .iter()
+        .filter(|(_, home)| !BACKUP_FOLDER.starts_with(home))
+        .try_for_each(|(_, home)| host::delete(home))?;
     host::set_local_name(None)?;
-    [PROFILE, COPIED, RESTORING, OWN].iter().try_for_each(host::delete)?;
-    reporter.notice(format!("removed; the locked accounts and {BACKUP} stay. Delete this server's token on the forge"));
+    [PROFILE, LAST_COPY_FOLDER, RESTORE_FOLDER, SERVER_FOLDER].iter().try_for_each(host::delete)?;
+    reporter.notice(format!(
+        "removed; the locked accounts and {BACKUP_FOLDER} stay. Delete this server's token on the forge"
+    ));
     Ok(())
 }
 

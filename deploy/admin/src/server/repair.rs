@@ -6,13 +6,13 @@ use redlatch_base::file;
 use redlatch_base::world::Monotonic;
 use redlatch_client::client::time_limit;
 use redlatch_client::git::{Git, listed_refs};
-use redlatch_client::propose::{Adoption, ProposedChange, ProposalOptions, await_change};
+use redlatch_client::propose::{Adoption, ProposalOptions, ProposedChange, await_change};
 use redlatch_client::{Failure, Progress, Reporter};
 use redlatch_types::Name;
 use redlatch_types::records::{GitRef, Text};
 
-use super::host::{self, TOKEN, own_file};
-use super::settings::{ServerSettings, invalid};
+use super::host::{self, RELAY_TOKEN, server_file};
+use super::settings::{ServerSettings, invalid_settings};
 use super::{Dialogue, forge, units};
 
 /// Protects the repository again, and waits until persons have adopted its foreign commits.
@@ -20,8 +20,8 @@ use super::{Dialogue, forge, units};
 /// # Errors
 /// [`Failure`] of the first step that fails. A repeat continues there.
 pub async fn repair(dialogue: &impl Dialogue, reporter: &Reporter) -> Result<(), Failure> {
-    let _lock = host::enter()?;
-    host::check_not_grown().await?;
+    let _lock = host::begin_command()?;
+    host::check_still_one_server().await?;
     let settings = ServerSettings::read_existing()?;
     let token = forge::ask_token(dialogue, forge::ADMINISTRATOR)?;
     protect(&settings, &token, reporter).await?;
@@ -40,17 +40,17 @@ pub(super) async fn protect(settings: &ServerSettings, admin_token: &str, report
 
 /// Asks the persons to accept each protected branch that has moved without the git gate, or since the backup.
 pub(super) async fn adopt(settings: &ServerSettings, reporter: &Reporter) -> Result<(), Failure> {
-    let token = file::read_private(&own_file(TOKEN))?;
+    let token = file::read_private(&server_file(RELAY_TOKEN))?;
     let fetched = forge::fetch_with(settings, &String::from_utf8_lossy(&token), "--no-tags")?;
     let clone = fetched.path().join("clone");
-    let repository: Name = settings.realm().parse().map_err(invalid)?;
+    let repository: Name = settings.repository_name().parse().map_err(invalid_settings)?;
     let client = host::operator().await?;
     let protection = client.in_force().await?.constitution.protection_of(&repository);
     let refs = listed_refs(&Git::of_directory(&clone).run(&["ls-remote", "--heads", "."])?);
-    for (reference, head) in refs.into_iter().filter(|(it, _)| protection.covers(it)) {
+    for (reference, tip) in refs.into_iter().filter(|(it, _)| protection.covers(it)) {
         let resource = GitRef { repository: repository.clone(), reference: Text::lossy(&reference) };
-        // Skip a branch for which the journal has no head, or the same head as the forge.
-        if client.nodes.resource(resource.id(), client.deadline()).await?.head.is_none_or(|it| it == head) {
+        // Skip a branch for which the journal has no tip, or the same tip as the forge.
+        if client.nodes.resource(resource.id(), client.deadline()).await?.head.is_none_or(|it| it == tip) {
             continue;
         }
         let change = ProposedChange::Adopt(Adoption {

@@ -1,6 +1,6 @@
 //! `redlatch server restore`: an ordinary recovery of all parties at once, on a new server with the old name.
 //!
-//! The command unpacks the backup, and signs the *act* of the root that begins a new history. That act gives new keys
+//! The command unpacks the backup, and signs the act of the root that begins a new history. That act gives new keys
 //! to the verifiers, the sentinel and the actuator. The command then starts all parties, and asks persons for the
 //! reset.
 //!
@@ -25,17 +25,17 @@ use redlatch_types::SigningKey;
 use redlatch_types::checkpoint::DeploymentStage;
 use redlatch_types::event::StopCause;
 
-use super::host::{self, AUTHORITY, PARTIES, RESTORING, own_file};
-use super::settings::{ServerSettings, absolute};
+use super::host::{self, AUTHORITY, PARTIES_FOLDER, RESTORE_FOLDER, server_file};
+use super::settings::{FoundingPhase, ServerSettings, absolute};
 use super::{Dialogue, backup, builds, forge, founding, parties, repair, root_key, units};
 use crate::found::system::run;
 use crate::found::{Install, PartyRole, enrolment, one_server};
-use crate::recover::{self, Collect, DraftRecovery};
-use crate::root::{self, Changes, Replacements, SignAct};
+use crate::recover::{self, CollectRecovery, DraftRecovery};
+use crate::root::{self, ActChanges, Replacements, SignAct};
 
 const REASON: &str = "restored from a backup on a new server";
-/// The working copy of the backup, in the folder `RESTORING`. It is renamed once every node has its store.
-const COPY: &str = "backup";
+/// The working copy of the backup, in the folder `RESTORE_FOLDER`. It is renamed once every node has its store.
+const BACKUP_COPY: &str = "backup";
 /// The signed act, in the same folder. Once it exists, a repeated command does not need the root key.
 const ACT: &str = "act";
 
@@ -53,7 +53,7 @@ pub struct RestoreServer {
 }
 
 fn work_file(name: &str) -> PathBuf {
-    Path::new(RESTORING).join(name)
+    Path::new(RESTORE_FOLDER).join(name)
 }
 
 /// Continues the organism of a lost server on this one, and waits until persons have approved the reset.
@@ -61,9 +61,9 @@ fn work_file(name: &str) -> PathBuf {
 /// # Errors
 /// [`Failure`] of the first step that fails. A repeat continues there.
 pub async fn restore(request: &RestoreServer, dialogue: &impl Dialogue, reporter: &Reporter) -> Result<(), Failure> {
-    let _lock = host::enter()?;
+    let _lock = host::begin_command()?;
     host::check_programs()?;
-    if !Path::new(RESTORING).exists() {
+    if !Path::new(RESTORE_FOLDER).exists() {
         host::check_unused()?;
         units::check_fixed_ports()?;
     }
@@ -73,8 +73,7 @@ pub async fn restore(request: &RestoreServer, dialogue: &impl Dialogue, reporter
         tls_key: request.tls_key.clone(),
         ..ServerSettings::default()
     };
-    let is_signed = true;
-    let settings = ServerSettings::read_existing()?.updated(&given, is_signed)?;
+    let settings = ServerSettings::read_existing()?.updated(&given, FoundingPhase::Signed)?;
     settings.store()?;
     units::prepare(&settings)?;
     if let Some(root) = root {
@@ -82,7 +81,7 @@ pub async fn restore(request: &RestoreServer, dialogue: &impl Dialogue, reporter
         replace_token(&settings, dialogue)?;
         Box::pin(sign_act(&settings, root, dialogue, reporter)).await?;
     }
-    if work_file(COPY).exists() {
+    if work_file(BACKUP_COPY).exists() {
         install(&settings)?;
     }
     reporter.notice("starting the services");
@@ -92,16 +91,17 @@ pub async fn restore(request: &RestoreServer, dialogue: &impl Dialogue, reporter
     units::restart_console(&settings).await?;
     Box::pin(reset(&settings, reporter)).await?;
     units::start_services(&settings).await?;
-    Box::pin(builds::list_installed(&settings, reporter)).await?;
+    Box::pin(builds::approve_installed(&settings, reporter)).await?;
     let adopted = Box::pin(end_emergency(&settings, dialogue, reporter)).await;
     // Persons may decline to adopt a branch. So the restore counts as finished even if the adoption has failed.
-    host::delete(RESTORING)?;
-    adopted.map_err(|it| it.hint("the organism is restored; run redlatch server repair"))?;
+    host::delete(RESTORE_FOLDER)?;
+    adopted.map_err(|failure| failure.hint("the organism is restored; run redlatch server repair"))?;
     let finished = Box::pin(founding::finish(&settings, reporter)).await;
-    finished.map_err(|it| it.hint("the organism is restored; remove this cause, and run redlatch server backup"))
+    finished
+        .map_err(|failure| failure.hint("the organism is restored; remove this cause, and run redlatch server backup"))
 }
 
-/// Restores the forge's rule, which persons may have lifted while the server was lost, and has them adopt the head.
+/// Restores the forge's rule, which persons may have lifted while the server was lost, and has them adopt new tips.
 async fn end_emergency(
     settings: &ServerSettings,
     dialogue: &impl Dialogue,
@@ -128,15 +128,15 @@ fn unpack(folder: &Path, dialogue: &impl Dialogue, reporter: &Reporter) -> Resul
     let archive = keys::backup::decrypt(&keys::backup::derive_key(&root)[..], &encrypted).ok_or_else(|| {
         Failure::new(ExitCode::Refused, format!("this is another root's key, or {} is damaged", backup::ARCHIVE))
     })?;
-    file::create_private_folder(Path::new(RESTORING))?;
-    host::delete(work_file(COPY))?;
-    run(Command::new("cp").args(["-rLT", "--"]).arg(folder).arg(work_file(COPY)), b"")?;
+    file::create_private_folder(Path::new(RESTORE_FOLDER))?;
+    host::delete(work_file(BACKUP_COPY))?;
+    run(Command::new("cp").args(["-rLT", "--"]).arg(folder).arg(work_file(BACKUP_COPY)), b"")?;
     // Delete the findings of any earlier recovery. No signature covers them, so forged findings could change the act.
-    host::delete(work_file(COPY).join("recovery"))?;
+    host::delete(work_file(BACKUP_COPY).join("recovery"))?;
     // The accounts must exist first, because the archive names them as the owners of its files.
     units::create_accounts()?;
     run(Command::new("tar").args(["--extract", "--directory", "/"]), &archive)?;
-    host::call("sync", &["--file-system", PARTIES, RESTORING])?;
+    host::call("sync", &["--file-system", PARTIES_FOLDER, RESTORE_FOLDER])?;
     Ok(root)
 }
 
@@ -160,18 +160,23 @@ async fn sign_act(
         replacements.enrolments.push(party.enrolment_file());
     }
     let operator = || Client::open(host::operator_config()?);
-    let folder = work_file(COPY);
+    let folder = work_file(BACKUP_COPY);
     // No party is running yet, so none will answer. The default reporter hides the notices about that.
-    recover::collect(operator, &Collect { folder: folder.clone(), ..Collect::default() }, &Reporter::default()).await?;
+    recover::collect(
+        operator,
+        &CollectRecovery { folder: folder.clone(), ..CollectRecovery::default() },
+        &Reporter::default(),
+    )
+    .await?;
     let out = work_file("draft");
     host::delete(&out)?;
-    let changes = Changes::with_reason(REASON);
+    let changes = ActChanges::with_reason(REASON);
     let draft = DraftRecovery { folder, out, changes, replacements, ..DraftRecovery::default() };
     recover::draft_act(operator, &draft, reporter)?;
-    let head = signed_head(&TileFolder::new(&draft.folder))?;
+    let tree_head = signed_head(&TileFolder::new(&draft.folder))?;
     reporter.notice(output::lines(&[
-        ("organism", head.checkpoint.origin.organism.to_string()),
-        ("backup of", output::time(head.signed_at_ms)),
+        ("organism", tree_head.checkpoint.origin.organism.to_string()),
+        ("backup of", output::time(tree_head.signed_at_ms)),
         ("forgotten", "every later landing, stop, revocation and refusal".to_owned()),
         ("new keys", "for the verifiers, the sentinel and the actuator; persons and rules stay".to_owned()),
         ("do not sign", "if the old server still runs, or if the organism has grown since".to_owned()),
@@ -188,18 +193,18 @@ fn install(settings: &ServerSettings) -> Result<(), Failure> {
     let quiet = &Reporter::default();
     let organism = Client::open(host::operator_config()?)?.genesis.organism_id();
     for party in parties::instances().iter().filter(|it| it.is_replaced_by_restore()) {
-        parties::install(&Install { bundle: work_file(ACT), ..party.request(settings) }, quiet)?;
-        let pem = one_server::certify(&own_file(AUTHORITY), organism, &enrolment::read(&party.enrolment_file())?)?;
+        parties::install(&Install { bundle: work_file(ACT), ..party.install_request(settings) }, quiet)?;
+        let pem = one_server::certify(&server_file(AUTHORITY), organism, &enrolment::read(&party.enrolment_file())?)?;
         file::replace_file(&party.folder.join("tls/tls.pem"), pem.as_bytes(), Access::Public)?;
     }
     parties::install_all(settings)?;
     forge::log_in_console(settings)?;
     for node in parties::instances().iter().filter(|it| it.role == PartyRole::Node) {
         let node: NodeConfig = config::load(&Sources::none().file(node.folder.join("node.toml")))?;
-        crate::restore::node(&node, &work_file(COPY), &work_file(ACT), quiet, || Ok(true))?;
+        crate::restore::node(&node, &work_file(BACKUP_COPY), &work_file(ACT), quiet, || Ok(true))?;
     }
     backup::set_aside()?;
-    run(Command::new("mv").arg(work_file(COPY)).arg(work_file("restored")), b"")?;
+    run(Command::new("mv").arg(work_file(BACKUP_COPY)).arg(work_file("restored")), b"")?;
     Ok(file::sync_folder(&work_file(ACT))?)
 }
 
@@ -213,7 +218,7 @@ async fn reset(settings: &ServerSettings, reporter: &Reporter) -> Result<(), Fai
     })
     .await?;
     let client = host::operator().await?;
-    if client.in_force().await?.grounds.iter().any(|it| matches!(it.cause, StopCause::RootAct { .. })) {
+    if client.in_force().await?.grounds.iter().any(|stop| matches!(stop.cause, StopCause::RootAct { .. })) {
         let change = ProposedChange::Reset { cause: REASON.to_owned(), stops: Vec::new() };
         repair::ask_persons(&change, "the reset", settings, reporter).await?;
     }

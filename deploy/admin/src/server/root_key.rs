@@ -1,5 +1,5 @@
 //! Handles the root key for the `redlatch server` commands. The server has that key only in memory, while a command
-//! runs. It stores only the *backup key*, which is derived from the root key and encrypts the archive in each backup.
+//! runs. It stores only a derived key, which encrypts the archive in each backup.
 
 use std::path::PathBuf;
 
@@ -13,7 +13,7 @@ use rustix::mm::{MlockAllFlags, mlockall};
 use zeroize::Zeroizing;
 
 use super::Dialogue;
-use super::host::own_file;
+use super::host::server_file;
 
 /// Keeps this process out of the swap space.
 pub(super) fn lock_memory(reporter: &Reporter) {
@@ -50,7 +50,7 @@ pub(super) fn ask(dialogue: &impl Dialogue, reporter: &Reporter) -> Result<Signi
 /// The file with the backup key of this root. Its name includes the root's public key, so that no backup is encrypted
 /// for a root key that has been replaced.
 pub(super) fn backup_key_file(root: &PublicKey) -> PathBuf {
-    own_file(&format!("backup-{root}.key"))
+    server_file(&format!("backup-{root}.key"))
 }
 
 pub(super) fn store_backup_key(root: &SigningKey) -> Result<(), Failure> {

@@ -13,7 +13,7 @@ use redlatch_types::records::ORGANISM_REALM;
 use serde::{Deserialize, Serialize};
 use toml::Table;
 
-use super::host::{SETTINGS, own_file};
+use super::host::{SETTINGS, server_file};
 use crate::found::BootChoice;
 use crate::found::enrolment::{check_address, check_name};
 
@@ -83,6 +83,13 @@ pub(super) struct ServerSettings {
     pub(super) runners: Option<String>,
 }
 
+/// Whether the root has signed the organism's bundle.
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum FoundingPhase {
+    Unsigned,
+    Signed,
+}
+
 pub(super) fn absolute(text: &str) -> std::io::Result<PathBuf> {
     std::path::absolute(text)
 }
@@ -90,8 +97,8 @@ pub(super) fn absolute(text: &str) -> std::io::Result<PathBuf> {
 impl ServerSettings {
     /// Reads the stored settings. `None` if no founding has begun on this server.
     pub(super) fn read() -> Result<Option<ServerSettings>, Failure> {
-        let bytes = file::read_if_exists(&own_file(SETTINGS))?;
-        bytes.map(|it| toml::from_str(&String::from_utf8_lossy(&it)).map_err(invalid)).transpose()
+        let bytes = file::read_if_exists(&server_file(SETTINGS))?;
+        bytes.map(|bytes| toml::from_str(&String::from_utf8_lossy(&bytes)).map_err(invalid_settings)).transpose()
     }
 
     pub(super) fn read_existing() -> Result<ServerSettings, Failure> {
@@ -99,16 +106,17 @@ impl ServerSettings {
     }
 
     pub(super) fn store(&self) -> Result<(), Failure> {
-        let text = toml::to_string(self).map_err(invalid)?;
-        Ok(file::replace_file(&own_file(SETTINGS), text.as_bytes(), Access::Private)?)
+        let text = toml::to_string(self).map_err(invalid_settings)?;
+        Ok(file::replace_file(&server_file(SETTINGS), text.as_bytes(), Access::Private)?)
     }
 
     /// Returns these settings, overridden by each option that is set in `given`.
     ///
-    /// `is_signed` says whether the root has signed the organism. Before that, a command line with both `--name` and
-    /// `--repository` replaces all stored settings. After that, only the `CHANGEABLE` options may differ.
-    pub(super) fn updated(&self, given: &ServerSettings, is_signed: bool) -> Result<ServerSettings, Failure> {
-        let table = |it: &ServerSettings| Table::try_from(it).map_err(invalid);
+    /// Until the root has signed, a command line with both `--name` and `--repository` replaces all stored settings.
+    /// After that, only the `CHANGEABLE` options may differ.
+    pub(super) fn updated(&self, given: &ServerSettings, phase: FoundingPhase) -> Result<ServerSettings, Failure> {
+        let is_signed = phase == FoundingPhase::Signed;
+        let table = |settings: &ServerSettings| Table::try_from(settings).map_err(invalid_settings);
         let defaults = table(&ServerSettings::default())?;
         let starts_again = !is_signed && given.name.is_some() && given.repository.is_some();
         let mut merged = if starts_again { Table::new() } else { table(self)? };
@@ -120,7 +128,7 @@ impl ServerSettings {
             }
             merged.insert(key, value);
         }
-        let updated: ServerSettings = merged.try_into().map_err(invalid)?;
+        let updated: ServerSettings = merged.try_into().map_err(invalid_settings)?;
         updated.validate().map_err(Failure::usage)?;
         Ok(updated)
     }
@@ -136,10 +144,10 @@ impl ServerSettings {
         if !self.url().starts_with("https://") || self.url().contains('@') || self.url().split('/').count() < 5 {
             return Err("--repository must be a URL like https://git.example/team/app.git, without a login".to_owned());
         }
-        if self.realm() == ORGANISM_REALM {
+        if self.repository_name() == ORGANISM_REALM {
             return Err(format!("a repository cannot be named {ORGANISM_REALM}"));
         }
-        self.person.iter().chain([&self.realm()]).try_for_each(|it| check_name(it))?;
+        self.person.iter().chain([&self.repository_name()]).try_for_each(|it| check_name(it))?;
         let accounts = self.accounts()?;
         if BTreeSet::from_iter(accounts.iter().map(|(number, _)| number)).len() < accounts.len() {
             return Err("two agents have the same forge account".to_owned());
@@ -147,7 +155,9 @@ impl ServerSettings {
         // These values are written into a systemd unit without quoting, so each must be one plain word.
         let paths = self.tls_files().map(|it| it.display().to_string());
         let mut words = paths.iter().chain(&self.notify).chain(&self.repository);
-        match words.find(|word| word.chars().any(|it| !it.is_ascii_graphic() || "\"'\\$".contains(it))) {
+        match words
+            .find(|word| word.chars().any(|character| !character.is_ascii_graphic() || "\"'\\$".contains(character)))
+        {
             Some(word) => Err(format!("{word:?} must be ASCII, without blanks, quotes, \\ and $")),
             None => Ok(()),
         }
@@ -159,7 +169,8 @@ impl ServerSettings {
             let (name, number) = text.split_once('=').filter(|(name, _)| check_name(name).is_ok())?;
             Some((number.parse::<u64>().ok()?, name.parse::<SubjectId>().ok()?))
         };
-        let accounts = self.agent.iter().map(|it| parse(it).ok_or_else(|| format!("--agent {it} is not NAME=NUMBER")));
+        let accounts =
+            self.agent.iter().map(|agent| parse(agent).ok_or_else(|| format!("--agent {agent} is not NAME=NUMBER")));
         Ok(Vec::from_iter(accounts.collect::<Result<BTreeSet<_>, _>>()?))
     }
 
@@ -172,7 +183,7 @@ impl ServerSettings {
     }
 
     /// The repository's name in the organism.
-    pub(super) fn realm(&self) -> String {
+    pub(super) fn repository_name(&self) -> String {
         self.url().trim_end_matches(".git").rsplit('/').next().unwrap_or_default().to_lowercase()
     }
 
@@ -199,6 +210,6 @@ impl ServerSettings {
     }
 }
 
-pub(super) fn invalid(error: impl std::fmt::Display) -> Failure {
+pub(super) fn invalid_settings(error: impl std::fmt::Display) -> Failure {
     Failure::usage(format!("the server's settings are invalid: {error}"))
 }

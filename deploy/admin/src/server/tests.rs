@@ -8,9 +8,9 @@ use redlatch_client::propose::{CHECK_SECONDS, Check};
 use redlatch_types::Digest;
 use redlatch_types::builds::BootPolicy;
 use redlatch_types::pins::any_build;
-use redlatch_types::records::{RootAllowance, EnrolledKey, ONE_SERVER_DOMAIN, Text};
+use redlatch_types::records::{EnrolledKey, ONE_SERVER_DOMAIN, RootAllowance, Text};
 
-use super::settings::ServerSettings;
+use super::settings::{FoundingPhase, ServerSettings};
 use super::{backup, builds, forge, founding, host, parties, root_key, units};
 use crate::found::check::tests::passkey;
 use crate::found::{BootChoice, one_server, samples};
@@ -26,16 +26,16 @@ fn founded() -> ServerSettings {
 #[test]
 fn a_repeat_changes_only_what_the_root_has_not_signed() {
     for same in [given(""), founded()] {
-        assert_eq!(founded().updated(&same, true), Ok(founded()));
+        assert_eq!(founded().updated(&same, FoundingPhase::Signed), Ok(founded()));
     }
-    assert!(!founded().updated(&given("runners='elsewhere'"), true).unwrap().has_runners());
+    assert!(!founded().updated(&given("runners='elsewhere'"), FoundingPhase::Signed).unwrap().has_runners());
     let declined = ServerSettings { allow_autonomy: true, ..founded() };
-    assert_eq!(declined.updated(&founded(), false), Ok(founded()));
+    assert_eq!(declined.updated(&founded(), FoundingPhase::Unsigned), Ok(founded()));
     for signed in
         ["allow-autonomy=true", "person=['anna','eve']", "name='other.example'", "check='true'", "boot-policy='alarm'"]
     {
-        assert!(founded().updated(&given(signed), false).is_ok(), "{signed}");
-        assert!(founded().updated(&given(signed), true).is_err(), "{signed}");
+        assert!(founded().updated(&given(signed), FoundingPhase::Unsigned).is_ok(), "{signed}");
+        assert!(founded().updated(&given(signed), FoundingPhase::Signed).is_err(), "{signed}");
     }
 }
 
@@ -53,7 +53,10 @@ fn refuses_options_that_cannot_work() {
         "repository='http://git.example/team/demo.git'",
         r#"notify="https://chat.example\nUser=root""#,
     ] {
-        assert!(founded().updated(&given(wrong), false).and_then(|it| parties::all(&it)).is_err(), "{wrong}");
+        assert!(
+            founded().updated(&given(wrong), FoundingPhase::Unsigned).and_then(|it| parties::all(&it)).is_err(),
+            "{wrong}"
+        );
     }
 }
 
@@ -71,7 +74,7 @@ fn the_nodes_accept_a_genesis_with_all_rules_and_autonomy_only_on_request() {
         .map(|it| EnrolledKey { relying_party: Some(Text::lossy("ci.example")), ..it });
     let enrolments = Vec::from_iter(enrolments);
     let check = Check {
-        repository: settings.realm(),
+        repository: settings.repository_name(),
         name: "test".to_owned(),
         command: "make test".to_owned(),
         time_limit: CHECK_SECONDS,
@@ -99,7 +102,7 @@ fn the_nodes_accept_a_genesis_with_all_rules_and_autonomy_only_on_request() {
 #[test]
 fn an_upgrade_lists_only_refused_builds_and_keeps_the_old_ones() {
     let mut rules = InForce::of_genesis(redlatch_kit::genesis_of_init()).unwrap();
-    let longer = |rules: &InForce| builds::longer_lists(rules, |it| Ok(Digest::of(it.as_bytes()))).unwrap();
+    let longer = |rules: &InForce| builds::extended_lists(rules, |it| Ok(Digest::of(it.as_bytes()))).unwrap();
     rules.roster.builds.nodes = vec![Digest::ZERO];
     assert_eq!(longer(&rules), None, "the boot policy is alarm");
     rules.kernel.verified_boot_policy_digest = BootPolicy::Refuse.digest();
@@ -127,7 +130,9 @@ fn each_unit_has_its_account_and_the_installed_program() {
         assert!(text.contains("\nProtectSystem=strict\n") && !text.contains("/usr/bin/"), "{text}");
     }
     assert!(console.1.contains("--notify %d/webhook.url ") && !console.1.contains("chat.example"));
-    assert!(watcher.1.contains(host::COPIED) && save.1.contains("watcher/client.toml snapshot save --read-only"));
+    assert!(
+        watcher.1.contains(host::LAST_COPY_FOLDER) && save.1.contains("watcher/client.toml snapshot save --read-only")
+    );
 }
 
 #[test]

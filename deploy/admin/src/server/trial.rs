@@ -7,7 +7,7 @@ use redlatch_client::{Failure, Reporter};
 use toml::Table;
 
 use super::parties::RUNNERS;
-use super::settings::{ServerSettings, invalid};
+use super::settings::{ServerSettings, invalid_settings};
 use super::{host, units};
 use crate::check::trial::TrialEnvironment;
 use crate::found::configs::runner::SandboxSection;
@@ -29,12 +29,12 @@ pub(super) async fn run(
     units::create_accounts()?;
     let account = host::account(&Instance::new("runner", RUNNERS[0]).account(), &fetched.to_string_lossy())?;
     let clone = fetched.join("clone").display().to_string();
-    let site = TrialEnvironment {
+    let environment = TrialEnvironment {
         repo: &clone,
         protection: rules.protection.clone(),
-        sandbox: Table::try_from(sandbox).map_err(invalid)?,
+        sandbox: Table::try_from(sandbox).map_err(invalid_settings)?,
         folder: fetched,
         account: Some(&account),
     };
-    site.run(&rules.check, reporter).await
+    environment.run(&rules.check, reporter).await
 }

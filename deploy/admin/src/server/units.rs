@@ -1,5 +1,5 @@
 //! Starts and stops the systemd units of one server. Also creates the accounts and units that `install` does not: those
-//! of the relay, the console, the backup and the *watcher*, which serves the organism's status as metrics.
+//! of the relay, the console, the backup and the metrics service `watcher`.
 //!
 //! The texts of the units are compiled into this program, so the server needs no unit file from a package.
 
@@ -13,7 +13,9 @@ use redlatch_base::file::{self, Access};
 use redlatch_client::Failure;
 use redlatch_client::client::random;
 
-use super::host::{self, COPIED, OPERATOR_CONFIG, OWN, READY_TIMEOUT, WEBHOOK_SECRET, call, own_file};
+use super::host::{
+    self, LAST_COPY_FOLDER, OPERATOR_CONFIG, READY_TIMEOUT, SERVER_FOLDER, WEBHOOK_SECRET, call, server_file,
+};
 use super::parties;
 use super::settings::ServerSettings;
 use crate::found::PartyRole;
@@ -25,14 +27,14 @@ use crate::services::binary;
 pub(super) const UNITS: &str = "/etc/systemd/system";
 pub(super) const PROFILE: &str = "/etc/profile.d/redlatch.sh";
 pub(super) const CONSOLE: &str = "redlatch-console.service";
-pub(super) const SAVE: &str = "redlatch-backup.service";
+pub(super) const BACKUP_SERVICE: &str = "redlatch-backup.service";
 const RELAY: &str = "redlatch-relay.service";
 const WATCHER: &str = "redlatch-watcher.service";
-const TIMER: &str = "redlatch-backup.timer";
-const DUE: &str = "redlatch-backup-due.path";
-const RENEW: &str = "redlatch-console-renew.service";
+const BACKUP_TIMER: &str = "redlatch-backup.timer";
+const BACKUP_DUE_PATH: &str = "redlatch-backup-due.path";
+const RENEW_SERVICE: &str = "redlatch-console-renew.service";
 const RENEW_TIMER: &str = "redlatch-console-renew.timer";
-const COPY: &str = "redlatch-backup-copy.service";
+const BACKUP_COPY_SERVICE: &str = "redlatch-backup-copy.service";
 const WEBHOOK_URL: &str = "webhook.url";
 /// The port that the watcher's shipped unit listens on.
 const WATCHER_PORT: u16 = 7490;
@@ -42,7 +44,7 @@ pub(super) fn accounts() -> Vec<(String, String)> {
     let names = ["console", "watcher", "backup"].map(|it| format!("redlatch-{it}"));
     let names = names.into_iter().chain(parties::instances().into_iter().map(|it| it.instance().account()));
     let relay = ("redlatch-relay".to_owned(), "/var/lib/redlatch-gate".to_owned());
-    names.map(|it| (it.clone(), format!("/var/lib/{it}"))).chain([relay]).collect()
+    names.map(|name| (name.clone(), format!("/var/lib/{name}"))).chain([relay]).collect()
 }
 
 pub(super) fn create_accounts() -> Result<(), Failure> {
@@ -68,13 +70,16 @@ pub(super) fn texts(settings: &ServerSettings, tool: &Path) -> [(&'static str, S
     let units = [
         (RELAY, relay.to_owned()),
         (CONSOLE, console(settings) + &hardening),
-        (WATCHER, include_str!("../../../systemd/redlatch-watcher.service").replace(host::BACKUP, COPIED)),
-        (SAVE, save),
-        (COPY, include_str!("backup-copy.service").to_owned()),
-        (RENEW, format!(include_str!("console-renew.service"), certificate = certificate)),
+        (
+            WATCHER,
+            include_str!("../../../systemd/redlatch-watcher.service").replace(host::BACKUP_FOLDER, LAST_COPY_FOLDER),
+        ),
+        (BACKUP_SERVICE, save),
+        (BACKUP_COPY_SERVICE, include_str!("backup-copy.service").to_owned()),
+        (RENEW_SERVICE, format!(include_str!("console-renew.service"), certificate = certificate)),
         (RENEW_TIMER, include_str!("console-renew.timer").to_owned()),
-        (DUE, include_str!("backup-due.path").to_owned()),
-        (TIMER, timer.replace("[Timer]\n", &format!("[Timer]\nUnit={COPY}\n"))),
+        (BACKUP_DUE_PATH, include_str!("backup-due.path").to_owned()),
+        (BACKUP_TIMER, timer.replace("[Timer]\n", &format!("[Timer]\nUnit={BACKUP_COPY_SERVICE}\n"))),
     ];
     units.map(|(name, text)| (name, text.replace("=/usr/bin/redlatch ", &format!("={} ", tool.display()))))
 }
@@ -99,20 +104,20 @@ pub(super) fn prepare(settings: &ServerSettings) -> Result<(), Failure> {
     get_certificate(settings)?;
     create_accounts()?;
     host::set_local_name(Some(settings.host()))?;
-    if !own_file(WEBHOOK_SECRET).exists() {
+    if !server_file(WEBHOOK_SECRET).exists() {
         let secret = format!("whsec_{}", BASE64_STANDARD.encode(random().0));
-        file::create_file(&own_file(WEBHOOK_SECRET), secret.as_bytes(), Access::Private)?;
+        file::create_file(&server_file(WEBHOOK_SECRET), secret.as_bytes(), Access::Private)?;
     }
     // The URL of a webhook is often its only secret, and every account can read a unit.
     file::replace_file(
-        &own_file(WEBHOOK_URL),
+        &server_file(WEBHOOK_URL),
         settings.notify.as_deref().unwrap_or_default().as_bytes(),
         Access::Private,
     )?;
     for (name, text) in texts(settings, &binary("redlatch")?) {
         file::replace_file(&Path::new(UNITS).join(name), text.as_bytes(), Access::Public)?;
     }
-    let profile = format!("if [ -r {OWN} ]; then export REDLATCH_CONFIG={OPERATOR_CONFIG}; fi\n");
+    let profile = format!("if [ -r {SERVER_FOLDER} ]; then export REDLATCH_CONFIG={OPERATOR_CONFIG}; fi\n");
     file::replace_file(Path::new(PROFILE), profile.as_bytes(), Access::Public)?;
     call("systemctl", &["daemon-reload"])
 }
@@ -127,7 +132,7 @@ fn get_certificate(settings: &ServerSettings) -> Result<(), Failure> {
         certbot.args(["certonly", "--standalone", "--domain", settings.host(), "--cert-name", settings.host()]);
         certbot.arg("--deploy-hook").arg(format!("systemctl try-restart '{CONSOLE}*'"));
         host::run_visibly("certbot", &mut certbot)
-            .map_err(|it| it.hint(format!("install certbot and open port 80, or {HINT}")))?;
+            .map_err(|failure| failure.hint(format!("install certbot and open port 80, or {HINT}")))?;
     }
     match files.iter().find(|it| !it.is_file()) {
         Some(missing) => Err(Failure::usage(format!("there is no file {}", missing.display())).hint(HINT)),
@@ -137,7 +142,7 @@ fn get_certificate(settings: &ServerSettings) -> Result<(), Failure> {
 
 /// The paths of the console's certificate and key, as a unit names them.
 fn tls_files(settings: &ServerSettings) -> [String; 2] {
-    settings.tls_files().map(|it| it.to_string_lossy().replace('%', "%%"))
+    settings.tls_files().map(|path| path.to_string_lossy().replace('%', "%%"))
 }
 
 /// Stops the relay, so that it cannot read an administrator's token.
@@ -201,7 +206,7 @@ pub(super) fn restart_seats() -> Result<(), Failure> {
 /// Starts the services that need a journal.
 pub(super) async fn start_services(settings: &ServerSettings) -> Result<(), Failure> {
     restart_console(settings).await?;
-    let mut units = Vec::from([RELAY, WATCHER, TIMER, RENEW_TIMER, DUE].map(str::to_owned));
+    let mut units = Vec::from([RELAY, WATCHER, BACKUP_TIMER, RENEW_TIMER, BACKUP_DUE_PATH].map(str::to_owned));
     let runners = units_of(|it| it == PartyRole::Runner);
     if settings.has_runners() {
         units.extend(runners);
@@ -213,5 +218,5 @@ pub(super) async fn start_services(settings: &ServerSettings) -> Result<(), Fail
         "systemctl",
         Command::new("timeout").arg(seconds).args(["systemctl", "-q", "enable", "--now"]).args(units),
     )
-    .map_err(|it| it.hint("read journalctl -u 'redlatch-r*', and repeat the command: it continues"))
+    .map_err(|failure| failure.hint("read journalctl -u 'redlatch-r*', and repeat the command: it continues"))
 }

@@ -1,8 +1,8 @@
 //! `install --allow`: creates the firewall of a sentinel or an actuator.
 //!
-//! Besides the addresses of `--allow`, the firewall accepts the *seats* (the parties of the roster) that call this
-//! process. Verifiers call the sentinel, and the sentinel calls the actuator. The addresses of these seats come from
-//! the bundle or act that is being installed, and are stored in the party's folder as `AllowedCallers`.
+//! Besides the addresses of `--allow`, the firewall accepts the roster members that call this process: verifiers call
+//! the sentinel, and the sentinel calls the actuator. Their addresses come from the bundle or act that is being
+//! installed, and are stored in the party's folder as `AllowedCallers`.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -54,19 +54,19 @@ impl FirewallRequest<'_> {
     fn load(&self) -> Result<Advised<Vec<String>>, Failure> {
         let _lock = firewall::lock(self.folder)?;
         let stored = AllowedCallers::read(self.folder)?;
-        let is_first = stored.is_none();
-        let has_new_seats = stored.as_ref().is_none_or(|it| it.bundle != self.public.fingerprint());
+        let is_first_firewall = stored.is_none();
+        let has_new_seats = stored.as_ref().is_none_or(|stored| stored.bundle != self.public.fingerprint());
         let wanted = block_on(WantedRules::find(self.folder, self.callers(stored.unwrap_or_default())))?;
         let refuse = |why: &str, hint: &str| {
             Err(Failure::new(ExitCode::Refused, format!("the firewall is unchanged, because {why}")).hint(hint))
         };
         // A host name without an address is an error only if this run names it, in `--allow` or through a new bundle.
-        if let Some(name) = wanted.unresolved().find(|it| has_new_seats || self.allow.contains(it)) {
+        if let Some(name) = wanted.unresolved().find(|name| has_new_seats || self.allow.contains(name)) {
             return refuse(&format!("{name:?} has no address"), "correct the name, or add it to DNS or /etc/hosts");
         }
         // A process with data has run before, and may call nodes that have joined after the genesis. So its first
         // firewall needs the current roster. `new_rosters` is `None` if no node has provided the roster.
-        if is_first && wanted.new_rosters.is_none() && !is_empty(self.data)? {
+        if is_first_firewall && wanted.new_rosters.is_none() && !is_empty(self.data)? {
             let hint = "repeat the command while the nodes run; [nodes] of the configuration needs a current node";
             return refuse("no node shows the roster", hint);
         }
@@ -86,7 +86,7 @@ impl FirewallRequest<'_> {
         {
             let caller = if role == PartyRole::Sentinel { PartyRole::Verifier } else { PartyRole::Sentinel };
             let seats = file.plan.parties.iter().filter(|it| it.role == caller);
-            stored.seats = seats.map(|it| (it.name.clone(), vec![it.address.clone()])).collect();
+            stored.seats = seats.map(|seat| (seat.name.clone(), vec![seat.address.clone()])).collect();
         }
         if let PublicFile::Act(file) = self.public
             && stored.bundle != bundle

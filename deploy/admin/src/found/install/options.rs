@@ -1,8 +1,4 @@
 //! The options of `redlatch install`, and the check that each given option has an effect on the installed party.
-//!
-//! A *party* is an enrolled process or person, such as a node, a runner or an operator. A *login* is the token, ssh key
-//! or certificate authority with which a service fetches from a git server. The options refer to these servers by URL
-//! prefix.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -18,7 +14,7 @@ use crate::firewall::IpRange;
 use crate::found::configs::RepositorySource;
 use crate::found::configs::verifiers::GitHost;
 use crate::found::enrolment::{self, PartyRole};
-use crate::found::provider::{Provider, REVIEWER, WORKER};
+use crate::found::provider::{ProviderSection, REVIEWER, WORKER};
 
 /// Options of `redlatch install`.
 #[derive(Args, Clone, Default)]
@@ -115,6 +111,12 @@ fn brain_address(text: &str) -> Result<String, String> {
     redlatch_base::transport::check_address(text).map(|()| text.to_owned()).map_err(|it| it.to_string())
 }
 
+/// How a party's service reaches its git servers.
+pub(super) struct FetchProtocols {
+    pub(super) uses_https: bool,
+    pub(super) uses_ssh: bool,
+}
+
 impl Install {
     /// Finds the given options that have no effect on this party. Scripts may pass some options to all hosts, so each
     /// of those only adds a warning to the result. Any other option without effect is an error.
@@ -127,16 +129,21 @@ impl Install {
         let is_gate = role == Gate && !is_effector;
         let has_provider = self.worker.is_some() || self.reviewer.is_some();
         let fetches = self.fetches(role);
-        let (uses_https, uses_ssh) = self.protocols(role)?;
+        let FetchProtocols { uses_https, uses_ssh } = self.protocols(role)?;
         let has_url = self.repository.iter().any(|it| !is_unset(&it.source));
         let has_login = self.token_file.is_some() || self.ssh_key.is_some() || self.authority.is_some();
         let listens = role.is_roster_member() || role == Brain || is_effector;
         let repository_count = self.repository.len();
         let asks_brain = !role.is_roster_member() && !matches!(role, Gate | Brain);
         // Each row: the option, whether it is given, whether it has an effect, and which party it is for.
-        let tolerated = [
+        let warning_rows = [
             ("--listen", self.listen.is_some(), listens, "a party that accepts calls"),
-            ("--repository", repository_count > 0, fetches || !role.is_roster_member(), "a party that uses a repository"),
+            (
+                "--repository",
+                repository_count > 0,
+                fetches || !role.is_roster_member(),
+                "a party that uses a repository",
+            ),
             ("a second --repository", repository_count > 1, role != Gate, "a party that is not an executor"),
             ("the URL in --repository", has_url, role != Gate, "other parties (a git gate takes --repo or --connect)"),
             (
@@ -150,7 +157,7 @@ impl Install {
             ("--ssh-key", self.ssh_key.is_some(), uses_ssh, SSH),
             ("--brain", self.brain.is_some(), asks_brain, "a caller of the brain"),
         ];
-        let strict = [
+        let error_rows = [
             ("--agree", self.agree, role == Person && !is_admitted, "a person of a founding"),
             ("--known-hosts", self.known_hosts.is_some(), uses_ssh || self.connect.is_some(), SSH),
             ("--allow", !self.allow.is_empty(), matches!(role, Sentinel | Actuator), "a sentinel or an actuator"),
@@ -164,9 +171,11 @@ impl Install {
         let no_effect_text = |(option, is_given, has_effect, user): (&str, bool, bool, &str)| {
             (is_given && !has_effect).then(|| format!("{option} is only for {user}, and has no effect on this {role}"))
         };
-        match strict.into_iter().find_map(no_effect_text) {
+        match error_rows.into_iter().find_map(no_effect_text) {
             Some(text) => Err(Failure::new(ExitCode::Usage, text).hint("repeat the command without this option")),
-            None => Ok(tolerated.into_iter().filter_map(no_effect_text).map(|it| format!("warning: {it}")).collect()),
+            None => {
+                Ok(warning_rows.into_iter().filter_map(no_effect_text).map(|it| format!("warning: {it}")).collect())
+            }
         }
     }
 
@@ -176,10 +185,12 @@ impl Install {
         self.worker.is_some() || self.reviewer.is_some() || matches!(role, Verifier | Runner | Brain)
     }
 
-    /// Whether the party's service fetches by HTTPS, and whether it fetches by ssh.
-    pub(super) fn protocols(&self, role: PartyRole) -> Result<(bool, bool), Failure> {
+    pub(super) fn protocols(&self, role: PartyRole) -> Result<FetchProtocols, Failure> {
         let hosts = if self.fetches(role) { self.git_hosts()? } else { Vec::new() };
-        Ok((hosts.iter().any(|it| is_http(&it.prefix)), hosts.iter().any(|it| is_ssh(&it.prefix))))
+        Ok(FetchProtocols {
+            uses_https: hosts.iter().any(|it| is_http(&it.prefix)),
+            uses_ssh: hosts.iter().any(|it| is_ssh(&it.prefix)),
+        })
     }
 
     /// Whether an option sets something in a configuration file.
@@ -194,24 +205,28 @@ impl Install {
     }
 
     /// The provider that `--worker` or `--reviewer` names. `None` if neither option is given.
-    pub(super) fn provider(&self, role: PartyRole) -> Result<Option<Provider>, Failure> {
+    pub(super) fn provider(&self, role: PartyRole) -> Result<Option<ProviderSection>, Failure> {
         match (role, &self.worker, &self.reviewer) {
             (_, None, None) => Ok(None),
-            (PartyRole::Agent, Some(choice), None) => Provider::read(WORKER, choice, &environment::text).map(Some),
-            (PartyRole::Agent, None, Some(choice)) => Provider::read(REVIEWER, choice, &environment::text).map(Some),
+            (PartyRole::Agent, Some(choice), None) => {
+                ProviderSection::read(WORKER, choice, &environment::text).map(Some)
+            }
+            (PartyRole::Agent, None, Some(choice)) => {
+                ProviderSection::read(REVIEWER, choice, &environment::text).map(Some)
+            }
             _ => Err(Failure::new(ExitCode::Usage, "--worker and --reviewer each need an agent of their own")
                 .hint("enrol each service with redlatch enrol agent NAME")),
         }
     }
 
-    /// The URL prefixes or folders below which a service fetches, each with the login files for its protocol. Without
+    /// The URL prefixes or folders below which a service fetches, each with the credentials for its protocol. Without
     /// `--fetch-from`, the prefixes are the parents of the sources in `--repository`.
     pub(super) fn git_hosts(&self) -> Result<Vec<GitHost>, Failure> {
         let mut prefixes: BTreeSet<&str> = self.fetch_from.iter().map(String::as_str).collect();
         if prefixes.is_empty() {
             let sources = self.repository.iter().filter_map(|it| it.source.to_str());
-            let last_separator = |it: &str| it.trim_end_matches('/').rfind(['/', ':']);
-            prefixes.extend(sources.filter_map(|it| it.get(..=last_separator(it)?)));
+            let last_separator = |source: &str| source.trim_end_matches('/').rfind(['/', ':']);
+            prefixes.extend(sources.filter_map(|source| source.get(..=last_separator(source)?)));
         }
         let host = |prefix: &str| {
             // An empty path means that the login is not set.

@@ -1,9 +1,5 @@
-//! The public file that `redlatch install` takes as its argument. There are three kinds. The *bundle* of a founding
-//! installs the first parties. An *admission* installs a party that joins later. An *act* of the root installs a party
-//! that replaces a lost one.
-//!
-//! This module checks the file against the host's *enrolment*, which is the party's name, role and public keys from
-//! `redlatch enrol`. It also derives the content of the files in the party's folder.
+//! The public file that `redlatch install` takes as its argument. This module checks the file against the host's
+//! enrolment from `redlatch enrol`, and derives the content of the files in the party's folder.
 
 use std::path::Path;
 
@@ -32,8 +28,11 @@ const FIRST_CERTIFICATE_MS: u64 = 365 * DAY_MS;
 /// A file without secrets that tells a party about its organism.
 #[derive(Clone, Debug)]
 pub(crate) enum PublicFile {
+    /// Installs the parties of a founding.
     Bundle(Box<Bundle>),
+    /// Installs a party that joins later.
     Admission(Box<AdmissionFile>),
+    /// An act of the root. Installs a party that replaces a lost one.
     Act(Box<ActFile>),
 }
 
@@ -106,8 +105,8 @@ impl PublicFile {
                     .hint("only a replaced party installs an act; name its --folder, or draft an act with --replace"))
             }
             PublicFile::Admission(it) if it.record.admission.enrolment.0 == party.to_json() => Ok(()),
-            PublicFile::Admission(it) => {
-                let admitted = it.record.admission.fingerprint();
+            PublicFile::Admission(admission_file) => {
+                let admitted = admission_file.record.admission.fingerprint();
                 let enrolled = party.fingerprint();
                 let text = format!(
                     "the file admits the party with the fingerprint {admitted}, but {} has {enrolled}",
@@ -124,8 +123,9 @@ impl PublicFile {
             PublicFile::Bundle(it) => check_certificate(party, it),
             PublicFile::Act(_) => Ok(()),
             PublicFile::Admission(it) if world::now_unix_ms() < it.record.admission.expires_at => Ok(()),
-            PublicFile::Admission(it) => {
-                let text = format!("the admission has ended at {}", output::time(it.record.admission.expires_at));
+            PublicFile::Admission(admission_file) => {
+                let text =
+                    format!("the admission has ended at {}", output::time(admission_file.record.admission.expires_at));
                 Err(Failure::new(ExitCode::Refused, text)
                     .hint("check the clock of this host; if it is right, ask the operator for redlatch admit --renew"))
             }
@@ -147,37 +147,37 @@ impl PublicFile {
     ) -> Result<Vec<(&'static str, Vec<u8>)>, Failure> {
         let mut settings = toml::Table::new();
         let (mut files, organism_settings) = match self {
-            PublicFile::Bundle(it) => {
+            PublicFile::Bundle(bundle) => {
                 let mut files = vec![
-                    ("genesis.cbor", it.record.genesis.to_canonical()),
-                    ("tls/ca.pem", it.record.authority.0.clone()),
-                    (CERTIFICATE, certificate(it, party)?.to_vec()),
+                    ("genesis.cbor", bundle.record.genesis.to_canonical()),
+                    ("tls/ca.pem", bundle.record.authority.0.clone()),
+                    (CERTIFICATE, certificate(bundle, party)?.to_vec()),
                 ];
-                files.extend(configs::builds(&it.plan, party.role).map(|it| ("builds.txt", it.into_bytes())));
-                (files, OrganismSettings::of_bundle(it)?)
+                files.extend(configs::builds(&bundle.plan, party.role).map(|list| ("builds.txt", list.into_bytes())));
+                (files, OrganismSettings::of_bundle(bundle)?)
             }
-            PublicFile::Admission(it) => {
+            PublicFile::Admission(admission_file) => {
                 let files = vec![
-                    ("genesis.cbor", it.record.genesis.to_canonical()),
-                    ("tls/ca.pem", it.record.authority.0.clone()),
-                    (CERTIFICATE, admitted_certificate(it, party, folder, issued)?),
-                    ("tls/roster.cbor", it.roster.to_canonical()),
+                    ("genesis.cbor", admission_file.record.genesis.to_canonical()),
+                    ("tls/ca.pem", admission_file.record.authority.0.clone()),
+                    (CERTIFICATE, admitted_certificate(admission_file, party, folder, issued)?),
+                    ("tls/roster.cbor", admission_file.roster.to_canonical()),
                 ];
-                (files, it.organism_settings(party.port_offset))
+                (files, admission_file.organism_settings(party.port_offset))
             }
-            PublicFile::Act(it) => {
-                let setup = &it.record.setup;
+            PublicFile::Act(act_file) => {
+                let setup = &act_file.record.setup;
                 let expires_at = world::now_unix_ms() + FIRST_CERTIFICATE_MS;
-                let pinned = PinnedFiles::find(party.role, &it.act.roster, &setup.pinned)?;
+                let pinned = PinnedFiles::find(party.role, &act_file.act.roster, &setup.pinned)?;
                 let mut files = vec![
                     ("genesis.cbor", setup.genesis.to_canonical()),
                     ("tls/ca.pem", setup.authority.0.clone()),
-                    (CERTIFICATE, self_signed_certificate(it.genesis.organism_id(), party, folder, expires_at)?),
-                    ("tls/roster.cbor", it.act.roster.to_canonical()),
+                    (CERTIFICATE, self_signed_certificate(act_file.genesis.organism_id(), party, folder, expires_at)?),
+                    ("tls/roster.cbor", act_file.act.roster.to_canonical()),
                 ];
                 files.extend(pinned.files);
                 settings = pinned.settings;
-                (files, it.organism_settings(party))
+                (files, act_file.organism_settings(party))
             }
         };
         files.insert(1, ("trust-policy.txt", genesis::policy(self.genesis())?.to_string().into_bytes()));

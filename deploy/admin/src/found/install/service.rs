@@ -1,11 +1,7 @@
-//! What a service needs besides its configuration: folders, logins, a provider's key and an effector's actions.
+//! What a service needs besides its configuration: folders, git logins, a provider's key and an effector's actions.
 //!
-//! `redlatch install` calls [`Service::new`], which reads every input, plans the files and changes nothing.
-//! [`Service::prepare`] then writes the planned files that differ from those on disk.
-//!
-//! The *account* is the Unix account under which the service runs, and its *home* is the state folder of the service's
-//! systemd unit. A *login* is a token, ssh key or certificate authority for a git server. `redlatch gate connect`
-//! connects a relay to its forge, and `install --connect` runs that command as the account.
+//! `redlatch install` calls [`ServiceSetup::new`], which reads every input, plans the files and changes nothing.
+//! [`ServiceSetup::prepare`] then writes the planned files that differ from those on disk.
 
 use std::fs::Permissions;
 use std::os::unix::fs::PermissionsExt;
@@ -20,12 +16,12 @@ use redlatch_link::fetch_checks::KEEP_SSH_CONNECTION;
 use tempfile::TempDir;
 use zeroize::Zeroizing;
 
-use super::options::{Install, absolute};
+use super::options::{FetchProtocols, Install, absolute};
 use crate::found::configs::FORGE_FILE;
 use crate::found::configs::verifiers::GitHost;
 use crate::found::enrolment::PartyRole;
-use crate::found::provider::Provider;
-use crate::found::system::{Account, System};
+use crate::found::provider::ProviderSection;
+use crate::found::system::{HostSystem, UnitFolders, UnixAccount};
 
 /// The file in the party's folder with git's login settings. The account's own git configuration includes this file.
 const GIT_CONFIG: &str = "gitconfig";
@@ -33,9 +29,9 @@ const ADMIN_TOKEN: &str = "--admin-token-file";
 
 /// The service of one party.
 #[derive(Default)]
-pub(super) struct Service {
+pub(super) struct ServiceSetup {
     /// The service's account. `None` unless the party runs under one of redlatch's own systemd units or containers.
-    pub(super) account: Option<Account>,
+    pub(super) account: Option<UnixAccount>,
     pub(super) git_hosts: Vec<GitHost>,
     folder: PathBuf,
     /// The folder of `--data`, if it is outside the unit's folder.
@@ -50,17 +46,23 @@ pub(super) struct Service {
     admin_token: Option<Zeroizing<Vec<u8>>>,
 }
 
-impl Service {
+/// One call of `redlatch gate connect`, which connects a relay to its forge.
+pub(super) struct GateConnectCall {
+    pub(super) options: Vec<String>,
+    _admin_token_folder: Option<TempDir>,
+}
+
+impl ServiceSetup {
     pub(super) fn new(
-        system: &System,
+        system: &HostSystem,
         arguments: &Install,
         role: PartyRole,
-        provider: Option<&Provider>,
-    ) -> Result<Service, Failure> {
+        provider: Option<&ProviderSection>,
+    ) -> Result<ServiceSetup, Failure> {
         let folder = absolute(&arguments.folder)?;
         let is_gate = role == PartyRole::Gate;
         let instance_account = system.instance(&folder).map(|it| it.account());
-        let account = system.unit_folders(role, &folder).and_then(|(home, _)| match role {
+        let account = system.unit_folders(role, &folder).and_then(|UnitFolders { home, .. }| match role {
             PartyRole::Gate if folder.ends_with("effector") => system.account("redlatch-effector", &home),
             PartyRole::Gate if arguments.connect.is_some() => system.account("redlatch-relay", &home),
             // A plain git gate runs as the owner of its folder, or else as the owner of the protected repository.
@@ -69,23 +71,23 @@ impl Service {
             _ => system.account(&instance_account.unwrap_or_else(|| format!("redlatch-{role}")), &home),
         });
         if let Some(account) = &account {
-            account.check_free(&account.home)?;
-            account.check_free(&folder)?;
+            account.check_not_foreign(&account.home)?;
+            account.check_not_foreign(&folder)?;
         }
         let data = arguments.data.as_deref().map(absolute).transpose()?;
         let outside_data = data.filter(|data| account.as_ref().is_some_and(|it| !data.starts_with(&it.home)));
         let is_client = !is_gate && !role.is_roster_member();
         // In a container, this process already runs as the account of a client's service, such as a runner.
         let account = account.or_else(|| {
-            let (home, _) = system.unit_folders(role, &folder)?;
-            if is_client { Account::own(home) } else { None }
+            let home = system.unit_folders(role, &folder)?.home;
+            if is_client { UnixAccount::own(home) } else { None }
         });
-        let mut service = Service { account, folder, outside_data, is_gate, ..Service::default() };
+        let mut service = ServiceSetup { account, folder, outside_data, is_gate, ..ServiceSetup::default() };
         service.add_login(arguments, role)?;
-        service.add_connection(&arguments.connect_options)?;
+        service.add_connect_options(&arguments.connect_options)?;
         if let (Some(source), Some(provider)) = (&arguments.key_file, provider) {
             let target = provider.only_key_file().map(|it| service.folder.join(it));
-            let target = target.filter(|it| it.parent() == Some(&service.folder)).ok_or_else(|| {
+            let target = target.filter(|target| target.parent() == Some(&service.folder)).ok_or_else(|| {
                 Failure::new(ExitCode::Usage, "--key-file needs a provider with one key file, beside runner.toml")
                     .hint("name that file in the provider's section, or leave out the option")
             })?;
@@ -100,7 +102,7 @@ impl Service {
     }
 
     /// The account that owns the party's folder. Only a party of the role `gate` has one: root owns all other folders.
-    pub(super) fn folder_owner(&self) -> Option<&Account> {
+    pub(super) fn folder_owner(&self) -> Option<&UnixAccount> {
         self.account.as_ref().filter(|_| self.is_gate)
     }
 
@@ -140,7 +142,7 @@ impl Service {
 
     /// Sets `git_hosts`, and plans the files with which the service logs in to git servers.
     fn add_login(&mut self, arguments: &Install, role: PartyRole) -> Result<(), Failure> {
-        let (uses_https, uses_ssh) = arguments.protocols(role)?;
+        let FetchProtocols { uses_https, uses_ssh } = arguments.protocols(role)?;
         let mut stored = |file: &Option<PathBuf>, is_used: bool, name| {
             file.as_ref().filter(|_| is_used).map(|it| self.login_file(it, name)).transpose()
         };
@@ -178,11 +180,11 @@ impl Service {
 
     /// Takes over the options for `gate connect`. The service's account must be able to read the files that they name,
     /// so login files get planned copies, and the administrator's token is read into memory.
-    fn add_connection(&mut self, options: &[String]) -> Result<(), Failure> {
-        let mut words = options.iter().map(String::as_str);
-        while let Some(word) = words.next() {
-            let (option, value) = word.split_once('=').map_or((word, None), |(option, it)| (option, Some(it)));
-            // `None` means that the word is passed on unchanged.
+    fn add_connect_options(&mut self, options: &[String]) -> Result<(), Failure> {
+        let mut arguments = options.iter().map(String::as_str);
+        while let Some(argument) = arguments.next() {
+            let (option, value) = argument.split_once('=').map_or((argument, None), |(option, it)| (option, Some(it)));
+            // `None` means that the argument is passed on unchanged.
             let copy_name = match option {
                 _ if self.account.is_none() => None,
                 "--token-file" => Some("git.token"),
@@ -192,10 +194,10 @@ impl Service {
                 ADMIN_TOKEN => Some(""),
                 _ => None,
             };
-            // The option's value follows the `=`, or else is the next word.
-            let name_and_source = copy_name.and_then(|name| Some((name, value.or_else(|| words.next())?)));
+            // The option's value follows the `=`, or else is the next argument.
+            let name_and_source = copy_name.and_then(|name| Some((name, value.or_else(|| arguments.next())?)));
             match name_and_source {
-                None => self.connect_options.push(word.to_owned()),
+                None => self.connect_options.push(argument.to_owned()),
                 Some((_, source)) if option == ADMIN_TOKEN && self.is_own_in_memory(Path::new(source)) => {
                     self.connect_options.push(format!("{option}={source}"));
                 }
@@ -215,22 +217,22 @@ impl Service {
         Ok(())
     }
 
-    /// Returns the options for `gate connect`, and the temporary folder with the administrator's token, if there is
-    /// one. The relay's account can read the token until the caller drops that folder.
-    pub(super) fn connection(&self) -> Result<(Vec<String>, Option<TempDir>), Failure> {
+    /// Returns the options for `gate connect`. The relay's account can read the administrator's token until the caller
+    /// drops the result.
+    pub(super) fn connect_call(&self) -> Result<GateConnectCall, Failure> {
         let mut options = self.connect_options.clone();
         let (Some(account), Some(token)) = (&self.account, &self.admin_token) else {
-            return Ok((options, None));
+            return Ok(GateConnectCall { options, _admin_token_folder: None });
         };
         // A running relay has a private /tmp, so it cannot see the token, although it has the same account.
         let folder = tempfile::tempdir_in("/tmp")
-            .and_then(|it| std::fs::set_permissions(it.path(), Permissions::from_mode(0o711)).map(|()| it))
+            .and_then(|folder| std::fs::set_permissions(folder.path(), Permissions::from_mode(0o711)).map(|()| folder))
             .map_err(|error| Failure::new(ExitCode::Error, format!("cannot create a folder in /tmp: {error}")))?;
         let path = folder.path().join("admin.token");
         file::create_file(&path, token, Access::Private)?;
-        account.take(&path)?;
+        account.take_ownership(&path)?;
         options.push(format!("{ADMIN_TOKEN}={}", path.display()));
-        Ok((options, Some(folder)))
+        Ok(GateConnectCall { options, _admin_token_folder: Some(folder) })
     }
 
     /// What the operator must do for a data folder outside the unit's folder.
@@ -247,12 +249,12 @@ impl Service {
 
     /// The files that `gate connect` and `gate install` may change, with their content.
     pub(super) fn gate_files(&self, repo: Option<&Path>) -> Vec<(PathBuf, Vec<u8>)> {
-        let hooks = repo.and_then(|it| std::fs::read_dir(it.join("hooks")).ok()).into_iter().flatten().flatten();
+        let hooks = repo.and_then(|repo| std::fs::read_dir(repo.join("hooks")).ok()).into_iter().flatten().flatten();
         let paths =
             hooks.map(|it| it.path()).chain(repo.map(|it| it.join("config"))).chain([self.folder.join(FORGE_FILE)]);
         paths
             .filter(|it| it.is_file())
-            .filter_map(|it| Some((absolute(&it).ok()?, file::read_file(&it).ok()?)))
+            .filter_map(|path| Some((absolute(&path).ok()?, file::read_file(&path).ok()?)))
             .collect()
     }
 
@@ -265,10 +267,10 @@ impl Service {
                     written.push(folder.clone());
                 }
                 file::create_private_folder(folder)?;
-                account.take(folder)?;
+                account.take_ownership(folder)?;
             }
             if let Some(data) = &self.outside_data
-                && account.take_empty(data)?
+                && account.take_if_empty(data)?
             {
                 written.push(data.clone());
             }
@@ -281,7 +283,9 @@ impl Service {
                 continue;
             }
             // The service could have put a link into a folder that it owns, so only its own account writes there.
-            if let Some(account) = account.filter(|it| it.owns(&self.folder) || path.starts_with(&it.home)) {
+            if let Some(account) =
+                account.filter(|account| account.owns(&self.folder) || path.starts_with(&account.home))
+            {
                 account.store(path, bytes)?;
             } else {
                 if let Some(parent) = path.parent() {
@@ -289,7 +293,7 @@ impl Service {
                 }
                 file::replace_file(path, bytes, Access::Private)?;
                 if let Some(account) = account {
-                    account.take(path)?;
+                    account.take_ownership(path)?;
                 }
             }
             written.push(path.clone());

@@ -20,12 +20,12 @@ use super::super::plan::Plan;
 use super::super::{certificates, genesis, samples};
 use super::options::repository;
 use super::*;
-use crate::found::authority::{CertificateAuthority, AuthorityFiles};
+use crate::found::authority::{AuthorityFiles, CertificateAuthority};
 
 /// An enrolled host, and the bundle of its organism.
 struct Host {
     folder: TempDir,
-    system: System,
+    system: HostSystem,
     party: Enrolment,
     bundle: Bundle,
 }
@@ -58,7 +58,7 @@ impl Host {
             let path = folder.path().join(format!("keys/{name}.key"));
             store_key(&path, &samples::signing_key(number, purpose)).expect("stored");
         }
-        let system = System { root: folder.path().to_owned(), is_privileged: true };
+        let system = HostSystem { root: folder.path().to_owned(), is_privileged: true };
         let host = Host { bundle: bundle(&plan, created_at), party, folder, system };
         host.write_private("tls/tls.key", &tls.serialize_pem());
         host.write_private("keys/share.passphrase", "correct horse battery staple");
@@ -407,7 +407,7 @@ fn listens_where_the_operator_says() {
 #[test]
 fn a_worker_gets_its_key_and_a_login_for_one_server() {
     let host = Host::new(PartyRole::Agent);
-    let (mut arguments, uid) = host.packaged("redlatch-runner", &host.system.settings());
+    let (mut arguments, uid) = host.packaged("redlatch-runner", &host.system.default_folder());
     arguments.repository = vec![repository("shop=https://git.example/team/shop.git").expect("a repository")];
     arguments.worker = Some("../providers/codex.toml".to_owned());
     (arguments.token_file, arguments.key_file) = (Some(host.path("token")), Some(host.path("token")));
@@ -427,7 +427,7 @@ fn a_worker_gets_its_key_and_a_login_for_one_server() {
 #[test]
 fn one_request_serves_a_node_and_a_verifier_for_later_repositories() {
     let (node, mut host) = (Host::new(PartyRole::Node), Host::new(PartyRole::Verifier));
-    let (mut plan, settings) = (host.bundle.plan.clone(), host.system.settings());
+    let (mut plan, settings) = (host.bundle.plan.clone(), host.system.default_folder());
     plan.parties.iter_mut().find(|it| it.name == "n1").expect("a node").tls_key.clone_from(&node.party.tls_key);
     node.enrol(plan.parties.iter().find(|it| it.name == "n1").expect("a node"));
     host.bundle = bundle(&plan, world::now_unix_ms());
@@ -435,7 +435,8 @@ fn one_request_serves_a_node_and_a_verifier_for_later_repositories() {
     node.packaged("redlatch-node", &settings);
     let (arguments, uid) = host.packaged("redlatch-verifier", &host.system.folder_for(PartyRole::Verifier, &settings));
     let arguments = Install { folder: settings, fetch_from: vec!["https://git.example/team".to_owned()], ..arguments };
-    let HostRequests { main: first, verifier: second } = requests(&host.system, &arguments, &PublicFile::Bundle(Box::new(host.bundle.clone())));
+    let HostRequests { main: first, verifier: second } =
+        requests(&host.system, &arguments, &PublicFile::Bundle(Box::new(host.bundle.clone())));
     assert!(first.folder == arguments.folder && first.fetch_from.is_empty());
     host.install_with(&second.expect("a verifier")).expect("installed");
     host.assert_private(uid, &["var/lib/redlatch-verifier"]);
@@ -455,11 +456,12 @@ fn a_relay_owns_its_files_and_keeps_no_token_of_the_administrator() {
         uid,
         &["var/lib/redlatch-gate", "etc/redlatch/gate-shop/tls/tls.key", "etc/redlatch/gate-shop/bundle"],
     );
-    let service = Service::new(&host.system, &arguments, PartyRole::Gate, None).expect("a service");
-    let (options, folder) = service.connection().expect("options");
+    let service = ServiceSetup::new(&host.system, &arguments, PartyRole::Gate, None).expect("a service");
+    let connect_call = service.connect_call().expect("options");
+    let options = connect_call.options.clone();
     let (_, token) = options[0].split_once('=').expect("a file");
     host.assert_private(uid, &[token]);
-    drop(folder);
+    drop(connect_call);
     assert!(!Path::new(token).exists());
 }
 
@@ -488,12 +490,12 @@ fn a_new_token_of_a_relay_does_not_replace_the_one_in_use() {
 #[test]
 fn a_runner_gets_its_ssh_login_and_a_data_folder_outside_the_unit() {
     let host = Host::new(PartyRole::Runner);
-    let (mut arguments, uid) = host.packaged("redlatch-runner", &host.system.settings());
+    let (mut arguments, uid) = host.packaged("redlatch-runner", &host.system.default_folder());
     (arguments.fetch_from, arguments.data) = (vec!["git@git.example:team".to_owned()], Some(host.path("disk/data")));
     (arguments.ssh_key, arguments.known_hosts) = (Some(host.path("token")), Some(host.path("token")));
     host.install_with(&arguments).expect("installed");
     assert_eq!(host.install_with(&arguments).expect("repeated"), InstalledFiles::default());
-    let service = Service::new(&host.system, &arguments, PartyRole::Runner, None).expect("a service");
+    let service = ServiceSetup::new(&host.system, &arguments, PartyRole::Runner, None).expect("a service");
     assert!(service.data_warning().expect("a warning").contains("ReadWritePaths="));
     let mut git = service.account.expect("an account").command("git");
     let ssh = String::from_utf8(git.args(["config", "core.sshCommand"]).output().expect("git").stdout).expect("text");

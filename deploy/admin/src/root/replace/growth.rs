@@ -13,17 +13,15 @@ use crate::found::configs::MemberAddresses;
 pub(super) fn check_separate(roster: &Roster, addresses: &MemberAddresses) -> Result<(), Failure> {
     let node_hosts = Vec::from_iter(addresses.nodes.values().map(|it| host(it)));
     let has_most_nodes = |server: &&str| 2 * node_hosts.iter().filter(|it| *it == server).count() >= node_hosts.len();
-    // The distinct pairs of a verifier's server and its failure domain.
-    let places =
-        BTreeSet::from_iter(roster.verifiers.iter().map(|it| {
-            (addresses.verifiers.get(it.verifier_id.as_str()).map(|address| host(address)), &it.failure_domain)
-        }));
-    let servers = BTreeSet::from_iter(places.iter().map(|(server, _)| server));
-    let domains = BTreeSet::from_iter(places.iter().map(|(_, domain)| domain));
+    let server_domain_pairs = BTreeSet::from_iter(roster.verifiers.iter().map(|verifier| {
+        (addresses.verifiers.get(verifier.verifier_id.as_str()).map(|address| host(address)), &verifier.failure_domain)
+    }));
+    let servers = BTreeSet::from_iter(server_domain_pairs.iter().map(|(server, _)| server));
+    let domains = BTreeSet::from_iter(server_domain_pairs.iter().map(|(_, domain)| domain));
     let listeners = Vec::from_iter(addresses.nodes.values().chain(addresses.verifiers.values()));
     let mistakes = [
         (node_hosts.iter().any(has_most_nodes), "one server would have most nodes"),
-        (servers.len() < places.len(), "one server would have verifiers of two failure domains"),
+        (servers.len() < server_domain_pairs.len(), "one server would have verifiers of two failure domains"),
         ((domains.len() as u64) < FAILURE_DOMAINS_MIN, "the verifiers would be in fewer than three failure domains"),
         (host(&addresses.sentinel) == host(&addresses.hold_line), "sentinel and actuator would share a server"),
         (BTreeSet::from_iter(&listeners).len() < listeners.len(), "two parties would have the same port"),

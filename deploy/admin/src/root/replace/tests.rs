@@ -5,7 +5,7 @@ use redlatch_types::{Digest, SigningKey};
 
 use super::*;
 use crate::found::{BootChoice, samples};
-use crate::root::draft::Changes;
+use crate::root::draft::ActChanges;
 
 fn root() -> SigningKey {
     SigningKey::from_seed([9; 32])
@@ -13,21 +13,21 @@ fn root() -> SigningKey {
 
 fn act_for(bundle: &Bundle, successors: &Successors, level: u64) -> Result<RootAct, Failure> {
     let rules = InForce::of_genesis(bundle.genesis.clone()).expect("a mode");
-    let mut act = Changes::with_reason("burnt").for_recovery(&rules, 0)?;
-    successors.seat(&mut act, &rules.roster, JournalTreeHead { size: 1, root: Digest::ZERO }, level)?;
+    let mut act = ActChanges::with_reason("burnt").base_act(&rules, 0)?;
+    successors.put_into_roster(&mut act, &rules.roster, JournalTreeHead { size: 1, root: Digest::ZERO }, level)?;
     Ok(act)
 }
 
 #[test]
 fn a_new_node_gets_a_number_that_no_node_has_had() {
     let parties = vec![samples::party(21, PartyRole::Node, "n3"), samples::party(20, PartyRole::Node, "n1")];
-    let successors = Successors { last_node: 7, ..Successors::of(parties).expect("two parties") };
+    let successors = Successors { highest_node_id: 7, ..Successors::of(parties).expect("two parties") };
     let act = act_for(&samples::bundle(&samples::plan(), &root()), &successors, REPLACEMENT_LEVEL).expect("an act");
     let nodes = Vec::from_iter(act.roster.nodes.iter().map(|it| (it.name.as_str(), it.node_id.0)));
     assert_eq!(nodes, [("n2", 2), ("n1", 8), ("n3", 9)]);
-    assert!(successors.cut_off(&act.roster).is_empty());
+    assert!(successors.parties_cut_off(&act.roster).is_empty());
     let all = [successors.parties, vec![samples::party(22, PartyRole::Node, "n2")]].concat();
-    assert_eq!(Successors::of(all).expect("three parties").cut_off(&act.roster).len(), 6);
+    assert_eq!(Successors::of(all).expect("three parties").parties_cut_off(&act.roster).len(), 6);
 }
 
 #[test]
@@ -72,7 +72,7 @@ fn warns_of_a_new_node_or_verifier_whose_build_is_refused() {
     for (choice, count) in [(BootChoice::Alarm, 0), (BootChoice::Refuse, 1)] {
         plan.boot_policy = Some(choice);
         let act = act_for(&samples::bundle(&plan, &root()), &successors, REPLACEMENT_LEVEL).expect("an act");
-        let warnings = successors.refused_builds(&act);
+        let warnings = successors.refused_build_warnings(&act);
         assert!(warnings.len() == count && warnings.iter().all(|it| it.ends_with(&remedy)), "{warnings:?}");
     }
 }
