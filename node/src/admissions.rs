@@ -1,8 +1,8 @@
 //! Two background tasks that put admissions into effect.
 //!
-//! On every node, `follow` tells the TLS transport which keys the journal has admitted. On the leader,
-//! `complete_joinings` finishes each *joining*: the entry of a new node, which persons have decided. A joining takes up
-//! to two *steps*, each with a new roster. The new node gets its vote, and the node that it replaces is removed.
+//! On every node, `keep_transport_updated` tells the TLS transport which keys the journal has admitted. On the leader,
+//! `complete_joinings` changes the roster up to twice for each node that persons have admitted: the new node gets its
+//! vote, and the node that it replaces is removed.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -28,16 +28,24 @@ const POLL_INTERVAL: Duration = Duration::from_millis(500);
 const STEP_DEADLINE: Duration = Duration::from_secs(10);
 
 /// Identifies one version of the admissions. Every change of a subject raises the autonomy epoch, and every change of a
-/// seat raises the roster epoch. `None` if no version is known.
-type Epochs = Option<(AutonomyEpoch, RosterEpoch)>;
+/// seat raises the roster epoch.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) struct AdmissionEpochs {
+    autonomy: AutonomyEpoch,
+    roster: RosterEpoch,
+}
 
 /// Passes the admissions of the applied state to the transport, and returns their epochs.
 ///
 /// `known` is the result of the previous call. If the epochs have not changed since, nothing is passed.
-pub(crate) fn learn<E: Engine>(context: &NodeContext<E>, known: Epochs) -> Epochs {
+pub(crate) fn update_transport<E: Engine>(
+    context: &NodeContext<E>,
+    known: Option<AdmissionEpochs>,
+) -> Option<AdmissionEpochs> {
     context.raft.read(|state| {
         let governance = state.authority.governance.as_ref()?;
-        let epochs = Some((governance.epoch.autonomy_epoch, governance.roster.roster_epoch));
+        let epochs =
+            Some(AdmissionEpochs { autonomy: governance.epoch.autonomy_epoch, roster: governance.roster.roster_epoch });
         if epochs == known {
             return known;
         }
@@ -53,18 +61,18 @@ pub(crate) fn learn<E: Engine>(context: &NodeContext<E>, known: Epochs) -> Epoch
         }
         directory.learn_roster(&governance.roster);
         if let Some(parties) = context.parties.get() {
-            parties.follow(&governance.roster);
+            parties.follow_roster(&governance.roster);
         }
         epochs
     })
 }
 
-/// Learns the admissions after each applied entry. Runs until the node stops.
-pub(crate) async fn follow<E: Engine>(context: Arc<NodeContext<E>>) {
+/// Passes the admissions to the transport after each applied entry. Runs until the node stops.
+pub(crate) async fn keep_transport_updated<E: Engine>(context: Arc<NodeContext<E>>) {
     let mut applied_positions = context.raft.watch_applied_position();
-    let mut known = learn(&context, None);
+    let mut known = update_transport(&context, None);
     while applied_positions.changed().await.is_ok() {
-        known = learn(&context, known);
+        known = update_transport(&context, known);
     }
 }
 
@@ -88,16 +96,16 @@ pub(crate) async fn complete_joinings<E: Engine>(context: Arc<NodeContext<E>>) {
             continue;
         };
         // Readers accept a roster only after the witnesses have cosigned it. So propose the next roster only once the
-        // witnessed head includes the current roster.
+        // witnessed tree head includes the current roster.
         let witnessed = context.raft.witnessed();
-        if witnessed.is_some_and(|head| head.size >= pending_since_size)
+        if witnessed.is_some_and(|tree_head| tree_head.size >= pending_since_size)
             && waiting.is_safe(&context, &majority::voters(next), Some(*node)).await
         {
             let command = RawCommand::AdvanceRoster(Box::new(next.clone())).to_canonical();
             let proposed = context.raft.propose(Class::Client, command, STEP_DEADLINE).await;
             tracing::info!(roster = %next.roster_epoch, sent = proposed.is_ok(), "proposed a step of a joining");
             let reply = proposed.map(|it| it.outcome.reply).map_err(|it| it.to_string());
-            routine.note(reply.and_then(|it| it.map(drop).map_err(|refusal| refusal.to_string())));
+            routine.note(reply.and_then(|reply| reply.map(drop).map_err(|refusal| refusal.to_string())));
         } else {
             routine.succeeded();
         }

@@ -1,5 +1,4 @@
-//! Converts the node's errors to gRPC statuses. *Unavailable* means that nothing happened.
-//! *Indeterminate* means that the outcome is unknown.
+//! Converts the node's errors to gRPC statuses.
 
 use redlatch_proto::answer::NoAnswer;
 use redlatch_raft::node::ReceiptWait;

@@ -1,8 +1,8 @@
-//! Compares this node's clock with state time, the journal's own clock. Ticks, which are journal
-//! commands, move state time. Between ticks it stands still, so the node compares only at a tick.
+//! Compares this node's clock with state time. State time stands still between ticks, so the node compares only at a
+//! tick.
 //!
-//! If the clock is more than 2 s off at a tick, it is *unfit*: the node cosigns no new commits until the
-//! clock is within that limit at a later tick. If the clock stays unfit for 10 s, the node reports `clock_unfit`.
+//! If the clock is more than 2 s off, the node cosigns no new commits until the clock is within that limit at a later
+//! tick. If the clock stays off for 10 s, the node reports `clock_unfit`.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -27,8 +27,7 @@ struct LastComparison {
     skew_ms: i64,
     /// Since when the clock has been outside the limit at every tick. `None` while the clock is fit.
     unfit_since: Option<Monotonic>,
-    /// Whether the clock has been outside the limit for too long.
-    reported: bool,
+    is_unfit_too_long: bool,
 }
 
 impl ClockFitness {
@@ -61,11 +60,11 @@ impl ClockFitness {
         last.skew_ms = difference(now_ms, state_time_ms);
         if last.skew_ms.unsigned_abs() <= CLOCK_SKEW_MS_MAX {
             last.unfit_since = None;
-            last.reported = false;
+            last.is_unfit_too_long = false;
             return;
         }
         let since = *last.unfit_since.get_or_insert(at);
-        last.reported = at.since(since) >= Duration::from_millis(CLOCK_UNFIT_AFTER_MS);
+        last.is_unfit_too_long = at.since(since) >= Duration::from_millis(CLOCK_UNFIT_AFTER_MS);
     }
 
     /// Whether the clock was within the limit at the last tick.
@@ -74,8 +73,8 @@ impl ClockFitness {
     }
 
     /// Whether the node must report `clock_unfit`.
-    pub fn is_reported(&self) -> bool {
-        self.lock().reported
+    pub fn is_unfit_too_long(&self) -> bool {
+        self.lock().is_unfit_too_long
     }
 
     /// Own clock minus state time at the last tick, in milliseconds.
@@ -119,11 +118,11 @@ mod tests {
         let begun = Monotonic::now();
         let later = begun.plus(Duration::from_millis(CLOCK_UNFIT_AFTER_MS));
         fitness.compare_at(TickNumber(1), 10_000, 0, begun);
-        assert!(!fitness.is_fit() && !fitness.is_reported());
+        assert!(!fitness.is_fit() && !fitness.is_unfit_too_long());
         fitness.compare_at(TickNumber(2), 20_000, 0, later);
-        assert!(fitness.is_reported());
+        assert!(fitness.is_unfit_too_long());
         fitness.compare_at(TickNumber(3), 21_000, 21_000, later);
-        assert!(fitness.is_fit() && !fitness.is_reported());
+        assert!(fitness.is_fit() && !fitness.is_unfit_too_long());
     }
 
     #[test]

@@ -16,14 +16,14 @@ use redlatch_types::{NodeId, SigningKey};
 use tokio::sync::Semaphore;
 
 use crate::clock::ClockFitness;
-use crate::coordinator::{PartyClients, Progress, Support};
+use crate::coordinator::{DecisionInputs, DecisionProgress, PartyClients};
 use crate::disk::DiskMonitor;
 use crate::dispatch::Dispatch;
 use crate::metrics::NodeMetrics;
 use crate::pending_reds::PendingReds;
-use crate::precedence::Precedence;
+use crate::precedence::RedPrecedence;
 use crate::presence::{LastCalls, Presence};
-use crate::reports::Reports;
+use crate::reports::HealthReports;
 use crate::service::{StateDigestCache, StepErrors, StepTimers};
 
 /// Most client commands whose signatures are checked at once. More would not be faster, and each check that waits for a
@@ -38,13 +38,13 @@ pub(crate) struct NodeContext<E: Engine> {
     pub(crate) credentials: Credentials,
     /// The key with which this node signs statuses.
     pub(crate) record_key: Arc<SigningKey>,
-    /// REDs (signed stops) that the journal has not latched yet.
+    /// REDs that the journal has not latched yet.
     pub(crate) pending_reds: Arc<PendingReds>,
     /// The comparison of this node's clock with state time.
     pub(crate) clock: Arc<ClockFitness>,
     /// Limits how many client commands have their signatures checked at the same time.
     pub(crate) client_checks: Semaphore,
-    pub(crate) precedence: Precedence,
+    pub(crate) precedence: RedPrecedence,
     /// Metrics for operators.
     pub(crate) metrics: NodeMetrics,
     /// The space that the store may take.
@@ -52,16 +52,16 @@ pub(crate) struct NodeContext<E: Engine> {
     /// The roster of the genesis. It names the nodes until the genesis is applied.
     pub(crate) genesis_roster: Roster,
     /// The progress of each decision, which the coordinator keeps only to show it to people.
-    pub(crate) progress: Progress,
+    pub(crate) progress: DecisionProgress,
     /// Approvals and receipts that callers have sent for decisions.
-    pub(crate) support: Mutex<Support>,
+    pub(crate) decision_inputs: Mutex<DecisionInputs>,
     /// Which runner runs which job.
     pub(crate) dispatch: Mutex<Dispatch>,
     /// Which agents have called recently.
     pub(crate) presence: Mutex<Presence>,
     pub(crate) last_calls: LastCalls,
     /// The last call of each git gate that advances landing requests in the queue.
-    pub(crate) carriers: LastCalls,
+    pub(crate) queue_services: LastCalls,
     /// The errors that these git gates have reported for the steps of landing requests.
     pub(crate) step_errors: StepErrors,
     pub(crate) step_timers: StepTimers,
@@ -69,10 +69,10 @@ pub(crate) struct NodeContext<E: Engine> {
     pub(crate) routines: Routines,
     pub(crate) started_at: Monotonic,
     /// What subjects have reported about themselves.
-    pub(crate) reports: Reports,
+    pub(crate) reports: HealthReports,
     /// Clients for verifiers and sentinel. Set by `NodeProcess::coordinate`.
     pub(crate) parties: OnceLock<Arc<PartyClients>>,
-    /// Whether too few witnesses have cosigned the last head that this node sent them.
+    /// Whether too few witnesses have cosigned the last tree head that this node sent them.
     pub(crate) witnesses_missing: AtomicBool,
     /// The setting `quarantine`, for `redlatch status`.
     pub(crate) allows_quarantine: AtomicBool,
@@ -89,8 +89,8 @@ impl<E: Engine> NodeContext<E> {
     }
 
     /// Approvals and receipts that callers have sent. Never hold this lock across an await.
-    pub(crate) fn support(&self) -> MutexGuard<'_, Support> {
-        self.support.lock().unwrap_or_else(PoisonError::into_inner)
+    pub(crate) fn decision_inputs(&self) -> MutexGuard<'_, DecisionInputs> {
+        self.decision_inputs.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// What operators must do about the disk and the archive folder. Empty if nothing.

@@ -13,7 +13,7 @@ use crate::start::StartFailure;
 /// File in the data folder that names its organism.
 const ORGANISM_FILE: &str = "organism";
 
-/// Creates the data folder if it is missing, and marks it as this organism's, unless it is marked already.
+/// Creates the data folder if it is missing, and writes this organism's id into it, unless it has an id already.
 ///
 /// # Errors
 /// [`StartFailure::SecondGenesis`] if the folder belongs to another organism. [`SetupFailure::File`]
@@ -30,7 +30,7 @@ pub fn claim(data: &Path, organism: OrganismId) -> Result<(), StartFailure> {
     }
 }
 
-/// Refuses a data folder that belongs to another organism. Accepts a folder that is not marked yet.
+/// Refuses a data folder that belongs to another organism. Accepts a folder without an id.
 pub fn check(data: &Path, organism: OrganismId) -> Result<(), StartFailure> {
     let found = file::read_if_exists(&data.join(ORGANISM_FILE));
     let Some(found) = found.map_err(unusable)? else {

@@ -4,8 +4,8 @@
 //! A new leader learns the running jobs from the runners' next calls. Two runners may then run the same job, and the
 //! first result counts.
 //!
-//! Workers and reviewers poll in the same way. Their jobs are called *duties*, and each of their calls is a heartbeat.
-//! If a worker falls silent, the leader tells a *fallback*, another worker that the run lists, to take over.
+//! Workers and reviewers poll in the same way. Each of their calls is a heartbeat. If a worker falls silent, the
+//! leader tells one of the run's fallback workers to take over.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -38,7 +38,7 @@ pub(crate) struct OpenJob {
 
 /// What a runner has said in its last call.
 #[derive(Debug)]
-struct Runner {
+struct RunnerPoll {
     name: SubjectId,
     heard_at: Monotonic,
     /// Ids of the jobs that the runner is running.
@@ -51,11 +51,16 @@ struct Runner {
     announcement: Option<v1::Announcement>,
 }
 
+pub(crate) struct JobAssignment<'a> {
+    pub(crate) runner: &'a SubjectId,
+    pub(crate) is_in_setup: bool,
+}
+
 /// The runners that have asked for work recently.
 #[derive(Debug, Default)]
 pub(crate) struct Dispatch {
     /// By the runner's name and the random id of its process.
-    runners: BTreeMap<(SubjectId, Digest), Runner>,
+    runners: BTreeMap<(SubjectId, Digest), RunnerPoll>,
     /// Assignments are numbered, and this has the number of the last assignment of each subject's jobs. The subject
     /// with the lowest number is served next, so one subject with many jobs cannot starve the others.
     turns: BTreeMap<SubjectId, u64>,
@@ -75,8 +80,8 @@ impl OpenJob {
     }
 }
 
-/// The id under which runners know one *try* of a check, that is, one request to run it.
-pub(crate) fn try_id(job: &CheckJob) -> Digest {
+/// The id under which runners know one request to run a check.
+pub(crate) fn check_attempt_id(job: &CheckJob) -> Digest {
     Digest::of_parts(&[&job.request.job_id().0, &job.request_id.0.0])
 }
 
@@ -92,13 +97,13 @@ fn check_jobs(authority: &Authority, runner: &ClientIdentity) -> impl Iterator<I
         let repository = &job.request.land.resource.repository;
         let is_unstopped = |subject| {
             authority.stop_of(Act::Check(repository, subject)).is_none()
-                && job.mission.is_none_or(|it| authority.stop_of(Act::Run(it, repository, subject)).is_none())
+                && job.mission.is_none_or(|mission| authority.stop_of(Act::Run(mission, repository, subject)).is_none())
         };
         let may_run = authority.governance.as_ref()?.may_check(runner, check, &job.requester);
         // In the landing queue, the git gate has sent the request on behalf of the requester.
         let sender = job.queued.as_ref().map_or(&job.requester, |(gate, _)| gate);
         (may_run && is_unstopped(&job.requester) && is_unstopped(&runner.subject_id)).then(|| OpenJob {
-            id: try_id(job),
+            id: check_attempt_id(job),
             kind: Kind::Check(IndexKey::Origin(sender.clone(), job.request_id).to_bytes()),
             subject: job.requester.clone(),
             since: job.requested_at,
@@ -126,7 +131,7 @@ fn mission_proof_jobs(authority: &Authority, runner: &ClientIdentity) -> impl It
     })
 }
 
-/// The evidence jobs that this runner or reviewer may do now, such as measurements, verdicts and release gates.
+/// The evidence jobs that this runner or reviewer may do now, such as measurements, verdicts and release tests.
 pub(crate) fn evidence_jobs(authority: &Authority, subject: &ClientIdentity) -> impl Iterator<Item = OpenJob> {
     authority.evidence_jobs(subject).into_iter().map(|job| OpenJob {
         id: job.id(&subject.subject_id),
@@ -140,12 +145,10 @@ impl Dispatch {
     /// Records the heartbeat of a worker or reviewer, and returns its jobs. Jobs that a stop covers are left out,
     /// except cleanups.
     pub(crate) fn open_duties(&mut self, authority: &Authority, name: &SubjectId, now: Monotonic) -> Vec<OpenJob> {
-        self.take_heartbeat(name, now);
-        let duties = authority
-            .duties(name)
-            .into_iter()
-            .chain(self.takeover(authority, name, now))
-            .filter(|it| it.kind == DutyKind::Clean || authority.stop_of(Act::Mission(it.mission, name)).is_none());
+        self.record_heartbeat(name, now);
+        let duties = authority.duties(name).into_iter().chain(self.takeover(authority, name, now)).filter(|duty| {
+            duty.kind == DutyKind::Clean || authority.stop_of(Act::Mission(duty.mission, name)).is_none()
+        });
         let job = |duty: Duty| {
             // Reviewers share one job. Every other duty belongs to one subject.
             let owner = if duty.kind == DutyKind::Review { "" } else { name.as_str() };
@@ -163,7 +166,7 @@ impl Dispatch {
         duties.map(job).collect()
     }
 
-    fn take_heartbeat(&mut self, name: &SubjectId, now: Monotonic) {
+    fn record_heartbeat(&mut self, name: &SubjectId, now: Monotonic) {
         // If no worker has called lately, another node may have been the leader meanwhile.
         let ends_gap = self.heartbeats.values().all(|it| now.since(*it) >= LEASE);
         if ends_gap {
@@ -189,7 +192,7 @@ impl Dispatch {
             authority.stop_of(act).is_none()
         };
         let mut fallbacks = run.terms.fallbacks_of(&mission.agent);
-        let is_next = fallbacks.find(|it| is_unstopped(*it) && !self.is_silent(it, now)) == Some(name);
+        let is_next = fallbacks.find(|worker| is_unstopped(*worker) && !self.is_silent(worker, now)) == Some(name);
         (is_next && self.is_silent(&mission.agent, now)).then_some(Duty { kind: DutyKind::TakeOver, ..duty })
     }
 
@@ -203,7 +206,7 @@ impl Dispatch {
         let mut alive = Vec::from_iter(self.alive());
         alive.sort_by_key(|it| it.heard_at);
         let announced: BTreeMap<_, _> =
-            alive.into_iter().filter_map(|it| Some((&it.name, it.announcement.clone()?))).collect();
+            alive.into_iter().filter_map(|runner| Some((&runner.name, runner.announcement.clone()?))).collect();
         let mut announced = Vec::from_iter(announced);
         announced.sort_by_key(|(_, it)| it.priority);
         let member = |(name, mut announcement): (&SubjectId, v1::Announcement)| {
@@ -251,7 +254,7 @@ impl Dispatch {
             jobs.push(job.id.0.to_vec());
         }
         let has_namesake = self.runners.values().any(|it| it.name == *name);
-        let runner = Runner {
+        let runner = RunnerPoll {
             name: name.clone(),
             heard_at: now,
             jobs,
@@ -262,32 +265,32 @@ impl Dispatch {
         };
         self.runners.insert(key, runner);
         v1::WorkResponse {
-            job: next.map(|it| v1::Job { id: it.id.0.to_vec(), kind: Some(it.kind.clone()) }),
+            job: next.map(|job| v1::Job { id: job.id.0.to_vec(), kind: Some(job.kind.clone()) }),
             ended,
             has_namesake,
         }
     }
 
-    /// The runner that runs a job, and whether the job is in its setup there.
-    pub(crate) fn runner_of(&self, job: &Digest) -> Option<(&SubjectId, bool)> {
+    /// Where a job is running.
+    pub(crate) fn assignment_of(&self, job: &Digest) -> Option<JobAssignment<'_>> {
         let has_job = |ids: &[Vec<u8>]| ids.iter().any(|id| id[..] == job.0);
         let runner = self.alive().find(|it| has_job(&it.jobs))?;
-        Some((&runner.name, has_job(&runner.in_setup)))
+        Some(JobAssignment { runner: &runner.name, is_in_setup: has_job(&runner.in_setup) })
     }
 
     /// How far a running job has come, according to its runner.
     pub(crate) fn progress_of(&self, job: &Digest) -> Option<&v1::JobProgress> {
-        let runner = self.alive().find(|it| it.jobs.iter().any(|id| id[..] == job.0))?;
+        let runner = self.alive().find(|runner| runner.jobs.iter().any(|id| id[..] == job.0))?;
         runner.progress.iter().find(|it| it.id[..] == job.0)
     }
 
     /// The live runners that have not skipped this job.
-    pub(crate) fn willing(&self, job: &Digest) -> Vec<&SubjectId> {
-        let willing = self.alive().filter(|it| it.skipped.iter().all(|id| id[..] != job.0));
+    pub(crate) fn willing_runners(&self, job: &Digest) -> Vec<&SubjectId> {
+        let willing = self.alive().filter(|runner| runner.skipped.iter().all(|id| id[..] != job.0));
         willing.map(|it| &it.name).collect()
     }
 
-    fn alive(&self) -> impl Iterator<Item = &Runner> {
+    fn alive(&self) -> impl Iterator<Item = &RunnerPoll> {
         self.runners.values().filter(|it| it.heard_at.elapsed() < LEASE)
     }
 }
@@ -394,11 +397,11 @@ mod tests {
     fn a_worker_is_silent_only_while_this_node_hears_the_others() {
         let (mut dispatch, start) = (Dispatch::default(), Monotonic::now());
         let [worker, fallback]: [SubjectId; 2] = ["worker", "fallback"].map(|it| it.parse().expect("a name"));
-        dispatch.take_heartbeat(&worker, start);
+        dispatch.record_heartbeat(&worker, start);
         // Another node leads until second 100.
         for second in 100..=130 {
             let now = start.plus(Duration::from_secs(second));
-            dispatch.take_heartbeat(&fallback, now);
+            dispatch.record_heartbeat(&fallback, now);
             assert_eq!(dispatch.is_silent(&worker, now), second == 130);
         }
     }

@@ -1,5 +1,4 @@
-//! The *drivers*: background tasks that latch pending REDs, advance state time, and abort transactions that can no
-//! longer commit. A RED is a signed stop. It is *pending* until the journal has latched it.
+//! Background tasks that latch pending REDs, advance state time, and abort transactions that can no longer commit.
 //!
 //! ```text
 //!   withhold_cosignatures     every node   withholds cosignatures while a RED is pending or the clock is off
@@ -11,9 +10,8 @@
 //!   abort_void_transactions   leader       aborts transactions that can no longer commit
 //! ```
 //!
-//! A *tick* is a journal command that moves state time forward. Each task reads from the applied
-//! state what to do, and a repeated command has no effect. So an old and a new leader may both
-//! propose the same command.
+//! Each task reads from the applied state what to do, and a repeated command has no effect. So an old and a new leader
+//! may both propose the same command.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -45,7 +43,7 @@ pub const TICK_IDLE_MAX: Duration = Duration::from_secs(10);
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// Pause before a pending RED is proposed again.
 const RED_RETRY_PAUSE: Duration = Duration::from_millis(250);
-/// Time limit for one step of a driver.
+/// Time limit for one proposed command.
 const STEP_DEADLINE: Duration = Duration::from_secs(10);
 
 /// All reasons for which the leader aborts a transaction. A withdrawal is not among them, because
@@ -59,7 +57,7 @@ const VOID_REASONS: [AbortReason; 6] = [
     AbortReason::Expired,
 ];
 
-/// Starts the drivers. They run until the service stops.
+/// Starts the tasks. They run until the service stops.
 pub(crate) fn start<E: Engine>(context: &Arc<NodeContext<E>>, running: &mut Running) {
     let tick_wanted = Arc::new(Notify::new());
     running.spawn(withhold_cosignatures(Arc::clone(context)));
@@ -68,7 +66,7 @@ pub(crate) fn start<E: Engine>(context: &Arc<NodeContext<E>>, running: &mut Runn
     running.spawn(depose_faulty_leader(Arc::clone(context)));
     running.spawn(request_ticks(Arc::clone(context), tick_wanted));
     running.spawn(abort_void_transactions(Arc::clone(context)));
-    running.spawn(admissions::follow(Arc::clone(context)));
+    running.spawn(admissions::keep_transport_updated(Arc::clone(context)));
     running.spawn(admissions::complete_joinings(Arc::clone(context)));
 }
 
@@ -162,7 +160,7 @@ async fn receive_forwarded<E: Engine>(context: Arc<NodeContext<E>>, tick_wanted:
         let command = context.raft.forwarded_reds().await;
         match admit(&command) {
             Ok(Command::LatchRed(segment)) => {
-                context.raft.read(|state| context.pending_reds.hold(&segment, &state.authority))
+                context.raft.read(|state| context.pending_reds.add(&segment, &state.authority))
             }
             // The clock readings in the peer's tick can be as old as the last tick. So drop that tick, and let
             // `request_ticks` get a new one with fresh readings.
@@ -233,14 +231,14 @@ fn needs_tick<E: Engine>(context: &NodeContext<E>) -> bool {
     let now_ms = context.clock.now_ms();
     // Keep state time current during a stop. The commands of a stop do not wait for a tick, and an attempt at the stop
     // that began with an old state time would expire at once.
-    let is_due = |it: &Authority| is_tick_due(it, now_ms) || it.pending_latches().next().is_some();
+    let is_due = |authority: &Authority| is_tick_due(authority, now_ms) || authority.pending_latches().next().is_some();
     !context.clock.is_fit() || ends_with_work(context) || context.raft.read(|it| is_due(&it.authority))
 }
 
-/// Whether the journal ends with *work*: its last leaf is neither a tick nor a test pulse, or its last entry has
-/// advanced an intent or a mission.
+/// Whether the journal's last leaf is neither a tick nor a test pulse, or its last entry has advanced an intent or
+/// a mission.
 ///
-/// One more tick follows all work, because some leaves get no signed head of their own, and because a mission's next
+/// One more tick then follows, because some leaves get no signed tree head of their own, and because a mission's next
 /// step may have to wait for the next entry.
 fn ends_with_work<E: Engine>(context: &NodeContext<E>) -> bool {
     let leaf = context.raft.leaf(context.raft.applied_position().size.saturating_sub(1));
@@ -264,7 +262,10 @@ async fn propose_aborts<E: Engine>(context: &NodeContext<E>) -> Result<(), Propo
     }
     for (id, reason) in context.raft.read(|state| void_transactions(&state.authority)) {
         tracing::info!(transaction = %id, ?reason, "aborting a transaction that can no longer commit");
-        context.raft.propose(Class::Client, RawCommand::Abort { transaction_id: id, reason }.to_canonical(), STEP_DEADLINE).await?;
+        context
+            .raft
+            .propose(Class::Client, RawCommand::Abort { transaction_id: id, reason }.to_canonical(), STEP_DEADLINE)
+            .await?;
     }
     Ok(())
 }
@@ -274,7 +275,7 @@ pub fn void_transactions(authority: &Authority) -> Vec<(TransactionId, AbortReas
     authority
         .prepared_transactions()
         .map(|prepared| prepared.id)
-.filter_map(|id| {
+        .filter_map(|id| {
             let accepted = |reason: &&AbortReason| {
                 let command = Command::Abort { transaction: *id, reason: (*reason).clone() };
                 decide(authority, &command).reply.is_ok()

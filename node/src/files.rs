@@ -46,7 +46,7 @@ impl NodeFiles {
         let organism = signed.record().organism_id();
         setup::check_organism(organism, &credentials)?;
         let identity = credentials.identity();
-        let (node_id, name) =
+        let NodeIdentity { node_id, name } =
             node_identity(&signed.record().roster, &identity, config.number, keys.record.public_key())?;
         let roster = &signed.record().roster;
         let has_other_keys = roster.node(node_id).is_some_and(|node| !keys.are_of(node));
@@ -67,6 +67,11 @@ impl NodeFiles {
     }
 }
 
+pub(crate) struct NodeIdentity {
+    pub(crate) node_id: NodeId,
+    pub(crate) name: Name,
+}
+
 /// Returns the number and the name of the node with this certificate.
 ///
 /// The genesis lists the founding nodes, so they can leave the setting `number` at 0. A node that joins later gets its
@@ -81,7 +86,7 @@ pub(crate) fn node_identity(
     identity: &PeerIdentity,
     number: u64,
     record_key: PublicKey,
-) -> Result<(NodeId, Name), StartFailure> {
+) -> Result<NodeIdentity, StartFailure> {
     let not_a_node = || StartFailure::NotANode(identity.short());
     if identity.role != Role::Node {
         return Err(not_a_node());
@@ -89,7 +94,9 @@ pub(crate) fn node_identity(
     let number_conflict = |what: String| StartFailure::from(SetupFailure::setting("number", what));
     let in_genesis = roster.nodes.iter().find(|it| it.name.as_str() == identity.name);
     match in_genesis {
-        Some(node) if number == 0 || number == node.node_id.0 => Ok((node.node_id, node.name.clone())),
+        Some(node) if number == 0 || number == node.node_id.0 => {
+            Ok(NodeIdentity { node_id: node.node_id, name: node.name.clone() })
+        }
         Some(node) if node.record_key == record_key => {
             Err(number_conflict(format!("{number}, but the genesis names {} as node {}", node.name, node.node_id)))
         }
@@ -102,7 +109,7 @@ pub(crate) fn node_identity(
             ))),
             None => {
                 let name = Name::new(&identity.name).map_err(|_| not_a_node())?;
-                Ok((NodeId(number), name))
+                Ok(NodeIdentity { node_id: NodeId(number), name })
             }
         },
     }
@@ -121,7 +128,7 @@ mod tests {
         let roster = redlatch_kit::development_genesis().roster;
         let key_of_n2 = roster.nodes[1].record_key;
         let node = node_identity(&roster, &identity, number, key_of_n2);
-        node.map(|(id, _)| id.0).map_err(|error| error.code())
+        node.map(|it| it.node_id.0).map_err(|error| error.code())
     }
 
     #[test]

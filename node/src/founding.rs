@@ -1,11 +1,11 @@
 //! The service `redlatch.v1.Founding`, through which the journal of a production organism gets its first entry.
 //!
-//! Each party of the genesis sends the nodes its *word*: a signed agreement to begin with one bundle of founding files.
-//! Once a node has all words, an operator can tell it to *begin* the journal.
+//! Each party of the genesis sends the nodes its signed consent to begin with one bundle of founding files. Once a node
+//! has all consents, an operator can tell it to begin the journal. The API's name for a consent is `word`.
 //!
 //! ```text
-//!   parties ─ Say ─▶ words (in memory only) ─▶ /readyz: who is missing
-//!   operator ─ Begin ─▶ all words here? ─▶ the first entry of the journal
+//!   parties ─ Say ─▶ consents (in memory only) ─▶ /readyz: who is missing
+//!   operator ─ Begin ─▶ all consents here? ─▶ the first entry of the journal
 //! ```
 //!
 //! Once the first entry exists, nothing here matters any more. A development organism begins by
@@ -33,45 +33,45 @@ use tonic::{Request, Response, Status};
 const PARTIES_SHOWN_MAX: usize = 6;
 
 /// The state of the founding on one node.
-pub(crate) struct Beginning<E: Engine> {
-    /// Whether this is a founding node of a production organism. No other node waits for words.
-    needs_words: bool,
+pub(crate) struct NodeFounding<E: Engine> {
+    /// Whether this is a founding node of a production organism. No other node waits for consents.
+    needs_consents: bool,
     /// When the genesis was created, in milliseconds since 1970.
     created_at: u64,
     clock: WallClock,
     /// `None` if this node has no bundle file.
-    agreement: Option<Agreement>,
+    agreement: Option<BundleAgreement>,
     /// Set once Raft runs.
     raft: OnceLock<RaftNode<E>>,
 }
 
-struct Agreement {
-    /// Signs this node's own word.
-    speaker: ConsentingParty,
-    /// The words that this node has received.
-    words: Mutex<FoundingConsents>,
+struct BundleAgreement {
+    /// Signs this node's own consent.
+    own_party: ConsentingParty,
+    consents: Mutex<FoundingConsents>,
 }
 
-impl<E: Engine> Beginning<E> {
+impl<E: Engine> NodeFounding<E> {
     /// `name` and `record_key` are this node's.
     pub(crate) fn new(
         genesis: &Genesis,
         bundle_digest: Option<Digest>,
-        (name, record_key): (&str, &SigningKey),
+        name: &str,
+        record_key: &SigningKey,
         clock: WallClock,
-    ) -> Beginning<E> {
-        let agreement = bundle_digest.map(|bundle_digest| Agreement {
-            speaker: ConsentingParty {
+    ) -> NodeFounding<E> {
+        let agreement = bundle_digest.map(|bundle_digest| BundleAgreement {
+            own_party: ConsentingParty {
                 scope: genesis.scope(),
                 party: format!("{}/{name}", Role::Node),
                 key: record_key.clone(),
                 bundle_digest,
             },
-            words: Mutex::new(FoundingConsents::new(genesis, bundle_digest)),
+            consents: Mutex::new(FoundingConsents::new(genesis, bundle_digest)),
         });
-        let is_named = genesis.roster.nodes.iter().any(|it| it.record_key == record_key.public_key());
-        Beginning {
-            needs_words: is_named && genesis.kind == OrganismKind::Production,
+        let is_named = genesis.roster.nodes.iter().any(|node| node.record_key == record_key.public_key());
+        NodeFounding {
+            needs_consents: is_named && genesis.kind == OrganismKind::Production,
             created_at: genesis.created_at,
             clock,
             agreement,
@@ -80,16 +80,16 @@ impl<E: Engine> Beginning<E> {
     }
 
     /// Sets the running journal. Only the first call counts.
-    pub(crate) fn raft_runs(&self, raft: RaftNode<E>) {
+    pub(crate) fn set_raft(&self, raft: RaftNode<E>) {
         self.raft.set(raft).ignore("only the first value counts");
     }
 
-    /// Keeps sending this node's word to every other node, until the journal has begun.
-    pub(crate) async fn say_own_word(self: Arc<Self>, dialer: Dialer, peers: BTreeMap<String, String>) {
-        let speaker = self.agreement.as_ref().map(|it| it.speaker.clone());
-        if let Some(speaker) = speaker {
+    /// Keeps sending this node's consent to every other node, until the journal has begun.
+    pub(crate) async fn send_own_consent(self: Arc<Self>, dialer: Dialer, peers: BTreeMap<String, String>) {
+        let own_party = self.agreement.as_ref().map(|it| it.own_party.clone());
+        if let Some(own_party) = own_party {
             let is_empty = move || !self.has_begun();
-            founding::send_consent_until_begun(dialer, peers, speaker, is_empty).await;
+            founding::send_consent_until_begun(dialer, peers, own_party, is_empty).await;
         }
     }
 
@@ -97,7 +97,7 @@ impl<E: Engine> Beginning<E> {
         self.raft.get().is_some_and(RaftNode::has_begun)
     }
 
-    /// What prevents the beginning on this node, apart from missing words.
+    /// What prevents the beginning on this node, apart from missing consents.
     fn obstacle(&self) -> Option<String> {
         let ahead_ms = self.created_at.saturating_sub(self.clock.now_ms());
         if self.raft.get().is_some_and(RaftNode::has_new_disk) {
@@ -116,22 +116,23 @@ impl<E: Engine> Beginning<E> {
         }
     }
 
-    /// Returns the parties that have not agreed. First adds this node's own word, which agrees while its log is empty.
-    fn missing(&self, agreement: &Agreement) -> Vec<MissingConsent> {
+    /// Returns the parties that have not agreed. First adds this node's own consent, which agrees while its log is
+    /// empty.
+    fn missing(&self, agreement: &BundleAgreement) -> Vec<MissingConsent> {
         let now_ms = self.clock.now_ms();
-        let own_word = agreement.speaker.sign_consent(!self.has_begun());
-        // The words stay consistent after a panic elsewhere, so a poisoned lock is ignored.
-        let words = agreement.words.lock();
-        let mut words = words.unwrap_or_else(PoisonError::into_inner);
-        if let Err(error) = words.receive(&own_word, now_ms) {
+        let own_consent = agreement.own_party.sign_consent(!self.has_begun());
+        // The consents stay consistent after a panic elsewhere, so a poisoned lock is ignored.
+        let consents = agreement.consents.lock();
+        let mut consents = consents.unwrap_or_else(PoisonError::into_inner);
+        if let Err(error) = consents.receive(&own_consent, now_ms) {
             tracing::debug!(%error, "this node is not in the genesis");
         }
-        words.missing(now_ms)
+        consents.missing(now_ms)
     }
 
     /// Says for `/readyz` what a founding node still waits for. `None` once the journal has begun, and on other nodes.
     pub(crate) fn waits_for(&self) -> Option<String> {
-        if !self.needs_words || self.has_begun() {
+        if !self.needs_consents || self.has_begun() {
             return None;
         }
         let missing = match (self.obstacle(), &self.agreement) {
@@ -144,13 +145,13 @@ impl<E: Engine> Beginning<E> {
             return Some(text.to_owned());
         }
         let shown = missing.iter().take(PARTIES_SHOWN_MAX);
-        let shown: Vec<String> = shown.map(|it| format!("{} {}", it.party, it.why)).collect();
+        let shown: Vec<String> = shown.map(|missing| format!("{} {}", missing.party, missing.why)).collect();
         let not_shown = missing.len() - shown.len();
         let more = if not_shown == 0 { String::new() } else { format!(", and {not_shown} more") };
         Some(format!("the journal has not begun: {}{more}", shown.join(", ")))
     }
 
-    /// Answers the call `Words`: the parties that have not agreed, and the signed words to pass on to other nodes.
+    /// Answers the call `Words`: the parties that have not agreed, and the signed consents to pass on to other nodes.
     ///
     /// # Errors
     /// `NotYet` before Raft runs. Until then this node does not know whether its own disk is empty.
@@ -162,37 +163,37 @@ impl<E: Engine> Beginning<E> {
         let agreement = self.agreement.as_ref();
         let missing = agreement.filter(|_| !begun).map(|it| self.missing(it));
         let missing = missing.unwrap_or_default().into_iter();
-        let missing = missing.map(|it| v1::MissingWord { party: it.party, reason: it.why.to_string() });
+        let missing = missing.map(|missing| v1::MissingWord { party: missing.party, reason: missing.why.to_string() });
         let obstacle = self.obstacle().filter(|_| !begun);
-        let digest = agreement.map(|it| it.speaker.bundle_digest.0.to_vec());
+        let digest = agreement.map(|agreement| agreement.own_party.bundle_digest.0.to_vec());
         Ok(v1::WordsResponse {
             begun,
             bundle_digest: digest.unwrap_or_default(),
             missing: missing.collect(),
             obstacle: obstacle.unwrap_or_default(),
-            words: self.words(),
+            words: self.consents(),
         })
     }
 
-    /// The signed words for other nodes. Empty once the journal has begun.
-    fn words(&self) -> Vec<Vec<u8>> {
+    /// The signed consents for other nodes. Empty once the journal has begun.
+    fn consents(&self) -> Vec<Vec<u8>> {
         let agreement = self.agreement.as_ref().filter(|_| !self.has_begun());
         let Some(agreement) = agreement else {
             return Vec::new();
         };
-        let words = agreement.words.lock();
-        let words = words.unwrap_or_else(PoisonError::into_inner);
-        words.envelopes().map(Canonical::to_canonical).collect()
+        let consents = agreement.consents.lock();
+        let consents = consents.unwrap_or_else(PoisonError::into_inner);
+        consents.envelopes().map(Canonical::to_canonical).collect()
     }
 
-    fn receive(&self, word: &[u8]) -> Result<(), Status> {
+    fn receive(&self, consent: &[u8]) -> Result<(), Status> {
         let agreement = self.agreement.as_ref();
         let agreement = agreement.ok_or_else(|| NoAnswer::NotYet.status("this node has no bundle"))?;
         let invalid = |text: String| NoAnswer::Invalid.status(text);
-        let word = Envelope::from_canonical(word).map_err(|error| invalid(error.to_string()))?;
-        let words = agreement.words.lock();
-        let mut words = words.unwrap_or_else(PoisonError::into_inner);
-        let received = words.receive(&word, self.clock.now_ms());
+        let consent = Envelope::from_canonical(consent).map_err(|error| invalid(error.to_string()))?;
+        let consents = agreement.consents.lock();
+        let mut consents = consents.unwrap_or_else(PoisonError::into_inner);
+        let received = consents.receive(&consent, self.clock.now_ms());
         received.map_err(|error| invalid(error.to_string()))?;
         Ok(())
     }
@@ -211,7 +212,7 @@ impl<E: Engine> Beginning<E> {
         }
         let agreement = self.agreement.as_ref();
         let agreement = agreement.ok_or_else(|| not_yet("this node has no bundle".to_owned()))?;
-        if agreement.speaker.bundle_digest.0 != bundle_digest {
+        if agreement.own_party.bundle_digest.0 != bundle_digest {
             let text = "this node has another bundle: run `redlatch install` here again";
             return Err(NoAnswer::Invalid.status(text));
         }
@@ -228,12 +229,12 @@ impl<E: Engine> Beginning<E> {
 }
 
 /// The service.
-pub(crate) struct FoundingService<E: Engine>(Arc<Beginning<E>>);
+pub(crate) struct FoundingService<E: Engine>(Arc<NodeFounding<E>>);
 
 impl<E: Engine> FoundingService<E> {
     /// The tonic service.
-    pub(crate) fn server(beginning: Arc<Beginning<E>>) -> server_type!(FoundingServer<FoundingService<E>>) {
-        FoundingServer::new(FoundingService(beginning))
+    pub(crate) fn server(node_founding: Arc<NodeFounding<E>>) -> server_type!(FoundingServer<FoundingService<E>>) {
+        FoundingServer::new(FoundingService(node_founding))
     }
 }
 

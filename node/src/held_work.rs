@@ -1,15 +1,15 @@
-//! Holds the daily work of an organism whose feature level is below [`WORK_LEVEL`].
+//! Keeps a held organism, whose feature level is below [`WORK_LEVEL`], from beginning landings, calls, releases,
+//! checks, missions and evidence.
 //!
-//! *Daily work* is landings, calls, releases, checks, missions and evidence. A *held* organism begins no such work. It
-//! still does everything that stops it, governs it or raises its level, so the hold locks no organism out.
+//! The organism still does everything that stops it, governs it or raises its level, so it is never locked out.
 //!
 //! ```text
-//!   Submit        refuses a command that begins or advances daily work, or that gives up on it for a refusal
+//!   Submit        refuses a command that begins or advances such work, or that gives up on it for a refusal
 //!   coordinator   decides no landing, call or promotion, but commits one that is decided
 //!   Work          assigns no new job except a cleanup, but accepts the result of a running job
 //! ```
 //!
-//! So open work waits, and goes on after the raise. The hold is not a rule of the journal: `decide` must keep the
+//! So open work waits, and goes on after the raise. This is not a rule of the journal: `decide` must keep the
 //! rules of the old levels, because a restarting node decides its old entries again.
 
 use redlatch_journal::authority::{IntentStage, TrackedIntent};
@@ -27,7 +27,7 @@ pub(crate) fn delays_decision(authority: &Authority, live: &TrackedIntent) -> bo
     is_held(authority) && live.stage == IntentStage::Frozen && live.intent.action.is_operational()
 }
 
-/// Whether the hold refuses this command. The repeat of an accepted command passes, and gets its first outcome.
+/// Whether a held organism refuses this command. The repeat of an accepted command passes, and gets its first outcome.
 pub(crate) fn refuses(authority: &Authority, command: &Command) -> bool {
     if !is_held(authority) || passes(command) {
         return false;
@@ -40,7 +40,7 @@ pub(crate) fn refuses(authority: &Authority, command: &Command) -> bool {
 /// Whether a held organism accepts this command.
 fn passes(command: &Command) -> bool {
     match command {
-        Command::FreezeIntent(it) => !it.payload.payload.class().is_operational(),
+        Command::FreezeIntent(freeze) => !freeze.payload.payload.class().is_operational(),
         Command::Queue(it) => queue_act_passes(&it.payload),
         Command::Mission(it) => mission_act_passes(&it.payload.act),
         Command::AnswerMission(it) => answer_passes(it.decision()),
@@ -52,7 +52,7 @@ fn passes(command: &Command) -> bool {
         | Command::ReportCheck(_)
         | Command::VerifyMission(_)
         | Command::ReportGate(_)
-        // The steps of an intent. The coordinator itself holds the decisions on daily work.
+        // The steps of an intent. The coordinator itself delays the decisions on daily work.
         | Command::OpenChallenge(_)
         | Command::RecordApproval(_)
         | Command::RecordDecline(_)
@@ -87,7 +87,7 @@ fn passes(command: &Command) -> bool {
 
 fn queue_act_passes(act: &QueueAct) -> bool {
     match act {
-        // A git gate ends a request whose steps are refused again and again, as they are during the hold.
+        // A git gate ends a request whose steps are refused again and again, as in a held organism.
         QueueAct::End(_, cause, ..) => *cause != RequestEnd::Refused,
         QueueAct::Request(_)
         | QueueAct::List(..)
@@ -123,7 +123,7 @@ fn mission_act_passes(act: &MissionAct) -> bool {
 fn run_act_passes(act: &RunAct) -> bool {
     match act {
         RunAct::Start(_) | RunAct::TakeOver(_) => false,
-        // A worker ends its run if the landing is refused, as it is during the hold. That would cost an attempt.
+        // A worker ends its run if the landing is refused, as in a held organism. That would cost an attempt.
         RunAct::Fail(end, _) => *end != RunEnd::Refused,
         RunAct::Deliver(..)
         | RunAct::Review(..)

@@ -179,7 +179,10 @@ mod tests {
             (RawCommand::Tick { tick: TickNumber(1), readings: vec![] }, CommandKind::Tick),
             (RawCommand::ActivateQuorumKey(vec![]), CommandKind::ActivateQuorumKey),
             (RawCommand::FreezeIntent { envelope: envelope(), payload: Bytes(vec![]) }, CommandKind::FreezeIntent),
-            (RawCommand::Prepare { intent_digest: intent, capability_id: CapabilityId(Digest::ZERO) }, CommandKind::Prepare),
+            (
+                RawCommand::Prepare { intent_digest: intent, capability_id: CapabilityId(Digest::ZERO) },
+                CommandKind::Prepare,
+            ),
             (RawCommand::Commit(transaction), CommandKind::Commit),
             (RawCommand::Abort { transaction_id: transaction, reason: AbortReason::Expired }, CommandKind::Abort),
             (RawCommand::Withdraw { envelope: envelope(), payload: Bytes(vec![]) }, CommandKind::Withdraw),

@@ -10,15 +10,15 @@
 //!                                │        ▲
 //!           pending_reds, clock, view   drivers: REDs (stops), time, void transactions
 //!                                       coordinator ─▶ verifiers, sentinel (leader only)
-//!                                       witnesses ─▶ verifiers: heads to be cosigned
+//!                                       witnesses ─▶ verifiers: tree heads to be cosigned
 //! ```
 //!
 //! [`NodeProcess`] is the whole node over any storage engine, both in production and in the simulator.
 //! `main` adds the configuration file, RocksDB, diagnostics, logs and process signals.
 //!
-//! The node does not decide about intents, which are frozen requests for one action. Every replica
-//! judges commands with `redlatch-journal`. The authority is in the signatures of a command, and
-//! not in the certificate of its sender. The node itself does not vote on intents, give verdicts, or carry out actions.
+//! The node does not decide about intents. Every replica judges commands with `redlatch-journal`. The authority is in
+//! the signatures of a command, and not in the certificate of its sender. The node itself does not vote on intents,
+//! give verdicts, or execute actions.
 
 #![forbid(unsafe_code)]
 

@@ -3,14 +3,15 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use redlatch_base::routine::{RoutinePlan, Routine};
+use redlatch_base::routine::{Routine, RoutinePlan};
 use redlatch_journal::majority;
 use redlatch_store::Engine;
 use redlatch_types::NodeId;
 
 use crate::context::NodeContext;
 
-const PLAN: RoutinePlan = RoutinePlan { patience: Duration::from_secs(5), ..RoutinePlan::new("seats", "change the nodes") };
+const PLAN: RoutinePlan =
+    RoutinePlan { patience: Duration::from_secs(5), ..RoutinePlan::new("seats", "change the nodes") };
 
 /// One change that waits. `redlatch status` shows it until this value is dropped.
 #[derive(Default)]

@@ -1,8 +1,7 @@
-//! The pending REDs of this node. A RED is a stop that the sentinel has signed. It is pending until
-//! the applied journal has recorded (*latched*) it.
+//! The signed REDs that this node knows, and that the applied journal has not latched yet.
 //!
 //! A pending RED already has an effect: the node signs no status that says that the RED's scope is free of stops, and
-//! it cosigns no head of the journal that has a new commit.
+//! it cosigns no tree head that has a new commit.
 //!
 //! The node stores a RED here as soon as it has checked the sentinel's signature, before it proposes the RED. Pending
 //! REDs are in memory only, because the sentinel sends them again until it sees the latch.
@@ -26,7 +25,7 @@ const PENDING_MAX: usize = 1_024;
 /// REDs that the applied journal has not latched yet.
 #[derive(Debug, Default)]
 pub struct PendingReds {
-    inner: Mutex<Inner>,
+    set: Mutex<RedSet>,
     /// Wakes the task that tells the cosigner about new REDs.
     cosigning: Notify,
     /// Wakes the task that latches new REDs.
@@ -34,7 +33,7 @@ pub struct PendingReds {
 }
 
 #[derive(Debug, Default)]
-struct Inner {
+struct RedSet {
     /// By digest of the signed record.
     reds: BTreeMap<Digest, PendingRed>,
     /// Whether some REDs are missing here because there were more than [`PENDING_MAX`].
@@ -49,28 +48,27 @@ struct PendingRed {
 }
 
 impl PendingReds {
-    /// Adds the REDs of a *segment*, which is the list of REDs in one command. Skips REDs that this organism's sentinel
-    /// has not signed, and REDs that are latched already.
-    pub fn hold(&self, segment: &[RedEntry], authority: &Authority) {
+    /// Adds the REDs of one command. Skips those that this organism's sentinel has not signed, or that are latched.
+    pub fn add(&self, reds: &[RedEntry], authority: &Authority) {
         let Some(governance) = &authority.governance else {
             return;
         };
-        let mut inner = self.lock();
-        for red in segment {
+        let mut set = self.lock();
+        for red in reds {
             let envelope = red.signed.envelope();
             let is_by_sentinel =
                 envelope.key == governance.roster.sentinel.key && envelope.scope.organism_id == governance.organism_id;
             if !is_by_sentinel || is_latched(authority, envelope, red.entry.as_ref()) {
                 continue;
             }
-            if inner.reds.len() >= PENDING_MAX {
-                inner.overflowed = true;
+            if set.reds.len() >= PENDING_MAX {
+                set.overflowed = true;
                 continue;
             }
             let pending = PendingRed { envelope: envelope.clone(), entry: red.entry.clone() };
-            inner.reds.insert(envelope.digest(), pending);
+            set.reds.insert(envelope.digest(), pending);
         }
-        drop(inner);
+        drop(set);
         self.cosigning.notify_one();
         self.latching.notify_one();
     }
@@ -86,19 +84,19 @@ impl PendingReds {
     }
 
     /// Removes the REDs that the applied journal has latched. Also removes REDs of a sentinel that
-    /// has been replaced, because one of them would make the journal refuse the whole segment.
+    /// has been replaced, because one of them would make the journal refuse the whole command.
     /// Returns how many are left.
     pub fn prune(&self, authority: &Authority) -> usize {
         let governance = authority.governance.as_ref();
         let sentinel = governance.map(|it| it.roster.sentinel.key);
-        let mut inner = self.lock();
-        inner.reds.retain(|_, pending| {
+        let mut set = self.lock();
+        set.reds.retain(|_, pending| {
             Some(pending.envelope.key) == sentinel && !is_latched(authority, &pending.envelope, pending.entry.as_ref())
         });
-        if inner.reds.is_empty() {
-            inner.overflowed = false;
+        if set.reds.is_empty() {
+            set.overflowed = false;
         }
-        inner.reds.len()
+        set.reds.len()
     }
 
     /// Number of pending REDs.
@@ -111,14 +109,14 @@ impl PendingReds {
         self.len() == 0
     }
 
-    /// The scopes that the pending REDs would freeze, in ascending order.
+    /// The scopes that the pending REDs would stop, in ascending order.
     pub fn scopes(&self, authority: &Authority) -> Vec<RedScope> {
-        let inner = self.lock();
-        if inner.overflowed {
+        let set = self.lock();
+        if set.overflowed {
             return vec![RedScope::Everything];
         }
         let mut scopes: Vec<RedScope> =
-            inner.reds.values().flat_map(|pending| would_freeze(authority, pending.entry.as_ref()).scopes).collect();
+            set.reds.values().flat_map(|pending| would_stop(authority, pending.entry.as_ref()).scopes).collect();
         scopes.sort();
         scopes.dedup();
         scopes
@@ -126,39 +124,39 @@ impl PendingReds {
 
     /// A command that latches the first pending REDs. `None` if there are none.
     pub fn command(&self) -> Option<Vec<u8>> {
-        self.segment().map(|pending| pending.command)
+        self.next_batch().map(|pending| pending.command)
     }
 
     /// The REDs that this state has not latched, as many as fit into one command.
     pub(crate) fn unlatched(&self, authority: &Authority) -> Option<Unlatched> {
         self.prune(authority);
-        self.segment()
+        self.next_batch()
     }
 
     /// The REDs for one command, in the order of the sentinel's chain.
-    fn segment(&self) -> Option<Unlatched> {
-        let inner = self.lock();
-        let mut pending: Vec<&PendingRed> = inner.reds.values().collect();
+    fn next_batch(&self) -> Option<Unlatched> {
+        let set = self.lock();
+        let mut pending: Vec<&PendingRed> = set.reds.values().collect();
         pending.sort_by_key(|pending| pending.entry.as_ref().map(|entry| entry.outbox_epoch));
-        let segment: Vec<Envelope> = pending
+        let batch: Vec<Envelope> = pending
             .into_iter()
             .take(redlatch_types::limits::RED_SEGMENT_LEN_MAX)
             .map(|pending| pending.envelope.clone())
             .collect();
-        (!segment.is_empty()).then(|| Unlatched {
-            reds: segment.iter().map(Envelope::digest).collect(),
-            command: RawCommand::LatchRed(segment).to_canonical(),
+        (!batch.is_empty()).then(|| Unlatched {
+            reds: batch.iter().map(Envelope::digest).collect(),
+            command: RawCommand::LatchRed(batch).to_canonical(),
         })
     }
 
-    fn lock(&self) -> MutexGuard<'_, Inner> {
+    fn lock(&self) -> MutexGuard<'_, RedSet> {
         // The values are plain, so they stay usable after a panic elsewhere.
-        self.inner.lock().unwrap_or_else(PoisonError::into_inner)
+        self.set.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-/// What the journal will freeze when it latches the RED. An unreadable RED (`None`) freezes everything.
-fn would_freeze(authority: &Authority, entry: Option<&RedRecord>) -> Mandate {
+/// What the journal will stop when it latches the RED. An unreadable RED (`None`) stops everything.
+fn would_stop(authority: &Authority, entry: Option<&RedRecord>) -> Mandate {
     let Some(entry) = entry else {
         return Mandate::everything();
     };

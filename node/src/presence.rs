@@ -1,6 +1,6 @@
 //! Tracks which agents and services have called this node recently, so that people can see who is running.
 //!
-//! A *connection* is a running MCP or REST server through which an agent acts, and which announces itself regularly.
+//! Each running MCP or REST server through which an agent acts announces itself regularly, with a `v1::Connection`.
 //! The data is only in this node's memory, and no decision depends on it.
 
 use std::collections::BTreeMap;

@@ -5,8 +5,8 @@
 //!   bind both listeners ─▶ open raft ─▶ serve peers ─▶ Hello, start raft ─▶ serve clients ─▶ drivers ─▶ run
 //! ```
 //!
-//! *Hello* is the first message between two nodes. Raft starts only when a majority has answered
-//! it. So the node serves peers before its own Raft runs, and clients only afterwards.
+//! Raft starts only when a majority has answered this node's `Hello` message. So the node serves peers before its own
+//! Raft runs, and clients only afterwards.
 
 use std::collections::BTreeMap;
 use std::future::Future;
@@ -33,12 +33,12 @@ use tokio::sync::Semaphore;
 use crate::admissions;
 use crate::clock::ClockFitness;
 use crate::context::CLIENT_CHECKS_MAX;
-use crate::coordinator::{self, PartyClients, Progress};
+use crate::coordinator::{self, DecisionProgress, PartyClients};
 use crate::disk::{self, DiskMonitor};
 use crate::drivers;
-use crate::files::node_identity;
+use crate::files::{NodeIdentity, node_identity};
 use crate::fitness;
-use crate::founding::{Beginning, FoundingService};
+use crate::founding::{FoundingService, NodeFounding};
 use crate::ingress::CLIENT_LISTENER_ROLES;
 use crate::metrics::{NodeMetrics, StateValues};
 use crate::pending_reds::PendingReds;
@@ -99,7 +99,7 @@ pub struct NodeProcess<E: Engine> {
 }
 
 /// The conditions of the readiness check, by name.
-struct Conditions {
+struct NodeConditions {
     peers: Condition,
     genesis: Condition,
     roster: Condition,
@@ -109,9 +109,9 @@ struct Conditions {
     disk: Condition,
 }
 
-impl Conditions {
-    fn new(readiness: &Readiness) -> Conditions {
-        Conditions {
+impl NodeConditions {
+    fn new(readiness: &Readiness) -> NodeConditions {
+        NodeConditions {
             peers: readiness.condition("peers", "a majority has not answered yet"),
             genesis: readiness.condition("genesis", "not applied yet"),
             roster: readiness.condition("roster", "not applied yet"),
@@ -130,9 +130,15 @@ impl<E: Engine> NodeProcess<E> {
     /// # Errors
     /// [`StartFailure`] if the parts contradict each other, or if a listener or the store fails.
     pub async fn start(parts: NodeParts<E>) -> Result<NodeProcess<E>, StartFailure> {
-        let conditions = Conditions::new(&parts.readiness);
-        let ((node_id, name), genesis) = identify(&parts)?;
-        let (peers, clients) = listeners(&parts).await?;
+        let conditions = NodeConditions::new(&parts.readiness);
+        let genesis = open_genesis(&parts)?;
+        let NodeIdentity { node_id, name } = node_identity(
+            &genesis.roster,
+            &parts.credentials.identity(),
+            parts.number,
+            parts.keys.record.public_key(),
+        )?;
+        let NodeListeners { peers, clients } = bind_listeners(&parts).await?;
         let peers_address = peers.address();
         let clients_address = clients.address();
         let clock = parts.clock.clone();
@@ -141,18 +147,18 @@ impl<E: Engine> NodeProcess<E> {
         let metrics = NodeMetrics::new(&parts.metrics);
         let disk = DiskMonitor::new(parts.disk);
         let feature_level = parts.feature_level;
-        let signer = (name.as_str(), &*record_key);
-        let beginning = Arc::new(Beginning::new(&genesis, parts.bundle_digest, signer, clock.clone()));
+        let node_founding =
+            Arc::new(NodeFounding::new(&genesis, parts.bundle_digest, name.as_str(), &record_key, clock.clone()));
         let peer_addresses = parts.peers.clone();
         let routines = parts.readiness.routines().clone();
         let opened = RaftNode::open(raft_config(parts, node_id, name)).await?;
         let mut running = Running::default();
         let routes = Routes::new()
             .service(opened.peer_service(running.stopped()))
-            .service(FoundingService::server(Arc::clone(&beginning)));
+            .service(FoundingService::server(Arc::clone(&node_founding)));
         running.serve(peers, routes);
         let raft = start_raft(opened).await?;
-        beginning.raft_runs(raft.clone());
+        node_founding.set_raft(raft.clone());
         conditions.peers.met();
         let last_tick = raft.read(|state| state.authority.clock.tick);
         let context = Arc::new(NodeContext {
@@ -165,13 +171,13 @@ impl<E: Engine> NodeProcess<E> {
             metrics,
             disk,
             genesis_roster: genesis.roster,
-            progress: Progress::default(),
-            support: Mutex::default(),
+            progress: DecisionProgress::default(),
+            decision_inputs: Mutex::default(),
             dispatch: Mutex::default(),
             presence: Mutex::default(),
             precedence: Default::default(),
             last_calls: Default::default(),
-            carriers: Default::default(),
+            queue_services: Default::default(),
             step_errors: Default::default(),
             step_timers: Default::default(),
             reports: Default::default(),
@@ -184,15 +190,15 @@ impl<E: Engine> NodeProcess<E> {
             feature_level,
         });
         disk::start(&context, &mut running);
-        admissions::learn(&context, None);
+        admissions::update_transport(&context, None);
         let routes = Routes::new()
             .service(AuthorityService::server(Arc::clone(&context), running.stopped()))
-            .service(FoundingService::server(Arc::clone(&beginning)));
+            .service(FoundingService::server(Arc::clone(&node_founding)));
         running.serve(clients, routes);
         drivers::start(&context, &mut running);
         let dialer = Dialer::new(context.credentials.clone());
-        running.spawn(Arc::clone(&beginning).say_own_word(dialer, peer_addresses));
-        running.spawn(report(Arc::clone(&context), beginning, conditions));
+        running.spawn(Arc::clone(&node_founding).send_own_consent(dialer, peer_addresses));
+        running.spawn(update_diagnostics(Arc::clone(&context), node_founding, conditions));
         Ok(NodeProcess { context, peers_address, clients_address, running })
     }
 
@@ -206,7 +212,7 @@ impl<E: Engine> NodeProcess<E> {
         let parties = PartyClients::new(dialer, &self.context.genesis_roster, addresses)?;
         let parties = Arc::new(parties);
         if self.context.parties.set(Arc::clone(&parties)).is_ok() {
-            admissions::learn(&self.context, None);
+            admissions::update_transport(&self.context, None);
             let context = || Arc::clone(&self.context);
             let running = &mut self.running;
             running.spawn(witnesses::request_cosignatures(context(), Arc::clone(&parties)));
@@ -227,7 +233,7 @@ impl<E: Engine> NodeProcess<E> {
         &self.context.raft
     }
 
-    /// REDs (signed stops) that the journal has not latched yet.
+    /// REDs that the journal has not latched yet.
     pub fn pending_reds(&self) -> &PendingReds {
         &self.context.pending_reds
     }
@@ -259,26 +265,28 @@ impl<E: Engine> NodeProcess<E> {
     }
 }
 
-/// This node's number and name, and the genesis. Certificate and genesis must belong
-/// together.
-fn identify<E>(parts: &NodeParts<E>) -> Result<((NodeId, Name), Genesis), StartFailure> {
+/// Opens the genesis, and checks that the certificate belongs to its organism.
+fn open_genesis<E>(parts: &NodeParts<E>) -> Result<Genesis, StartFailure> {
     let signed = parts.genesis.open::<Genesis>().map_err(|_| StartFailure::Raft(StartError::Genesis))?;
     let genesis = signed.record();
     setup::check_organism(genesis.organism_id(), &parts.credentials)?;
-    let identity = parts.credentials.identity();
-    let node = node_identity(&genesis.roster, &identity, parts.number, parts.keys.record.public_key())?;
-    Ok((node, genesis.clone()))
+    Ok(genesis.clone())
 }
 
-/// Binds the listener for peers and the one for all other callers.
-async fn listeners<E>(parts: &NodeParts<E>) -> Result<(Listener, Listener), TransportError> {
+struct NodeListeners {
+    peers: Listener,
+    /// For all other callers.
+    clients: Listener,
+}
+
+async fn bind_listeners<E>(parts: &NodeParts<E>) -> Result<NodeListeners, TransportError> {
     let credentials = &parts.credentials;
     let limits = Limits::default();
     let peers = Listener::bind(parts.peers_address, credentials, &[Role::Node], limits.clone()).await?;
     let clients = Listener::bind(parts.clients_address, credentials, &CLIENT_LISTENER_ROLES, limits).await?;
     // The sentinel sends REDs to the client listener. An expired certificate must not block a RED, so `on_red_line`
     // accepts the sentinel by its pinned key alone.
-    Ok((peers, clients.on_red_line()))
+    Ok(NodeListeners { peers, clients: clients.on_red_line() })
 }
 
 fn raft_config<E>(parts: NodeParts<E>, node_id: NodeId, name: Name) -> RaftNodeConfig<E> {
@@ -310,7 +318,11 @@ async fn start_raft<E: Engine>(opened: OpenedNode<E>) -> Result<RaftNode<E>, Sta
 }
 
 /// Updates metrics and readiness until it is aborted.
-async fn report<E: Engine>(context: Arc<NodeContext<E>>, beginning: Arc<Beginning<E>>, conditions: Conditions) {
+async fn update_diagnostics<E: Engine>(
+    context: Arc<NodeContext<E>>,
+    node_founding: Arc<NodeFounding<E>>,
+    conditions: NodeConditions,
+) {
     let mut leader = None;
     loop {
         let metrics = context.raft.metrics();
@@ -339,14 +351,14 @@ async fn report<E: Engine>(context: Arc<NodeContext<E>>, beginning: Arc<Beginnin
         let unlisted = context.unlisted_builds(metrics.node_id);
         context.metrics.builds_compared(&unlisted);
         set_condition(&conditions.genesis, has_genesis, || {
-            let waits_for = beginning.waits_for();
+            let waits_for = node_founding.waits_for();
             waits_for.unwrap_or_else(|| "not applied yet".to_owned())
         });
         let standing = metrics.standing;
         let is_member = matches!(standing, Standing::Voter | Standing::Learner);
         set_condition(&conditions.roster, is_member, || standing.to_string());
         set_condition(&conditions.leader, metrics.leader.is_some(), || why_no_leader(&context.raft));
-        set_condition(&conditions.clock, !context.clock.is_reported(), || {
+        set_condition(&conditions.clock, !context.clock.is_unfit_too_long(), || {
             format!("clock_unfit: {} ms from state time", context.clock.skew_ms())
         });
         let fork = context.raft.fork();

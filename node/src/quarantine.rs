@@ -1,11 +1,11 @@
 //! Quarantine: the stand-in that runs in place of a node whose data is damaged, altered or rolled back.
 //!
-//! A *finding* is a failure that shows such a fault. The node records the finding in a file, the *mark*, and restarts.
+//! The node records such a fault in its quarantine file, and restarts.
 //!
 //! ```text
-//!   finding ─▶ mark on disk ─▶ new process ─▶ copy of the store ─▶ every call: unavailable, with the reason
-//!                                                                     │ an operator ends it
-//!             learner ◀─ Rejoin ◀─ new process ◀─ the store counts as lost
+//!   fault ─▶ quarantine file ─▶ new process ─▶ copy of the store ─▶ every call: unavailable, with the reason
+//!                                                                      │ an operator ends it
+//!              learner ◀─ Rejoin ◀─ new process ◀─ the store counts as lost
 //! ```
 //!
 //! A [`Quarantine`] has no store, no signing key and no listener for peers. So it cannot vote, acknowledge or sign.
@@ -44,7 +44,7 @@ const QUARANTINED: GaugeName = GaugeName::new("redlatch_node_is_quarantined");
 
 /// What is wrong with a store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Cause {
+pub enum DataFaultKind {
     /// The store is in an older state than a peer remembers of this node.
     RolledBack,
     /// The write-ahead log is readable only up to a damaged record.
@@ -53,13 +53,13 @@ pub enum Cause {
     Damaged,
 }
 
-impl Cause {
-    /// The word in the mark and in the metric.
+impl DataFaultKind {
+    /// The name in the quarantine file and in the metric.
     pub const fn word(self) -> &'static str {
         match self {
-            Cause::RolledBack => "rolled_back",
-            Cause::DamagedLog => "damaged_log",
-            Cause::Damaged => "damaged",
+            DataFaultKind::RolledBack => "rolled_back",
+            DataFaultKind::DamagedLog => "damaged_log",
+            DataFaultKind::Damaged => "damaged",
         }
     }
 
@@ -67,34 +67,37 @@ impl Cause {
     ///
     /// The data is kept where possible, because after a recovery an empty store would lack the new history.
     pub fn keeps_store(self) -> bool {
-        self != Cause::Damaged
+        self != DataFaultKind::Damaged
     }
 }
 
 /// Why a node is in quarantine.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Finding {
+pub struct DataFault {
     /// The kind of fault.
-    pub cause: Cause,
+    pub cause: DataFaultKind,
     /// The details, for people.
     pub reason: String,
 }
 
-impl Finding {
-    /// Returns the finding if the failure shows that the data is damaged or rolled back. `None` for other failures,
+impl DataFault {
+    /// Returns the fault if the failure shows that the data is damaged or rolled back. `None` for other failures,
     /// such as a full disk or a failed write, after which a restart is safe.
-    pub fn of(failure: &StartFailure) -> Option<Finding> {
+    pub fn of(failure: &StartFailure) -> Option<DataFault> {
         let (cause, reason) = match failure {
-            StartFailure::Raft(error @ StartError::RolledBack { .. }) => (Cause::RolledBack, error.to_string()),
-            StartFailure::Fatal(cause @ FatalCause::RolledBack(_)) => (Cause::RolledBack, cause.to_string()),
+            StartFailure::Raft(error @ StartError::RolledBack { .. }) => (DataFaultKind::RolledBack, error.to_string()),
+            StartFailure::Fatal(cause @ FatalCause::RolledBack(_)) => (DataFaultKind::RolledBack, cause.to_string()),
             StartFailure::Raft(StartError::Storage(fault)) | StartFailure::Fatal(FatalCause::Storage(fault))
                 if matches!(fault.first(), StorageFault::Corrupt { .. }) =>
             {
-                (if fault.is_damaged_log() { Cause::DamagedLog } else { Cause::Damaged }, fault.first().to_string())
+                (
+                    if fault.is_damaged_log() { DataFaultKind::DamagedLog } else { DataFaultKind::Damaged },
+                    fault.first().to_string(),
+                )
             }
             _ => return None,
         };
-        Some(Finding { cause, reason })
+        Some(DataFault { cause, reason })
     }
 }
 
@@ -106,22 +109,22 @@ pub struct Quarantine {
 }
 
 impl Quarantine {
-    /// Shows the finding in log and diagnostics, and to every caller of the client listener at `address`.
+    /// Shows the fault in log and diagnostics, and to every caller of the client listener at `address`.
     ///
     /// # Errors
     /// [`StartFailure::Transport`] if the address cannot be used.
     pub async fn start(
-        finding: &Finding,
+        data_fault: &DataFault,
         address: SocketAddr,
         credentials: &Credentials,
         diagnostics: &Diagnostics,
     ) -> Result<Quarantine, StartFailure> {
         let listener = Listener::bind(address, credentials, &CLIENT_LISTENER_ROLES, Limits::default()).await?;
         let name = credentials.identity().name.clone();
-        let text = format!("{name} is quarantined: {}", finding.reason);
+        let text = format!("{name} is quarantined: {}", data_fault.reason);
         tracing::error!("{text}. Check the disk, then run: redlatch node rejoin {name}");
         let help = "1 while the node is in quarantine";
-        diagnostics.metrics.gauge(QUARANTINED, help, &[("cause", finding.cause.word())]).set(1);
+        diagnostics.metrics.gauge(QUARANTINED, help, &[("cause", data_fault.cause.word())]).set(1);
         diagnostics.readiness.condition("quarantine", &text);
         let ended = Arc::new(Notify::new());
         let routes = Routes::new()
@@ -222,12 +225,12 @@ mod tests {
 
     #[test]
     fn only_bad_data_leads_to_quarantine_at_the_start_and_later() {
-        let cause = |failure: StartFailure| Finding::of(&failure).map(|it| it.cause);
+        let cause = |failure: StartFailure| DataFault::of(&failure).map(|it| it.cause);
         let damaged = StorageFault::Corrupt { what: "journal".into(), detail: "another leaf".into() };
         for (fault, expected) in [
-            (StorageFault::Stopped { first: Box::new(damaged.clone()) }, Some(Cause::Damaged)),
-            (damaged, Some(Cause::Damaged)),
-            (StorageFault::damaged_log("checksum"), Some(Cause::DamagedLog)),
+            (StorageFault::Stopped { first: Box::new(damaged.clone()) }, Some(DataFaultKind::Damaged)),
+            (damaged, Some(DataFaultKind::Damaged)),
+            (StorageFault::damaged_log("checksum"), Some(DataFaultKind::DamagedLog)),
             (StorageFault::Full { detail: String::new() }, None),
             (StorageFault::Io { during: "syncing", detail: String::new() }, None),
             (StorageFault::NewerFormat { needed: 9, readable: 2 }, None),
@@ -237,8 +240,8 @@ mod tests {
         }
         let vote = VoteMark { term: 2, node: None, committed: false };
         let row = PeerRow { node: 1, incarnation: 2, vote, log: None };
-        assert_eq!(cause(StartError::RolledBack { peer: NodeId(2), row }.into()), Some(Cause::RolledBack));
-        assert_eq!(cause(StartFailure::Fatal(FatalCause::RolledBack(row))), Some(Cause::RolledBack));
+        assert_eq!(cause(StartError::RolledBack { peer: NodeId(2), row }.into()), Some(DataFaultKind::RolledBack));
+        assert_eq!(cause(StartFailure::Fatal(FatalCause::RolledBack(row))), Some(DataFaultKind::RolledBack));
         assert_eq!(cause(StartFailure::Fatal(FatalCause::HistoryReplaced(1))), None);
     }
 }

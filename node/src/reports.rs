@@ -23,7 +23,7 @@ const FLAKY_TESTS_MAX: usize = 32;
 const CERTIFICATES_MAX: usize = 64;
 
 #[derive(Default)]
-struct Subject {
+struct SubjectHealth {
     /// The expiry of the certificate of its last call.
     expires_at_ms: Option<u64>,
     backup_at_ms: u64,
@@ -35,10 +35,10 @@ struct Subject {
 
 /// The subjects that have called this node since its start.
 #[derive(Default)]
-pub(crate) struct Reports(Mutex<BTreeMap<PeerIdentity, Subject>>);
+pub(crate) struct HealthReports(Mutex<BTreeMap<PeerIdentity, SubjectHealth>>);
 
-impl Reports {
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<PeerIdentity, Subject>> {
+impl HealthReports {
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<PeerIdentity, SubjectHealth>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -73,7 +73,7 @@ impl Reports {
     /// The time since the last report of a git gate's service. `None` if it has sent none to this node.
     pub(crate) fn silence_of_gate(&self, name: &str, now: Monotonic) -> Option<Duration> {
         let subjects = self.lock();
-        let (_, subject) = subjects.iter().find(|(it, _)| it.role == Role::Gate && it.name == name)?;
+        let (_, subject) = subjects.iter().find(|(party, _)| party.role == Role::Gate && party.name == name)?;
         subject.report.as_ref().map(|(_, at)| now.since(*at))
     }
 
@@ -99,7 +99,7 @@ impl Reports {
                 certificate_only.push(report);
             }
         }
-        certificate_only.sort_by_key(|it| it.certificate.as_ref().map(|it| it.expires_at_ms));
+        certificate_only.sort_by_key(|report| report.certificate.as_ref().map(|certificate| certificate.expires_at_ms));
         listed.extend(certificate_only.into_iter().take(CERTIFICATES_MAX));
         listed
     }
@@ -109,21 +109,25 @@ impl Reports {
 /// Drops everything else, such as a claimed number of open REDs.
 pub(crate) fn bounded(report: v1::PartyReport) -> v1::PartyReport {
     let cut = |text: &str| Text::lossy(text).to_string();
-    let faults = report.faults.iter().take(FAULTS_MAX).map(|it| v1::Fault {
-        repository: cut(&it.repository),
-        text: cut(&it.text),
-        next: cut(&it.next),
-        routine: cut(&it.routine),
-        is_blocking: it.is_blocking,
-        idle_ms: it.idle_ms,
-        is_condition: it.is_condition,
+    let faults = report.faults.iter().take(FAULTS_MAX).map(|fault| v1::Fault {
+        repository: cut(&fault.repository),
+        text: cut(&fault.text),
+        next: cut(&fault.next),
+        routine: cut(&fault.routine),
+        is_blocking: fault.is_blocking,
+        idle_ms: fault.idle_ms,
+        is_condition: fault.is_condition,
     });
     v1::PartyReport {
         faults: faults.collect(),
         flaky_tests: report.flaky_tests.iter().take(FLAKY_TESTS_MAX).map(|it| cut(it)).collect(),
         disk: cut(&report.disk),
-        binary: report.binary.map(|it| v1::Binary { version: cut(&it.version), build_id: cut(&it.build_id) }),
-        certificate: report.certificate.map(|it| v1::Certificate { refused_reload: cut(&it.refused_reload), ..it }),
+        binary: report
+            .binary
+            .map(|binary| v1::Binary { version: cut(&binary.version), build_id: cut(&binary.build_id) }),
+        certificate: report
+            .certificate
+            .map(|certificate| v1::Certificate { refused_reload: cut(&certificate.refused_reload), ..certificate }),
         ..v1::PartyReport::default()
     }
 }
@@ -150,7 +154,7 @@ mod tests {
             (Role::Runner, now.plus(REPORT_AGE_MAX), 0),
             (Role::Client, now, 0),
         ] {
-            let reports = Reports::default();
+            let reports = HealthReports::default();
             let caller = PeerIdentity::new(OrganismId(Digest::ZERO), role, "zed").unwrap();
             reports.note_certificate(&caller, Some(7));
             reports.note(&caller, claim.clone(), now);

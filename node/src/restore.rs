@@ -10,7 +10,7 @@
 //! happens inside the data folder, which can be a volume of its own. The folder's lock keeps the node from
 //! starting meanwhile. After a crash the restore is repeated from its beginning.
 //!
-//! This module does not choose what is restored. The root's signed act of recovery says which leaves are *kept*, and
+//! This module does not choose what is restored. The root's signed act of recovery says which leaves to keep, and
 //! the journal's rules check each of these leaves again.
 
 use std::fs;
@@ -33,10 +33,10 @@ use redlatch_tiles::TileFolder;
 use redlatch_types::checkpoint::Checkpoint;
 use redlatch_types::merkle::leaf_hash;
 use redlatch_types::records::{Genesis, RootAct, Roster, RosterNode};
-use redlatch_types::{Envelope, Name, NodeId, Signed};
+use redlatch_types::{Envelope, Name, Signed};
 
 use crate::data_folder;
-use crate::files::node_identity;
+use crate::files::{NodeIdentity, node_identity};
 use crate::start::StartFailure;
 
 /// Folder of the new store until it is complete, in the data folder.
@@ -44,7 +44,7 @@ const RESTORING: &str = "restoring";
 
 /// A restored store.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Restored {
+pub struct RestoreOutcome {
     /// The new store.
     pub new_store: Seeded,
     /// Where the old store is now. `None` if there was none.
@@ -130,7 +130,7 @@ impl ProcessError for RestoreFailure {
 /// act keeps. Changes nothing, and does not run the journal's rules on the leaves.
 pub fn check_inputs(config: &NodeConfig, backup: &Path, act: &Signed<RootAct>) -> Result<(), RestoreFailure> {
     let folder = TileFolder::new(backup);
-    let (genesis, _) = check_parties(config, &folder, act)?;
+    let genesis = check_parties(config, &folder, act)?.genesis;
     data_folder::check(&config.data, genesis.record().organism_id())?;
     let recovery = act.record().recovery.as_ref();
     let kept = recovery.ok_or(SeedError::NotARecovery)?.kept;
@@ -146,19 +146,25 @@ pub fn check_inputs(config: &NodeConfig, backup: &Path, act: &Signed<RootAct>) -
     }
 }
 
-/// Checks that node, backup and act belong together. Returns the genesis, and whether the act names
-/// this node.
+/// What the checks of a recovery's act have found.
+struct CheckedRecovery {
+    genesis: Signed<Genesis>,
+    /// Whether the act names this node.
+    is_named: bool,
+}
+
+/// Checks that node, backup and act belong together.
 fn check_parties(
     config: &NodeConfig,
     folder: &TileFolder,
     act: &Signed<RootAct>,
-) -> Result<(Signed<Genesis>, bool), RestoreFailure> {
-    let (genesis, is_named) = check_act(config, act)?;
+) -> Result<CheckedRecovery, RestoreFailure> {
+    let CheckedRecovery { genesis, is_named } = check_act(config, act)?;
     check_not_begun(&config.data, act.envelope())?;
     if folder.genesis().map_err(SeedError::from)? != *genesis.envelope() {
         return Err(RestoreFailure::OtherOrganism { what: "the backup" });
     }
-    Ok((genesis, is_named))
+    Ok(CheckedRecovery { genesis, is_named })
 }
 
 /// Rebuilds a node's store from a backup and the signed act of the root. The old store is moved
@@ -168,9 +174,9 @@ pub fn restore(
     backup: &Path,
     act: &Signed<RootAct>,
     progress: &mut dyn FnMut(u64),
-) -> Result<Restored, RestoreFailure> {
+) -> Result<RestoreOutcome, RestoreFailure> {
     let folder = TileFolder::new(backup);
-    let (genesis, is_named) = check_parties(config, &folder, act)?;
+    let CheckedRecovery { genesis, is_named } = check_parties(config, &folder, act)?;
     let links = folder.rosters().map_err(SeedError::from)?;
     let leaves = leaves_of(&folder, act.record())?;
 
@@ -185,7 +191,7 @@ pub fn restore(
     let new_store = seed(&engine, leaves, &links, act.envelope(), progress)?;
     drop(engine);
     let old_store = replace_store(data, &staging, new_store.history, owner)?;
-    Ok(Restored { new_store, old_store, is_named })
+    Ok(RestoreOutcome { new_store, old_store, is_named })
 }
 
 /// Returns the empty folder for the new store, after removing what an interrupted restore has left in it.
@@ -231,24 +237,26 @@ fn unusable(fault: StorageFault) -> StartFailure {
     StartError::Storage(fault).into()
 }
 
-/// Checks that the act is for this organism, and not for other keys of this node. Returns the
-/// genesis, and whether the act names this node.
-fn check_act(config: &NodeConfig, act: &Signed<RootAct>) -> Result<(Signed<Genesis>, bool), RestoreFailure> {
-    let (genesis, node) = read_identity(config)?;
+/// Checks that the act is for this organism, and not for other keys of this node.
+fn check_act(config: &NodeConfig, act: &Signed<RootAct>) -> Result<CheckedRecovery, RestoreFailure> {
+    let HostIdentity { genesis, node } = read_identity(config)?;
     let keys = config.read_keys().map_err(StartFailure::from)?;
     if act.scope().organism_id != genesis.record().organism_id() {
         let what = "the act of the root";
         return Err(RestoreFailure::OtherOrganism { what });
     }
-    let Some(is_named) = names(&act.record().roster, &node, &keys) else {
-        let (_, name) = node;
-        return Err(RestoreFailure::NotNamed { node: name });
+    let Some(is_named) = is_in_roster(&act.record().roster, &node, &keys) else {
+        return Err(RestoreFailure::NotNamed { node: node.name });
     };
-    Ok((genesis, is_named))
+    Ok(CheckedRecovery { genesis, is_named })
 }
 
-/// Reads the genesis, and number and name of this node.
-fn read_identity(config: &NodeConfig) -> Result<(Signed<Genesis>, (NodeId, Name)), StartFailure> {
+struct HostIdentity {
+    genesis: Signed<Genesis>,
+    node: NodeIdentity,
+}
+
+fn read_identity(config: &NodeConfig) -> Result<HostIdentity, StartFailure> {
     config.check()?;
     if config.rejoin {
         let text = "a restored node does not rejoin: set it to false";
@@ -259,7 +267,7 @@ fn read_identity(config: &NodeConfig) -> Result<(Signed<Genesis>, (NodeId, Name)
     setup::check_organism(genesis.record().organism_id(), &credentials)?;
     let roster = &genesis.record().roster;
     let node = node_identity(roster, &credentials.identity(), config.number, config.read_keys()?.record.public_key())?;
-    Ok((genesis, node))
+    Ok(HostIdentity { genesis, node })
 }
 
 /// Returns `Some(true)` if the roster lists this node, and `Some(false)` if it does not, as for a node that joins
@@ -267,12 +275,13 @@ fn read_identity(config: &NodeConfig) -> Result<(Signed<Genesis>, (NodeId, Name)
 /// keys for it.
 ///
 /// A predecessor, which has a lower number and other keys, may have the same name without a conflict.
-fn names(roster: &Roster, (id, name): &(NodeId, Name), keys: &NodeSigningKeys) -> Option<bool> {
-    let nodes = roster.nodes.iter().filter(|it| it.node_id >= *id || keys.are_of(it));
-    let named = nodes.filter(|it| it.node_id == *id || it.name == *name);
+fn is_in_roster(roster: &Roster, node: &NodeIdentity, keys: &NodeSigningKeys) -> Option<bool> {
+    let NodeIdentity { node_id: id, name } = node;
+    let nodes = roster.nodes.iter().filter(|listed| listed.node_id >= *id || keys.are_of(listed));
+    let named = nodes.filter(|listed| listed.node_id == *id || listed.name == *name);
     let named: Vec<&RosterNode> = named.collect();
     let mut nodes = named.iter();
-    let is_this_node = nodes.all(|it| it.node_id == *id && it.name == *name && keys.are_of(it));
+    let is_this_node = nodes.all(|listed| listed.node_id == *id && listed.name == *name && keys.are_of(listed));
     is_this_node.then_some(!named.is_empty())
 }
 
@@ -284,9 +293,9 @@ fn leaves_of(
 ) -> Result<impl Iterator<Item = Result<Vec<u8>, SeedError>>, SeedError> {
     let recovery = act.recovery.as_ref();
     let kept = recovery.ok_or(SeedError::NotARecovery)?.kept.size;
-    let head = folder.checkpoint()?;
-    let head = head.and_then(|note| Checkpoint::parse(note.text()).ok());
-    let size = head.map_or(0, |head| head.size);
+    let checkpoint = folder.checkpoint()?;
+    let checkpoint = checkpoint.and_then(|note| Checkpoint::parse(note.text()).ok());
+    let size = checkpoint.map_or(0, |checkpoint| checkpoint.size);
     let survivors = folder.survivors(size)?;
     let found = size + survivors.len() as u64;
     if found < kept {
@@ -304,7 +313,7 @@ fn replace_store(
     data: &Path,
     staging: &Path,
     history: u64,
-    owner: Option<(u32, u32)>,
+    owner: Option<FileOwner>,
 ) -> Result<Option<PathBuf>, FileError> {
     let store = data.join(DB_FOLDER);
     let aside = store.exists().then(|| unused_folder(data, history));
@@ -345,17 +354,23 @@ fn remove_folder(path: &Path) -> Result<(), FileError> {
     }
 }
 
-/// Owner and group of the data folder, or of the folder in which it will be created.
-fn owner_of(data: &Path) -> Option<(u32, u32)> {
-    let found = data.ancestors().find_map(|path| fs::metadata(path).ok())?;
-    Some((found.uid(), found.gid()))
+#[derive(Clone, Copy)]
+struct FileOwner {
+    user: u32,
+    group: u32,
 }
 
-/// Gives everything in a folder that the Unix user root owns to `owner` (user and group). Root often runs the restore,
+/// Owner and group of the data folder, or of the folder in which it will be created.
+fn owner_of(data: &Path) -> Option<FileOwner> {
+    let found = data.ancestors().find_map(|path| fs::metadata(path).ok())?;
+    Some(FileOwner { user: found.uid(), group: found.gid() })
+}
+
+/// Gives everything in a folder that the Unix user root owns to `owner`. Root often runs the restore,
 /// because only root can read the keys, and the node runs as another user.
-fn give_to(owner: (u32, u32), path: &Path) -> io::Result<()> {
+fn give_to(owner: FileOwner, path: &Path) -> io::Result<()> {
     let found = fs::symlink_metadata(path)?;
-    let (user, group) = owner;
+    let FileOwner { user, group } = owner;
     if user != 0 && found.uid() == 0 {
         lchown(path, Some(user), Some(group))?;
     }
@@ -371,7 +386,7 @@ fn give_to(owner: (u32, u32), path: &Path) -> io::Result<()> {
 mod tests {
     use std::sync::Arc;
 
-    use redlatch_types::SigningKey;
+    use redlatch_types::{NodeId, SigningKey};
 
     use super::*;
     use redlatch_kit::development_genesis;
@@ -416,7 +431,9 @@ mod tests {
         n2.log_key = own.log.public_key();
         n2.cosigner_key = own.cosigner.public_key();
         n2.record_key = own.record.public_key();
-        let names = |node: (NodeId, &str), keys| names(&roster, &(node.0, name(node.1)), &keys);
+        let names = |node: (NodeId, &str), keys| {
+            is_in_roster(&roster, &NodeIdentity { node_id: node.0, name: name(node.1) }, &keys)
+        };
         assert_eq!(names((id, "n2"), own), Some(true));
         assert_eq!(names((NodeId(9), "n9"), keys(2)), Some(false));
         assert_eq!(names((id, "n2"), keys(2)), None, "other keys");

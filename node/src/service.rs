@@ -39,16 +39,19 @@ use redlatch_types::Digest;
 use tonic::{Request, Response, Status};
 
 pub(crate) use crate::context::NodeContext;
-use access::Access;
+use access::RequiredAccess;
 pub(crate) use cluster::StateDigestCache;
 pub(crate) use queue::StepErrors;
 pub(crate) use stalls::StepTimers;
 
 /// Resolves when the node begins to stop.
-type Stopped = Shared<BoxFuture<'static, ()>>;
+type ShutdownSignal = Shared<BoxFuture<'static, ()>>;
 
 /// The service.
-pub(crate) struct AuthorityService<E: Engine>(Arc<NodeContext<E>>, Stopped);
+pub(crate) struct AuthorityService<E: Engine> {
+    context: Arc<NodeContext<E>>,
+    stopped: ShutdownSignal,
+}
 
 impl<E: Engine> AuthorityService<E> {
     /// The tonic service.
@@ -56,143 +59,150 @@ impl<E: Engine> AuthorityService<E> {
         context: Arc<NodeContext<E>>,
         stopped: impl Future<Output = ()> + Send + 'static,
     ) -> server_type!(AuthorityServer<AuthorityService<E>>) {
-        AuthorityServer::new(AuthorityService(context, stopped.boxed().shared()))
+        AuthorityServer::new(AuthorityService { context, stopped: stopped.boxed().shared() })
     }
 
     /// Returns the caller, if it may make a call that needs `access`. Also notes the expiry of a subject's certificate,
     /// and the call as a sign of life.
-    fn caller<T>(&self, request: &Request<T>, access: Access) -> Result<PeerIdentity, Status> {
+    fn caller<T>(&self, request: &Request<T>, access: RequiredAccess) -> Result<PeerIdentity, Status> {
         let caller = transport::caller(request)?;
         // The fixed roles (node, verifier, sentinel, actuator) are not subjects, so they are never revoked.
         if !caller.role.is_in_roster() {
-            self.0.raft.read(|state| access::check(&state.authority, &caller, access))?;
-            self.0.reports.note_certificate(&caller, transport::caller_expiry_ms(request));
+            self.context.raft.read(|state| access::check(&state.authority, &caller, access))?;
+            self.context.reports.note_certificate(&caller, transport::caller_expiry_ms(request));
         }
         // Tools such as `doctor` use the key of a runner or gate too, also while that service is down.
         // So only `serving_caller` records their calls as a sign of life.
         if !matches!(caller.role, Role::Runner | Role::Gate) {
-            self.0.last_calls.note(&caller);
+            self.context.last_calls.note(&caller);
         }
         Ok(caller)
     }
 
     /// Like `caller`, for a call that shows that a service runs, such as a call for work. This call counts as a sign of
     /// life for runners and gates too.
-    fn serving_caller<T>(&self, request: &Request<T>, access: Access) -> Result<PeerIdentity, Status> {
+    fn serving_caller<T>(&self, request: &Request<T>, access: RequiredAccess) -> Result<PeerIdentity, Status> {
         let caller = self.caller(request, access)?;
-        self.0.last_calls.note(&caller);
+        self.context.last_calls.note(&caller);
         Ok(caller)
     }
 }
 
 #[tonic::async_trait]
 impl<E: Engine> Authority for AuthorityService<E> {
-    type JournalStream = journal::Leaves;
+    type JournalStream = journal::LeafResponses;
 
     async fn submit(&self, request: Request<v1::SubmitRequest>) -> Result<Response<v1::SubmitResponse>, Status> {
-        let caller = self.serving_caller(&request, Access::AnyGate)?;
+        let caller = self.serving_caller(&request, RequiredAccess::AnyGate)?;
         let begun = Monotonic::now();
-        let answer = submit::submit(&self.0, caller.role, request.into_inner()).await;
-        self.0.metrics.submitted(&answer, begun.elapsed());
+        let answer = submit::submit(&self.context, caller.role, request.into_inner()).await;
+        self.context.metrics.submitted(&answer, begun.elapsed());
         answer.map(Response::new)
     }
 
     async fn outcome(&self, request: Request<v1::OutcomeRequest>) -> Result<Response<v1::OutcomeResponse>, Status> {
-        self.caller(&request, Access::Enrolled)?;
-        let answer = read::outcome(&self.0, request.into_inner()).await?;
+        self.caller(&request, RequiredAccess::Enrolled)?;
+        let answer = read::outcome(&self.context, request.into_inner()).await?;
         Ok(Response::new(answer))
     }
 
     async fn status(&self, request: Request<v1::StatusRequest>) -> Result<Response<v1::StatusResponse>, Status> {
-        self.caller(&request, Access::Finishing)?;
-        let answer = read::status(&self.0, &request.into_inner()).await?;
+        self.caller(&request, RequiredAccess::Finishing)?;
+        let answer = read::status(&self.context, &request.into_inner()).await?;
         Ok(Response::new(answer))
     }
 
     async fn receipt(&self, request: Request<v1::ReceiptRequest>) -> Result<Response<v1::ReceiptResponse>, Status> {
         self.caller(&request, access::to_leaf(request.get_ref().leaf.as_ref()))?;
-        let answer = read::receipt(&self.0, request.into_inner()).await?;
+        let answer = read::receipt(&self.context, request.into_inner()).await?;
         Ok(Response::new(answer))
     }
 
     async fn leaf(&self, request: Request<v1::LeafRequest>) -> Result<Response<v1::JournalLeaf>, Status> {
         self.caller(&request, access::to_leaf(request.get_ref().leaf.as_ref()))?;
-        let answer = read::leaf(&self.0, request.into_inner()).await?;
+        let answer = read::leaf(&self.context, request.into_inner()).await?;
         Ok(Response::new(answer))
     }
 
     async fn journal(&self, request: Request<v1::JournalRequest>) -> Result<Response<Self::JournalStream>, Status> {
-        let caller = self.caller(&request, Access::Enrolled)?;
-        let stream = journal::leaves(&self.0, caller, request.get_ref());
+        let caller = self.caller(&request, RequiredAccess::Enrolled)?;
+        let stream = journal::leaves(&self.context, caller, request.get_ref());
         // End a stream with `follow` when the node shuts down, because it would delay the shutdown. Any other stream
         // must run to the end of the journal.
-        Ok(Response::new(if request.get_ref().follow { stream.take_until(self.1.clone()).boxed() } else { stream }))
+        Ok(Response::new(if request.get_ref().follow {
+            stream.take_until(self.stopped.clone()).boxed()
+        } else {
+            stream
+        }))
     }
 
     async fn resource(&self, request: Request<v1::ResourceRequest>) -> Result<Response<v1::ResourceResponse>, Status> {
-        self.caller(&request, Access::Finishing)?;
-        let answer = read::resource(&self.0, request.get_ref()).await?;
+        self.caller(&request, RequiredAccess::Finishing)?;
+        let answer = read::resource(&self.context, request.get_ref()).await?;
         Ok(Response::new(answer))
     }
 
     async fn progress(&self, request: Request<v1::ProgressRequest>) -> Result<Response<v1::ProgressResponse>, Status> {
-        self.caller(&request, Access::Enrolled)?;
-        let answer = progress::progress(&self.0, request.get_ref()).await?;
+        self.caller(&request, RequiredAccess::Enrolled)?;
+        let answer = progress::progress(&self.context, request.get_ref()).await?;
         Ok(Response::new(answer))
     }
 
     async fn intents(&self, request: Request<v1::IntentsRequest>) -> Result<Response<v1::IntentsResponse>, Status> {
-        self.caller(&request, Access::Enrolled)?;
-        let answer = intents::intents(&self.0, &request.get_ref().after)?;
+        self.caller(&request, RequiredAccess::Enrolled)?;
+        let answer = intents::intents(&self.context, &request.get_ref().after)?;
         Ok(Response::new(answer))
     }
 
     async fn missions(&self, request: Request<v1::MissionsRequest>) -> Result<Response<v1::MissionsResponse>, Status> {
-        self.caller(&request, Access::Enrolled)?;
-        let answer = missions::missions(&self.0, request.get_ref()).await?;
+        self.caller(&request, RequiredAccess::Enrolled)?;
+        let answer = missions::missions(&self.context, request.get_ref()).await?;
         Ok(Response::new(answer))
     }
 
     async fn checks(&self, request: Request<v1::ChecksRequest>) -> Result<Response<v1::ChecksResponse>, Status> {
-        let caller = self.caller(&request, Access::Enrolled)?;
-        checks::checks(&self.0, &caller, request.get_ref()).map(Response::new)
+        let caller = self.caller(&request, RequiredAccess::Enrolled)?;
+        checks::checks(&self.context, &caller, request.get_ref()).map(Response::new)
     }
 
     async fn evidence(&self, request: Request<v1::EvidenceRequest>) -> Result<Response<v1::EvidenceResponse>, Status> {
-        self.caller(&request, Access::Enrolled)?;
-        governance::evidence(&self.0, request.get_ref()).await.map(Response::new)
+        self.caller(&request, RequiredAccess::Enrolled)?;
+        governance::evidence(&self.context, request.get_ref()).await.map(Response::new)
     }
 
     async fn work(&self, request: Request<v1::WorkRequest>) -> Result<Response<v1::WorkResponse>, Status> {
-        let caller = self.serving_caller(&request, Access::Enrolled)?;
+        let caller = self.serving_caller(&request, RequiredAccess::Enrolled)?;
         let wait = allowed_wait(&request);
-        checks::work(&self.0, &caller, request.into_inner(), wait).await.map(Response::new)
+        checks::work(&self.context, &caller, request.into_inner(), wait).await.map(Response::new)
     }
 
     async fn crew(&self, request: Request<v1::CrewRequest>) -> Result<Response<v1::CrewResponse>, Status> {
-        let caller = self.caller(&request, Access::Enrolled)?;
-        checks::crew(&self.0, &caller).map(Response::new)
+        let caller = self.caller(&request, RequiredAccess::Enrolled)?;
+        checks::crew(&self.context, &caller).map(Response::new)
     }
 
     async fn presence(&self, request: Request<v1::PresenceRequest>) -> Result<Response<v1::PresenceResponse>, Status> {
-        let caller = self.caller(&request, Access::Enrolled)?;
+        let caller = self.caller(&request, RequiredAccess::Enrolled)?;
         let v1::PresenceRequest { own, after, report } = request.into_inner();
         if let Some(report) = report {
-            self.0.reports.note(&caller, report, Monotonic::now());
+            self.context.reports.note(&caller, report, Monotonic::now());
             return Ok(Response::new(v1::PresenceResponse::default()));
         }
-        let mut presence = self.0.presence.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut presence = self.context.presence.lock().unwrap_or_else(PoisonError::into_inner);
         let now = Monotonic::now();
         if let Some(own) = own {
             let noted = presence.note(&caller.name, own, now);
             noted.map_err(|limits| NoAnswer::Invalid.status(limits))?;
         }
-        Ok(Response::new(v1::PresenceResponse { last_calls: self.0.last_calls.list(), ..presence.list(now, &after) }))
+        Ok(Response::new(v1::PresenceResponse {
+            last_calls: self.context.last_calls.list(),
+            ..presence.list(now, &after)
+        }))
     }
 
     async fn support(&self, request: Request<v1::SupportRequest>) -> Result<Response<v1::SupportResponse>, Status> {
-        let caller = self.caller(&request, Access::Enrolled)?;
-        let answer = support::support(&self.0, caller.role, request.into_inner()).await?;
+        let caller = self.caller(&request, RequiredAccess::Enrolled)?;
+        let answer = support::support(&self.context, caller.role, request.into_inner()).await?;
         Ok(Response::new(answer))
     }
 
@@ -200,8 +210,8 @@ impl<E: Engine> Authority for AuthorityService<E> {
         &self,
         request: Request<v1::GovernanceRequest>,
     ) -> Result<Response<v1::GovernanceResponse>, Status> {
-        let caller = self.caller(&request, Access::AnyGate)?;
-        let answer = governance::governance(&self.0, &caller).await?;
+        let caller = self.caller(&request, RequiredAccess::AnyGate)?;
+        let answer = governance::governance(&self.context, &caller).await?;
         Ok(Response::new(answer))
     }
 
@@ -209,9 +219,9 @@ impl<E: Engine> Authority for AuthorityService<E> {
         // The firewall asks with the key of sentinel or actuator, also while that process is down.
         // So skip `caller`, which would record the call as a sign of life.
         if !matches!(transport::caller(&request)?.role, Role::Sentinel | Role::Actuator) {
-            self.caller(&request, Access::AnyGate)?;
+            self.caller(&request, RequiredAccess::AnyGate)?;
         }
-        let answer = read::rosters(&self.0, request.get_ref())?;
+        let answer = read::rosters(&self.context, request.get_ref())?;
         Ok(Response::new(answer))
     }
 
@@ -219,41 +229,41 @@ impl<E: Engine> Authority for AuthorityService<E> {
         &self,
         request: Request<v1::RollbacksRequest>,
     ) -> Result<Response<v1::RollbacksResponse>, Status> {
-        let caller = self.serving_caller(&request, Access::AnyGate)?;
+        let caller = self.serving_caller(&request, RequiredAccess::AnyGate)?;
         let wait = allowed_rollback_wait(&request);
         if caller.name != request.get_ref().executor {
             // A revoked gate may ask only for its own rollbacks.
-            self.caller(&request, Access::Enrolled)?;
+            self.caller(&request, RequiredAccess::Enrolled)?;
         } else if !wait.is_zero() {
-            let applied_positions = self.0.raft.watch_applied_position();
-            let has_order = || self.0.raft.read(|state| access::has_rollback(&state.authority, &caller.name));
-            read::wait_for_order(applied_positions, has_order, wait, self.1.clone()).await;
+            let applied_positions = self.context.raft.watch_applied_position();
+            let has_order = || self.context.raft.read(|state| access::has_rollback(&state.authority, &caller.name));
+            read::wait_for_order(applied_positions, has_order, wait, self.stopped.clone()).await;
             // Check again, because the caller may have been revoked during the wait.
-            self.caller(&request, Access::AnyGate)?;
+            self.caller(&request, RequiredAccess::AnyGate)?;
         }
-        let answer = read::rollbacks(&self.0, request.get_ref()).await?;
+        let answer = read::rollbacks(&self.context, request.get_ref()).await?;
         Ok(Response::new(answer))
     }
 
     async fn gate_work(&self, request: Request<v1::GateWorkRequest>) -> Result<Response<v1::GateWorkResponse>, Status> {
-        self.serving_caller(&request, Access::Finishing)?;
-        Ok(Response::new(read::gate_work(&self.0, request.get_ref()).await?))
+        self.serving_caller(&request, RequiredAccess::Finishing)?;
+        Ok(Response::new(read::gate_work(&self.context, request.get_ref()).await?))
     }
 
     async fn queue(&self, request: Request<v1::QueueRequest>) -> Result<Response<v1::QueueResponse>, Status> {
-        let caller = self.caller(&request, Access::Enrolled)?;
-        queue::queue(&self.0, &caller, request.get_ref(), allowed_wait(&request)).await.map(Response::new)
+        let caller = self.caller(&request, RequiredAccess::Enrolled)?;
+        queue::queue(&self.context, &caller, request.get_ref(), allowed_wait(&request)).await.map(Response::new)
     }
 
     async fn feature(&self, request: Request<v1::FeatureRequest>) -> Result<Response<v1::FeatureResponse>, Status> {
-        let caller = self.caller(&request, Access::Enrolled)?;
-        let answer = governance::feature(&self.0, caller.role)?;
+        let caller = self.caller(&request, RequiredAccess::Enrolled)?;
+        let answer = governance::feature(&self.context, caller.role)?;
         Ok(Response::new(answer))
     }
 
     async fn cluster(&self, request: Request<v1::ClusterRequest>) -> Result<Response<v1::ClusterResponse>, Status> {
-        self.caller(&request, Access::Enrolled)?;
-        let answer = cluster::cluster(&self.0, request.into_inner()).await;
+        self.caller(&request, RequiredAccess::Enrolled)?;
+        let answer = cluster::cluster(&self.context, request.into_inner()).await;
         Ok(Response::new(answer))
     }
 }

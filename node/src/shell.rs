@@ -1,8 +1,7 @@
 //! The entry point of the program `redlatch-node`.
 //!
-//! The *shell* is the frame that all services share. It loads the configuration, sets up logs and diagnostics, handles
-//! signals, and calls the `Service` methods below. They open RocksDB and start the node, either as a working replica or
-//! in quarantine.
+//! `redlatch_service::shell` loads the configuration, sets up logs and diagnostics, handles signals, and calls the
+//! `Service` methods below. They open RocksDB and start the node, either as a working replica or in quarantine.
 
 use std::future::Future;
 use std::path::Path;
@@ -29,21 +28,26 @@ use redlatch_types::limits::LATEST_LEVEL;
 
 /// Runs the program `redlatch-node` with the arguments of this process.
 pub fn main() -> std::process::ExitCode {
-    redlatch_service::shell::main::<Node>()
+    redlatch_service::shell::main::<NodeService>()
 }
 
 /// The node as a service of the operating system.
-pub struct Node;
+pub struct NodeService;
 
 /// What runs after the start.
-pub enum Started {
-    /// A working node, with the configuration for a later quarantine.
-    Replica(NodeProcess<RocksEngine>, Box<NodeConfig>),
+pub enum StartedNode {
+    /// A working node.
+    Replica {
+        /// The running node.
+        process: NodeProcess<RocksEngine>,
+        /// For a later quarantine.
+        config: Box<NodeConfig>,
+    },
     /// A node in quarantine.
     Quarantined(QuarantinedProcess),
 }
 
-impl Service for Node {
+impl Service for NodeService {
     const NAME: &'static str = "redlatch-node";
     const ABOUT: &'static str = "One replica of the redlatch journal";
     const EXAMPLE_SETTING: &'static str = "listen.clients=127.0.0.1:7401";
@@ -53,7 +57,7 @@ impl Service for Node {
 
     type Config = NodeConfig;
     type Files = NodeFiles;
-    type Process = Started;
+    type Process = StartedNode;
 
     fn settings(config: &NodeConfig) -> Settings<'_> {
         Settings { logs: &config.logs, diagnostics: config.listen.diagnostics }
@@ -96,18 +100,20 @@ impl Service for Node {
         // the supervisor's watchdog is already running.
         world::spawn(supervisor::feed_watchdog());
         if let Some(process) = QuarantinedProcess::start(&config, &files.credentials, &diagnostics).await? {
-            return Ok(Started::Quarantined(process));
+            return Ok(StartedNode::Quarantined(process));
         }
         match start_replica(config.clone(), files, diagnostics, starting).await {
-            Ok(process) => Ok(Started::Replica(process, Box::new(config))),
+            Ok(process) => Ok(StartedNode::Replica { process, config: Box::new(config) }),
             Err(failure) => Err(enter_or_exit(&config, failure)),
         }
     }
 
     async fn run(process: Self::Process, stop: impl Future<Output = ()> + Send) -> Result<(), Failure> {
         match process {
-            Started::Replica(process, config) => process.run(stop).await.map_err(|it| enter_or_exit(&config, it)),
-            Started::Quarantined(process) => process.run(stop).await,
+            StartedNode::Replica { process, config } => {
+                process.run(stop).await.map_err(|it| enter_or_exit(&config, it))
+            }
+            StartedNode::Quarantined(process) => process.run(stop).await,
         }
     }
 }

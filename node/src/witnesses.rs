@@ -1,8 +1,7 @@
-//! Two background tasks of every node. One asks witnesses to cosign the journal's heads. The other alerts the sentinel
-//! if this node sees a *fork*: two versions of the journal that contradict each other.
+//! Two background tasks of every node. One asks the witnesses to cosign the journal's tree heads. The other alerts the
+//! sentinel if this node sees two versions of the journal that contradict each other.
 //!
-//! A *head* is the size and root of the journal's Merkle tree, signed by nodes. The verifiers are
-//! also its *witnesses*: a witness cosigns a head only if that head extends the last head that the witness cosigned.
+//! A witness cosigns a tree head only if it extends the last one that the witness cosigned.
 //!
 //! ```text
 //!   a receipt needs witnesses, or a second has passed ─▶ the highest head that a majority of nodes has cosigned
@@ -44,8 +43,8 @@ const WITNESS_INTERVAL: Duration = Duration::from_secs(1);
 /// How long a follower waits for the leader to have a head witnessed.
 const FOLLOWER_DELAY: Duration = Duration::from_millis(500);
 /// Time limit for the witnesses to cosign one head.
-const ROUND_DEADLINE: Duration = Duration::from_secs(2);
-/// Longest pause between two rounds of witnessing while receipts are waiting. See `group_pause`.
+const COSIGN_DEADLINE: Duration = Duration::from_secs(2);
+/// Longest pause between two requests to the witnesses while receipts are waiting. See `group_pause`.
 const GROUP_PAUSE_MAX: Duration = Duration::from_millis(25);
 /// Most requests to one witness for the same head. If the proof does not start at the witness's
 /// last head, the witness answers with that head, and the next proof starts there.
@@ -53,7 +52,7 @@ const ATTEMPTS_MAX: usize = 3;
 
 /// Measures how long this node has had a head that is not witnessed yet.
 #[derive(Default)]
-struct Wait {
+struct WitnessWait {
     started: Option<WaitStart>,
 }
 
@@ -64,10 +63,10 @@ struct WaitStart {
     at: Duration,
 }
 
-impl Wait {
+impl WitnessWait {
     /// Whether a wait is running that began when the last witnessed head had this size.
     fn is_for(&self, witnessed_size: u64) -> bool {
-        self.started.is_some_and(|it| it.witnessed_size == witnessed_size)
+        self.started.is_some_and(|start| start.witnessed_size == witnessed_size)
     }
 
     /// Starts or continues the wait, and returns how much of `delay` is left at `now`.
@@ -77,7 +76,7 @@ impl Wait {
     fn remaining(&mut self, now: Duration, witnessed_size: Option<u64>, delay: Duration) -> Duration {
         let earlier = self.started;
         self.started = witnessed_size.map(|witnessed_size| {
-            let continued = earlier.filter(|it| it.witnessed_size == witnessed_size);
+            let continued = earlier.filter(|start| start.witnessed_size == witnessed_size);
             continued.unwrap_or(WaitStart { witnessed_size, at: now })
         });
         let waited = self.started.map(|it| now.saturating_sub(it.at));
@@ -101,16 +100,16 @@ pub(crate) async fn request_cosignatures<E: Engine>(context: Arc<NodeContext<E>>
     // The size up to which receipts need a witnessed head.
     let mut demand = cosigner.watch_witness_demand();
     // The last known head size of each witness.
-    let mut last_head_sizes = BTreeMap::new();
+    let mut last_tree_sizes = BTreeMap::new();
     let begun = Monotonic::now();
-    let mut wait = Wait::default();
+    let mut wait = WitnessWait::default();
     loop {
         cosigned.borrow_and_update();
         let demanded_size = *demand.borrow_and_update();
         let witnessed = *cosigner.watch_witnessed().borrow();
         // The head to witness next. After a change of the roster there may be no head at all, because a head needs the
         // signatures of a majority of the current nodes.
-        let head = cosigner.cosigned().filter(|head| head.size > witnessed);
+        let tree_head = cosigner.cosigned().filter(|tree_head| tree_head.size > witnessed);
         // If a newer head was witnessed or no head is waiting, an earlier failure to get cosignatures is obsolete.
         if !wait.is_for(witnessed) {
             context.witnesses_missing.store(false, Ordering::Relaxed);
@@ -122,15 +121,15 @@ pub(crate) async fn request_cosignatures<E: Engine>(context: Arc<NodeContext<E>>
             (true, false) => WITNESS_INTERVAL,
             (false, false) => WITNESS_INTERVAL + FOLLOWER_DELAY,
         };
-        let pause = wait.remaining(begun.elapsed(), head.as_ref().map(|_| witnessed), delay);
-        let pause = if head.is_some() { pause } else { world::poll_pause(pause) };
-        if let Some(head) = head
+        let pause = wait.remaining(begun.elapsed(), tree_head.as_ref().map(|_| witnessed), delay);
+        let pause = if tree_head.is_some() { pause } else { world::poll_pause(pause) };
+        if let Some(tree_head) = tree_head
             && pause.is_zero()
         {
             let asked_at = Monotonic::now();
-            let is_witnessed = collect_cosignatures(&context, &parties, &mut last_head_sizes, &head).await;
+            let is_witnessed = collect_cosignatures(&context, &parties, &mut last_tree_sizes, &tree_head).await;
             context.witnesses_missing.store(!is_witnessed, Ordering::Relaxed);
-            let later_demanded = *demand.borrow() > head.size;
+            let later_demanded = *demand.borrow() > tree_head.size;
             let pause = if is_witnessed {
                 group_pause(is_demanded, later_demanded, asked_at.elapsed())
             } else {
@@ -156,17 +155,17 @@ pub(crate) async fn request_cosignatures<E: Engine>(context: Arc<NodeContext<E>>
     }
 }
 
-/// Asks all witnesses at once to cosign `head`. Returns whether enough of them did so within `ROUND_DEADLINE`.
+/// Asks all witnesses at once to cosign `tree_head`. Returns whether enough of them did so within `COSIGN_DEADLINE`.
 async fn collect_cosignatures<E: Engine>(
     context: &NodeContext<E>,
     parties: &PartyClients,
-    last_head_sizes: &mut BTreeMap<VerifierId, u64>,
-    head: &CosignedHead,
+    last_tree_sizes: &mut BTreeMap<VerifierId, u64>,
+    tree_head: &CosignedHead,
 ) -> bool {
     let requests = parties.voters().map(|witness| {
-        let from = last_head_sizes.get(&witness).copied().unwrap_or(0);
+        let from = last_tree_sizes.get(&witness).copied().unwrap_or(0);
         async move {
-            let answer = cosignature(context, parties, &witness, from, head).await;
+            let answer = cosignature(context, parties, &witness, from, tree_head).await;
             (witness, answer)
         }
     });
@@ -175,21 +174,21 @@ async fn collect_cosignatures<E: Engine>(
     let mut signature_lines = Vec::new();
     let cosigner = context.raft.cosigner();
     while let Ok(Some((witness, answer))) =
-        world::timeout(ROUND_DEADLINE.saturating_sub(begun.elapsed()), requests.next()).await
+        world::timeout(COSIGN_DEADLINE.saturating_sub(begun.elapsed()), requests.next()).await
     {
-        let Some((size, line)) = answer else { continue };
-        last_head_sizes.insert(witness, size);
-        signature_lines.extend(line);
+        let Some(CosignAttemptResult { tree_size, signature }) = answer else { continue };
+        last_tree_sizes.insert(witness, tree_size);
+        signature_lines.extend(signature);
         if signature_lines.len() >= WITNESS_THRESHOLD_MIN {
-            let note = cosigner.with_witnesses(head, &signature_lines);
+            let note = cosigner.with_witnesses(tree_head, &signature_lines);
             // This fails if too few of the signatures are valid. The loop then goes on, because the fourth witness may
             // still answer.
             if cosigner.receive_own_witnessed(&note).is_ok() {
                 // The slowest witness was sent this head too, so assume that it has the head. If the next proof began
                 // at an earlier head, that witness would need a second request.
                 for witness in parties.voters() {
-                    let size = last_head_sizes.entry(witness).or_default();
-                    *size = head.size.max(*size);
+                    let size = last_tree_sizes.entry(witness).or_default();
+                    *size = tree_head.size.max(*size);
                 }
                 return true;
             }
@@ -198,30 +197,39 @@ async fn collect_cosignatures<E: Engine>(
     false
 }
 
+/// The result of the requests to one witness.
+struct CosignAttemptResult {
+    /// The size of its last tree head.
+    tree_size: u64,
+    /// Its signature, if it has cosigned the requested tree head.
+    signature: Option<SignatureLine>,
+}
+
 /// Asks one witness to cosign a head. `from` is the size of the last head that the witness probably
 /// has. If that guess is wrong, the witness says so, and the request is repeated.
 ///
-/// Returns the size of the witness's last head after the call, and its signature if it cosigned `head`. Returns `None`
-/// if the witness was not reached or refuses, or if this node cannot build the proof.
+/// Returns `None` if the witness was not reached or refuses, or if this node cannot build the proof.
 async fn cosignature<E: Engine>(
     context: &NodeContext<E>,
     parties: &PartyClients,
     witness: &VerifierId,
     mut from: u64,
-    head: &CosignedHead,
-) -> Option<(u64, Option<SignatureLine>)> {
+    tree_head: &CosignedHead,
+) -> Option<CosignAttemptResult> {
     for _ in 0..ATTEMPTS_MAX {
-        let request = request(context, from.min(head.size), head).ok()??;
+        let request = request(context, from.min(tree_head.size), tree_head).ok()??;
         match parties.witness(witness, request).await? {
-            WitnessAnswer::Cosigned(line) => return Some((head.size, Some(line))),
+            WitnessAnswer::Cosigned(line) => {
+                return Some(CosignAttemptResult { tree_size: tree_head.size, signature: Some(line) });
+            }
             WitnessAnswer::Last(None) => from = 0,
             WitnessAnswer::Begin(size) => from = size,
             WitnessAnswer::Last(Some(note)) => {
-                // The witness's last head also carries signatures of nodes. The cosigner compares it with this node's
+                // The witness's last head also has signatures of nodes. The cosigner compares it with this node's
                 // tree, and so detects a fork.
                 from = context.raft.cosigner().receive_witness_head(&note).ok()?;
-                if from > head.size {
-                    return Some((from, None));
+                if from > tree_head.size {
+                    return Some(CosignAttemptResult { tree_size: from, signature: None });
                 }
             }
         }
@@ -234,10 +242,10 @@ async fn cosignature<E: Engine>(
 fn request<E: Engine>(
     context: &NodeContext<E>,
     from: u64,
-    head: &CosignedHead,
+    tree_head: &CosignedHead,
 ) -> Result<Option<v1::WitnessRequest>, StorageFault> {
-    let consistency_proof = context.raft.consistency_proof(from, head.size)?;
-    Ok(consistency_proof.map(|(root, proof)| v1::WitnessRequest::new(from, &root, &proof, &head.note)))
+    let consistency_proof = context.raft.consistency_proof(from, tree_head.size)?;
+    Ok(consistency_proof.map(|(root, proof)| v1::WitnessRequest::new(from, &root, &proof, &tree_head.note)))
 }
 
 /// Waits until this node sees a fork. Then sends the two contradicting heads to the sentinel, and retries until the
@@ -290,7 +298,7 @@ mod tests {
     /// for one.
     #[test]
     fn pauses_while_there_is_no_head_to_show() {
-        let mut wait = Wait::default();
+        let mut wait = WitnessWait::default();
         assert_eq!(wait.remaining(SECOND, Some(3), Duration::ZERO), Duration::ZERO);
         assert_eq!(wait.remaining(2 * SECOND, None, Duration::ZERO), WITNESS_INTERVAL);
         assert!(!wait.is_for(3));
@@ -298,7 +306,7 @@ mod tests {
 
     #[test]
     fn the_wait_restarts_when_the_witnessed_size_changes() {
-        let mut wait = Wait::default();
+        let mut wait = WitnessWait::default();
         assert_eq!(wait.remaining(SECOND, Some(3), 2 * SECOND), 2 * SECOND);
         assert_eq!(wait.remaining(2 * SECOND, Some(3), 2 * SECOND), SECOND);
         assert!(wait.is_for(3));

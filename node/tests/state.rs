@@ -144,7 +144,7 @@ fn never_reports_free_while_it_holds_a_red() {
     let intent = world.freeze_landing(MAIN, 1, 2);
     let red = Outbox::new().red(&world, &RedScope::Intent(intent));
     let pending_reds = nothing_held();
-    pending_reds.hold(&segment(&red), &world.state.authority);
+    pending_reds.add(&segment(&red), &world.state.authority);
     assert_eq!(pending_reds.len(), 1);
     assert_eq!(status(&world, Some(intent), &pending_reds).scope, ScopeState::RedHeld);
     assert_eq!(status(&world, None, &pending_reds).scope, ScopeState::RedHeld);
@@ -169,11 +169,11 @@ fn holds_neither_latched_nor_forged_reds() {
         &envelopes[0].open::<redlatch_types::records::RedRecord>().unwrap().record().clone(),
     );
     let pending_reds = nothing_held();
-    pending_reds.hold(&segment(&RawCommand::LatchRed(vec![forged])), &world.state.authority);
+    pending_reds.add(&segment(&RawCommand::LatchRed(vec![forged])), &world.state.authority);
     assert!(pending_reds.is_empty());
     let segment = segment(&red);
     world.latch(red);
-    pending_reds.hold(&segment, &world.state.authority);
+    pending_reds.add(&segment, &world.state.authority);
     assert!(pending_reds.is_empty());
 }
 
@@ -372,12 +372,12 @@ fn drops_held_reds_of_a_replaced_sentinel() {
     let mut world = World::new();
     let pending_reds = nothing_held();
     let red = Outbox::new().red(&world, &RedScope::Everything);
-    pending_reds.hold(&segment(&red), &world.state.authority);
+    pending_reds.add(&segment(&red), &world.state.authority);
     let act = world::root_act(&world, |_| {});
     world.ok(world::sealed_root_act(&world, &act, world::ROOT));
     assert_eq!(pending_reds.prune(&world.state.authority), 0);
     let next = Outbox::of(world::NEXT_SENTINEL).red(&world, &RedScope::Everything);
-    pending_reds.hold(&segment(&next), &world.state.authority);
+    pending_reds.add(&segment(&next), &world.state.authority);
     let command = RawCommand::from_canonical(&pending_reds.command().unwrap()).unwrap();
     world.ok(command);
 }

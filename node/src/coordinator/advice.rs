@@ -1,5 +1,5 @@
-//! Asks the verifiers for advice on the intents that persons decide. A verifier's *advice* is what its evaluators find,
-//! as they would in a ballot. The coordinator starts one task for each such intent.
+//! Asks the verifiers for advice on the intents that persons decide. Each verifier runs its evaluators as it
+//! would in a ballot, and returns their findings. The coordinator starts one task for each such intent.
 //!
 //! ```text
 //!   frozen for persons ─▶ receipt of the freeze ─▶ all verifiers at once ─▶ findings ─▶ Progress
@@ -25,7 +25,7 @@ use redlatch_types::{Canonical, IntentDigest};
 
 use super::PartyClients;
 use super::ballot::freeze_receipt;
-use super::parties::Response;
+use super::parties::VerifierResponse;
 use crate::context::NodeContext;
 
 /// Most intents on which advice is requested at the same time. A verifier accepts only a limited number of calls
@@ -84,11 +84,11 @@ impl AdviceRequests {
 pub(super) fn due(authority: &Authority) -> Vec<IntentDigest> {
     let now = authority.clock.state_time;
     let live = authority.unfinished_intents();
-    let waiting = live.filter(|(_, it)| {
-        it.stage == IntentStage::Frozen
-            && it.intent.required_authority_variant == AuthorityVariant::Human
-            && it.intent.approved_review().is_none()
-            && it.intent.expires_at > now
+    let waiting = live.filter(|(_, tracked)| {
+        tracked.stage == IntentStage::Frozen
+            && tracked.intent.required_authority_variant == AuthorityVariant::Human
+            && tracked.intent.approved_review().is_none()
+            && tracked.intent.expires_at > now
     });
     waiting.map(|(digest, _)| *digest).collect()
 }
@@ -138,9 +138,10 @@ async fn ask<E: Engine>(
     let name = &verifier.verifier_id;
     for _ in 0..ATTEMPTS_MAX {
         match parties.advise(name, request.clone()).await {
-            Response::Answer(bytes) => {
+            VerifierResponse::Answer(bytes) => {
                 let findings = EvaluatorFindings::from_canonical(&bytes).ok();
-                let is_about = |it: &EvaluatorFindings| it.verifier_id == *name && it.intent_digest == *digest;
+                let is_about =
+                    |findings: &EvaluatorFindings| findings.verifier_id == *name && findings.intent_digest == *digest;
                 match findings.filter(is_about) {
                     Some(findings) => context.progress.advised(digest, verifier, &findings),
                     None => {
@@ -149,11 +150,11 @@ async fn ask<E: Engine>(
                 }
                 return;
             }
-            Response::Refused(refusal, _) => {
+            VerifierResponse::Refused { refusal, .. } => {
                 tracing::debug!({ INTENT_ID } = %digest, verifier = %name, %refusal, "a verifier gives no advice");
                 return;
             }
-            Response::Silent => world::sleep(RETRY_PAUSE).await,
+            VerifierResponse::Silent => world::sleep(RETRY_PAUSE).await,
         }
     }
 }

@@ -1,6 +1,6 @@
 //! Proposes the decision of an intent that needs no ballot: persons have approved it, or a policy clause approves it
 //! from gate receipts. The coordinator starts this once callers have sent enough approvals or receipts. They are kept
-//! in `Support`, unless the journal has recorded the approvals itself.
+//! in `DecisionInputs`, unless the journal has recorded the approvals itself.
 //!
 //! ```text
 //!   enough approvals or receipts ─▶ receipt of the freeze ─▶ sentinel: GREEN ─▶ would the journal accept? ─▶ propose
@@ -20,7 +20,7 @@ use redlatch_types::command::{HumanAuthorization, PolicyAuthorization, RawComman
 use redlatch_types::records::{AuthorityVariant, SentinelVerdict, Verdict};
 use redlatch_types::{Canonical, Envelope, IntentDigest, Refusal};
 
-use super::ballot::freeze_receipt;
+use super::ballot::{DecisionObstacle, freeze_receipt};
 use super::{PartyClients, confirmations, propose};
 use crate::context::NodeContext;
 
@@ -38,7 +38,7 @@ pub(super) async fn run<E: Engine>(
 ) {
     let receipt = match freeze_receipt(&context, &digest).await {
         Ok(receipt) => receipt.to_string(),
-        Err((refusal, note)) => return context.progress.waiting(&digest, refusal, note),
+        Err(DecisionObstacle { refusal, note }) => return context.progress.waiting(&digest, refusal, note),
     };
     let Some(confirmations) = confirmations::collect(&context, &parties, digest, &receipt).await else {
         return;
@@ -54,7 +54,7 @@ pub(super) async fn run<E: Engine>(
     if signed.record().verdict != Verdict::Green {
         return context.progress.abstained(&digest, Refusal::SentinelRequired);
     }
-    let Some(command) = command(&context, digest, variant, verdict, confirmations) else {
+    let Some(command) = decision_command(&context, digest, variant, verdict, confirmations) else {
         return;
     };
     match expected_refusal(&context, &command) {
@@ -84,13 +84,13 @@ async fn ask_sentinel<E: Engine>(
             return None;
         }
         world::sleep(RETRY_PAUSE).await;
-        // Get a fresh receipt: after an idle time, the journal head in the first one can be too old for the sentinel.
+        // Get a fresh receipt: after an idle time, the tree head in the first one can be too old for the sentinel.
         receipt = freeze_receipt(context, digest).await.ok()?.to_string();
     }
 }
 
 /// The command that decides the intent, with what callers have sent. `None` if a quorum decides.
-fn command<E: Engine>(
+fn decision_command<E: Engine>(
     context: &NodeContext<E>,
     intent_digest: IntentDigest,
     variant: AuthorityVariant,
@@ -98,11 +98,11 @@ fn command<E: Engine>(
     confirmations: Vec<Envelope>,
 ) -> Option<RawCommand> {
     let records_approvals = context.raft.read(|state| state.authority.records_approvals());
-    let support = context.support();
+    let inputs = context.decision_inputs();
     match variant {
         AuthorityVariant::Human => {
-            // If the journal records approvals, it decides with those, so the command carries none.
-            let approvals = if records_approvals { Vec::new() } else { support.approvals(&intent_digest) };
+            // If the journal records approvals, it decides with those, so the command has none.
+            let approvals = if records_approvals { Vec::new() } else { inputs.approvals(&intent_digest) };
             Some(RawCommand::AuthorizeHuman(Box::new(HumanAuthorization {
                 intent_digest,
                 green,
@@ -111,7 +111,7 @@ fn command<E: Engine>(
             })))
         }
         AuthorityVariant::Policy => {
-            let receipts = support.receipts(&intent_digest);
+            let receipts = inputs.receipts(&intent_digest);
             Some(RawCommand::AuthorizePolicy(Box::new(PolicyAuthorization { intent_digest, green, receipts })))
         }
         AuthorityVariant::AgentQuorum => None,

@@ -2,10 +2,9 @@
 //! the crate `redlatch-ballot`. This module sends the messages that the state machine asks for, and passes it the
 //! answers.
 //!
-//! A ballot has three rounds. Each verifier gets a *packet* with the intent, and returns a *seal*: a signed hash of its
-//! vote. The coordinator then fixes one *sheet*, the list of the seals that count, and the verifiers *open* (reveal)
-//! their votes for it. Finally three verifiers get a signing *package*, and each returns its *share* of the quorum's
-//! signature on the decision.
+//! Each verifier gets the intent, and returns the seal of its vote. The coordinator then fixes the *sheet*, the list of
+//! the seals that count, and the verifiers open their votes for it. Finally three verifiers each return their share of
+//! the quorum's signature on the decision.
 //!
 //! ```text
 //!   receipt of the freeze ─▶ three verifiers are ready ─▶ Coordinator ── steps ──▶ calls, each a task
@@ -40,7 +39,7 @@ use redlatch_types::records::{SealList, SentinelVerdict, VerifierVote, VoteVerdi
 use redlatch_types::{Canonical, Digest, Envelope, IntentDigest, Refusal, Signed, VerifierId};
 use tokio::sync::mpsc;
 
-use super::parties::{Response, VerifierRequest, VerifierStatus};
+use super::parties::{VerifierRequest, VerifierResponse, VerifierStatus};
 use super::{PartyClients, propose};
 use crate::context::NodeContext;
 use crate::metrics::BallotEnd;
@@ -62,16 +61,16 @@ const BALLOT_DEADLINE_MS: u64 = 30_000;
 const SHARE_DEADLINE_MS: u64 = 5_000;
 /// Shortest wait for the fourth verifier when three answers are enough.
 const FOURTH_VERIFIER_WAIT_MS: u64 = 1_000;
-/// A *ballot term* numbers a request for signing nonces. One ballot can make several such requests, each with the next
-/// number, so every Raft term gets a range of this many ballot terms.
-const BALLOT_TERMS_PER_RAFT_TERM: u64 = 16;
+/// Each request for signing nonces has a number. One ballot can make several such requests, each with the next number,
+/// so every Raft term gets a range of this many numbers.
+const NONCE_REQUESTS_PER_RAFT_TERM: u64 = 16;
 /// Fewest verifiers that can decide.
 const VOTERS_MIN: usize = 3;
 
 /// An answer that a task has received.
-enum Input {
+enum BallotInput {
     /// A verifier's answer, with the request that it answers.
-    Voter(VerifierId, Request, Response),
+    Voter { from: VerifierId, request: Request, response: VerifierResponse },
     /// The sentinel's signed verdict.
     Verdict(Envelope),
 }
@@ -98,14 +97,14 @@ struct Ballot<E: Engine> {
     started: Monotonic,
     /// When this leader got the receipt of the freeze. The metrics count from here.
     receipt_at: Monotonic,
-    input: mpsc::UnboundedSender<Input>,
+    input: mpsc::UnboundedSender<BallotInput>,
 }
 
-/// Runs one ballot. Either proposes the decision, or records in `Progress` why there is no decision.
+/// Runs one ballot. Either proposes the decision, or records in `DecisionProgress` why there is no decision.
 pub(super) async fn run<E: Engine>(context: Arc<NodeContext<E>>, parties: Arc<PartyClients>, digest: IntentDigest) {
     let setup = match setup(&context, &digest).await {
         Ok(setup) => setup,
-        Err((refusal, note)) => return context.progress.waiting(&digest, refusal, note),
+        Err(DecisionObstacle { refusal, note }) => return context.progress.waiting(&digest, refusal, note),
     };
     let receipt_at = Monotonic::now();
     context.progress.started(&digest, setup.terms.roster());
@@ -145,33 +144,38 @@ pub(crate) fn long_ballot_ms(parties: &PartyClients) -> u64 {
     }
 }
 
-/// The refusal if this node cannot read the freeze.
-const FREEZE_UNREADABLE: (Refusal, &str) = (Refusal::UnknownIntent, "this node cannot read the freeze");
+/// Why a decision cannot begin now.
+pub(super) struct DecisionObstacle {
+    pub(super) refusal: Refusal,
+    /// For people.
+    pub(super) note: &'static str,
+}
 
-/// Waits for the receipt of an intent's freeze, from this node's journal. An error has a refusal and a note for people.
+const FREEZE_UNREADABLE: DecisionObstacle =
+    DecisionObstacle { refusal: Refusal::UnknownIntent, note: "this node cannot read the freeze" };
+
+/// Waits for the receipt of an intent's freeze, from this node's journal.
 pub(super) async fn freeze_receipt<E: Engine>(
     context: &NodeContext<E>,
     digest: &IntentDigest,
-) -> Result<Receipt, (Refusal, &'static str)> {
+) -> Result<Receipt, DecisionObstacle> {
     let key = IndexKey::Frozen(*digest).to_bytes();
     let position = context.raft.find(&key).ok().flatten().ok_or(FREEZE_UNREADABLE)?;
     let receipt = context.raft.wait_receipt(position, RequiredSigners::Nodes, RECEIPT_DEADLINE);
     let receipt = receipt.await;
     receipt.map_err(|_| {
         let note = "no majority has cosigned the freeze yet";
-        (Refusal::WitnessesMissing, note)
+        DecisionObstacle { refusal: Refusal::WitnessesMissing, note }
     })
 }
 
-/// The refusal if the intent has ended or is decided already.
-const NEEDS_NO_BALLOT: (Refusal, &str) =
-    (Refusal::UnknownIntent, "the intent was withdrawn or decided before the ballot began");
+const NEEDS_NO_BALLOT: DecisionObstacle = DecisionObstacle {
+    refusal: Refusal::UnknownIntent,
+    note: "the intent was withdrawn or decided before the ballot began",
+};
 
 /// Terms, intent and freeze receipt, from this node's journal.
-async fn setup<E: Engine>(
-    context: &NodeContext<E>,
-    digest: &IntentDigest,
-) -> Result<BallotSetup, (Refusal, &'static str)> {
+async fn setup<E: Engine>(context: &NodeContext<E>, digest: &IntentDigest) -> Result<BallotSetup, DecisionObstacle> {
     let receipt = freeze_receipt(context, digest).await?;
     let proof = FreezeProof::of_verified_leaf(&receipt.leaf).map_err(|_| FREEZE_UNREADABLE)?;
     // The receipt may have taken a while, so check the intent again before verifiers work on it.
@@ -181,7 +185,10 @@ async fn setup<E: Engine>(
         undecided.map(|it| it.intent.to_canonical())
     });
     let frozen = FrozenIntent::check(&proof, &bytes.ok_or(NEEDS_NO_BALLOT)?).map_err(|_| FREEZE_UNREADABLE)?;
-    let no_key = (Refusal::InsufficientQuorum, "the quorum has no key yet; the verifiers are making it");
+    let no_key = DecisionObstacle {
+        refusal: Refusal::InsufficientQuorum,
+        note: "the quorum has no key yet; the verifiers are making it",
+    };
     let terms = terms(context).ok_or(no_key)?;
     Ok(BallotSetup { terms, frozen, receipt: receipt.to_string() })
 }
@@ -227,14 +234,15 @@ async fn public_key_package(
     terms: &Terms,
 ) -> Result<GroupKeyPackage, BTreeMap<VerifierId, VerifierStatus>> {
     let pinned = terms.quorum_key().map(|it| it.public_key_package_digest);
-    if let Some(remembered) = parties.package(pinned) {
+    if let Some(remembered) = parties.remembered_package(pinned) {
         return Ok(remembered);
     }
     let until = Monotonic::now().plus(KEYS_DEADLINE);
     loop {
-        let asked = parties.voters().map(|it| async move { (it.clone(), parties.fetch_status(&it).await) });
+        let asked =
+            parties.voters().map(|verifier| async move { (verifier.clone(), parties.fetch_status(&verifier).await) });
         let statuses: BTreeMap<VerifierId, VerifierStatus> = join_all(asked).await.into_iter().collect();
-        let ready = statuses.values().filter_map(|it| match it {
+        let ready = statuses.values().filter_map(|status| match status {
             VerifierStatus::Ready(package) if Some(package.digest()) == pinned => Some(package),
             _ => None,
         });
@@ -243,7 +251,7 @@ async fn public_key_package(
         if let Some(package) = ready.next()
             && ready.count() + 1 >= VOTERS_MIN
         {
-            parties.remember(Some(package.clone()));
+            parties.remember_package(Some(package.clone()));
             return Ok(package);
         }
         if until.since(Monotonic::now()).is_zero() {
@@ -259,9 +267,14 @@ impl<E: Engine> Ballot<E> {
         u64::try_from(self.started.elapsed().as_millis()).unwrap_or(u64::MAX)
     }
 
-    /// Carries out the coordinator's steps and passes it the answers, until the ballot ends.
-    async fn drive(&self, setup: BallotSetup, keys: &GroupKeyPackage, mut inputs: mpsc::UnboundedReceiver<Input>) {
-        let term = self.context.raft.metrics().term.saturating_mul(BALLOT_TERMS_PER_RAFT_TERM);
+    /// Executes the coordinator's steps and passes it the answers, until the ballot ends.
+    async fn drive(
+        &self,
+        setup: BallotSetup,
+        keys: &GroupKeyPackage,
+        mut inputs: mpsc::UnboundedReceiver<BallotInput>,
+    ) {
+        let term = self.context.raft.metrics().term.saturating_mul(NONCE_REQUESTS_PER_RAFT_TERM);
         let extra_ms = extra_ms(&self.parties);
         let deadlines = Deadlines {
             seal_by: SEAL_DEADLINE_MS + extra_ms,
@@ -280,7 +293,7 @@ impl<E: Engine> Ballot<E> {
         };
         loop {
             for step in steps {
-                let is_over = self.carry_out(&coordinator, step).await;
+                let is_over = self.execute_step(&coordinator, step).await;
                 if is_over {
                     return;
                 }
@@ -296,8 +309,8 @@ impl<E: Engine> Ballot<E> {
         }
     }
 
-    /// Carries out a step of the coordinator. Returns `true` at the end of the ballot.
-    async fn carry_out(&self, coordinator: &Coordinator, step: Step) -> bool {
+    /// Executes a step of the coordinator. Returns `true` at the end of the ballot.
+    async fn execute_step(&self, coordinator: &Coordinator, step: Step) -> bool {
         let request = step.request().map(|(_, request)| request);
         match step {
             Step::Ask { to, term } => {
@@ -332,7 +345,7 @@ impl<E: Engine> Ballot<E> {
                 tracing::warn!({ INTENT_ID } = %self.digest, %refusal, "the ballot ended without a decision");
                 self.record_end(BallotEnd::Abstained);
                 // Forget the key package, so that the next ballot first asks which verifiers are ready.
-                self.parties.remember(None);
+                self.parties.remember_package(None);
                 self.context.progress.abstained(&self.digest, refusal);
                 self.fetch_approval_findings(coordinator);
                 return true;
@@ -344,8 +357,8 @@ impl<E: Engine> Ballot<E> {
     /// Fetches the findings of the approving votes, after a ballot that has ended without a decision.
     ///
     /// After a decision, these findings are fetched only when a person asks, so that the fetch does not slow down
-    /// PREPARE and COMMIT. [`Ballot::opened`] fetches the findings of a rejecting vote at once, because people want to
-    /// see them early.
+    /// PREPARE and COMMIT. [`Ballot::record_opened_vote`] fetches the findings of a rejecting vote at once, because
+    /// people want to see them early.
     fn fetch_approval_findings(&self, coordinator: &Coordinator) {
         let approvals = coordinator.votes().map(Signed::record);
         approvals.filter(|vote| vote.verdict == VoteVerdict::Approve).for_each(|vote| self.fetch_findings(vote));
@@ -409,12 +422,12 @@ impl<E: Engine> Ballot<E> {
                     return;
                 }
                 let response = parties.ask(&to, call.clone()).await;
-                if response != Response::Silent || until.since(Monotonic::now()).is_zero() {
+                if response != VerifierResponse::Silent || until.since(Monotonic::now()).is_zero() {
                     break response;
                 }
                 world::sleep(RETRY_PAUSE).await;
             };
-            input.send(Input::Voter(to, request, response)).ignore("the receiver has stopped waiting");
+            input.send(BallotInput::Voter { from: to, request, response }).ignore("the receiver has stopped waiting");
         });
     }
 
@@ -428,22 +441,22 @@ impl<E: Engine> Ballot<E> {
         world::spawn(async move {
             while !input.is_closed() {
                 if let Some(verdict) = parties.verdict(&receipt).await {
-                    input.send(Input::Verdict(verdict)).ignore("the receiver has stopped waiting");
+                    input.send(BallotInput::Verdict(verdict)).ignore("the receiver has stopped waiting");
                     return;
                 }
                 context.progress.sentinel_silent(&digest);
                 world::sleep(RETRY_PAUSE).await;
-                // After an idle time, the first receipt's head can be too old for the sentinel.
+                // After an idle time, the first receipt's tree head can be too old for the sentinel.
                 receipt = freeze_receipt(&context, &digest).await.map_or(receipt, |it| it.to_string().into());
             }
         });
     }
 
     /// Passes an answer to the coordinator.
-    fn handle_input(&self, coordinator: &mut Coordinator, input: Input) -> Vec<Step> {
+    fn handle_input(&self, coordinator: &mut Coordinator, input: BallotInput) -> Vec<Step> {
         let now = self.now();
         match input {
-            Input::Verdict(envelope) => {
+            BallotInput::Verdict(envelope) => {
                 let steps = coordinator.handle_verdict(&envelope, now);
                 // The coordinator accepts only verdicts that the sentinel has signed.
                 if let (Ok(_), Ok(verdict)) = (&steps, SentinelVerdict::from_canonical(&envelope.body.0)) {
@@ -451,7 +464,7 @@ impl<E: Engine> Ballot<E> {
                 }
                 self.steps_or_note("sentinel", steps)
             }
-            Input::Voter(from, request, Response::Silent) => {
+            BallotInput::Voter { from, request, response: VerifierResponse::Silent } => {
                 // Silence after a packet counts as a refusal. For a sheet or package, the coordinator has its own time
                 // limit.
                 if matches!(request, Request::Packet(_)) {
@@ -460,7 +473,7 @@ impl<E: Engine> Ballot<E> {
                 }
                 Vec::new()
             }
-            Input::Voter(from, request, Response::Refused(refusal, opened_sheet)) => {
+            BallotInput::Voter { from, request, response: VerifierResponse::Refused { refusal, opened_sheet } } => {
                 tracing::warn!({ INTENT_ID } = %self.digest, verifier = %from, %refusal, "a verifier refused");
                 self.context.progress.voter_refused(&self.digest, &from, refusal);
                 // A verifier that has already opened its vote for another sheet sends that sheet with its refusal.
@@ -470,7 +483,7 @@ impl<E: Engine> Ballot<E> {
                     _ => coordinator.handle_refusal(&from, request, refusal, now),
                 }
             }
-            Input::Voter(from, request, Response::Answer(bytes)) => {
+            BallotInput::Voter { from, request, response: VerifierResponse::Answer(bytes) } => {
                 self.handle_answer(coordinator, &from, request, &bytes, now)
             }
         }
@@ -507,7 +520,7 @@ impl<E: Engine> Ballot<E> {
                 let steps = coordinator.handle_opened(from, sheet, &vote, now);
                 let mut votes = coordinator.votes().map(Signed::record);
                 if let (Ok(_), Some(vote)) = (&steps, votes.find(|it| it.verifier_id == *from)) {
-                    self.opened(vote);
+                    self.record_opened_vote(vote);
                 }
                 self.steps_or_note(from, steps)
             }
@@ -521,7 +534,7 @@ impl<E: Engine> Ballot<E> {
     }
 
     /// Records an opened vote for people.
-    fn opened(&self, vote: &VerifierVote) {
+    fn record_opened_vote(&self, vote: &VerifierVote) {
         self.context.progress.opened(&self.digest, vote);
         if vote.verdict == VoteVerdict::Reject {
             self.fetch_findings(vote);

@@ -1,4 +1,4 @@
-//! Collects the verifiers' signed *confirmations* for an intent that persons decide.
+//! Collects the verifiers' signed confirmations for an intent that persons decide.
 //!
 //! A confirmation says that the intent lands the change that persons have approved, and that the intent lists all
 //! owners of the changed paths. `approvals` puts the confirmations into the command that decides the intent.
@@ -13,7 +13,7 @@ use redlatch_types::records::{ChangeConfirmation, EvaluatorFindings};
 use redlatch_types::{Canonical, Envelope, IntentDigest, Refusal};
 
 use super::PartyClients;
-use super::parties::Response;
+use super::parties::VerifierResponse;
 use crate::context::NodeContext;
 
 /// Returns the confirmations that the intent needs, or `None` if too few verifiers confirm.
@@ -47,8 +47,9 @@ pub(super) async fn collect<E: Engine>(
     // The verifiers that have not objected, including the silent ones.
     let mut willing = verifiers.len() as u64;
     while let Some((verifier, response)) = answers.next().await {
-        let Response::Answer(bytes) = response else { continue };
-        let signed = Envelope::from_canonical(&bytes).ok().and_then(|it| it.open::<ChangeConfirmation>().ok());
+        let VerifierResponse::Answer(bytes) = response else { continue };
+        let signed =
+            Envelope::from_canonical(&bytes).ok().and_then(|envelope| envelope.open::<ChangeConfirmation>().ok());
         if let Some(signed) = signed
             && (signed.record().intent_digest, *signed.key(), *signed.scope()) == (digest, verifier.vote_key, scope)
         {

@@ -1,9 +1,10 @@
-//! Computes the *hints* that tell the verifiers to fetch the commit and evidence of a landing before its ballot. Pure.
+//! Computes the prefetch hints, which tell the verifiers to fetch the commit and evidence of a landing before its
+//! ballot. Pure.
 //!
 //! The coordinator sends a hint when a landing is requested, when one of its checks begins, and when all its checks
 //! have passed. A hint only saves time, so a lost hint is not repeated.
 //!
-//! A git gate can send the data itself, in a *pack*: one with the commit of a request, and another with its receipts.
+//! A git gate can send the data itself: one pack with the commit of a request, and another with its receipts.
 //! The leader forwards each pack as a hint. For such a repository, the leader omits its own hints about requests and
 //! receipts, because they would start a needless fetch.
 
@@ -20,24 +21,29 @@ const HINTS_MAX: usize = 8;
 
 /// The open work at the previous call of `take_due`.
 #[derive(Default)]
-pub(super) struct Hints {
+pub(super) struct PrefetchHints {
     /// Ids of the landing requests.
     requests: BTreeSet<Digest>,
     /// Ids of the check jobs without a result.
     jobs: BTreeSet<Digest>,
 }
 
-impl Hints {
-    /// Returns the hints for what has changed since the last call. `packed` lists the repositories whose git gates send
-    /// packs.
-    pub(super) fn take_due(&mut self, authority: &Authority, packed: &BTreeSet<Name>) -> Vec<v1::PrefetchRequest> {
-        let is_packed = |land: &LandPayload| packed.contains(&land.resource.repository);
-        let is_queued = |land: &LandPayload| authority.queue.iter().any(|it| it.landing().as_ref() == Some(land));
+impl PrefetchHints {
+    /// Returns the hints for what has changed since the last call.
+    pub(super) fn take_due(
+        &mut self,
+        authority: &Authority,
+        repositories_with_packs: &BTreeSet<Name>,
+    ) -> Vec<v1::PrefetchRequest> {
+        let gate_sends_packs = |land: &LandPayload| repositories_with_packs.contains(&land.resource.repository);
+        let is_queued = |land: &LandPayload| authority.queue.iter().any(|entry| entry.landing().as_ref() == Some(land));
         let unanswered = authority.checks.iter().filter(|(_, it)| it.result.is_none());
         let jobs: BTreeSet<Digest> = unanswered.map(|(id, _)| *id).collect();
-        let requested =
-            authority.queue.iter().filter(|it| !self.requests.contains(&it.id) && !is_packed(&it.request.land));
-        let requested = requested.map(|it| hint(&it.request.land, &it.request.evidence));
+        let requested = authority
+            .queue
+            .iter()
+            .filter(|entry| !self.requests.contains(&entry.id) && !gate_sends_packs(&entry.request.land));
+        let requested = requested.map(|entry| hint(&entry.request.land, &entry.request.evidence));
         // The jobs that have begun or ended since the last call.
         let checked = jobs.symmetric_difference(&self.jobs).filter_map(|id| {
             let job = authority.checks.get(id)?;
@@ -45,13 +51,13 @@ impl Hints {
             match job.result {
                 None => authority.open_check(job).map(|_| hint(land, &[])),
                 // The git gate sends the receipts in a pack.
-                Some(_) if is_packed(land) && is_queued(land) => None,
+                Some(_) if gate_sends_packs(land) && is_queued(land) => None,
                 Some(_) => passed_receipts(authority, land).map(|it| hint(land, &it)),
             }
         });
         let mut due = Vec::from_iter(requested.chain(checked).take(HINTS_MAX));
         due.dedup();
-        *self = Hints { requests: authority.queue.iter().map(|it| it.id).collect(), jobs };
+        *self = PrefetchHints { requests: authority.queue.iter().map(|it| it.id).collect(), jobs };
         due
     }
 }

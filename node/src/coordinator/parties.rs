@@ -1,8 +1,7 @@
-//! The gRPC clients with which a node calls the verifiers and the sentinel, which are called *parties* here.
+//! The gRPC clients with which a node calls the verifiers and the sentinel.
 //!
-//! The coordinator uses the clients for decisions. The module `witnesses` uses them too, because each verifier is also
-//! a witness that cosigns heads of the journal. A *probe* is a short call that tests whether a party is reachable, and
-//! fetches its report about itself.
+//! The coordinator uses them for decisions, and the module `witnesses` for cosignatures. Regular probes test whether
+//! each party is reachable, and fetch its report about itself.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -36,7 +35,7 @@ const PROBE_AGE_MAX: Duration = Duration::from_secs(15);
 const EVALUATION_USUAL: Duration = Duration::from_secs(20);
 /// Time limit for the sentinel's verdict.
 const SENTINEL_DEADLINE: Duration = Duration::from_secs(10);
-/// Time limit for a witness to cosign one head. The witness writes the head to its disk first.
+/// Time limit for a witness to cosign one tree head. The witness writes the head to its disk first.
 const WITNESS_DEADLINE: Duration = Duration::from_secs(2);
 
 type VerifierConnection = client_type!(VerifierClient);
@@ -44,25 +43,24 @@ type SentinelConnection = client_type!(SentinelClient);
 
 /// The result of a call to a verifier.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Response {
+pub(super) enum VerifierResponse {
     /// Canonical bytes of its answer.
     Answer(Vec<u8>),
-    /// A refusal. If the verifier has already opened its vote for another sheet of seals, the second part has the bytes
-    /// of that sheet.
-    Refused(Refusal, Option<Vec<u8>>),
+    /// A refusal. `opened_sheet` is set if the verifier has already opened its vote for another sheet of seals.
+    Refused { refusal: Refusal, opened_sheet: Option<Vec<u8>> },
     /// The verifier was not reached, or is not ready.
     Silent,
 }
 
-/// A witness's answer to a head.
+/// A witness's answer to a tree head.
 #[derive(Debug)]
 pub(crate) enum WitnessAnswer {
-    /// The witness has cosigned the head.
+    /// The witness has cosigned the tree head.
     Cosigned(SignatureLine),
-    /// The consistency proof must begin at this head, which the witness cosigned last. `None` means
+    /// The consistency proof must begin at this tree head, which the witness cosigned last. `None` means
     /// the empty tree.
     Last(Option<Note>),
-    /// The consistency proof must begin at this size, because the witness has not cosigned any head
+    /// The consistency proof must begin at this size, because the witness has not cosigned any tree head
     /// since the journal was recovered.
     Begin(u64),
 }
@@ -81,7 +79,7 @@ pub(super) enum VerifierStatus {
 /// A request to a verifier in a ballot.
 #[derive(Clone, Debug)]
 pub(super) enum VerifierRequest {
-    /// Evaluate the intent and return a seal: a signed hash of the vote.
+    /// Evaluate the intent, and return the seal of the vote.
     Ballot(v1::BallotRequest),
     /// Open the vote: return what the seal hides.
     Open(v1::OpenRequest),
@@ -99,17 +97,17 @@ pub(crate) struct PartyClients {
     package: Mutex<Option<GroupKeyPackage>>,
     sentinel: Mutex<Option<SentinelLinks>>,
     /// When each party has last answered in a ballot.
-    answered: Mutex<BTreeMap<Party, Monotonic>>,
+    last_answers: Mutex<BTreeMap<DecisionParty, Monotonic>>,
     /// How much longer than usual each verifier has said that its evaluators may take.
     extra_times: Mutex<BTreeMap<VerifierId, Duration>>,
     /// The last probe of each party.
-    reports: Mutex<BTreeMap<Party, Probe>>,
+    reports: Mutex<BTreeMap<DecisionParty, ProbeHistory>>,
     /// The repositories whose git gates have sent this node a pack. See `hints`.
-    packed: Mutex<BTreeSet<Name>>,
+    repositories_with_packs: Mutex<BTreeSet<Name>>,
 }
 
 /// What the probes of a party have shown.
-struct Probe {
+struct ProbeHistory {
     /// The party's last report about itself. It is kept while the party is silent, so an open RED stays visible.
     report: v1::PartyReport,
     /// Since when all probes have failed. `None` if the last probe has reached the party.
@@ -118,9 +116,9 @@ struct Probe {
     at: Monotonic,
 }
 
-impl Probe {
-    fn answered(report: v1::PartyReport) -> Probe {
-        Probe { report, unreached_since: None, at: Monotonic::now() }
+impl ProbeHistory {
+    fn answered(report: v1::PartyReport) -> ProbeHistory {
+        ProbeHistory { report, unreached_since: None, at: Monotonic::now() }
     }
 }
 
@@ -166,7 +164,7 @@ impl SentinelLinks {
 
 /// A party that a decision needs.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Party {
+pub(crate) enum DecisionParty {
     Verifier(VerifierId),
     Sentinel,
 }
@@ -184,23 +182,24 @@ impl PartyClients {
         // Keep every configured verifier, because the current roster may not yet contain the name of a replacement.
         let verifiers = addresses.verifiers.iter();
         let verifiers = verifiers.map(|(name, address)| VerifierLinks::new(dialer, name, address));
-        let sentinel = addresses.sentinel.as_ref().map(|it| SentinelLinks::new(dialer, roster, it)).transpose()?;
+        let sentinel =
+            addresses.sentinel.as_ref().map(|address| SentinelLinks::new(dialer, roster, address)).transpose()?;
         Ok(PartyClients {
             dialer: dialer.clone(),
             configured: addresses.verifiers.clone(),
             verifiers: Mutex::new(verifiers.collect::<Result<_, _>>()?),
             package: Mutex::default(),
             sentinel: Mutex::new(sentinel),
-            answered: Mutex::default(),
+            last_answers: Mutex::default(),
             extra_times: Mutex::default(),
             reports: Mutex::default(),
-            packed: Mutex::default(),
+            repositories_with_packs: Mutex::default(),
         })
     }
 
     /// Updates the clients for a new roster: adds clients for new parties and changed addresses, and drops the clients
     /// of verifiers that have left.
-    pub(crate) fn follow(&self, roster: &Roster) {
+    pub(crate) fn follow_roster(&self, roster: &Roster) {
         if let Some(links) = self.sentinel().as_mut()
             && links.probe.peer().name != roster.sentinel.name.as_str()
             && let Ok(renamed) = SentinelLinks::new(&self.dialer, roster, &links.address)
@@ -212,7 +211,7 @@ impl PartyClients {
         let mut verifiers = self.verifiers();
         verifiers.retain(|id, links| addresses.get(id.as_str()) == Some(&links.address));
         addresses.retain(|name, _| verifiers.keys().all(|id| id.as_str() != name));
-        let new = addresses.iter().filter_map(|(name, it)| VerifierLinks::new(&self.dialer, name, it).ok());
+        let new = addresses.iter().filter_map(|(name, address)| VerifierLinks::new(&self.dialer, name, address).ok());
         verifiers.extend(new);
     }
 
@@ -239,13 +238,13 @@ impl PartyClients {
     }
 
     /// The remembered public key package, if it has this digest.
-    pub(super) fn package(&self, pinned: Option<Digest>) -> Option<GroupKeyPackage> {
+    pub(super) fn remembered_package(&self, pinned: Option<Digest>) -> Option<GroupKeyPackage> {
         let remembered = self.package.lock().unwrap_or_else(PoisonError::into_inner);
         remembered.clone().filter(|it| Some(it.digest()) == pinned)
     }
 
     /// Remembers the public key package. `None` makes the next ballot ask the verifiers again.
-    pub(super) fn remember(&self, package: Option<GroupKeyPackage>) {
+    pub(super) fn remember_package(&self, package: Option<GroupKeyPackage>) {
         *self.package.lock().unwrap_or_else(PoisonError::into_inner) = package;
     }
 
@@ -261,7 +260,7 @@ impl PartyClients {
         let answer = answer.into_inner();
         self.note_key_response(verifier, &answer);
         let bytes = answer.public_key_package.filter(|_| answer.can_sign);
-        let package = bytes.and_then(|it| GroupKeyPackage::from_canonical(&it).ok());
+        let package = bytes.and_then(|bytes| GroupKeyPackage::from_canonical(&bytes).ok());
         package.map_or(VerifierStatus::NotReady, VerifierStatus::Ready)
     }
 
@@ -269,24 +268,24 @@ impl PartyClients {
     ///
     /// A party that misses the probe still counts as reachable if it has just answered in a ballot. An overloaded party
     /// is slow for every leader, so it must not cause the leadership to pass from node to node.
-    pub(crate) async fn reaches(&self, party: &Party) -> bool {
+    pub(crate) async fn reaches(&self, party: &DecisionParty) -> bool {
         let probe = match party {
-            Party::Sentinel => self.sentinel_probe(),
-            Party::Verifier(id) => self.verifiers().get(id).map(|it| it.probe.clone()),
+            DecisionParty::Sentinel => self.sentinel_probe(),
+            DecisionParty::Verifier(id) => self.verifiers().get(id).map(|it| it.probe.clone()),
         };
         let Some(link) = &probe else {
             return false;
         };
         let answers_probe = match party {
-            Party::Sentinel => match party::meet(link, None, READ_DEADLINE).await {
+            DecisionParty::Sentinel => match party::meet(link, None, READ_DEADLINE).await {
                 Ok(info) => {
                     let report = v1::PartyReport { certificate: info.certificate.map(Into::into), ..info.report };
-                    self.reports().insert(Party::Sentinel, Probe::answered(report));
+                    self.reports().insert(DecisionParty::Sentinel, ProbeHistory::answered(report));
                     true
                 }
                 Err(_) => false,
             },
-            Party::Verifier(id) => {
+            DecisionParty::Verifier(id) => {
                 let mut client = VerifierClient::with_interceptor(link.channel(), link.interceptor());
                 let call = world::timeout(READ_DEADLINE, client.key(v1::KeyRequest {})).await;
                 let answer = call.ok().and_then(Result::ok);
@@ -296,11 +295,12 @@ impl PartyClients {
                 answer.is_some()
             }
         };
-        let answered = self.answered.lock().unwrap_or_else(PoisonError::into_inner);
-        let is_reached = answers_probe || answered.get(party).is_some_and(|at| at.elapsed() < READ_DEADLINE);
+        let last_answers = self.last_answers.lock().unwrap_or_else(PoisonError::into_inner);
+        let is_reached = answers_probe || last_answers.get(party).is_some_and(|at| at.elapsed() < READ_DEADLINE);
         if !is_reached {
             let mut reports = self.reports();
-            let probe = reports.entry(party.clone()).or_insert_with(|| Probe::answered(v1::PartyReport::default()));
+            let probe =
+                reports.entry(party.clone()).or_insert_with(|| ProbeHistory::answered(v1::PartyReport::default()));
             probe.at = Monotonic::now();
             probe.unreached_since.get_or_insert(probe.at);
         }
@@ -308,7 +308,7 @@ impl PartyClients {
     }
 
     /// Locks the probes, and drops those that are too old to count.
-    fn reports(&self) -> MutexGuard<'_, BTreeMap<Party, Probe>> {
+    fn reports(&self) -> MutexGuard<'_, BTreeMap<DecisionParty, ProbeHistory>> {
         let mut reports = self.reports.lock().unwrap_or_else(PoisonError::into_inner);
         reports.retain(|_, it| it.at.elapsed() < PROBE_AGE_MAX);
         reports
@@ -321,8 +321,8 @@ impl PartyClients {
     pub(crate) async fn party_reports(&self) -> Vec<v1::PartyReport> {
         let is_due = |id: &VerifierId| {
             let reports = self.reports();
-            let known = reports.get(&Party::Verifier(id.clone()));
-            known.is_none_or(|it| it.unreached_since.is_none() && !it.report.unready.is_empty())
+            let known = reports.get(&DecisionParty::Verifier(id.clone()));
+            known.is_none_or(|probe| probe.unreached_since.is_none() && !probe.report.unready.is_empty())
         };
         let due = Vec::from_iter(self.voters().filter(is_due));
         if !due.is_empty() {
@@ -336,8 +336,8 @@ impl PartyClients {
             let unreached = probe.unreached_since.map_or(Duration::ZERO, |it| it.elapsed());
             report.unreached_ms = u64::try_from(unreached.as_millis()).unwrap_or(u64::MAX);
             report.party = match party {
-                Party::Sentinel => sentinel.clone().unwrap_or_default(),
-                Party::Verifier(id) => format!("{}/{id}", Role::Verifier),
+                DecisionParty::Sentinel => sentinel.clone().unwrap_or_default(),
+                DecisionParty::Verifier(id) => format!("{}/{id}", Role::Verifier),
             };
             report
         });
@@ -355,7 +355,7 @@ impl PartyClients {
             judged: answer.judged.clone(),
             ..crate::reports::bounded(answer.report.clone().unwrap_or_default())
         };
-        self.reports().insert(Party::Verifier(verifier.clone()), Probe::answered(report));
+        self.reports().insert(DecisionParty::Verifier(verifier.clone()), ProbeHistory::answered(report));
         let needed = Duration::from_millis(answer.evaluation_ms.min(EVALUATION_MS_MAX));
         let mut times = self.extra_times.lock().unwrap_or_else(PoisonError::into_inner);
         times.insert(verifier.clone(), needed.saturating_sub(EVALUATION_USUAL));
@@ -363,7 +363,7 @@ impl PartyClients {
 
     /// The build that each verifier has reported last. Only the leader asks regularly.
     pub(crate) fn builds(&self) -> BTreeMap<VerifierId, String> {
-        self.verifiers().iter().filter_map(|(id, it)| Some((id.clone(), it.build_id.clone()?))).collect()
+        self.verifiers().iter().filter_map(|(id, links)| Some((id.clone(), links.build_id.clone()?))).collect()
     }
 
     /// How much longer than usual the slowest verifier may evaluate.
@@ -373,15 +373,15 @@ impl PartyClients {
         voters.filter_map(|it| times.get(&it).copied()).max().unwrap_or_default()
     }
 
-    fn note_answer(&self, party: Party) {
-        let mut answered = self.answered.lock().unwrap_or_else(PoisonError::into_inner);
-        answered.insert(party, Monotonic::now());
+    fn note_answer(&self, party: DecisionParty) {
+        let mut last_answers = self.last_answers.lock().unwrap_or_else(PoisonError::into_inner);
+        last_answers.insert(party, Monotonic::now());
     }
 
     /// Makes one call to a verifier.
-    pub(super) async fn ask(&self, verifier: &VerifierId, question: VerifierRequest) -> Response {
+    pub(super) async fn ask(&self, verifier: &VerifierId, question: VerifierRequest) -> VerifierResponse {
         let Some(mut client) = self.client(verifier) else {
-            return Response::Silent;
+            return VerifierResponse::Silent;
         };
         let call = async {
             match question {
@@ -392,29 +392,29 @@ impl PartyClients {
         };
         match world::timeout(VOTER_DEADLINE + self.extra_time(), call).await {
             Ok(Ok(answer)) => {
-                self.note_answer(Party::Verifier(verifier.clone()));
+                self.note_answer(DecisionParty::Verifier(verifier.clone()));
                 response(answer.into_inner())
             }
             Ok(Err(status)) => {
                 tracing::debug!(%verifier, %status, "no answer from a verifier");
-                Response::Silent
+                VerifierResponse::Silent
             }
-            Err(world::DeadlinePassed) => Response::Silent,
+            Err(world::DeadlinePassed) => VerifierResponse::Silent,
         }
     }
 
     /// Asks a verifier for advice on an intent that persons decide. An answer contains the verifier's findings, or its
     /// signed confirmation if the request asks for one.
-    pub(super) async fn advise(&self, verifier: &VerifierId, request: v1::AdviseRequest) -> Response {
+    pub(super) async fn advise(&self, verifier: &VerifierId, request: v1::AdviseRequest) -> VerifierResponse {
         use v1::advise_response::Result as Advice;
         use v1::voter_answer::Result as Wire;
         let Some(mut client) = self.client(verifier) else {
-            return Response::Silent;
+            return VerifierResponse::Silent;
         };
         let Ok(Ok(answer)) = world::timeout(VOTER_DEADLINE + self.extra_time(), client.advise(request)).await else {
-            return Response::Silent;
+            return VerifierResponse::Silent;
         };
-        let result = answer.into_inner().result.map(|it| match it {
+        let result = answer.into_inner().result.map(|advice| match advice {
             Advice::Findings(bytes) | Advice::Confirmation(bytes) => Wire::Answer(bytes),
             Advice::Refusal(code) => Wire::Refusal(code),
         });
@@ -430,18 +430,18 @@ impl PartyClients {
         }
     }
 
-    /// Sends all verifiers a hint that carries a pack, and remembers that the git gate of this repository sends packs.
+    /// Sends all verifiers a hint with a pack, and remembers that the git gate of this repository sends packs.
     pub(crate) fn forward_pack(&self, repository: &Name, hint: &v1::PrefetchRequest) {
-        self.packed().insert(repository.clone());
+        self.repositories_with_packs().insert(repository.clone());
         self.prefetch(hint);
     }
 
     /// The repositories whose gates send packs.
-    pub(super) fn packed(&self) -> MutexGuard<'_, BTreeSet<Name>> {
-        self.packed.lock().unwrap_or_else(PoisonError::into_inner)
+    pub(super) fn repositories_with_packs(&self) -> MutexGuard<'_, BTreeSet<Name>> {
+        self.repositories_with_packs.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Asks a witness to cosign a head. `None` if the witness was not reached or refuses.
+    /// Asks a witness to cosign a tree head. `None` if the witness was not reached or refuses.
     pub(crate) async fn witness(&self, witness: &VerifierId, request: v1::WitnessRequest) -> Option<WitnessAnswer> {
         use v1::witness_response::Result as Wire;
         let mut client = self.client(witness)?;
@@ -470,8 +470,8 @@ impl PartyClients {
         let request = v1::OpenRequest { sheet: sheet.to_canonical() };
         let call = world::timeout(READ_DEADLINE, client.open(request)).await;
         match response(call.ok()?.ok()?.into_inner()) {
-            Response::Answer(bytes) => Envelope::from_canonical(&bytes).ok(),
-            Response::Refused(..) | Response::Silent => None,
+            VerifierResponse::Answer(bytes) => Envelope::from_canonical(&bytes).ok(),
+            VerifierResponse::Refused { .. } | VerifierResponse::Silent => None,
         }
     }
 
@@ -527,7 +527,7 @@ impl PartyClients {
         let call = world::timeout(SENTINEL_DEADLINE, client.evaluate(request)).await;
         match call.ok()? {
             Ok(answer) => {
-                self.note_answer(Party::Sentinel);
+                self.note_answer(DecisionParty::Sentinel);
                 Envelope::from_canonical(&answer.into_inner().verdict_envelope).ok()
             }
             Err(status) => {
@@ -544,16 +544,16 @@ fn link(dialer: &Dialer, role: Role, name: &str, address: &str) -> Result<Link, 
     dialer.channel(address, &peer)
 }
 
-fn response(answer: v1::VoterAnswer) -> Response {
+fn response(answer: v1::VoterAnswer) -> VerifierResponse {
     use v1::voter_answer::Result as Wire;
     match answer.result {
-        Some(Wire::Answer(bytes)) => Response::Answer(bytes),
+        Some(Wire::Answer(bytes)) => VerifierResponse::Answer(bytes),
         Some(Wire::Refusal(code)) => match code.parse() {
-            Ok(refusal) => Response::Refused(refusal, answer.opened_sheet),
+            Ok(refusal) => VerifierResponse::Refused { refusal, opened_sheet: answer.opened_sheet },
             // An unknown refusal code comes from another version. It counts as a refusal.
-            Err(_) => Response::Refused(Refusal::NotSupported, answer.opened_sheet),
+            Err(_) => VerifierResponse::Refused { refusal: Refusal::NotSupported, opened_sheet: answer.opened_sheet },
         },
-        None => Response::Silent,
+        None => VerifierResponse::Silent,
     }
 }
 
@@ -565,12 +565,12 @@ mod tests {
     fn an_unknown_code_is_a_refusal_and_an_empty_answer_is_silence() {
         use v1::voter_answer::Result as Wire;
         let parsed = |result| response(v1::VoterAnswer { result, opened_sheet: None });
-        assert_eq!(parsed(None), Response::Silent);
+        assert_eq!(parsed(None), VerifierResponse::Silent);
         let answer = parsed(Some(Wire::Answer(vec![1])));
-        assert_eq!(answer, Response::Answer(vec![1]));
+        assert_eq!(answer, VerifierResponse::Answer(vec![1]));
         let known = parsed(Some(Wire::Refusal("expired".into())));
-        assert_eq!(known, Response::Refused(Refusal::Expired, None));
+        assert_eq!(known, VerifierResponse::Refused { refusal: Refusal::Expired, opened_sheet: None });
         let unknown = parsed(Some(Wire::Refusal("from_the_future".into())));
-        assert_eq!(unknown, Response::Refused(Refusal::NotSupported, None));
+        assert_eq!(unknown, VerifierResponse::Refused { refusal: Refusal::NotSupported, opened_sheet: None });
     }
 }

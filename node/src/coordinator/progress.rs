@@ -1,8 +1,8 @@
 //! Records the progress of each decision, so that the leader can show it to people: the votes or the advice of the
 //! verifiers, their reasons, and what the decision waits for.
 //!
-//! No decision depends on these records. They are limited in number, and deleted when this node stops leading. A vote
-//! first arrives as a seal, which hides it, and is opened later. Only opened votes are shown.
+//! No decision depends on these records. They are limited in number, and deleted when this node stops leading. Only
+//! opened votes are shown.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -40,7 +40,7 @@ struct DecisionRecord {
 
 /// The progress of all remembered decisions.
 #[derive(Default)]
-pub(crate) struct Progress {
+pub(crate) struct DecisionProgress {
     records: Mutex<DecisionRecords>,
 }
 
@@ -51,7 +51,7 @@ struct DecisionRecords {
     by_intent: BTreeMap<IntentDigest, DecisionRecord>,
 }
 
-impl Progress {
+impl DecisionProgress {
     fn lock(&self) -> MutexGuard<'_, DecisionRecords> {
         self.records.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -74,8 +74,8 @@ impl Progress {
 
     /// Records the start of a ballot. All voters are silent so far.
     pub(super) fn started(&self, digest: &IntentDigest, roster: &Roster) {
-        self.change(digest, |it| {
-            it.refusal = None;
+        self.change(digest, |record| {
+            record.refusal = None;
             for verifier in &roster.verifiers {
                 let silent = v1::ProgressVote {
                     verifier: verifier.verifier_id.to_string(),
@@ -83,7 +83,7 @@ impl Progress {
                     state: "silent".to_owned(),
                     ..v1::ProgressVote::default()
                 };
-                it.votes.insert(verifier.verifier_id.clone(), silent);
+                record.votes.insert(verifier.verifier_id.clone(), silent);
             }
         });
     }
@@ -91,18 +91,18 @@ impl Progress {
     /// Records the status of each verifier, after the ballot has found that too few of them can vote.
     pub(super) fn verifiers_not_ready(&self, digest: &IntentDigest, statuses: &BTreeMap<VerifierId, VerifierStatus>) {
         for (verifier, status) in statuses {
-            let word = match status {
+            let state = match status {
                 VerifierStatus::Ready(_) => "ready",
                 VerifierStatus::NotReady => "not_ready",
                 VerifierStatus::Silent => "silent",
             };
-            self.change_vote(digest, verifier, |vote| vote.state = word.to_owned());
+            self.change_vote(digest, verifier, |vote| vote.state = state.to_owned());
         }
     }
 
     fn change_vote(&self, digest: &IntentDigest, verifier: &VerifierId, change: impl FnOnce(&mut v1::ProgressVote)) {
-        self.change(digest, |it| {
-            if let Some(vote) = it.votes.get_mut(verifier) {
+        self.change(digest, |record| {
+            if let Some(vote) = record.votes.get_mut(verifier) {
                 change(vote);
             }
         });
@@ -143,7 +143,7 @@ impl Progress {
     pub(crate) fn record_findings(&self, digest: &IntentDigest, findings: &EvaluatorFindings) {
         let mut records = self.lock();
         let record = records.by_intent.get_mut(digest);
-        if let Some(vote) = record.and_then(|it| it.votes.get_mut(&findings.verifier_id)) {
+        if let Some(vote) = record.and_then(|record| record.votes.get_mut(&findings.verifier_id)) {
             vote.findings = finding_lines(findings);
         }
     }
@@ -156,36 +156,36 @@ impl Progress {
             verdict: findings.verdict().to_string(),
             findings: finding_lines(findings),
         };
-        self.change(digest, |it| {
-            it.advice.insert(verifier.verifier_id.clone(), advice);
+        self.change(digest, |record| {
+            record.advice.insert(verifier.verifier_id.clone(), advice);
         });
     }
 
     /// Records the sentinel's verdict.
     pub(super) fn verdict(&self, digest: &IntentDigest, verdict: &SentinelVerdict) {
-        self.change(digest, |it| {
-            it.verdict = verdict.verdict.to_string();
+        self.change(digest, |record| {
+            record.verdict = verdict.verdict.to_string();
             if verdict.verdict != Verdict::Green {
                 let reason = verdict.reason.as_ref();
-                it.verdict_reason = reason.map_or_else(String::new, ToString::to_string);
+                record.verdict_reason = reason.map_or_else(String::new, ToString::to_string);
             }
         });
     }
 
     /// Records that the sentinel has not answered yet.
     pub(super) fn sentinel_silent(&self, digest: &IntentDigest) {
-        self.change(digest, |it| {
-            if it.verdict.is_empty() && it.refusal.is_none() {
-                it.refusal = Some(Refusal::SentinelRequired);
+        self.change(digest, |record| {
+            if record.verdict.is_empty() && record.refusal.is_none() {
+                record.refusal = Some(Refusal::SentinelRequired);
             }
         });
     }
 
     /// Records an obstacle that may be temporary, with a note for people.
     pub(super) fn waiting(&self, digest: &IntentDigest, refusal: Refusal, note: &str) {
-        self.change(digest, |it| {
-            it.refusal = Some(refusal);
-            note_once(it, note);
+        self.change(digest, |record| {
+            record.refusal = Some(refusal);
+            note_once(record, note);
         });
     }
 
@@ -197,9 +197,9 @@ impl Progress {
     /// Records that the ballot ended without a decision. This is final, unless only the sentinel's
     /// verdict is missing: the coordinator then repeats the ballot until the intent ends.
     pub(super) fn abstained(&self, digest: &IntentDigest, refusal: Refusal) {
-        self.change(digest, |it| {
-            it.refusal = Some(refusal);
-            it.over = refusal != Refusal::SentinelRequired || !it.verdict.is_empty();
+        self.change(digest, |record| {
+            record.refusal = Some(refusal);
+            record.over = refusal != Refusal::SentinelRequired || !record.verdict.is_empty();
         });
     }
 
@@ -305,7 +305,7 @@ mod tests {
 
     #[test]
     fn forgets_the_oldest_intents_first_and_limits_notes() {
-        let progress = Progress::default();
+        let progress = DecisionProgress::default();
         for n in 0..=INTENTS_MAX {
             progress.abstained(&intent(n), Refusal::InsufficientQuorum);
         }
@@ -319,7 +319,7 @@ mod tests {
 
     #[test]
     fn only_a_verdict_of_the_sentinel_is_final_and_not_its_silence() {
-        let progress = Progress::default();
+        let progress = DecisionProgress::default();
         progress.abstained(&intent(1), Refusal::SentinelRequired);
         assert!(!progress.is_over(&intent(1)));
         progress.change(&intent(1), |it| it.verdict = "WITHHELD".to_owned());
@@ -329,7 +329,7 @@ mod tests {
 
     #[test]
     fn advice_is_no_vote() {
-        let progress = Progress::default();
+        let progress = DecisionProgress::default();
         let verifier = RosterVerifier {
             verifier_id: "va".parse().expect("a name"),
             identifier: 1,
@@ -355,7 +355,7 @@ mod tests {
 
     #[test]
     fn late_findings_do_not_restore_a_deleted_record() {
-        let progress = Progress::default();
+        let progress = DecisionProgress::default();
         progress.abstained(&intent(1), Refusal::InsufficientQuorum);
         progress.forget();
         let findings = EvaluatorFindings {
@@ -369,7 +369,7 @@ mod tests {
 
     #[test]
     fn a_silent_sentinel_never_hides_another_reason() {
-        let progress = Progress::default();
+        let progress = DecisionProgress::default();
         progress.sentinel_silent(&intent(1));
         let refusal = |n| progress.of(&intent(n)).expect("known").refusal;
         assert_eq!(refusal(1), "sentinel_required");

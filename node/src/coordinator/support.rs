@@ -1,8 +1,8 @@
-//! Keeps the *support* that callers send for an undecided intent: approvals of persons, and gate receipts (signed
-//! results of commands). The coordinator puts them into the command that decides the intent. Pure.
+//! Keeps the approvals and gate receipts that callers send for an undecided intent. The coordinator puts them into the
+//! command that decides the intent. Pure.
 //!
 //! The node stores an approval only if the journal would accept it now, and a receipt only if the
-//! intent names it as evidence. So forgeries cannot crowd out valid support. The node deletes all support when it
+//! intent names it as evidence. So forgeries cannot crowd out valid ones. The node deletes them all when it
 //! stops leading, and callers who wait for a decision send theirs again.
 //!
 //! At higher feature levels the journal records approvals itself. This node then keeps only receipts.
@@ -24,19 +24,19 @@ const INTENTS_MAX: usize = 256;
 
 /// The approvals and receipts for undecided intents.
 #[derive(Debug, Default)]
-pub(crate) struct Support {
-    intents: BTreeMap<IntentDigest, Evidence>,
+pub(crate) struct DecisionInputs {
+    intents: BTreeMap<IntentDigest, IntentInputs>,
 }
 
 /// The approvals and receipts for one intent.
 #[derive(Debug, Default)]
-struct Evidence {
+struct IntentInputs {
     /// The approvals by their challenge, each with the person who has approved.
     approvals: BTreeMap<ChallengeId, (SubjectId, SignedApproval)>,
     receipts: BTreeMap<Digest, Envelope>,
 }
 
-impl Support {
+impl DecisionInputs {
     /// Stores an approval if the journal would count it now. Returns its intent.
     ///
     /// # Errors
@@ -45,9 +45,9 @@ impl Support {
         let signed = SignedApproval::check(approval)?;
         let ValidAnswer { intent, person } = check_approval(authority, &signed)?;
         let challenge = signed.record().challenge_id;
-        let evidence = self.intents.entry(intent).or_default();
+        let inputs = self.intents.entry(intent).or_default();
         // There is one approval per challenge, and the journal limits the challenges of an intent.
-        evidence.approvals.insert(challenge, (person, signed));
+        inputs.approvals.insert(challenge, (person, signed));
         Ok(intent)
     }
 
@@ -111,32 +111,32 @@ impl Support {
 
     /// The persons whose approvals this node keeps.
     pub(crate) fn kept_approvers(&self, intent: &IntentDigest) -> BTreeSet<SubjectId> {
-        let evidence = self.intents.get(intent);
-        let approvals = evidence.into_iter().flat_map(|it| it.approvals.values());
+        let inputs = self.intents.get(intent);
+        let approvals = inputs.into_iter().flat_map(|it| it.approvals.values());
         approvals.map(|(person, _)| person.clone()).collect()
     }
 
     /// The stored approvals, in ascending order of challenge.
     pub(crate) fn approvals(&self, intent: &IntentDigest) -> Vec<HumanApproval> {
-        let evidence = self.intents.get(intent);
-        let approvals = evidence.into_iter().flat_map(|it| it.approvals.values());
+        let inputs = self.intents.get(intent);
+        let approvals = inputs.into_iter().flat_map(|it| it.approvals.values());
         approvals.map(|(_, approval)| approval.record().clone()).collect()
     }
 
     /// The stored receipts, in ascending order of digest.
     pub(crate) fn receipts(&self, intent: &IntentDigest) -> Vec<Envelope> {
-        let evidence = self.intents.get(intent);
-        evidence.map_or_else(Vec::new, |it| it.receipts.values().cloned().collect())
+        let inputs = self.intents.get(intent);
+        inputs.map_or_else(Vec::new, |inputs| inputs.receipts.values().cloned().collect())
     }
 
     /// Deletes everything that no longer counts. One outdated approval would make the journal
     /// refuse the others too.
     pub(crate) fn prune(&mut self, authority: &Authority) {
-        self.intents.retain(|digest, evidence| {
-            evidence.approvals.retain(|_, (_, approval)| check_approval(authority, approval).is_ok());
+        self.intents.retain(|digest, inputs| {
+            inputs.approvals.retain(|_, (_, approval)| check_approval(authority, approval).is_ok());
             let live = authority.intents.get(digest);
             let frozen = live.is_some_and(|it| it.stage == IntentStage::Frozen);
-            frozen && !(evidence.approvals.is_empty() && evidence.receipts.is_empty())
+            frozen && !(inputs.approvals.is_empty() && inputs.receipts.is_empty())
         });
     }
 

@@ -8,8 +8,8 @@ use super::*;
 use redlatch_kit::*;
 
 /// The due steps without any approvals or receipts.
-fn due_steps(world: &World) -> BTreeMap<IntentDigest, Due> {
-    due(&world.state.authority, &Support::default())
+fn due_steps(world: &World) -> BTreeMap<IntentDigest, DueStep> {
+    find_due_steps(&world.state.authority, &DecisionInputs::default())
 }
 
 /// Freezes the creation of a branch, on which the quorum decides.
@@ -34,9 +34,9 @@ fn a_build_that_the_boot_policy_refuses_moves_no_landing_forward() {
 fn a_frozen_quorum_intent_needs_a_ballot_until_it_expires() {
     let mut world = World::new();
     let digest = freeze_landing(&mut world);
-    assert_eq!(due_steps(&world), BTreeMap::from([(digest, Due::Ballot)]));
+    assert_eq!(due_steps(&world), BTreeMap::from([(digest, DueStep::Ballot)]));
     let authority = &world.state.authority;
-    assert_eq!(next(authority, &digest), None, "an undecided intent needs a decision first");
+    assert_eq!(next_command(authority, &digest), None, "an undecided intent needs a decision first");
     let expires_at = world.intent(digest).expires_at;
     world.state.authority.clock.state_time = expires_at;
     assert!(due_steps(&world).is_empty());
@@ -48,9 +48,9 @@ fn a_held_organism_decides_a_landing_only_after_the_raise_and_commits_a_decided_
     let undecided = freeze_landing(&mut world);
     let decided = world.freeze_landing("refs/heads/other", NO_COMMIT, 1);
     world.prepare(decided);
-    assert_eq!(due_steps(&world), BTreeMap::from([(decided, Due::Commit)]));
+    assert_eq!(due_steps(&world), BTreeMap::from([(decided, DueStep::Commit)]));
     world.raise_level(limits::LATEST_LEVEL);
-    assert_eq!(due_steps(&world).get(&undecided), Some(&Due::Ballot));
+    assert_eq!(due_steps(&world).get(&undecided), Some(&DueStep::Ballot));
 }
 
 #[test]
@@ -72,11 +72,11 @@ fn pauses_a_step_only_while_the_same_step_is_due() {
     let digest = IntentDigest(Digest::ZERO);
     let only = |step| BTreeMap::from([(digest, step)]);
     let mut paused = PausedSteps::new();
-    update_pauses(&mut paused, only(Due::Prepare), &only(Due::Commit));
+    update_pauses(&mut paused, only(DueStep::Prepare), &only(DueStep::Commit));
     assert!(paused.is_empty(), "the step has succeeded");
-    update_pauses(&mut paused, only(Due::Prepare), &only(Due::Prepare));
+    update_pauses(&mut paused, only(DueStep::Prepare), &only(DueStep::Prepare));
     assert!(paused.contains_key(&digest), "the step has failed");
-    update_pauses(&mut paused, BTreeMap::new(), &only(Due::Commit));
+    update_pauses(&mut paused, BTreeMap::new(), &only(DueStep::Commit));
     assert!(paused.is_empty(), "another node has made the step");
 }
 
@@ -109,7 +109,7 @@ fn a_removed_transaction_needs_no_step() {
     let transaction = TransactionId(Digest::of(b"transaction"));
     live.expect("live").stage = IntentStage::InTransaction(transaction);
     assert!(due_steps(&world).is_empty(), "a missing transaction has ended");
-    assert_eq!(next(&world.state.authority, &digest), None);
+    assert_eq!(next_command(&world.state.authority, &digest), None);
 }
 
 #[test]
@@ -127,26 +127,26 @@ fn below_level_7_enough_valid_approvals_start_a_decision_and_forged_ones_are_ref
     let challenges_of_alice = [world.challenge(digest, &alice), world.challenge(digest, &alice)];
     let challenge_of_bob = world.challenge(digest, &bob);
     let authority = |world: &World| world.state.authority.clone();
-    let mut support = Support::default();
+    let mut inputs = DecisionInputs::default();
 
     let good = world.approve(challenges_of_alice[0], &mut alice);
     let forged = HumanApproval { signature: Bytes(vec![0; 70]), ..good.clone() };
     let for_bobs_challenge = HumanApproval { challenge_id: challenge_of_bob, ..good.clone() };
     for invalid in [forged, for_bobs_challenge] {
-        let outcome = support.approve(&authority(&world), invalid);
+        let outcome = inputs.approve(&authority(&world), invalid);
         assert_eq!(outcome, Err(Refusal::BadAssertion));
-        assert_eq!(support.persons(&digest), 0);
+        assert_eq!(inputs.persons(&digest), 0);
     }
-    assert_eq!(support.approve(&authority(&world), good), Ok(digest));
+    assert_eq!(inputs.approve(&authority(&world), good), Ok(digest));
     let again = world.approve(challenges_of_alice[1], &mut alice);
-    assert_eq!(support.approve(&authority(&world), again), Ok(digest));
-    assert_eq!(support.persons(&digest), 1, "two approvals of one person count once");
-    assert!(due(&authority(&world), &support).is_empty());
+    assert_eq!(inputs.approve(&authority(&world), again), Ok(digest));
+    assert_eq!(inputs.persons(&digest), 1, "two approvals of one person count once");
+    assert!(find_due_steps(&authority(&world), &inputs).is_empty());
     let other = world.approve(challenge_of_bob, &mut bob);
-    assert_eq!(support.approve(&authority(&world), other), Ok(digest));
-    let human = Due::Approvals(AuthorityVariant::Human);
+    assert_eq!(inputs.approve(&authority(&world), other), Ok(digest));
+    let human = DueStep::Approvals(AuthorityVariant::Human);
     let wanted = BTreeMap::from([(digest, human)]);
-    assert_eq!(due(&authority(&world), &support), wanted);
+    assert_eq!(find_due_steps(&authority(&world), &inputs), wanted);
 
     // An approval with an outdated counter is dropped, so that it does not invalidate the other
     // person's.
@@ -154,25 +154,25 @@ fn below_level_7_enough_valid_approvals_start_a_decision_and_forged_ones_are_ref
     let governance = moved.governance.as_mut().expect("after genesis");
     let key = human_key("alice", OWNER).id();
     governance.human_keys.get_mut(&key).expect("enrolled").counter = 99;
-    support.prune(&moved);
-    assert_eq!(support.persons(&digest), 1);
-    assert_eq!(support.approvals(&digest)[0].challenge_id, challenge_of_bob);
+    inputs.prune(&moved);
+    assert_eq!(inputs.persons(&digest), 1);
+    assert_eq!(inputs.approvals(&digest)[0].challenge_id, challenge_of_bob);
     // Approvals for decided or deleted intents are dropped.
     let mut gone = authority(&world);
     gone.intents.clear();
-    support.prune(&gone);
-    assert!(support.approvals(&digest).is_empty());
+    inputs.prune(&gone);
+    assert!(inputs.approvals(&digest).is_empty());
 }
 
 #[test]
 fn a_decided_intent_has_had_all_its_approvals() {
     let (mut world, digest) = world_awaiting_approval();
-    let support = Support::default();
-    assert_eq!(support.approvals_given(&world.state.authority, &digest), 0);
+    let inputs = DecisionInputs::default();
+    assert_eq!(inputs.approvals_given(&world.state.authority, &digest), 0);
     world.decide(digest);
     let authority = &world.state.authority;
-    assert_eq!(support.approvers(authority, &digest), 0, "the decision has used the approval up");
-    assert_eq!(support.approvals_given(authority, &digest), 1);
+    assert_eq!(inputs.approvers(authority, &digest), 0, "the decision has used the approval up");
+    assert_eq!(inputs.approvals_given(authority, &digest), 1);
     assert_eq!(authority.approvals_needed(digest), 1);
 }
 
@@ -182,9 +182,9 @@ fn a_committed_change_is_activated_unless_a_stop_covers_it() {
     let change = revoke(&world, "other");
     let transaction = world.commit_change(change);
     let digest = *world.state.authority.intents.keys().next().expect("live");
-    let wanted = BTreeMap::from([(digest, Due::Activate)]);
+    let wanted = BTreeMap::from([(digest, DueStep::Activate)]);
     assert_eq!(due_steps(&world), wanted);
-    let command = next(&world.state.authority, &digest);
+    let command = next_command(&world.state.authority, &digest);
     assert_eq!(command, Some(RawCommand::Activate(transaction)));
 
     // While a stop covers the change, the coordinator does not propose its activation.
@@ -208,11 +208,11 @@ fn an_external_effect_is_left_to_its_executor() {
     let authorized = after(&|world, digest| {
         world.authorize(digest);
     });
-    assert_eq!(authorized, Some(Due::Prepare));
+    assert_eq!(authorized, Some(DueStep::Prepare));
     let prepared = after(&|world, digest| {
         world.prepare(digest);
     });
-    assert_eq!(prepared, Some(Due::Commit));
+    assert_eq!(prepared, Some(DueStep::Commit));
     let committed = after(&|world, digest| {
         world.commit(digest);
     });
@@ -228,10 +228,10 @@ fn accepts_only_receipts_that_the_intent_names() {
     let digest = freeze_with_evidence(&mut world, &[&named]);
     assert!(due_steps(&world).is_empty(), "no receipt has arrived yet");
     let authority = world.state.authority.clone();
-    let mut support = Support::default();
+    let mut inputs = DecisionInputs::default();
     let mut add_receipts = |envelopes: &[&Envelope]| {
         let bytes: Vec<Vec<u8>> = envelopes.iter().map(|it| it.to_canonical()).collect();
-        support.add_receipts(&authority, digest, &bytes)
+        inputs.add_receipts(&authority, digest, &bytes)
     };
     let other = gate_receipt(&world, 1, |_| {}, RUNNER + 1);
     assert_eq!(add_receipts(&[&named, &other]), Err(Refusal::CandidateMismatch));
@@ -241,24 +241,24 @@ fn accepts_only_receipts_that_the_intent_names() {
     assert_eq!(add_receipts(&many), Err(Refusal::LimitExceeded));
     assert_eq!(add_receipts(&[&named]), Ok(()));
     assert_eq!(add_receipts(&[&named]), Ok(()), "a repeat has no effect");
-    assert_eq!(support.receipts(&digest), [named]);
-    let policy = Due::Approvals(AuthorityVariant::Policy);
-    assert_eq!(due(&authority, &support), BTreeMap::from([(digest, policy)]));
+    assert_eq!(inputs.receipts(&digest), [named]);
+    let policy = DueStep::Approvals(AuthorityVariant::Policy);
+    assert_eq!(find_due_steps(&authority, &inputs), BTreeMap::from([(digest, policy)]));
     let unknown = IntentDigest(Digest::ZERO);
-    assert_eq!(support.add_receipts(&authority, unknown, &[]), Err(Refusal::UnknownIntent));
+    assert_eq!(inputs.add_receipts(&authority, unknown, &[]), Err(Refusal::UnknownIntent));
 }
 
 #[test]
 fn refuses_receipts_for_a_quorum_intent() {
     let mut world = World::new();
     let digest = freeze_landing(&mut world);
-    let outcome = Support::default().add_receipts(&world.state.authority, digest, &[]);
+    let outcome = DecisionInputs::default().add_receipts(&world.state.authority, digest, &[]);
     assert_eq!(outcome, Err(Refusal::WrongVariant));
 }
 
 #[test]
 fn names_a_landing_to_the_verifiers_when_its_check_begins_and_when_it_passes() {
-    let (mut world, mut hints) = (World::with_check(), hints::Hints::default());
+    let (mut world, mut hints) = (World::with_check(), hints::PrefetchHints::default());
     let mut evidence = |world: &World| {
         Vec::from_iter(
             hints.take_due(&world.state.authority, &Default::default()).into_iter().map(|it| it.evidence.concat()),
@@ -279,7 +279,7 @@ fn names_a_landing_to_the_verifiers_when_its_check_begins_and_when_it_passes() {
 fn leaves_the_hints_about_a_request_and_its_receipts_to_a_gate_that_sends_packs() {
     for (is_packed, expected) in [(false, [1, 1, 1]), (true, [0, 1, 0])] {
         let mut world = World::with_check();
-        let mut hints = hints::Hints::default();
+        let mut hints = hints::PrefetchHints::default();
         let proposal = world.proposal("agent", MAIN, 0, 1);
         let land = proposal.payload.land().unwrap().clone();
         let packed = is_packed.then(|| land.resource.repository.clone()).into_iter().collect();

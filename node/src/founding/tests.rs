@@ -10,28 +10,27 @@ use redlatch_kit::{development_genesis, key, node_key, production_genesis};
 const BUNDLE: Digest = Digest([7; 32]);
 
 /// Node n1 with an empty disk, and a genesis that was made this long ago.
-fn beginning(mut genesis: Genesis, age_ms: i64, bundle: Option<Digest>) -> Beginning<SimEngine> {
+fn beginning(mut genesis: Genesis, age_ms: i64, bundle: Option<Digest>) -> NodeFounding<SimEngine> {
     genesis.created_at = now_unix_ms().saturating_add_signed(-age_ms);
-    let own = ("n1", &key(node_key(1)));
-    Beginning::new(&genesis, bundle, own, WallClock::system())
+    NodeFounding::new(&genesis, bundle, "n1", &key(node_key(1)), WallClock::system())
 }
 
-/// The words of all parties but n1, in the node's own scope.
-fn words(beginning: &Beginning<SimEngine>) -> Vec<Envelope> {
-    let scope = beginning.agreement.as_ref().expect("a bundle").speaker.scope;
+/// The consents of all parties but n1, in the node's own scope.
+fn consents(beginning: &NodeFounding<SimEngine>) -> Vec<Envelope> {
+    let scope = beginning.agreement.as_ref().expect("a bundle").own_party.scope;
     let parties = parties(&production_genesis()).into_iter();
     let others = parties.filter(|it| it.name != "node/n1");
-    let word = |party: redlatch_types::founding::FoundingParty| {
+    let consent = |party: redlatch_types::founding::FoundingParty| {
         let number = (0..=255).find(|n| key(*n).public_key() == party.key);
-        let speaker = ConsentingParty {
+        let other = ConsentingParty {
             scope,
             party: party.name,
             key: key(number.expect("a key of the test world")),
             bundle_digest: BUNDLE,
         };
-        speaker.sign_consent(party.is_service)
+        other.sign_consent(party.is_service)
     };
-    others.map(word).collect()
+    others.map(consent).collect()
 }
 
 #[test]
@@ -40,8 +39,8 @@ fn readiness_names_who_has_not_agreed() {
     let waits_for = beginning.waits_for().expect("it waits");
     assert!(waits_for.contains("node/n2 has not agreed"), "{waits_for}");
     assert!(!waits_for.contains("node/n1"), "{waits_for}");
-    for word in words(&beginning) {
-        beginning.receive(&word.to_canonical()).expect("accepted");
+    for consent in consents(&beginning) {
+        beginning.receive(&consent.to_canonical()).expect("accepted");
     }
     let waits_for = beginning.waits_for().expect("it waits for the operator");
     assert!(waits_for.contains("redlatch found start"), "{waits_for}");
@@ -70,6 +69,9 @@ fn a_node_that_has_not_started_calls_no_disk_empty() {
 
 #[test]
 fn a_replacement_with_the_name_of_a_first_node_waits_for_no_words() {
-    let own = ("n1", &key(node_key(4)));
-    assert_eq!(Beginning::<SimEngine>::new(&production_genesis(), None, own, WallClock::system()).waits_for(), None);
+    let own_key = key(node_key(4));
+    assert_eq!(
+        NodeFounding::<SimEngine>::new(&production_genesis(), None, "n1", &own_key, WallClock::system()).waits_for(),
+        None
+    );
 }

@@ -12,29 +12,29 @@ use redlatch_base::world;
 use redlatch_model::config::NodeConfig;
 use redlatch_service::diagnostics::Diagnostics;
 
-use super::folder::{self, MarkedStore};
-use super::{Finding, Quarantine};
+use super::folder::{self, QuarantinedStore};
+use super::{DataFault, Quarantine};
 use crate::start::StartFailure;
 
 /// A process in quarantine, with its store.
 #[derive(Debug)]
 pub struct QuarantinedProcess {
     quarantine: Quarantine,
-    store: MarkedStore,
+    store: QuarantinedStore,
 }
 
 impl QuarantinedProcess {
-    /// Starts the quarantine if the store is marked. Returns `None` if the node may start normally, because the store
-    /// has no mark, or because the setting `rejoin` has ended the quarantine.
+    /// Starts the quarantine if the store has a quarantine file. Returns `None` if the node may start normally, because
+    /// there is no such file, or because the setting `rejoin` has ended the quarantine.
     pub(crate) async fn start(
         config: &NodeConfig,
         credentials: &Credentials,
         diagnostics: &Diagnostics,
     ) -> Result<Option<QuarantinedProcess>, Failure> {
-        let Some(store) = MarkedStore::find(&config.data)? else {
+        let Some(store) = QuarantinedStore::find(&config.data)? else {
             return Ok(None);
         };
-        if store.is_answered_by(config.rejoin)? {
+        if store.is_ended_by(config.rejoin)? {
             return world::blocking(move || store.end()).await.map(|()| None);
         }
         let (copied, store) = world::blocking(move || (store.keep_evidence(), store)).await;
@@ -42,8 +42,9 @@ impl QuarantinedProcess {
             Ok(()) => format!("the evidence is in {}", store.evidence.display()),
             Err(error) => format!("it cannot rejoin before its store is copied: {}", exit::chain(&error)),
         };
-        let finding = Finding { cause: store.finding.cause, reason: format!("{}; {evidence}", store.finding.reason) };
-        let quarantine = Quarantine::start(&finding, config.listen.clients, credentials, diagnostics).await?;
+        let data_fault =
+            DataFault { cause: store.data_fault.cause, reason: format!("{}; {evidence}", store.data_fault.reason) };
+        let quarantine = Quarantine::start(&data_fault, config.listen.clients, credentials, diagnostics).await?;
         Ok(Some(QuarantinedProcess { quarantine, store }))
     }
 
@@ -61,12 +62,13 @@ impl QuarantinedProcess {
     }
 }
 
-/// Marks the store and restarts the process in quarantine, if `failure` shows a fault of the data and the configuration
+/// Writes the quarantine file and restarts the process, if `failure` shows a fault of the data and the configuration
 /// allows a quarantine. Otherwise, or if that fails, returns the failure with which the process must exit.
 pub(crate) fn enter_or_exit(config: &NodeConfig, failure: StartFailure) -> Failure {
-    if let Some(finding) = Finding::of(&failure).filter(|_| config.quarantine) {
-        tracing::error!("this node goes into quarantine: {}", finding.reason);
-        let obstacle = folder::mark(&config.data, &finding, config.rejoin).map_or_else(Failure::from, |()| restart());
+    if let Some(data_fault) = DataFault::of(&failure).filter(|_| config.quarantine) {
+        tracing::error!("this node goes into quarantine: {}", data_fault.reason);
+        let obstacle = folder::write_quarantine_file(&config.data, &data_fault, config.rejoin)
+            .map_or_else(Failure::from, |()| restart());
         tracing::error!("cannot go into quarantine: {}", obstacle.text);
     }
     failure.into()

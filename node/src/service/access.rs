@@ -15,7 +15,7 @@ use tonic::Status;
 
 /// Who may make a call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Access {
+pub(super) enum RequiredAccess {
     /// Every caller that is not revoked.
     Enrolled,
     /// Also a revoked gate, while it has an effect or a rollback to finish.
@@ -32,53 +32,61 @@ pub(super) fn revoked<'a>(authority: &'a Authority, caller: &PeerIdentity) -> Op
 }
 
 /// Refuses a revoked caller, unless `access` includes it.
-pub(super) fn check(authority: &Authority, caller: &PeerIdentity, access: Access) -> Result<(), Status> {
+pub(super) fn check(authority: &Authority, caller: &PeerIdentity, access: RequiredAccess) -> Result<(), Status> {
     let Some(subject) = revoked(authority, caller) else {
         return Ok(());
     };
     let is_allowed = caller.role == Role::Gate
         && match access {
-            Access::Enrolled => false,
-            Access::Finishing => has_work(authority, &subject.subject_id),
-            Access::AnyGate => true,
+            RequiredAccess::Enrolled => false,
+            RequiredAccess::Finishing => has_work(authority, &subject.subject_id),
+            RequiredAccess::AnyGate => true,
         };
     if is_allowed { Ok(()) } else { Err(NoAnswer::Denied.status(format!("{} is revoked", subject.subject_id))) }
 }
 
 /// Whether this gate has a rollback that is not done, or an effect without an outcome.
 fn has_work(authority: &Authority, gate: &SubjectId) -> bool {
-    let mut open = authority.effects_in_world().filter_map(|(_, it)| match &it.stage {
+    let mut open = authority.effects_in_world().filter_map(|(_, transaction)| match &transaction.stage {
         TransactionStage::Committed { marker, effect: EffectStage::Claimed { .. } | EffectStage::Unknown } => {
             authority.intents.get(&marker.intent_digest)
         }
         _ => None,
     });
-    has_rollback(authority, gate.as_str()) || open.any(|it| it.intent.executor_subject_id.as_ref() == Some(gate))
+    has_rollback(authority, gate.as_str())
+        || open.any(|tracked| tracked.intent.executor_subject_id.as_ref() == Some(gate))
 }
 
 /// Whether this executor has a rollback that is not done.
 pub(super) fn has_rollback(authority: &Authority, executor: &str) -> bool {
-    authority.rollbacks.values().any(|it| !it.is_done() && it.order.executor_subject_id.as_str() == executor)
+    authority
+        .rollbacks
+        .values()
+        .any(|rollback| !rollback.is_done() && rollback.order.executor_subject_id.as_str() == executor)
 }
 
 /// Returns the access that is needed to read one leaf.
 ///
 /// A revoked gate may read only the leaves of an action, and must ask by the action's digest. If it could ask by
 /// position or number, it could read the whole journal.
-pub(super) fn to_leaf(leaf: Option<&LeafAt>) -> Access {
+pub(super) fn to_leaf(leaf: Option<&LeafAt>) -> RequiredAccess {
     let Some(At::IndexKey(key)) = leaf.and_then(|it| it.at.as_ref()) else {
-        return Access::Enrolled;
+        return RequiredAccess::Enrolled;
     };
     // The keys of an action have one byte for their kind, and then a digest.
     let Some(digest) = key.get(1..).and_then(|it| it.try_into().ok()).map(Digest) else {
-        return Access::Enrolled;
+        return RequiredAccess::Enrolled;
     };
     let action_keys = [
         IndexKey::Frozen(IntentDigest(digest)),
         IndexKey::Authorized(IntentDigest(digest)),
         IndexKey::Committed(TransactionId(digest)),
     ];
-    if action_keys.into_iter().any(|it| it.to_bytes() == *key) { Access::Finishing } else { Access::Enrolled }
+    if action_keys.into_iter().any(|it| it.to_bytes() == *key) {
+        RequiredAccess::Finishing
+    } else {
+        RequiredAccess::Enrolled
+    }
 }
 
 #[cfg(test)]
@@ -89,8 +97,8 @@ mod tests {
     fn a_revoked_gate_gets_no_leaf_that_it_could_count_up_to() {
         let access = |at| to_leaf(Some(&LeafAt { at: Some(at) }));
         let by_key = |key: IndexKey| access(At::IndexKey(key.to_bytes()));
-        assert_eq!(access(At::Position(1)), Access::Enrolled);
-        assert_eq!(by_key(IndexKey::MissionEnd(1)), Access::Enrolled);
-        assert_eq!(by_key(IndexKey::Frozen(IntentDigest(Digest::ZERO))), Access::Finishing);
+        assert_eq!(access(At::Position(1)), RequiredAccess::Enrolled);
+        assert_eq!(by_key(IndexKey::MissionEnd(1)), RequiredAccess::Enrolled);
+        assert_eq!(by_key(IndexKey::Frozen(IntentDigest(Digest::ZERO))), RequiredAccess::Finishing);
     }
 }

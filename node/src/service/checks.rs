@@ -1,7 +1,7 @@
 //! Answers three calls that only the leader can answer, because only the leader knows who runs which job.
 //!
 //! `checks` lists the check jobs and results of a commit. `work` gives a runner, worker or reviewer its next job.
-//! `crew` lists the workers and reviewers. A *try* is one run of a check.
+//! `crew` lists the workers and reviewers.
 
 use std::time::Duration;
 
@@ -20,7 +20,7 @@ use redlatch_types::{Canonical, Digest, Envelope, Name, SubjectId};
 use tonic::Status;
 
 use super::{NodeContext, digest};
-use crate::dispatch::{Dispatch, evidence_jobs, open_jobs, try_id};
+use crate::dispatch::{Dispatch, check_attempt_id, evidence_jobs, open_jobs};
 use crate::{answer, held_work};
 
 /// Most results of one commit that are read.
@@ -36,12 +36,19 @@ const JOB_WAIT: Duration = Duration::from_millis(200);
 /// Most bytes of what a worker or reviewer announces, with its log.
 const ANNOUNCEMENT_BYTES_MAX: usize = 2 * RUN_LIVE_LOG_BYTES_MAX;
 
-/// The result of one try.
-pub(super) struct Reported {
+/// The result of one attempt at a check.
+pub(super) struct CheckAttemptResult {
     position: u64,
     pub(super) runner: SubjectId,
     pub(super) receipt: GateReceipt,
     envelope: Envelope,
+}
+
+/// The end of a list, oldest first.
+pub(super) struct LatestItems<T> {
+    pub(super) items: Vec<T>,
+    /// Whether earlier items were left out.
+    pub(super) is_cut: bool,
 }
 
 /// The jobs and results of a candidate.
@@ -55,24 +62,25 @@ pub(super) fn checks<E: Engine>(
     let jobs = context.raft.read(|state| {
         let all = state.authority.checks.values();
         let dispatch = context.dispatch();
-        let of_candidate = all.filter(|it| it.request.land.candidate_digest() == candidate);
+        let of_candidate = all.filter(|job| job.request.land.candidate_digest() == candidate);
         let describe = |job: &CheckJob| {
             let repository = &job.request.land.resource.repository;
             let with_log = request.with_logs && may_read_logs(&state.authority, caller, repository);
-            listed(&state.authority, &dispatch, job, with_log)
+            describe_job(&state.authority, &dispatch, job, with_log)
         };
         of_candidate.map(describe).collect()
     });
-    let (results, is_cut) = results(context, candidate).map_err(|fault| answer::storage_status(&fault))?;
+    let LatestItems { items: results, is_cut } =
+        results(context, candidate).map_err(|fault| answer::storage_status(&fault))?;
     Ok(v1::ChecksResponse {
         jobs,
         is_cut,
         results: results
             .into_iter()
-            .map(|it| v1::CheckResult {
-                runner: it.runner.to_string(),
-                receipt: it.envelope.to_canonical(),
-                position: it.position,
+            .map(|result| v1::CheckResult {
+                runner: result.runner.to_string(),
+                receipt: result.envelope.to_canonical(),
+                position: result.position,
             })
             .collect(),
     })
@@ -80,18 +88,19 @@ pub(super) fn checks<E: Engine>(
 
 /// A log can show code, so only persons, operators and subjects with the scope of its repository may read it.
 fn may_read_logs(authority: &Authority, caller: &PeerIdentity, repository: &Name) -> bool {
-    let subject = authority.governance.as_ref().and_then(|it| it.enrolled(&caller.name.parse().ok()?));
+    let subject = authority.governance.as_ref().and_then(|governance| governance.enrolled(&caller.name.parse().ok()?));
     !caller.role.is_in_roster()
-        && subject.is_some_and(|it| {
-            matches!(it.actor_kind, ActorKind::Human | ActorKind::Operator) || it.scopes.contains(repository)
+        && subject.is_some_and(|subject| {
+            matches!(subject.actor_kind, ActorKind::Human | ActorKind::Operator) || subject.scopes.contains(repository)
         })
 }
 
 /// Describes one job. It is `void` if it can no longer be run, or if its passing result no longer counts.
-fn listed(authority: &Authority, dispatch: &Dispatch, job: &CheckJob, with_log: bool) -> v1::CheckJob {
+fn describe_job(authority: &Authority, dispatch: &Dispatch, job: &CheckJob, with_log: bool) -> v1::CheckJob {
     let governance = authority.governance.as_ref();
     let check = governance.and_then(|it| it.requested_check(&job.request));
-    let (running, is_in_setup) = dispatch.runner_of(&try_id(job)).unzip();
+    let assignment = dispatch.assignment_of(&check_attempt_id(job));
+    let running = assignment.as_ref().map(|it| it.runner);
     let has_setup = check.is_some_and(|it| it.terms.setup.is_some());
     let state = match &job.result {
         None if authority.open_check(job).is_none() => "void",
@@ -110,7 +119,7 @@ fn listed(authority: &Authority, dispatch: &Dispatch, job: &CheckJob, with_log: 
     };
     let runner = job.result.as_ref().map(|it| &it.runner).or(running);
     let stop = authority.check_stopped_by(&job.request.land, &job.requester);
-    let progress = dispatch.progress_of(&try_id(job)).filter(|_| state == "running");
+    let progress = dispatch.progress_of(&check_attempt_id(job)).filter(|_| state == "running");
     v1::CheckJob {
         id: job.request.job_id().0.to_vec(),
         name: check.map(|it| it.name.to_string()).unwrap_or_default(),
@@ -118,43 +127,42 @@ fn listed(authority: &Authority, dispatch: &Dispatch, job: &CheckJob, with_log: 
         runner: runner.map(ToString::to_string).unwrap_or_default(),
         receipt: job.result.as_ref().map(|it| it.receipt.to_canonical()).unwrap_or_default(),
         stopped_by: stop.map_or("", |it| it.code()).to_owned(),
-        has_runner: dispatch.willing(&try_id(job)).into_iter().any(may_run),
-        is_in_setup: state == "running" && has_setup && is_in_setup == Some(true),
+        has_runner: dispatch.willing_runners(&check_attempt_id(job)).into_iter().any(may_run),
+        is_in_setup: state == "running" && has_setup && assignment.is_some_and(|it| it.is_in_setup),
         running_ms: progress.map(|it| it.running_ms),
         log_end: progress.filter(|_| with_log).map(|it| it.log_end.clone()).unwrap_or_default(),
     }
 }
 
-/// The results of the latest tries of a candidate, oldest first, and whether there are earlier ones.
+/// The results of the latest check attempts on a candidate.
 pub(super) fn results<E: Engine>(
     context: &NodeContext<E>,
     candidate: Digest,
-) -> Result<(Vec<Reported>, bool), StorageFault> {
+) -> Result<LatestItems<CheckAttemptResult>, StorageFault> {
     let key = |byte| IndexKey::CheckResult(candidate, Digest([byte; 32])).to_bytes();
-    let (positions, is_cut) = latest(context, key, RESULTS_MAX)?;
+    let LatestItems { items: positions, is_cut } = latest_positions(context, key, RESULTS_MAX)?;
     let mut results = Vec::new();
     for position in positions {
         let leaf = context.raft.leaf(position)?.unwrap_or_default();
         if let Ok(Event::CheckReported { runner, receipt, envelope }) = Event::from_canonical(&leaf) {
-            results.push(Reported { position, runner, receipt: *receipt, envelope });
+            results.push(CheckAttemptResult { position, runner, receipt: *receipt, envelope });
         }
     }
-    Ok((results, is_cut))
+    Ok(LatestItems { items: results, is_cut })
 }
 
-/// Finds the leaves whose index keys lie between `key(0)` and `key(0xff)`. Returns the positions of the latest `max` of
-/// them in ascending order, and whether earlier leaves were left out.
+/// Finds the leaves whose index keys lie between `key(0)` and `key(0xff)`. Returns the positions of the latest `max`.
 ///
 /// The index is sorted by digest and not by position, so this has to read all positions first.
-pub(super) fn latest<E: Engine>(
+pub(super) fn latest_positions<E: Engine>(
     context: &NodeContext<E>,
     key: impl Fn(u8) -> Vec<u8>,
     max: usize,
-) -> Result<(Vec<u64>, bool), StorageFault> {
+) -> Result<LatestItems<u64>, StorageFault> {
     let mut positions = context.raft.find_between(&key(0), &key(0xff), usize::MAX)?;
     positions.sort_unstable();
     let latest = positions.split_off(positions.len().saturating_sub(max));
-    Ok((latest, !positions.is_empty()))
+    Ok(LatestItems { items: latest, is_cut: !positions.is_empty() })
 }
 
 /// The next job of a runner. The call of an idle runner waits for a job, so that a check begins as soon as it is
@@ -178,12 +186,12 @@ pub(super) async fn work<E: Engine>(
         }
         let time_left = allowed_wait.max(JOB_WAIT).saturating_sub(begun.elapsed());
         let may_wait = is_idle && answer.job.is_none() && !time_left.is_zero();
-        // Look again after the next applied entry. After a timeout, look again only if more waiting time remains.
-        let looks_again = may_wait
+        // Retry after the next applied entry. After a timeout, retry only if more waiting time remains.
+        let should_retry = may_wait
             && world::timeout(time_left.min(JOB_WAIT), applied.changed())
                 .await
                 .map_or(time_left > JOB_WAIT, |it| it.is_ok());
-        if !looks_again {
+        if !should_retry {
             return Ok(answer);
         }
     }
@@ -203,12 +211,13 @@ fn work_now<E: Engine>(
     if request.in_setup.len() > request.running.len() || request.in_setup.iter().any(|it| it.len() != 32) {
         return Err(NoAnswer::Invalid.status("only a running job can be in its setup".to_owned()));
     }
-    let is_too_long = |it: &v1::JobProgress| it.id.len() != 32 || it.log_end.len() > RUN_LIVE_LOG_BYTES_MAX;
+    let is_too_long =
+        |progress: &v1::JobProgress| progress.id.len() != 32 || progress.log_end.len() > RUN_LIVE_LOG_BYTES_MAX;
     if request.progress.len() > request.running.len() || request.progress.iter().any(is_too_long) {
         let text = format!("only a running job has a log, of at most {RUN_LIVE_LOG_BYTES_MAX} bytes");
         return Err(NoAnswer::Invalid.status(text));
     }
-    if request.announcement.as_ref().is_some_and(|it| it.encoded_len() > ANNOUNCEMENT_BYTES_MAX) {
+    if request.announcement.as_ref().is_some_and(|announcement| announcement.encoded_len() > ANNOUNCEMENT_BYTES_MAX) {
         return Err(NoAnswer::Invalid.status(format!("an announcement has at most {ANNOUNCEMENT_BYTES_MAX} bytes")));
     }
     let answer = context.raft.read(|state| {
@@ -224,7 +233,7 @@ fn work_now<E: Engine>(
         };
         open.extend(evidence_jobs(authority, subject));
         if held_work::is_held(authority) {
-            open.retain(|it| it.goes_on_while_held(&request.running));
+            open.retain(|job| job.goes_on_while_held(&request.running));
         }
         Some(dispatch.answer(name, instance, request, &open, now))
     });

@@ -70,7 +70,7 @@ pub(super) async fn cluster<E: Engine>(
 fn subject_reports<E: Engine>(context: &NodeContext<E>) -> Vec<v1::PartyReport> {
     let now = Monotonic::now();
     context.raft.read(|state| {
-        let mut reports = context.reports.list(now, |it| access::revoked(&state.authority, it).is_none());
+        let mut reports = context.reports.list(now, |party| access::revoked(&state.authority, party).is_none());
         let Some(governance) = &state.authority.governance else {
             return reports;
         };

@@ -18,7 +18,8 @@ use redlatch_types::records::{
 use redlatch_types::{Canonical, Digest, IntentDigest, Name};
 use tonic::Status;
 
-use super::{NodeContext, checks};
+use super::NodeContext;
+use super::checks::{self, LatestItems};
 use crate::answer;
 
 /// Most intents of one commit that are read.
@@ -39,7 +40,7 @@ pub(super) fn notes<E: Engine>(context: &NodeContext<E>, intent: &IntentDigest) 
         return Ok(Vec::new());
     };
     let notes = || {
-        let mut notes = of_candidate(context, candidate, intent)?;
+        let mut notes = candidate_notes(context, candidate, intent)?;
         if let Some(refused) = refused
             && let Some(reason) = reason_of(context, &refused)?
         {
@@ -58,7 +59,8 @@ fn reason_of<E: Engine>(context: &NodeContext<E>, refused: &EarlierDecline) -> R
     };
     match refused.relation {
         DeclineRelation::Removed => {
-            let Some(Event::Queue { record: change, .. }) = found(context, &IndexKey::RequestEnded(intent.0))? else {
+            let Some(Event::Queue { record: change, .. }) = find_event(context, &IndexKey::RequestEnded(intent.0))?
+            else {
                 return Ok(None);
             };
             let last_remark = change.end().and_then(|end| end.remarks.last());
@@ -67,7 +69,7 @@ fn reason_of<E: Engine>(context: &NodeContext<E>, refused: &EarlierDecline) -> R
         DeclineRelation::Undone => Ok(reason_of_rollback(context, intent)?.map(|it| format!("undone by a stop: {it}"))),
         DeclineRelation::NotUndone => Ok(reason_of_rollback(context, intent)?.map(|it| format!("stopped: {it}"))),
         DeclineRelation::Tree | DeclineRelation::Ancestor | DeclineRelation::Lines => {
-            end_of(context, intent, AuthorityVariant::Human)
+            why_undecided(context, intent, AuthorityVariant::Human)
         }
         _ => Ok(None),
     }
@@ -75,41 +77,43 @@ fn reason_of<E: Engine>(context: &NodeContext<E>, refused: &EarlierDecline) -> R
 
 /// The reason of the RED that has ordered the rollback of an intent.
 fn reason_of_rollback<E: Engine>(context: &NodeContext<E>, intent: IntentDigest) -> Result<Option<Text>, StorageFault> {
-    let Some(Event::Authorized { authorization: decision }) = found(context, &IndexKey::Authorized(intent))? else {
+    let Some(Event::Authorized { authorization: decision }) = find_event(context, &IndexKey::Authorized(intent))?
+    else {
         return Ok(None);
     };
     let landing = PositiveTransaction::id_of(&decision.capability_id);
-    let Some(Event::RollbackOrdered { order }) = found(context, &IndexKey::Rollback(landing))? else {
+    let Some(Event::RollbackOrdered { order }) = find_event(context, &IndexKey::Rollback(landing))? else {
         return Ok(None);
     };
-    let Some(Event::RedLatched { envelope: red, .. }) = found(context, &IndexKey::Latch(order.latch_epoch))? else {
+    let Some(Event::RedLatched { envelope: red, .. }) = find_event(context, &IndexKey::Latch(order.latch_epoch))?
+    else {
         return Ok(None);
     };
     let record = RedRecord::from_canonical(&red.body.0).ok();
-    Ok(record.and_then(|it| RedVerdict::from_canonical(&it.red_verdict.0).ok()).map(|it| it.reason))
+    Ok(record.and_then(|record| RedVerdict::from_canonical(&record.red_verdict.0).ok()).map(|it| it.reason))
 }
 
 /// The event that the journal's index has under this key.
-fn found<E: Engine>(context: &NodeContext<E>, key: &IndexKey) -> Result<Option<Event>, StorageFault> {
-    event(context, context.raft.find(&key.to_bytes())?)
+fn find_event<E: Engine>(context: &NodeContext<E>, key: &IndexKey) -> Result<Option<Event>, StorageFault> {
+    event_at(context, context.raft.find(&key.to_bytes())?)
 }
 
 /// The notes on a commit's checks, and on its intents other than `current_intent`.
-fn of_candidate<E: Engine>(
+fn candidate_notes<E: Engine>(
     context: &NodeContext<E>,
     candidate: Digest,
     current_intent: &IntentDigest,
 ) -> Result<Vec<String>, StorageFault> {
     let key = |byte| IndexKey::Candidate(candidate, IntentDigest(Digest([byte; 32]))).to_bytes();
-    let (freezes, is_cut) = checks::latest(context, key, INTENTS_MAX)?;
+    let LatestItems { items: freezes, is_cut } = checks::latest_positions(context, key, INTENTS_MAX)?;
     let mut notes = check_notes(context, candidate)?;
     if is_cut {
         notes.push(format!("earlier: this commit has more intents, and only the latest {INTENTS_MAX} are listed"));
     }
     for position in freezes {
-        if let Some(Event::Frozen { digest, intent, .. }) = event(context, Some(position))?
+        if let Some(Event::Frozen { digest, intent, .. }) = event_at(context, Some(position))?
             && digest != *current_intent
-            && let Some(end) = end_of(context, digest, intent.required_authority_variant)?
+            && let Some(end) = why_undecided(context, digest, intent.required_authority_variant)?
         {
             let short = &digest.to_string()[..12];
             let variant = intent.required_authority_variant;
@@ -124,12 +128,12 @@ fn of_candidate<E: Engine>(
 
 /// One line for each named check of a commit: its last result, and how many tries have failed.
 fn check_notes<E: Engine>(context: &NodeContext<E>, candidate: Digest) -> Result<Vec<String>, StorageFault> {
-    let (results, is_cut) = checks::results(context, candidate)?;
-    let last: BTreeMap<_, _> = results.iter().map(|it| (&it.receipt.gate_id, it)).collect();
+    let LatestItems { items: results, is_cut } = checks::results(context, candidate)?;
+    let last: BTreeMap<_, _> = results.iter().map(|result| (&result.receipt.gate_id, result)).collect();
     let latest = if is_cut { "the latest " } else { "" };
-    let note = |(name, last): (&Name, &checks::Reported)| {
+    let note = |(name, last): (&Name, &checks::CheckAttemptResult)| {
         let tries = || results.iter().filter(|it| it.receipt.gate_id == *name);
-        let failed = tries().filter(|it| it.receipt.check(&candidate).is_err()).count();
+        let failed = tries().filter(|result| result.receipt.check(&candidate).is_err()).count();
         let found = &last.receipt.verdict_and_findings;
         format!(
             "check {name}: {} on {}; {failed} of {latest}{} tries failed; redlatch check log {}",
@@ -145,7 +149,7 @@ fn check_notes<E: Engine>(context: &NodeContext<E>, candidate: Digest) -> Result
 /// Says why an intent has no decision: who has rejected, declined or withdrawn it, or that it is not approved.
 ///
 /// `None` if the intent was decided, or if a change of the organism has voided it before anyone objected.
-fn end_of<E: Engine>(
+fn why_undecided<E: Engine>(
     context: &NodeContext<E>,
     intent: IntentDigest,
     variant: AuthorityVariant,
@@ -156,18 +160,18 @@ fn end_of<E: Engine>(
     }
     // Only the leader of the ballot remembers votes that have led to no decision.
     let votes = context.progress.of(&intent).map(|it| it.votes).unwrap_or_default();
-    let rejecting = votes.iter().filter(|it| it.verdict == VoteVerdict::Reject.word());
-    let mut parts: Vec<String> = rejecting.map(|it| format!("rejected by {}", it.verifier)).collect();
+    let rejecting = votes.iter().filter(|vote| vote.verdict == VoteVerdict::Reject.word());
+    let mut parts: Vec<String> = rejecting.map(|vote| format!("rejected by {}", vote.verifier)).collect();
     if variant == AuthorityVariant::AgentQuorum && votes.is_empty() {
         parts.push("this node knows no votes, so verifiers may have rejected it".to_owned());
     }
     let decline = |byte| IndexKey::Decline(intent, Digest([byte; 32])).to_bytes();
     for position in context.raft.find_between(&decline(0), &decline(0xff), usize::MAX)? {
-        if let Some(Event::DeclineRecorded { person, decline: it, .. }) = event(context, Some(position))? {
-            parts.push(format!("declined by {person}: {}", it.reason));
+        if let Some(Event::DeclineRecorded { person, decline: recorded, .. }) = event_at(context, Some(position))? {
+            parts.push(format!("declined by {person}: {}", recorded.reason));
         }
     }
-    match event(context, find(IndexKey::Ended(intent))?)? {
+    match event_at(context, find(IndexKey::Ended(intent))?)? {
         Some(Event::Declined { person, reason, .. }) => {
             // The decline that has ended the intent may already be in the list. Show it once, at the end.
             let last = format!("declined by {person}: {reason}");
@@ -190,7 +194,7 @@ fn end_of<E: Engine>(
     Ok((!parts.is_empty()).then(|| parts.join(", ")))
 }
 
-fn event<E: Engine>(context: &NodeContext<E>, position: Option<u64>) -> Result<Option<Event>, StorageFault> {
+fn event_at<E: Engine>(context: &NodeContext<E>, position: Option<u64>) -> Result<Option<Event>, StorageFault> {
     let leaf = position.map(|it| context.raft.leaf(it)).transpose()?.flatten();
     Ok(leaf.and_then(|it| Event::from_canonical(&it).ok()))
 }

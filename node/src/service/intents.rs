@@ -20,7 +20,7 @@ pub(super) fn intents<E: Engine>(context: &NodeContext<E>, after: &[u8]) -> Resu
         return Err(NoAnswer::not_leader(leader.as_deref()));
     }
     Ok(context.raft.read(|state| {
-        let support = context.support();
-        view::intents_page(&state.authority, after, |it| support.kept_approvers(it))
+        let inputs = context.decision_inputs();
+        view::intents_page(&state.authority, after, |it| inputs.kept_approvers(it))
     }))
 }

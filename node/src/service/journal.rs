@@ -1,5 +1,4 @@
-//! Streams the journal's leaves (its events) in order, from this node's disk, and can wait for new
-//! ones.
+//! Streams the journal's leaves in order, from this node's disk, and can wait for new ones.
 
 use std::collections::VecDeque;
 use std::pin::Pin;
@@ -14,14 +13,14 @@ use tokio::sync::watch;
 use tonic::Status;
 
 use super::NodeContext;
-use super::access::{self, Access};
+use super::access::{self, RequiredAccess};
 use crate::answer;
 
 /// Most leaves that one read from disk returns.
 const LEAVES_PER_READ: u64 = 256;
 
 /// The stream of one call.
-pub(super) type Leaves = Pin<Box<dyn Stream<Item = Result<JournalLeaf, Status>> + Send>>;
+pub(super) type LeafResponses = Pin<Box<dyn Stream<Item = Result<JournalLeaf, Status>> + Send>>;
 
 struct LeafStream<E: Engine> {
     context: Arc<NodeContext<E>>,
@@ -42,7 +41,7 @@ pub(super) fn leaves<E: Engine>(
     context: &Arc<NodeContext<E>>,
     caller: PeerIdentity,
     request: &JournalRequest,
-) -> Leaves {
+) -> LeafResponses {
     let stream = LeafStream {
         context: Arc::clone(context),
         caller,
@@ -83,7 +82,7 @@ impl<E: Engine> LeafStream<E> {
             .map_err(|fault| answer::storage_status(&fault))?;
         // Check the access after the read, so that the caller gets no leaf that follows its own revocation.
         if !self.caller.role.is_in_roster() {
-            self.context.raft.read(|state| access::check(&state.authority, &self.caller, Access::Enrolled))?;
+            self.context.raft.read(|state| access::check(&state.authority, &self.caller, RequiredAccess::Enrolled))?;
         }
         for leaf in leaves {
             self.ready.push_back(JournalLeaf { position: self.next, leaf });

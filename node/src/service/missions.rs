@@ -19,10 +19,10 @@ pub(super) async fn missions<E: Engine>(
 ) -> Result<v1::MissionsResponse, Status> {
     read::read_point(context).await?;
     let requested = request.mission.map(MissionNumber);
-    Ok(context.raft.read(|state| listed(&state.authority, requested)))
+    Ok(context.raft.read(|state| list_missions(&state.authority, requested)))
 }
 
-fn listed(authority: &Authority, requested: Option<MissionNumber>) -> v1::MissionsResponse {
+fn list_missions(authority: &Authority, requested: Option<MissionNumber>) -> v1::MissionsResponse {
     let Some(missions) = &authority.missions else {
         return v1::MissionsResponse::default();
     };
@@ -48,7 +48,7 @@ fn listed(authority: &Authority, requested: Option<MissionNumber>) -> v1::Missio
 fn summary(authority: &Authority, missions: &Missions, number: MissionNumber, mission: &Mission) -> v1::LiveMission {
     let next = authority.mission_next_act(number);
     let stopped_by = authority.mission_stopped_by(number);
-    let place_in_queue = missions.queue.iter().position(|it| *it == number);
+    let queue_position = missions.queue.iter().position(|it| *it == number);
     let proven = mission.proofs.iter().flatten();
     v1::LiveMission {
         mission: number.0,
@@ -57,7 +57,7 @@ fn summary(authority: &Authority, missions: &Missions, number: MissionNumber, mi
         next: next.map_or("", |it| it.word()).to_owned(),
         stopped_by: stopped_by.map_or("", |it| it.code()).to_owned(),
         has_slot: missions.slot == Some(number),
-        queue: place_in_queue.map_or(0, |before| count(before + 1)),
+        queue: queue_position.map_or(0, |before| count(before + 1)),
         steps: count(mission.proofs.len()),
         proven: count(proven.count()),
         state: Vec::new(),

@@ -50,12 +50,12 @@ pub(super) async fn progress<E: Engine>(
         None => past_stage(context, &intent)?,
     };
     let remembered = context.progress.of(&intent).filter(|_| context.raft.leads());
-    let decision = decision(context, &intent)?;
+    let decision = find_decision(context, &intent)?;
     // Prefer what this leader's coordinator remembers. Otherwise rebuild the votes from the decision in the journal.
     let mut progress = match (remembered, decision) {
         (Some(remembered), Some(_)) => with_all_findings(context, &intent, remembered).await,
         (Some(remembered), None) => remembered,
-        (None, Some((decision, sheet))) => progress_of_decision(context, &decision, &sheet).await,
+        (None, Some(RecordedDecision { decision, sheet })) => progress_of_decision(context, &decision, &sheet).await,
         (None, None) if stage == "frozen" && !context.raft.leads() => {
             let leader = context.raft.leader().and_then(|id| context.name_of(id));
             return Err(NoAnswer::not_leader(leader.as_deref()));
@@ -64,24 +64,24 @@ pub(super) async fn progress<E: Engine>(
     };
     progress.stage = stage.to_owned();
     progress.ballot_ms = context.parties.get().map_or(0, |it| long_ballot_ms(it));
-    progress.notes.extend(hold_note(context, &intent));
-    progress.notes.extend(support_note(context, &intent));
+    progress.notes.extend(held_organism_note(context, &intent));
+    progress.notes.extend(missing_inputs_note(context, &intent));
     progress.notes.extend(earlier::notes(context, &intent)?);
     Ok(progress)
 }
 
 /// A note for an undecided intent that waits because the organism is held.
-fn hold_note<E: Engine>(context: &NodeContext<E>, intent: &IntentDigest) -> Option<String> {
+fn held_organism_note<E: Engine>(context: &NodeContext<E>, intent: &IntentDigest) -> Option<String> {
     let waits = context.raft.read(|state| {
         let live = state.authority.intents.get(intent);
-        live.is_some_and(|it| held_work::delays_decision(&state.authority, it))
+        live.is_some_and(|live| held_work::delays_decision(&state.authority, live))
     });
     waits.then(|| "waiting until the feature level is raised: redlatch upgrade check".to_owned())
 }
 
 /// A note that says how many approvals an undecided intent still needs, or how many gate receipts it has. `None` if a
 /// quorum decides, if the intent has enough approvals, or if it is decided or void.
-fn support_note<E: Engine>(context: &NodeContext<E>, intent: &IntentDigest) -> Option<String> {
+fn missing_inputs_note<E: Engine>(context: &NodeContext<E>, intent: &IntentDigest) -> Option<String> {
     let (variant, required, kind) = context.raft.read(|state| {
         let live = state.authority.intents.get(intent)?;
         let kind = state.authority.governance.as_ref()?.kind;
@@ -93,7 +93,7 @@ fn support_note<E: Engine>(context: &NodeContext<E>, intent: &IntentDigest) -> O
     })?;
     match variant {
         AuthorityVariant::Human => {
-            let persons = context.raft.read(|state| context.support().approvers(&state.authority, intent));
+            let persons = context.raft.read(|state| context.decision_inputs().approvers(&state.authority, intent));
             // Only development organisms accept approvals from a terminal.
             let command = match kind {
                 OrganismKind::Development => format!("redlatch approve {intent}"),
@@ -102,7 +102,7 @@ fn support_note<E: Engine>(context: &NodeContext<E>, intent: &IntentDigest) -> O
             missing_approvals(persons as u64, required).map(|missing| format!("waiting for {missing}: {command}"))
         }
         AuthorityVariant::Policy => {
-            let receipts = context.support().receipts(intent).len();
+            let receipts = context.decision_inputs().receipts(intent).len();
             Some(format!("{receipts} gate receipts received for the policy"))
         }
         AuthorityVariant::AgentQuorum => None,
@@ -133,11 +133,16 @@ fn past_stage<E: Engine>(context: &NodeContext<E>, intent: &IntentDigest) -> Res
     Ok(if ended { "ended" } else { "closed" })
 }
 
-/// The quorum's decision on an intent from the journal, with its sheet: the list of sealed votes.
-fn decision<E: Engine>(
+struct RecordedDecision {
+    decision: QuorumDecision,
+    sheet: SealList,
+}
+
+/// The quorum's decision on an intent, from the journal.
+fn find_decision<E: Engine>(
     context: &NodeContext<E>,
     intent: &IntentDigest,
-) -> Result<Option<(QuorumDecision, SealList)>, Status> {
+) -> Result<Option<RecordedDecision>, Status> {
     let storage = |fault| answer::storage_status(&fault);
     let key = IndexKey::Authorized(*intent).to_bytes();
     let Some(position) = context.raft.find(&key).map_err(storage)? else {
@@ -145,10 +150,10 @@ fn decision<E: Engine>(
     };
     let leaf = context.raft.leaf(position).map_err(storage)?;
     Ok(leaf.and_then(|leaf| match Event::from_canonical(&leaf).ok()? {
-        Event::Authorized { authorization: it } => {
-            let quorum = it.quorum()?;
+        Event::Authorized { authorization } => {
+            let quorum = authorization.quorum()?;
             let decision = QuorumDecision::from_canonical(&quorum.decision.body.0);
-            Some((decision.ok()?, quorum.sheet.clone()))
+            Some(RecordedDecision { decision: decision.ok()?, sheet: quorum.sheet.clone() })
         }
         _ => None,
     }))
@@ -199,7 +204,7 @@ async fn progress_of_decision<E: Engine>(
     let counted = &decision.signed_votes_dissents;
     let unopened = &decision.unopened_seals;
     let mut votes: Vec<(VerifierId, Digest)> =
-        counted.iter().map(|it| (it.verifier_id.clone(), it.findings_digest)).collect();
+        counted.iter().map(|vote| (vote.verifier_id.clone(), vote.findings_digest)).collect();
     let (late, findings) = match context.parties.get() {
         Some(parties) => {
             let late = parties.fetch_late_votes(sheet, unopened).await;
@@ -214,14 +219,14 @@ async fn progress_of_decision<E: Engine>(
         governance.map_or_else(Vec::new, |it| it.roster.verifiers.clone())
     });
     let verifier = |line: &SealLine| verifiers.iter().find(|it| it.verifier_id == line.verifier_id);
-    let unopened = unopened.iter().filter_map(verifier).map(|it| {
-        let name = &it.verifier_id;
-        unopened_vote(it, late.get(name), findings.get(name))
+    let unopened = unopened.iter().filter_map(verifier).map(|verifier| {
+        let name = &verifier.verifier_id;
+        unopened_vote(verifier, late.get(name), findings.get(name))
     });
     v1::ProgressResponse {
         // The journal accepts no decision without the sentinel's GREEN.
         verdict: Verdict::Green.to_string(),
-        votes: counted.iter().map(|it| counted_vote(it, findings.get(&it.verifier_id))).chain(unopened).collect(),
+        votes: counted.iter().map(|vote| counted_vote(vote, findings.get(&vote.verifier_id))).chain(unopened).collect(),
         ..v1::ProgressResponse::default()
     }
 }

@@ -1,6 +1,6 @@
 //! The Queue call: lists the open landing requests, each with its next step. Clients and git gates poll it.
 //!
-//! A *carrier* is a git gate's service, which takes the steps of the requests. Its polls tell the leader that it runs,
+//! A git gate's service takes the steps of the requests. Its polls tell the leader that it runs,
 //! and which steps have failed. Both facts are only in the leader's memory, so only the leader answers this call.
 
 use std::collections::BTreeMap;
@@ -36,16 +36,16 @@ impl StepErrors {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Replaces the errors of the requests that `gate` carries in `repository` with the `reported` errors. Also forgets
+    /// Replaces the errors of the requests that `gate` handles in `repository` with the `reported` errors. Also forgets
     /// the errors of all requests that are not in `open`.
     fn replace(&self, open: &[QueuedRequest], gate: &str, repository: &str, reported: &[v1::StepError]) {
-        let is_carried_by_gate = |it: &&QueuedRequest| {
-            it.request.executor_subject_id.as_str() == gate
-                && it.request.land.resource.repository.as_str() == repository
+        let is_handled_by_gate = |entry: &&QueuedRequest| {
+            entry.request.executor_subject_id.as_str() == gate
+                && entry.request.land.resource.repository.as_str() == repository
         };
         let mut errors = self.lock();
-        errors.retain(|id, _| open.iter().any(|it| it.id == *id && !is_carried_by_gate(&it)));
-        for entry in open.iter().filter(is_carried_by_gate) {
+        errors.retain(|id, _| open.iter().any(|entry| entry.id == *id && !is_handled_by_gate(&entry)));
+        for entry in open.iter().filter(is_handled_by_gate) {
             let error = reported.iter().find(|it| it.request_id == entry.id.0);
             errors.extend(error.map(|it| (entry.id, Text::lossy(&it.text))));
         }
@@ -64,7 +64,7 @@ impl StepErrors {
 }
 
 /// Returns the queue of the requested repository. If the caller already has this version of the queue, the call first
-/// waits a limited time for a change. A carrier's call also records that the carrier runs, and stores its errors.
+/// waits a limited time for a change. The call of a gate's service also records that it runs, and its errors.
 pub(super) async fn queue<E: Engine>(
     context: &NodeContext<E>,
     caller: &PeerIdentity,
@@ -73,7 +73,7 @@ pub(super) async fn queue<E: Engine>(
 ) -> Result<v1::QueueResponse, Status> {
     check_leads(context)?;
     if request.is_carrying && caller.role == Role::Gate {
-        context.carriers.note(caller);
+        context.queue_services.note(caller);
         super::stalls::sample(context);
         if let Some(v1::StepErrors { errors }) = &request.errors {
             let step_errors = &context.step_errors;
@@ -110,7 +110,7 @@ pub(super) async fn queue<E: Engine>(
         let may_wait = version == request.known_version && !time_left.is_zero() && context.raft.leads();
         let should_read_again = may_wait && world::timeout(time_left, next_change).await == Ok(true);
         if !should_read_again {
-            let carriers = context.carriers.names_within(SILENCE_MAX);
+            let carriers = context.queue_services.names_within(SILENCE_MAX);
             return Ok(v1::QueueResponse { entries, carriers, version, errors: context.step_errors.list() });
         }
     }

@@ -1,8 +1,7 @@
 //! The read calls of the API: outcomes, signed statuses, receipts, single leaves, rosters,
 //! resources, rollbacks and the work of git gates. `service.rs` checks the caller, and then calls these functions.
 //!
-//! If stale state could mislead the caller, the node first gets a *read point* from the leader: it waits until it has
-//! applied everything that was committed when the call began. This makes the read linearizable.
+//! If stale state could mislead the caller, the node first calls `read_point`, which makes the read linearizable.
 
 use std::time::Duration;
 
@@ -47,10 +46,10 @@ pub(super) async fn outcome<E: Engine>(
     if let Some(accepted) = in_state {
         return Ok(v1::OutcomeResponse { reply: Some(Reply::Accepted(accepted).to_canonical()), position: None });
     }
-    let archived = submit::archived(context, &subject, &event)?;
+    let archived = submit::archived_outcome(context, &subject, &event)?;
     Ok(v1::OutcomeResponse {
-        reply: archived.as_ref().map(|(accepted, _)| Reply::Accepted(accepted.clone()).to_canonical()),
-        position: archived.map(|(_, position)| position),
+        reply: archived.as_ref().map(|first| Reply::Accepted(first.accepted.clone()).to_canonical()),
+        position: archived.map(|it| it.position),
     })
 }
 
@@ -225,7 +224,7 @@ pub(super) async fn wait_for_order<T>(
     }
 }
 
-/// The rollbacks that a subject must carry out.
+/// The rollbacks that a subject must execute.
 pub(super) async fn rollbacks<E: Engine>(
     context: &NodeContext<E>,
     request: &v1::RollbacksRequest,

@@ -1,8 +1,8 @@
 //! The leader times the step of each landing request, and tells `redlatch status` which branches do not move.
 //!
-//! Every open request has one next *step*, such as a build or a check. If a service must take that step, the step
-//! becomes overdue after a time limit, whatever has caused the delay. The request then *stalls* its branch, and the
-//! status lists a *fault*. Faults only inform persons: no decision depends on them.
+//! Every open request has one next step, such as a build or a check. If a service must take that step, the step becomes
+//! overdue after a time limit, whatever has caused the delay. The status then lists a fault for the request's branch.
+//! Faults only inform persons: no decision depends on them.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -18,7 +18,7 @@ use redlatch_types::records::{GitRef, LandPayload};
 use redlatch_types::{Bytes, Digest};
 
 use super::NodeContext;
-use crate::dispatch::{Dispatch, try_id};
+use crate::dispatch::{Dispatch, check_attempt_id};
 use crate::held_work;
 
 /// How long a service may take for a step.
@@ -34,34 +34,46 @@ const SAMPLE_INTERVAL: Duration = Duration::from_secs(5);
 const BRANCHES_MAX: usize = 64;
 
 /// The timers of one Raft term.
-struct Timers {
+struct TermTimers {
     term: u64,
     started_at: Monotonic,
     sampled_at: Monotonic,
     /// The current step of each request, and when this leader first saw that step.
     steps: BTreeMap<Digest, (Step, Monotonic)>,
-    /// The branches that should have moved, each with its head, and when this leader first saw the move due. A new
-    /// intent or request does not restart this timer: only a new head does.
+    /// The branches that should have moved, each with its tip, and when this leader first saw the move due. A new
+    /// intent or request does not restart this timer: only a new tip does.
     moves: BTreeMap<GitRef, (Bytes, Monotonic)>,
+}
+
+struct StepAges {
+    ages: Vec<Duration>,
+    /// How long this leader has been timing steps in this term.
+    watched_for: Duration,
+}
+
+/// A landing that is built for the tip of its branch.
+struct BuiltLanding {
+    land: LandPayload,
+    is_committed: bool,
 }
 
 /// Measures how long each request has been at its current step. The timers restart in each Raft term.
 #[derive(Default)]
-pub(crate) struct StepTimers(Mutex<Option<Timers>>);
+pub(crate) struct StepTimers(Mutex<Option<TermTimers>>);
 
 impl StepTimers {
-    fn lock(&self) -> MutexGuard<'_, Option<Timers>> {
+    fn lock(&self) -> MutexGuard<'_, Option<TermTimers>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Records the current step of each request. Returns the age of each step, in the order of `steps`, and how long
-    /// this leader has been timing steps in this term.
-    fn update(&self, term: u64, steps: Vec<(Digest, Step)>, now: Monotonic) -> (Vec<Duration>, Duration) {
+    /// Records the current step of each request. The ages are in the order of `steps`.
+    fn update(&self, term: u64, steps: Vec<(Digest, Step)>, now: Monotonic) -> StepAges {
         let mut timers = self.lock();
         let same_term = timers.take().filter(|it| it.term == term);
-        let new = || Timers { term, started_at: now, sampled_at: now, steps: BTreeMap::new(), moves: BTreeMap::new() };
-        let Timers { started_at, steps: earlier_steps, moves, .. } = same_term.unwrap_or_else(new);
-        let mut next = Timers { started_at, moves, ..new() };
+        let new =
+            || TermTimers { term, started_at: now, sampled_at: now, steps: BTreeMap::new(), moves: BTreeMap::new() };
+        let TermTimers { started_at, steps: earlier_steps, moves, .. } = same_term.unwrap_or_else(new);
+        let mut next = TermTimers { started_at, moves, ..new() };
         let mut ages = Vec::new();
         for (id, step) in steps {
             let unchanged = earlier_steps.get(&id).filter(|(earlier_step, _)| *earlier_step == step);
@@ -70,18 +82,21 @@ impl StepTimers {
             next.steps.insert(id, (step, since));
         }
         *timers = Some(next);
-        (ages, now.since(started_at))
+        StepAges { ages, watched_for: now.since(started_at) }
     }
 
-    /// Records the landings that are built for the heads of their branches, and whether each is committed. Returns the
-    /// branches whose move is overdue. Call it after `update`.
-    fn unmoved(&self, landings: &[(LandPayload, bool)], now: Monotonic) -> Vec<GitRef> {
+    /// Records the built landings, and returns the branches whose move is overdue. Call it after `update`.
+    fn unmoved_branches(&self, landings: &[BuiltLanding], now: Monotonic) -> Vec<GitRef> {
         let mut timers = self.lock();
-        let Some(Timers { moves, .. }) = &mut *timers else {
+        let Some(TermTimers { moves, .. }) = &mut *timers else {
             return Vec::new();
         };
-        moves.retain(|branch, (head, _)| landings.iter().any(|(it, _)| it.resource == *branch && it.old == *head));
-        for (land, _) in landings.iter().filter(|(it, is_committed)| *is_committed && !it.old.0.is_empty()) {
+        moves.retain(|branch, (tip, _)| {
+            landings.iter().any(|BuiltLanding { land, .. }| land.resource == *branch && land.old == *tip)
+        });
+        for BuiltLanding { land, .. } in
+            landings.iter().filter(|built| built.is_committed && !built.land.old.0.is_empty())
+        {
             moves.entry(land.resource.clone()).or_insert_with(|| (land.old.clone(), now));
         }
         moves.iter().filter(|(_, (_, since))| now.since(*since) > STEP_TIME_MAX).map(|(it, _)| it.clone()).collect()
@@ -90,7 +105,7 @@ impl StepTimers {
 
 /// What the leader knows about the step of a request.
 #[derive(Clone, Copy, Default)]
-struct Facts {
+struct StepFacts {
     age: Duration,
     /// Whether the service of the request's git gate has ever called this node. An agent can name a git gate that runs
     /// no service.
@@ -105,7 +120,7 @@ struct Facts {
 
 /// Returns why a request holds up its branch, as the end of a sentence about the branch. `None` if the step is not
 /// overdue yet, or has no time limit. A wait for persons, for another request or for a running check has no limit.
-fn stall(step: &Step, facts: Facts) -> Option<&'static str> {
+fn stall_cause(step: &Step, facts: StepFacts) -> Option<&'static str> {
     let gate_step_limit = if facts.has_error { REQUEST_TIME_MAX } else { STEP_TIME_MAX };
     let (limit, cause) = match step {
         Step::Move(_) if facts.is_gate_silent => return Some("is reserved by a git gate whose service does not run"),
@@ -130,9 +145,9 @@ fn stall(step: &Step, facts: Facts) -> Option<&'static str> {
 /// Whether the request has an open check job for which none of the check's runners is alive and willing.
 fn lacks_runner(authority: &Authority, dispatch: &Dispatch, entry: &QueuedRequest) -> bool {
     let landing = entry.landing();
-    let mut jobs = authority.checks.values().filter(|it| Some(&it.request.land) == landing.as_ref());
+    let mut jobs = authority.checks.values().filter(|job| Some(&job.request.land) == landing.as_ref());
     jobs.any(|job| {
-        let willing = dispatch.willing(&try_id(job));
+        let willing = dispatch.willing_runners(&check_attempt_id(job));
         authority.open_check(job).is_some_and(|check| !willing.into_iter().any(|it| check.runners.contains(it)))
     })
 }
@@ -151,7 +166,8 @@ fn missing_key(authority: &Authority) -> Option<v1::Fault> {
 
 /// Keeps the timers running while no caller asks for the status.
 pub(super) fn sample<E: Engine>(context: &NodeContext<E>) {
-    let is_due = context.step_timers.lock().as_ref().is_none_or(|it| it.sampled_at.elapsed() >= SAMPLE_INTERVAL);
+    let is_due =
+        context.step_timers.lock().as_ref().is_none_or(|timers| timers.sampled_at.elapsed() >= SAMPLE_INTERVAL);
     if is_due {
         // Called only because it updates the timers.
         faults(context);
@@ -162,8 +178,8 @@ pub(super) fn sample<E: Engine>(context: &NodeContext<E>) {
 /// failed rollback is open, and last the verifiers' missing key.
 pub(super) fn faults<E: Engine>(context: &NodeContext<E>) -> Vec<v1::Fault> {
     let term = context.raft.metrics().term;
-    let gates_with_service = context.carriers.names_within(Duration::MAX);
-    let running_gates = context.carriers.names_within(SILENCE_MAX);
+    let gates_with_service = context.queue_services.names_within(Duration::MAX);
+    let running_gates = context.queue_services.names_within(SILENCE_MAX);
     context.raft.read(|state| {
         let authority = &state.authority;
         let mut plan = authority.queue_plan(|_| true);
@@ -172,11 +188,11 @@ pub(super) fn faults<E: Engine>(context: &NodeContext<E>) -> Vec<v1::Fault> {
             plan.retain(|(_, step)| matches!(step, Step::Move(_)));
         }
         let steps = plan.iter().map(|(entry, step)| (entry.id, step.clone())).collect();
-        let (ages, watched_for) = context.step_timers.update(term, steps, Monotonic::now());
+        let StepAges { ages, watched_for } = context.step_timers.update(term, steps, Monotonic::now());
         let mut stalled = BTreeMap::new();
         for ((entry, step), age) in plan.iter().zip(ages) {
             let gate = entry.request.executor_subject_id.to_string();
-            let facts = Facts {
+            let facts = StepFacts {
                 age,
                 has_service: gates_with_service.contains(&gate),
                 is_gate_silent: watched_for > SILENCE_MAX && !running_gates.contains(&gate),
@@ -184,7 +200,7 @@ pub(super) fn faults<E: Engine>(context: &NodeContext<E>) -> Vec<v1::Fault> {
                 lacks_runner: matches!(step, Step::Checks(_)) && lacks_runner(authority, &context.dispatch(), entry),
             };
             let land = &entry.request.land;
-            if let Some(cause) = stall(step, facts) {
+            if let Some(cause) = stall_cause(step, facts) {
                 stalled.entry(&land.resource).or_insert_with(|| v1::Fault {
                     repository: land.resource.repository.to_string(),
                     text: format!("{} {cause}", land.resource.reference),
@@ -198,9 +214,11 @@ pub(super) fn faults<E: Engine>(context: &NodeContext<E>) -> Vec<v1::Fault> {
         // A request that waits for persons does not hold up its branch.
         let active =
             plan.iter().filter(|(_, step)| !matches!(step, Step::Persons(..) | Step::Behind(_) | Step::Forge(_)));
-        let landings = active.filter_map(|(entry, step)| Some((entry.landing()?, matches!(step, Step::Move(_)))));
-        let unmoved = context.step_timers.unmoved(&Vec::from_iter(landings), Monotonic::now());
-        for branch in &unmoved {
+        let landings = active.filter_map(|(entry, step)| {
+            Some(BuiltLanding { land: entry.landing()?, is_committed: matches!(step, Step::Move(_)) })
+        });
+        let unmoved_branches = context.step_timers.unmoved_branches(&Vec::from_iter(landings), Monotonic::now());
+        for branch in &unmoved_branches {
             stalled.entry(branch).or_insert_with(|| v1::Fault {
                 repository: branch.repository.to_string(),
                 text: format!("{} has not moved, although a landing was committed for it", branch.reference),
@@ -219,25 +237,27 @@ pub(super) fn faults<E: Engine>(context: &NodeContext<E>) -> Vec<v1::Fault> {
         let mut stalled = Vec::from_iter(stalled.into_values());
         stalled.sort_by_key(|it| !it.is_blocking);
         let branch_faults = stalled.into_iter().take(BRANCHES_MAX).chain(failed_rollbacks.take(BRANCHES_MAX));
-        branch_faults.chain(missing_key(authority)).chain(held_revocations(authority).take(BRANCHES_MAX)).collect()
+        branch_faults.chain(missing_key(authority)).chain(blocked_revocations(authority).take(BRANCHES_MAX)).collect()
     })
 }
 
 /// The waiting revocations that persons cannot approve now, because of a stop, or because they have no open intent.
-fn held_revocations(authority: &Authority) -> impl Iterator<Item = v1::Fault> {
+fn blocked_revocations(authority: &Authority) -> impl Iterator<Item = v1::Fault> {
     let is_stopped = !authority.stops.is_empty();
-    authority.revocations.iter().filter(move |it| is_stopped || !authority.has_open_intent(it)).map(|revocation| {
-        let intent = revocation.intent;
-        let what = format!("the revocation that {} has proposed as intent {intent}", revocation.proposer);
-        let (text, next) = match authority.next_intent_of(revocation) {
-            Ok(_) => (format!("{what} waits, and returns after the reset"), "Propose the reset".to_owned()),
-            Err(refusal) => (
-                format!("{what} waits, and cannot return: {}", refusal.code()),
-                format!("Propose it again to see why, or end it with redlatch intent withdraw {intent}"),
-            ),
-        };
-        v1::Fault { text, next, ..v1::Fault::default() }
-    })
+    authority.revocations.iter().filter(move |revocation| is_stopped || !authority.has_open_intent(revocation)).map(
+        |revocation| {
+            let intent = revocation.intent;
+            let what = format!("the revocation that {} has proposed as intent {intent}", revocation.proposer);
+            let (text, next) = match authority.next_intent_of(revocation) {
+                Ok(_) => (format!("{what} waits, and returns after the reset"), "Propose the reset".to_owned()),
+                Err(refusal) => (
+                    format!("{what} waits, and cannot return: {}", refusal.code()),
+                    format!("Propose it again to see why, or end it with redlatch intent withdraw {intent}"),
+                ),
+            };
+            v1::Fault { text, next, ..v1::Fault::default() }
+        },
+    )
 }
 
 #[cfg(all(test, not(madsim)))]
@@ -249,27 +269,28 @@ mod tests {
     #[test]
     fn only_the_step_of_a_service_becomes_overdue() {
         let intent = IntentDigest(Digest::ZERO);
-        let usual = Facts { has_service: true, ..Facts::default() };
-        let failing = Facts { has_error: true, ..usual };
-        let silent = Facts { is_gate_silent: true, ..usual };
+        let usual = StepFacts { has_service: true, ..StepFacts::default() };
+        let failing = StepFacts { has_error: true, ..usual };
+        let silent = StepFacts { is_gate_silent: true, ..usual };
         for (step, facts, first_minute) in [
             (Step::Move(intent), silent, Some(0)),
             (Step::Move(intent), failing, Some(2)),
             (Step::Freeze(Vec::new()), usual, Some(2)),
             (Step::List(None), silent, Some(2)),
-            (Step::List(None), Facts { has_service: false, ..silent }, None),
+            (Step::List(None), StepFacts { has_service: false, ..silent }, None),
             (Step::List(None), failing, None),
             (Step::Build(None, false), failing, Some(16)),
             (Step::Build(None, true), usual, None),
             (Step::Checks(Vec::new()), usual, None),
-            (Step::Checks(Vec::new()), Facts { lacks_runner: true, ..usual }, Some(2)),
+            (Step::Checks(Vec::new()), StepFacts { lacks_runner: true, ..usual }, Some(2)),
             (Step::Decision(intent), usual, Some(7)),
             (Step::Reserved, usual, Some(16)),
             (Step::Persons(intent, Vec::new()), silent, None),
             (Step::Forge(1), usual, None),
             (Step::Behind(Digest::ZERO), usual, None),
         ] {
-            let is_stalled = |it: &u64| stall(&step, Facts { age: Duration::from_secs(it * 60), ..facts }).is_some();
+            let is_stalled =
+                |it: &u64| stall_cause(&step, StepFacts { age: Duration::from_secs(it * 60), ..facts }).is_some();
             assert_eq!((0..1_000).find(is_stalled), first_minute, "{step:?}");
         }
     }
@@ -291,7 +312,7 @@ mod tests {
             repository: "demo".parse().unwrap(),
             reference: redlatch_types::records::Text::lossy("refs/heads/main"),
         };
-        for (second, head, is_committed, is_overdue) in [
+        for (second, tip, is_committed, is_overdue) in [
             (0, 1, true, false),
             (50, 1, false, false),
             (61, 1, false, true),
@@ -299,9 +320,13 @@ mod tests {
             (63, 2, true, false),
         ] {
             let now = start.plus(Duration::from_secs(second));
-            let land = LandPayload { resource: resource.clone(), old: Bytes(vec![head]), new: Bytes(vec![9]) };
+            let land = LandPayload { resource: resource.clone(), old: Bytes(vec![tip]), new: Bytes(vec![9]) };
             timers.update(1, Vec::new(), now);
-            assert_eq!(!timers.unmoved(&[(land, is_committed)], now).is_empty(), is_overdue, "at {second}");
+            assert_eq!(
+                !timers.unmoved_branches(&[BuiltLanding { land, is_committed }], now).is_empty(),
+                is_overdue,
+                "at {second}"
+            );
         }
     }
 
@@ -310,7 +335,8 @@ mod tests {
         let timers = StepTimers::default();
         let start = Monotonic::now();
         let age = |term, step, seconds| {
-            let (ages, _) = timers.update(term, vec![(Digest::ZERO, step)], start.plus(Duration::from_secs(seconds)));
+            let StepAges { ages, .. } =
+                timers.update(term, vec![(Digest::ZERO, step)], start.plus(Duration::from_secs(seconds)));
             ages[0].as_secs()
         };
         assert_eq!([age(1, Step::List(None), 0), age(1, Step::List(None), 9)], [0, 9]);

@@ -1,8 +1,8 @@
 //! The Submit call: checks that the caller may send the command, proposes it to Raft, and returns
 //! the journal's reply.
 //!
-//! To *admit* a command is to check its form and signatures, which needs no state. While this node handles a RED, the
-//! RED has *precedence*: the commands of clients pause briefly, so that they do not compete with it for the processor.
+//! While this node handles a RED, the commands of clients pause briefly, so that they do not compete with it for the
+//! processor.
 
 use std::ops::Range;
 use std::time::Duration;
@@ -22,7 +22,7 @@ use tonic::Status;
 
 use super::{NodeContext, read};
 use crate::ingress::{may_send, queue_class};
-use crate::precedence::Precedence;
+use crate::precedence::RedPrecedence;
 use crate::{answer, held_work};
 
 /// How long a command may wait for its outcome. After that the answer is indeterminate.
@@ -42,7 +42,7 @@ pub(super) async fn submit<E: Engine>(
     };
     check_allowed(context, role, kind)?;
     let class = queue_class(kind);
-    let precedence = (class == Class::Red).then(|| context.precedence.take());
+    let precedence = (class == Class::Red).then(|| context.precedence.pause_clients());
     // Refuse an invalid command here, without the journal. The other replicas admit it again.
     let admitted = match admit_in_turn(&context.client_checks, &context.precedence, kind, &command).await {
         Ok(admitted) => admitted,
@@ -56,7 +56,7 @@ pub(super) async fn submit<E: Engine>(
         failpoint::reach("node.red");
         // Remember the RED before proposing it. From here on, this node signs no status that
         // reports the RED's scope as free.
-        context.raft.read(|state| context.pending_reds.hold(segment, &state.authority));
+        context.raft.read(|state| context.pending_reds.add(segment, &state.authority));
         failpoint::reach("node.held");
     }
     let origin = origin(&admitted);
@@ -68,17 +68,17 @@ pub(super) async fn submit<E: Engine>(
         .map_err(|error| answer::proposal_status(error, |id| context.name_of(id)))?;
     drop(precedence);
     if class == Class::Client {
-        context.precedence.give_way().await;
+        context.precedence.wait_for_reds().await;
     }
     if is_red {
         failpoint::reach("node.latched");
     }
     if committed.outcome.reply == Err(Refusal::Expired)
-        && let Some((subject, event)) = origin
-        && let Some((first, position)) = archived(context, &subject, &event)?
+        && let Some(CommandOrigin { subject, event_id }) = origin
+        && let Some(ArchivedOutcome { accepted, position }) = archived_outcome(context, &subject, &event_id)?
     {
         // This is a late repeat of a command that was accepted in time. Return its first outcome.
-        return Ok(response(Ok(first), None, position..position));
+        return Ok(response(Ok(accepted), None, position..position));
     }
     let mut answer = response(committed.outcome.reply, Some(committed.entry), committed.positions.clone());
     let wait = Duration::from_millis(receipt_wait_ms.into()).min(RECEIPT_WAIT_MAX);
@@ -124,13 +124,13 @@ async fn is_held_back<E: Engine>(context: &NodeContext<E>, command: &Command) ->
 /// limits how many such checks run at once. The commands of a stop do not wait.
 async fn admit_in_turn(
     client_checks: &Semaphore,
-    precedence: &Precedence,
+    precedence: &RedPrecedence,
     kind: CommandKind,
     command: &[u8],
 ) -> Result<Command, Refusal> {
     let _permit = match queue_class(kind) {
         Class::Client => {
-            precedence.give_way().await;
+            precedence.wait_for_reds().await;
             // This fails only for a closed semaphore, and this one is never closed.
             let permit = client_checks.acquire().await.ok();
             // Let other tasks run first. Without this pause a task would take its permit, check, and
@@ -143,8 +143,13 @@ async fn admit_in_turn(
     admit(command)
 }
 
-/// Returns the subject and event id of a client's command, from its signed envelope. `None` for other kinds of command.
-fn origin(command: &Command) -> Option<(SubjectId, EventId)> {
+struct CommandOrigin {
+    subject: SubjectId,
+    event_id: EventId,
+}
+
+/// Reads the origin of a client's command from its signed envelope. `None` for other kinds of command.
+fn origin(command: &Command) -> Option<CommandOrigin> {
     let envelope = match command {
         Command::FreezeIntent(freeze) => freeze.envelope.record(),
         Command::Withdraw(withdraw) => withdraw.envelope.record(),
@@ -154,28 +159,33 @@ fn origin(command: &Command) -> Option<(SubjectId, EventId)> {
         Command::RequestCheck(request) => request.envelope.record(),
         _ => return None,
     };
-    Some((envelope.actor_id.clone(), envelope.event_id))
+    Some(CommandOrigin { subject: envelope.actor_id.clone(), event_id: envelope.event_id })
 }
 
-/// Searches the journal's leaves for the command that `subject` sent with this event id. Returns the reply that the
-/// command got when it was accepted, and the position of its leaf. `None` if no leaf records the command.
-pub(super) fn archived<E: Engine>(
+/// The reply that a command got when it was accepted, and the position of its leaf.
+pub(super) struct ArchivedOutcome {
+    pub(super) accepted: Acceptance,
+    pub(super) position: u64,
+}
+
+/// Searches the journal's leaves for the command that `subject` sent with this event id.
+pub(super) fn archived_outcome<E: Engine>(
     context: &NodeContext<E>,
     subject: &SubjectId,
     event: &EventId,
-) -> Result<Option<(Acceptance, u64)>, Status> {
+) -> Result<Option<ArchivedOutcome>, Status> {
     let key = IndexKey::Origin(subject.clone(), *event).to_bytes();
     let storage = |fault| answer::storage_status(&fault);
     let Some(position) = context.raft.find(&key).map_err(storage)? else {
         return Ok(None);
     };
-    // If the leaf is missing or unreadable, the outcome is indeterminate and never *refused*.
+    // If the leaf is missing or unreadable, the outcome is indeterminate and never a refusal.
     let leaf = context.raft.leaf(position).ok().flatten();
     let accepted = leaf
         .and_then(|leaf| Event::from_canonical(&leaf).ok())
         .and_then(|event| first_outcome(&event))
         .ok_or_else(|| NoAnswer::Indeterminate.status("this node cannot read the first outcome; ask another node"))?;
-    Ok(Some((accepted, position)))
+    Ok(Some(ArchivedOutcome { accepted, position }))
 }
 
 /// Reconstructs, from an event, the reply to the client's command that caused the event.
@@ -184,7 +194,9 @@ fn first_outcome(event: &Event) -> Option<Acceptance> {
         Event::Frozen { digest, .. } => Some(Acceptance::Frozen(*digest)),
         Event::Withdrawn { intent_digest: digest, .. } => Some(Acceptance::Withdrawn(*digest)),
         Event::ChallengeIssued { challenge_id: id, .. } => Some(Acceptance::ChallengeIssued(*id)),
-        Event::Mission { record: event } => Some(Acceptance::Mission { mission: event.mission, event_number: event.head }),
+        Event::Mission { record: event } => {
+            Some(Acceptance::Mission { mission: event.mission, event_number: event.head })
+        }
         Event::CheckRequested { job, .. } => Some(Acceptance::CheckRequested { job_id: job.request.job_id() }),
         Event::Queue { record: event, .. } => Some(Acceptance::Queued { request_id: event.request_id }),
         Event::Evidence { origination: origin, .. } => Some(Acceptance::Evidence { act_digest: origin.payload_digest }),
@@ -222,7 +234,7 @@ mod tests {
     fn a_red_is_checked_while_client_commands_wait() {
         let none_left = Semaphore::new(0);
         let is_checked = |kind| {
-            let checked = admit_in_turn(&none_left, &Precedence::default(), kind, &[]).now_or_never();
+            let checked = admit_in_turn(&none_left, &RedPrecedence::default(), kind, &[]).now_or_never();
             checked.is_some()
         };
         assert!(is_checked(CommandKind::LatchRed));
@@ -232,7 +244,7 @@ mod tests {
 
     #[test]
     fn client_commands_that_arrive_together_wait_for_permits() {
-        let (checks, precedence) = (Semaphore::new(1), Precedence::default());
+        let (checks, precedence) = (Semaphore::new(1), RedPrecedence::default());
         let mut first = pin!(admit_in_turn(&checks, &precedence, CommandKind::FreezeIntent, &[]));
         let mut second = pin!(admit_in_turn(&checks, &precedence, CommandKind::FreezeIntent, &[]));
         assert!(first.as_mut().now_or_never().is_none(), "others run first");

@@ -1,8 +1,6 @@
-//! The Support call: receives what the decision on an intent needs. Only the leader accepts such *support*, and only if
-//! it is valid.
-//!
-//! An *answer* is a person's approval or decline. *Receipts* are gate receipts here: runners' signed results. A *pack*
-//! holds the git objects of a candidate. A git gate sends it so that the verifiers need not fetch the candidate.
+//! The Support call: receives what the decision on an intent needs. That is a person's approval or decline, gate
+//! receipts, or a git gate's pack of a candidate, which saves the verifiers a fetch. Only the leader accepts these, and
+//! only if they are valid.
 //!
 //! ```text
 //!   approval ─┬─▶ RecordApproval ─▶ journal, which keeps it for every later leader
@@ -32,7 +30,7 @@ use super::{NodeContext, digest};
 use crate::answer;
 use crate::coordinator::hint_about_pack;
 
-/// Time limit for the journal to record an answer.
+/// Time limit for the journal to record a person's answer.
 const RECORD_DEADLINE: Duration = Duration::from_secs(10);
 
 /// The roles that may send answers and receipts, which are the roles that may propose intents. In addition, a git gate
@@ -67,8 +65,8 @@ pub(super) async fn support<E: Engine>(
         SentSupport::Receipts(receipts) => {
             let intent = IntentDigest(digest("intent_digest", &receipts.intent_digest)?);
             let added = context.raft.read(|state| {
-                let mut support = context.support();
-                support.add_receipts(&state.authority, intent, &receipts.receipts)
+                let mut inputs = context.decision_inputs();
+                inputs.add_receipts(&state.authority, intent, &receipts.receipts)
             });
             added.map(|()| intent)
         }
@@ -86,7 +84,7 @@ pub(super) async fn support<E: Engine>(
     // The coordinator runs meanwhile, so the intent may already be decided, or even finished.
     let (given, required, ended) = context.raft.read(|state| {
         let authority = &state.authority;
-        let given = context.support().approvals_given(authority, &intent);
+        let given = context.decision_inputs().approvals_given(authority, &intent);
         let ended = !authority.intents.contains_key(&intent);
         (given, authority.approvals_needed(intent), ended)
     });
@@ -125,12 +123,12 @@ fn reason<E: Engine>(context: &NodeContext<E>, sent: &SentSupport, refusal: Refu
     };
     let refused = match sent {
         SentSupport::Approval(bytes) => HumanApproval::from_canonical(bytes).ok().and_then(|it| explain(&it, None)),
-        SentSupport::Decline(bytes) => {
-            HumanDecline::from_canonical(bytes).ok().and_then(|it| explain(&it.assertion, Some(&it.reason)))
-        }
+        SentSupport::Decline(bytes) => HumanDecline::from_canonical(bytes)
+            .ok()
+            .and_then(|decline| explain(&decline.assertion, Some(&decline.reason))),
         SentSupport::Receipts(_) | SentSupport::Pack(_) => None,
     };
-    refused.map_or_else(String::new, |it| format!("{}: {it}", it.code()))
+    refused.map_or_else(String::new, |refused| format!("{}: {refused}", refused.code()))
 }
 
 /// Accepts an approval. Returns its intent, or the reason why it would not count.
@@ -142,7 +140,7 @@ async fn approve<E: Engine>(context: &NodeContext<E>, bytes: &[u8]) -> Result<Re
     if records_approvals {
         return record(context, RawCommand::RecordApproval(Box::new(approval))).await;
     }
-    Ok(context.raft.read(|state| context.support().approve(&state.authority, approval)))
+    Ok(context.raft.read(|state| context.decision_inputs().approve(&state.authority, approval)))
 }
 
 /// Accepts a decline. Returns its intent, or the reason why it would not count.

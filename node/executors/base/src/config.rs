@@ -1,10 +1,7 @@
-//! Builds a gate from its configuration file, `gate.toml`.
+//! Builds an executor's `Gate` from its configuration file, `gate.toml`. The git hooks, the relay and the effector each
+//! load one at their start, and services reload it from time to time.
 //!
-//! Here a *gate* is the part of any executor that asks the nodes and the actuator whether an action may happen. The git
-//! hooks, the relay and the effector each load one at their start, and services reload it from time to time.
-//!
-//! The gate's *state folder* stores the rosters and subjects that the gate has learned. It also has the gate's *state*:
-//! a locked database with the *open claims*, which are claimed actions whose outcome is not reported yet.
+//! The state folder stores the rosters and subjects that the gate has learned, and the locked database `GateState`.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -18,18 +15,18 @@ use redlatch_base::{file, keys, setup};
 use redlatch_client::{Client, ClientConfig};
 use redlatch_gate::config::GateConfig;
 use redlatch_gate::rules::binding::GateIdentity;
-use redlatch_gate::rules::subjects::Subjects;
+use redlatch_gate::rules::subjects::KnownSubjects;
 use redlatch_gate::state::GateState;
-use redlatch_gate::{Bounds, Gate, GateError, GateParts, Host, gate_config_error};
+use redlatch_gate::{ExecutorHost, Gate, GateError, GateParts, GateTimeLimits, gate_config_error};
 use redlatch_link::nodes::{self, Nodes};
 use redlatch_service::store::{DataFolder, RedbStore};
 use redlatch_terminal::output::note;
-use redlatch_types::checkpoint::{Origin, DeploymentStage};
+use redlatch_types::checkpoint::{DeploymentStage, Origin};
 use redlatch_types::records::{ActorKind, ClientIdentity, Genesis};
 use redlatch_types::roster_chain::RosterChain;
 use redlatch_types::{Digest, Name, OrganismId, SigningKey, SubjectId};
 
-use super::sentinel::Sentinel;
+use super::sentinel::SentinelSignal;
 use super::subjects;
 
 /// Timeout for following roster changes, for a gate that does not know its own subject yet.
@@ -37,7 +34,7 @@ const ROSTER_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Name of an empty file in the state folder. If the file exists, the state has no open claim. Opening the state
 /// removes the file, and `note_settled` creates it again.
-const SETTLED: &str = "settled";
+const SETTLED_FILE: &str = "settled";
 
 /// A gate, with everything else that was read from its configuration.
 pub struct LoadedGate {
@@ -48,7 +45,7 @@ pub struct LoadedGate {
     /// The configured genesis.
     genesis: Genesis,
     /// The subjects stored in the state folder.
-    subjects: Subjects,
+    subjects: KnownSubjects,
     /// Folder for the gate's state.
     pub state: PathBuf,
     /// Address for health checks and metrics of the service, if configured.
@@ -56,17 +53,17 @@ pub struct LoadedGate {
     /// How long a ref of a candidate or of evidence stays after nothing needs it.
     pub unused_refs: Duration,
     /// The sentinel that gets the service's reports, if configured.
-    pub sentinel: Option<Sentinel>,
+    pub sentinel: Option<SentinelSignal>,
 }
 
 /// Stores rosters in the gate's state folder. Prints messages to standard error.
-struct GateHost {
+struct StateFolderHost {
     state: PathBuf,
     genesis: Genesis,
 }
 
-impl Host for GateHost {
-    fn keep(&self, rosters: &RosterChain) -> Result<(), Failure> {
+impl ExecutorHost for StateFolderHost {
+    fn store_rosters(&self, rosters: &RosterChain) -> Result<(), Failure> {
         redlatch_client::rosters::keep(&self.state, &self.genesis, rosters)
     }
 
@@ -95,7 +92,7 @@ impl LoadedGate {
     }
 
     /// The subjects that the gate has stored. Asks no node.
-    pub fn stored_subjects(&self) -> &Subjects {
+    pub fn stored_subjects(&self) -> &KnownSubjects {
         &self.subjects
     }
 
@@ -107,9 +104,9 @@ impl LoadedGate {
     /// this gate is revoked.
     pub async fn subjects(&mut self) -> Result<Vec<ClientIdentity>, GateError> {
         let agreed = self.gate.subjects().await?.subjects;
-        self.subjects = subjects::keep(&self.state, &self.genesis, agreed.values())?;
+        self.subjects = subjects::store(&self.state, &self.genesis, agreed.values())?;
         self.check_own_subject()?;
-        let is_live = |it: &ClientIdentity| !self.subjects.is_revoked(&it.subject_id);
+        let is_live = |subject: &ClientIdentity| !self.subjects.is_revoked(&subject.subject_id);
         Ok(agreed.into_values().filter(is_live).collect())
     }
 
@@ -131,15 +128,15 @@ impl LoadedGate {
     }
 
     /// Records that the state has no open claim. `_held` proves that the caller holds the state's lock.
-    pub fn note_settled(&self, _held: &GateState<RedbStore>) {
-        std::fs::File::create(self.state.join(SETTLED))
+    pub fn note_settled(&self, _locked: &GateState<RedbStore>) {
+        std::fs::File::create(self.state.join(SETTLED_FILE))
             .ignore("a failure is harmless: without the file, the next push opens the state and looks for itself");
     }
 
     /// Whether the state is known to have no open claim. This lets a caller avoid opening the state, which takes six
     /// disk syncs. No landing relies on this answer.
     pub fn is_settled(&self) -> bool {
-        self.state.join(SETTLED).exists()
+        self.state.join(SETTLED_FILE).exists()
     }
 
     /// Reads the configuration and all its files. Asks the nodes only if the stored rosters or subjects do not fit the
@@ -173,7 +170,7 @@ impl LoadedGate {
             .ok_or_else(|| gate_config_error("signing_key belongs to no executor enrolled for this repository"))?;
         let identity = GateIdentity { organism, repository, subject };
         let roster = rosters.roster();
-        let sentinel = Sentinel::new(&dialer, &config.sentinel, roster, &identity.repository)?;
+        let sentinel = SentinelSignal::new(&dialer, &config.sentinel, roster, &identity.repository)?;
         let mut gate = Gate::new(GateParts {
             identity,
             key,
@@ -182,12 +179,12 @@ impl LoadedGate {
             rosters,
             nodes: config.nodes,
             actuator: Some(config.hold_line).filter(|it| !it.is_empty()),
-            bounds: Bounds {
+            time_limits: GateTimeLimits {
                 freshness: Duration::from_millis(config.freshness_ms),
                 hold_line_freshness: Duration::from_millis(config.hold_line_freshness_ms),
                 deadline: Duration::from_millis(config.deadline_ms),
             },
-            host: Box::new(GateHost { state: config.state.clone(), genesis: genesis.clone() }),
+            host: Box::new(StateFolderHost { state: config.state.clone(), genesis: genesis.clone() }),
         })?;
         // The configured addresses may be those of a later roster.
         if gate.check_addresses().is_err() {
@@ -235,22 +232,22 @@ fn check_policy(policy: &Origin, organism: OrganismId, stage: DeploymentStage) -
         return Err(gate_config_error("the trust policy belongs to another organism than the genesis"));
     }
     if !stage.leads_to(policy.stage) {
-        let word = |stage| match stage {
+        let name_of = |stage| match stage {
             DeploymentStage::Production => "production",
             DeploymentStage::Development => "development",
             DeploymentStage::OneServer | DeploymentStage::Grown(_) => "one-server",
         };
         return Err(gate_config_error(&format!(
             "the trust policy is for a {} organism, but the genesis is for a {} organism",
-            word(policy.stage),
-            word(stage)
+            name_of(policy.stage),
+            name_of(stage)
         )));
     }
     Ok(())
 }
 
 /// The gate enrolled for this repository with this key, even if it is revoked.
-fn own_subject(subjects: &Subjects, key: &SigningKey, repository: &Name) -> Option<SubjectId> {
+fn own_subject(subjects: &KnownSubjects, key: &SigningKey, repository: &Name) -> Option<SubjectId> {
     let own = subjects.holder(&key.public_key())?;
     let is_gate = own.actor_kind == ActorKind::Gate && own.scopes.contains(repository);
     is_gate.then(|| own.subject_id.clone())
@@ -260,14 +257,14 @@ fn own_subject(subjects: &Subjects, key: &SigningKey, repository: &Name) -> Opti
 pub async fn open_state(folder: &Path, wait: Duration) -> Result<GateState<RedbStore>, StoreError> {
     let open = || {
         let locked = DataFolder::open(folder)?;
-        // If the mark stayed, a later push would not look for the claims that this process leaves open.
-        let mark = folder.join(SETTLED);
-        if mark.exists() {
-            std::fs::remove_file(&mark).map_err(redlatch_base::file::FileError::io("remove", &mark))?;
+        // If the file stayed, a later push would not look for the claims that this process leaves open.
+        let settled_file = folder.join(SETTLED_FILE);
+        if settled_file.exists() {
+            std::fs::remove_file(&settled_file).map_err(redlatch_base::file::FileError::io("remove", &settled_file))?;
         }
         RedbStore::open(locked)
     };
-    GateState::hold(open, wait).await
+    GateState::lock(open, wait).await
 }
 
 /// Returns the digest of each file from which a gate is loaded, or `None` for an unreadable file. As long as these
@@ -307,7 +304,7 @@ async fn learn_subjects(
     genesis: &Genesis,
     dialer: &Dialer,
     rosters: &mut RosterChain,
-) -> Result<Subjects, Failure> {
+) -> Result<KnownSubjects, Failure> {
     let with_context = |failure: Failure| Failure {
         text: format!(
             "the genesis enrols no executor for this repository with this signing_key, \
@@ -326,7 +323,7 @@ async fn learn_subjects(
     let agreed = redlatch_gate::subjects::fetch_subjects(&nodes, names, roster.majority(), within).await;
     let agreed =
         agreed.map_err(|too_few| with_context(too_few.to_gate_error(voters.len(), "who is enrolled").into()))?;
-    subjects::keep(&config.state, genesis, agreed.subjects.values())
+    subjects::store(&config.state, genesis, agreed.subjects.values())
 }
 
 /// Reads and checks the configuration file. Resolves its relative paths from the file's folder.
@@ -367,7 +364,9 @@ mod tests {
         let policy = Origin { stage: DeploymentStage::Development, organism, history: 0 };
         assert_eq!(check_policy(&policy, organism, DeploymentStage::Development), Ok(()));
         let on_one_server = |stage| check_policy(&Origin { stage, ..policy }, organism, DeploymentStage::OneServer);
-        assert!(on_one_server(DeploymentStage::Grown(7)).is_ok() && on_one_server(DeploymentStage::Production).is_err());
+        assert!(
+            on_one_server(DeploymentStage::Grown(7)).is_ok() && on_one_server(DeploymentStage::Production).is_err()
+        );
         let fault = |organism, stage| {
             let failure = check_policy(&policy, organism, stage).expect_err("must differ");
             failure.to_string()

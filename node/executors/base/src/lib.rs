@@ -1,8 +1,8 @@
-//! `redlatch-executor`: what the git hooks, the relay and the effector share. Each of these three executors
-//! runs a *gate*: the code that asks the nodes and the actuator whether an action may happen.
+//! `redlatch-executor`: what the git hooks, the relay and the effector share. Each of these executors has
+//! a `Gate`, which asks the nodes and the actuator whether an action may happen.
 //!
 //! ```text
-//!   gate.toml ──config──▶ LoadedGate ──service──▶ rounds, reloads, diagnostics
+//!   gate.toml ──config──▶ LoadedGate ──service──▶ poll loops, reloads, diagnostics
 //!                              └──────sentinel──▶ the signal `gate/REPOSITORY`
 //! ```
 //!

@@ -1,6 +1,6 @@
 //! Builds the archives into which `gate watch` and the relay move the logs of checks.
 //!
-//! At first, each log is a git blob with a ref of its own. An *archive* replaces many such refs by one. It is a commit
+//! At first, each log is a git blob with a ref of its own. An archive replaces many such refs by one commit,
 //! whose tree has one file for each log, named by the log's digest. Its message says on which day each log came.
 //! No proof needs a log, so an archive drops its old logs whenever it gets a new one.
 
@@ -54,8 +54,8 @@ pub fn write_archive(
     let read = |command: &[&str]| old.map_or(Ok(String::new()), |old| git(&[command, &[old]].concat(), ""));
     let entries = read(&["ls-tree"])?;
     let old_commit = read(&["cat-file", "commit"])?;
-    let days =
-        old_commit.lines().filter_map(|it| it.split_once(' ')).filter_map(|(name, it)| Some((name, it.parse().ok()?)));
+    let day_lines = old_commit.lines().filter_map(|it| it.split_once(' '));
+    let days = day_lines.filter_map(|(name, day)| Some((name, day.parse().ok()?)));
     let days: BTreeMap<&str, u64> = days.collect();
     // Each log's name, with its line for `git mktree` and its day. A log without a day counts as new.
     let kept = entries.lines().filter_map(|line| {

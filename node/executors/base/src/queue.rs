@@ -1,13 +1,13 @@
 //! Runs the landing queue of one repository, in `gate watch` and in the relay.
 //!
-//! To *carry* a landing request is to take it through its steps: build the commit, ask for checks, freeze the intent
-//! and move the ref. The client library's `Carrier` does that, and this file keeps it running. Two more loops run
-//! beside it: one publishes receipts, and one reports the service's health to the nodes.
+//! The client library's `Carrier` takes each request through its steps: build the commit, ask for checks, freeze the
+//! intent and move the ref. This file keeps it running, beside two more loops: one publishes receipts, and one reports
+//! the service's health to the nodes.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use redlatch_base::routine::{RoutinePlan, Routine, Routines};
+use redlatch_base::routine::{Routine, RoutinePlan, Routines};
 use redlatch_base::world::{self, Monotonic};
 use redlatch_client::carrier::{Carrier, GatedRepository};
 use redlatch_client::{Failure, Progress, Reporter};
@@ -24,40 +24,46 @@ use crate::{config, receipts};
 /// How often the gate's files and the login of a forge are read again.
 const RELOAD_INTERVAL: Duration = Duration::from_secs(60);
 
-const PLAN: RoutinePlan =
-    RoutinePlan { patience: Duration::from_secs(20), is_blocking: true, ..RoutinePlan::new("queue", "carry landing requests") };
+const PLAN: RoutinePlan = RoutinePlan {
+    patience: Duration::from_secs(20),
+    is_blocking: true,
+    ..RoutinePlan::new("queue", "carry landing requests")
+};
 
 /// Where a repository is.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub enum Home {
+pub enum RepositoryLocation {
     /// On this host, behind hooks.
-    Here,
+    Local,
     /// On a forge, behind a relay.
     Forge,
 }
 
-/// Carries the requests of a repository until `stopped` resolves. If a ref is being moved then, that move finishes
+/// Runs the landing queue of a repository until `stopped` resolves. If a ref is being moved then, that move finishes
 /// first.
 ///
 /// The work runs on a thread of its own, so that waiting for git delays no rollback. Another thread publishes the
 /// receipts meanwhile. The service reports the overdue ones among `routines` to the nodes.
-pub async fn carry(
+pub async fn run_queue(
     config: PathBuf,
     repository: Name,
-    home: Home,
+    location: RepositoryLocation,
     routines: Routines,
     open: impl FnMut() -> Result<GatedRepository, GateError> + Clone + Send + 'static,
     stopped: impl Future<Output = ()> + Send + 'static,
 ) {
-    let add = |plan| routines.add(RoutinePlan { quotes_servers: home == Home::Forge, ..plan }, repository.as_str());
+    let add = |plan| {
+        routines.add(RoutinePlan { quotes_servers: location == RepositoryLocation::Forge, ..plan }, repository.as_str())
+    };
     let publishing = add(receipts::PLAN);
-    let carrying = add(PLAN);
+    let queue_routine = add(PLAN);
     let reports = Box::pin(report(config.clone(), repository.clone(), routines));
     let file = config.clone();
     let name = repository.clone();
     let open_again = open.clone();
     let receipts = on_own_thread(async move || receipts::publish(&file, &name, open_again, &publishing).await);
-    let requests = on_own_thread(async move || until(stopped, rounds(&config, &repository, open, &carrying)).await);
+    let requests =
+        on_own_thread(async move || until(stopped, run_carrier(&config, &repository, open, &queue_routine)).await);
     // `reports` and `receipts` never end by themselves, so all three loops end with `requests`.
     until(requests, until(reports, receipts)).await;
 }
@@ -72,7 +78,7 @@ pub async fn report(config: PathBuf, repository: Name, routines: Routines) {
             client = config::client(&config).ok().or(client.take());
             opened_at = Monotonic::now();
         }
-        report.faults.retain(|it| it.repository.is_empty() || it.repository == repository.as_str());
+        report.faults.retain(|fault| fault.repository.is_empty() || fault.repository == repository.as_str());
         let client = client.clone();
         async move {
             if let Some(client) = client {
@@ -100,8 +106,8 @@ async fn until(end: impl Future, work: impl Future<Output = ()>) {
     }
 }
 
-/// Runs the carrier for ever. Each round opens the repository and reads the configuration again.
-async fn rounds(
+/// Runs the carrier for ever. Each pass opens the repository and reads the configuration again.
+async fn run_carrier(
     config: &Path,
     repository: &Name,
     mut open: impl FnMut() -> Result<GatedRepository, GateError>,
@@ -114,11 +120,11 @@ async fn rounds(
         }
     });
     loop {
-        let carried = async {
+        let attempt = async {
             let gated = open().map_err(redlatch_base::exit::Failure::from)?;
             carrier.run(&config::client(config)?.with_reporter(reporter.clone()), &gated, RELOAD_INTERVAL).await
         };
-        if let Err(Failure { text, .. }) = carried.await {
+        if let Err(Failure { text, .. }) = attempt.await {
             routine.note(Err(text));
             world::sleep(RETRY_PAUSE).await;
         }

@@ -1,12 +1,11 @@
-//! The loop in which `gate watch` and the relay publish receipts for `redlatch audit`.
-//!
-//! To *publish* a receipt is to commit it to a special ref of the repository, from which an auditor can fetch it.
+//! The loop in which `gate watch` and the relay commit receipts to a special ref, from which `redlatch audit` fetches
+//! them.
 
 use std::path::Path;
 use std::time::Duration;
 
 use redlatch_base::exit;
-use redlatch_base::routine::{RoutinePlan, Routine};
+use redlatch_base::routine::{Routine, RoutinePlan};
 use redlatch_base::world::{self, Monotonic};
 use redlatch_client::Failure;
 use redlatch_client::audit::Publisher;

@@ -23,13 +23,13 @@ const REPORT_TIMEOUT: Duration = Duration::from_secs(5);
 /// The signal's value if refs move without the gate.
 pub const BYPASSED: i64 = 2;
 
-/// The sentinel to which the gate reports its signal.
-pub struct Sentinel {
+/// The gate's signal, and the link over which the sentinel gets it.
+pub struct SentinelSignal {
     link: Link,
     signal: Name,
 }
 
-impl Sentinel {
+impl SentinelSignal {
     /// A link to the sentinel in the roster, or `None` without an address. Not connected yet.
     ///
     /// # Errors
@@ -39,7 +39,7 @@ impl Sentinel {
         address: &str,
         roster: &Roster,
         repository: &Name,
-    ) -> Result<Option<Sentinel>, Failure> {
+    ) -> Result<Option<SentinelSignal>, Failure> {
         if address.is_empty() {
             return Ok(None);
         }
@@ -49,7 +49,10 @@ impl Sentinel {
         let peer = PeerIdentity::new(organism, Role::Sentinel, name);
         let peer = peer.map_err(|error| wrong(&error))?;
         let signal = Name::new(&format!("gate/{repository}"));
-        Ok(Some(Sentinel { link: dialer.channel(address, &peer)?, signal: signal.map_err(|error| wrong(&error))? }))
+        Ok(Some(SentinelSignal {
+            link: dialer.channel(address, &peer)?,
+            signal: signal.map_err(|error| wrong(&error))?,
+        }))
     }
 
     /// Reports the gate's signal. `moved` lists the refs that have moved without the gate. `signalled` is the list from
@@ -78,7 +81,7 @@ impl Sentinel {
         let request = v1::ReportRequest { readings: vec![reading] };
         let channel = self.link.channel();
         let interceptor = self.link.interceptor();
-        let mut client: Client = SentinelClient::with_interceptor(channel, interceptor);
+        let mut client: SignalClient = SentinelClient::with_interceptor(channel, interceptor);
         match world::timeout(REPORT_TIMEOUT, client.report(request)).await {
             Ok(Ok(_)) => Ok(()),
             Ok(Err(status)) => Err(transport::status_text(&status)),
@@ -87,7 +90,7 @@ impl Sentinel {
     }
 }
 
-type Client = client_type!(SentinelClient);
+type SignalClient = client_type!(SentinelClient);
 
 /// Names the refs that have moved without the gate. `None` if there are none.
 pub fn drift_text(moved: &[LandPayload]) -> Option<String> {

@@ -1,11 +1,10 @@
 //! What the long-running executors have in common: `gate watch`, the relay and the effector.
 //!
-//! The `Shell` is the frame around such a service, and has nothing to do with a Unix shell. It serves health checks and
-//! metrics, notifies the supervisor, and passes on SIGHUP. The relay and the effector also share their main loop,
-//! `Rounds`. In each *round*, the service asks the nodes for work, and handles it.
+//! An `ExecutorProcess` serves health checks and metrics, notifies the supervisor, and passes on SIGHUP. The relay and
+//! the effector also share their main loop, `PollLoop`, which asks the nodes for work and handles it.
 //!
 //! ```text
-//!   twice a second ─▶ one round ─▶ readiness        every minute, or SIGHUP ─▶ the gate's files and the roster again
+//!   twice a second ─▶ one poll ─▶ readiness        every minute, or SIGHUP ─▶ the gate's files and the roster again
 //! ```
 
 use std::path::{Path, PathBuf};
@@ -13,7 +12,7 @@ use std::time::Duration;
 
 use redlatch_base::Ignore;
 use redlatch_base::exit::{ExitCode, Failure};
-use redlatch_base::routine::{RoutinePlan, Routine};
+use redlatch_base::routine::{Routine, RoutinePlan};
 use redlatch_base::world::{self, Monotonic};
 use redlatch_gate::GateError;
 use redlatch_service::build_alarm::BuildAlarm;
@@ -25,9 +24,9 @@ use tokio::sync::watch;
 
 use crate::config::LoadedGate;
 
-/// Pause after a round that has succeeded.
+/// Pause after a poll that has succeeded.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
-/// Pause after a round that has failed.
+/// Pause after a poll that has failed.
 pub const RETRY_PAUSE: Duration = Duration::from_secs(2);
 /// How often the roster and the gate's files are read again.
 const RELOAD_INTERVAL: Duration = Duration::from_secs(60);
@@ -35,34 +34,35 @@ const RELOAD_INTERVAL: Duration = Duration::from_secs(60);
 const RELOADING: RoutinePlan = RoutinePlan { silence_max: Some(Duration::MAX), ..RoutinePlan::new("reloading", "") };
 
 /// The signals and the diagnostics of one process.
-pub struct Shell {
+pub struct ExecutorProcess {
     /// The readiness and the metrics of the process.
     pub diagnostics: Diagnostics,
     hangup: Signal,
     reloads: watch::Sender<()>,
 }
 
-impl Shell {
+impl ExecutorProcess {
     /// Begins to receive SIGHUP.
     ///
     /// # Errors
     /// [`Failure`] if the process cannot receive signals.
-    pub fn new() -> Result<Shell, Failure> {
+    pub fn new() -> Result<ExecutorProcess, Failure> {
         let hangup = signal(SignalKind::hangup());
-        let hangup = hangup.map_err(|it| Failure::new(ExitCode::Error, format!("cannot receive signals: {it}")))?;
+        let hangup =
+            hangup.map_err(|error| Failure::new(ExitCode::Error, format!("cannot receive signals: {error}")))?;
         let diagnostics = Diagnostics::default();
         diagnostics.readiness.routines().log_with(|line| note(&format!("redlatch: {line}")));
-        Ok(Shell { diagnostics, hangup, reloads: watch::Sender::new(()) })
+        Ok(ExecutorProcess { diagnostics, hangup, reloads: watch::Sender::new(()) })
     }
 
-    /// Creates a loop for a loaded gate. `/readyz` shows the result of its last round.
-    pub fn rounds(&self, plan: RoutinePlan, config: &Path, loaded: &LoadedGate) -> Rounds {
-        self.handle().rounds(plan, config, loaded)
+    /// Creates a loop for a loaded gate. `/readyz` shows the result of its last poll.
+    pub fn poll_loop(&self, plan: RoutinePlan, config: &Path, loaded: &LoadedGate) -> PollLoop {
+        self.handle().poll_loop(plan, config, loaded)
     }
 
-    /// Returns a handle with which the caller can still add loops after `serve` has consumed the shell.
-    pub fn handle(&self) -> ShellHandle {
-        ShellHandle { diagnostics: self.diagnostics.clone(), reloads: self.reloads.subscribe() }
+    /// Returns a handle with which the caller can still add loops after `serve` has consumed `self`.
+    pub fn handle(&self) -> ExecutorHandle {
+        ExecutorHandle { diagnostics: self.diagnostics.clone(), reloads: self.reloads.subscribe() }
     }
 
     /// Serves the diagnostics, tells the supervisor that the process is ready, and passes on each SIGHUP until `work` ends.
@@ -94,16 +94,16 @@ impl Shell {
     }
 }
 
-/// Adds loops to a [`Shell`]. They end with the shell.
+/// Adds loops to an [`ExecutorProcess`]. They end with the process.
 #[derive(Clone)]
-pub struct ShellHandle {
-    /// The shell's readiness and metrics.
+pub struct ExecutorHandle {
+    /// The process's readiness and metrics.
     pub diagnostics: Diagnostics,
     reloads: watch::Receiver<()>,
 }
 
-impl ShellHandle {
-    /// Resolves when the shell ends.
+impl ExecutorHandle {
+    /// Resolves when the process ends.
     pub fn ended(&self) -> impl Future<Output = ()> + use<> {
         closed(self.reloads.clone())
     }
@@ -113,25 +113,25 @@ impl ShellHandle {
         matches!(world::timeout(limit, self.reloads.changed()).await, Ok(Ok(())))
     }
 
-    /// Like [`Shell::rounds`].
-    pub fn rounds(&self, plan: RoutinePlan, config: &Path, loaded: &LoadedGate) -> Rounds {
+    /// Like [`ExecutorProcess::poll_loop`].
+    pub fn poll_loop(&self, plan: RoutinePlan, config: &Path, loaded: &LoadedGate) -> PollLoop {
         diagnostics::disk::watch(&self.diagnostics, &loaded.state);
         let realm = loaded.gate.identity().repository.to_string();
         let readiness = &self.diagnostics.readiness;
         let routine = readiness.routines().add(plan, &realm);
-        Rounds {
+        PollLoop {
             ready: readiness.condition_of(routine, &format!("{realm}: not looked at yet")),
             reloading: readiness.routines().add(RELOADING, &realm),
             config: config.to_owned(),
             reloads: self.reloads.clone(),
-            reloaded: None,
-            is_signalled: false,
+            reloaded_at: None,
+            has_seen_hangup: false,
             build_alarm: BuildAlarm::new(&self.diagnostics),
         }
     }
 }
 
-/// Resolves when the channel closes, which happens when the shell is dropped.
+/// Resolves when the channel closes, which happens when the `ExecutorProcess` is dropped.
 async fn closed(mut reloads: watch::Receiver<()>) {
     while reloads.changed().await.is_ok() {}
 }
@@ -151,44 +151,44 @@ pub async fn endpoint(address: Option<&str>, diagnostics: &Diagnostics) -> Resul
 }
 
 /// One loop of a service. It shows its health in the readiness, and logs each change.
-pub struct Rounds {
+pub struct PollLoop {
     config: PathBuf,
-    /// Changes at each SIGHUP, and closes with the shell.
+    /// Changes at each SIGHUP, and closes with the process.
     reloads: watch::Receiver<()>,
-    reloaded: Option<Monotonic>,
-    /// Whether the last call of [`Rounds::reload`] has found a SIGHUP.
-    pub is_signalled: bool,
+    reloaded_at: Option<Monotonic>,
+    /// Whether the last call of [`PollLoop::reload`] has found a SIGHUP.
+    pub has_seen_hangup: bool,
     ready: Condition,
     reloading: Routine,
     build_alarm: BuildAlarm,
 }
 
-impl Rounds {
-    /// Repeats `round` until the shell ends. The second argument of `round` says whether a reload of the gate was due
-    /// just before this round.
+impl PollLoop {
+    /// Repeats `poll` until the process ends. The second argument of `poll` says whether a reload of the gate was due
+    /// just before this poll.
     pub async fn repeat(
         mut self,
         mut loaded: LoadedGate,
-        mut round: impl AsyncFnMut(&mut LoadedGate, bool) -> Result<(), GateError>,
+        mut poll: impl AsyncFnMut(&mut LoadedGate, bool) -> Result<(), GateError>,
     ) {
         let ended = self.ended();
-        let rounds = async {
+        let polls = async {
             loop {
                 let is_reloaded = self.reload(&mut loaded).await;
-                let fault = round(&mut loaded, is_reloaded).await.err();
+                let fault = poll(&mut loaded, is_reloaded).await.err();
                 let pause = if fault.is_some() { RETRY_PAUSE } else { POLL_INTERVAL };
-                self.show(fault.map(|it| it.to_string()));
+                self.record_result(fault.map(|it| it.to_string()));
                 world::sleep(pause).await;
             }
         };
         tokio::select! {
             biased;
             () = ended => {}
-            () = rounds => {}
+            () = polls => {}
         }
     }
 
-    /// Resolves when the shell ends.
+    /// Resolves when the process ends.
     pub fn ended(&self) -> impl Future<Output = ()> + use<> {
         closed(self.reloads.clone())
     }
@@ -196,13 +196,14 @@ impl Rounds {
     /// Reads the gate's files and the roster again, if a minute has passed or a SIGHUP has arrived. Returns whether a
     /// reload was due. If the reload fails, `loaded` stays as it is.
     pub async fn reload(&mut self, loaded: &mut LoadedGate) -> bool {
-        self.is_signalled = self.reloads.has_changed().unwrap_or(false);
-        let is_due = self.is_signalled || self.reloaded.is_none_or(|it| it.elapsed() >= RELOAD_INTERVAL);
+        self.has_seen_hangup = self.reloads.has_changed().unwrap_or(false);
+        let is_due = self.has_seen_hangup || self.reloaded_at.is_none_or(|it| it.elapsed() >= RELOAD_INTERVAL);
         if is_due {
-            self.reloaded = Some(Monotonic::now());
+            self.reloaded_at = Some(Monotonic::now());
             self.reloads.mark_unchanged();
             let reloaded = LoadedGate::open(&self.config).await.map(|opened| *loaded = opened);
-            self.reloading.note(reloaded.map_err(|it| format!("is keeping the previous configuration: {}", it.text)));
+            self.reloading
+                .note(reloaded.map_err(|failure| format!("is keeping the previous configuration: {}", failure.text)));
             if let Some(warning) = self.build_alarm.update(loaded.gate.roster()) {
                 note(&format!("redlatch: {warning}"));
             }
@@ -210,8 +211,8 @@ impl Rounds {
         is_due
     }
 
-    /// Records the result of a round.
-    pub fn show(&self, fault: Option<String>) {
+    /// Records the result of a poll.
+    pub fn record_result(&self, fault: Option<String>) {
         match fault {
             Some(text) => self.ready.unmet(text),
             None => self.ready.met(),

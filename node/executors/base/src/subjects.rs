@@ -1,8 +1,7 @@
-//! Stores the subjects that changed after the genesis, in one file of the gate's state folder. A subject is an enrolled
-//! person, agent, gate or other program, with its key.
+//! Stores the subjects that changed after the genesis, in one file of the gate's state folder.
 //!
 //! ```text
-//!   genesis ─▶ stored changes ─▶ Subjects ─▶ answer of a majority of the nodes ─▶ stored, if it is new
+//!   genesis ─▶ stored changes ─▶ known subjects ─▶ answer of a majority of the nodes ─▶ stored, if it is new
 //! ```
 //!
 //! Because of this file, a revoked subject stays revoked even while no node answers. A gate that was enrolled after the
@@ -14,7 +13,7 @@ use minicbor::{Decode, Encode};
 use redlatch_base::exit::{ExitCode, Failure};
 use redlatch_base::file;
 use redlatch_client::rosters;
-use redlatch_gate::rules::subjects::Subjects;
+use redlatch_gate::rules::subjects::KnownSubjects;
 use redlatch_types::records::{ClientIdentity, Genesis};
 use redlatch_types::{Canonical, OrganismId};
 
@@ -39,9 +38,9 @@ struct StoredSubjects {
 ///
 /// # Errors
 /// [`Failure`] if the file is damaged or belongs to another organism.
-pub(super) fn read(folder: &Path, genesis: &Genesis) -> Result<Subjects, Failure> {
+pub(super) fn read(folder: &Path, genesis: &Genesis) -> Result<KnownSubjects, Failure> {
     let path = folder.join(FILE);
-    let mut subjects = Subjects::founding(&genesis.subjects);
+    let mut subjects = KnownSubjects::of_genesis(&genesis.subjects);
     let Some(bytes) = file::read_if_exists(&path)? else {
         return Ok(subjects);
     };
@@ -54,7 +53,7 @@ pub(super) fn read(folder: &Path, genesis: &Genesis) -> Result<Subjects, Failure
     if stored.organism != genesis.organism_id() {
         return Err(unusable("it belongs to another organism"));
     }
-    subjects.take(&stored.subjects);
+    subjects.update(&stored.subjects);
     Ok(subjects)
 }
 
@@ -62,15 +61,15 @@ pub(super) fn read(folder: &Path, genesis: &Genesis) -> Result<Subjects, Failure
 ///
 /// # Errors
 /// [`Failure`] if the file cannot be read or written.
-pub(super) fn keep<'a>(
+pub(super) fn store<'a>(
     folder: &Path,
     genesis: &Genesis,
     agreed: impl IntoIterator<Item = &'a ClientIdentity>,
-) -> Result<Subjects, Failure> {
+) -> Result<KnownSubjects, Failure> {
     file::create_private_folder(folder)?;
-    let _held = rosters::lock(&folder.join(LOCK))?;
+    let _lock = rosters::lock(&folder.join(LOCK))?;
     let mut subjects = read(folder, genesis)?;
-    let has_changed = subjects.take(agreed);
+    let has_changed = subjects.update(agreed);
     if !has_changed {
         return Ok(subjects);
     }

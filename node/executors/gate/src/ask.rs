@@ -1,9 +1,8 @@
-//! The gate's requests to the nodes, before and after it carries out an action.
+//! The gate's requests to the nodes, before and after an action.
 //!
-//! The gate first fetches the intent, and the receipt of its commit marker. Together they give a *permit*: the proof
-//! that one move of a ref is allowed. The gate then claims the move. Just before the move, it asks each *voter* (a node
-//! with a vote in Raft) for a *status*, which is a fresh signed statement on whether a stop covers the intent. In the
-//! end, the gate reports the outcome.
+//! The gate first fetches the intent and the receipt of its commit marker, which together prove that one move of a ref
+//! is allowed. The gate then claims the move. Just before the move, it asks each voting node for a fresh signed status,
+//! which says whether a stop covers the intent. In the end, the gate reports the outcome.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -24,14 +23,14 @@ use redlatch_types::receipt::Receipt;
 use redlatch_types::records::{
     CommitMarker, EffectOutcome, Intent, NodeStatement, OutcomeKind, PositiveTransaction, Text,
 };
-use redlatch_types::{Bytes, Canonical, Digest, Envelope, IntentDigest, NodeId, Refusal, Scope, Signed, TransactionId};
+use redlatch_types::{Bytes, Canonical, Digest, Envelope, IntentDigest, Refusal, Scope, Signed, TransactionId};
 
 use crate::gate::Gate;
 use crate::planted::Bug;
-use crate::refusal::{GateError, Refused};
-use crate::rules::binding::{Move, Permit, bind};
-use crate::rules::retry::{self, Validity};
-use crate::rules::status::{Judgement, Question, Waiting, judge};
+use crate::refusal::{GateError, GateRefusal};
+use crate::rules::binding::{EffectPermit, RequestedMove, permit_move};
+use crate::rules::retry::{self, PermitLimits};
+use crate::rules::status::{ExpectedStatus, StatusDecision, WaitPhase, judge};
 use crate::rules::token::check_history;
 use crate::state::OpenClaim;
 use crate::voters;
@@ -42,73 +41,90 @@ const STRAGGLER_WAIT: Duration = Duration::from_millis(250);
 const LEAF_TIMEOUT: Duration = Duration::from_secs(1);
 const LEAF_RETRY_PAUSE: Duration = Duration::from_millis(50);
 
+/// A commit marker whose receipt the gate has verified.
+pub(crate) struct ProvenMarker {
+    /// The journal that contains the marker.
+    pub(crate) origin: Origin,
+    pub(crate) marker: CommitMarker,
+}
+
+/// A committed landing that this gate must execute.
+pub(crate) struct OwnLanding {
+    pub(crate) intent: Box<Intent>,
+    pub(crate) permit: EffectPermit,
+}
+
 impl Gate {
     /// Fetches and checks the proof that the intent `asked` authorizes the move `wanted`.
     ///
     /// # Errors
     /// [`GateError`] if the intent is unknown, not committed, not proven, or for another move.
-    pub async fn permit(&self, wanted: &Move, asked: IntentDigest) -> Result<Permit, GateError> {
-        let intent = self.frozen(asked).await?;
-        let (origin, marker) = self.marker_of(asked).await?;
-        Ok(bind(&self.parts.identity, wanted, asked, &intent, &origin, &marker)?)
+    pub async fn permit(&self, wanted: &RequestedMove, asked: IntentDigest) -> Result<EffectPermit, GateError> {
+        let intent = self.fetch_intent(asked).await?;
+        let ProvenMarker { origin, marker } = self.fetch_marker_of(asked).await?;
+        Ok(permit_move(&self.parts.identity, wanted, asked, &intent, &origin, &marker)?)
     }
 
-    /// Fetches the intent of a committed landing that has no outcome yet, and checks its proof. Returns the intent and
-    /// its permit, or `None` if the landing has another executor.
-    pub(crate) async fn own_landing(&self, landing: &OpenLanding) -> Result<Option<(Box<Intent>, Permit)>, GateError> {
+    /// Fetches the intent of a committed landing that has no outcome yet, and checks its proof. Returns `None` if
+    /// the landing has another executor.
+    pub(crate) async fn own_landing(&self, landing: &OpenLanding) -> Result<Option<OwnLanding>, GateError> {
         let digest = landing.intent_digest[..].try_into().map_err(|_| Refusal::UnknownIntent)?;
         let digest = IntentDigest(Digest(digest));
-        let intent = self.frozen(digest).await?;
-        let land = intent.payload.land().ok_or(Refused::IntentMismatch)?;
+        let intent = self.fetch_intent(digest).await?;
+        let land = intent.payload.land().ok_or(GateRefusal::IntentMismatch)?;
         if intent.executor_subject_id.as_ref() != Some(&self.identity().subject) {
             return Ok(None);
         }
-        let wanted = Move { reference: land.resource.reference.clone(), old: land.old.clone(), new: land.new.clone() };
+        let wanted =
+            RequestedMove { reference: land.resource.reference.clone(), old: land.old.clone(), new: land.new.clone() };
         let permit = self.permit(&wanted, digest).await?;
-        Ok(Some((intent, permit)))
+        Ok(Some(OwnLanding { intent, permit }))
     }
 
-    /// Fetches the commit marker that the nodes list for an intent, and verifies its receipt. Returns the marker with
-    /// the origin of the journal that contains it. The caller must check that the marker belongs to the intent.
-    pub(crate) async fn marker_of(&self, asked: IntentDigest) -> Result<(Origin, CommitMarker), GateError> {
-        // Leaves (entries of the journal) come without proof. The digest proves the intent, and the receipt proves the
-        // commit marker.
-        let authorized = self.leaf(IndexKey::Authorized(asked)).await?;
+    /// Fetches the commit marker that the nodes list for an intent, and verifies its receipt. The caller must check
+    /// that the marker belongs to the intent.
+    pub(crate) async fn fetch_marker_of(&self, asked: IntentDigest) -> Result<ProvenMarker, GateError> {
+        // Leaves come without proof. The digest proves the intent, and the receipt proves the commit marker.
+        let authorized = self.fetch_leaf(IndexKey::Authorized(asked)).await?;
         let Some(Event::Authorized { authorization: authorized }) = authorized else {
-            return Err(Refused::NotCommitted.into());
+            return Err(GateRefusal::NotCommitted.into());
         };
         let id = PositiveTransaction::id_of(&authorized.capability_id);
-        let (origin, marker) = self.marker(id).await?;
-        check_history(marker.marker, self.parts.rosters.first_number())?;
-        Ok((origin, marker))
+        let proven = self.fetch_marker(id).await?;
+        check_history(proven.marker.marker, self.parts.rosters.first_number())?;
+        Ok(proven)
     }
 
-    /// Fetches an intent, without checking it. [`bind`] later compares the intent with its digest.
-    pub(crate) async fn frozen(&self, digest: IntentDigest) -> Result<Box<Intent>, GateError> {
-        match self.leaf(IndexKey::Frozen(digest)).await? {
+    /// Fetches an intent, without checking it. [`permit_move`] later compares the intent with its digest.
+    pub(crate) async fn fetch_intent(&self, digest: IntentDigest) -> Result<Box<Intent>, GateError> {
+        match self.fetch_leaf(IndexKey::Frozen(digest)).await? {
             Some(Event::Frozen { intent, .. }) => Ok(intent),
             _ => Err(Refusal::UnknownIntent.into()),
         }
     }
 
     /// Fetches the commit marker of a transaction, and its proof under this gate's trust policy.
-    async fn marker(&self, id: TransactionId) -> Result<(Origin, CommitMarker), GateError> {
-        if self.leaf(IndexKey::Committed(id)).await?.is_none() {
-            return Err(Refused::NotCommitted.into());
+    async fn fetch_marker(&self, id: TransactionId) -> Result<ProvenMarker, GateError> {
+        if self.fetch_leaf(IndexKey::Committed(id)).await?.is_none() {
+            return Err(GateRefusal::NotCommitted.into());
         }
-        let proven = self.proven(id, &Refused::NotProven).await?;
+        let proven = self.fetch_proven_event(id, &GateRefusal::NotProven).await?;
         match proven.event() {
-            Event::Committed { marker } => Ok((*proven.origin(), (**marker).clone())),
-            _ => Err(Refused::NotProven.into()),
+            Event::Committed { marker } => Ok(ProvenMarker { origin: *proven.origin(), marker: (**marker).clone() }),
+            _ => Err(GateRefusal::NotProven.into()),
         }
     }
 
     /// Fetches and verifies the event that commits a transaction: a commit marker or a rollback
     /// order. Fails with the refusal `unproven` if the receipt does not meet this gate's trust policy.
-    /// Fails as *unavailable* while the nodes still wait for cosignatures.
-    pub(crate) async fn proven(&self, id: TransactionId, unproven: &Refused) -> Result<ProvenEvent, GateError> {
+    /// Fails with `GateError::Unavailable` while the nodes still wait for cosignatures.
+    pub(crate) async fn fetch_proven_event(
+        &self,
+        id: TransactionId,
+        unproven: &GateRefusal,
+    ) -> Result<ProvenEvent, GateError> {
         let at = At::IndexKey(IndexKey::Committed(id).to_bytes());
-        let text = match self.receipt(&at).await {
+        let text = match self.fetch_receipt(&at).await {
             Err(CallError::NotYet(_)) => return Err(GateError::Unavailable(unproven.to_string())),
             other => other?,
         };
@@ -118,10 +134,10 @@ impl Gate {
 
     /// Fetches a leaf's receipt. Tries the nodes in turn, because one node may be behind. Each node
     /// gets an equal share of the deadline.
-    async fn receipt(&self, at: &At) -> Result<String, CallError> {
+    async fn fetch_receipt(&self, at: &At) -> Result<String, CallError> {
         let nodes = &self.roster_view.nodes;
         let node_count = u32::try_from(self.roster_view.voters.len()).unwrap_or(1).max(1);
-        let timeout = self.parts.bounds.deadline / node_count;
+        let timeout = self.parts.time_limits.deadline / node_count;
         for _ in 1..node_count {
             match nodes.receipt(at.clone(), timeout).await {
                 Err(CallError::NotYet(_) | CallError::Absent(_)) => nodes.prefer_next_node(),
@@ -133,12 +149,12 @@ impl Gate {
 
     /// Fetches a leaf without proof. Returns `None` if no node has the leaf within
     /// [`LEAF_TIMEOUT`].
-    pub(crate) async fn leaf(&self, key: IndexKey) -> Result<Option<Event>, GateError> {
+    pub(crate) async fn fetch_leaf(&self, key: IndexKey) -> Result<Option<Event>, GateError> {
         let begun = Monotonic::now();
         let mut misses = 0;
         loop {
             let at = At::IndexKey(key.to_bytes());
-            match self.roster_view.nodes.leaf(at, self.parts.bounds.deadline).await {
+            match self.roster_view.nodes.leaf(at, self.parts.time_limits.deadline).await {
                 Ok((_, bytes)) => return Ok(Event::from_canonical(&bytes).ok()),
                 Err(CallError::Absent(_)) if begun.elapsed() < LEAF_TIMEOUT => {
                     self.roster_view.nodes.prefer_next_node();
@@ -157,9 +173,10 @@ impl Gate {
 
     /// Asks any node of the current history for the `Scope` that new signatures must have: the
     /// organism's id and current epoch. This is not the scope of a stop.
-    pub(crate) async fn scope(&self) -> Result<Scope, GateError> {
+    pub(crate) async fn fetch_scope(&self) -> Result<Scope, GateError> {
         let history = self.parts.rosters.origin().history;
-        let status = self.roster_view.nodes.fetch_status_since(history, nonce(), self.parts.bounds.deadline).await?;
+        let status =
+            self.roster_view.nodes.fetch_status_since(history, nonce(), self.parts.time_limits.deadline).await?;
         Ok(*status.scope())
     }
 
@@ -173,17 +190,16 @@ impl Gate {
         let accepted = self.submit(RawCommand::ClaimEffect(envelope)).await??;
         match accepted {
             Acceptance::EffectClaimed(marker) if marker == open.claim.marker => Ok(()),
-            _ => Err(Refused::NotOutstanding.into()),
+            _ => Err(GateRefusal::NotOutstanding.into()),
         }
     }
 
-    /// Reports the outcome of a claimed effect. `head` is the ref's current commit. The inner
-    /// `Result` is the journal's answer, which may be a refusal.
+    /// Reports the outcome of a claimed effect. The inner `Result` is the journal's answer, which may be a refusal.
     pub(crate) async fn report(
         &self,
         open: &OpenClaim,
         outcome: OutcomeKind,
-        head: Vec<u8>,
+        tip: Vec<u8>,
         detail: &str,
     ) -> Result<Result<Acceptance, Refusal>, GateError> {
         let record = EffectOutcome {
@@ -191,7 +207,7 @@ impl Gate {
             marker: open.claim.marker,
             claim_digest: Digest::of(&open.claim.to_canonical()),
             outcome,
-            observed_head: Bytes(head),
+            observed_head: Bytes(tip),
             detail: Text::lossy(detail),
             result: None,
         };
@@ -208,8 +224,11 @@ impl Gate {
     pub(crate) async fn submit(&self, command: RawCommand) -> Result<Result<Acceptance, Refusal>, GateError> {
         let bytes = command.to_canonical();
         let receipt_wait = Duration::ZERO;
-        let submitted =
-            self.roster_view.nodes.submit(&bytes, &Retry::SameAnswer, self.parts.bounds.deadline, receipt_wait).await?;
+        let submitted = self
+            .roster_view
+            .nodes
+            .submit(&bytes, &Retry::SameAnswer, self.parts.time_limits.deadline, receipt_wait)
+            .await?;
         Ok(submitted.accepted())
     }
 
@@ -220,13 +239,13 @@ impl Gate {
     /// - [`GateError::Refused`] if one node reports a stop, or if a majority reports that the claim
     ///   is no longer open.
     /// - [`GateError::Unavailable`] if too few nodes answer in time.
-    pub(crate) async fn fresh_status(&self, permit: &Permit, scope: &Scope) -> Result<Monotonic, GateError> {
-        let asked = Monotonic::now();
+    pub(crate) async fn fresh_status(&self, permit: &EffectPermit, scope: &Scope) -> Result<Monotonic, GateError> {
+        let asked_at = Monotonic::now();
         if Bug::NodesUnasked.planted() {
-            return Ok(asked);
+            return Ok(asked_at);
         }
         let nonce = nonce();
-        let question = Question {
+        let expected = ExpectedStatus {
             token: permit.accepted_move.token,
             roster: self.roster().roster_epoch,
             majority: self.roster().majority(),
@@ -235,18 +254,26 @@ impl Gate {
             .roster_view
             .voters
             .iter()
-            .map(|(name, id)| self.request_status(name, *id, nonce, permit.intent))
+            .map(|(name, id)| async move { (*id, self.request_status(name, nonce, permit.intent).await) })
             .collect();
         let mut statuses = BTreeMap::new();
+        let freshness = self.parts.time_limits.freshness;
         loop {
-            let (waiting, timeout) = self.waiting(asked.elapsed(), requests.is_empty());
-            match judge(&question, &statuses, waiting) {
-                Judgement::Permit => return Ok(asked),
-                Judgement::Deny(refused) => return Err(refused.into()),
-                Judgement::NoMajority => {
+            let elapsed = asked_at.elapsed();
+            let (phase, timeout) = if requests.is_empty() || elapsed >= freshness {
+                (WaitPhase::Over, Duration::ZERO)
+            } else if elapsed >= STRAGGLER_WAIT {
+                (WaitPhase::ForMajority, freshness - elapsed)
+            } else {
+                (WaitPhase::ForAll, STRAGGLER_WAIT - elapsed)
+            };
+            match judge(&expected, &statuses, phase) {
+                StatusDecision::Permit => return Ok(asked_at),
+                StatusDecision::Deny(refused) => return Err(refused.into()),
+                StatusDecision::NoMajority => {
                     return Err(too_few(statuses.len(), self.roster_view.voters.len()));
                 }
-                Judgement::Wait => {}
+                StatusDecision::Wait => {}
             }
             // After a timeout or a failed request, judge again: the wait may be over.
             let Ok(Some((id, Ok(status)))) = world::timeout(timeout, requests.next()).await else {
@@ -266,7 +293,7 @@ impl Gate {
     ///
     /// # Errors
     /// [`GateError`] if no majority of the voters answers, or if no node proves the commit marker.
-    pub(crate) async fn retry_refusal(&self, open: &OpenClaim) -> Result<Option<Refused>, GateError> {
+    pub(crate) async fn retry_refusal(&self, open: &OpenClaim) -> Result<Option<GateRefusal>, GateError> {
         if Bug::NodesUnasked.planted() {
             return Ok(None);
         }
@@ -277,8 +304,8 @@ impl Gate {
         let nonce = nonce();
         let history = rosters.origin().history;
         let all_voters = &self.roster_view.voters;
-        let questions = all_voters.iter().map(|(name, id)| async move {
-            let (_, status) = self.request_status(name, *id, nonce, open.intent).await;
+        let questions = all_voters.keys().map(|name| async move {
+            let status = self.request_status(name, nonce, open.intent).await;
             let status = status?.record().clone();
             if status.history == history {
                 Ok(status)
@@ -287,47 +314,33 @@ impl Gate {
             }
         });
         let majority = self.roster().majority();
-        let within = self.parts.bounds.freshness;
+        let within = self.parts.time_limits.freshness;
         let statuses = voters::answers(questions, majority, within).await;
         let statuses = statuses.map_err(|error| error.to_gate_error(all_voters.len(), "about an open claim"))?;
         // Check for a stop before fetching the marker's receipt. The receipt needs witnesses, and missing
         // witnesses must not delay a rollback.
-        if let Some(refused) = retry::stopped(&statuses) {
+        if let Some(refused) = retry::refusal_if_stopped(&statuses) {
             return Ok(Some(refused));
         }
         // The gate verified this receipt before it made the claim. So a missing proof is temporary, and
         // counts as an outage, not as a refusal.
-        let (_, marker) = self.marker(open.id()).await.map_err(|error| match error {
+        let ProvenMarker { marker, .. } = self.fetch_marker(open.id()).await.map_err(|error| match error {
             GateError::Refused(refused) => GateError::Unavailable(refused.to_string()),
             other => other,
         })?;
-        let validity =
-            Validity { deadline: marker.effect_deadline, epoch: marker.authorization_snapshot.autonomy_epoch };
-        Ok(retry::expired(validity, &statuses))
+        let limits =
+            PermitLimits { deadline: marker.effect_deadline, epoch: marker.authorization_snapshot.autonomy_epoch };
+        Ok(retry::refusal_if_expired(limits, &statuses))
     }
 
     /// Asks one voter for its status, signed with that voter's record key.
     async fn request_status(
         &self,
         name: &str,
-        id: NodeId,
         nonce: Digest,
         intent: IntentDigest,
-    ) -> (NodeId, Result<Signed<NodeStatement>, CallError>) {
-        let status = self.roster_view.nodes.status(name, nonce, Some(intent), self.parts.bounds.freshness);
-        (id, status.await)
-    }
-
-    /// Returns which answers the gate still waits for, and how long.
-    fn waiting(&self, elapsed: Duration, all_answered: bool) -> (Waiting, Duration) {
-        let freshness = self.parts.bounds.freshness;
-        if all_answered || elapsed >= freshness {
-            (Waiting::Over, Duration::ZERO)
-        } else if elapsed >= STRAGGLER_WAIT {
-            (Waiting::ForMajority, freshness - elapsed)
-        } else {
-            (Waiting::ForAll, STRAGGLER_WAIT - elapsed)
-        }
+    ) -> Result<Signed<NodeStatement>, CallError> {
+        self.roster_view.nodes.status(name, nonce, Some(intent), self.parts.time_limits.freshness).await
     }
 }
 

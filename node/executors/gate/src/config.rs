@@ -9,7 +9,7 @@ use std::time::Duration;
 use redlatch_base::transport::Tls;
 use serde::{Deserialize, Serialize};
 
-use crate::gate::Bounds;
+use crate::gate::GateTimeLimits;
 
 /// A gate's configuration file. Paths are relative to its folder, because git runs the hooks in the repository.
 /// Environment variables are ignored, because the client that pushes may influence them.
@@ -51,7 +51,7 @@ pub struct GateConfig {
 
 impl Default for GateConfig {
     fn default() -> GateConfig {
-        let Bounds { freshness, hold_line_freshness, deadline } = Bounds::default();
+        let GateTimeLimits { freshness, hold_line_freshness, deadline } = GateTimeLimits::default();
         GateConfig {
             repository: String::new(),
             state: PathBuf::new(),

@@ -1,8 +1,6 @@
 //! The type `Gate`: an executor's identity, and its connections to the nodes and the actuator.
 //!
 //! The hooks, the relay and the effector each create a `Gate`, and other files of this crate add its methods.
-//! To *follow* the roster is to fetch and verify its changes, and to connect to the new members. A *voter* is a node
-//! that has a vote in Raft.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -17,20 +15,19 @@ use redlatch_types::roster_chain::RosterChain;
 use redlatch_types::{NodeId, SigningKey};
 
 use crate::hold_line::HoldLine;
-use crate::refusal::Refused;
+use crate::refusal::GateRefusal;
 use crate::rules::binding::GateIdentity;
 
 /// How long to follow roster changes before the gate continues with the roster that it knows.
 const ROSTER_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// What the gate needs from its host, apart from the repository.
-pub trait Host: Send + Sync {
-    /// Stores the rosters durably. A roster lists the organism's nodes, sentinel and actuator with
-    /// their keys.
+pub trait ExecutorHost: Send + Sync {
+    /// Stores the rosters durably.
     ///
     /// # Errors
     /// [`Failure`] if they are not stored. The gate then does not use them.
-    fn keep(&self, rosters: &RosterChain) -> Result<(), Failure>;
+    fn store_rosters(&self, rosters: &RosterChain) -> Result<(), Failure>;
 
     /// Shows a message to people: to the pusher, or in a service's log.
     fn notify(&self, what: &str);
@@ -38,7 +35,7 @@ pub trait Host: Send + Sync {
 
 /// Limits on the age of answers and on waiting.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Bounds {
+pub struct GateTimeLimits {
     /// Maximum age of the nodes' statuses when the ref moves.
     pub freshness: Duration,
     /// Maximum age of the actuator's answer when the ref moves.
@@ -47,9 +44,9 @@ pub struct Bounds {
     pub deadline: Duration,
 }
 
-impl Default for Bounds {
-    fn default() -> Bounds {
-        Bounds {
+impl Default for GateTimeLimits {
+    fn default() -> GateTimeLimits {
+        GateTimeLimits {
             freshness: Duration::from_secs(2),
             hold_line_freshness: Duration::from_secs(1),
             deadline: Duration::from_secs(10),
@@ -74,9 +71,9 @@ pub struct GateParts {
     /// Address (`host:port`) of the actuator, if the gate asks it too.
     pub actuator: Option<String>,
     /// Limits on age and waiting.
-    pub bounds: Bounds,
+    pub time_limits: GateTimeLimits,
     /// The machine or process that the gate runs in.
-    pub host: Box<dyn Host>,
+    pub host: Box<dyn ExecutorHost>,
 }
 
 /// A gate with connections for the current roster.
@@ -106,13 +103,13 @@ impl Gate {
         Ok(Gate { parts, roster_view })
     }
 
-    /// Follows the roster as [`Gate::follow`] does, but continues with the known roster if no node
+    /// Follows the roster as [`Gate::follow_roster`] does, but continues with the known roster if no node
     /// answers. The nodes' statuses show later whether that roster is current.
     ///
     /// # Errors
     /// [`Failure`] if the nodes prove two different histories, or if a voter has no address.
     pub async fn catch_up(&mut self) -> Result<(), Failure> {
-        match self.follow().await {
+        match self.follow_roster().await {
             Err(failure) if is_permanent(failure.code) => Err(failure),
             Ok(_) => Ok(()),
             Err(_) => self.check_addresses(),
@@ -125,7 +122,7 @@ impl Gate {
     /// # Errors
     /// [`Failure`] if no node answers, if the nodes prove two different histories, or if a voter
     /// has no address.
-    pub async fn follow(&mut self) -> Result<bool, Failure> {
+    pub async fn follow_roster(&mut self) -> Result<bool, Failure> {
         let GateParts { dialer, nodes, host, .. } = &self.parts;
         let mut rosters = self.parts.rosters.clone();
         let update = self.roster_view.nodes.follow_rosters(dialer, nodes, &mut rosters, ROSTER_TIMEOUT).await?;
@@ -133,7 +130,7 @@ impl Gate {
             host.notify(&format!("ignored an unproven roster change from {node}: {why}"));
         }
         if update.taken > 0 {
-            host.keep(&rosters)?;
+            host.store_rosters(&rosters)?;
             self.roster_view = roster_view(&self.parts, &rosters)?;
             self.parts.rosters = rosters;
         }
@@ -172,8 +169,8 @@ impl Gate {
     }
 
     /// Limits on age and waiting.
-    pub fn bounds(&self) -> Bounds {
-        self.parts.bounds
+    pub fn time_limits(&self) -> GateTimeLimits {
+        self.parts.time_limits
     }
 
     /// Whether the gate asks the actuator too.
@@ -188,8 +185,8 @@ impl Gate {
 
     /// Fails if the boot policy refuses the build of this executable. Call this only before a new effect: even a
     /// refused build must still report outcomes and roll back.
-    pub(crate) fn check_build(&self) -> Result<(), Refused> {
-        if self.parts.rosters.refuses_service(build_id) { Err(Refused::UnlistedBuild) } else { Ok(()) }
+    pub(crate) fn check_build(&self) -> Result<(), GateRefusal> {
+        if self.parts.rosters.refuses_service(build_id) { Err(GateRefusal::UnlistedBuild) } else { Ok(()) }
     }
 
     pub(crate) fn notify(&self, what: &str) {

@@ -1,12 +1,9 @@
-//! The hold line: asks the actuator directly whether a stop covers a push. The actuator is the
-//! process that enforces a RED of the sentinel without the journal. So a RED stops a push even if
-//! no node answers.
+//! Asks the actuator directly whether a stop covers a push. So a RED stops a push even if no node answers.
 //!
-//! A *hold* is a scope that the actuator blocks. The actuator's answer is a signed *permit beat*. It
-//! lists the holds, and says whether the sentinel *beats*: whether the actuator still hears from it.
+//! The actuator's signed `PermitBeat` lists the scopes that it holds, and says whether it still hears the sentinel.
 //!
 //! ```text
-//!   nonce ─▶ actuator ─▶ permit beat ─▶ right key and nonce? ─▶ sentinel beats, and no hold covers the intent?
+//!   nonce ─▶ actuator ─▶ permit beat ─▶ right key and nonce? ─▶ sentinel is heard, and no hold covers the intent?
 //! ```
 //!
 //! The gate asks twice:
@@ -21,7 +18,7 @@
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use redlatch_base::transport::{self, Dialer, TransportFailure, Link};
+use redlatch_base::transport::{self, Dialer, Link, TransportFailure};
 use redlatch_base::world::{self, Monotonic};
 use redlatch_base::{PeerIdentity, Role};
 use redlatch_journal::IndexKey;
@@ -36,8 +33,8 @@ use redlatch_types::{Canonical, Digest, Envelope, IntentDigest, OrganismId, Publ
 use crate::ask::nonce;
 use crate::gate::Gate;
 use crate::planted::Bug;
-use crate::refusal::{GateError, Refused};
-use crate::rules::binding::Permit;
+use crate::refusal::{GateError, GateRefusal};
+use crate::rules::binding::EffectPermit;
 
 /// A connection to the actuator, and the key that must sign its answers.
 pub struct HoldLine {
@@ -63,18 +60,18 @@ impl HoldLine {
         Ok(HoldLine { link, key, organism, has_answered: AtomicBool::new(false) })
     }
 
-    /// Checks that the sentinel beats and that no hold covers `intent`.
+    /// Checks that the actuator hears the sentinel, and that no hold covers `intent`.
     ///
     /// # Errors
     /// [`GateError::Refused`] if a hold covers the intent. [`GateError::Unavailable`] if the
     /// actuator sends no permitting answer `within` that time.
     pub async fn permits(&self, intent: &Intent, within: Duration) -> Result<(), GateError> {
-        let beat = self.beat(within).await?;
+        let beat = self.fetch_beat(within).await?;
         judge(&beat, |scope| covers(scope, intent))
     }
 
     /// Asks the actuator for a permit beat with a fresh nonce.
-    async fn beat(&self, within: Duration) -> Result<PermitBeat, GateError> {
+    async fn fetch_beat(&self, within: Duration) -> Result<PermitBeat, GateError> {
         let nonce = nonce();
         let request = v1::PermitRequest { nonce: nonce.0.to_vec() };
         let channel = self.link.channel();
@@ -139,7 +136,7 @@ impl Gate {
         let Some(line) = self.hold_line() else {
             return Ok(PossibleHolds::default());
         };
-        let beat = line.beat(self.parts.bounds.hold_line_freshness).await;
+        let beat = line.fetch_beat(self.parts.time_limits.hold_line_freshness).await;
         line.has_answered.store(beat.is_ok(), Ordering::Relaxed);
         // A missing answer is no error yet, because a later roster may have another actuator. Before the claim,
         // `check_hold_line_answers` asks the actuator of the current roster.
@@ -154,9 +151,10 @@ impl Gate {
 
     /// Checks before the claim that the actuator of the current roster answers. Asks it, unless it
     /// has answered [`Gate::check_holds_early`].
-    pub(crate) async fn check_hold_line_answers(&self, permit: &Permit) -> Result<(), GateError> {
-        let line = self.hold_line();
-        if line.is_some_and(|it| it.has_answered.swap(false, Ordering::Relaxed)) {
+    pub(crate) async fn check_hold_line_answers(&self, permit: &EffectPermit) -> Result<(), GateError> {
+        if let Some(line) = self.hold_line()
+            && line.has_answered.swap(false, Ordering::Relaxed)
+        {
             return Ok(());
         }
         self.check_holds(permit).await.map(drop)
@@ -168,11 +166,11 @@ impl Gate {
     /// # Errors
     /// [`GateError::Refused`] if a hold covers the intent. [`GateError::Unavailable`] if there is
     /// no permitting answer.
-    pub(crate) async fn check_holds(&self, permit: &Permit) -> Result<Option<Monotonic>, GateError> {
+    pub(crate) async fn check_holds(&self, permit: &EffectPermit) -> Result<Option<Monotonic>, GateError> {
         let Some(line) = self.hold_line() else {
             return Ok(None);
         };
-        let frozen = self.leaf(IndexKey::Frozen(permit.intent)).await?;
+        let frozen = self.fetch_leaf(IndexKey::Frozen(permit.intent)).await?;
         let intent = match frozen {
             Some(Event::Frozen { intent, .. }) if intent.digest() == permit.intent => intent,
             _ => return Err(Refusal::UnknownIntent.into()),
@@ -181,7 +179,7 @@ impl Gate {
             self.check_base(base).await?;
         }
         let asked = Monotonic::now();
-        let beat = line.beat(self.parts.bounds.hold_line_freshness).await?;
+        let beat = line.fetch_beat(self.parts.time_limits.hold_line_freshness).await?;
         let mut reach = Reach::of_intent(&intent);
         // `reach` is everything whose stop would cover this intent. A stop of a person who has approved the intent
         // covers it too. Fetch the approvers only if a subject is held, and no other hold applies.
@@ -195,7 +193,8 @@ impl Gate {
     /// Returns the persons who have approved an intent. The gate checks them against the holds, because below feature
     /// level 10 the journal still counts the approval of a stopped person.
     async fn approvers(&self, intent: IntentDigest) -> Result<Vec<SubjectId>, GateError> {
-        let Some(Event::Authorized { authorization: decided }) = self.leaf(IndexKey::Authorized(intent)).await? else {
+        let Some(Event::Authorized { authorization: decided }) = self.fetch_leaf(IndexKey::Authorized(intent)).await?
+        else {
             return Err(GateError::Unavailable("no node shows who has decided the intent".into()));
         };
         Ok(match decided.basis {
@@ -229,7 +228,7 @@ fn missing_answer(why: &str) -> GateError {
 }
 
 /// Whether a hold covers every possible landing of this intent by this gate. The gate accepts only
-/// intents of the class *land* that name it as executor, so it needs no other field.
+/// intents of the class `land` that name it as executor, so it needs no other field.
 fn covers_any_landing(scope: &RedScope, intent: IntentDigest, gate: &SubjectId) -> bool {
     *scope == RedScope::Intent(intent) || Reach::of_landing_work(&[], gate).contains(scope)
 }
@@ -237,7 +236,7 @@ fn covers_any_landing(scope: &RedScope, intent: IntentDigest, gate: &SubjectId) 
 /// Refuses a push if the actuator holds a scope that covers it, or does not hear the sentinel.
 fn judge(beat: &PermitBeat, covers_push: impl Fn(&RedScope) -> bool) -> Result<(), GateError> {
     if beat.held.iter().any(covers_push) {
-        return Err(Refused::Held.into());
+        return Err(GateRefusal::Held.into());
     }
     if beat.sentinel != SentinelHealth::Beating {
         let text = format!("sentinel_silent: the actuator reports the sentinel as {}", beat.sentinel);
@@ -269,7 +268,7 @@ mod tests {
             [RedScope::Everything, RedScope::Intent(intent().digest()), RedScope::Subject(intent().proposer_subject_id)]
         {
             let held = about_intent(&beat(vec![scope], SentinelHealth::Beating));
-            assert!(matches!(held, Err(GateError::Refused(Refused::Held))));
+            assert!(matches!(held, Err(GateError::Refused(GateRefusal::Held))));
         }
         for line in SentinelHealth::ALL {
             let judged = about_intent(&beat(vec![], *line));

@@ -1,9 +1,7 @@
 //! Lets one push through, and reports the outcomes of earlier pushes.
 //!
-//! Before git moves a ref, the gate *claims* the move in the journal. The claim stays open until
-//! the gate has reported the outcome. The *hold line* is the question to the actuator whether a
-//! stop holds the push. To *settle* a claim is to find out its outcome, and to report it. The *token*
-//! is a rising number, which keeps an outdated permission from moving the ref.
+//! Before git moves a ref, the gate claims the move in the journal. The claim stays open until the gate *settles* it:
+//! finds out its outcome, and reports it.
 //!
 //! ```text
 //!   let_through   settle earlier claims ▸ check token ▸ hold line answers ▸ store claim ▸ submit claim
@@ -24,16 +22,16 @@ use redlatch_types::records::OutcomeKind;
 use redlatch_types::{Bytes, Refusal, Scope};
 
 use crate::gate::Gate;
-use crate::refusal::{GateError, Refused};
-use crate::repository::Repository;
-use crate::rules::binding::{Move, Permit};
-use crate::rules::settle::{Pusher, outcome_of};
+use crate::refusal::{GateError, GateRefusal};
+use crate::repository::RefStore;
+use crate::rules::binding::{EffectPermit, RequestedMove};
+use crate::rules::settle::{PushLiveness, outcome_of};
 use crate::rules::token::check_token;
-use crate::state::{GateState, OpenClaim, PusherId, Stage};
+use crate::state::{ClaimStage, GateState, OpenClaim, PusherId};
 use crate::undo::undo_all;
 
 /// The reason in the report of an outcome that the gate has derived by comparing the ref with the claim.
-const COMPARED: &str = "compared by the gate";
+const COMPARED_DETAIL: &str = "compared by the gate";
 
 /// Claims a permitted move and checks that nothing stops it now. On success, `pusher` may move the
 /// ref until the returned time.
@@ -42,9 +40,9 @@ const COMPARED: &str = "compared by the gate";
 /// [`GateError`]: the ref must not move.
 pub async fn let_through(
     gate: &mut Gate,
-    repository: &impl Repository,
+    repository: &impl RefStore,
     state: &GateState<impl Store>,
-    permit: &Permit,
+    permit: &EffectPermit,
     pusher: PusherId,
 ) -> Result<Monotonic, GateError> {
     settle_except(gate, repository, state, Some(permit)).await?;
@@ -57,7 +55,7 @@ pub async fn let_through(
     let last = state.accepted_move(&resource)?;
     check_token(last.as_ref(), &permit.accepted_move, &permit.wanted.old.0)?;
     gate.check_hold_line_answers(permit).await?;
-    let scope = gate.scope().await?;
+    let scope = gate.fetch_scope().await?;
     let open = OpenClaim::of(permit, &scope, pusher);
     // If this push is a retry, the state still has the claim of the earlier attempt.
     let earlier = state.claims()?.into_iter().find(|it| it.id() == open.id());
@@ -110,16 +108,16 @@ pub async fn ask_again(
     state: GateState<impl Store>,
     pusher: &PusherId,
 ) -> Result<Monotonic, GateError> {
-    let is_own = |it: &OpenClaim| it.pusher == *pusher && it.stage == Stage::LetThrough;
-    let open = state.claims()?.into_iter().find(is_own).ok_or(Refused::NotOutstanding)?;
+    let is_own = |claim: &OpenClaim| claim.pusher == *pusher && claim.stage == ClaimStage::LetThrough;
+    let open = state.claims()?.into_iter().find(is_own).ok_or(GateRefusal::NotOutstanding)?;
     // Close the state before asking. Closing syncs the disk, and the answers could expire meanwhile.
     drop(state);
-    let wanted = Move { reference: open.reference.clone(), old: open.old.clone(), new: open.new.clone() };
+    let wanted = RequestedMove { reference: open.reference.clone(), old: open.old.clone(), new: open.new.clone() };
     let permit = gate.permit(&wanted, open.intent).await?;
     if let Some(refused) = gate.retry_refusal(&open).await? {
         return Err(refused.into());
     }
-    let scope = gate.scope().await?;
+    let scope = gate.fetch_scope().await?;
     let asked = confirm_no_stop(gate, &permit, &scope).await?;
     fresh_until(gate, asked)
 }
@@ -135,13 +133,17 @@ pub(crate) struct AskedAt {
 /// Asks the actuator and the nodes whether a stop covers the push. If the roster has changed
 /// meanwhile, follows it and asks again. If no node proves the new roster yet, the same push may
 /// pass later.
-pub(crate) async fn confirm_no_stop(gate: &mut Gate, permit: &Permit, scope: &Scope) -> Result<AskedAt, GateError> {
+pub(crate) async fn confirm_no_stop(
+    gate: &mut Gate,
+    permit: &EffectPermit,
+    scope: &Scope,
+) -> Result<AskedAt, GateError> {
     loop {
         let hold_line = gate.check_holds(permit).await?;
         match gate.fresh_status(permit, scope).await {
             Ok(nodes) => return Ok(AskedAt { hold_line, nodes }),
-            Err(GateError::Refused(stale @ Refused::StaleRoster)) => {
-                if !gate.follow().await? {
+            Err(GateError::Refused(stale @ GateRefusal::StaleRoster)) => {
+                if !gate.follow_roster().await? {
                     return Err(GateError::Unavailable(stale.to_string()));
                 }
                 gate.check_build()?;
@@ -156,21 +158,22 @@ pub(crate) async fn confirm_no_stop(gate: &mut Gate, permit: &Permit, scope: &Sc
 ///
 /// # Errors
 /// [`GateError`] if the ref is elsewhere or cannot be read.
-pub fn check_head(repository: &impl Repository, wanted: &Move) -> Result<(), GateError> {
-    if repository.head(&wanted.reference)? == wanted.old.0 { Ok(()) } else { Err(Refusal::StaleHead.into()) }
+pub fn check_tip(repository: &impl RefStore, wanted: &RequestedMove) -> Result<(), GateError> {
+    if repository.tip(&wanted.reference)? == wanted.old.0 { Ok(()) } else { Err(Refusal::StaleHead.into()) }
 }
 
 /// Stores a claim, submits it, and stores that the journal has applied it. Deletes a refused claim,
 /// because no effect can follow from it. Keeps a claim if it is unknown whether the journal has it.
 async fn submit_claim(
     gate: &Gate,
-    repository: &impl Repository,
+    repository: &impl RefStore,
     state: &GateState<impl Store>,
     open: OpenClaim,
     earlier: Option<&OpenClaim>,
 ) -> Result<OpenClaim, GateError> {
-    let is_other_push_running = earlier
-        .is_some_and(|it| it.pusher != open.pusher && repository.pusher(&it.pusher, &it.reference) != Pusher::Gone);
+    let is_other_push_running = earlier.is_some_and(|earlier| {
+        earlier.pusher != open.pusher && repository.pusher(&earlier.pusher, &earlier.reference) != PushLiveness::Gone
+    });
     if is_other_push_running {
         return Err(GateError::Unavailable("ref_busy: another push of this intent is in progress".into()));
     }
@@ -178,14 +181,14 @@ async fn submit_claim(
     // claim, and its refusal may be about this gate's rights instead of the claim.
     let is_first = earlier.is_none();
     let stage = match earlier.map(|it| it.stage) {
-        None | Some(Stage::Sent) => Stage::Sent,
-        Some(Stage::Waiting | Stage::LetThrough) => Stage::Waiting,
+        None | Some(ClaimStage::Sent) => ClaimStage::Sent,
+        Some(ClaimStage::Waiting | ClaimStage::LetThrough) => ClaimStage::Waiting,
     };
     let open = OpenClaim { stage, ..open };
     state.put(&open)?;
     match gate.claim(&open).await {
         Ok(()) => {
-            let applied = OpenClaim { stage: Stage::Waiting, ..open };
+            let applied = OpenClaim { stage: ClaimStage::Waiting, ..open };
             state.put(&applied)?;
             Ok(applied)
         }
@@ -198,11 +201,11 @@ async fn submit_claim(
     }
 }
 
-/// Turns the one temporary refusal of a claim into *unavailable*. After a long outage of sentinel or
+/// Turns the one temporary refusal of a claim into `GateError::Unavailable`. After a long outage of sentinel or
 /// actuator, the journal refuses claims until the next test of the stop path. The same push may pass then.
 pub(crate) fn unavailable_if_temporary(error: GateError) -> GateError {
     match error {
-        GateError::Refused(Refused::Journal(Refusal::SentinelRequired)) => {
+        GateError::Refused(GateRefusal::Journal(Refusal::SentinelRequired)) => {
             GateError::Unavailable("sentinel_required: the stop path has no recent successful test".into())
         }
         other => other,
@@ -216,20 +219,20 @@ pub(crate) fn never_reached_journal(error: &GateError, is_first: bool) -> bool {
 }
 
 /// Handles a claim whose push was not let through, and returns `error`. After a refusal, this push
-/// cannot move the ref. So the gate at once reports the outcome that the ref shows, normally *failed*.
+/// cannot move the ref. So the gate at once reports the outcome that the ref shows, normally `failed`.
 /// After any other error, the claim stays open for a retry.
 async fn abandon_claim(
     gate: &Gate,
-    repository: &impl Repository,
+    repository: &impl RefStore,
     state: &GateState<impl Store>,
     open: &OpenClaim,
     error: GateError,
 ) -> GateError {
     if matches!(error, GateError::Refused(_))
         && repository.end_pushes(&open.pusher, &open.reference).is_ok()
-        && let Ok(head) = repository.head(&open.reference)
-        && let Some(outcome) = outcome_of(&open.old.0, &open.new.0, &head, Pusher::Gone)
-        && let Err(report_error) = report_outcome(gate, state, open, outcome, head, COMPARED).await
+        && let Ok(tip) = repository.tip(&open.reference)
+        && let Some(outcome) = outcome_of(&open.old.0, &open.new.0, &tip, PushLiveness::Gone)
+        && let Err(report_error) = report_outcome(gate, state, open, outcome, tip, COMPARED_DETAIL).await
     {
         gate.notify(&format!("the outcome is not reported yet, the executor will retry: {report_error}"));
     }
@@ -238,24 +241,24 @@ async fn abandon_claim(
 
 /// Checks the ref and the token once more. Then stores the token, and the claim with the stage `LetThrough`.
 fn accept_move(
-    repository: &impl Repository,
+    repository: &impl RefStore,
     state: &GateState<impl Store>,
-    permit: &Permit,
+    permit: &EffectPermit,
     open: &OpenClaim,
 ) -> Result<(), GateError> {
     let resource = permit.claim.resource_id;
-    check_head(repository, &permit.wanted)?;
+    check_tip(repository, &permit.wanted)?;
     let last = state.accepted_move(&resource)?;
     check_token(last.as_ref(), &permit.accepted_move, &permit.wanted.old.0)?;
-    let accepted = OpenClaim { stage: Stage::LetThrough, ..open.clone() };
+    let accepted = OpenClaim { stage: ClaimStage::LetThrough, ..open.clone() };
     Ok(state.accept_claimed_move(&accepted, &permit.accepted_move)?)
 }
 
 /// Returns the time at which the first of the answers expires. Fails if it has expired.
 pub(crate) fn fresh_until(gate: &Gate, asked: AskedAt) -> Result<Monotonic, GateError> {
-    let bounds = gate.bounds();
+    let time_limits = gate.time_limits();
     let now = Monotonic::now();
-    let nodes_until = asked.nodes.plus(bounds.freshness);
+    let nodes_until = asked.nodes.plus(time_limits.freshness);
     if now > nodes_until {
         let text = "status_stale: the nodes' statuses expired before the ref could move";
         return Err(GateError::Unavailable(text.into()));
@@ -263,7 +266,7 @@ pub(crate) fn fresh_until(gate: &Gate, asked: AskedAt) -> Result<Monotonic, Gate
     let Some(hold_line) = asked.hold_line else {
         return Ok(nodes_until);
     };
-    let hold_line_until = hold_line.plus(bounds.hold_line_freshness);
+    let hold_line_until = hold_line.plus(time_limits.hold_line_freshness);
     if now > hold_line_until {
         let text = "hold_line_stale: the actuator's answer expired before the ref could move";
         return Err(GateError::Unavailable(text.into()));
@@ -286,7 +289,7 @@ pub struct PendingWork {
 /// [`GateError`] if a question, a move or a report failed.
 pub async fn reconcile(
     gate: &Gate,
-    repository: &impl Repository,
+    repository: &impl RefStore,
     state: &GateState<impl Store>,
 ) -> Result<PendingWork, GateError> {
     let claims = settle(gate, repository, state).await;
@@ -303,7 +306,7 @@ pub async fn reconcile(
 /// [`GateError`] if a ref cannot be read or a report fails.
 pub async fn settle(
     gate: &Gate,
-    repository: &impl Repository,
+    repository: &impl RefStore,
     state: &GateState<impl Store>,
 ) -> Result<usize, GateError> {
     settle_except(gate, repository, state, None).await
@@ -312,47 +315,49 @@ pub async fn settle(
 /// Settles the claims that the journal has and the gate's state has lost, as after a restore of its disk. Returns how
 /// many stay open.
 ///
-/// Without the stored claim, the gate cannot tell whether the push is over. So it reports only the outcome *done*, and
+/// Without the stored claim, the gate cannot tell whether the push is over. So it reports only the outcome `done`, and
 /// leaves every other claim to a person.
 ///
 /// # Errors
 /// [`GateError`] if no node lists the open landings, a ref cannot be read, or a report fails.
 pub async fn settle_unstored(
     gate: &Gate,
-    repository: &impl Repository,
+    repository: &impl RefStore,
     state: &GateState<impl Store>,
 ) -> Result<usize, GateError> {
-    let work = match gate.work(None, Vec::new()).await {
+    let work = match gate.open_work().await {
         // The nodes list no landings to a revoked gate, and it must still finish its rollbacks.
         Err(GateError::Failed(failure)) if failure.code == ExitCode::Refused => return Ok(0),
         listed => listed?,
     };
     let stored = state.claims()?;
     let unstored = work.landings.iter().filter(|landing| {
-        let is_its_claim = |it: &OpenClaim| it.intent.0.0[..] == landing.intent_digest;
+        let is_its_claim = |claim: &OpenClaim| claim.intent.0.0[..] == landing.intent_digest;
         landing.is_claimed && !stored.iter().any(is_its_claim)
     });
     let mut still_open = 0;
     for landing in unstored {
         let permit = match gate.own_landing(landing).await {
-            Ok(Some((_, permit))) => permit,
-            Ok(None) | Err(GateError::Refused(Refused::EndedHistory)) => continue,
+            Ok(Some(own)) => own.permit,
+            Ok(None) | Err(GateError::Refused(GateRefusal::EndedHistory)) => continue,
             Err(error) => return Err(error),
         };
-        let open =
-            OpenClaim { stage: Stage::LetThrough, ..OpenClaim::of(&permit, &gate.scope().await?, PusherId::default()) };
-        let head = repository.head(&open.reference)?;
-        if let Some(outcome) = outcome_of(&open.old.0, &open.new.0, &head, Pusher::MayStillMove) {
-            report_outcome(gate, state, &open, outcome, head, COMPARED).await?;
+        let open = OpenClaim {
+            stage: ClaimStage::LetThrough,
+            ..OpenClaim::of(&permit, &gate.fetch_scope().await?, PusherId::default())
+        };
+        let tip = repository.tip(&open.reference)?;
+        if let Some(outcome) = outcome_of(&open.old.0, &open.new.0, &tip, PushLiveness::MayStillMove) {
+            report_outcome(gate, state, &open, outcome, tip, COMPARED_DETAIL).await?;
             continue;
         }
         still_open += 1;
         let reference = &open.reference;
         let transaction = open.id();
-        let head = hex::encode(head);
+        let tip = hex::encode(tip);
         gate.notify(&format!(
             "the git gate has lost its claim of {reference}, and the commit is not there. If no push is running, a \
-             person frees the ref: redlatch propose resolve {transaction} failed --head={head}"
+             person frees the ref: redlatch propose resolve {transaction} failed --head={tip}"
         ));
     }
     Ok(still_open)
@@ -362,44 +367,47 @@ pub async fn settle_unstored(
 /// Returns how many claims stay open. Fails if another push of the same ref is still in progress.
 async fn settle_except(
     gate: &Gate,
-    repository: &impl Repository,
+    repository: &impl RefStore,
     state: &GateState<impl Store>,
-    current: Option<&Permit>,
+    current: Option<&EffectPermit>,
 ) -> Result<usize, GateError> {
     let mut still_open = 0;
     for open in state.claims()? {
-        if current.is_some_and(|it| it.claim.transaction_id == open.id()) {
+        if current.is_some_and(|permit| permit.claim.transaction_id == open.id()) {
             continue;
         }
-        let (outcome, head) = observe_outcome(repository, &open)?;
+        let ObservedRef { outcome, tip } = observe_outcome(repository, &open)?;
         // A claim whose push was never let through does not fail while a retry may still pass.
         let waits_for_retry = outcome == Some(OutcomeKind::Failed)
-            && open.stage != Stage::LetThrough
+            && open.stage != ClaimStage::LetThrough
             && gate.retry_refusal(&open).await?.is_none();
         let Some(outcome) = outcome.filter(|_| !waits_for_retry) else {
             still_open += 1;
-            if current.is_some_and(|it| it.claim.resource_id == open.claim.resource_id) {
+            if current.is_some_and(|permit| permit.claim.resource_id == open.claim.resource_id) {
                 let text = "ref_busy: another push of this ref is in progress, or waits for a retry";
                 return Err(GateError::Unavailable(text.into()));
             }
             continue;
         };
-        report_outcome(gate, state, &open, outcome, head, COMPARED).await?;
+        report_outcome(gate, state, &open, outcome, tip, COMPARED_DETAIL).await?;
     }
     Ok(still_open)
 }
 
-/// Returns the outcome of a claimed move, if it is known, and the ref's current commit.
-fn observe_outcome(
-    repository: &impl Repository,
-    open: &OpenClaim,
-) -> Result<(Option<OutcomeKind>, Vec<u8>), GateError> {
+/// What a ref shows about a claimed move.
+struct ObservedRef {
+    /// `None` while the push can still move the ref.
+    outcome: Option<OutcomeKind>,
+    tip: Vec<u8>,
+}
+
+fn observe_outcome(repository: &impl RefStore, open: &OpenClaim) -> Result<ObservedRef, GateError> {
     repository.remove_stale_locks(&open.pusher, &open.reference, &open.new.0);
     // Check the process before the ref: once the process has exited, the ref is final.
     let pusher = repository.pusher(&open.pusher, &open.reference);
-    let head = repository.head(&open.reference)?;
-    let outcome = outcome_of(&open.old.0, &open.new.0, &head, pusher);
-    Ok((outcome, head))
+    let tip = repository.tip(&open.reference)?;
+    let outcome = outcome_of(&open.old.0, &open.new.0, &tip, pusher);
+    Ok(ObservedRef { outcome, tip })
 }
 
 /// Reports one outcome. Deletes the stored claim once the journal has an outcome for it.
@@ -408,15 +416,15 @@ pub(crate) async fn report_outcome(
     state: &GateState<impl Store>,
     open: &OpenClaim,
     outcome: OutcomeKind,
-    head: Vec<u8>,
+    tip: Vec<u8>,
     detail: &str,
 ) -> Result<(), GateError> {
     // An act of the offline root key may have raised the organism epoch since the claim. The claim
     // stays valid, but needs a signature for the new epoch.
-    let open = &OpenClaim { organism_epoch: gate.scope().await?.organism_epoch, ..open.clone() };
+    let open = &OpenClaim { organism_epoch: gate.fetch_scope().await?.organism_epoch, ..open.clone() };
     // If it is unknown whether the journal has the claim, submit it again. If the journal refuses
     // it, there is nothing to report.
-    if open.stage == Stage::Sent
+    if open.stage == ClaimStage::Sent
         && let Err(error) = gate.claim(open).await
     {
         return match error {
@@ -430,7 +438,7 @@ pub(crate) async fn report_outcome(
         };
     }
     let reference = &open.reference;
-    match gate.report(open, outcome, head.clone(), detail).await? {
+    match gate.report(open, outcome, tip.clone(), detail).await? {
         Ok(_) => {
             gate.notify(&format!("reported {outcome} for {reference}"));
             Ok(state.forget(open)?)
@@ -441,15 +449,15 @@ pub(crate) async fn report_outcome(
             let what = format!("the journal did not accept the outcome {outcome} for {reference}: {refusal}");
             gate.notify(&what);
             let first_number = gate.parts.rosters.first_number();
-            Ok(state.close(open, Bytes(head), first_number)?)
+            Ok(state.close(open, Bytes(tip), first_number)?)
         }
         Err(refusal) => Err(refusal.into()),
     }
 }
 
 /// Whether the refusal is about this gate's rights, and not about the claim.
-pub(crate) fn is_about_the_gate(refused: &Refused) -> bool {
-    matches!(refused, Refused::Journal(Refusal::Unauthorized | Refusal::WrongOrganism))
+pub(crate) fn is_about_the_gate(refused: &GateRefusal) -> bool {
+    matches!(refused, GateRefusal::Journal(Refusal::Unauthorized | Refusal::WrongOrganism))
 }
 
 #[cfg(test)]
@@ -464,8 +472,8 @@ mod tests {
     /// A repository in which git moves the ref while the gate asks whether the push still runs.
     struct LastMoment(RefCell<Vec<u8>>);
 
-    impl Repository for LastMoment {
-        fn head(&self, _: &Text) -> Result<Vec<u8>, GateError> {
+    impl RefStore for LastMoment {
+        fn tip(&self, _: &Text) -> Result<Vec<u8>, GateError> {
             Ok(self.0.borrow().clone())
         }
 
@@ -473,9 +481,9 @@ mod tests {
             Ok(())
         }
 
-        fn pusher(&self, _: &PusherId, _: &Text) -> Pusher {
+        fn pusher(&self, _: &PusherId, _: &Text) -> PushLiveness {
             self.0.replace(vec![2; 20]);
-            Pusher::Gone
+            PushLiveness::Gone
         }
     }
 
@@ -483,8 +491,8 @@ mod tests {
     fn reports_done_if_the_push_moves_the_ref_at_the_last_moment() {
         let open = open_claim(1);
         let repository = LastMoment(RefCell::new(vec![1; 20]));
-        let (outcome, head) = observe_outcome(&repository, &open).expect("the ref must be readable");
-        assert_eq!((outcome, head), (Some(OutcomeKind::Done), vec![2; 20]));
+        let ObservedRef { outcome, tip } = observe_outcome(&repository, &open).expect("the ref must be readable");
+        assert_eq!((outcome, tip), (Some(OutcomeKind::Done), vec![2; 20]));
     }
 
     #[test]
@@ -501,7 +509,7 @@ mod tests {
         assert!(never_reached_journal(&refused(Refusal::RedLatched), true));
         assert!(!never_reached_journal(&refused(Refusal::RedLatched), false));
         assert!(!never_reached_journal(&GateError::Indeterminate("cut off".into()), true));
-        let about = |refusal| is_about_the_gate(&Refused::Journal(refusal));
+        let about = |refusal| is_about_the_gate(&GateRefusal::Journal(refusal));
         assert!(about(Refusal::Unauthorized) && about(Refusal::WrongOrganism));
         assert!(!about(Refusal::RedLatched) && !about(Refusal::AlreadySpent));
     }

@@ -8,7 +8,7 @@
 //!   stop ──▶ Gate::rollbacks ─▶ reconcile: move the ref back, report the outcome
 //! ```
 //!
-//! [`rules`] makes the decisions, without network, clock or disk. [`Repository`] reads and moves
+//! [`rules`] makes the decisions, without network, clock or disk. [`RefStore`] reads and moves
 //! refs; this crate does not call git.
 //!
 //! An [`effector`] is the gate of a realm without refs: it starts programs.
@@ -16,8 +16,7 @@
 //! Usually a client pushes, and the gate only judges the push. Two parts move a ref forward by
 //! themselves: a [`relay`] on a forge, and the `Mover` in `redlatch-hooks` for a queued landing.
 //!
-//! The word of one client or one node is never enough to let a push through. But the word of one
-//! node is enough to stop a push.
+//! One client or one node alone is never enough to let a push through. But one node is enough to stop a push.
 
 mod ask;
 pub mod config;
@@ -38,8 +37,8 @@ pub mod survey;
 mod undo;
 mod voters;
 
-pub use gate::{Bounds, Gate, GateParts, Host, gate_config_error};
-pub use landing::{PendingWork, ask_again, check_head, let_through, reconcile, settle, settle_unstored};
-pub use refusal::{GateError, Refused};
-pub use repository::Repository;
+pub use gate::{ExecutorHost, Gate, GateParts, GateTimeLimits, gate_config_error};
+pub use landing::{PendingWork, ask_again, check_tip, let_through, reconcile, settle, settle_unstored};
+pub use refusal::{GateError, GateRefusal};
+pub use repository::RefStore;
 pub use undo::is_due;

@@ -6,39 +6,39 @@ use redlatch_base::exit::{ExitCode, Failure};
 use redlatch_link::nodes::CallError;
 use redlatch_types::Refusal;
 
-/// Defines `Refused` from a table. Each entry has the variant, its stable code, what is wrong, and what to do next.
+/// Defines `GateRefusal` from a table. Each entry has the variant, its stable code, what is wrong, and what to do next.
 macro_rules! refused {
     ($($(#[$doc:meta])* $variant:ident $(($($field:ty),*))? $code:literal $what:literal $hint:literal;)*) => {
         /// Why the gate refuses a push. The ref did not move.
         #[derive(Clone, Debug, PartialEq, Eq)]
-        pub enum Refused {
+        pub enum GateRefusal {
             $(#[doc = $what] $variant $(($($field),*))?,)*
             /// The journal refused.
             Journal(Refusal),
         }
 
-        impl Refused {
+        impl GateRefusal {
             /// The stable code.
             pub fn code(&self) -> &'static str {
                 match self {
-                    $(Refused::$variant { .. } => $code,)*
-                    Refused::Journal(refusal) => refusal.code(),
+                    $(GateRefusal::$variant { .. } => $code,)*
+                    GateRefusal::Journal(refusal) => refusal.code(),
                 }
             }
 
             /// What is wrong, in one sentence.
             fn what(&self) -> &'static str {
                 match self {
-                    $(Refused::$variant { .. } => $what,)*
-                    Refused::Journal(refusal) => refusal.what(),
+                    $(GateRefusal::$variant { .. } => $what,)*
+                    GateRefusal::Journal(refusal) => refusal.what(),
                 }
             }
 
             /// What the pusher can do next.
             pub fn hint(&self) -> &'static str {
                 match self {
-                    $(Refused::$variant { .. } => $hint,)*
-                    Refused::Journal(refusal) => refusal.hint(),
+                    $(GateRefusal::$variant { .. } => $hint,)*
+                    GateRefusal::Journal(refusal) => refusal.hint(),
                 }
             }
 
@@ -145,25 +145,25 @@ refused! {
         "Push again; the git gate follows the change as soon as enough nodes have signed it.";
 }
 
-impl fmt::Display for Refused {
+impl fmt::Display for GateRefusal {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}: {}", self.code(), self.what())?;
         match self {
-            Refused::TooManyRefs(count) => write!(f, " This one has {count}."),
-            Refused::UnsafeRepository(what) => write!(f, " Found: {what}."),
+            GateRefusal::TooManyRefs(count) => write!(f, " This one has {count}."),
+            GateRefusal::UnsafeRepository(what) => write!(f, " Found: {what}."),
             _ => Ok(()),
         }
     }
 }
 
-impl std::error::Error for Refused {}
+impl std::error::Error for GateRefusal {}
 
 /// Why a push does not pass, or why a report failed.
 #[derive(Debug, thiserror::Error)]
 pub enum GateError {
     /// Permanent: this push does not move the ref.
     #[error("refused {0}")]
-    Refused(Refused),
+    Refused(GateRefusal),
     /// The nodes could not answer. Nothing happened, and the same push may pass later.
     #[error("unavailable {0}")]
     Unavailable(String),
@@ -175,15 +175,15 @@ pub enum GateError {
     Failed(Failure),
 }
 
-impl From<Refused> for GateError {
-    fn from(refused: Refused) -> GateError {
+impl From<GateRefusal> for GateError {
+    fn from(refused: GateRefusal) -> GateError {
         GateError::Refused(refused)
     }
 }
 
 impl From<Refusal> for GateError {
     fn from(refusal: Refusal) -> GateError {
-        GateError::Refused(Refused::Journal(refusal))
+        GateError::Refused(GateRefusal::Journal(refusal))
     }
 }
 
@@ -232,9 +232,9 @@ mod tests {
 
     #[test]
     fn refusal_codes_are_unique_and_have_hints() {
-        let codes: BTreeSet<_> = Refused::TABLE.iter().map(|row| row.0).collect();
-        assert_eq!(codes.len(), Refused::TABLE.len());
-        for (code, hint) in Refused::TABLE {
+        let codes: BTreeSet<_> = GateRefusal::TABLE.iter().map(|row| row.0).collect();
+        assert_eq!(codes.len(), GateRefusal::TABLE.len());
+        for (code, hint) in GateRefusal::TABLE {
             assert!(code.bytes().all(|b| b.is_ascii_lowercase() || b == b'_'), "{code}");
             assert!(hint.ends_with('.'), "{code}");
         }
@@ -245,7 +245,7 @@ mod tests {
         let failure = Failure::from(GateError::from(Refusal::RedLatched));
         assert_eq!(failure.code, ExitCode::Refused);
         assert!(failure.text.starts_with("refused red_latched: "), "{}", failure.text);
-        let failure = Failure::from(GateError::from(Refused::TooManyRefs(30)));
+        let failure = Failure::from(GateError::from(GateRefusal::TooManyRefs(30)));
         assert!(failure.text.contains("too_many_refs"), "{}", failure.text);
         assert!(failure.text.ends_with("This one has 30."), "{}", failure.text);
         let failure = Failure::from(GateError::Indeterminate("cut off".into()));

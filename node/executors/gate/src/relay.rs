@@ -9,8 +9,8 @@
 //! A push can arrive at the forge long after its process has died. So each ref has a *fence*: a helper branch that
 //! every push moves too, by compare-and-swap. Once the fence has moved, no earlier push can land.
 //!
-//! A relay that gives up a landing *closes* the fence for that landing's marker. No relay pushes the landing
-//! afterwards. Only then does a ref that is still at its old commit prove that the landing has *failed*.
+//! A relay that gives up a landing closes the fence for that landing's marker. No relay pushes the landing
+//! afterwards. Only then does a ref that is still at its old commit prove that the landing has failed.
 
 use std::pin::pin;
 use std::time::Duration;
@@ -22,23 +22,24 @@ use redlatch_proto::v1;
 use redlatch_types::records::{Intent, RollbackOrder, RollbackPlan, Text};
 use redlatch_types::{Bytes, Refusal};
 
+use crate::ask::OwnLanding;
 use crate::gate::Gate;
 use crate::landing::{PendingWork, let_through, reconcile, report_outcome, settle};
 use crate::planted::Bug;
-use crate::refusal::{GateError, Refused};
-use crate::repository::Repository;
-use crate::rules::binding::{Move, Permit};
-use crate::rules::settle::{Pusher, outcome_of};
-use crate::state::{GateState, OpenClaim, PusherId, Stage};
+use crate::refusal::{GateError, GateRefusal};
+use crate::repository::RefStore;
+use crate::rules::binding::{EffectPermit, RequestedMove};
+use crate::rules::settle::{PushLiveness, outcome_of};
+use crate::state::{ClaimStage, GateState, OpenClaim, PusherId};
 
 /// How often the relay asks for a stop while it waits for a push.
 const STOP_POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// The value of `PusherId::boot` for a relay's pushes. For a push through the hooks, that field has the kernel's boot
 /// id.
-const RELAY: &str = "relay";
+const RELAY_BOOT_ID: &str = "relay";
 
-/// The head of a fence.
+/// The current state of a fence.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Fence {
     /// Its commit. Empty if the fence does not exist yet.
@@ -73,7 +74,7 @@ pub enum PushFailure {
 /// A repository on a forge. Each call has a deadline. An error never means that a ref is absent.
 pub trait Forge {
     /// The object id of a ref. Empty if the ref does not exist.
-    fn head(&self, reference: &Text) -> Result<Vec<u8>, GateError>;
+    fn tip(&self, reference: &Text) -> Result<Vec<u8>, GateError>;
 
     /// The fence of a ref.
     fn fence(&self, reference: &Text) -> Result<Fence, GateError>;
@@ -94,25 +95,25 @@ pub trait Forge {
     fn objection(&self, intent: &Intent) -> impl Future<Output = Result<Option<String>, GateError>>;
 
     /// Moves the ref and its fence together, or neither.
-    fn push(&self, wanted: &Move, from: &Fence, marker: u64) -> impl Future<Output = Result<(), PushFailure>>;
+    fn push(&self, wanted: &RequestedMove, from: &Fence, marker: u64) -> impl Future<Output = Result<(), PushFailure>>;
 }
 
-/// Makes a forge look like a `Repository`, so that the relay can use the same code as the hooks. That code tracks the
+/// Makes a forge look like a `RefStore`, so that the relay can use the same code as the hooks. That code tracks the
 /// process of each push. Here all pushes of one landing count as one process, and its `pid` is the landing's marker.
-struct Fenced<'a, F>(&'a F);
+struct FencedForge<'a, F>(&'a F);
 
 impl PusherId {
     /// Whether these are the pushes of a relay, and not a process that has run the hooks.
     pub fn is_of_relay(&self) -> bool {
-        self.boot.as_str() == RELAY
+        self.boot.as_str() == RELAY_BOOT_ID
     }
 }
 
-fn pusher_of(permit: &Permit) -> PusherId {
-    PusherId { boot: Text::lossy(RELAY), namespace: Text::default(), pid: permit.claim.marker.0, started: 0 }
+fn pusher_of(permit: &EffectPermit) -> PusherId {
+    PusherId { boot: Text::lossy(RELAY_BOOT_ID), namespace: Text::default(), pid: permit.claim.marker.0, started: 0 }
 }
 
-impl<F: Forge> Fenced<'_, F> {
+impl<F: Forge> FencedForge<'_, F> {
     /// Moves the fence, so that every earlier push of this ref fails. With `is_closed`, also gives up the landing with
     /// this marker. Does nothing if the fence already excludes that landing.
     fn advance(&self, reference: &Text, marker: u64, is_closed: bool) -> Result<(), GateError> {
@@ -125,19 +126,19 @@ impl<F: Forge> Fenced<'_, F> {
     }
 }
 
-impl<F: Forge> Repository for Fenced<'_, F> {
-    fn head(&self, reference: &Text) -> Result<Vec<u8>, GateError> {
-        self.0.head(reference)
+impl<F: Forge> RefStore for FencedForge<'_, F> {
+    fn tip(&self, reference: &Text) -> Result<Vec<u8>, GateError> {
+        self.0.tip(reference)
     }
 
     fn swap(&self, order: &RollbackOrder) -> Result<(), GateError> {
         self.0.revert(order)
     }
 
-    fn pusher(&self, id: &PusherId, reference: &Text) -> Pusher {
+    fn pusher(&self, id: &PusherId, reference: &Text) -> PushLiveness {
         match self.0.fence(reference) {
-            Ok(fence) if fence.excludes(id.pid) => Pusher::Gone,
-            Ok(_) | Err(_) => Pusher::MayStillMove,
+            Ok(fence) if fence.excludes(id.pid) => PushLiveness::Gone,
+            Ok(_) | Err(_) => PushLiveness::MayStillMove,
         }
     }
 
@@ -155,17 +156,17 @@ impl<F: Forge> Repository for Fenced<'_, F> {
     }
 }
 
-/// One round of a relay: fences off unanswered pushes, reports outcomes, undoes what a stop orders, and lands what is
+/// One pass of a relay: fences off unanswered pushes, reports outcomes, undoes what a stop orders, and lands what is
 /// committed.
 ///
 /// # Errors
-/// The first [`GateError`], after all steps were tried. The next round goes on from there.
+/// The first [`GateError`], after all steps were tried. The next pass goes on from there.
 pub async fn relay(
     gate: &mut Gate,
     forge: &impl Forge,
     state: &GateState<impl Store>,
 ) -> Result<PendingWork, GateError> {
-    let fenced = &Fenced(forge);
+    let fenced = &FencedForge(forge);
     let mut first_error = None;
     let claims = state.claims()?;
     if !claims.iter().all(|it| it.pusher.is_of_relay()) {
@@ -177,7 +178,7 @@ pub async fn relay(
         first_error = first_error.or(fence_off(gate, fenced, state, open).await.err());
     }
     let pending = reconcile(gate, fenced, state).await;
-    for landing in gate.work(None, Vec::new()).await?.landings {
+    for landing in gate.open_work().await?.landings {
         first_error = first_error.or(land(gate, fenced, state, &landing).await.err());
     }
     first_error.map_or(pending, Err)
@@ -187,14 +188,14 @@ pub async fn relay(
 /// retry may pass, also closes the fence.
 async fn fence_off(
     gate: &Gate,
-    fenced: &Fenced<'_, impl Forge>,
+    fenced: &FencedForge<'_, impl Forge>,
     state: &GateState<impl Store>,
     open: OpenClaim,
 ) -> Result<(), GateError> {
-    if open.stage == Stage::LetThrough && fenced.head(&open.reference)? != open.new.0 {
+    if open.stage == ClaimStage::LetThrough && fenced.tip(&open.reference)? != open.new.0 {
         let is_closed = false;
         fenced.advance(&open.reference, open.pusher.pid, is_closed)?;
-        state.put(&OpenClaim { stage: Stage::Waiting, ..open.clone() })?;
+        state.put(&OpenClaim { stage: ClaimStage::Waiting, ..open.clone() })?;
     }
     match gate.retry_refusal(&open).await? {
         Some(_) => fenced.end_pushes(&open.pusher, &open.reference),
@@ -205,18 +206,18 @@ async fn fence_off(
 /// Claims and pushes one committed landing, or gives it up. Skips a landing that has another executor.
 async fn land(
     gate: &mut Gate,
-    fenced: &Fenced<'_, impl Forge>,
+    fenced: &FencedForge<'_, impl Forge>,
     state: &GateState<impl Store>,
     landing: &v1::OpenLanding,
 ) -> Result<(), GateError> {
-    let Some((intent, permit)) = gate.own_landing(landing).await? else {
+    let Some(OwnLanding { intent, permit }) = gate.own_landing(landing).await? else {
         return Ok(());
     };
     let wanted = &permit.wanted;
-    let open = OpenClaim::of(&permit, &gate.scope().await?, pusher_of(&permit));
+    let open = OpenClaim::of(&permit, &gate.fetch_scope().await?, pusher_of(&permit));
     let is_stored = state.claims()?.iter().any(|it| it.id() == open.id());
     if landing.is_claimed && !is_stored {
-        // Another relay has claimed the landing, or this relay has lost its disk. Only store the claim. The next round
+        // Another relay has claimed the landing, or this relay has lost its disk. Only store the claim. The next pass
         // begins with the stored claims, and so takes it over.
         return Ok(state.put(&open)?);
     }
@@ -225,7 +226,7 @@ async fn land(
     // fence, this push then fails its compare-and-swap.
     let fence = fenced.0.fence(&wanted.reference)?;
     let marker = permit.claim.marker.0;
-    let objection = if fenced.head(&wanted.reference)? != wanted.old.0 {
+    let objection = if fenced.tip(&wanted.reference)? != wanted.old.0 {
         if !is_stored {
             return Err(Refusal::StaleHead.into());
         }
@@ -240,7 +241,7 @@ async fn land(
     }
 
     let_through(gate, fenced, state, &permit, open.pusher.clone()).await?;
-    let open = OpenClaim { stage: Stage::LetThrough, ..open };
+    let open = OpenClaim { stage: ClaimStage::LetThrough, ..open };
 
     // A stop ends the push at once.
     let push = fenced.0.push(wanted, &fence, marker);
@@ -252,7 +253,7 @@ async fn land(
     match pushed {
         Ok(()) => settle(gate, fenced, state).await.map(drop),
         Err(PushFailure::Rejected(reason)) => give_up(gate, fenced, state, &open, &reason).await,
-        Err(PushFailure::Stale) => Ok(state.put(&OpenClaim { stage: Stage::Waiting, ..open })?),
+        Err(PushFailure::Stale) => Ok(state.put(&OpenClaim { stage: ClaimStage::Waiting, ..open })?),
         Err(PushFailure::Lost(reason)) => {
             fence_off(gate, fenced, state, open).await?;
             Err(GateError::Unavailable(format!("push_unanswered: {reason}")))
@@ -261,7 +262,7 @@ async fn land(
 }
 
 /// Waits until a stop covers a landing, or its permission has ended.
-async fn wait_for_stop(gate: &Gate, permit: &Permit, open: &OpenClaim) -> Refused {
+async fn wait_for_stop(gate: &Gate, permit: &EffectPermit, open: &OpenClaim) -> GateRefusal {
     loop {
         world::sleep(STOP_POLL_INTERVAL).await;
         if let Err(GateError::Refused(held)) = gate.check_holds(permit).await {
@@ -276,16 +277,16 @@ async fn wait_for_stop(gate: &Gate, permit: &Permit, open: &OpenClaim) -> Refuse
 /// Gives up a landing. Closes the fence, then reads the ref, and reports the outcome that the ref shows.
 async fn give_up(
     gate: &Gate,
-    fenced: &Fenced<'_, impl Forge>,
+    fenced: &FencedForge<'_, impl Forge>,
     state: &GateState<impl Store>,
     open: &OpenClaim,
     reason: &str,
 ) -> Result<(), GateError> {
     state.put(open)?;
     fenced.end_pushes(&open.pusher, &open.reference)?;
-    let head = fenced.head(&open.reference)?;
-    match outcome_of(&open.old.0, &open.new.0, &head, Pusher::Gone) {
-        Some(outcome) => report_outcome(gate, state, open, outcome, head, reason).await,
+    let tip = fenced.tip(&open.reference)?;
+    match outcome_of(&open.old.0, &open.new.0, &tip, PushLiveness::Gone) {
+        Some(outcome) => report_outcome(gate, state, open, outcome, tip, reason).await,
         None => Ok(()),
     }
 }
@@ -293,7 +294,7 @@ async fn give_up(
 impl Gate {
     /// Whether the journal has a landing or a rollback for the relay.
     pub async fn has_work(&self) -> Result<bool, GateError> {
-        Ok(!self.rollbacks().await?.is_empty() || !self.work(None, Vec::new()).await?.landings.is_empty())
+        Ok(!self.rollbacks().await?.is_empty() || !self.open_work().await?.landings.is_empty())
     }
 }
 

@@ -5,17 +5,17 @@
 use redlatch_types::records::{RollbackOrder, RollbackPlan, Text};
 
 use crate::refusal::GateError;
-use crate::rules::settle::Pusher;
+use crate::rules::settle::PushLiveness;
 use crate::state::PusherId;
 
 /// A repository whose refs git moves by compare-and-swap. The gate reads them, and moves them back
 /// after a stop.
-pub trait Repository {
+pub trait RefStore {
     /// Returns the object id that a ref points to. Returns empty bytes if the ref does not exist.
     ///
     /// # Errors
     /// [`GateError`] if the ref cannot be read, or is a symbolic ref.
-    fn head(&self, reference: &Text) -> Result<Vec<u8>, GateError>;
+    fn tip(&self, reference: &Text) -> Result<Vec<u8>, GateError>;
 
     /// Moves a ref back as the order says, by compare-and-swap. Success does not tell where the ref
     /// is now: another process may have moved it first.
@@ -26,7 +26,7 @@ pub trait Repository {
 
     /// Whether a push that was let through may still move this ref. The caller has the gate's state
     /// open, so the gate lets no other push through meanwhile.
-    fn pusher(&self, id: &PusherId, reference: &Text) -> Pusher;
+    fn pusher(&self, id: &PusherId, reference: &Text) -> PushLiveness;
 
     /// Removes the locks that this push has left, if it was killed while it moved the ref to `new`. Such locks would
     /// block every later landing and rollback. The caller has the gate's state open.
@@ -41,7 +41,7 @@ pub trait Repository {
         Ok(())
     }
 
-    /// How [`Repository::swap`] undoes a landing: by moving the ref back, or by adding a commit that reverts it.
+    /// How [`RefStore::swap`] undoes a landing: by moving the ref back, or by adding a commit that reverts it.
     fn plan(&self) -> RollbackPlan {
         RollbackPlan::MoveRefBack
     }

@@ -1,8 +1,7 @@
-//! Asks the voters (the nodes with a vote in Raft) which rollbacks an executor must carry out.
+//! Asks the voting nodes which rollbacks a stop has ordered from an executor.
 //!
-//! A rollback undoes an effect because a stop (a RED) orders it. Only the orders that a majority
-//! reports are returned, so a minority can neither invent an order nor hide one. The caller checks
-//! the receipt of each order before it acts.
+//! Only the orders that a majority reports are returned, so a minority can neither invent an order nor hide one. The
+//! caller checks the receipt of each order before it acts.
 
 use std::collections::{HashMap, HashSet};
 use std::time::Duration;
@@ -13,7 +12,7 @@ use redlatch_types::SubjectId;
 pub use crate::voters::NoMajority;
 use crate::voters::answers;
 
-/// Returns the rollbacks that `executor` must carry out, in the order of execution.
+/// Returns the rollbacks that `executor` must execute, in the order of execution.
 ///
 /// # Errors
 /// [`NoMajority`] if no majority answers `within` that time.

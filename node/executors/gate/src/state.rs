@@ -1,8 +1,6 @@
 //! The gate's durable state: the last accepted move of each ref, and the open claims. The gate
 //! claims a move in the journal before git moves the ref. The claim is open until its outcome is
 //! reported. An effector stores its open calls here too.
-//!
-//! A claim is *lost* if a recovery has dropped the part of the journal that contained it.
 
 use std::time::Duration;
 
@@ -12,16 +10,16 @@ use redlatch_base::world::{self, Monotonic};
 use redlatch_types::records::{EffectClaim, Text};
 use redlatch_types::{Bytes, Canonical, IntentDigest, MarkerNumber, ResourceId, Scope, TransactionId};
 
-use crate::effector::OpenCall;
+use crate::effector::StoredCall;
 use crate::planted::Bug;
-use crate::rules::binding::Permit;
+use crate::rules::binding::EffectPermit;
 use crate::rules::token::AcceptedMove;
 
 const ACCEPTED_MOVES: Table = Table("honoured");
 const CLAIMS: Table = Table("claims");
 /// The calls of an effector whose outcome is not reported yet, by intent.
 const CALLS: Table = Table("calls");
-/// Claims that the journal has lost. They are kept so that people can review them.
+/// Claims that the journal has lost in a recovery. They are kept so that people can review them.
 const LOST_CLAIMS: Table = Table("lost_claims");
 /// Maximum number of claims in one read. A claim reserves its ref, so each ref has at most one.
 const CLAIMS_MAX: usize = 65_536;
@@ -51,7 +49,7 @@ pub struct PusherId {
 /// Whether the journal has a claim, and whether the gate has let its push through.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 #[cbor(index_only)]
-pub(crate) enum Stage {
+pub(crate) enum ClaimStage {
     /// Submitted. It is unknown whether the journal has it.
     #[n(1)]
     Sent,
@@ -87,7 +85,7 @@ pub(crate) struct OpenClaim {
     pub(crate) new: Bytes,
     /// How far the claim has come.
     #[n(6)]
-    pub(crate) stage: Stage,
+    pub(crate) stage: ClaimStage,
     /// The process that may still move the ref.
     #[n(7)]
     pub(crate) pusher: PusherId,
@@ -95,7 +93,7 @@ pub(crate) struct OpenClaim {
 
 impl OpenClaim {
     /// The claim of a permitted move, before it is sent.
-    pub(crate) fn of(permit: &Permit, scope: &Scope, pusher: PusherId) -> OpenClaim {
+    pub(crate) fn of(permit: &EffectPermit, scope: &Scope, pusher: PusherId) -> OpenClaim {
         OpenClaim {
             intent: permit.intent,
             claim: permit.claim.clone(),
@@ -103,7 +101,7 @@ impl OpenClaim {
             reference: permit.wanted.reference.clone(),
             old: permit.accepted_move.old.clone(),
             new: permit.accepted_move.new.clone(),
-            stage: Stage::Sent,
+            stage: ClaimStage::Sent,
             pusher,
         }
     }
@@ -161,7 +159,7 @@ impl<S: Store> GateState<S> {
     /// # Errors
     /// [`StoreError::Locked`] if the other process still holds it then; [`StoreError`] for other
     /// failures.
-    pub async fn hold(open: impl Fn() -> Result<S, StoreError>, wait: Duration) -> Result<GateState<S>, StoreError> {
+    pub async fn lock(open: impl Fn() -> Result<S, StoreError>, wait: Duration) -> Result<GateState<S>, StoreError> {
         let begun = Monotonic::now();
         loop {
             match open() {
@@ -201,18 +199,18 @@ impl<S: Store> GateState<S> {
     }
 
     /// Returns every open call.
-    pub(crate) fn calls(&self) -> Result<Vec<OpenCall>, StoreError> {
+    pub(crate) fn calls(&self) -> Result<Vec<StoredCall>, StoreError> {
         let found = self.0.range(CALLS, &[], None, CLAIMS_MAX)?;
         found.iter().map(|(_, bytes)| decode(bytes)).collect()
     }
 
     /// Stores a call durably.
-    pub(crate) fn put_call(&self, call: &OpenCall) -> Result<(), StoreError> {
+    pub(crate) fn put_call(&self, call: &StoredCall) -> Result<(), StoreError> {
         self.0.put(CALLS, &call.job.intent.0.0, &call.to_canonical())
     }
 
     /// Deletes a call whose outcome is in the journal, or whose claim the journal has refused.
-    pub(crate) fn forget_call(&self, call: &OpenCall) -> Result<(), StoreError> {
+    pub(crate) fn forget_call(&self, call: &StoredCall) -> Result<(), StoreError> {
         self.0.write(|view| view.delete(CALLS, &call.job.intent.0.0))
     }
 
@@ -241,18 +239,18 @@ impl<S: Store> GateState<S> {
     }
 
     /// Closes a claim for which the journal accepts no outcome. `first_number` is the first marker
-    /// number of the current history, and `head` is the ref's current commit.
+    /// number of the current history, and `tip` is the ref's current commit.
     ///
     /// A claim of the current history is deleted, because the journal has another outcome already.
-    /// A claim of an earlier history may be lost, and then only people can judge whether `head` is
+    /// A claim of an earlier history may be lost, and then only people can judge whether `tip` is
     /// right. So the gate moves such a claim to the lost claims.
-    pub(crate) fn close(&self, claim: &OpenClaim, head: Bytes, first_number: u64) -> Result<(), StoreError> {
+    pub(crate) fn close(&self, claim: &OpenClaim, tip: Bytes, first_number: u64) -> Result<(), StoreError> {
         let is_current = claim.claim.marker.0 >= first_number;
         if is_current || Bug::LostClaimsForgotten.planted() {
             return self.forget(claim);
         }
         let id = claim.id();
-        let lost = StoredClaim::of(claim, Some(head));
+        let lost = StoredClaim::of(claim, Some(tip));
         self.0.write(|view| {
             view.put(LOST_CLAIMS, &id.0.0, &lost.to_canonical())?;
             view.delete(CLAIMS, &id.0.0)
@@ -285,7 +283,7 @@ pub(crate) mod tests {
             reference: Text::lossy("refs/heads/main"),
             old: Bytes(vec![1; 20]),
             new: Bytes(vec![2; 20]),
-            stage: Stage::LetThrough,
+            stage: ClaimStage::LetThrough,
             pusher: PusherId { boot: Text::lossy("boot"), namespace: Text::lossy("namespace"), pid: 1, started: 1 },
         }
     }
@@ -298,8 +296,8 @@ pub(crate) mod tests {
         state.put(&claim).expect("stored");
         let open = state.stored_claims().expect("readable");
         assert_eq!(open, [StoredClaim::of(&claim, None)]);
-        let head = Bytes(vec![2; 20]);
-        state.close(&claim, head, first_number).expect("closed");
+        let tip = Bytes(vec![2; 20]);
+        state.close(&claim, tip, first_number).expect("closed");
         assert!(state.claims().expect("readable").is_empty());
         state.stored_claims().expect("readable")
     }

@@ -1,4 +1,4 @@
-//! Fetches the subjects that are currently enrolled, from a majority of the voters (the nodes with a vote in Raft).
+//! Fetches the subjects that are currently enrolled, from a majority of the voting nodes.
 //!
 //! The hooks use the list to check who pushes a candidate, and the effector uses it to check its callers.
 
@@ -12,9 +12,9 @@ use crate::refusal::GateError;
 use crate::rules::subjects::{AgreedSubjects, SubjectMap, agreed};
 use crate::voters::{NoMajority, answers};
 
-/// Timeout of one round of questions: a hung voter must not delay the next round.
-const ROUND_MAX: Duration = Duration::from_secs(2);
-/// Pause between two rounds, for example while the nodes elect a leader.
+/// Timeout of one attempt: a hung voter must not delay the next attempt.
+const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(2);
+/// Pause between two attempts, for example while the nodes elect a leader.
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
 
 /// Asks all `voters` until a majority answers, then compares the answers.
@@ -29,9 +29,9 @@ pub async fn fetch_subjects<'a>(
 ) -> Result<AgreedSubjects, NoMajority> {
     let begun = Monotonic::now();
     loop {
-        let round = ROUND_MAX.min(within.saturating_sub(begun.elapsed()));
-        let questions = voters.clone().map(|name| subjects_by_id(nodes, name, round));
-        match answers(questions, majority, round).await {
+        let timeout = ATTEMPT_TIMEOUT.min(within.saturating_sub(begun.elapsed()));
+        let questions = voters.clone().map(|name| subjects_by_id(nodes, name, timeout));
+        match answers(questions, majority, timeout).await {
             Ok(answers) => return Ok(agreed(&answers, majority)),
             Err(error) if begun.elapsed() + RETRY_PAUSE >= within => return Err(error),
             Err(_) => world::sleep(RETRY_PAUSE).await,
@@ -42,7 +42,7 @@ pub async fn fetch_subjects<'a>(
 /// Asks one voter for the enrolled subjects.
 async fn subjects_by_id(nodes: &Nodes, voter: &str, within: Duration) -> Result<SubjectMap, CallError> {
     let subjects = nodes.subjects(voter, within).await?;
-    let by_id = subjects.into_iter().map(|it| (it.subject_id.clone(), it));
+    let by_id = subjects.into_iter().map(|subject| (subject.subject_id.clone(), subject));
     Ok(by_id.collect())
 }
 
@@ -54,7 +54,7 @@ impl Gate {
     pub async fn subjects(&self) -> Result<AgreedSubjects, GateError> {
         let voters = self.roster_view.voters.keys().map(String::as_str);
         let majority = self.roster().majority();
-        let within = self.parts.bounds.deadline;
+        let within = self.parts.time_limits.deadline;
         let agreed = fetch_subjects(&self.roster_view.nodes, voters, majority, within).await;
         let agreed = agreed.map_err(|error| error.to_gate_error(self.roster_view.voters.len(), "who is enrolled"))?;
         for subject in &agreed.disputed {

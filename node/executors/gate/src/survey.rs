@@ -1,9 +1,7 @@
 //! Compares a repository with the journal: which refs are protected, which have moved without the gate, and which
 //! candidates and evidence nothing needs any more.
 //!
-//! Such a comparison is a *survey*. `gate watch` and the relay make one regularly, and send its result to the journal
-//! as the gate's *report*. A ref's *head* is the commit that the journal has recorded for it. The *protection* is the
-//! rule that says which refs are protected.
+//! `gate watch` and the relay compare regularly, and send the result to the journal in a `GateReport`.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -28,11 +26,17 @@ const PAGE_LENGTH: usize = 4_096;
 pub type Refs = BTreeMap<String, Vec<u8>>;
 
 /// The journal's head of each ref.
-type Heads = BTreeMap<String, v1::RefHead>;
+type HeadsByRef = BTreeMap<String, v1::RefHead>;
+
+/// All pages of the journal's heads.
+struct RecordedHeads {
+    heads: HeadsByRef,
+    last_page: v1::GateWorkResponse,
+}
 
 /// The result of comparing refs with the journal.
 #[derive(Clone, Debug)]
-pub struct Survey {
+pub struct RefComparison {
     /// All refs.
     pub refs: Refs,
     /// The protection, as one node shows it.
@@ -43,7 +47,7 @@ pub struct Survey {
     last: Option<GateReport>,
 }
 
-impl Survey {
+impl RefComparison {
     /// Adds the moved refs to a report. A report has room for only `MOVED_REFS_MAX` refs. The nodes tell people if a
     /// report is full.
     fn fill(&self, report: &mut GateReport) {
@@ -53,10 +57,13 @@ impl Survey {
 
 impl Gate {
     /// Asks one node for the gate's open work: the committed landings, calls and promotions without an outcome.
-    ///
-    /// With `heads_after`, the answer also has one page of heads. Empty bytes ask for the first page. `stored` lists
+    pub(crate) async fn open_work(&self) -> Result<v1::GateWorkResponse, GateError> {
+        self.request_work(None, Vec::new()).await
+    }
+
+    /// With `heads_after`, the answer has one page of heads. Empty bytes ask for the first page. `stored` lists
     /// digests of candidates and evidence in the repository, and the answer says which of them are not needed.
-    pub(crate) async fn work(
+    async fn request_work(
         &self,
         heads_after: Option<Vec<u8>>,
         stored: Vec<Vec<u8>>,
@@ -67,21 +74,20 @@ impl Gate {
             heads_after: heads_after.unwrap_or_default(),
             stored,
         };
-        Ok(self.roster_view.nodes.gate_work(request, self.bounds().deadline).await?)
+        Ok(self.roster_view.nodes.gate_work(request, self.time_limits().deadline).await?)
     }
 
-    /// Reads all pages of heads, and returns the last page too.
-    async fn heads(&self) -> Result<(Heads, v1::GateWorkResponse), GateError> {
-        let mut heads = Heads::new();
+    async fn fetch_heads(&self) -> Result<RecordedHeads, GateError> {
+        let mut heads = HeadsByRef::new();
         let mut page = v1::GateWorkResponse::default();
         for _ in 0..=RESOURCES_MAX / PAGE_LENGTH {
-            page = self.work(Some(page.next_heads), Vec::new()).await?;
-            heads.extend(page.heads.iter().map(|it| (it.reference.clone(), it.clone())));
+            page = self.request_work(Some(page.next_heads), Vec::new()).await?;
+            heads.extend(page.heads.iter().map(|head| (head.reference.clone(), head.clone())));
             if page.next_heads.is_empty() {
                 break;
             }
         }
-        Ok((heads, page))
+        Ok(RecordedHeads { heads, last_page: page })
     }
 
     /// Asks the voting nodes for the repository's protection, and returns one answer for each node that has answered.
@@ -91,29 +97,32 @@ impl Gate {
     /// [`GateError::Unavailable`] if no majority answers.
     pub async fn protections(&self) -> Result<Vec<RefProtection>, GateError> {
         let view = &self.roster_view;
-        let within = self.bounds().freshness;
+        let within = self.time_limits().freshness;
         let questions = view.voters.keys().map(async |name| {
             let shown = view.nodes.governance_of(name, within).await?.constitution;
             let constitution =
-                Constitution::from_canonical(&shown).map_err(|it| CallError::Unavailable(it.to_string()))?;
+                Constitution::from_canonical(&shown).map_err(|error| CallError::Unavailable(error.to_string()))?;
             Ok(constitution.protection_of(&self.identity().repository))
         });
         let shown = answers(questions, self.roster().majority(), within).await;
-        shown.map_err(|it| it.to_gate_error(view.voters.len(), "which refs are protected"))
+        shown.map_err(|no_majority| no_majority.to_gate_error(view.voters.len(), "which refs are protected"))
     }
 
     /// Compares the refs that `list` reads with the journal.
     ///
     /// # Errors
     /// [`GateError`] if the nodes or the repository do not answer, and below feature level 9.
-    pub async fn survey(&self, list: impl FnOnce() -> Result<Refs, GateError>) -> Result<Survey, GateError> {
+    pub async fn compare_refs(
+        &self,
+        list: impl FnOnce() -> Result<Refs, GateError>,
+    ) -> Result<RefComparison, GateError> {
         // Read the heads before and after the refs, so that a landing in between does not look like a forbidden move.
-        let (before, _) = self.heads().await?;
+        let before = self.fetch_heads().await?.heads;
         let refs = list()?;
-        let (after, page) = self.heads().await?;
+        let RecordedHeads { heads: after, last_page: page } = self.fetch_heads().await?;
         let protection = RefProtection::from_canonical(&page.protection);
         let protection = protection.map_err(|_| Refusal::FeatureLevel)?;
-        Ok(Survey {
+        Ok(RefComparison {
             moved: moved(&protection, &before, &refs, &after),
             last: GateReport::from_canonical(&page.report).ok(),
             refs,
@@ -121,20 +130,20 @@ impl Gate {
         })
     }
 
-    /// Reports a survey to the journal, unless the journal already has the same report. `describe` adds what only a
+    /// Reports a comparison to the journal, unless the journal already has the same report. `describe` adds what only a
     /// relay knows.
     ///
     /// # Errors
     /// [`GateError`] if the journal does not take the report.
-    pub async fn report_survey(
+    pub async fn report_comparison(
         &self,
-        survey: &Survey,
+        comparison: &RefComparison,
         describe: impl FnOnce(&mut GateReport),
     ) -> Result<(), GateError> {
         let mut report = GateReport::first(self.identity().repository.clone());
         describe(&mut report);
-        survey.fill(&mut report);
-        self.replace_report(survey.last.as_ref(), report).await
+        comparison.fill(&mut report);
+        self.replace_report(comparison.last.as_ref(), report).await
     }
 
     /// Submits `report` as the successor of `last`, unless both have the same content.
@@ -144,15 +153,16 @@ impl Gate {
         report.previous_digest = in_journal.previous_digest;
         if report != in_journal {
             report.previous_digest = last.map_or(Digest::ZERO, GateReport::digest);
-            let envelope = Envelope::seal(self.scope().await?, &self.parts.key, &report);
+            let envelope = Envelope::seal(self.fetch_scope().await?, &self.parts.key, &report);
             self.submit(RawCommand::ReportGate(envelope)).await??;
         }
         Ok(())
     }
 
-    /// Tells the journal why the gate cannot make a new survey. The rest of the last report, if any, stays as it is.
+    /// Tells the journal why the gate cannot make a new comparison. The rest of the last report, if any, stays as it
+    /// is.
     pub async fn report_unknown(&self, reason: &str) -> Result<(), GateError> {
-        let work = self.work(None, Vec::new()).await?;
+        let work = self.open_work().await?;
         // Below feature level 9 the journal has neither protections nor reports.
         if work.protection.is_empty() {
             return Ok(());
@@ -166,16 +176,17 @@ impl Gate {
 
 /// Returns the protected refs that are not at their head. Skips a ref whose head has changed between `before` and
 /// `after`, because the gate itself may have moved that ref while `refs` was read.
-fn moved(protection: &RefProtection, before: &Heads, refs: &Refs, after: &Heads) -> Vec<LandPayload> {
-    let differs = |it: &&v1::RefHead| refs.get(&it.reference).map_or(&[][..], Vec::as_slice) != it.head;
+fn moved(protection: &RefProtection, before: &HeadsByRef, refs: &Refs, after: &HeadsByRef) -> Vec<LandPayload> {
+    let differs =
+        |recorded: &&v1::RefHead| refs.get(&recorded.reference).map_or(&[][..], Vec::as_slice) != recorded.head;
     let moved = after
         .values()
         .filter(differs)
-        .filter(|it| protection.covers(&it.reference) && before.get(&it.reference) == Some(it));
-    let moved = moved.map(|it| LandPayload {
-        resource: GitRef { repository: protection.repository.clone(), reference: Text::lossy(&it.reference) },
-        old: Bytes(it.head.clone()),
-        new: Bytes(refs.get(&it.reference).cloned().unwrap_or_default()),
+        .filter(|recorded| protection.covers(&recorded.reference) && before.get(&recorded.reference) == Some(recorded));
+    let moved = moved.map(|recorded| LandPayload {
+        resource: GitRef { repository: protection.repository.clone(), reference: Text::lossy(&recorded.reference) },
+        old: Bytes(recorded.head.clone()),
+        new: Bytes(refs.get(&recorded.reference).cloned().unwrap_or_default()),
     });
     moved.collect()
 }
@@ -193,7 +204,7 @@ impl UnusedRefs {
         let stored: BTreeMap<Vec<u8>, &String> = stored.collect();
         let mut unneeded = Vec::new();
         for page in Vec::from_iter(stored.keys().cloned()).chunks(PAGE_LENGTH) {
-            unneeded.extend(gate.work(None, page.to_vec()).await?.unneeded);
+            unneeded.extend(gate.request_work(None, page.to_vec()).await?.unneeded);
         }
         // A ref that was unneeded before keeps its time. A ref that is needed again is forgotten.
         let names = unneeded.iter().filter_map(|it| stored.get(it));
@@ -235,10 +246,11 @@ mod tests {
         after.push(head("p-was-claimed", 1));
         let refs = [("p-same", 1), ("p-moved", 2), ("free", 2), ("p-landed", 2), ("p-was-claimed", 2)];
         let refs = refs.map(|(name, id)| (format!("refs/heads/{name}"), vec![id])).into();
-        let by_name = |all: &[v1::RefHead]| Heads::from_iter(all.iter().map(|it| (it.reference.clone(), it.clone())));
+        let by_name =
+            |all: &[v1::RefHead]| HeadsByRef::from_iter(all.iter().map(|it| (it.reference.clone(), it.clone())));
         let found = moved(&protection, &by_name(&before), &refs, &by_name(&after));
         let mut report = GateReport::first(protection.repository.clone());
-        let cut = Survey { refs, protection, moved: vec![found[0].clone(); MOVED_REFS_MAX + 1], last: None };
+        let cut = RefComparison { refs, protection, moved: vec![found[0].clone(); MOVED_REFS_MAX + 1], last: None };
         cut.fill(&mut report);
         assert_eq!(report.moved.len(), MOVED_REFS_MAX);
         let found: Vec<_> = found.iter().map(|it| (it.resource.reference.as_str(), &it.new.0[..])).collect();

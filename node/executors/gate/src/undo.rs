@@ -1,5 +1,4 @@
-//! Carries out rollback orders. If a stop (a RED) revokes a landing, the journal orders the gate to
-//! move the ref back. The gate learns of the orders from the *voters*: the nodes with a vote in Raft.
+//! Executes rollback orders. If a stop revokes a landing, the journal orders the gate to move the ref back.
 //!
 //! ```text
 //!   ask every voter ─▶ orders that a majority reports ─▶ check the receipt of each order
@@ -20,8 +19,8 @@ use redlatch_types::records::{EffectOutcome, OutcomeKind, RollbackOrder, Rollbac
 use redlatch_types::{Bytes, Envelope, Refusal};
 
 use crate::gate::Gate;
-use crate::refusal::{GateError, Refused};
-use crate::repository::Repository;
+use crate::refusal::{GateError, GateRefusal};
+use crate::repository::RefStore;
 use crate::rollbacks;
 use crate::rules::rollback_step::{RollbackStep, fence_for_rollback, is_for_gate, reason, rollback_step};
 use crate::state::GateState;
@@ -43,7 +42,7 @@ impl Gate {
     pub async fn wait_for_rollbacks(&self, wait: Duration) -> Result<Vec<OpenRollback>, GateError> {
         let mut orders = self.wait_for_orders(wait).await?;
         // This subject may also execute effects in other repositories.
-        orders.retain(|it| is_for_gate(&self.parts.identity, &it.order));
+        orders.retain(|rollback| is_for_gate(&self.parts.identity, &rollback.order));
         Ok(orders)
     }
 
@@ -57,7 +56,7 @@ impl Gate {
         let majority = self.roster().majority();
         let voters = voters.map(String::as_str);
         let subject = &self.parts.identity.subject;
-        let within = self.parts.bounds.freshness;
+        let within = self.parts.time_limits.freshness;
         let nodes = &self.roster_view.nodes;
         let questions = Vec::from_iter(voters.map(|name| nodes.wait_for_rollbacks(name, subject, wait, within)));
         let request = rollbacks::agreed_orders(questions.into_iter(), majority, within.saturating_add(wait));
@@ -67,8 +66,8 @@ impl Gate {
 
     /// Checks the receipt of a rollback order. Returns the number of the history that contains the order.
     async fn history_of(&self, order: &RollbackOrder) -> Result<u64, GateError> {
-        let unproven = Refused::OrderNotProven;
-        let proven = self.proven(order.transaction_id, &unproven).await?;
+        let unproven = GateRefusal::OrderNotProven;
+        let proven = self.fetch_proven_event(order.transaction_id, &unproven).await?;
         let is_ours = proven.origin().organism == self.parts.identity.organism;
         match proven.event() {
             Event::RollbackOrdered { order: found } if **found == *order && is_ours => Ok(proven.origin().history),
@@ -78,10 +77,11 @@ impl Gate {
 
     /// Reports the outcome of a rollback, and the resource's current `head`. The inner `Result` is the journal's
     /// answer.
-    pub(crate) async fn answer(
+    pub(crate) async fn report_rollback(
         &self,
         order: &RollbackOrder,
-        (outcome, head): (OutcomeKind, Vec<u8>),
+        outcome: OutcomeKind,
+        head: Vec<u8>,
         detail: &str,
     ) -> Result<Result<Acceptance, Refusal>, GateError> {
         self.submit_outcome(&EffectOutcome {
@@ -97,16 +97,19 @@ impl Gate {
     }
 
     /// Signs an outcome for the current organism epoch, and submits it.
-    pub(crate) async fn submit_outcome(&self, record: &EffectOutcome) -> Result<Result<Acceptance, Refusal>, GateError> {
-        let envelope = Envelope::seal(self.scope().await?, &self.parts.key, record);
+    pub(crate) async fn submit_outcome(
+        &self,
+        record: &EffectOutcome,
+    ) -> Result<Result<Acceptance, Refusal>, GateError> {
+        let envelope = Envelope::seal(self.fetch_scope().await?, &self.parts.key, record);
         self.submit(RawCommand::ReportOutcome(envelope)).await
     }
 }
 
 /// Whether any of these rollbacks needs a move or a new report, judged by the current refs.
-pub fn is_due(repository: &impl Repository, open: &[OpenRollback]) -> Result<bool, GateError> {
+pub fn is_due(repository: &impl RefStore, open: &[OpenRollback]) -> Result<bool, GateError> {
     for rollback in open {
-        let (next, _) = inspect(repository, &rollback.order)?;
+        let next = inspect(repository, &rollback.order)?.next;
         if last_reported(rollback) != Some(next) {
             return Ok(true);
         }
@@ -119,50 +122,55 @@ fn last_reported(rollback: &OpenRollback) -> Option<RollbackStep> {
     rollback.answer.parse().ok().map(RollbackStep::Ended)
 }
 
-/// Returns the next step and the current object id of the ref. For a symbolic ref, the step is to
-/// report an unknown outcome, which leaves the ref to people.
-fn inspect(repository: &impl Repository, order: &RollbackOrder) -> Result<(RollbackStep, Vec<u8>), GateError> {
+/// A ref's current commit, and the step of its rollback that follows from it.
+struct RollbackState {
+    next: RollbackStep,
+    tip: Vec<u8>,
+}
+
+/// Reads the order's ref. For a symbolic ref, the next step is to report an unknown outcome, which leaves it to people.
+fn inspect(repository: &impl RefStore, order: &RollbackOrder) -> Result<RollbackState, GateError> {
     let Some(git) = order.resource.git_ref() else {
-        return Err(Refused::IntentMismatch.into());
+        return Err(GateRefusal::IntentMismatch.into());
     };
-    match repository.head(&git.reference) {
-        Ok(head) => Ok((next_step(repository, order, &head)?, head)),
-        Err(GateError::Refused(Refused::AliasRef)) => {
-            Ok((RollbackStep::Ended(OutcomeKind::OutcomeUnknown), Vec::new()))
+    match repository.tip(&git.reference) {
+        Ok(tip) => Ok(RollbackState { next: next_step(repository, order, &tip)?, tip }),
+        Err(GateError::Refused(GateRefusal::AliasRef)) => {
+            Ok(RollbackState { next: RollbackStep::Ended(OutcomeKind::OutcomeUnknown), tip: Vec::new() })
         }
         Err(other) => Err(other),
     }
 }
 
 /// Like `rollback_step`, with two additions. For a revert, commits with the same files count as equal.
-/// And a rollback fails if this repository cannot carry out the order's plan.
-fn next_step(repository: &impl Repository, order: &RollbackOrder, head: &[u8]) -> Result<RollbackStep, GateError> {
-    let mut head = head;
-    // A revert adds a new commit. So after a later landing was reverted, the head is not this landing's
-    // commit, but has its files. Treat such a head as the order's commit that has the same files.
-    if order.plan == RollbackPlan::Revert && head != order.new.0 && !head.is_empty() && !order.old.0.is_empty() {
+/// And a rollback fails if this repository cannot execute the order's plan.
+fn next_step(repository: &impl RefStore, order: &RollbackOrder, tip: &[u8]) -> Result<RollbackStep, GateError> {
+    let mut tip = tip;
+    // A revert adds a new commit. So after a later landing was reverted, the tip is not this landing's
+    // commit, but has its files. Treat such a tip as the order's commit that has the same files.
+    if order.plan == RollbackPlan::Revert && tip != order.new.0 && !tip.is_empty() && !order.old.0.is_empty() {
         for commit in [&order.old.0, &order.new.0] {
-            if repository.has_same_files(head, commit)? {
-                head = commit;
+            if repository.has_same_files(tip, commit)? {
+                tip = commit;
                 break;
             }
         }
     }
-    Ok(match rollback_step(order, head) {
+    Ok(match rollback_step(order, tip) {
         RollbackStep::MoveBack if order.plan != repository.plan() => RollbackStep::Ended(OutcomeKind::Failed),
         step => step,
     })
 }
 
-/// Carries out every rollback that it can, in the order of `open`, and reports the outcomes.
+/// Executes every rollback that it can, in the order of `open`, and reports the outcomes.
 /// Returns how many effects are not undone.
 ///
 /// # Errors
-/// The first [`GateError`], after it has tried all orders. The next round tries the failed ones
+/// The first [`GateError`], after it has tried all orders. The next call tries the failed ones
 /// again.
 pub(crate) async fn undo_all(
     gate: &Gate,
-    repository: &impl Repository,
+    repository: &impl RefStore,
     state: &GateState<impl Store>,
     open: &[OpenRollback],
 ) -> Result<usize, GateError> {
@@ -198,12 +206,12 @@ pub(crate) async fn undo_all(
 /// Undoes one effect. Returns whether it is undone and the journal knows it.
 async fn undo_one(
     gate: &Gate,
-    repository: &impl Repository,
+    repository: &impl RefStore,
     state: &GateState<impl Store>,
     rollback: &OpenRollback,
 ) -> Result<bool, GateError> {
     let order = &rollback.order;
-    let (mut next, mut head) = inspect(repository, order)?;
+    let RollbackState { mut next, mut tip } = inspect(repository, order)?;
     // This outcome is reported already, and the order is still open. There is nothing new to report.
     if last_reported(rollback) == Some(next) {
         return Ok(false);
@@ -218,13 +226,13 @@ async fn undo_one(
             state.accept_move(&resource, &accepted_move)?;
         }
         repository.swap(order)?;
-        (next, head) = inspect(repository, order)?;
+        RollbackState { next, tip } = inspect(repository, order)?;
     }
     let RollbackStep::Ended(outcome) = next else {
         return Err(GateError::Unavailable("ref_busy: another process keeps moving the ref".into()));
     };
-    let detail = reason(order, outcome, &head);
-    match gate.answer(order, (outcome, head), &detail).await? {
+    let detail = reason(order, outcome, &tip);
+    match gate.report_rollback(order, outcome, tip, &detail).await? {
         Ok(_) => {
             gate.notify(&format!("rollback of {} for latch {}: {outcome}", order.resource, order.latch_epoch));
             Ok(outcome == OutcomeKind::Done)

@@ -1,4 +1,4 @@
-//! Asks several voters (nodes with a vote in Raft) the same question, and collects their answers.
+//! Asks several voting nodes the same question, and collects their answers.
 //!
 //! The gate does this whenever it must not rely on one node alone.
 

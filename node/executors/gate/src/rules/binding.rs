@@ -1,8 +1,6 @@
 //! Checks that a committed intent authorizes exactly one ref update: the one that a push asks for.
 //!
-//! An intent is a frozen request for one action. The journal issues a commit marker when the intent
-//! is decided and committed. To *bind* is to compare both with the push, field by field. The result
-//! is a `Permit`. An effector binds a call in the same way.
+//! The intent and its commit marker are compared with the push, field by field. An effector checks a call likewise.
 
 use redlatch_types::checkpoint::Origin;
 use redlatch_types::records::{
@@ -11,8 +9,8 @@ use redlatch_types::records::{
 };
 use redlatch_types::{Bytes, Canonical, Digest, IntentDigest, Name, OrganismId, SubjectId};
 
-use super::token::{AcceptedMove, Token};
-use crate::refusal::Refused;
+use super::token::{AcceptedMove, FencingToken};
+use crate::refusal::GateRefusal;
 
 /// The identity of a gate.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -27,7 +25,7 @@ pub struct GateIdentity {
 
 /// One update of one ref.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Move {
+pub struct RequestedMove {
     /// Full name of the ref.
     pub reference: Text,
     /// Current object id. Empty if the ref does not exist yet.
@@ -38,9 +36,9 @@ pub struct Move {
 
 /// The proven authority for one move.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Permit {
+pub struct EffectPermit {
     /// The authorized move.
-    pub wanted: Move,
+    pub wanted: RequestedMove,
     /// The intent that authorizes it.
     pub intent: IntentDigest,
     /// The claim that the gate submits to the journal before the ref moves.
@@ -51,12 +49,18 @@ pub struct Permit {
     pub listed: Option<ListedContents>,
 }
 
+/// A call with the proven authority to run it.
+pub(crate) struct PermittedCall {
+    pub(crate) permit: EffectPermit,
+    pub(crate) payload: CallPayload,
+}
+
 /// What the proposer of a landing has told the journal about its commits.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ListedContents {
     /// The listed objects.
     pub contents: LandingContents,
-    /// The list leaves out this commit and its ancestors. Empty bytes stand for the head of the default branch.
+    /// The list leaves out this commit and its ancestors. Empty bytes stand for the tip of the default branch.
     pub base: Bytes,
 }
 
@@ -76,17 +80,17 @@ impl ListedContents {
 /// intent that the push names.
 ///
 /// # Errors
-/// [`Refused::IntentMismatch`] if any field differs.
-pub fn bind(
+/// [`GateRefusal::IntentMismatch`] if any field differs.
+pub fn permit_move(
     identity: &GateIdentity,
-    wanted: &Move,
+    wanted: &RequestedMove,
     asked: IntentDigest,
     intent: &Intent,
     origin: &Origin,
     marker: &CommitMarker,
-) -> Result<Permit, Refused> {
-    let land = intent.payload.land().ok_or(Refused::IntentMismatch)?;
-    let same = origin.organism == identity.organism
+) -> Result<EffectPermit, GateRefusal> {
+    let land = intent.payload.land().ok_or(GateRefusal::IntentMismatch)?;
+    let all_fields_match = origin.organism == identity.organism
         && intent.digest() == asked
         && marker.intent_digest == asked
         && intent.action == intent.payload.class()
@@ -96,8 +100,8 @@ pub fn bind(
         && land.new == wanted.new
         && intent.candidate_digest == Some(land.candidate_digest())
         && intent.executor_subject_id.as_ref() == Some(&identity.subject);
-    if !same {
-        return Err(Refused::IntentMismatch);
+    if !all_fields_match {
+        return Err(GateRefusal::IntentMismatch);
     }
     let claim = EffectClaim {
         transaction_id: marker.transaction_id,
@@ -106,12 +110,12 @@ pub fn bind(
         effect_key: effect_key(origin, marker),
     };
     let accepted_move = AcceptedMove {
-        token: Token { history: origin.history, marker: marker.marker },
+        token: FencingToken { history: origin.history, marker: marker.marker },
         intent: asked,
         old: Bytes(land.old.0.clone()),
         new: Bytes(land.new.0.clone()),
     };
-    Ok(Permit { wanted: wanted.clone(), intent: asked, claim, accepted_move, listed: ListedContents::of(intent) })
+    Ok(EffectPermit { wanted: wanted.clone(), intent: asked, claim, accepted_move, listed: ListedContents::of(intent) })
 }
 
 /// Returns the call that an effector runs for an intent, or `None` if the intent is neither a call nor a valid
@@ -123,7 +127,8 @@ pub fn call_of(intent: &Intent) -> Option<CallPayload> {
     let ActionPayload::ReleasePromote(swap) = &intent.payload else {
         return intent.payload.call().cloned();
     };
-    let manifest = intent.promoted_manifest().filter(|it| it.head() == swap.new && it.validate().is_ok())?;
+    let manifest =
+        intent.promoted_manifest().filter(|manifest| manifest.head() == swap.new && manifest.validate().is_ok())?;
     let arguments = [
         ("channel", manifest.terms.channel_of(&swap.resource)?.to_string()),
         ("commit", hex::encode(&manifest.commit.0)),
@@ -131,35 +136,37 @@ pub fn call_of(intent: &Intent) -> Option<CallPayload> {
         ("version", manifest.version.to_string()),
     ];
     let arguments = arguments.map(|(name, value)| CallArgument { name: Text::lossy(name), value: Text::lossy(&value) });
-    let inputs = manifest.files().map(|it| CallInput { name: it.name.clone(), digest: it.digest, bytes: it.bytes });
+    let inputs =
+        manifest.files().map(|file| CallInput { name: file.name.clone(), digest: file.digest, bytes: file.bytes });
     let call =
         GuardedCall::new(manifest.terms.name.clone(), manifest.definition_digest, arguments.into(), inputs.collect());
     Some(CallPayload { swap: swap.clone(), call })
 }
 
-/// Like [`bind`], for a call that this gate executes. The claim gets the key `effect_key`.
+/// Like [`permit_move`], for a call that this gate executes. The claim gets the key `effect_key`.
 ///
 /// # Errors
-/// [`Refused::IntentMismatch`] if the intent is not a call for this gate, or if the marker belongs to another intent.
-pub(crate) fn bind_call(
+/// [`GateRefusal::IntentMismatch`] if the intent is not a call for this gate, or if the marker belongs to another
+/// intent.
+pub(crate) fn permit_call(
     identity: &GateIdentity,
     asked: IntentDigest,
     intent: &Intent,
     origin: &Origin,
     marker: &CommitMarker,
     effect_key: Digest,
-) -> Result<(Permit, CallPayload), Refused> {
-    let payload = call_of(intent).ok_or(Refused::IntentMismatch)?;
+) -> Result<PermittedCall, GateRefusal> {
+    let payload = call_of(intent).ok_or(GateRefusal::IntentMismatch)?;
     let SwapPayload { resource, old, new } = payload.swap.clone();
-    let same = origin.organism == identity.organism
+    let all_fields_match = origin.organism == identity.organism
         && intent.digest() == asked
         && marker.intent_digest == asked
         && resource.realm == identity.repository
         && intent.executor_subject_id.as_ref() == Some(&identity.subject);
-    let token = Token { history: origin.history, marker: marker.marker };
-    let permit = Permit {
+    let token = FencingToken { history: origin.history, marker: marker.marker };
+    let permit = EffectPermit {
         listed: None,
-        wanted: Move { reference: resource.path, old: old.clone(), new: new.clone() },
+        wanted: RequestedMove { reference: resource.path, old: old.clone(), new: new.clone() },
         intent: asked,
         claim: EffectClaim {
             transaction_id: marker.transaction_id,
@@ -169,7 +176,7 @@ pub(crate) fn bind_call(
         },
         accepted_move: AcceptedMove { token, intent: asked, old, new },
     };
-    if same { Ok((permit, payload)) } else { Err(Refused::IntentMismatch) }
+    if all_fields_match { Ok(PermittedCall { permit, payload }) } else { Err(GateRefusal::IntentMismatch) }
 }
 
 /// Returns the idempotency key of an effect. It depends on the marker alone, so every attempt has
@@ -194,7 +201,7 @@ pub(crate) mod tests {
 
     struct Case {
         identity: GateIdentity,
-        wanted: Move,
+        wanted: RequestedMove,
         asked: IntentDigest,
         intent: Intent,
         origin: Origin,
@@ -305,7 +312,7 @@ pub(crate) mod tests {
         let organism = OrganismId(Digest::of(b"organism"));
         Case {
             identity: GateIdentity { organism, repository: "repo".parse().unwrap(), subject: "gate".parse().unwrap() },
-            wanted: Move { reference: Text::lossy("refs/heads/main"), old: id(1), new: id(2) },
+            wanted: RequestedMove { reference: Text::lossy("refs/heads/main"), old: id(1), new: id(2) },
             asked: intent().digest(),
             intent: intent(),
             origin: Origin { stage: DeploymentStage::Development, organism, history: 3 },
@@ -313,8 +320,8 @@ pub(crate) mod tests {
         }
     }
 
-    fn bound(case: &Case) -> Result<Permit, Refused> {
-        bind(&case.identity, &case.wanted, case.asked, &case.intent, &case.origin, &case.marker)
+    fn bound(case: &Case) -> Result<EffectPermit, GateRefusal> {
+        permit_move(&case.identity, &case.wanted, case.asked, &case.intent, &case.origin, &case.marker)
     }
 
     #[test]
@@ -355,7 +362,7 @@ pub(crate) mod tests {
         for (at, change) in changes.into_iter().enumerate() {
             let mut changed = case();
             change(&mut changed);
-            assert_eq!(bound(&changed), Err(Refused::IntentMismatch), "change {at}");
+            assert_eq!(bound(&changed), Err(GateRefusal::IntentMismatch), "change {at}");
         }
     }
 

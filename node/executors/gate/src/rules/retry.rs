@@ -7,11 +7,11 @@
 use redlatch_types::records::{EffectState, NodeStatement, ScopeState};
 use redlatch_types::{AutonomyEpoch, Refusal};
 
-use crate::refusal::Refused;
+use crate::refusal::GateRefusal;
 
 /// The limits of a permission, from its commit marker.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Validity {
+pub(crate) struct PermitLimits {
     /// The state time at which the permission ends.
     pub(crate) deadline: u64,
     /// The autonomy epoch in which the intent was committed.
@@ -20,25 +20,25 @@ pub(crate) struct Validity {
 
 /// Returns a refusal if one node reports a stop, or if all nodes that answered report that the
 /// effect has ended. `statuses` are the answers of a majority.
-pub(crate) fn stopped(statuses: &[NodeStatement]) -> Option<Refused> {
-    let stop = statuses.iter().find_map(|it| match it.scope {
+pub(crate) fn refusal_if_stopped(statuses: &[NodeStatement]) -> Option<GateRefusal> {
+    let stop = statuses.iter().find_map(|status| match status.scope {
         ScopeState::Latched | ScopeState::RedHeld => Some(Refusal::RedLatched),
         ScopeState::Frozen => Some(Refusal::Frozen),
         ScopeState::Free => None,
     });
-    let has_ended = |it: &NodeStatement| it.effect == EffectState::NotOutstanding;
+    let has_ended = |status: &NodeStatement| status.effect == EffectState::NotOutstanding;
     let ended = statuses.iter().all(has_ended);
-    stop.map(Refused::Journal).or(ended.then_some(Refused::NotOutstanding))
+    stop.map(GateRefusal::Journal).or(ended.then_some(GateRefusal::NotOutstanding))
 }
 
 /// Returns a refusal if one node reports that the permission has ended. Each stop raises the
 /// autonomy epoch, so this also detects a stop that persons have already reset.
-pub(crate) fn expired(validity: Validity, statuses: &[NodeStatement]) -> Option<Refused> {
+pub(crate) fn refusal_if_expired(limits: PermitLimits, statuses: &[NodeStatement]) -> Option<GateRefusal> {
     let refusal = |status: &NodeStatement| {
-        if status.state_time >= validity.deadline {
+        if status.state_time >= limits.deadline {
             return Some(Refusal::EffectLapsed);
         }
-        (status.autonomy_epoch > validity.epoch).then_some(Refusal::EpochFenced)
+        (status.autonomy_epoch > limits.epoch).then_some(Refusal::EpochFenced)
     };
-    statuses.iter().find_map(refusal).map(Refused::Journal)
+    statuses.iter().find_map(refusal).map(GateRefusal::Journal)
 }

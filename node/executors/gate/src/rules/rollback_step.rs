@@ -1,11 +1,11 @@
-//! Decides the next step of a rollback. A stop (a RED) can demand that a landing be undone. The
+//! Decides the next step of a rollback. A stop can demand that a landing be undone. The
 //! journal then orders the gate to move the ref back. The gate reports the landing as undone only
 //! if the ref has its old commit again.
 
 use redlatch_types::records::{OutcomeKind, RollbackOrder, RollbackPlan};
 
 use super::binding::GateIdentity;
-use super::token::{AcceptedMove, Token};
+use super::token::{AcceptedMove, FencingToken};
 
 /// The next step of a rollback.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -16,17 +16,17 @@ pub enum RollbackStep {
     Ended(OutcomeKind),
 }
 
-/// Returns the next step if the ref has the commit `head`. Empty bytes mean that the ref does not
-/// exist. After [`OutcomeKind::Failed`], the journal keeps the ref frozen for people to repair.
-pub fn rollback_step(order: &RollbackOrder, head: &[u8]) -> RollbackStep {
-    if head == order.old.0 {
+/// Returns the next step if the ref has the commit `tip`. Empty bytes mean that the ref does not
+/// exist. After [`OutcomeKind::Failed`], the journal keeps the ref stopped for people to repair.
+pub fn rollback_step(order: &RollbackOrder, tip: &[u8]) -> RollbackStep {
+    if tip == order.old.0 {
         // The ref was moved back already, or the push never moved it.
         return RollbackStep::Ended(OutcomeKind::Done);
     }
     match order.plan {
-        RollbackPlan::MoveRefBack if head == order.new.0 => RollbackStep::MoveBack,
+        RollbackPlan::MoveRefBack if tip == order.new.0 => RollbackStep::MoveBack,
         // A revert cannot undo the creation of a branch, because a forge does not delete a protected branch.
-        RollbackPlan::Revert if head == order.new.0 && !order.old.0.is_empty() => RollbackStep::MoveBack,
+        RollbackPlan::Revert if tip == order.new.0 && !order.old.0.is_empty() => RollbackStep::MoveBack,
         // Either the ref has moved on, or the plan leaves it to people.
         RollbackPlan::MoveRefBack | RollbackPlan::Revert | RollbackPlan::FreezeRef => {
             RollbackStep::Ended(OutcomeKind::Failed)
@@ -36,33 +36,34 @@ pub fn rollback_step(order: &RollbackOrder, head: &[u8]) -> RollbackStep {
 
 /// Explains to people why a rollback has this outcome. There is no text for a failed attempt to
 /// move the ref: the gate then reports no outcome, and tries again.
-pub fn reason(order: &RollbackOrder, outcome: OutcomeKind, head: &[u8]) -> String {
+pub fn reason(order: &RollbackOrder, outcome: OutcomeKind, tip: &[u8]) -> String {
     let landed = hex::encode(&order.new.0);
     match outcome {
-        OutcomeKind::Done if head != order.old.0 => "the ref has the same files as before the landing".to_owned(),
+        OutcomeKind::Done if tip != order.old.0 => "the ref has the same files as before the landing".to_owned(),
         OutcomeKind::Done => "the ref has the same commit as before the landing".to_owned(),
         OutcomeKind::OutcomeUnknown => "the ref is a symbolic ref; it is frozen".to_owned(),
-        OutcomeKind::Failed if head == order.new.0 => {
+        OutcomeKind::Failed if tip == order.new.0 => {
             format!("the rollback plan `{}` does not move the ref; it is frozen", order.plan.word())
         }
-        OutcomeKind::Failed if head.is_empty() => {
+        OutcomeKind::Failed if tip.is_empty() => {
             format!("the ref was deleted after it had moved to {landed}; it is frozen")
         }
-        OutcomeKind::Failed => format!("the ref moved on from {landed} to {}; it is frozen", hex::encode(head)),
+        OutcomeKind::Failed => format!("the ref moved on from {landed} to {}; it is frozen", hex::encode(tip)),
     }
 }
 
 /// Whether the order is for this gate and its repository.
 pub fn is_for_gate(identity: &GateIdentity, order: &RollbackOrder) -> bool {
     let git = order.resource.git_ref();
-    git.is_some_and(|it| it.repository == identity.repository) && order.executor_subject_id == identity.subject
+    git.is_some_and(|git_ref| git_ref.repository == identity.repository)
+        && order.executor_subject_id == identity.subject
 }
 
 /// Returns the record that the gate must store before it moves the ref back. The record raises the
 /// ref's fencing token, so that no earlier marker can move the ref again. Returns `None` if the
 /// gate has already accepted this token or a later one.
 pub fn fence_for_rollback(order: &RollbackOrder, history: u64, last: Option<&AcceptedMove>) -> Option<AcceptedMove> {
-    let token = Token { history, marker: order.marker };
+    let token = FencingToken { history, marker: order.marker };
     last.is_none_or(|last| last.token < token).then(|| AcceptedMove {
         token,
         intent: order.intent_digest,
@@ -77,7 +78,7 @@ mod tests {
     use redlatch_types::{Bytes, Digest, IntentDigest, LatchNumber, MarkerNumber, OrganismId, TransactionId};
 
     use super::*;
-    use crate::refusal::Refused;
+    use crate::refusal::GateRefusal;
     use crate::rules::token::check_token;
 
     fn order(plan: RollbackPlan) -> RollbackOrder {
@@ -120,11 +121,11 @@ mod tests {
             (RollbackPlan::FreezeRef, &old, RollbackStep::Ended(Done)),
             (RollbackPlan::FreezeRef, &other, RollbackStep::Ended(Failed)),
         ];
-        for (plan, head, expected) in table {
+        for (plan, tip, expected) in table {
             let order = order(plan);
-            assert_eq!(rollback_step(&order, head), expected, "{:?} {head:?}", order.plan);
+            assert_eq!(rollback_step(&order, tip), expected, "{:?} {tip:?}", order.plan);
             if let RollbackStep::Ended(outcome) = expected {
-                assert!(order.admits(outcome, &Bytes(head.to_vec())));
+                assert!(order.admits(outcome, &Bytes(tip.to_vec())));
             }
         }
         let mut new_branch = order(RollbackPlan::MoveRefBack);
@@ -135,7 +136,7 @@ mod tests {
 
     #[test]
     fn explains_a_failed_rollback_by_the_current_ref() {
-        let failed = |plan, head: &[u8]| reason(&order(plan), OutcomeKind::Failed, head);
+        let failed = |plan, tip: &[u8]| reason(&order(plan), OutcomeKind::Failed, tip);
         let deleted = failed(RollbackPlan::MoveRefBack, &[]);
         assert!(deleted.starts_with("the ref was deleted"), "{deleted}");
         let moved_on = failed(RollbackPlan::MoveRefBack, &[3; 20]);
@@ -165,9 +166,10 @@ mod tests {
         let order = order(RollbackPlan::MoveRefBack);
         let accepted_move = fence_for_rollback(&order, 3, None).expect("must return a record without an earlier one");
         assert_eq!((accepted_move.old.0[0], accepted_move.new.0[0]), (2, 1));
-        let landing = AcceptedMove { token: Token { history: 3, marker: MarkerNumber(5) }, ..accepted_move.clone() };
+        let landing =
+            AcceptedMove { token: FencingToken { history: 3, marker: MarkerNumber(5) }, ..accepted_move.clone() };
         assert_eq!(fence_for_rollback(&order, 3, Some(&landing)), Some(accepted_move.clone()));
-        assert_eq!(check_token(Some(&accepted_move), &landing, &[1; 20]), Err(Refused::StaleToken));
+        assert_eq!(check_token(Some(&accepted_move), &landing, &[1; 20]), Err(GateRefusal::StaleToken));
         // An order never replaces its own token or a later one.
         assert_eq!(fence_for_rollback(&order, 3, Some(&accepted_move)), None);
         assert_eq!(fence_for_rollback(&order, 2, Some(&accepted_move)), None);

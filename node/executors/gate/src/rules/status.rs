@@ -1,24 +1,21 @@
 //! Judges the nodes' signed statuses before git may move a ref. One node that reports a stop denies
 //! the push, against any majority. Only a majority can permit the push, because a single node
 //! cannot prove that the journal has recorded the gate's claim of the move.
-//!
-//! The gate asks each *voter*, which is a node with a vote in Raft. A voter's *status* says whether
-//! a stop covers the intent, and whether the journal has an open claim for it.
 
 use std::collections::BTreeMap;
 
 use redlatch_types::records::{EffectState, NodeStatement, ScopeState};
 use redlatch_types::{NodeId, Refusal, RosterEpoch};
 
-use super::token::Token;
+use super::token::FencingToken;
 use crate::planted::Bug;
-use crate::refusal::Refused;
+use crate::refusal::GateRefusal;
 
 /// What the gate compares the voters' statuses with.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Question {
+pub struct ExpectedStatus {
     /// The fencing token of the push: the commit marker that authorizes it.
-    pub token: Token,
+    pub token: FencingToken,
     /// The roster that this gate knows.
     pub roster: RosterEpoch,
     /// How many voters are a majority.
@@ -27,7 +24,7 @@ pub struct Question {
 
 /// Which answers the gate still waits for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Waiting {
+pub enum WaitPhase {
     /// All voters, because a single node may know of a stop.
     ForAll,
     /// A majority, because the wait for all is over.
@@ -38,13 +35,13 @@ pub enum Waiting {
 
 /// What follows from the answers so far.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Judgement {
+pub enum StatusDecision {
     /// Wait for more answers.
     Wait,
     /// The ref may move while the statuses are fresh.
     Permit,
     /// The ref must not move.
-    Deny(Refused),
+    Deny(GateRefusal),
     /// Too few voters answered.
     NoMajority,
 }
@@ -52,47 +49,52 @@ pub enum Judgement {
 /// Judges the statuses received so far. The caller has checked their signatures and nonces, and that
 /// the token is of the current history. A node in an earlier history has missed a recovery, so its
 /// status counts like no answer.
-pub fn judge(question: &Question, statuses: &BTreeMap<NodeId, NodeStatement>, waiting: Waiting) -> Judgement {
-    let statuses =
-        statuses.values().filter(|it| it.history >= question.token.history || Bug::EarlierHistoryAnswers.planted());
-    if let Some(refusal) = statuses.clone().find_map(|it| denial(question, it)) {
-        return Judgement::Deny(refusal);
+pub fn judge(
+    expected: &ExpectedStatus,
+    statuses: &BTreeMap<NodeId, NodeStatement>,
+    phase: WaitPhase,
+) -> StatusDecision {
+    let statuses = statuses
+        .values()
+        .filter(|status| status.history >= expected.token.history || Bug::EarlierHistoryAnswers.planted());
+    if let Some(refusal) = statuses.clone().find_map(|it| denial(expected, it)) {
+        return StatusDecision::Deny(refusal);
     }
-    let permitting = statuses.clone().filter(|it| permits(question, it)).count();
+    let permitting = statuses.clone().filter(|it| permits(expected, it)).count();
     let not_outstanding = statuses.count() - permitting;
-    match waiting {
+    match phase {
         // Even with a permitting majority, wait: one of the remaining voters may know of a stop.
-        Waiting::ForAll => Judgement::Wait,
-        _ if permitting >= question.majority => Judgement::Permit,
-        Waiting::ForMajority => Judgement::Wait,
-        Waiting::Over if not_outstanding >= question.majority => Judgement::Deny(Refused::NotOutstanding),
-        Waiting::Over => Judgement::NoMajority,
+        WaitPhase::ForAll => StatusDecision::Wait,
+        _ if permitting >= expected.majority => StatusDecision::Permit,
+        WaitPhase::ForMajority => StatusDecision::Wait,
+        WaitPhase::Over if not_outstanding >= expected.majority => StatusDecision::Deny(GateRefusal::NotOutstanding),
+        WaitPhase::Over => StatusDecision::NoMajority,
     }
 }
 
 /// Returns a refusal if this status alone denies the push.
-fn denial(question: &Question, status: &NodeStatement) -> Option<Refused> {
+fn denial(expected: &ExpectedStatus, status: &NodeStatement) -> Option<GateRefusal> {
     match status.scope {
         ScopeState::Latched | ScopeState::RedHeld => {
-            return Some(Refused::Journal(Refusal::RedLatched));
+            return Some(GateRefusal::Journal(Refusal::RedLatched));
         }
-        ScopeState::Frozen => return Some(Refused::Journal(Refusal::Frozen)),
+        ScopeState::Frozen => return Some(GateRefusal::Journal(Refusal::Frozen)),
         ScopeState::Free => {}
     }
     // A recovery that this gate does not know yet has voided the permission.
-    if status.history > question.token.history {
-        return Some(Refused::EndedHistory);
+    if status.history > expected.token.history {
+        return Some(GateRefusal::EndedHistory);
     }
-    (status.roster_epoch > question.roster).then_some(Refused::StaleRoster)
+    (status.roster_epoch > expected.roster).then_some(GateRefusal::StaleRoster)
 }
 
 /// Whether the status confirms that the journal has the claim and that nothing stops it.
-fn permits(question: &Question, status: &NodeStatement) -> bool {
+fn permits(expected: &ExpectedStatus, status: &NodeStatement) -> bool {
     status.scope == ScopeState::Free
         && status.effect == EffectState::Claimed
-        && status.marker == question.token.marker
-        && status.history == question.token.history
-        && status.roster_epoch == question.roster
+        && status.marker == expected.token.marker
+        && status.history == expected.token.history
+        && status.roster_epoch == expected.roster
 }
 
 #[cfg(test)]
@@ -102,8 +104,12 @@ mod tests {
 
     use super::*;
 
-    fn question() -> Question {
-        Question { token: Token { history: 1, marker: MarkerNumber(7) }, roster: RosterEpoch(1), majority: 2 }
+    fn expected() -> ExpectedStatus {
+        ExpectedStatus {
+            token: FencingToken { history: 1, marker: MarkerNumber(7) },
+            roster: RosterEpoch(1),
+            majority: 2,
+        }
     }
 
     fn free() -> NodeStatement {
@@ -133,47 +139,47 @@ mod tests {
         status
     }
 
-    fn judged(statuses: &[NodeStatement], waiting: Waiting) -> Judgement {
+    fn judged(statuses: &[NodeStatement], phase: WaitPhase) -> StatusDecision {
         let by_node = statuses.iter().zip(1..).map(|(it, n)| (NodeId(n), it.clone()));
-        judge(&question(), &by_node.collect(), waiting)
+        judge(&expected(), &by_node.collect(), phase)
     }
 
     #[test]
     fn waits_for_all_nodes_and_then_for_a_majority() {
-        use Waiting::{ForAll, ForMajority, Over};
+        use WaitPhase::{ForAll, ForMajority, Over};
         let table = [
-            (0, ForAll, Judgement::Wait),
-            (2, ForAll, Judgement::Wait),
-            (3, ForAll, Judgement::Wait),
-            (1, ForMajority, Judgement::Wait),
-            (2, ForMajority, Judgement::Permit),
-            (3, Over, Judgement::Permit),
-            (2, Over, Judgement::Permit),
-            (1, Over, Judgement::NoMajority),
-            (0, Over, Judgement::NoMajority),
+            (0, ForAll, StatusDecision::Wait),
+            (2, ForAll, StatusDecision::Wait),
+            (3, ForAll, StatusDecision::Wait),
+            (1, ForMajority, StatusDecision::Wait),
+            (2, ForMajority, StatusDecision::Permit),
+            (3, Over, StatusDecision::Permit),
+            (2, Over, StatusDecision::Permit),
+            (1, Over, StatusDecision::NoMajority),
+            (0, Over, StatusDecision::NoMajority),
         ];
-        for (count, waiting, expected) in table {
+        for (count, phase, expected) in table {
             let statuses = vec![free(); count];
-            assert_eq!(judged(&statuses, waiting), expected, "{count} {waiting:?}");
+            assert_eq!(judged(&statuses, phase), expected, "{count} {phase:?}");
         }
     }
 
     #[test]
     fn one_signed_stop_overrules_the_majority() {
         type Change = fn(&mut NodeStatement);
-        let stops: [(Change, Refused); 5] = [
-            (|it| it.scope = ScopeState::Latched, Refused::Journal(Refusal::RedLatched)),
-            (|it| it.scope = ScopeState::RedHeld, Refused::Journal(Refusal::RedLatched)),
-            (|it| it.scope = ScopeState::Frozen, Refused::Journal(Refusal::Frozen)),
-            (|it| it.history = 2, Refused::EndedHistory),
-            (|it| it.roster_epoch = RosterEpoch(2), Refused::StaleRoster),
+        let stops: [(Change, GateRefusal); 5] = [
+            (|it| it.scope = ScopeState::Latched, GateRefusal::Journal(Refusal::RedLatched)),
+            (|it| it.scope = ScopeState::RedHeld, GateRefusal::Journal(Refusal::RedLatched)),
+            (|it| it.scope = ScopeState::Frozen, GateRefusal::Journal(Refusal::Frozen)),
+            (|it| it.history = 2, GateRefusal::EndedHistory),
+            (|it| it.roster_epoch = RosterEpoch(2), GateRefusal::StaleRoster),
         ];
         for (change, expected) in stops {
-            for waiting in [Waiting::ForAll, Waiting::ForMajority, Waiting::Over] {
+            for phase in [WaitPhase::ForAll, WaitPhase::ForMajority, WaitPhase::Over] {
                 for place in 0..3 {
                     let mut statuses = vec![free(); 3];
                     statuses[place] = with(change);
-                    assert_eq!(judged(&statuses, waiting), Judgement::Deny(expected.clone()), "{waiting:?} {place}");
+                    assert_eq!(judged(&statuses, phase), StatusDecision::Deny(expected.clone()), "{phase:?} {place}");
                 }
             }
         }
@@ -182,7 +188,7 @@ mod tests {
             it.scope = ScopeState::Latched;
             it.effect = EffectState::NotOutstanding;
         });
-        assert!(matches!(judged(&[latched], Waiting::ForAll), Judgement::Deny(_)));
+        assert!(matches!(judged(&[latched], WaitPhase::ForAll), StatusDecision::Deny(_)));
     }
 
     #[test]
@@ -192,9 +198,9 @@ mod tests {
             it.scope = ScopeState::Latched;
         });
         let statuses = [free(), earlier, free()];
-        assert_eq!(judged(&statuses, Waiting::ForMajority), Judgement::Permit);
+        assert_eq!(judged(&statuses, WaitPhase::ForMajority), StatusDecision::Permit);
         let _planted = Bug::EarlierHistoryAnswers.plant();
-        assert_ne!(judged(&statuses, Waiting::ForMajority), Judgement::Permit);
+        assert_ne!(judged(&statuses, WaitPhase::ForMajority), StatusDecision::Permit);
     }
 
     #[test]
@@ -211,14 +217,14 @@ mod tests {
         for change in others {
             let other = with(change);
             let mix = [free(), other.clone(), other.clone()];
-            assert_ne!(judged(&mix, Waiting::Over), Judgement::Permit);
+            assert_ne!(judged(&mix, WaitPhase::Over), StatusDecision::Permit);
             let mix = [free(), free(), other];
-            assert_eq!(judged(&mix, Waiting::Over), Judgement::Permit);
+            assert_eq!(judged(&mix, WaitPhase::Over), StatusDecision::Permit);
         }
         let reported = with(|it| it.effect = EffectState::NotOutstanding);
         let mix = [free(), reported.clone(), reported];
-        assert_eq!(judged(&mix, Waiting::Over), Judgement::Deny(Refused::NotOutstanding));
+        assert_eq!(judged(&mix, WaitPhase::Over), StatusDecision::Deny(GateRefusal::NotOutstanding));
         let behind = with(|it| it.history = 0);
-        assert_eq!(judged(&[behind.clone(), behind], Waiting::Over), Judgement::NoMajority);
+        assert_eq!(judged(&[behind.clone(), behind], WaitPhase::Over), StatusDecision::NoMajority);
     }
 }

@@ -1,9 +1,8 @@
-//! Derives the enrolled subjects from the voters' answers, and remembers them. A subject is an
-//! agent, a person or a service with a name and a signing key. A voter is a node with a vote in Raft.
+//! Derives the enrolled subjects from the voters' answers, and remembers them.
 //!
 //! ```text
 //!   answers of the voters ──agreed──▶ subjects that a majority reports, and of which no voter reports a later change
-//!   genesis, later records ──take──▶ remembered subjects; a revoked subject stays revoked
+//!   genesis, later records ──update──▶ remembered subjects; a revoked subject stays revoked
 //! ```
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -50,18 +49,18 @@ fn is_later(other: &ClientIdentity, subject: &ClientIdentity) -> bool {
 
 /// The subjects that a gate remembers.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Subjects(SubjectMap);
+pub struct KnownSubjects(SubjectMap);
 
-impl Subjects {
+impl KnownSubjects {
     /// The subjects of the genesis.
-    pub fn founding(subjects: &[ClientIdentity]) -> Subjects {
-        let by_id = |it: &ClientIdentity| (it.subject_id.clone(), it.clone());
-        Subjects(subjects.iter().map(by_id).collect())
+    pub fn of_genesis(subjects: &[ClientIdentity]) -> KnownSubjects {
+        let by_id = |subject: &ClientIdentity| (subject.subject_id.clone(), subject.clone());
+        KnownSubjects(subjects.iter().map(by_id).collect())
     }
 
     /// Stores later records and returns whether any of them was new. Ignores changes of a revoked
     /// subject, because the journal never enrols a revoked name again.
-    pub fn take<'a>(&mut self, later: impl IntoIterator<Item = &'a ClientIdentity>) -> bool {
+    pub fn update<'a>(&mut self, later: impl IntoIterator<Item = &'a ClientIdentity>) -> bool {
         let mut is_changed = false;
         for subject in later {
             let id = &subject.subject_id;
@@ -151,10 +150,10 @@ mod tests {
     #[test]
     fn a_revoked_subject_stays_revoked() {
         let (live, revoked) = (subject("a", 1, 5, None), subject("a", 1, 5, Some(9)));
-        let mut known = Subjects::founding(&[live.clone(), subject("b", 3, 5, None)]);
-        assert!(!known.take([&live]));
-        assert!(known.take([&revoked, &subject("b", 4, 6, None)]));
-        assert!(!known.take([&live, &subject("a", 2, 10, None)]));
+        let mut known = KnownSubjects::of_genesis(&[live.clone(), subject("b", 3, 5, None)]);
+        assert!(!known.update([&live]));
+        assert!(known.update([&revoked, &subject("b", 4, 6, None)]));
+        assert!(!known.update([&live, &subject("a", 2, 10, None)]));
         assert!(known.is_revoked(&live.subject_id));
         assert_eq!(known.holder(&live.public_key), Some(&revoked));
         let replaced = subject("b", 3, 5, None).public_key;

@@ -9,12 +9,12 @@ use minicbor::{Decode, Encode};
 use redlatch_types::{Bytes, IntentDigest, MarkerNumber};
 
 use crate::planted::Bug;
-use crate::refusal::Refused;
+use crate::refusal::GateRefusal;
 
 /// A fencing token, ordered by history and then by marker.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
 #[cbor(map)]
-pub struct Token {
+pub struct FencingToken {
     /// Number of the journal's history. A restore raises it.
     #[n(0)]
     pub history: u64,
@@ -29,7 +29,7 @@ pub struct Token {
 pub struct AcceptedMove {
     /// The token. No later move of this ref may have a smaller one.
     #[n(0)]
-    pub token: Token,
+    pub token: FencingToken,
     /// The intent that authorizes the move.
     #[n(1)]
     pub intent: IntentDigest,
@@ -43,32 +43,36 @@ pub struct AcceptedMove {
 
 /// Checks that the journal has issued this marker in its current history, whose numbers begin at
 /// `first_number`. A receipt cannot show this: the current history still contains earlier markers, and
-/// the nodes prove those markers with its signed heads too.
+/// the nodes prove those markers with its signed tree heads too.
 ///
 /// # Errors
-/// [`Refused::EndedHistory`] for a marker of an earlier history. A lost part of that history may
+/// [`GateRefusal::EndedHistory`] for a marker of an earlier history. A lost part of that history may
 /// have used its permission already.
-pub fn check_history(marker: MarkerNumber, first_number: u64) -> Result<(), Refused> {
-    if marker.0 >= first_number || Bug::EarlierHistoryPermits.planted() { Ok(()) } else { Err(Refused::EndedHistory) }
+pub fn check_history(marker: MarkerNumber, first_number: u64) -> Result<(), GateRefusal> {
+    if marker.0 >= first_number || Bug::EarlierHistoryPermits.planted() {
+        Ok(())
+    } else {
+        Err(GateRefusal::EndedHistory)
+    }
 }
 
-/// Checks whether `next` may follow `last` while the ref has the commit `head`. Accepts an equal
+/// Checks whether `next` may follow `last` while the ref has the commit `tip`. Accepts an equal
 /// token only for a retry of the same move, if the ref has not moved yet.
 ///
 /// # Errors
-/// [`Refused::InvalidToken`] for a number that no journal issues. [`Refused::StaleToken`] for any
+/// [`GateRefusal::InvalidToken`] for a number that no journal issues. [`GateRefusal::StaleToken`] for any
 /// other token that is not greater.
-pub fn check_token(last: Option<&AcceptedMove>, next: &AcceptedMove, head: &[u8]) -> Result<(), Refused> {
+pub fn check_token(last: Option<&AcceptedMove>, next: &AcceptedMove, tip: &[u8]) -> Result<(), GateRefusal> {
     // Markers count from 1. No marker can be greater than `u64::MAX`, so accepting that number would
     // block the ref for ever.
     if next.token.marker.0 == 0 || next.token.marker.0 == u64::MAX {
-        return Err(Refused::InvalidToken);
+        return Err(GateRefusal::InvalidToken);
     }
     match last {
         None => Ok(()),
         Some(last) if next.token > last.token => Ok(()),
-        Some(last) if next == last && next.old.0 == head => Ok(()),
-        Some(_) => Err(Refused::StaleToken),
+        Some(last) if next == last && next.old.0 == tip => Ok(()),
+        Some(_) => Err(GateRefusal::StaleToken),
     }
 }
 
@@ -80,7 +84,7 @@ mod tests {
 
     fn accepted_move(history: u64, marker: u64) -> AcceptedMove {
         AcceptedMove {
-            token: Token { history, marker: MarkerNumber(marker) },
+            token: FencingToken { history, marker: MarkerNumber(marker) },
             intent: IntentDigest(Digest::of(&marker.to_be_bytes())),
             old: Bytes(vec![1; 20]),
             new: Bytes(vec![2; 20]),
@@ -91,24 +95,24 @@ mod tests {
     fn accepts_only_a_greater_token() {
         let last = accepted_move(1, 7);
         let table = [
-            (0, 0, Err(Refused::InvalidToken)),
-            (1, 0, Err(Refused::InvalidToken)),
-            (1, 1, Err(Refused::StaleToken)),
-            (1, 6, Err(Refused::StaleToken)),
+            (0, 0, Err(GateRefusal::InvalidToken)),
+            (1, 0, Err(GateRefusal::InvalidToken)),
+            (1, 1, Err(GateRefusal::StaleToken)),
+            (1, 6, Err(GateRefusal::StaleToken)),
             (1, 8, Ok(())),
             (1, u64::MAX - 1, Ok(())),
-            (1, u64::MAX, Err(Refused::InvalidToken)),
-            (0, 8, Err(Refused::StaleToken)),
-            (0, u64::MAX - 1, Err(Refused::StaleToken)),
+            (1, u64::MAX, Err(GateRefusal::InvalidToken)),
+            (0, 8, Err(GateRefusal::StaleToken)),
+            (0, u64::MAX - 1, Err(GateRefusal::StaleToken)),
             (2, 1, Ok(())),
-            (2, 0, Err(Refused::InvalidToken)),
+            (2, 0, Err(GateRefusal::InvalidToken)),
         ];
         for (history, marker, expected) in table {
             let next = accepted_move(history, marker);
             assert_eq!(check_token(Some(&last), &next, &[1; 20]), expected, "{history} {marker}");
         }
         assert_eq!(check_token(None, &accepted_move(0, 1), &[]), Ok(()));
-        assert_eq!(check_token(None, &accepted_move(0, 0), &[]), Err(Refused::InvalidToken));
+        assert_eq!(check_token(None, &accepted_move(0, 0), &[]), Err(GateRefusal::InvalidToken));
     }
 
     #[test]
@@ -116,7 +120,7 @@ mod tests {
         let check = |marker, first_number| check_history(MarkerNumber(marker), first_number);
         assert_eq!(check(1, 0), Ok(()));
         assert_eq!(check(1_001, 1_001), Ok(()));
-        assert_eq!(check(1_000, 1_001), Err(Refused::EndedHistory));
+        assert_eq!(check(1_000, 1_001), Err(GateRefusal::EndedHistory));
         let _planted = Bug::EarlierHistoryPermits.plant();
         assert_eq!(check(1_000, 1_001), Ok(()));
     }
@@ -125,7 +129,7 @@ mod tests {
     fn accepts_an_equal_token_only_for_the_same_move_of_an_unchanged_ref() {
         let last = accepted_move(1, 7);
         assert_eq!(check_token(Some(&last), &last, &[1; 20]), Ok(()));
-        assert_eq!(check_token(Some(&last), &last, &[2; 20]), Err(Refused::StaleToken));
+        assert_eq!(check_token(Some(&last), &last, &[2; 20]), Err(GateRefusal::StaleToken));
         type Change = fn(&mut AcceptedMove);
         let changes: [Change; 3] = [
             |it| it.intent = IntentDigest(Digest::ZERO),
@@ -135,7 +139,7 @@ mod tests {
         for change in changes {
             let mut other = last.clone();
             change(&mut other);
-            assert_eq!(check_token(Some(&last), &other, &other.old.0), Err(Refused::StaleToken));
+            assert_eq!(check_token(Some(&last), &other, &other.old.0), Err(GateRefusal::StaleToken));
         }
     }
 }
