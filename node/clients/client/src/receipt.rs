@@ -36,6 +36,15 @@ pub enum LeafOf {
     Position(u64),
 }
 
+/// A leaf whose receipt is valid.
+#[derive(Debug)]
+pub struct ProvenLeaf {
+    /// What the receipt proves.
+    pub verified: VerifiedReceipt,
+    /// The event in the leaf. `None` if this build cannot decode it.
+    pub event: Option<Event>,
+}
+
 /// Why a receipt proves nothing.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Rejection {
@@ -108,13 +117,13 @@ impl Client {
 pub fn verify(receipt: &Path, policy: &Path) -> Result<Result<ValidReceipt, Rejection>, Failure> {
     let policy = read_policy(policy)?;
     let verdict = judge_bytes(&read_named(receipt)?, &policy);
-    Ok(verdict.map(|(verified, event)| valid(&verified, event.as_ref())))
+    Ok(verdict.map(|leaf| valid(&leaf.verified, leaf.event.as_ref())))
 }
 
 /// Like [`judge`], for the content of a file.
-pub(crate) fn judge_bytes(bytes: &[u8], policy: &Policy) -> Result<(VerifiedReceipt, Option<Event>), Rejection> {
+pub(crate) fn judge_bytes(bytes: &[u8], policy: &Policy) -> Result<ProvenLeaf, Rejection> {
     let invalid = |error| Rejection::Invalid(format!("invalid receipt: {error}"));
-    judge(&tidied(&text::decode(bytes).map_err(invalid)?), policy)
+    judge(&without_trailing_blanks(&text::decode(bytes).map_err(invalid)?), policy)
 }
 
 /// Builds the answer that describes a verified receipt.
@@ -139,18 +148,17 @@ fn valid(verified: &VerifiedReceipt, event: Option<&Event>) -> ValidReceipt {
 }
 
 /// Removes trailing spaces and empty lines, which mail programs and editors add.
-fn tidied(text: &str) -> String {
+fn without_trailing_blanks(text: &str) -> String {
     let lines = text.trim_end().lines();
     lines.map(|line| line.trim_end().to_owned() + "\n").collect()
 }
 
-/// Verifies the text of a receipt. Returns what the receipt proves, and the event in its leaf. The event is `None` if
-/// this build cannot decode the leaf.
-pub fn judge(text: &str, policy: &Policy) -> Result<(VerifiedReceipt, Option<Event>), Rejection> {
+/// Verifies the text of a receipt.
+pub fn judge(text: &str, policy: &Policy) -> Result<ProvenLeaf, Rejection> {
     let verdict = Receipt::parse(text.as_bytes()).map_err(ReceiptError::from).and_then(|receipt| {
         let event = Event::from_canonical(&receipt.leaf).ok();
         let required_signers = proven::required_signers(event.as_ref());
-        verify_for(&receipt, policy, required_signers).map(|verified| (verified, event))
+        verify_for(&receipt, policy, required_signers).map(|verified| ProvenLeaf { verified, event })
     });
     verdict.map_err(Rejection::from)
 }

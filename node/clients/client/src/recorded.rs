@@ -1,9 +1,8 @@
 //! Finds the development organism that belongs to a git clone, so that commands in the clone need no `--dir`.
 //!
-//! `redlatch dev` writes a *record* into the clone: two keys in its local git configuration. Git never copies that
-//! file, so the author of a repository cannot choose the organism for those who clone it. Linked worktrees share the
-//! file.
-//! For a clone without a record, the organism is looked up in the account's [`KnownOrganisms`].
+//! `redlatch dev` records the organism in two keys of the clone's local git configuration. Git never copies that file,
+//! so the author of a repository cannot choose the organism for those who clone it. Linked worktrees share the file.
+//! A clone without these keys is looked up in the account's [`KnownOrganisms`].
 
 mod known;
 
@@ -29,7 +28,7 @@ const GENESIS_FILE: &str = "genesis.cbor";
 /// Whether an environment variable selects an organism. Such a variable overrides the record. `REDLATCH_GENESIS` is
 /// included because a client can be configured with variables alone, without a folder or a file.
 pub fn is_configured_by_variable() -> bool {
-    ["REDLATCH_DIR", config::ENV_FILE, "REDLATCH_GENESIS"].into_iter().any(|it| environment::variable(it).is_some())
+    ["REDLATCH_DIR", config::ENV_FILE, "REDLATCH_GENESIS"].into_iter().any(|name| environment::variable(name).is_some())
 }
 
 /// The folder of a development organism that has one file for each attached agent.
@@ -53,7 +52,8 @@ impl CloneRecord {
     /// Git never checks out the name `.git`, so this search accepts only that name.
     pub fn around(folder: &Path) -> Option<CloneRecord> {
         let folder = folder.canonicalize().ok()?;
-        let (top, entry) = folder.ancestors().find_map(|it| Some((it, it.join(".git").symlink_metadata().ok()?)))?;
+        let (top, entry) =
+            folder.ancestors().find_map(|ancestor| Some((ancestor, ancestor.join(".git").symlink_metadata().ok()?)))?;
         let is_own = entry.uid() == rustix::process::geteuid().as_raw();
         is_own.then(|| CloneRecord(Git::in_folder(top).with("GIT_DIR", ".git")))
     }
@@ -115,7 +115,7 @@ impl CloneRecord {
 
 /// The last value of a key, which is the one that git uses.
 fn value_in<'a>(settings: &'a [u8], key: &str) -> Option<&'a [u8]> {
-    settings.rsplit(|it| *it == 0).find_map(|it| it.strip_prefix(key.as_bytes())?.strip_prefix(b"\n"))
+    settings.rsplit(|it| *it == 0).find_map(|setting| setting.strip_prefix(key.as_bytes())?.strip_prefix(b"\n"))
 }
 
 /// The recorded folder. `None` if the key is missing, or if its path is not absolute.

@@ -4,8 +4,8 @@
 //!   genesis ─▶ stored changes, each verified again ─▶ RosterChain ─▶ changes shown by nodes ─▶ stored, if longer
 //! ```
 //!
-//! A roster lists the organism's nodes and verifiers. Each change has a receipt, which the previous roster has signed.
-//! Such a receipt is a *link* of the chain. Clients and executors read the file when they start.
+//! Each link of the chain is the receipt of one roster change, which the previous roster has signed. Clients and
+//! executors read the file when they start.
 //! The file is not trusted: every receipt is verified again from the genesis on. The stored chain never gets shorter,
 //! so an attacker cannot make this host return to nodes that were removed.
 
@@ -75,9 +75,9 @@ pub fn read(folder: &Path, genesis: &Genesis) -> Result<RosterChain, Failure> {
 ///
 /// # Errors
 /// [`Failure`] if the file cannot be written, or if it has a conflicting history.
-pub fn keep(folder: &Path, genesis: &Genesis, roster_chain: &RosterChain) -> Result<(), Failure> {
+pub fn store(folder: &Path, genesis: &Genesis, roster_chain: &RosterChain) -> Result<(), Failure> {
     file::create_private_folder(folder)?;
-    let _held = lock(&folder.join(LOCK))?;
+    let _lock = lock(&folder.join(LOCK))?;
     let mut stored = read(folder, genesis)?;
     let mut has_grown = false;
     for link in roster_chain.links() {

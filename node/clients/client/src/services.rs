@@ -1,4 +1,4 @@
-//! What enrolled services do: run checks, carry the landing queue, verify claims, work on duties, and carry out effects.
+//! What enrolled services do: run checks, drive the landing queue, verify claims, do duties, and carry out effects.
 
 pub mod access;
 pub mod attest;

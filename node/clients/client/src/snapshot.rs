@@ -1,11 +1,11 @@
 //! Backups and exports of the journal, in folders.
 //!
 //! ```text
-//!   nodes ══ signed head, leaves ══▶ save ──▶ folder ──▶ verify: decide every leaf again, compare with the head
+//!   nodes ══ signed tree head, leaves ══▶ save ──▶ folder ──▶ verify: replay every leaf, compare with the tree head
 //! ```
 //!
-//! `redlatch snapshot` uses this module. To *decide a leaf again* is to replay it through the journal's rules. A backup
-//! is replayed when it is saved, and an export is not.
+//! `redlatch snapshot` uses this module. A backup is replayed through the journal's rules when it is saved, and an
+//! export is not.
 //!
 //! Only the journal is saved. The stores of verifiers, sentinel and actuator get no backup, because they must never
 //! return to an earlier state.
@@ -22,6 +22,6 @@ mod verify;
 mod writer;
 
 pub use list::list;
-pub use meter::Meter;
-pub use save::{Save, Source, store};
+pub use meter::LeafProgress;
+pub use save::{Save, SaveSource, store};
 pub use verify::{replay, verify};

@@ -1,4 +1,4 @@
-//! Follows the journal from any node, leaf by leaf. A leaf is one entry: an event and its position.
+//! Follows the journal from any node, leaf by leaf.
 
 use std::time::Duration;
 
@@ -26,13 +26,13 @@ pub struct Tail {
 }
 
 /// The result of waiting for the next leaf.
-pub enum Next {
+pub enum TailPoll {
     /// The next leaf.
     Leaf(JournalLeaf),
     /// A node answers, but has no new leaf.
-    Nothing,
+    NoNewLeaf,
     /// No node answers.
-    Silence(CallError),
+    Unreachable(CallError),
 }
 
 impl Tail {
@@ -57,8 +57,8 @@ impl Tail {
     /// [`Failure`] for an error that a retry cannot fix.
     pub async fn next(&mut self, until: Monotonic) -> Result<Option<JournalLeaf>, Failure> {
         match self.poll(until).await? {
-            Next::Leaf(leaf) => Ok(Some(leaf)),
-            Next::Nothing | Next::Silence(_) => Ok(None),
+            TailPoll::Leaf(leaf) => Ok(Some(leaf)),
+            TailPoll::NoNewLeaf | TailPoll::Unreachable(_) => Ok(None),
         }
     }
 
@@ -67,12 +67,12 @@ impl Tail {
     ///
     /// # Errors
     /// [`Failure`] for an error that a retry cannot fix.
-    pub async fn poll(&mut self, until: Monotonic) -> Result<Next, Failure> {
+    pub async fn poll(&mut self, until: Monotonic) -> Result<TailPoll, Failure> {
         let mut last_outage = None;
         loop {
             let left = until.since(Monotonic::now());
             if left.is_zero() {
-                return Ok(last_outage.map_or(Next::Nothing, Next::Silence));
+                return Ok(last_outage.map_or(TailPoll::NoNewLeaf, TailPoll::Unreachable));
             }
             let stream = match &mut self.stream {
                 Some(stream) => stream,
@@ -95,12 +95,12 @@ impl Tail {
                 Ok(Ok(Some(leaf))) => {
                     self.last_message = Monotonic::now();
                     self.next = leaf.position.saturating_add(1);
-                    return Ok(Next::Leaf(leaf));
+                    return Ok(TailPoll::Leaf(leaf));
                 }
                 // The end of the journal, and new leaves are not wanted.
-                Ok(Ok(None)) if !self.follow => return Ok(Next::Nothing),
+                Ok(Ok(None)) if !self.follow => return Ok(TailPoll::NoNewLeaf),
                 // The caller's deadline has passed.
-                Err(_) if left <= silence_left => return Ok(Next::Nothing),
+                Err(_) if left <= silence_left => return Ok(TailPoll::NoNewLeaf),
                 // The node has sent nothing for `SILENCE_TIMEOUT`.
                 Err(_) => self.switch_node(),
                 // The stream has ended or failed.

@@ -1,4 +1,4 @@
-//! The result of a check's *trial*, which tests that the check passes on the branch and fails on broken sources.
+//! The result of a check's trial: whether the check passes on the branch, and fails on broken sources.
 //!
 //! A runner produces the result. A development organism stores it, and repeats its warnings in its status.
 
@@ -33,7 +33,7 @@ pub struct Trial {
     #[serde(default)]
     pub cannot_fail: bool,
     /// What the trial has shown.
-    #[serde(with = "Verdict")]
+    #[serde(with = "TrialVerdictJson")]
     pub verdict: TrialVerdict,
     /// The verdict in words, for people. Further lines describe how the tests are protected and give warnings, or show
     /// the end of the log.
@@ -42,7 +42,7 @@ pub struct Trial {
 
 #[derive(Serialize, Deserialize)]
 #[serde(remote = "TrialVerdict", rename_all = "snake_case")]
-enum Verdict {
+enum TrialVerdictJson {
     Sound,
     NoSources,
     HeadFails,

@@ -19,7 +19,7 @@ const LOOKUP_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The patterns and prefixes that a person has typed for one rule.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Definition {
+pub(crate) struct RulePatterns {
     pub(crate) repository: String,
     /// Names the rule in a warning, such as `check test`.
     pub(crate) name: String,
@@ -35,15 +35,15 @@ pub(crate) struct Definition {
     pub(crate) is_guard: bool,
 }
 
-impl Definition {
+impl RulePatterns {
     /// The definition with the ref prefix of `scope`. `None` if the scope is not about git refs.
-    pub(crate) fn of_scope(name: &str, scope: &ResourceScope) -> Option<Definition> {
+    pub(crate) fn of_scope(name: &str, scope: &ResourceScope) -> Option<RulePatterns> {
         let prefix = scope.ref_prefix.to_string();
-        prefix.starts_with("refs/").then(|| Definition {
+        prefix.starts_with("refs/").then(|| RulePatterns {
             repository: scope.repository.to_string(),
             name: name.to_owned(),
             prefixes: vec![prefix],
-            ..Definition::default()
+            ..RulePatterns::default()
         })
     }
 
@@ -53,7 +53,7 @@ impl Definition {
     pub(crate) fn unmatched(&self, git: &Git, address: &str) -> Option<Vec<String>> {
         let mut prefixes = Vec::from_iter(self.prefixes.iter().map(|it| full_ref(it)));
         // Skip a prefix that covers all branches or all tags, because it cannot be misspelt.
-        prefixes.retain(|it| !BRANCHES.starts_with(it) && it != TAGS);
+        prefixes.retain(|prefix| !BRANCHES.starts_with(prefix) && prefix != TAGS);
         if prefixes.iter().all(|it| self.old_prefixes.contains(it)) && self.patterns.is_empty() {
             return Some(Vec::new());
         }
@@ -70,7 +70,9 @@ impl Definition {
             return Some(unmatched);
         }
         let first_match = |prefix: &str| refs.keys().map(String::as_str).find(|it| it.starts_with(prefix));
-        for prefix in prefixes.iter().filter(|it| first_match(it).is_none() && !self.old_prefixes.contains(it)) {
+        for prefix in
+            prefixes.iter().filter(|prefix| first_match(prefix).is_none() && !self.old_prefixes.contains(prefix))
+        {
             let tags = prefix.replacen(BRANCHES, TAGS, 1);
             let advice = first_match(&tags).map(|_| format!("; {tags:?} would match a tag"));
             unmatched.push(format!("no ref begins with {prefix:?} today{}", advice.unwrap_or_default()));
@@ -80,12 +82,12 @@ impl Definition {
         }
         // Test the patterns on one ref: the default branch if a prefix covers it, or else the first ref that a prefix
         // matches, or else the default branch anyway.
-        let default = listed.lines().find_map(|it| it.strip_prefix("ref: ")?.strip_suffix("\tHEAD"));
+        let default = listed.lines().find_map(|line| line.strip_prefix("ref: ")?.strip_suffix("\tHEAD"));
         let is_covered = |name: &&str| prefixes.iter().any(|it| name.starts_with(it));
         let covered_ref = default.filter(is_covered).or_else(|| prefixes.iter().find_map(|it| first_match(it)));
         let Some(branch) = covered_ref.or(default) else { return Some(unmatched) };
-        let head = hex::encode(refs.get(branch)?);
-        let files = git.run(&["ls-tree", "-r", "-z", "--name-only", "--full-tree", &head]).ok()?;
+        let tip = hex::encode(refs.get(branch)?);
+        let files = git.run(&["ls-tree", "-r", "-z", "--name-only", "--full-tree", &tip]).ok()?;
         unmatched.extend(self.unmatched_patterns(&String::from_utf8_lossy(&files), branch));
         Some(unmatched)
     }
@@ -101,7 +103,7 @@ impl Definition {
             // A pattern may name a folder or a file.
             let texts = [format!("{pattern}/**"), pattern.to_owned()];
             let mut patterns = texts.iter().filter_map(|it| Pattern::new(&fold_case(it)).ok());
-            patterns.any(|it| files.split_terminator('\0').any(|file| it.matches(file)))
+            patterns.any(|compiled| files.split_terminator('\0').any(|file| compiled.matches(file)))
         };
         let patterns = self.patterns.iter().map(|it| plain_pattern(it));
         let describe = |pattern: &str| {
@@ -119,13 +121,15 @@ impl Client {
     pub(crate) fn unmatched_guards(
         &self,
         rules: &InForce,
-        definitions: impl IntoIterator<Item = Definition>,
+        definitions: impl IntoIterator<Item = RulePatterns>,
     ) -> Vec<String> {
         let mut of_guards = Vec::new();
         for definition in definitions {
             match self.unmatched(rules, &definition) {
                 Some(unmatched) if definition.is_guard => of_guards.extend(unmatched),
-                Some(unmatched) => unmatched.iter().for_each(|it| self.reporter().notice(format!("note: {it}"))),
+                Some(unmatched) => {
+                    unmatched.iter().for_each(|sentence| self.reporter().notice(format!("note: {sentence}")))
+                }
                 None => self.reporter().notice(format!(
                     "warning: {}: cannot tell what it matches today: that needs a current clone",
                     definition.name
@@ -135,9 +139,9 @@ impl Client {
         of_guards
     }
 
-    /// Like [`Definition::unmatched`]. Finds nothing in a repository whose address this client does not know.
-    fn unmatched(&self, rules: &InForce, definition: &Definition) -> Option<Vec<String>> {
-        let Definition { name, repository, .. } = definition;
+    /// Like [`RulePatterns::unmatched`]. Finds nothing in a repository whose address this client does not know.
+    fn unmatched(&self, rules: &InForce, definition: &RulePatterns) -> Option<Vec<String>> {
+        let RulePatterns { name, repository, .. } = definition;
         let Ok(repository) = rules.named_repository(repository) else {
             return Some(vec![format!("{name}: no git gate has a repository {repository:?} today")]);
         };
@@ -170,12 +174,12 @@ pub(crate) mod tests {
     fn names_what_matches_nothing_and_what_would_match() {
         let folder = tempfile::tempdir().expect("a folder");
         let git = repository(folder.path());
-        let mut definition = Definition {
+        let mut definition = RulePatterns {
             repository: "demo".to_owned(),
             name: "x".to_owned(),
             prefixes: ["main", "v", "refs/tags/"].map(str::to_owned).to_vec(),
             patterns: ["./src/", "*.sql", "src/pay"].map(str::to_owned).to_vec(),
-            ..Definition::default()
+            ..RulePatterns::default()
         };
         let expected = [
             r#"x: no ref begins with "refs/heads/v" today; "refs/tags/v" would match a tag"#,

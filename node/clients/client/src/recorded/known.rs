@@ -1,9 +1,8 @@
 //! Lists the development organisms of this user account, so that a clone without a record can find its organism.
 //!
-//! `redlatch dev` adds one private file, an *entry*, for each organism. An entry lists the *addresses* of the
-//! organism's repository, which are digests of its URLs and paths. A clone *fits* an entry if its `origin` is one of
-//! these addresses, and if it contains the repository's first commit. Equal history alone is not enough, because forks
-//! and templates share their history with other repositories.
+//! `redlatch dev` adds one private file for each organism. A clone matches if its `origin` is a URL or path of the
+//! organism's repository, and if it contains the repository's first commit. Equal history alone is not enough, because
+//! forks and templates share their history with other repositories.
 
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::MetadataExt;
@@ -22,9 +21,8 @@ use crate::{environment, escape};
 /// A folder that lists development organisms.
 pub struct KnownOrganisms(pub(super) PathBuf);
 
-/// What the list says about one organism.
 #[derive(Serialize, Deserialize)]
-struct Entry {
+struct KnownOrganism {
     folder: PathBuf,
     genesis: String,
     /// The URLs and paths of the repository. They are stored as digests, because a URL can contain a password.
@@ -57,55 +55,58 @@ impl KnownOrganisms {
         if let Some(shared) = [&self.0, &folder].into_iter().find(|it| !is_writable_only_by_account(it)) {
             return Err(Failure::usage(format!("another account can write to {}", shared.display())));
         }
-        for (path, _) in self.entries().filter(|(_, it)| !it.folder.join(GENESIS_FILE).exists()) {
+        for (path, _) in self.entries().filter(|(_, entry)| !entry.folder.join(GENESIS_FILE).exists()) {
             std::fs::remove_file(path).ignore("what is left does no harm, and may be gone already");
         }
         let copy = copy.canonicalize().ok();
         let roots = ["rev-list", "-1", "--max-parents=0", "HEAD"];
-        let first_commit = copy.as_deref().and_then(|it| Git::of_directory(it).line(&roots).ok());
+        let first_commit = copy.as_deref().and_then(|path| Git::of_directory(path).line(&roots).ok());
         let clone = Git::in_folder(Path::new(repo));
         // Use the origin of `repo` only if `repo` has the first commit. The path may hold another project by now.
         let is_same_project = first_commit.as_deref().is_some_and(|it| has_commit(&clone, it));
         let origin = clone.line(&["config", "--local", "remote.origin.url"]).ok().filter(|_| is_same_project);
         let addresses = [
-            address(Path::new("."), repo),
-            origin.and_then(|it| address(Path::new(repo), &it)),
-            copy.as_deref().and_then(local_address),
+            address_digest(Path::new("."), repo),
+            origin.and_then(|url| address_digest(Path::new(repo), &url)),
+            copy.as_deref().and_then(local_address_digest),
         ];
         let path = self.0.join(Digest::of(folder.as_os_str().as_bytes()).to_string());
         let genesis = file::digest_file(&folder.join(GENESIS_FILE))?.to_string();
-        let entry = Entry { folder, genesis, addresses: addresses.into_iter().flatten().collect(), first_commit };
+        let entry =
+            KnownOrganism { folder, genesis, addresses: addresses.into_iter().flatten().collect(), first_commit };
         let bytes = serde_json::to_vec(&entry).map_err(|error| Failure::usage(error.to_string()))?;
         Ok(file::replace_file(&path, &bytes, Access::Private)?)
     }
 
-    /// The organism of a clone with this origin. `None` if no organism fits, and a failure if several fit.
+    /// The organism of a clone with this origin. `None` if no organism matches, and a failure if several do.
     pub(super) fn find(&self, clone: &Git, origin: &str) -> Option<Result<PathBuf, Failure>> {
-        let wanted = address(clone.folder(), origin)?;
-        let fits = |entry: &Entry| entry.addresses.contains(&wanted) && entry.is_current() && entry.fits(clone, origin);
-        let mut folders = Vec::from_iter(self.entries().map(|(_, it)| it).filter(fits).map(|it| it.folder));
+        let wanted = address_digest(clone.folder(), origin)?;
+        let is_match = |entry: &KnownOrganism| {
+            entry.addresses.contains(&wanted) && entry.is_current() && entry.accepts_clone(clone, origin)
+        };
+        let mut folders = Vec::from_iter(self.entries().map(|(_, it)| it).filter(is_match).map(|it| it.folder));
         if folders.len() < 2 {
             return folders.pop().map(Ok);
         }
         folders.sort();
-        let shown = Vec::from_iter(folders.iter().map(|it| escape::line(&it.to_string_lossy())));
+        let shown = Vec::from_iter(folders.iter().map(|folder| escape::line(&folder.to_string_lossy())));
         let text = format!("this repository has several development organisms: {}", shown.join(", "));
         Some(Err(Failure::usage(text).hint("choose one with --dir DIR, or delete the folders that you no longer need")))
     }
 
     /// The entries that no other account can have written, each with its file.
-    fn entries(&self) -> impl Iterator<Item = (PathBuf, Entry)> {
+    fn entries(&self) -> impl Iterator<Item = (PathBuf, KnownOrganism)> {
         let files = std::fs::read_dir(&self.0).ok().filter(|_| is_writable_only_by_account(&self.0));
         let paths = files.into_iter().flatten().flatten().map(|it| it.path());
         // A name with a dot belongs to a write that has not finished.
-        paths.filter(|it| it.extension().is_none() && is_writable_only_by_account(it)).filter_map(|path| {
-            let entry: Entry = serde_json::from_slice(&file::read_private(&path).ok()?).ok()?;
+        paths.filter(|path| path.extension().is_none() && is_writable_only_by_account(path)).filter_map(|path| {
+            let entry: KnownOrganism = serde_json::from_slice(&file::read_private(&path).ok()?).ok()?;
             Some((path, entry))
         })
     }
 }
 
-impl Entry {
+impl KnownOrganism {
     /// Whether the folder still belongs to this account, and has the same organism.
     fn is_current(&self) -> bool {
         is_writable_only_by_account(&self.folder)
@@ -117,16 +118,16 @@ impl Entry {
     ///
     /// The clone must contain the first commit, because a path can be reused for another project. If `origin` is a URL,
     /// that test is skipped for a shallow clone, and for an entry without a first commit.
-    fn fits(&self, clone: &Git, origin: &str) -> bool {
+    fn accepts_clone(&self, clone: &Git, origin: &str) -> bool {
         let is_remote = host_and_path(origin).is_some();
         let is_same_project = match &self.first_commit {
             Some(commit) => has_commit(clone, commit) || (is_remote && clone.is_shallow()),
             None => is_remote,
         };
-        // A clone whose own path is among the addresses does not fit. The clone for which the organism was created has
+        // A clone whose own path is among the addresses never matches. The clone for which the organism was created has
         // a record, and gets here only if the user has removed that record.
         let common = clone.line(&["rev-parse", "--path-format=absolute", "--git-common-dir"]);
-        let clone_address = common.ok().and_then(|it| local_address(Path::new(&it)));
+        let clone_address = common.ok().and_then(|path| local_address_digest(Path::new(&path)));
         is_same_project && clone_address.is_some_and(|it| !self.addresses.contains(&it))
     }
 }
@@ -134,7 +135,8 @@ impl Entry {
 /// Whether only this account can write to a file or folder. Always `false` for a symbolic link.
 fn is_writable_only_by_account(path: &Path) -> bool {
     let account = rustix::process::geteuid().as_raw();
-    path.symlink_metadata().is_ok_and(|it| !it.is_symlink() && it.uid() == account && it.mode() & 0o022 == 0)
+    path.symlink_metadata()
+        .is_ok_and(|metadata| !metadata.is_symlink() && metadata.uid() == account && metadata.mode() & 0o022 == 0)
 }
 
 fn has_commit(git: &Git, id: &str) -> bool {
@@ -142,16 +144,16 @@ fn has_commit(git: &Git, id: &str) -> bool {
 }
 
 /// One digest for all spellings of a repository's URL or path. A relative path is resolved against `base`.
-fn address(base: &Path, url: &str) -> Option<String> {
+fn address_digest(base: &Path, url: &str) -> Option<String> {
     match host_and_path(url) {
         Some(remote) => Some(Digest::of(format!("remote {remote}").as_bytes()).to_string()),
-        None => local_address(&base.join(url.strip_prefix("file://").unwrap_or(url))),
+        None => local_address_digest(&base.join(url.strip_prefix("file://").unwrap_or(url))),
     }
 }
 
 /// The address of a repository on this machine. A work tree and its `.git` folder have the same address. `None` if the
 /// path does not exist.
-fn local_address(path: &Path) -> Option<String> {
+fn local_address_digest(path: &Path) -> Option<String> {
     let real = path.canonicalize().ok()?;
     let top = real.parent().filter(|_| real.ends_with(".git")).unwrap_or(&real);
     Some(Digest::of(top.as_os_str().as_bytes()).to_string())

@@ -9,7 +9,7 @@ use std::time::Duration;
 use redlatch_gate::Refused;
 
 use crate::client::random;
-use crate::git::{self, Git, GitError, ObjectFormat, ConnectionObstacle};
+use crate::git::{self, ConnectionObstacle, Git, GitError, ObjectFormat};
 
 /// How long the repository may take for each answer.
 const TIMEOUT: Duration = Duration::from_secs(20);
@@ -76,7 +76,10 @@ mod tests {
             (rejected("error: User permission denied for writing."), Some(ConnectionObstacle::Credentials)),
             (rejected("error: refused delete_refused: Protected refs are not deleted"), None),
             (rejected("error: cannot lock ref"), None),
-            ("fatal: unable to access 'a': The requested URL returned error: 403".into(), Some(ConnectionObstacle::Credentials)),
+            (
+                "fatal: unable to access 'a': The requested URL returned error: 403".into(),
+                Some(ConnectionObstacle::Credentials),
+            ),
             (String::new(), Some(ConnectionObstacle::Silence)),
         ] {
             assert_eq!(push_obstacle(&messages), expected, "{messages}");

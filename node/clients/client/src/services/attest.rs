@@ -6,9 +6,8 @@
 //!                          signed receipt ◀── runner's key ◀────────────┘
 //! ```
 //!
-//! A *gate receipt* is a runner's signed result of one command. It is not the journal's receipt. This file is the code
-//! of `redlatch gate attest`. The runner service makes its checkouts in the module `isolated` instead, but builds its
-//! receipts with the functions here.
+//! This is the code of `redlatch gate attest`. The runner service makes its checkouts in the module `isolated` instead,
+//! but builds its receipts with the functions here.
 //!
 //! The new clone has no hooks, filters, submodules or branches. Its files are byte for byte those of the commit. The
 //! command runs only in a [`Sandbox`], because it is the agent's code, and this process holds a runner's key.
@@ -43,16 +42,16 @@ use crate::in_force::repository_at;
 use crate::limits::bounded;
 use crate::progress::Reporter;
 use children::Children;
-use pipes::{FailedWriter, Script};
+use pipes::{FailedWriter, PipeCheckingScript};
 
 pub use crate::checkout::history::LINKED_HISTORY;
 pub use ci::{CiReader, CiResult};
-pub use hosts::Hosts;
-pub use isolated::{Artifacts, BuildOutput, Cache, Sandbox, Task, TaskEnd};
+pub use hosts::HostAccess;
+pub use isolated::{Artifacts, BuildOutput, CacheUse, Sandbox, SandboxTask, TaskEnd};
 pub use local::{OpenSandbox, SandboxRequest};
-pub use observe::{Observed, ObservedRun, Observer};
+pub use observe::{CheckObserver, ObservedRun, RawObservations};
 pub use pipes::{check_passable, self_checking};
-pub use setup::{Setup, SetupEnd, Setups};
+pub use setup::{Setup, SetupEnd, SetupRunner, TaskAfterSetup};
 
 /// The exit code by which a shell reports SIGPIPE.
 const BROKEN_PIPE: u8 = 141;
@@ -127,7 +126,7 @@ impl Attest {
     /// Builds a failed receipt without running the command. `reason` says why an agent's claim about `candidate` is
     /// false.
     pub(crate) fn refutation(&self, candidate: Digest, reason: &str) -> GateReceipt {
-        let run = Run::prevented(reason.to_owned());
+        let run = CommandRun::prevented(reason.to_owned());
         receipt(self, Text::lossy(&self.command), candidate, findings(&run, None), run.environment)
     }
 }
@@ -145,15 +144,15 @@ enum CommandEnd {
     Stopped(String),
 }
 
-/// The result of a check.
-pub(crate) struct Checked {
+/// The result of a check on the caller's own machine.
+pub(crate) struct LocalCheckResult {
     /// The receipt, which is not signed yet.
     pub(crate) receipt: GateReceipt,
     /// How to change the command or its options, if that may make the check pass.
     advice: Option<String>,
 }
 
-impl Checked {
+impl LocalCheckResult {
     /// Checks that the command has passed.
     ///
     /// # Errors
@@ -173,8 +172,7 @@ impl Checked {
     }
 }
 
-/// A finished run.
-struct Run {
+struct CommandRun {
     end: CommandEnd,
     started_at: u64,
     ended_at: u64,
@@ -182,11 +180,11 @@ struct Run {
     log: Vec<u8>,
 }
 
-impl Run {
+impl CommandRun {
     /// A command that did not start. The reason is its log.
-    fn prevented(reason: String) -> Run {
+    fn prevented(reason: String) -> CommandRun {
         let now = world::now_unix_ms();
-        Run {
+        CommandRun {
             log: format!("redlatch: {reason}\n").into_bytes(),
             end: CommandEnd::Stopped(reason),
             started_at: now,
@@ -198,9 +196,10 @@ impl Run {
 
 /// Returns an error text if `commit` does not contain `landed`, the commit that its mission has landed. `None` if
 /// `commit` contains it, or if `landed` is `None`.
-fn lacks(git: &Git, commit: &ObjectId, landed: Option<&Bytes>) -> Option<String> {
+fn missing_landing(git: &Git, commit: &ObjectId, landed: Option<&Bytes>) -> Option<String> {
     let landed = &landed?.0;
-    let contains = ObjectId::of_bytes(landed).is_some_and(|(it, _)| git.is_ancestor(&it, commit).unwrap_or(false));
+    let contains =
+        ObjectId::of_bytes(landed).is_some_and(|(landed_id, _)| git.is_ancestor(&landed_id, commit).unwrap_or(false));
     (!contains)
         .then(|| format!("commit {commit} does not contain {}, which the mission has landed", hex::encode(landed)))
 }
@@ -217,18 +216,19 @@ impl Client {
         open: OpenSandbox,
         _: DedicatedProcess,
     ) -> Result<AttestedCommand, FailureWithAnswer<AttestedCommand>> {
-        let (answer, failure) = attest(self, request, open).await?;
+        let AttestOutcome { answer, failure } = attest(self, request, open).await?;
         FailureWithAnswer::unless(failure, answer)
     }
 }
 
-/// Runs the check, and writes its log and receipt. Returns the answer, together with a failure if the check has not
-/// passed.
-async fn attest(
-    client: &Client,
-    arguments: &Attest,
-    open: OpenSandbox,
-) -> Result<(AttestedCommand, Option<Failure>), Failure> {
+struct AttestOutcome {
+    answer: AttestedCommand,
+    /// Set if the check has not passed.
+    failure: Option<Failure>,
+}
+
+/// Runs the check, and writes its log and receipt.
+async fn attest(client: &Client, arguments: &Attest, open: OpenSandbox) -> Result<AttestOutcome, Failure> {
     let command: Text = bounded("--command", &arguments.command)?;
     if command.as_str().trim().is_empty() {
         return Err(Failure::usage("--command is empty"));
@@ -238,11 +238,11 @@ async fn attest(
     // already knows.
     let client = client.for_call().await?;
     let signer = client.signer_by_genesis().await?;
-    let checked = check(&client, arguments, command, None, &signer, &outputs.log, open).await?;
-    let envelope = signer.sign(client.rosters().scope(), &checked.receipt);
+    let result = check(&client, arguments, command, None, &signer, &outputs.log, open).await?;
+    let envelope = signer.sign(client.rosters().scope(), &result.receipt);
     let bytes = envelope.to_canonical();
     outputs.receipt.write(&bytes, Access::Public)?;
-    let findings = &checked.receipt.verdict_and_findings;
+    let findings = &result.receipt.verdict_and_findings;
     let exit_code = findings.exit_code;
     let answer = AttestedCommand {
         verdict: findings.verdict.word().to_owned(),
@@ -254,7 +254,7 @@ async fn attest(
         log: outputs.log_name.display().to_string(),
         log_digest: findings.log_digest.to_string(),
     };
-    Ok((answer, checked.passed(&outputs.log_name).err()))
+    Ok(AttestOutcome { answer, failure: result.passed(&outputs.log_name).err() })
 }
 
 /// The destinations of receipt and log.
@@ -297,7 +297,7 @@ pub(crate) async fn check(
     signer: &SubjectSigner,
     log_destination: &Destination,
     open: OpenSandbox,
-) -> Result<Checked, Failure> {
+) -> Result<LocalCheckResult, Failure> {
     let reporter = client.reporter();
     let repository = repository(arguments, signer)?;
     let (id, format) = source::commit(&arguments.commit, &arguments.repo, reporter)?;
@@ -307,10 +307,10 @@ pub(crate) async fn check(
     let work = folder.path();
     let run = async {
         // The sandbox prepares the line again. This script only names a command that fails inside a pipe.
-        let script = Script::new(&arguments.command, Path::new(""))?;
+        let script = PipeCheckingScript::new(&arguments.command, Path::new(""))?;
         let git = checkout::clone_commit(work, &arguments.repo, &id, format, None, reporter)?;
-        if let Some(reason) = lacks(&git, &id, landed) {
-            return Ok(Run::prevented(reason));
+        if let Some(reason) = missing_landing(&git, &id, landed) {
+            return Ok(CommandRun::prevented(reason));
         }
         checkout::check_out(&git, &id, format)?;
         // Treat every tag as protected, so that none is left out. The caller has chosen the repository, and may be
@@ -329,7 +329,7 @@ pub(crate) async fn check(
     log_destination.write(&run.log, Access::Public)?;
     let findings = findings(&run, arguments.expect.as_deref());
     let environment = run.environment;
-    Ok(Checked {
+    Ok(LocalCheckResult {
         advice: advice(&run.end, &run.log),
         receipt: receipt(
             arguments,
@@ -369,9 +369,21 @@ fn repository(arguments: &Attest, signer: &SubjectSigner) -> Result<Name, Failur
 }
 
 /// Runs the command in the sandbox, on a copy of the checkout `tree`.
-async fn execute(arguments: &Attest, script: &Script, sandbox: &dyn Sandbox, tree: &Path) -> Result<Run, Failure> {
+async fn execute(
+    arguments: &Attest,
+    script: &PipeCheckingScript,
+    sandbox: &dyn Sandbox,
+    tree: &Path,
+) -> Result<CommandRun, Failure> {
     let time_limit = Duration::from_secs(arguments.time_limit);
-    let task = Task { tree, command: &arguments.command, time_limit, cache: Cache::None, artifacts: None, build: None };
+    let task = SandboxTask {
+        tree,
+        command: &arguments.command,
+        time_limit,
+        cache: CacheUse::None,
+        artifacts: None,
+        build: None,
+    };
     let started_at = world::now_unix_ms();
     let begun = world::Monotonic::now();
     let ended = sandbox.run(task).await?;
@@ -382,13 +394,13 @@ async fn execute(arguments: &Attest, script: &Script, sandbox: &dyn Sandbox, tre
         (Err(_), _) if begun.elapsed() >= time_limit => CommandEnd::TimeLimit(arguments.time_limit),
         (Err(reason), _) => CommandEnd::Stopped(reason),
     };
-    Ok(Run { end, started_at, ended_at, environment: ended.environment, log: ended.log })
+    Ok(CommandRun { end, started_at, ended_at, environment: ended.environment, log: ended.log })
 }
 
-fn findings(run: &Run, expect: Option<&str>) -> GateFindings {
+fn findings(run: &CommandRun, expect: Option<&str>) -> GateFindings {
     let has_expected_text = expect.is_none_or(|text| contains(&run.log, text.as_bytes()));
     let has_output = !run.log.trim_ascii().is_empty();
-    let (verdict, finding) = judge(&run.end, has_output, has_expected_text);
+    let CommandVerdict { verdict, finding } = judge(&run.end, has_output, has_expected_text);
     let exit_code = match &run.end {
         CommandEnd::Exit(status) => status.code().and_then(|code| u64::try_from(code).ok()),
         CommandEnd::FailedInPipe(writer) => Some(writer.code.into()),
@@ -429,10 +441,15 @@ fn contains(bytes: &[u8], expected: &[u8]) -> bool {
     expected.is_empty() || bytes.windows(expected.len()).any(|window| window == expected)
 }
 
-/// The verdict on a run, and a sentence that explains it. A command that succeeds without output, or without the
-/// expected text, has checked nothing.
-fn judge(end: &CommandEnd, has_output: bool, has_expected_text: bool) -> (GateVerdict, String) {
-    let failed = |finding| (GateVerdict::Failed, finding);
+struct CommandVerdict {
+    verdict: GateVerdict,
+    /// A sentence that explains the verdict.
+    finding: String,
+}
+
+/// A command that succeeds without output, or without the expected text, has checked nothing.
+fn judge(end: &CommandEnd, has_output: bool, has_expected_text: bool) -> CommandVerdict {
+    let failed = |finding| CommandVerdict { verdict: GateVerdict::Failed, finding };
     let status = match end {
         CommandEnd::TimeLimit(seconds) => {
             return failed(format!("stopped at the time limit of {seconds} s"));
@@ -444,16 +461,17 @@ fn judge(end: &CommandEnd, has_output: bool, has_expected_text: bool) -> (GateVe
         CommandEnd::Exit(status) => status,
     };
     if let Some(signal) = status.signal() {
-        return (GateVerdict::Failed, format!("ended by signal {signal}"));
+        return failed(format!("ended by signal {signal}"));
     }
-    match status.code() {
+    let (verdict, finding) = match status.code() {
         Some(0) if !has_output => (GateVerdict::NothingChecked, "exit code 0 and an empty log".into()),
         Some(0) if !has_expected_text => {
             (GateVerdict::NothingChecked, "exit code 0, but the log does not contain the expected text".into())
         }
         Some(0) => (GateVerdict::Passed, "exit code 0".into()),
         code => (GateVerdict::Failed, format!("exit code {}", code.unwrap_or(-1))),
-    }
+    };
+    CommandVerdict { verdict, finding }
 }
 
 fn receipt(
@@ -498,7 +516,7 @@ mod tests {
             (CommandEnd::TimeLimit(1), true, true, GateVerdict::Failed),
         ];
         for (end, wrote, found, expected) in table {
-            assert_eq!(judge(&end, wrote, found).0, expected, "{end:?} {wrote} {found}");
+            assert_eq!(judge(&end, wrote, found).verdict, expected, "{end:?} {wrote} {found}");
         }
     }
 }

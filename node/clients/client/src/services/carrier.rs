@@ -1,8 +1,7 @@
 //! Takes the landing requests of one repository through the landing queue. The service of a git gate runs this code.
 //!
-//! To *carry* a request is to perform each of its steps, such as building the commit or moving the ref. The service
-//! reports its work to the journal in a signed *act*. To build *ahead* is to build a request on top of an earlier
-//! request that has not landed yet. A request's *parent* is another request whose commits it contains.
+//! The service performs each step of a request, such as building the commit or moving the ref, and reports it to the
+//! journal in a signed `QueueAct`.
 //!
 //! The journal names the next step of each request, so the service stores nothing. After a restart, the service
 //! continues where the previous process has stopped. If a second service runs, it only repeats steps.
@@ -50,9 +49,9 @@ use crate::push;
 use crate::work::queue::Listing;
 
 pub use forge::{ForgeLanding, ListedCommit, PullRequests};
-use lines::LastLines;
+use lines::ChangedLinesCache;
 use packs::{PackContents, PackSender};
-use trouble::Unmoved;
+use trouble::StuckBranches;
 
 /// Pause before a step is repeated, and between two heartbeats to the leader.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
@@ -85,13 +84,22 @@ pub trait RefMover: Send + Sync {
     fn land(&self, git: &Git, land: &LandPayload, intent: IntentDigest) -> Result<bool, GateError>;
 }
 
-/// The repository whose requests a service carries.
+/// A repository on a forge.
+#[derive(Clone)]
+pub struct ForgeRemote {
+    /// A git command that logs in to the forge.
+    pub remote: Git,
+    /// The repository's URL.
+    pub url: String,
+}
+
+/// The repository whose landing queue a service drives.
 #[derive(Clone)]
 pub struct GatedRepository {
     /// The gated repository itself, or a relay's bare copy of it.
     pub git: Git,
-    /// For a relay: a git command that logs in to the forge, and the repository's URL there.
-    pub forge: Option<(Git, String)>,
+    /// For a relay: the repository on the forge.
+    pub forge: Option<ForgeRemote>,
     /// For a relay: the pull requests of the forge.
     pub pull_requests: Option<Arc<dyn PullRequests>>,
     /// For a gate with hooks: lands without a push.
@@ -102,7 +110,7 @@ impl GatedRepository {
     /// For a relay, fetches the object with this id or ref from the forge, unless the local copy has it. Does nothing
     /// for a gate with hooks.
     fn fetch(&self, name: &str) -> Result<(), GitError> {
-        if let Some((remote, url)) = &self.forge
+        if let Some(ForgeRemote { remote, url }) = &self.forge
             && self.git.run(&["cat-file", "-e", name]).is_err()
         {
             // Store the object under a ref. Git then tells the forge that it has the object, which keeps the next fetch
@@ -135,18 +143,18 @@ impl GatedRepository {
     }
 
     /// The commit at which a ref is in the gated repository. Empty if the ref does not exist.
-    fn head(&self, reference: &Text) -> Result<Bytes, Failure> {
+    fn tip(&self, reference: &Text) -> Result<Bytes, Failure> {
         // For a local ref, try `for-each-ref` first: it needs one process, and `ls-remote` needs three. But only
         // `ls-remote` can read HEAD.
         if self.forge.is_none()
             && let Ok(listed) = self.git.run(&["for-each-ref", REF_FORMAT, "--end-of-options", reference.as_str()])
-            && let Some(head) = listed_refs(&listed).remove(reference.as_str())
+            && let Some(tip) = listed_refs(&listed).remove(reference.as_str())
         {
-            return Ok(Bytes(head));
+            return Ok(Bytes(tip));
         }
-        let (git, address) = self.forge.as_ref().map_or((&self.git, "."), |(git, url)| (git, url));
-        let head = push::remote_head(git, address, reference.as_str(), self.git.format()?)?;
-        Ok(Bytes(head.map(|it| it.bytes().to_vec()).unwrap_or_default()))
+        let (git, address) = self.forge.as_ref().map_or((&self.git, "."), |forge| (&forge.remote, forge.url.as_str()));
+        let tip = push::remote_head(git, address, reference.as_str(), self.git.format()?)?;
+        Ok(Bytes(tip.map(|it| it.bytes().to_vec()).unwrap_or_default()))
     }
 
     /// Stores a built commit where runners and verifiers fetch candidates.
@@ -158,13 +166,13 @@ impl GatedRepository {
     ///
     /// # Errors
     /// [`GitError`] if the repository lacks the candidate, or refuses the push.
-    pub fn set_free_branch(&self, reference: &str, commit: &Bytes) -> Result<(), GitError> {
+    pub fn set_unprotected_branch(&self, reference: &str, commit: &Bytes) -> Result<(), GitError> {
         self.set_ref(reference, &self.present_commit(commit)?).map(drop)
     }
 
     fn set_ref(&self, reference: &str, commit: &ObjectId) -> Result<Vec<u8>, GitError> {
         match &self.forge {
-            Some((remote, url)) => {
+            Some(ForgeRemote { remote, url }) => {
                 remote.run(&["push", "-q", "--end-of-options", url, &format!("+{commit}:{reference}")])
             }
             None => self.git.run(&["update-ref", reference, &commit.to_string()]),
@@ -173,58 +181,65 @@ impl GatedRepository {
 }
 
 /// The state of the retries for the current step of one request.
-struct Tries {
+struct StepRetries {
     step: Step,
     /// When the service first saw this step.
     since: Monotonic,
     /// The earliest time for the next try.
     next: Monotonic,
     /// How many tries have failed by the request's own fault.
-    verdicts: u32,
+    own_failures: u32,
     /// Whether the last try has failed for any other reason.
     is_trouble: bool,
-    /// Since when such tries fail, although the repository passes the control.
+    /// Since when such tries fail, although the repository passes its self-test.
     unexplained_since: Option<Monotonic>,
-    /// The text of the last reported failure. Empty if no try has failed.
-    reported: String,
+    /// Empty if no try has failed.
+    last_error: String,
 }
 
-impl Tries {
-    fn first(step: &Step) -> Tries {
+impl StepRetries {
+    fn first(step: &Step) -> StepRetries {
         let now = Monotonic::now();
         let step = step.clone();
-        Tries {
+        StepRetries {
             step,
             since: now,
             next: now,
-            verdicts: 0,
+            own_failures: 0,
             is_trouble: false,
             unexplained_since: None,
-            reported: String::new(),
+            last_error: String::new(),
         }
     }
 }
 
-/// Carries the requests of one repository.
-pub struct Carrier {
+/// Performs the steps of the landing requests of one repository.
+pub struct QueueDriver {
     repository: Name,
-    tries: BTreeMap<Digest, Tries>,
-    lines: LastLines,
+    tries: BTreeMap<Digest, StepRetries>,
+    lines: ChangedLinesCache,
     packs: PackSender,
-    unmoved: Unmoved,
+    stuck_branches: StuckBranches,
     routine: Routine,
 }
 
-impl Carrier {
-    /// A carrier for this repository. It contacts no node until `run` is called. A round of `routine` fails
+impl QueueDriver {
+    /// A driver for this repository. It contacts no node until `run` is called. A round of `routine` fails
     /// while a trouble of this machine holds up a request or a branch.
-    pub fn new(repository: Name, routine: Routine) -> Carrier {
-        let lines = LastLines::default();
+    pub fn new(repository: Name, routine: Routine) -> QueueDriver {
+        let lines = ChangedLinesCache::default();
         let packs = PackSender::default();
-        Carrier { repository, tries: BTreeMap::new(), lines, packs, unmoved: Unmoved::default(), routine }
+        QueueDriver {
+            repository,
+            tries: BTreeMap::new(),
+            lines,
+            packs,
+            stuck_branches: StuckBranches::default(),
+            routine,
+        }
     }
 
-    /// Carries requests for about this long. `client` has the gate's key.
+    /// Performs steps for about this long. `client` has the gate's key.
     ///
     /// # Errors
     /// [`Failure`] if the nodes do not answer, or if git is too old. The caller tries again.
@@ -244,9 +259,9 @@ impl Carrier {
             is_asking.store(true, Ordering::Relaxed);
             let listing = client.listing_after(known_version, self.queue_request()).await?;
             is_asking.store(false, Ordering::Relaxed);
-            self.round(&client, gated, &listing).await?;
-            let troubled = self.tries.values().find(|it| it.is_trouble).map(|it| &it.reported);
-            self.routine.note(self.unmoved.error().or(troubled).map_or(Ok(()), Err));
+            self.try_due_steps(&client, gated, &listing).await?;
+            let troubled = self.tries.values().find(|it| it.is_trouble).map(|it| &it.last_error);
+            self.routine.note(self.stuck_branches.error().or(troubled).map_or(Ok(()), Err));
             known_version = Some(listing.version);
         }
         Ok(())
@@ -254,9 +269,11 @@ impl Carrier {
 
     /// Builds the message that asks the leader for the queue. The message also tells the leader why steps have failed.
     fn queue_request(&self) -> v1::QueueRequest {
-        let failed = self.tries.iter().filter(|(_, it)| !it.reported.is_empty());
-        let errors = failed
-            .map(|(id, it)| v1::StepError { request_id: id.0.to_vec(), text: Text::lossy(&it.reported).to_string() });
+        let failed = self.tries.iter().filter(|(_, tries)| !tries.last_error.is_empty());
+        let errors = failed.map(|(id, tries)| v1::StepError {
+            request_id: id.0.to_vec(),
+            text: Text::lossy(&tries.last_error).to_string(),
+        });
         v1::QueueRequest {
             repository: self.repository.to_string(),
             is_carrying: true,
@@ -266,14 +283,19 @@ impl Carrier {
     }
 
     /// Tries the next step of each request once. Skips steps that only wait, and steps whose retry is not due yet.
-    async fn round(&mut self, client: &Client, gated: &GatedRepository, listing: &Listing) -> Result<(), Failure> {
+    async fn try_due_steps(
+        &mut self,
+        client: &Client,
+        gated: &GatedRepository,
+        listing: &Listing,
+    ) -> Result<(), Failure> {
         self.tries.retain(|id, tries| listing.find(*id).is_some_and(|(_, step)| *step == tries.step));
-        self.unmoved.retain(gated, listing);
+        self.stuck_branches.retain(gated, listing);
         for (entry, step) in &listing.entries {
             if matches!(step, Step::Persons(..) | Step::Behind(_) | Step::Reserved | Step::Checks(_)) {
                 continue;
             }
-            let tries = self.tries.entry(entry.id).or_insert_with(|| Tries::first(step));
+            let tries = self.tries.entry(entry.id).or_insert_with(|| StepRetries::first(step));
             if Monotonic::now() < tries.next {
                 continue;
             }
@@ -283,21 +305,21 @@ impl Carrier {
             let is_due = !rules.is_held() || matches!(step, Step::Move(_));
             if is_due && signer.subject.subject_id == entry.request.executor_subject_id {
                 let holds_up_others = listing.entries.iter().any(|(_, it)| *it == Step::Behind(entry.id));
-                Carried {
+                StepContext {
                     client,
                     signer,
                     rules,
                     gated,
                     lines: &self.lines,
                     packs: &self.packs,
-                    unmoved: &self.unmoved,
+                    stuck_branches: &self.stuck_branches,
                     entry,
                 }
                 .try_step(tries, holds_up_others)
                 .await?;
                 if matches!(step, Step::Move(_)) && gated.forge.is_none() {
-                    let moved = if tries.reported.is_empty() { Ok(()) } else { Err(tries.reported.as_str()) };
-                    self.unmoved.note(&entry.request.land.resource.reference, moved);
+                    let moved = if tries.last_error.is_empty() { Ok(()) } else { Err(tries.last_error.as_str()) };
+                    self.stuck_branches.note(&entry.request.land.resource.reference, moved);
                 }
             }
             // The pause grows with the age of the step. It may grow longer on a forge, because a request can wait there
@@ -328,32 +350,37 @@ async fn send_heartbeats(client: Client, repository: Name, is_asking: Arc<Atomic
 }
 
 /// One request of this gate, with everything that is needed to perform its step.
-struct Carried<'a> {
+struct StepContext<'a> {
     client: &'a Client,
     signer: &'a SubjectSigner,
     rules: &'a InForce,
     gated: &'a GatedRepository,
-    lines: &'a LastLines,
+    lines: &'a ChangedLinesCache,
     packs: &'a PackSender,
-    unmoved: &'a Unmoved,
+    stuck_branches: &'a StuckBranches,
     entry: &'a QueuedRequest,
 }
 
-impl Carried<'_> {
+struct BuiltCommit {
+    commit: Bytes,
+    change_digest: Digest,
+}
+
+impl StepContext<'_> {
     /// Does the work of a step. Returns the act to submit to the journal, or `None` if there is nothing to submit yet.
-    async fn work(&self, tries: &Tries) -> Result<Option<QueueAct>, Failure> {
+    async fn work(&self, tries: &StepRetries) -> Result<Option<QueueAct>, Failure> {
         if let Some(pull_requests) = &self.gated.pull_requests
             && let Some(act) = pull_requests.before(self.entry, &tries.step, &self.rules.constitution).await?
         {
             return Ok(Some(act));
         }
         if matches!(tries.step, Step::Freeze(_) | Step::Build(_, false)) {
-            self.unmoved.check(self.gated, &self.entry.request.land.resource.reference)?;
+            self.stuck_branches.check(self.gated, &self.entry.request.land.resource.reference)?;
         }
         match &tries.step {
             Step::Forge(_) => Ok(None),
             Step::List(above) => self.list(above.as_ref()).map(Some),
-            Step::Build(_, is_ahead) if *is_ahead && !self.journal_has_head().await? => Ok(None),
+            Step::Build(_, is_ahead) if *is_ahead && !self.journal_has_tip().await? => Ok(None),
             Step::Build(onto, _) => self.build(onto.clone(), None).await.map(Some),
             Step::BuildChild(onto, _, parent) => self.build(onto.clone(), Some(parent)).await.map(Some),
             Step::Decision(intent) => self.follow_decision(*intent, tries.since.elapsed()).await,
@@ -365,22 +392,22 @@ impl Carried<'_> {
                 Ok(Some(QueueAct::Advance(self.entry.id)))
             }
             // `RequestCheck`, `Freeze`, `Drop` and `End` need no git: the journal makes them when the gate asks.
-            // `round` skips the steps that only wait.
+            // `try_due_steps` skips the steps that only wait.
             _ => Ok(Some(QueueAct::Advance(self.entry.id))),
         }
     }
 
-    /// Whether the journal knows the head of the request's ref, which it does after the ref's first landing.
+    /// Whether the journal knows the tip of the request's ref, which it does after the ref's first landing.
     ///
-    /// Until then, the journal assumes that the base of a build is the ref's head, so the gate must not build ahead.
-    /// The request in front could end without landing, and the journal would still treat its commit as the head.
-    async fn journal_has_head(&self) -> Result<bool, Failure> {
+    /// Until then, the journal assumes that the base of a build is the ref's tip, so the gate must not build on a
+    /// request that has not landed. If that request never lands, its commit would still count as the tip.
+    async fn journal_has_tip(&self) -> Result<bool, Failure> {
         let branch = self.entry.request.land.resource.id();
         Ok(self.client.ask(async |left| self.client.nodes.resource(branch, left).await).await?.head.is_some())
     }
 
-    /// Tries the step once, and submits its act. Ends the request if [`Tries::fail`] says so.
-    async fn try_step(&self, tries: &mut Tries, holds_up_others: bool) -> Result<(), Failure> {
+    /// Tries the step once, and submits its act. Ends the request if [`StepRetries::record_failure`] says so.
+    async fn try_step(&self, tries: &mut StepRetries, holds_up_others: bool) -> Result<(), Failure> {
         let id = self.entry.id;
         let failure = match self.work(tries).await {
             Ok(None) => None,
@@ -398,14 +425,14 @@ impl Carried<'_> {
         };
         let Some(failure) = failure else {
             tries.is_trouble = false;
-            tries.reported.clear();
+            tries.last_error.clear();
             return Ok(());
         };
-        if tries.reported != failure.text {
-            tries.reported.clone_from(&failure.text);
+        if tries.last_error != failure.text {
+            tries.last_error.clone_from(&failure.text);
             self.client.reporter().notice(format!("request {id} waits: {}", failure.text));
         }
-        if tries.fail(&failure, self.gated, holds_up_others) {
+        if tries.record_failure(&failure, self.gated, holds_up_others) {
             let ended = self.client.act_on_queue(self.signer, &self.end(&failure)).await?;
             ended.ignore("a refusal means that the request has moved on");
         }
@@ -413,7 +440,7 @@ impl Carried<'_> {
     }
 
     /// Whether the freeze is the only step that can follow this accepted act, so that the service need not ask for the
-    /// next step. That is so after a successful build that is not ahead, if no check can apply to the ref. It is never
+    /// next step. That is so after a successful build on the ref's tip, if no check can apply to the ref. It is never
     /// so for a relay, which must ask its forge before each freeze.
     fn is_ready_after(&self, act: &QueueAct, step: &Step) -> bool {
         matches!(act, QueueAct::Build(_, CandidateBuild { result: BuildResult::Commit(..), .. }))
@@ -433,12 +460,12 @@ impl Carried<'_> {
     fn end_if_huge(&self, base: &Bytes) -> Result<Option<QueueAct>, GitError> {
         let excess = size::excess(&self.gated.git, base, &self.entry.request.land.new)?;
         let refusal = Some(Refusal::LimitExceeded);
-        Ok(excess.map(|it| QueueAct::End(self.entry.id, RequestEnd::Refused, refusal, vec![Text::lossy(&it)])))
+        Ok(excess.map(|remark| QueueAct::End(self.entry.id, RequestEnd::Refused, refusal, vec![Text::lossy(&remark)])))
     }
 
     /// Returns the act that lists the commits and changed lines that the request adds to its base. `above`, if given,
-    /// is a commit of the request's parent, and only what follows it is listed. For a huge change, returns the act that
-    /// ends the request.
+    /// is a commit of another request that this one contains, and only what follows it is listed. For a huge change,
+    /// returns the act that ends the request.
     fn list(&self, above: Option<&Bytes>) -> Result<QueueAct, Failure> {
         let git = &self.gated.git;
         let land = &self.entry.request.land;
@@ -457,12 +484,12 @@ impl Carried<'_> {
         Ok(QueueAct::List(self.entry.id, above.cloned(), contents.with_lines(lines.as_ref())))
     }
 
-    /// Builds the request's commit on top of `onto`, or on the ref's current head if `onto` is `None`. Returns the act
+    /// Builds the request's commit on top of `onto`, or on the ref's current tip if `onto` is `None`. Returns the act
     /// that reports the commit, a conflict or an empty change, or the act that ends a huge request.
     async fn build(&self, onto: Option<Bytes>, parent: Option<&ParentRequest>) -> Result<QueueAct, Failure> {
         let git = &self.gated.git;
         let request = &self.entry.request;
-        let onto = onto.map_or_else(|| self.gated.head(&request.land.resource.reference), Ok)?;
+        let onto = onto.map_or_else(|| self.gated.tip(&request.land.resource.reference), Ok)?;
         let head = self.gated.present_commit(&request.land.new)?;
         if has_conflict(&self.gated.read(&head)?) {
             let remark = Text::lossy("the commit has an unresolved conflict: run jj resolve, and land again");
@@ -471,7 +498,7 @@ impl Carried<'_> {
         // A new branch without a base is compared with the default branch, as the hooks do.
         let base = match &request.base {
             Some(base) => self.gated.commit(&base.head)?,
-            None if onto.0.is_empty() => self.gated.commit(&self.gated.head(&Text::lossy("HEAD"))?)?,
+            None if onto.0.is_empty() => self.gated.commit(&self.gated.tip(&Text::lossy("HEAD"))?)?,
             None => self.gated.commit(&onto)?,
         };
         // A request for a new branch or tag has no `List` step, so check its size here.
@@ -486,7 +513,7 @@ impl Carried<'_> {
             None => Vec::new(),
         };
         let result = match self.rebuild(&onto, parent, message).await {
-            Ok((commit, change)) => {
+            Ok(BuiltCommit { commit, change_digest }) => {
                 let mut contents = if commit == request.land.new {
                     git.contents(&head, base.as_ref())?
                 } else {
@@ -500,7 +527,7 @@ impl Carried<'_> {
                 let below = request.base.as_ref().map_or(&onto, |it| &it.head);
                 contents = git.list_owned(contents, &owner_rules, below, &commit)?;
                 self.send_pack(&commit, base.as_ref(), &request.evidence).await;
-                BuildResult::Commit(commit, contents, change)
+                BuildResult::Commit(commit, contents, change_digest)
             }
             Err(BuildError::Conflict(reason)) => BuildResult::Conflict(Text::lossy(&reason)),
             Err(BuildError::Empty) => BuildResult::Empty,
@@ -526,13 +553,13 @@ impl Carried<'_> {
         self.packs.send(self.client, self.signer, &self.gated.git, contents).await;
     }
 
-    /// The commit of the request on top of `onto`, and the digest of its change.
+    /// Builds the commit of the request on top of `onto`.
     async fn rebuild(
         &self,
         onto: &Bytes,
         parent: Option<&ParentRequest>,
         message: Vec<u8>,
-    ) -> Result<(Bytes, Digest), BuildError> {
+    ) -> Result<BuiltCommit, BuildError> {
         let mut requested = self.entry.requested();
         if let Some(parent) = parent {
             requested.base.clone_from(&parent.commit);
@@ -545,7 +572,7 @@ impl Carried<'_> {
         }
         let built = rebuild.commit_after(landed).await;
         if requested.method == LandingMethod::Exact {
-            return Ok((built?, Digest::ZERO));
+            return Ok(BuiltCommit { commit: built?, change_digest: Digest::ZERO });
         }
         let result = if built == Err(BuildError::Empty) { onto } else { built.as_ref().map_err(Clone::clone)? };
         let [head, onto, result] = [&requested.head, onto, result].map(|it| hex::encode(&it.0));
@@ -557,8 +584,8 @@ impl Carried<'_> {
         }
         let commit = built?;
         let checks = Vec::from_iter(self.rules.constitution.possible_checks_of(&self.entry.request.land.resource));
-        let change = rebuild.change_digest(&commit, &checks, self.rules.feature_level).await?;
-        Ok((commit, change))
+        let change_digest = rebuild.change_digest(&commit, &checks, self.rules.feature_level).await?;
+        Ok(BuiltCommit { commit, change_digest })
     }
 
     /// Checks how the decision on an intent is going. The journal does not record a rejection, so the service asks the

@@ -1,14 +1,11 @@
-//! The calls with which a worker or reviewer service performs a *duty*: one job in a mission's run or panel.
+//! The calls with which a worker or reviewer service does its job in a mission's run or panel.
 //!
 //! ```text
-//!   the leader names a duty ─▶ Assignment ─▶ proven packet ─▶ Checkout ─▶ the caller's program ─▶ report ─▶ journal
+//!   the leader names a duty ─▶ Assignment ─▶ proven packet ─▶ checkout ─▶ the caller's program ─▶ report ─▶ journal
 //! ```
 //!
-//! Something is *proven* if the service has verified a journal receipt for it. The start of a run, its task and its
-//! earlier findings must be proven, so one node alone cannot make a service start a program.
-//!
-//! A *contract* states what one step of a mission must achieve. A *head* is the number of an event within its mission.
-//! The *carry-forward* is the list of notes that a mission leaves for later missions.
+//! The service verifies journal receipts for the start of a run, its task and its earlier findings. So one node alone
+//! cannot make a service start a program.
 
 mod checkout;
 mod landing;
@@ -30,9 +27,9 @@ use redlatch_types::records::{
 };
 use redlatch_types::{Bytes, Canonical, Digest, MissionNumber, Name, Refusal, SubjectId};
 
-pub use checkout::{Change, Checkout};
+pub use checkout::{CommitDiff, DutyCheckout};
 pub(crate) use checkout::{compare, object_id};
-pub use packet::{Packet, Remark, SeatOrders};
+pub use packet::{Packet, PreviousAttempt, Remark, SeatOrders};
 
 use crate::checkout::source;
 use crate::client::request::RequestIdentity;
@@ -47,8 +44,8 @@ use crate::work::mission::{Act, Claim};
 
 /// How long a report is valid, in state time.
 const COMMAND_TTL_MS: u64 = 60 * 60 * 1_000;
-/// Most notes of a carry-forward. They must fit into one command.
-const CARRIED_NOTES_MAX: usize = 48;
+/// Most notes that a mission leaves for later missions. They must fit into one command.
+const CARRY_FORWARD_NOTES_MAX: usize = 48;
 /// How often a call is tried while gate or nodes are down.
 const TRIES_MAX: usize = 60;
 /// Pause between two tries.
@@ -63,7 +60,7 @@ pub struct Assignment {
     client: Client,
     signer: SubjectSigner,
     rules: InForce,
-    budget_question_head: u64,
+    budget_question_number: u64,
 }
 
 impl Client {
@@ -87,9 +84,9 @@ impl Client {
         let client = self.for_call().await?;
         let (signer, rules) = client.signer().await?;
         let facts = MissionFacts::fetch(&client, mission).await?;
-        let budget_question_head =
-            last_budget_question(&facts.events, |head| fetch_proven(&client, mission, head)).await?;
-        Ok(Assignment { id, facts, client, signer, rules, budget_question_head })
+        let budget_question_number =
+            last_budget_question(&facts.events, |event_number| fetch_proven(&client, mission, event_number)).await?;
+        Ok(Assignment { id, facts, client, signer, rules, budget_question_number })
     }
 }
 
@@ -103,11 +100,11 @@ async fn last_budget_question<F: Future<Output = Result<MissionEventRecord, Fail
     events: &[MissionEventRecord],
     prove: impl FnOnce(u64) -> F,
 ) -> Result<u64, Failure> {
-    let Some(head) = events.iter().rfind(|it| asks_about_limit(it)).map(|it| it.head) else {
+    let Some(event_number) = events.iter().rfind(|it| asks_about_limit(it)).map(|it| it.event_number) else {
         return Ok(0);
     };
-    if asks_about_limit(&prove(head).await?) {
-        Ok(head)
+    if asks_about_limit(&prove(event_number).await?) {
+        Ok(event_number)
     } else {
         Err(unproven("the question about the mission's limits"))
     }
@@ -165,14 +162,14 @@ impl Assignment {
     /// [`Failure`] unless a receipt proves that persons have confirmed the mission.
     pub async fn steps_to_prepare(&self) -> Result<Vec<&Contract>, Failure> {
         // The id of this duty is the digest of the event that has completed the mission's confirmation.
-        let confirms = |it: &MissionEventRecord| {
-            matches!(it.change, MissionChange::Confirmed(_, true)) && Digest::of(&it.to_canonical()) == self.id
+        let confirms = |event: &MissionEventRecord| {
+            matches!(event.change, MissionChange::Confirmed(_, true)) && Digest::of(&event.to_canonical()) == self.id
         };
         match self.facts.events.iter().find(|it| confirms(it)) {
-            Some(event) if confirms(&self.proven(self.facts.number, event.head).await?) => {}
+            Some(event) if confirms(&self.proven_event(self.facts.number, event.event_number).await?) => {}
             _ => return Err(unproven("the confirmation")),
         }
-        Ok(self.facts.brief.steps.iter().filter(|it| it.terms.required_workers.contains(self.subject())).collect())
+        Ok(self.facts.brief.steps.iter().filter(|step| step.terms.required_workers.contains(self.subject())).collect())
     }
 
     /// Reports about the run or panel.
@@ -186,8 +183,8 @@ impl Assignment {
     /// The number of the last proven event that asks a founder what to do after a program has run out of budget or
     /// tokens.
     /// 0 before the first such question.
-    pub fn budget_question_head(&self) -> u64 {
-        self.budget_question_head
+    pub fn budget_question_number(&self) -> u64 {
+        self.budget_question_number
     }
 
     /// Reports that this service's own token limit has ended its program. The journal then asks a founder.
@@ -205,8 +202,8 @@ impl Assignment {
     /// # Errors
     /// [`Failure`] unless a receipt proves that the journal has accepted it.
     pub async fn report_proven(&self, act: RunAct) -> Result<(), Failure> {
-        let head = self.submit(act.clone(), &RequestIdentity::unrepeatable()).await?;
-        let event = self.proven(self.facts.number, head).await?;
+        let event_number = self.submit(act.clone(), &RequestIdentity::unrepeatable()).await?;
+        let event = self.proven_event(self.facts.number, event_number).await?;
         if run_act(&event) != Some(act) {
             return Err(unproven("the report"));
         }
@@ -216,14 +213,17 @@ impl Assignment {
     /// Submits a report, and returns the number of the mission's event that records it. All retries use the same event
     /// id, so a retry gets the outcome of the first submission.
     async fn submit(&self, act: RunAct, request: &RequestIdentity) -> Result<u64, Failure> {
-        let command =
-            &MissionCommand { mission: self.facts.number, head: 0, act: MissionAct::Run(self.id, Box::new(act)) };
+        let command = &MissionCommand {
+            mission: self.facts.number,
+            event_number: 0,
+            act: MissionAct::Run(self.id, Box::new(act)),
+        };
         let submit = move || async move {
             let sign = |stamp: &_| self.signer.mission(stamp, request, command);
             self.client.for_call().await?.submit_stamped(&self.signer, request, COMMAND_TTL_MS, sign).await
         };
         match through_outage(submit).await?.accepted().map_err(refused)? {
-            Acceptance::Mission { event_number: head, .. } => Ok(head),
+            Acceptance::Mission { event_number, .. } => Ok(event_number),
             other => Err(unexpected_answer(&other)),
         }
     }
@@ -232,10 +232,10 @@ impl Assignment {
     ///
     /// # Errors
     /// [`Failure`] unless a receipt proves that this very call has started the run.
-    pub async fn start(&self, contract: &Contract, checkout: &Checkout<'_>) -> Result<Packet, Failure> {
+    pub async fn start(&self, contract: &Contract, checkout: &DutyCheckout<'_>) -> Result<Packet, Failure> {
         let request = RequestIdentity::unrepeatable();
-        let head = self.submit(RunAct::Start(checkout.base()), &request).await?;
-        let event = self.proven(self.facts.number, head).await?;
+        let event_number = self.submit(RunAct::Start(checkout.base()), &request).await?;
+        let event = self.proven_event(self.facts.number, event_number).await?;
         match (&event.basis, &event.change) {
             (MissionBasis::Command(origin), MissionChange::Run(id, RunChange::Started(packet)))
                 if origin.event_id == request.event && origin.subject_id == *self.subject() && *id == self.id =>
@@ -246,14 +246,16 @@ impl Assignment {
         }
     }
 
-    /// Reads the event with the number `head` of a mission, and verifies its receipt.
-    async fn proven(&self, mission: MissionNumber, head: u64) -> Result<MissionEventRecord, Failure> {
+    /// Reads an event of a mission, and verifies its receipt.
+    async fn proven_event(&self, mission: MissionNumber, event_number: u64) -> Result<MissionEventRecord, Failure> {
         let read = move || async move {
-            let at = At::IndexKey(IndexKey::Mission(mission, head).to_bytes());
+            let at = At::IndexKey(IndexKey::Mission(mission, event_number).to_bytes());
             self.client.for_call().await?.proven_event(at).await
         };
         match through_outage(read).await?.0 {
-            Event::Mission { record: event } if (event.mission, event.head) == (mission, head) => Ok(*event),
+            Event::Mission { record: event } if (event.mission, event.event_number) == (mission, event_number) => {
+                Ok(*event)
+            }
             _ => Err(unproven("an event of the mission")),
         }
     }
@@ -268,8 +270,8 @@ impl Assignment {
             MissionChange::Run(id, change) if *id == self.id => select(change),
             _ => None,
         };
-        let head = self.facts.events.iter().find(|it| selected_in(it).is_some()).map(|it| it.head);
-        let event = self.proven(self.facts.number, head.ok_or_else(|| unproven("the duty"))?).await?;
+        let event_number = self.facts.events.iter().find(|it| selected_in(it).is_some()).map(|it| it.event_number);
+        let event = self.proven_event(self.facts.number, event_number.ok_or_else(|| unproven("the duty"))?).await?;
         selected_in(&event).ok_or_else(|| unproven("the duty"))
     }
 
@@ -282,15 +284,15 @@ impl Assignment {
     ///
     /// # Errors
     /// [`Failure`] if the repository does not answer, or lacks that branch.
-    pub async fn check_out_head(&self, folder: &Path, contract: &Contract) -> Result<Checkout<'_>, Failure> {
+    pub async fn check_out_tip(&self, folder: &Path, contract: &Contract) -> Result<DutyCheckout<'_>, Failure> {
         let mut contracts = [contract].into_iter().chain(&self.facts.brief.steps);
-        let landing = contracts.find(|it| it.method == ProofMethod::Landing && it.place == contract.place);
+        let landing = contracts.find(|step| step.method == ProofMethod::Landing && step.place == contract.place);
         let reference = landing.map_or("HEAD", |it| it.target.as_str());
         let check_out = move || async move {
             let address = self.remote(&contract.place)?.address;
-            let (head, _) = source::commit(reference, &address, &Reporter::default())
+            let (tip, _) = source::commit(reference, &address, &Reporter::default())
                 .map_err(|failure| Failure { text: failure.text.replace("--commit: ", ""), ..failure })?;
-            self.check_out(folder, contract, &bytes(&head))
+            self.check_out(folder, contract, &bytes(&tip))
         };
         through_outage(check_out).await
     }
@@ -299,8 +301,8 @@ impl Assignment {
     ///
     /// # Errors
     /// [`Failure`] if the commit cannot be fetched.
-    pub fn check_out(&self, folder: &Path, contract: &Contract, commit: &Bytes) -> Result<Checkout<'_>, Failure> {
-        Checkout::fetch(self, folder, &contract.place, commit)?.with_files()
+    pub fn check_out(&self, folder: &Path, contract: &Contract, commit: &Bytes) -> Result<DutyCheckout<'_>, Failure> {
+        DutyCheckout::fetch(self, folder, &contract.place, commit)?.with_files()
     }
 
     /// The terms of the branch's first check that has a setup. Empty if none has one.
@@ -353,7 +355,7 @@ impl Assignment {
                 notes.extend(delivered_notes.drain(..).map(|it| it.to_string()));
             }
         }
-        let notes = cut_list(notes, CARRIED_NOTES_MAX);
+        let notes = cut_list(notes, CARRY_FORWARD_NOTES_MAX);
         if notes.is_empty() || self.facts.state.work.carry_forward.is_some() {
             self.act(&Act::Complete(Vec::new())).await
         } else {
@@ -381,8 +383,8 @@ mod tests {
 
     use super::*;
 
-    /// Event `head`, which calls a founder for this reason.
-    fn question(head: u64, stall: Stall) -> MissionEventRecord {
+    /// An event that calls a founder for this reason.
+    fn question(event_number: u64, stall: Stall) -> MissionEventRecord {
         let contract = FrozenContract {
             digest: stall.digest(),
             phase: StepPhase::Work,
@@ -391,17 +393,23 @@ mod tests {
             terms: Default::default(),
         };
         let cause = stall.word().parse().expect("a name");
-        let branch =
-            OpenBranch { number: head, kind: BranchKind::Stalled, is_blocking: true, cause, contract, amount: 0 };
+        let branch = OpenBranch {
+            number: event_number,
+            kind: BranchKind::Stalled,
+            is_blocking: true,
+            cause,
+            contract,
+            amount: 0,
+        };
         let change = MissionChange::BranchOpened(Box::new(branch), Digest::ZERO);
-        MissionEventRecord { mission: MissionNumber(1), head, change, basis: MissionBasis::Journal }
+        MissionEventRecord { mission: MissionNumber(1), event_number, change, basis: MissionBasis::Journal }
     }
 
     #[test]
     fn only_a_proven_question_starts_a_new_count_of_tokens() {
         let journal = [question(1, Stall::OverBudget), question(2, Stall::OverBudget), question(3, Stall::Deadline)];
-        let prove = |head: u64| {
-            let event = journal.iter().find(|it| it.head == head).cloned();
+        let prove = |event_number: u64| {
+            let event = journal.iter().find(|it| it.event_number == event_number).cloned();
             std::future::ready(event.ok_or_else(|| unproven("the event")))
         };
         let period = |shown: &[MissionEventRecord]| block_on(last_budget_question(shown, prove)).ok();

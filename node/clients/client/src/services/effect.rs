@@ -7,12 +7,11 @@
 //!   report --rollback: outcome of the rollback that a stop ordered ─▶ free if undone, else frozen until a reset
 //! ```
 //!
-//! An effector is an enrolled program that changes something outside the journal, for example a release channel. The
-//! marker is the journal's numbered record of a COMMIT.
+//! An effector is an enrolled program that changes something outside the journal, for example a release channel.
 //!
 //! A successful claim returns a fencing token, which the effector passes to the resource that it changes. The resource
-//! must refuse every token that is not higher than the last one. Each claim carries an *effect key*. Normally that key
-//! is derived from the marker, so a repeated claim is the same claim, and succeeds again.
+//! must refuse every token that is not higher than the last one. A claim's `effect_key` is normally derived from the
+//! marker, so a repeated claim is the same claim, and succeeds again.
 //! Ordinary programs check no token. For them, `claim_effect_once` uses a random effect key, and the journal refuses
 //! every later claim.
 //!
@@ -49,7 +48,7 @@ const CLAIM_AGAIN: &str = "do not carry out the effect yet; run redlatch effect 
 
 /// How a claimed effect, or its rollback, has ended.
 #[derive(Clone, Debug)]
-pub struct Report {
+pub struct OutcomeReport {
     /// Digest of the intent.
     pub intent: IntentDigest,
     /// The outcome.
@@ -66,7 +65,7 @@ pub struct Report {
 }
 
 /// A committed effect with a proven marker.
-struct Committed {
+struct CommittedEffect {
     intent: Intent,
     marker: CommitMarker,
     /// The history in which the marker is proven.
@@ -99,7 +98,7 @@ impl Client {
         // that has reached no node yet would go unnoticed.
         client.voters()?;
         client.hold_line()?;
-        let committed = Committed::fetch(client, intent).await?;
+        let committed = CommittedEffect::fetch(client, intent).await?;
         claim(client, &signer, intent, &committed, key).await
     }
 
@@ -107,13 +106,13 @@ impl Client {
     ///
     /// # Errors
     /// [`Failure`] if the journal refuses it, or if no node answers.
-    pub async fn report_effect(&self, request: &Report) -> Result<EffectReportView, Failure> {
+    pub async fn report_effect(&self, request: &OutcomeReport) -> Result<EffectReportView, Failure> {
         let client = &self.for_call().await?;
         let (signer, _) = client.signer().await?;
         let target = if request.rollback {
             ReportTarget::of_rollback(client, &signer, request.intent).await?
         } else {
-            let committed = Committed::fetch(client, request.intent).await?;
+            let committed = CommittedEffect::fetch(client, request.intent).await?;
             ReportTarget::of_effect(&committed, &committed.claim(request.effect_key))
         };
         let record = target.record(request.outcome, request.head.as_deref(), &request.detail)?;
@@ -127,9 +126,9 @@ impl Client {
     }
 }
 
-impl Committed {
+impl CommittedEffect {
     /// Fetches the intent and the marker, with their proofs.
-    async fn fetch(client: &Client, digest: IntentDigest) -> Result<Committed, Failure> {
+    async fn fetch(client: &Client, digest: IntentDigest) -> Result<CommittedEffect, Failure> {
         let at = |key: IndexKey| At::IndexKey(key.to_bytes());
         let (frozen, _) = client.proven_event(at(IndexKey::Frozen(digest))).await?;
         let capability = match fetch_event(client, IndexKey::Authorized(digest)).await? {
@@ -144,18 +143,18 @@ impl Committed {
             (Event::Frozen { digest: found, intent, .. }, Event::Committed { marker })
                 if found == digest && intent.digest() == digest && marker.intent_digest == digest =>
             {
-                Ok(Committed { intent: *intent, marker: *marker, history: origin.history })
+                Ok(CommittedEffect { intent: *intent, marker: *marker, history: origin.history })
             }
             _ => Err(not_committed()),
         }
     }
 
     /// The old and the new head, if an effector may carry out this effect.
-    fn swap(&self) -> Result<(&Bytes, &Bytes), Failure> {
+    fn old_and_new_head(&self) -> Result<(&Bytes, &Bytes), Failure> {
         let payload = &self.intent.payload;
         let refuse = |text: String| Failure::new(ExitCode::Refused, text);
         match (payload.land(), payload.old_and_new_head()) {
-            (None, Some(swap)) => Ok(swap),
+            (None, Some(heads)) => Ok(heads),
             (Some(_), _) => Err(refuse("an effector cannot claim a landing".to_owned())
                 .hint("its git gate claims it when the branch is pushed: run redlatch land")),
             (None, None) => {
@@ -205,10 +204,10 @@ async fn claim(
     client: &Client,
     signer: &SubjectSigner,
     intent: IntentDigest,
-    committed: &Committed,
+    committed: &CommittedEffect,
     key: Option<Digest>,
 ) -> Result<EffectClaimView, Failure> {
-    let (old, new) = committed.swap()?;
+    let (old, new) = committed.old_and_new_head()?;
     let claim = committed.claim(key);
     let first_number = client.rosters().first_number();
     check_history(claim.marker, first_number).map_err(GateError::from)?;
@@ -276,7 +275,7 @@ fn not_claimed(failure: Failure, intent: IntentDigest, key: Option<Digest>) -> F
 async fn give_up(
     client: &Client,
     signer: &SubjectSigner,
-    committed: &Committed,
+    committed: &CommittedEffect,
     claim: &EffectClaim,
     failure: Failure,
 ) -> Failure {
@@ -355,7 +354,7 @@ struct ReportTarget {
 }
 
 impl ReportTarget {
-    fn of_effect(committed: &Committed, claim: &EffectClaim) -> ReportTarget {
+    fn of_effect(committed: &CommittedEffect, claim: &EffectClaim) -> ReportTarget {
         let heads = committed.intent.payload.old_and_new_head();
         let (failed, done) = heads.map_or_else(Default::default, |(old, new)| (old.clone(), new.clone()));
         ReportTarget {
@@ -368,7 +367,11 @@ impl ReportTarget {
     }
 
     /// Finds the rollback order for an intent. A majority must list it as open, and its receipt must be valid.
-    async fn of_rollback(client: &Client, signer: &SubjectSigner, intent: IntentDigest) -> Result<ReportTarget, Failure> {
+    async fn of_rollback(
+        client: &Client,
+        signer: &SubjectSigner,
+        intent: IntentDigest,
+    ) -> Result<ReportTarget, Failure> {
         let voters = client.voters()?;
         let majority = client.rosters().roster().majority();
         let executor = &signer.subject.subject_id;

@@ -1,8 +1,7 @@
 //! The calls of a runner service: run a named check and report it, and fill a cache from a landed commit.
 //!
-//! A *job* is a request in the journal to run one check on one commit. It is *proven* once the runner has verified its
-//! journal receipt. An *obstacle* is a reason why the check's command must not start. It gives a failed result, not an
-//! error.
+//! The runner verifies the journal's receipt for each request before it runs a command. If that command must not start,
+//! the job gets a failed result, not an error.
 //!
 //! `judge` finds out whether persons must decide about a commit although it has passed. Three modules have a runner's
 //! other work: `measure` counts cases, `release` checks a release candidate, and `review` fetches what a reviewer
@@ -45,21 +44,21 @@ use redlatch_types::records::{
 use redlatch_types::{Bytes, Canonical, Digest, EventId, PublicKey, Refusal};
 
 pub use base::RecentResults;
-pub use candidate::Candidate;
+pub use candidate::LocalCandidate;
 pub use dry_run::{DryRun, DryRunEnd};
 pub use early_fetch::fetch_history;
 pub use measure::Measurer;
 pub use redlatch_journal::evidence::EvidenceJob;
 pub use release::ProvenRelease;
-pub use review::{Material, ProvenLanding};
+pub use review::{ProvenLanding, ReviewMaterial};
 
 use crate::checkout::source;
 use crate::checks::cause::{ENDED_EARLY, has_finding, setup_outage};
 use crate::client::Client;
 use crate::failure::{Culprit, Failure, refused};
-use crate::services::attest::isolated::{Ran, Workspace};
+use crate::services::attest::isolated::{CheckRun, SetupCacheScope, Workspace};
 use crate::services::attest::setup::SETUP_FAILED;
-use crate::services::attest::{Attest, Cache, CiReader, Sandbox, ci};
+use crate::services::attest::{Attest, CacheUse, CiReader, Sandbox, ci};
 use crate::services::duty::through_outage;
 
 /// Most attempts to deliver a result while the git gate or the nodes are down.
@@ -94,12 +93,18 @@ pub struct ProvenJob {
 }
 
 /// All that a job has found out about its commit.
-struct Examined {
-    ran: Ran,
-    judged: judge::Judged,
+struct JobFindings {
+    run: CheckRun,
+    objections: judge::LandingObjections,
     blocks: Vec<BlockScope>,
     /// The paths in which the commit differs from its base.
     paths: Vec<String>,
+}
+
+/// An unsigned receipt, and the logs that it names.
+struct ReceiptWithLogs {
+    receipt: GateReceipt,
+    logs: Vec<Vec<u8>>,
 }
 
 impl ProvenJob {
@@ -115,24 +120,24 @@ impl ProvenJob {
         )
     }
 
-    /// Fetches a commit into a new clone. `protected_head` is the landed head of the base's branch. Only that commit
+    /// Fetches a commit into a new clone. `protected_tip` is the landed tip of the base's branch. Only that commit
     /// may fill the cache of the check's setup.
     fn workspace<'a>(
         &self,
         sandbox: &'a dyn Sandbox,
         attest: &'a Attest,
-        protected_head: Option<Bytes>,
+        protected_tip: Option<Bytes>,
     ) -> Result<Workspace<'a>, Failure> {
         let mut workspace = Workspace::for_check(&self.job.check, sandbox, attest)?;
         workspace.ci = self.ci.clone();
         let owner = Digest::of(&(self.job.check.digest(), self.base_branch()).to_canonical());
         workspace.protection = Some(self.protection.clone());
-        // A job of the queue may be built on a commit that does not contain the protected head. The clone then lacks
+        // A job of the queue may be built on a commit that does not contain the protected tip. The clone then lacks
         // it.
-        let is_fetched = |it: &Bytes| {
-            self.job.requested.is_none() || workspace.git().run(&["cat-file", "-e", &hex::encode(&it.0)]).is_ok()
+        let is_fetched = |tip: &Bytes| {
+            self.job.requested.is_none() || workspace.git().run(&["cat-file", "-e", &hex::encode(&tip.0)]).is_ok()
         };
-        workspace.setup_cache = protected_head.filter(is_fetched).map(|it| (owner, it));
+        workspace.setup_cache = protected_tip.filter(is_fetched).map(|tip| SetupCacheScope { owner, tip });
         Ok(workspace)
     }
 
@@ -185,8 +190,8 @@ impl ProvenJob {
                 format!("a runner starts no CI with a changed definition: use redlatch land --waive {}", check.name);
             return Ok(Some(Failure::usage(text)));
         }
-        let head = self.head_of(&self.base_branch())?.and_then(|it| hex::decode(it).ok()).unwrap_or_default();
-        if redefines(&workspace.paths_against(&Bytes(head)).await?) {
+        let tip = self.tip_of(&self.base_branch())?.and_then(|it| hex::decode(it).ok()).unwrap_or_default();
+        if redefines(&workspace.paths_against(&Bytes(tip)).await?) {
             Err(Failure::new(ExitCode::Unavailable, "the base changes the CI's definition, and has not landed"))
         } else {
             Ok(None)
@@ -199,17 +204,17 @@ impl ProvenJob {
         &self,
         workspace: &Workspace<'_>,
         obstacle: Option<Failure>,
-        cache: Cache,
-    ) -> Result<Ran, Failure> {
+        cache: CacheUse,
+    ) -> Result<CheckRun, Failure> {
         // The journal allows a job only a small multiple of the check's time limit. So start no new try after one time
         // limit has passed, as it has if the setup hangs.
         let until = Monotonic::now().plus(Duration::from_secs(self.job.check.time_limit_seconds));
         let mut tries = 1;
         loop {
-            let mut ran = workspace.run_on(workspace.commit(), None, obstacle.clone(), cache).await?;
-            self.compare_with_base(workspace, cache, &mut ran).await?;
-            if tries == SETUP_TRIES_MAX || Monotonic::now() > until || setup_outage(&ran.receipt).is_none() {
-                return Ok(ran);
+            let mut run = workspace.run_on(workspace.commit(), None, obstacle.clone(), cache).await?;
+            self.compare_with_base(workspace, cache, &mut run).await?;
+            if tries == SETUP_TRIES_MAX || Monotonic::now() > until || setup_outage(&run.receipt).is_none() {
+                return Ok(run);
             }
             tries += 1;
             world::sleep(SETUP_PAUSE).await;
@@ -217,7 +222,7 @@ impl ProvenJob {
     }
 
     /// Runs the check, and judges the commit.
-    async fn examine(&self, workspace: &mut Workspace<'_>) -> Result<Examined, Failure> {
+    async fn examine(&self, workspace: &mut Workspace<'_>) -> Result<JobFindings, Failure> {
         let CheckAssignment { request, check, blocks, .. } = &self.job;
         let compared = async {
             let paths = workspace.paths_against(request.base_commit()).await?;
@@ -235,26 +240,26 @@ impl ProvenJob {
             other => other,
         };
         let cache = if workspace.may_reuse(self.cached_commit.as_ref(), request.base_commit()) {
-            Cache::Copy(self.cache_key())
+            CacheUse::Copy(self.cache_key())
         } else {
-            Cache::None
+            CacheUse::None
         };
-        let ran = if is_by_ci {
+        let run = if is_by_ci {
             workspace.run_on(workspace.commit(), None, obstacle, cache).await?
         } else {
             self.run_command(workspace, obstacle, cache).await?
         };
-        let judged = Box::pin(self.judge(workspace, &ran, &paths, cache)).await?;
-        Ok(Examined { ran, judged, blocks, paths })
+        let objections = Box::pin(self.judge(workspace, &run, &paths, cache)).await?;
+        Ok(JobFindings { run, objections, blocks, paths })
     }
 
-    /// Runs the check. Returns the unsigned receipt, and the logs that it names.
-    async fn run(&self, workspace: &mut Workspace<'_>) -> Result<(GateReceipt, Vec<Vec<u8>>), Failure> {
-        let Examined { ran, judged, blocks, .. } = self.examine(workspace).await?;
-        let test_list = self.keep_report(&ran);
-        let is_flaky = self.has_only_flaky_failures(&ran);
-        let mut receipt = ran.receipt;
-        receipt.check = Some(self.checked(blocks, workspace));
+    /// Runs the check, and builds its receipt.
+    async fn run(&self, workspace: &mut Workspace<'_>) -> Result<ReceiptWithLogs, Failure> {
+        let JobFindings { run, objections, blocks, .. } = self.examine(workspace).await?;
+        let test_list = self.keep_report(&run);
+        let is_flaky = self.has_only_flaky_failures(&run);
+        let mut receipt = run.receipt;
+        receipt.check = Some(self.check_report(blocks, workspace));
         receipt.artifact_digests.extend(test_list.as_deref().map(Digest::of));
         if not_run::is_ended_early(&self.job.check, &receipt) {
             receipt.verdict_and_findings.verdict = GateVerdict::NotRun;
@@ -268,13 +273,13 @@ impl ProvenJob {
                 lacking @ Err(_) => lacking.ignore("the receipt already says that the repository lacks the commit"),
             }
         }
-        let mut logs = judged.add_to(&mut receipt, self.feature_level);
+        let mut logs = objections.add_to(&mut receipt, self.feature_level);
         if let Some(notes) = receipt.check.as_mut().and_then(|it| it.notes.as_mut()) {
             notes.is_flaky = is_flaky;
         }
-        logs.push(ran.log);
-        logs.extend(test_list.filter(|it| (1..=LOG_BYTES_MAX).contains(&(it.len() as u64))));
-        Ok((receipt, logs))
+        logs.push(run.log);
+        logs.extend(test_list.filter(|list| (1..=LOG_BYTES_MAX).contains(&(list.len() as u64))));
+        Ok(ReceiptWithLogs { receipt, logs })
     }
 
     /// Whether a run uses up a try. An outage never does. Unless persons have set the number of tries, only a run whose
@@ -287,8 +292,8 @@ impl ProvenJob {
         }
     }
 
-    /// The part of a receipt that ties it to this job. `Judged::add_to` completes it.
-    fn checked(&self, blocks: Vec<BlockScope>, workspace: &Workspace<'_>) -> CheckReport {
+    /// The part of a receipt that ties it to this job. `LandingObjections::add_to` completes it.
+    fn check_report(&self, blocks: Vec<BlockScope>, workspace: &Workspace<'_>) -> CheckReport {
         CheckReport {
             definition_digest: self.job.check.digest(),
             notes: None,
@@ -302,10 +307,10 @@ impl ProvenJob {
     }
 
     /// Keeps the report of a passed run, because its commit may become a base. Returns the list of its tests.
-    fn keep_report(&self, ran: &Ran) -> Option<Vec<u8>> {
+    fn keep_report(&self, run: &CheckRun) -> Option<Vec<u8>> {
         let check = &self.job.check;
-        let is_wanted = ran.has_passed() && check.options.protection == TestProtection::Report;
-        let report = ran.seen.report.as_ref().ok().filter(|_| is_wanted)?;
+        let is_wanted = run.has_passed() && check.options.protection == TestProtection::Report;
+        let report = run.observations.report.as_ref().ok().filter(|_| is_wanted)?;
         self.recent.reports.insert(check, &self.job.request.land.new, report.clone());
         Some(report.to_list().into_bytes())
     }
@@ -316,20 +321,20 @@ impl ProvenJob {
         Digest::of(&(self.job.check.digest(), self.job.request.land.resource.clone()).to_canonical())
     }
 
-    /// The head that the job's branch had at the request.
+    /// The tip that the job's branch had at the request.
     pub fn base_commit(&self) -> String {
         hex::encode(&self.job.request.land.old.0)
     }
 
-    /// The present head of the job's branch in the repository. [`Client::landed_head`] says whether it has landed.
+    /// The present tip of the job's branch in the repository. [`Client::landed_tip`] says whether it has landed.
     ///
     /// # Errors
     /// [`Failure`] if the repository does not answer.
     pub fn landed_commit(&self) -> Result<Option<String>, Failure> {
-        self.head_of(&self.job.request.land.resource)
+        self.tip_of(&self.job.request.land.resource)
     }
 
-    fn head_of(&self, branch: &GitRef) -> Result<Option<String>, Failure> {
+    fn tip_of(&self, branch: &GitRef) -> Result<Option<String>, Failure> {
         let reference = branch.reference.to_string();
         let listed = source::refs(&self.address, std::slice::from_ref(&reference))?;
         Ok(listed.into_iter().find(|(name, _)| *name == reference).map(|(_, id)| id))
@@ -342,17 +347,17 @@ impl ProvenJob {
     /// [`Failure`] if the repository does not answer, or if the sandbox does not work.
     pub async fn fill_cache(&self, landed: &str, sandbox: &dyn Sandbox) -> Result<GateVerdict, Failure> {
         let attest = self.attest(landed);
-        let head = Bytes(hex::decode(landed).unwrap_or_default());
-        let workspace = self.workspace(sandbox, &attest, Some(head.clone()))?;
-        let cache = if workspace.may_reuse(self.cached_commit.as_ref(), &head) {
-            Cache::Fill(self.cache_key())
+        let tip = Bytes(hex::decode(landed).unwrap_or_default());
+        let workspace = self.workspace(sandbox, &attest, Some(tip.clone()))?;
+        let cache = if workspace.may_reuse(self.cached_commit.as_ref(), &tip) {
+            CacheUse::Fill(self.cache_key())
         } else {
-            Cache::Replace(self.cache_key())
+            CacheUse::Replace(self.cache_key())
         };
-        self.remember_landing(workspace.git(), &head);
-        let ran = workspace.run_other(workspace.commit(), cache).await?;
-        self.remember_run(workspace.git(), &head, &ran);
-        Ok(ran.receipt.verdict_and_findings.verdict)
+        self.remember_landing(workspace.git(), &tip);
+        let run = workspace.run_other(workspace.commit(), cache).await?;
+        self.remember_run(workspace.git(), &tip, &run);
+        Ok(run.receipt.verdict_and_findings.verdict)
     }
 }
 
@@ -398,7 +403,7 @@ impl Client {
                 .hint(format!("set `repositories.{name}` to its path or URL"))
         })?;
         let rules = client.in_force().await?;
-        let runners = rules.subjects.iter().filter(|it| job.check.runners.contains(&it.subject_id));
+        let runners = rules.subjects.iter().filter(|subject| job.check.runners.contains(&subject.subject_id));
         Ok(ProvenJob {
             address: address.to_owned(),
             protection: rules.constitution.protection_of(&job.check.repository),
@@ -412,24 +417,24 @@ impl Client {
         })
     }
 
-    /// The new head of a job's protected branch, if the branch has moved since the request. `None` if it has not moved,
-    /// or if the journal and the repository disagree about the head. Also `None` during a stop, in which no check may
+    /// The new tip of a job's protected branch, if the branch has moved since the request. `None` if it has not moved,
+    /// or if the journal and the repository disagree about the tip. Also `None` during a stop, in which no check may
     /// start.
     ///
     /// # Errors
     /// [`Failure`] if the branch is not protected, or if the repository or the nodes do not answer.
-    pub async fn landed_head(&self, proven: &ProvenJob) -> Result<Option<Bytes>, Failure> {
+    pub async fn landed_tip(&self, proven: &ProvenJob) -> Result<Option<Bytes>, Failure> {
         let request = &proven.job.request;
         let client = self.for_call().await?;
         let branch = &request.land.resource;
         if self.is_check_stopped(proven).await? {
             return Ok(None);
         }
-        let head = client.protected_head(branch).await?;
-        let Some(head) = head.filter(|it| *it != request.land.old) else {
+        let tip = client.protected_head(branch).await?;
+        let Some(tip) = tip.filter(|it| *it != request.land.old) else {
             return Ok(None);
         };
-        Ok((proven.landed_commit()? == Some(hex::encode(&head.0))).then_some(head))
+        Ok((proven.landed_commit()? == Some(hex::encode(&tip.0))).then_some(tip))
     }
 
     /// Whether a stop covers this runner, or the job's repository.
@@ -444,8 +449,8 @@ impl Client {
         Ok(rules.grounds.iter().any(|it| reach.meets(&it.scopes)))
     }
 
-    /// The journal's head of the protected branch on which a job is based. `None` if it is unknown.
-    async fn journal_head(&self, proven: &ProvenJob) -> Option<Bytes> {
+    /// The journal's tip of the protected branch on which a job is based. `None` if it is unknown.
+    async fn journal_tip(&self, proven: &ProvenJob) -> Option<Bytes> {
         self.for_call().await.ok()?.protected_head(&proven.base_branch()).await.ok()?
     }
 
@@ -458,14 +463,14 @@ impl Client {
     ) -> Result<Workspace<'a>, Failure> {
         let CheckAssignment { request, check, requested, .. } = &proven.job;
         let base = request.base_commit();
-        let head = self.journal_head(proven).await;
-        // The head may fill the cache of the setup. For a job outside the queue, it must also be the job's base. A job
-        // of the queue gets the head even if its own base has not landed.
-        let may_fill = |it: &Bytes| check.terms.setup.is_some() && (it == base || requested.is_some());
-        let mut workspace = proven.workspace(sandbox, attest, head.clone().filter(may_fill))?;
+        let tip = self.journal_tip(proven).await;
+        // The tip may fill the cache of the setup. For a job outside the queue, it must also be the job's base. A job
+        // of the queue gets the tip even if its own base has not landed.
+        let may_fill = |tip: &Bytes| check.terms.setup.is_some() && (tip == base || requested.is_some());
+        let mut workspace = proven.workspace(sandbox, attest, tip.clone().filter(may_fill))?;
         workspace.test_protection = check.options.protection;
-        if let Some(head) = &head {
-            proven.remember_landing(workspace.git(), head);
+        if let Some(tip) = &tip {
+            proven.remember_landing(workspace.git(), tip);
         }
         if workspace.test_protection == TestProtection::Report
             && proven.recent.reports.get(check, base).is_none()
@@ -481,21 +486,21 @@ impl Client {
     /// # Errors
     /// [`Failure`] if no result could be recorded in the journal.
     pub async fn run_check(&self, proven: &ProvenJob, sandbox: &dyn Sandbox) -> Result<GateVerdict, Failure> {
-        let patient = proven.attest(&hex::encode(&proven.job.request.land.new.0));
-        let usual = Attest { time_limit: proven.seconds_allowed(), ..patient.clone() };
+        let full_limit = proven.attest(&hex::encode(&proven.job.request.land.new.0));
+        let usual_limit = Attest { time_limit: proven.seconds_allowed(), ..full_limit.clone() };
         let of_base = proven.attest(&hex::encode(&proven.job.request.base_commit().0));
-        let ran = async {
-            let mut attest = &usual;
+        let finished = async {
+            let mut attest = &usual_limit;
             loop {
                 let mut workspace = self.job_workspace(proven, sandbox, attest).await?;
-                let (receipt, logs) = proven.run(&mut workspace).await?;
+                let ReceiptWithLogs { receipt, logs } = proven.run(&mut workspace).await?;
                 let is_ended_early = receipt.verdict_and_findings.verdict == GateVerdict::NotRun;
                 // A setup has no usual time, because it rarely runs. And the usual time may have grown since the start.
                 if is_ended_early
-                    && (has_finding(&receipt, SETUP_FAILED) || proven.seconds_allowed() > usual.time_limit)
+                    && (has_finding(&receipt, SETUP_FAILED) || proven.seconds_allowed() > usual_limit.time_limit)
                 {
-                    attest = &patient;
-                } else if is_ended_early && !proven.has_sound_base(self.journal_head(proven).await.as_ref()) {
+                    attest = &full_limit;
+                } else if is_ended_early && !proven.has_sound_base(self.journal_tip(proven).await.as_ref()) {
                     let text = "the check takes far longer than usual, but its base has neither passed nor landed";
                     return Err(Failure::new(ExitCode::Unavailable, text));
                 } else {
@@ -503,8 +508,8 @@ impl Client {
                 }
             }
         };
-        let (workspace, receipt, logs) = match Box::pin(ran).await {
-            Ok(ran) => ran,
+        let (workspace, receipt, logs) = match Box::pin(finished).await {
+            Ok(finished) => finished,
             Err(failure) => {
                 let not_run = Box::pin(proven.give_up(failure, sandbox, &of_base)).await?;
                 (not_run.workspace, not_run.receipt, vec![not_run.log])

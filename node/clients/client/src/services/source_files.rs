@@ -7,5 +7,5 @@ const SOURCE_ENDINGS: &str = "py pyi pyx pxd js mjs cjs jsx ts mts cts tsx vue s
 
 /// Whether the path has the ending of a programming language.
 pub(crate) fn has_source_ending(path: &str) -> bool {
-    path.rsplit_once('.').is_some_and(|(_, it)| SOURCE_ENDINGS.split(' ').any(|ending| ending == it))
+    path.rsplit_once('.').is_some_and(|(_, suffix)| SOURCE_ENDINGS.split(' ').any(|ending| ending == suffix))
 }

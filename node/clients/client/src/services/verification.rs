@@ -1,8 +1,6 @@
-//! Lets a runner verify an agent's *claim* that a step of a mission is done, and sign what it has found.
+//! Lets a runner verify an agent's claim that a step of a mission is done, and sign what it has found.
 //!
-//! The step's *contract* says how to verify the claim, and its `place` is the repository or host that the claim is
-//! about. The runner either runs a command, or reads a target. A *readback* is its signed statement of what it has
-//! read.
+//! The step's `Contract` says whether the runner runs a command, or reads a target and signs a `Readback` of it.
 //!
 //! ```text
 //!   command        ─▶ run on the claimed commit, as by redlatch gate attest ─▶ gate receipt ─┐
@@ -24,8 +22,8 @@ use crate::client::{Client, SubjectSigner};
 use crate::escape;
 use crate::failure::{Failure, FailureCause, refused};
 use crate::progress::{Progress, Reporter};
-use crate::services::attest::isolated::Workspace;
-use crate::services::attest::{self, Attest, Cache, DedicatedProcess, OpenSandbox, Sandbox};
+use crate::services::attest::isolated::{CheckRun, Workspace};
+use crate::services::attest::{self, Attest, CacheUse, DedicatedProcess, OpenSandbox, Sandbox};
 use crate::work::mission::facts::{MissionFacts, fetch_head};
 use crate::work::mission::question::current_branch;
 use crate::work::mission::target::{self, Seen, Sources};
@@ -75,8 +73,8 @@ impl Client {
         let signer = client.signer_by_genesis().await?;
         let facts = MissionFacts::fetch(client, request.mission).await?;
         let contract = facts.proven_contract(client).await?;
-        let (contract, claimed) = to_verify(&facts, contract, &signer)?;
-        let claim = Verification { client, arguments: request, signer, facts, contract, claimed };
+        let PendingClaim { contract, claimed } = pending_claim(&facts, contract, &signer)?;
+        let claim = ClaimVerification { client, arguments: request, signer, facts, contract, claimed };
         let found = match claim.contract.method {
             ProofMethod::Command => claim.check_command(open).await?,
             _ => claim.read().await?,
@@ -99,9 +97,9 @@ impl Client {
         let client = &self.for_call().await?;
         let (signer, _) = client.signer().await?;
         let facts = MissionFacts::fetch(client, mission).await?;
-        let (contract, claimed) = to_verify(&facts, facts.proven_contract(client).await?, &signer)?;
+        let PendingClaim { contract, claimed } = pending_claim(&facts, facts.proven_contract(client).await?, &signer)?;
         let arguments = &Verify { mission, time_limit, ..Verify::default() };
-        let claim = Verification { client, arguments, signer, facts, contract, claimed };
+        let claim = ClaimVerification { client, arguments, signer, facts, contract, claimed };
         let found = match claim.contract.method {
             ProofMethod::Command => claim.check_isolated(sandbox, allowed).await?,
             _ => claim.read().await?,
@@ -114,7 +112,7 @@ impl Client {
 }
 
 /// One claim that a runner verifies.
-struct Verification<'a> {
+struct ClaimVerification<'a> {
     client: &'a Client,
     arguments: &'a Verify,
     signer: SubjectSigner,
@@ -125,35 +123,38 @@ struct Verification<'a> {
 }
 
 /// What a runner has found.
-enum Found {
+enum ClaimResult {
     Proof(RunnerEvidence),
     /// The claim does not hold. The receipt gives the reason to the journal, and the failure gives it to the caller.
-    Failure(Box<GateReceipt>, Failure),
+    Failure {
+        receipt: Box<GateReceipt>,
+        failure: Failure,
+    },
 }
 
-impl Verification<'_> {
+impl ClaimVerification<'_> {
     /// Records what was found. A failure is recorded too, if the journal's feature level allows that.
-    async fn record(&self, found: Found) -> Result<MissionChanged, Failure> {
+    async fn record(&self, found: ClaimResult) -> Result<MissionChanged, Failure> {
         let client = self.client;
         let mission = self.arguments.mission;
         // Restart the deadline, because a command may have run for a long time.
         client.restart_deadline();
         let (evidence, failure) = match found {
-            Found::Proof(evidence) => (evidence, None),
-            Found::Failure(receipt, failure) => (RunnerEvidence::Failure(self.seal(&*receipt)), Some(failure)),
+            ClaimResult::Proof(evidence) => (evidence, None),
+            ClaimResult::Failure { receipt, failure } => (RunnerEvidence::Failure(self.sign(&*receipt)), Some(failure)),
         };
         let submitted = async {
-            let head = match &evidence {
+            let event_number = match &evidence {
                 RunnerEvidence::Readback(_) => self.facts.state.event_number,
                 // A receipt is about a commit, so it stays valid if the mission has had further events meanwhile.
                 // Submit it with the number of the mission's newest event.
                 _ => fetch_head(client, mission).await?,
             };
-            let reading = ContractEvidence { mission, head, contract: self.contract.clone(), evidence };
-            submit_once(client, &RawCommand::VerifyMission(Box::new(reading)), mission, head).await
+            let reading = ContractEvidence { mission, event_number, contract: self.contract.clone(), evidence };
+            submit_once(client, &RawCommand::VerifyMission(Box::new(reading)), mission, event_number).await
         };
         match (submitted.await, failure) {
-            (head, None) => Ok(changed(mission, head?, "proven", None)),
+            (event_number, None) => Ok(changed(mission, event_number?, "proven", None)),
             (Ok(_), Some(failure)) => {
                 let text = failure.text + ". The journal has recorded the failure";
                 Err(Failure { text, cause: Some(FailureCause::ClaimDisproven), ..failure })
@@ -164,7 +165,7 @@ impl Verification<'_> {
         }
     }
 
-    fn seal(&self, record: &impl Record) -> Envelope {
+    fn sign(&self, record: &impl Record) -> Envelope {
         self.signer.sign(self.client.rosters().scope(), record)
     }
 
@@ -188,11 +189,11 @@ impl Verification<'_> {
     }
 
     /// The result for a claim that is false although no command has run.
-    fn refuted(&self, failure: Failure) -> Result<Found, Failure> {
+    fn refuted(&self, failure: Failure) -> Result<ClaimResult, Failure> {
         // Drop the prefix `refused: CODE: ` from the text.
         let reason = failure.text.splitn(3, ": ").last().unwrap_or_default();
         let receipt = self.attest("", "")?.refutation(self.claimed, reason);
-        Ok(Found::Failure(Box::new(receipt), failure))
+        Ok(ClaimResult::Failure { receipt: Box::new(receipt), failure })
     }
 
     /// The commit that the mission has landed last in the contract's repository.
@@ -201,18 +202,18 @@ impl Verification<'_> {
     }
 
     /// Reads the contract's URL, ref or file, and compares the content with the claim.
-    async fn read(&self) -> Result<Found, Failure> {
+    async fn read(&self) -> Result<ClaimResult, Failure> {
         let seen = target::read(&self.contract, &sources(self.arguments, self.client)).await?;
         let record = match readback(&self.facts, &self.contract, self.claimed, &seen) {
             Ok(record) => record,
             Err(failure) => return self.refuted(failure),
         };
         self.client.report(Progress::Read(seen.source, record.result.to_string()));
-        Ok(Found::Proof(RunnerEvidence::Readback(self.seal(&record))))
+        Ok(ClaimResult::Proof(RunnerEvidence::Readback(self.sign(&record))))
     }
 
     /// Runs the contract's command on the claimed commit, as `gate attest` does.
-    async fn check_command(&self, open: OpenSandbox) -> Result<Found, Failure> {
+    async fn check_command(&self, open: OpenSandbox) -> Result<ClaimResult, Failure> {
         let client = self.client;
         let arguments = self.arguments;
         let facts = &self.facts;
@@ -234,55 +235,67 @@ impl Verification<'_> {
         let attest = self.attest(repo, &commit)?;
         let destination = client.reporter().destination(&log)?;
         let command = contract.target.clone();
-        let checked = attest::check(client, &attest, command, self.landed(), &self.signer, &destination, open).await?;
-        Ok(match checked.passed(&log) {
-            Ok(()) => Found::Proof(RunnerEvidence::Receipt(self.seal(&checked.receipt))),
-            Err(failure) => Found::Failure(Box::new(checked.receipt), failure),
+        let result = attest::check(client, &attest, command, self.landed(), &self.signer, &destination, open).await?;
+        Ok(match result.passed(&log) {
+            Ok(()) => ClaimResult::Proof(RunnerEvidence::Receipt(self.sign(&result.receipt))),
+            Err(failure) => ClaimResult::Failure { receipt: Box::new(result.receipt), failure },
         })
     }
 
     /// Runs the contract's command in a sandbox, on the claimed commit of the configured repository.
-    async fn check_isolated(&self, sandbox: &dyn Sandbox, allowed: &[String]) -> Result<Found, Failure> {
+    async fn check_isolated(&self, sandbox: &dyn Sandbox, allowed: &[String]) -> Result<ClaimResult, Failure> {
         let client = self.client;
         let contract = &self.contract;
-        let place = &self.contract.place;
+        let repository = &self.contract.place;
         if !allowed.iter().any(|it| it == contract.target.as_str()) && !self.facts.is_confirmed(client).await? {
             let command = escape::value(contract.target.as_str());
             return Err(Failure::usage(format!("no person has confirmed the command {command}"))
                 .hint("to run it, add it to `allowed_commands`"));
         }
         let in_force = client.for_call().await?.in_force().await?;
-        let repo = &client.address_for_service(&in_force, place).map_err(|_| {
-            Failure::usage(format!("this runner does not know where the repository {place} is"))
-                .hint(format!("set `repositories.{place}` to its path or URL"))
+        let repo = &client.address_for_service(&in_force, repository).map_err(|_| {
+            Failure::usage(format!("this runner does not know where the repository {repository} is"))
+                .hint(format!("set `repositories.{repository}` to its path or URL"))
         })?;
         let Some(commit) = self.facts.claimed_commit(contract) else {
             return self.refuted(Failure::usage("the claim does not name its commit"));
         };
         let attest = self.attest(repo, &commit)?;
         let mut workspace = Workspace::fetch(sandbox, &attest)?;
-        workspace.terms = client.repository_terms(place, &self.signer.subject.subject_id).await?;
+        workspace.terms = client.repository_terms(repository, &self.signer.subject.subject_id).await?;
         let rules = in_force.constitution;
-        workspace.protection = Some(rules.protection_of(place));
-        workspace.terms.needs_lfs = rules.checks.iter().any(|it| it.repository == *place && it.terms.needs_lfs);
+        workspace.protection = Some(rules.protection_of(repository));
+        workspace.terms.needs_lfs =
+            rules.checks.iter().any(|rule| rule.repository == *repository && rule.terms.needs_lfs);
         let obstacle = match self.landed() {
             Some(_) => None,
-            None => ancestry::objection(workspace.folder.path(), &commit, repo, &rules.protection_of(place))?,
+            None => ancestry::objection(workspace.folder.path(), &commit, repo, &rules.protection_of(repository))?,
         };
-        let (mut receipt, log) = workspace.run(self.landed(), obstacle, Cache::None).await?;
+        let CheckRun { mut receipt, log, .. } = workspace.run(self.landed(), obstacle, CacheUse::None).await?;
         workspace.push(&log, None, (&self.signer, client.rosters().scope()))?;
         let found = &mut receipt.verdict_and_findings;
         found.findings.push(Text::lossy(&format!("redlatch check log {}", found.log_digest)));
         Ok(match receipt.check(&self.claimed) {
-            Ok(()) => Found::Proof(RunnerEvidence::Receipt(self.seal(&receipt))),
-            Err(reason) => Found::Failure(Box::new(receipt), Failure::usage(reason.to_string())),
+            Ok(()) => ClaimResult::Proof(RunnerEvidence::Receipt(self.sign(&receipt))),
+            Err(reason) => {
+                ClaimResult::Failure { receipt: Box::new(receipt), failure: Failure::usage(reason.to_string()) }
+            }
         })
     }
 }
 
-/// Returns the current contract and the claimed value. Fails early if there is no claim that this runner may verify,
-/// because the journal would refuse the result after all the work.
-fn to_verify(facts: &MissionFacts, contract: Option<Contract>, signer: &SubjectSigner) -> Result<(Contract, Digest), Failure> {
+struct PendingClaim {
+    contract: Contract,
+    claimed: Digest,
+}
+
+/// Fails early if there is no claim that this runner may verify, because the journal would refuse the result after all
+/// the work.
+fn pending_claim(
+    facts: &MissionFacts,
+    contract: Option<Contract>,
+    signer: &SubjectSigner,
+) -> Result<PendingClaim, Failure> {
     let hint = hints::position(&facts.summary, &facts.state);
     let position = facts.state.path.last().filter(|it| it.proof.is_none());
     let Some((contract, position)) = contract.zip(position) else {
@@ -306,7 +319,7 @@ fn to_verify(facts: &MissionFacts, contract: Option<Contract>, signer: &SubjectS
         let hint = format!("the contract can be verified by: {}", hints::join(&contract.verifiers));
         return Err(hints::because(Refusal::Unauthorized, &cause).hint(hint));
     }
-    Ok((contract, claim.value))
+    Ok(PendingClaim { contract, claimed: claim.value })
 }
 
 /// The full id of the claimed commit. Fails if the caller has named a different commit, so that the command does not
@@ -388,7 +401,7 @@ fn readback(facts: &MissionFacts, contract: &Contract, claimed: Digest, seen: &S
     }
     Ok(Readback {
         mission: facts.number,
-        head: facts.state.event_number,
+        event_number: facts.state.event_number,
         scope_digest: facts.state.scope.scope_digest,
         contract_digest: contract.digest(),
         resolved_place: contract.place.clone(),

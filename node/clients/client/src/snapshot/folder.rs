@@ -1,12 +1,10 @@
-//! Reads the folder of a saved journal: checks its signed head, and replays its leaves.
+//! Reads the folder of a saved journal: checks its signed tree head, and replays its leaves.
 //!
-//! The *head* is the journal's length and root hash. A *bundle* is one file of consecutive leaves. To *decide a leaf
-//! again* is to replay it through the journal's rules. All processors check signatures, and one thread replays in
-//! order.
+//! Each file of leaves is a bundle. All processors check signatures, and one thread replays in order.
 //!
 //! ```text
 //!   bundle 0 ─▶ thread 0 ─┐
-//!   bundle 1 ─▶ thread 1 ─┼─▶ in order: decide again ─▶ state
+//!   bundle 1 ─▶ thread 1 ─┼─▶ in order: replay ─▶ state
 //!   bundle 2 ─▶ thread 0 ─┘
 //!     read, check signatures
 //! ```
@@ -37,7 +35,7 @@ use redlatch_types::time::rfc3339;
 use redlatch_types::{Canonical, Digest};
 
 use super::locate::no_journal;
-use super::meter::Meter;
+use super::meter::LeafProgress;
 use crate::environment::blocking;
 use crate::failure::Failure;
 use crate::progress::{Progress, Reporter};
@@ -45,12 +43,12 @@ use crate::progress::{Progress, Reporter};
 /// How many bundles each thread checks ahead.
 const BUNDLES_AHEAD: usize = 2;
 
-/// The hint for a replay that fails although the files match the signed head.
+/// The hint for a replay that fails although the files match the signed tree head.
 const UNREPLAYABLE_HINT: &str = "the files are what the nodes have signed, and this redlatch cannot decide them again: use the newest version. If it fails too, report it, and keep the earlier backups";
 
-/// A head that nodes and witnesses have signed.
+/// A tree head that nodes and witnesses have signed.
 #[derive(Clone, Debug)]
-pub struct SignedHead {
+pub struct VerifiedTreeHead {
     /// Journal, size and root.
     pub checkpoint: Checkpoint,
     /// The roster whose parties have signed it.
@@ -63,42 +61,42 @@ pub struct SignedHead {
     pub witnesses: Vec<String>,
 }
 
-impl SignedHead {
-    /// Checks the signatures of a head under the last roster of the chain.
+impl VerifiedTreeHead {
+    /// Checks the signatures of a tree head under the last roster of the chain.
     ///
     /// # Errors
     /// [`Failure`] if too few nodes or witnesses have signed it.
-    pub fn of(head: &Note, rosters: &RosterChain) -> Result<SignedHead, Failure> {
+    pub fn of(tree_head: &Note, rosters: &RosterChain) -> Result<VerifiedTreeHead, Failure> {
         let unsigned = |why: &dyn std::fmt::Display| {
             let text = format!("the head of the journal is not signed as roster {} demands: {why}", rosters.epoch());
             Failure::new(ExitCode::Error, text)
         };
         let policy = Policy::of(rosters.origin(), rosters.roster());
         let policy = policy.map_err(|error| unsigned(&error))?;
-        let accepted = policy.accept(head, RequiredSigners::Quorum);
+        let accepted = policy.accept(tree_head, RequiredSigners::Quorum);
         let accepted = accepted.map_err(|error| unsigned(&error))?;
-        Ok(SignedHead {
+        Ok(VerifiedTreeHead {
             checkpoint: accepted.checkpoint,
             roster: rosters.roster().clone(),
             signed_at_ms: accepted.time_s.saturating_mul(1_000),
-            nodes: signers(head, Some(policy.nodes())),
-            witnesses: signers(head, policy.witnesses()),
+            nodes: signers(tree_head, Some(policy.nodes())),
+            witnesses: signers(tree_head, policy.witnesses()),
         })
     }
 
-    /// Checks that the head covers exactly the leaves that led to this state.
+    /// Checks that the tree head covers exactly the leaves that led to this state.
     ///
     /// # Errors
     /// [`Failure`] if it covers other leaves, or belongs to another journal or history.
     pub fn check(&self, state: &State) -> Result<(), Failure> {
-        let head = &self.checkpoint;
+        let tree_head = &self.checkpoint;
         let kept = state.kept();
-        if (kept.size, kept.root) != (head.size, head.root) {
+        if (kept.size, kept.root) != (tree_head.size, tree_head.root) {
             return Err(damaged("the signed head covers other leaves"));
         }
         let governance = state.authority.governance.as_ref();
-        let journal = governance.map(|it| (it.organism_id, it.history));
-        if journal != Some((head.origin.organism, head.origin.history)) {
+        let journal = governance.map(|governance| (governance.organism_id, governance.history));
+        if journal != Some((tree_head.origin.organism, tree_head.origin.history)) {
             return Err(damaged("the signed head belongs to another journal"));
         }
         Ok(())
@@ -117,11 +115,20 @@ impl SignedHead {
     }
 }
 
-/// The members of a group that have signed a head.
-fn signers(head: &Note, group: Option<&CosignerGroup>) -> Vec<String> {
+/// The members of a group that have signed a tree head.
+fn signers(tree_head: &Note, group: Option<&CosignerGroup>) -> Vec<String> {
     let members = group.into_iter().flat_map(|it| &it.members);
-    let signed = members.filter(|it| head.signatures().iter().any(|line| it.key.is_named_by(line)));
+    let signed = members.filter(|member| tree_head.signatures().iter().any(|line| member.key.is_named_by(line)));
     signed.map(|it| it.label.clone()).collect()
+}
+
+/// The answer about a saved journal, with the tree head at which that journal ends.
+#[derive(Debug)]
+pub struct WithTreeHead<T> {
+    /// What the command prints.
+    pub answer: T,
+    /// The tree head, with its signers.
+    pub tree_head: VerifiedTreeHead,
 }
 
 /// Who else may use a locked folder.
@@ -165,33 +172,33 @@ pub fn lock_saved(path: &Path, access: Lock, reporter: &Reporter) -> Result<File
         return Err(no_journal(path));
     }
     let locked = lock(path, access, reporter)?;
-    stored_head(&TileFolder::new(path))?;
+    stored_tree_head(&TileFolder::new(path))?;
     Ok(locked)
 }
 
-/// The signed head of a saved journal.
+/// The signed tree head of a saved journal.
 ///
 /// # Errors
-/// [`Failure`] if the folder has no head, or if its signatures or the rosters are not valid.
-pub fn signed_head(folder: &TileFolder) -> Result<SignedHead, Failure> {
-    let head = stored_head(folder)?;
+/// [`Failure`] if the folder has no tree head, or if its signatures or the rosters are not valid.
+pub fn signed_tree_head(folder: &TileFolder) -> Result<VerifiedTreeHead, Failure> {
+    let tree_head = stored_tree_head(folder)?;
     let genesis = folder.genesis()?.open::<Genesis>();
     let genesis = genesis.map_err(|error| damaged(format!("the genesis is not signed: {error}")))?;
     let rosters = RosterChain::of_genesis(genesis.record());
     let mut rosters = rosters.map_err(|error| damaged(format!("the genesis has no valid roster: {error}")))?;
-    // Use only the roster changes that the head covers. An interrupted save may have stored later ones.
-    let size = checkpoint(&head)?.size;
+    // Use only the roster changes that the tree head covers. An interrupted save may have stored later ones.
+    let size = checkpoint(&tree_head)?.size;
     let mut links = folder.rosters()?;
     links.retain(|it| it.proof.index < size);
     for link in &links {
         let added = rosters.add_link_among(link, &links);
         added.map_err(|error| damaged(error.to_string()))?;
     }
-    SignedHead::of(&head, &rosters)
+    VerifiedTreeHead::of(&tree_head, &rosters)
 }
 
-/// Decides the leaves of a saved journal again, up to the size `to` or to the end. Checks their signatures on all
-/// processors, and shows the progress. The caller compares the result with a signed head.
+/// Replays the leaves of a saved journal, up to the size `to` or to the end. Checks their signatures on all
+/// processors, and shows the progress. The caller compares the result with a signed tree head.
 ///
 /// # Errors
 /// [`Failure`] that names the first bad leaf, or the file that cannot be read.
@@ -205,23 +212,23 @@ pub fn replay(folder: &TileFolder, to: Option<u64>, reporter: &Reporter) -> Resu
     replay_first(folder, size, to, None, reporter)
 }
 
-/// Replays all leaves that a head covers, and compares the result with the head. The head need not be stored in the
-/// folder yet.
+/// Replays all leaves that a tree head covers, and compares the result with it. The tree head need not be stored in
+/// the folder yet.
 ///
 /// # Errors
-/// As [`replay`], and if the head covers other leaves.
-pub fn replay_under(folder: &TileFolder, head: &SignedHead, reporter: &Reporter) -> Result<Replay, Failure> {
-    replay_counting(folder, head, None, reporter)
+/// As [`replay`], and if the tree head covers other leaves.
+pub fn replay_under(folder: &TileFolder, tree_head: &VerifiedTreeHead, reporter: &Reporter) -> Result<Replay, Failure> {
+    replay_counting(folder, tree_head, None, reporter)
 }
 
 /// Like [`replay_under`], and can also count the cases.
 pub(super) fn replay_counting(
     folder: &TileFolder,
-    head: &SignedHead,
+    tree_head: &VerifiedTreeHead,
     cases: Option<&mut Cases>,
     reporter: &Reporter,
 ) -> Result<Replay, Failure> {
-    let Checkpoint { size, root, .. } = head.checkpoint;
+    let Checkpoint { size, root, .. } = tree_head.checkpoint;
     let missing = folder.first_missing(size);
     if let Some(bundle) = missing.filter(|it| it.content == Content::Leaves) {
         // Reading the missing bundle fails, which reports it before the long replay.
@@ -230,7 +237,7 @@ pub(super) fn replay_counting(
     let replay = replay_first(folder, size, size, cases, reporter).map_err(|failure| {
         if root_after(folder, size, size) == Ok(root) { failure.hint(UNREPLAYABLE_HINT) } else { failure }
     })?;
-    head.check(replay.state())?;
+    tree_head.check(replay.state())?;
     Ok(replay)
 }
 
@@ -245,7 +252,7 @@ pub(super) fn root_after(folder: &TileFolder, size: u64, count: u64) -> Result<D
     Ok(tree.frontier().root())
 }
 
-/// Decides the first `to` leaves of a saved journal of `size` leaves again.
+/// Replays the first `to` leaves of a saved journal of `size` leaves.
 fn replay_first(
     folder: &TileFolder,
     size: u64,
@@ -255,7 +262,7 @@ fn replay_first(
 ) -> Result<Replay, Failure> {
     let bundles = || tiles::bundles(0, size).take_while(move |bundle| bundle.first() < to);
     let threads = thread::available_parallelism().map_or(1, usize::from);
-    let mut progress = Meter::new("checked", 0, to, reporter);
+    let mut progress = LeafProgress::new("checked", 0, to, reporter);
     thread::scope(|scope| {
         let mut receivers = Vec::new();
         for first in 0..threads {
@@ -306,10 +313,10 @@ pub(crate) fn damaged(text: impl Into<String>) -> Failure {
     Failure::new(ExitCode::Error, text).hint(CHANGED_HINT)
 }
 
-/// The head of a saved journal, without a check of its signatures.
-fn stored_head(folder: &TileFolder) -> Result<Note, Failure> {
-    let head = folder.checkpoint()?;
-    head.ok_or_else(|| no_journal(folder.path()))
+/// The tree head of a saved journal, without a check of its signatures.
+fn stored_tree_head(folder: &TileFolder) -> Result<Note, Failure> {
+    let tree_head = folder.checkpoint()?;
+    tree_head.ok_or_else(|| no_journal(folder.path()))
 }
 
 /// Number of leaves of a saved journal.
@@ -317,14 +324,14 @@ fn stored_head(folder: &TileFolder) -> Result<Note, Failure> {
 /// # Errors
 /// [`Failure`] if the folder has no saved journal.
 pub(crate) fn size(folder: &TileFolder) -> Result<u64, Failure> {
-    Ok(checkpoint(&stored_head(folder)?)?.size)
+    Ok(checkpoint(&stored_tree_head(folder)?)?.size)
 }
 
-/// Parses the text of a head: the journal's name, length and root hash. Checks no signature.
+/// Parses the text of a tree head: the journal's name, length and root hash. Checks no signature.
 ///
 /// # Errors
-/// [`Failure`] if it is not the head of a journal.
-pub(crate) fn checkpoint(head: &Note) -> Result<Checkpoint, Failure> {
-    let checkpoint = Checkpoint::parse(head.text());
+/// [`Failure`] if it is not the tree head of a journal.
+pub(crate) fn checkpoint(tree_head: &Note) -> Result<Checkpoint, Failure> {
+    let checkpoint = Checkpoint::parse(tree_head.text());
     checkpoint.map_err(|error| damaged(format!("the head of the journal is not valid: {error}")))
 }

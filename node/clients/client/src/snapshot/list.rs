@@ -1,6 +1,6 @@
 //! Lists the saved journals in a folder, for `redlatch snapshot list`.
 //!
-//! It checks the signatures of each journal's head, and that no file is missing. It does not replay the leaves.
+//! It checks the signatures of each journal's tree head, and that no file is missing. It does not replay the leaves.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -34,28 +34,28 @@ fn folders(path: &Path) -> Result<Vec<PathBuf>, Failure> {
     Ok(folders)
 }
 
-/// Describes a saved journal. `None` if the folder has neither a head nor a genesis.
+/// Describes a saved journal. `None` if the folder has neither a tree head nor a genesis.
 pub(super) fn describe(path: &Path) -> Option<ListedJournal> {
     let folder = TileFolder::new(path);
     if matches!(folder.checkpoint(), Ok(None)) && folder.genesis().is_err() {
         return None;
     }
     let name = path.file_name().unwrap_or(path.as_os_str());
-    let head = folder::signed_head(&folder);
+    let tree_head = folder::signed_tree_head(&folder);
     let missing = |size| {
         let tile = folder.first_missing(size)?;
         Some(format!("{tile} is missing"))
     };
-    let problem = match &head {
-        Ok(head) => missing(head.checkpoint.size).or_else(|| Some(folder.check_act().err()?.to_string())),
+    let problem = match &tree_head {
+        Ok(tree_head) => missing(tree_head.checkpoint.size).or_else(|| Some(folder.check_act().err()?.to_string())),
         Err(failure) => Some(failure.text.clone()),
     };
-    let head = head.ok();
+    let tree_head = tree_head.ok();
     Some(ListedJournal {
         name: name.to_string_lossy().into_owned(),
-        leaves: head.as_ref().map(|it| it.checkpoint.size.into()),
-        history: head.as_ref().map(|it| it.checkpoint.origin.history.into()),
-        signed_at: head.map(|it| it.signed_at()),
+        leaves: tree_head.as_ref().map(|it| it.checkpoint.size.into()),
+        history: tree_head.as_ref().map(|tree_head| tree_head.checkpoint.origin.history.into()),
+        signed_at: tree_head.map(|it| it.signed_at()),
         problem,
     })
 }

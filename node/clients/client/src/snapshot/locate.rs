@@ -17,7 +17,7 @@ const ENTRIES_MAX: usize = 10_000;
 /// Most saved journals that a hint names.
 const NAMED_MAX: usize = 5;
 
-/// The failure for a path without the head of a saved journal.
+/// The failure for a path without the tree head of a saved journal.
 pub(super) fn no_journal(path: &Path) -> Failure {
     let shown = path.display();
     let (what, hint) = if path.is_dir() {

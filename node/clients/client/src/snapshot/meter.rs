@@ -10,7 +10,7 @@ use crate::progress::{Progress, Reporter};
 const INTERVAL: Duration = Duration::from_secs(5);
 
 /// The progress of a call that works through leaves.
-pub struct Meter {
+pub struct LeafProgress {
     /// What the call does with a leaf, for example `checked`.
     verb: &'static str,
     /// Leaves that were done before the call began.
@@ -23,10 +23,10 @@ pub struct Meter {
     reporter: Reporter,
 }
 
-impl Meter {
+impl LeafProgress {
     /// Begins after the `first` leaves of a journal with `size` leaves.
-    pub fn new(verb: &'static str, first: u64, size: u64, reporter: &Reporter) -> Meter {
-        Meter { reporter: reporter.clone(), verb, first, size, begun: Monotonic::now(), next: INTERVAL }
+    pub fn new(verb: &'static str, first: u64, size: u64, reporter: &Reporter) -> LeafProgress {
+        LeafProgress { reporter: reporter.clone(), verb, first, size, begun: Monotonic::now(), next: INTERVAL }
     }
 
     /// Reports a line if the last one is old enough. `done` counts from the first leaf of the journal.
@@ -61,7 +61,7 @@ mod tests {
 
     #[test]
     fn the_rate_counts_only_new_leaves() {
-        let progress = Meter::new("saved", 1_000, 4_000, &Reporter::default());
+        let progress = LeafProgress::new("saved", 1_000, 4_000, &Reporter::default());
         let line = progress.line(3_000, Duration::from_secs(4));
         assert_eq!(line.to_string(), "saved 3000 of 4000 leaves, 500 per second");
         let line = progress.line(1_000, Duration::ZERO);

@@ -16,8 +16,8 @@ use redlatch_types::{Canonical, Digest, Envelope, OrganismId};
 use tempfile::TempDir;
 
 use super::folder::{self, Lock};
-use super::save::{self, Source};
-use super::verify::check_all;
+use super::save::{self, SaveSource};
+use super::verify::{CheckedJournal, check_all};
 use super::writer::LeafWriter;
 use super::{Save, list};
 use crate::failure::Failure;
@@ -42,10 +42,10 @@ fn world() -> World {
 
 /// Saves the new leaves of a journal, as `snapshot save` does.
 fn save(folder: &TileFolder, world: &World) {
-    try_save(folder, world, Source::Checkpoint).expect("saved");
+    try_save(folder, world, SaveSource::Checkpoint).expect("saved");
 }
 
-fn try_save(folder: &TileFolder, world: &World, source: Source<'_>) -> Result<(), Failure> {
+fn try_save(folder: &TileFolder, world: &World, source: SaveSource<'_>) -> Result<(), Failure> {
     let saved = save::check_saved(folder, world.scope().organism_id)?;
     let before = saved.map_or(0, |it| it.size);
     let mut writer = LeafWriter::open(folder, before).expect("complete");
@@ -94,9 +94,9 @@ fn a_saved_journal_proves_itself_after_each_save() {
     for leaves in [LEAVES, LEAVES + 1, 512, 900] {
         grow(&mut world, leaves);
         save(&folder, &world);
-        let (head, state, _) = check_all(&folder, &Reporter::default()).expect("good");
-        assert_eq!(head.checkpoint.size, world.state.kept().size);
-        assert_eq!((head.nodes.len(), head.witnesses.len()), (3, 4));
+        let CheckedJournal { tree_head, state, .. } = check_all(&folder, &Reporter::default()).expect("good");
+        assert_eq!(tree_head.checkpoint.size, world.state.kept().size);
+        assert_eq!((tree_head.nodes.len(), tree_head.witnesses.len()), (3, 4));
         let mut authority = world.state.authority.clone();
         authority.stepped.clear();
         assert_eq!(state.digest(), authority.digest());
@@ -186,14 +186,15 @@ fn continues_an_interrupted_save() {
     for leaf in &world.leaves[300..600] {
         writer.add(leaf.clone()).expect("written");
     }
-    let (head, ..) = check_all(&folder, &Reporter::default()).expect("the earlier backup is complete");
-    assert_eq!(head.checkpoint.size, 300);
+    let CheckedJournal { tree_head, .. } =
+        check_all(&folder, &Reporter::default()).expect("the earlier backup is complete");
+    assert_eq!(tree_head.checkpoint.size, 300);
     let mut writer = LeafWriter::open(&folder, 300).expect("complete");
     assert!(writer.resume(size).expect("written"));
     assert_eq!(writer.size(), 512);
     save(&folder, &world);
-    let (head, ..) = check_all(&folder, &Reporter::default()).expect("good");
-    assert_eq!(head.checkpoint.size, size);
+    let CheckedJournal { tree_head, .. } = check_all(&folder, &Reporter::default()).expect("good");
+    assert_eq!(tree_head.checkpoint.size, size);
 }
 
 #[test]
@@ -205,7 +206,7 @@ fn a_save_refuses_a_folder_with_a_damaged_file() {
         let path = place.path().join(&name);
         let whole = fs::read(&path).expect("readable");
         let refused = |damage: &str| {
-            let saved = try_save(&folder, &world, Source::LastHead);
+            let saved = try_save(&folder, &world, SaveSource::Export);
             let hint = saved.expect_err(&format!("{name} is {damage}")).hint;
             assert!(hint.is_some_and(|it| it.contains("save to a new folder")));
         };
@@ -265,15 +266,15 @@ fn a_journal_that_does_not_replay_leaves_the_earlier_backup_whole() {
     let tree = &mut world.state.log.frontier;
     tree.append(leaf_hash(&leaf), &mut Vec::new());
     world.leaves.push(leaf);
-    for source in [Source::Checkpoint, Source::CheckedHead, Source::Node("n1")] {
+    for source in [SaveSource::Checkpoint, SaveSource::ReadOnlyBackup, SaveSource::Node("n1")] {
         let refused = try_save(&folder, &world, source).expect_err("a bad leaf");
         assert!(refused.text.starts_with("leaf 300 "), "{refused}");
         let hint = refused.hint.expect("a hint");
         assert!(hint.contains("what the nodes have signed"), "{hint}");
-        let (head, ..) = check_all(&folder, &Reporter::default()).expect("the earlier backup");
-        assert_eq!(head.checkpoint.size, 300);
+        let CheckedJournal { tree_head, .. } = check_all(&folder, &Reporter::default()).expect("the earlier backup");
+        assert_eq!(tree_head.checkpoint.size, 300);
     }
-    try_save(&folder, &world, Source::LastHead).expect("an auditor must get the journal");
+    try_save(&folder, &world, SaveSource::Export).expect("an auditor must get the journal");
     assert!(fault(&folder).starts_with("leaf 300 "));
 }
 
@@ -344,7 +345,7 @@ fn refuses_to_save_into_the_archive_folder_of_a_node() {
     let place = tempfile::tempdir().expect("a folder");
     let claimed = TileFolder::new(place.path()).claim("n1");
     claimed.expect("a new folder");
-    let saved = Save::new(place.path(), Source::Checkpoint);
+    let saved = Save::new(place.path(), SaveSource::Checkpoint);
     let failure = saved.expect_err("only n1 may write there");
     assert!(failure.text.contains("belongs to n1"), "{failure}");
     let hint = failure.hint.expect("what to do");

@@ -1,7 +1,7 @@
 //! Writes leaves into the folder of a saved journal, bundle by bundle, with the hashes over them.
 //!
-//! A *bundle* is one file of consecutive leaves, and a *tile* is one file of hashes. The writer keeps one bundle in
-//! memory. It does not check the leaves: the caller compares the root with a signed head.
+//! The writer keeps one bundle in memory. It does not check the leaves: the caller compares the root with a signed
+//! tree head.
 
 use redlatch_journal::tiles::{self, Content, TILE_WIDTH, Tile, TileWriter};
 use redlatch_tiles::TileFolder;

@@ -44,7 +44,7 @@ const MESSAGE_LINES: usize = 5;
 
 /// Finds the program: beside the running program, or else on the PATH.
 pub fn program() -> Result<PathBuf, Failure> {
-    let running_program = std::env::current_exe().map(|it| it.canonicalize().unwrap_or(it));
+    let running_program = std::env::current_exe().map(|path| path.canonicalize().unwrap_or(path));
     let beside = running_program.ok().map(|it| it.with_file_name(PROGRAM));
     let on_path = || Some(environment::program(PROGRAM)).filter(|it| it.is_absolute());
     let found = beside.filter(|it| it.is_file()).or_else(on_path);
@@ -79,9 +79,9 @@ impl Brain {
     #[must_use]
     pub fn option(mut self, name: &str, value: impl AsRef<OsStr>) -> Brain {
         // Pass `NAME=VALUE` as one argument, so that a value is never mistaken for an option.
-        let mut word = OsString::from(format!("{name}="));
-        word.push(value);
-        self.options.push(word);
+        let mut argument = OsString::from(format!("{name}="));
+        argument.push(value);
+        self.options.push(argument);
         self
     }
 
@@ -170,7 +170,7 @@ fn answer_of(output: &Output) -> Result<BrainAnswer, Failure> {
     };
     use ExitCode::{Indeterminate, Refused, Unavailable, Usage};
     let mut codes = [Usage, Refused, Unavailable, Indeterminate].into_iter();
-    let code = codes.find(|it| u32::from(*it as u8) == view.exit_code);
+    let code = codes.find(|code| u32::from(*code as u8) == view.exit_code);
     Err(Failure { hint: view.hint, ..Failure::new(code.unwrap_or(ExitCode::Error), view.cause) })
 }
 

@@ -4,9 +4,8 @@
 //!   effector: arguments checked, inputs kept ─▶ freeze the call ─▶ decision ─▶ the effector runs it ─▶ outcome, output
 //! ```
 //!
-//! The client first *stages* the call: it sends the arguments and input files to the effector, which checks them,
-//! stores the files, and returns the record to propose. In this file a *run* is one execution of a call, not a worker's
-//! run.
+//! The client first sends the arguments and input files to the effector, which checks them, stores the files, and
+//! returns the record to propose.
 //!
 //! The client stores nothing. If a wait is interrupted, the call is not withdrawn, and the intent's digest is enough to
 //! continue waiting.
@@ -55,7 +54,7 @@ const OPEN_STATES: [&str; 5] = ["undecided", "authorized", "prepared", "committe
 
 /// A request for one action of an effector.
 #[derive(Clone, Debug, Default)]
-pub struct Call {
+pub struct CallRequest {
     /// The action's name.
     pub action: String,
     /// The effector's realm. Default: the only realm that has the action.
@@ -71,17 +70,26 @@ pub struct Call {
     /// because the caller's chosen id would then identify no call.
     pub is_event_id_generated: bool,
     /// The first run, or another one.
-    pub run: Run,
+    pub run: CallRun,
 }
 
 /// Which run of a call the caller asks for.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Run {
+pub enum CallRun {
     /// The first run. The journal refuses a repeat, if the action's definition says so.
     #[default]
     First,
     /// A further run, although the same call may already be done. Persons decide.
     Again,
+}
+
+/// A call whose intent is frozen.
+#[derive(Clone, Copy, Debug)]
+pub struct ProposedCall {
+    /// Digest of its intent.
+    pub intent: IntentDigest,
+    /// The event id that finds the call again.
+    pub event_id: EventId,
 }
 
 impl CallOutcomeView {
@@ -104,15 +112,18 @@ impl Client {
         Ok(actions(client, &rules, &realms(&signer, &rules)).await)
     }
 
-    /// Gives the effector the inputs, and freezes the call. Returns its intent, and the event id that finds it again.
+    /// Gives the effector the inputs, and freezes the call.
     ///
     /// # Errors
-    /// [`FailureWithAnswer`] if the effector or the journal refuses the call. If the refusal is [`Refusal::RepeatedCall`],
+    /// [`FailureWithAnswer`] if the effector or the journal refuses the call. After [`Refusal::RepeatedCall`],
     /// the error's answer describes the earlier call, with its output if this subject may read that.
-    pub async fn propose_call(&self, call: &Call) -> Result<(IntentDigest, EventId), FailureWithAnswer<CallOutcomeView>> {
+    pub async fn propose_call(&self, call: &CallRequest) -> Result<ProposedCall, FailureWithAnswer<CallOutcomeView>> {
         let client = &self.for_call().await?;
         let proposed = propose(client, call).await;
-        proposed.map_err(|it| FailureWithAnswer { failure: client.with_event_id(it.failure), answer: it.answer })
+        proposed.map_err(|failed| FailureWithAnswer {
+            failure: client.with_event_id(failed.failure),
+            answer: failed.answer,
+        })
     }
 
     /// The proposer's last earlier call with the same resource, action, arguments and inputs. This is only advice: it
@@ -132,28 +143,34 @@ impl Client {
             let (position, leaf) = client.leaf(&IndexKey::Frozen(intent)).await.ok()?;
             let (_, this_call) = content(&Event::from_canonical(&leaf).ok()?)?;
             client
-                .search_back(position, |it| content(it).and_then(|(id, other)| (other == this_call).then_some(id)))
+                .search_back(position, |event| {
+                    content(event).and_then(|(id, other)| (other == this_call).then_some(id))
+                })
                 .await
         };
         world::timeout(SEARCH_TIMEOUT, search).await.ok()?
     }
 
     /// Proposes a call, and waits for its end. [`Client::propose_call`] describes a refused repeat.
-    pub async fn call(&self, call: &Call, wait: Duration) -> Result<CallOutcomeView, FailureWithAnswer<CallOutcomeView>> {
-        let (intent, event_id) = self.propose_call(call).await?;
+    pub async fn call(
+        &self,
+        call: &CallRequest,
+        wait: Duration,
+    ) -> Result<CallOutcomeView, FailureWithAnswer<CallOutcomeView>> {
+        let ProposedCall { intent, event_id } = self.propose_call(call).await?;
         self.reporter().notice(format!("intent {intent}"));
         let repeats = self.repeated_call(intent).await.map(|it| it.to_string());
         if let Some(earlier) = &repeats {
             self.reporter()
                 .notice(format!("this is a second call: the same call has ended before, as intent {earlier}"));
         }
-        let with_repeats = |called| CallOutcomeView { repeats: repeats.clone(), ..called };
-        self.await_call(intent, wait).await.map(with_repeats).map_err(|mut it| {
-            it.answer = it.answer.map(|called| Box::new(with_repeats(*called)));
+        let with_repeats = |view| CallOutcomeView { repeats: repeats.clone(), ..view };
+        self.await_call(intent, wait).await.map(with_repeats).map_err(|mut failed| {
+            failed.answer = failed.answer.map(|view| Box::new(with_repeats(*view)));
             // Give the caller the event id. Repeating the command without it could run the call a second time.
-            it.failure.event_id = Some(event_id);
-            it.failure.is_repeat = call.event_id == Some(event_id);
-            it
+            failed.failure.event_id = Some(event_id);
+            failed.failure.is_repeat = call.event_id == Some(event_id);
+            failed
         })
     }
 
@@ -162,7 +179,11 @@ impl Client {
     ///
     /// # Errors
     /// [`FailureWithAnswer`] unless the call is done.
-    pub async fn await_call(&self, intent: IntentDigest, wait: Duration) -> Result<CallOutcomeView, FailureWithAnswer<CallOutcomeView>> {
+    pub async fn await_call(
+        &self,
+        intent: IntentDigest,
+        wait: Duration,
+    ) -> Result<CallOutcomeView, FailureWithAnswer<CallOutcomeView>> {
         let until = Monotonic::now().plus(wait.min(TIME_LIMIT_MAX));
         let mut pause = POLL_INTERVALS[0];
         let mut shown_state = String::new();
@@ -178,22 +199,22 @@ impl Client {
                 }
                 report => report?,
             };
-            let called = called(&report);
-            if !called.is_open() {
-                return finish(self, intent, &report, called).await;
+            let view = outcome_view(&report);
+            if !view.is_open() {
+                return finish(self, intent, &report, view).await;
             }
             if Monotonic::now() >= until {
                 let failure =
-                    Failure::new(ExitCode::Unavailable, format!("the call has not ended yet: {}", called.detail));
-                return FailureWithAnswer::unless(Some(failure.hint(format!("it goes on: {wait_command}"))), called);
+                    Failure::new(ExitCode::Unavailable, format!("the call has not ended yet: {}", view.detail));
+                return FailureWithAnswer::unless(Some(failure.hint(format!("it goes on: {wait_command}"))), view);
             }
-            if shown_state != called.state {
-                shown_state.clone_from(&called.state);
+            if shown_state != view.state {
+                shown_state.clone_from(&view.state);
                 let approve = FollowUp::Approve { intent, others: 0, kind: self.genesis.kind };
-                self.reporter().notice(if called.waits_for_persons() {
+                self.reporter().notice(if view.waits_for_persons() {
                     format!("waiting for persons: {approve}")
                 } else {
-                    format!("{}: {}", called.state, called.detail)
+                    format!("{}: {}", view.state, view.detail)
                 });
             }
             world::sleep(pause).await;
@@ -205,25 +226,25 @@ impl Client {
 /// The realms in the subject's scopes that have an effector.
 fn realms(signer: &SubjectSigner, rules: &InForce) -> Vec<Name> {
     let scopes = signer.subject.scopes.iter();
-    scopes.filter(|it| rules.effector_address(it).is_some()).cloned().collect()
+    scopes.filter(|realm| rules.effector_address(realm).is_some()).cloned().collect()
 }
 
 async fn actions(client: &Client, rules: &InForce, realms: &[Name]) -> Actions {
     let questions = realms.iter().map(|realm| async move {
         let effector = Effector::of(client, rules, realm).await?;
-        effector.ask(|mut it| async move { it.actions(v1::ActionsRequest {}).await }).await
+        effector.ask(|mut connection| async move { connection.actions(v1::ActionsRequest {}).await }).await
     });
-    let by_name = |texts: Vec<v1::NamedText>| texts.into_iter().map(|it| (it.name, it.text)).collect();
+    let by_name = |texts: Vec<v1::NamedText>| texts.into_iter().map(|named| (named.name, named.text)).collect();
     let mut all = Actions { actions: Vec::new(), unanswered: Default::default() };
     for (realm, answer) in realms.iter().zip(join_all(questions).await) {
         match answer {
-            Ok(answer) => all.actions.extend(answer.actions.into_iter().map(|it| DefinedAction {
-                action: it.name,
+            Ok(answer) => all.actions.extend(answer.actions.into_iter().map(|action| DefinedAction {
+                action: action.name,
                 realm: realm.to_string(),
-                about: it.about,
-                resource: format!("{realm}:{}", it.path),
-                arguments: by_name(it.arguments),
-                inputs: by_name(it.inputs),
+                about: action.about,
+                resource: format!("{realm}:{}", action.path),
+                arguments: by_name(action.arguments),
+                inputs: by_name(action.inputs),
             })),
             Err(failure) => {
                 all.unanswered.insert(realm.to_string(), failure.text);
@@ -235,18 +256,23 @@ async fn actions(client: &Client, rules: &InForce, realms: &[Name]) -> Actions {
 
 /// The realm for a call: the one that the caller has named, or else the only realm that can have the action. A realm
 /// whose effector does not answer is not ruled out, because it may have the action too.
-async fn realm_of(client: &Client, (signer, rules): (&SubjectSigner, &InForce), call: &Call) -> Result<Name, Failure> {
+async fn realm_of(
+    client: &Client,
+    signer: &SubjectSigner,
+    rules: &InForce,
+    call: &CallRequest,
+) -> Result<Name, Failure> {
     let mut realms = realms(signer, rules);
     if let Some(named) = &call.realm {
         realms.retain(|it| it == named);
     }
     if realms.len() > 1 {
         let listed = actions(client, rules, &realms).await;
-        let has_it = |realm: &str| {
+        let may_have_action = |realm: &str| {
             listed.unanswered.contains_key(realm)
-                || listed.actions.iter().any(|it| it.realm == realm && it.action == call.action)
+                || listed.actions.iter().any(|defined| defined.realm == realm && defined.action == call.action)
         };
-        realms.retain(|it| has_it(it.as_str()));
+        realms.retain(|it| may_have_action(it.as_str()));
     }
     match &realms[..] {
         [only] => Ok(only.clone()),
@@ -257,12 +283,12 @@ async fn realm_of(client: &Client, (signer, rules): (&SubjectSigner, &InForce), 
 }
 
 /// Reads the input files, and builds the request that stages the call.
-fn read_inputs(call: &Call) -> Result<v1::StageRequest, Failure> {
+fn read_inputs(call: &CallRequest) -> Result<v1::StageRequest, Failure> {
     let mut inputs = Vec::new();
     let mut bytes_left = CALL_INPUT_BYTES_MAX;
     for (name, path) in &call.inputs {
         let content =
-            file::read_at_most(path, bytes_left).map_err(|it| Failure { code: ExitCode::Usage, ..it.into() })?;
+            file::read_at_most(path, bytes_left).map_err(|error| Failure { code: ExitCode::Usage, ..error.into() })?;
         bytes_left = bytes_left.saturating_sub(content.len() as u64);
         inputs.push(v1::NamedFile { name: name.clone(), content });
     }
@@ -271,9 +297,10 @@ fn read_inputs(call: &Call) -> Result<v1::StageRequest, Failure> {
 }
 
 /// What the caller asks for, in a fixed order. Its digest shows whether a reused event id belongs to the same request.
-fn content(call: &Call, staged: &v1::StageRequest) -> RequestContent {
+fn content(call: &CallRequest, staged: &v1::StageRequest) -> RequestContent {
     let mut arguments = Vec::from_iter(call.arguments.iter().map(|(name, value)| format!("{name}={value}")));
-    let mut inputs = Vec::from_iter(staged.inputs.iter().map(|it| format!("{}={}", it.name, Digest::of(&it.content))));
+    let mut inputs =
+        Vec::from_iter(staged.inputs.iter().map(|input| format!("{}={}", input.name, Digest::of(&input.content))));
     arguments.sort();
     inputs.sort();
     RequestContent::of("effect call")
@@ -281,10 +308,10 @@ fn content(call: &Call, staged: &v1::StageRequest) -> RequestContent {
         .texts("realm", &call.realm)
         .texts("arguments", arguments)
         .texts("inputs", inputs)
-        .unless("again", call.run == Run::Again, "false")
+        .unless("again", call.run == CallRun::Again, "false")
 }
 
-async fn propose(client: &Client, call: &Call) -> Result<(IntentDigest, EventId), FailureWithAnswer<CallOutcomeView>> {
+async fn propose(client: &Client, call: &CallRequest) -> Result<ProposedCall, FailureWithAnswer<CallOutcomeView>> {
     let (signer, rules) = client.signer().await?;
     let staged = read_inputs(call)?;
     let (request, earlier_outcome) = client.request(&signer, call.event_id, content(call, &staged).digest()?).await?;
@@ -292,34 +319,35 @@ async fn propose(client: &Client, call: &Call) -> Result<(IntentDigest, EventId)
         Some(earlier_outcome) => earlier_outcome.accepted(),
         None => {
             rules.check_not_held()?;
-            let realm = realm_of(client, (&signer, &rules), call).await?;
-            let (resource, staged) = stage(&Effector::of(client, &rules, &realm).await?, &staged).await?;
-            let staged = GuardedCall { is_again: call.run == Run::Again, ..staged };
+            let realm = realm_of(client, &signer, &rules, call).await?;
+            let StagedCall { resource, record } = stage(&Effector::of(client, &rules, &realm).await?, &staged).await?;
+            let staged = GuardedCall { is_again: call.run == CallRun::Again, ..record };
             let asked = on_current_head(client, resource, staged).await?;
             let payload = ActionPayload::Call(Box::new(asked.clone()));
-            if let Some(open) = waiting_intent(client, &signer, &rules, &payload).await? {
-                return Ok(continued(client, call, open)?);
+            if let Some((intent, event_id)) = waiting_intent(client, &signer, &rules, &payload).await? {
+                return Ok(continue_open_call(client, call, ProposedCall { intent, event_id })?);
             }
             let now = client.signed_status().await.map_err(Failure::from)?.record().state_time;
             let proposal = intent::proposal(&signer, &rules, payload, None, now)?;
-            let reply = intent::submit(client, &signer, proposal, &request, ProposalOptions::default().ttl).await?.accepted();
+            let reply =
+                intent::submit(client, &signer, proposal, &request, ProposalOptions::default().ttl).await?.accepted();
             if reply == Err(Refusal::RepeatedCall) {
                 let open = repeats::own_open_call(client, &signer.subject.subject_id, &asked).await?;
-                return Ok(continued(client, call, open)?);
+                return Ok(continue_open_call(client, call, open)?);
             }
             reply
         }
     };
     match reply.map_err(refused)? {
-        Acceptance::Frozen(digest) => Ok((digest, request.event)),
+        Acceptance::Frozen(digest) => Ok(ProposedCall { intent: digest, event_id: request.event }),
         other => Err(unexpected_answer(&other).into()),
     }
 }
 
 /// Returns the caller's own open call, so that the request waits for it instead of proposing again. Refuses the request
 /// if the caller has chosen an event id, which asks for a new call.
-fn continued(client: &Client, call: &Call, open: (IntentDigest, EventId)) -> Result<(IntentDigest, EventId), Failure> {
-    let (intent, _) = open;
+fn continue_open_call(client: &Client, call: &CallRequest, open: ProposedCall) -> Result<ProposedCall, Failure> {
+    let intent = open.intent;
     if call.event_id.is_some() && !call.is_event_id_generated {
         let text = format!("the same call is still open, as intent {intent}");
         return Err(Failure::of_refusal(Refusal::ResourceReserved, text)
@@ -329,18 +357,24 @@ fn continued(client: &Client, call: &Call, open: (IntentDigest, EventId)) -> Res
     Ok(open)
 }
 
-/// Sends the arguments and inputs to the effector. Returns the resource that the call changes, and the call's record.
-async fn stage(effector: &Effector, request: &v1::StageRequest) -> Result<(ExternalResource, GuardedCall), Failure> {
-    let staged = effector.ask(|mut it| {
+struct StagedCall {
+    /// What the call changes.
+    resource: ExternalResource,
+    record: GuardedCall,
+}
+
+/// Sends the arguments and inputs to the effector.
+async fn stage(effector: &Effector, request: &v1::StageRequest) -> Result<StagedCall, Failure> {
+    let staged = effector.ask(|mut connection| {
         let request = request.clone();
-        async move { it.stage(request).await }
+        async move { connection.stage(request).await }
     });
     let staged = staged.await?;
     let (Ok(call), Ok(path)) = (GuardedCall::from_canonical(&staged.call), Text::new(&staged.path)) else {
         return Err(Failure::new(ExitCode::Error, "cannot read the effector's answer")
             .hint("install the same version of redlatch as on the effector"));
     };
-    Ok((ExternalResource { realm: effector.realm.clone(), path }, call))
+    Ok(StagedCall { resource: ExternalResource { realm: effector.realm.clone(), path }, record: call })
 }
 
 async fn on_current_head(
@@ -371,8 +405,8 @@ pub(crate) async fn current_report(client: &Client, intent: IntentDigest) -> Res
 
 /// Extracts the state of a call from the report on its intent. If a node shows an outcome without a proof, the call is
 /// treated as still claimed.
-pub(crate) fn called(report: &IntentReport) -> CallOutcomeView {
-    let mut called = CallOutcomeView {
+pub(crate) fn outcome_view(report: &IntentReport) -> CallOutcomeView {
+    let mut view = CallOutcomeView {
         intent: report.intent.clone(),
         state: report.state.clone(),
         decided_by: report.decision.decided_by.clone(),
@@ -382,26 +416,25 @@ pub(crate) fn called(report: &IntentReport) -> CallOutcomeView {
         output: None,
         repeats: None,
     };
-    let reported = report
-        .leaves
-        .iter()
-        .find(|it| matches!(it.leaf.event_view, EventView::EffectReported { .. } | EventView::EffectResolved { .. }));
-    match reported.map(|it| (it.proven, &it.leaf.event_view)) {
+    let reported = report.leaves.iter().find(|shown| {
+        matches!(shown.leaf.event_view, EventView::EffectReported { .. } | EventView::EffectResolved { .. })
+    });
+    match reported.map(|shown| (shown.proven, &shown.leaf.event_view)) {
         Some((true, EventView::EffectReported { outcome, detail, exit_code, output_digest, .. })) => {
-            called.exit_code = *exit_code;
-            called.output_digest = output_digest.clone();
+            view.exit_code = *exit_code;
+            view.output_digest = output_digest.clone();
             // After a stop with a rollback, the state describes the rollback. The outcome's detail would not fit it.
-            if *outcome == called.state {
-                called.detail.clone_from(detail);
+            if *outcome == view.state {
+                view.detail.clone_from(detail);
             }
         }
         Some((true, _)) | None => {}
         Some((false, _)) => {
-            called.state = "claimed".to_owned();
-            called.detail = "a node shows an outcome without its proof".to_owned();
+            view.state = "claimed".to_owned();
+            view.detail = "a node shows an outcome without its proof".to_owned();
         }
     }
-    called
+    view
 }
 
 /// Adds the output to a call that has ended. Returns an error unless the call is done.
@@ -409,7 +442,7 @@ async fn finish(
     client: &Client,
     intent: IntentDigest,
     report: &IntentReport,
-    mut called: CallOutcomeView,
+    mut view: CallOutcomeView,
 ) -> Result<CallOutcomeView, FailureWithAnswer<CallOutcomeView>> {
     let client = &client.for_call().await?;
     let frozen = fetch_intent(client, intent).await?;
@@ -418,18 +451,18 @@ async fn finish(
         .swap
         .resource
         .realm;
-    if let Some(digest) = &called.output_digest {
+    if let Some(digest) = &view.output_digest {
         let output =
             async { Effector::of(client, &client.in_force().await?, realm).await?.output(intent, digest).await };
         match output.await {
-            Ok(output) => called.output = Some(output),
+            Ok(output) => view.output = Some(output),
             // Missing output does not change the outcome. An error here could make the caller run the call again.
-            Err(failure) => called.detail += &format!("; no output: {}", failure.text),
+            Err(failure) => view.detail += &format!("; no output: {}", failure.text),
         }
     }
-    let text = format!("{}: {}", called.state, called.detail);
-    let failure = match called.state.as_str() {
-        "done" => return Ok(called),
+    let text = format!("{}: {}", view.state, view.detail);
+    let failure = match view.state.as_str() {
+        "done" => return Ok(view),
         "outcome_unknown" | "being_undone" | "not_undone" => Failure::new(ExitCode::Indeterminate, text),
         "withheld" => Failure::of_refusal(Refusal::RedLatched, text),
         _ => Failure {
@@ -437,14 +470,14 @@ async fn finish(
             ..Failure::new(ExitCode::Refused, text)
         },
     };
-    if called.state == "refused" {
+    if view.state == "refused" {
         // Withdraw the intent, or a repeat of the call would find it until it expires. A failure is ignored, because
         // only the proposer may withdraw it.
         client
             .with_reporter(Default::default())
-            .withdraw(intent, &called.detail, None)
+            .withdraw(intent, &view.detail, None)
             .await
             .ignore("the journal refuses it if the intent has ended or is not ours");
     }
-    FailureWithAnswer::unless(Some(Failure { hint: report.next.clone(), ..failure }), called)
+    FailureWithAnswer::unless(Some(Failure { hint: report.next.clone(), ..failure }), view)
 }

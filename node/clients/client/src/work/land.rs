@@ -6,9 +6,8 @@
 //!   branch, with the intent ─▶ gate ◀───────────────────────────────────────────────┘
 //! ```
 //!
-//! A gate is the program in front of a git repository that moves a branch only for a committed intent. This call
-//! only proposes and pushes: the nodes decide, and the gate moves the branch. If the call gives up before COMMIT, it
-//! withdraws the intent.
+//! This call only proposes and pushes: the nodes decide, and the git gate moves the branch. If the call gives up before
+//! COMMIT, it withdraws the intent.
 //!
 //! A landing takes these steps:
 //!
@@ -18,7 +17,7 @@
 //! 2. `Route::choose` gives a new landing to that service, if there is one. A repeated landing keeps the route,
 //!    queued or direct, that it had before.
 //! 3. `queued` hands the plan to the gate's service, which makes all steps after the diagram's first line
-//!    (see [`crate::carrier::Carrier`]). Without that service, `direct` makes those steps in this process.
+//!    (see [`crate::carrier::QueueDriver`]). Without that service, `direct` makes those steps in this process.
 //! 4. `answer` describes the moved branch. After a failure, `retries` decides whether another attempt follows.
 
 mod answer;
@@ -53,8 +52,8 @@ use crate::client::Client;
 use crate::failure::{Failure, FailureWithAnswer};
 use crate::intent::cause::Circumstances;
 use crate::progress::Progress;
-use answer::Ending;
-pub use basis::Basis;
+use answer::AttemptEnd;
+pub use basis::LandingBasis;
 use plan::{Caller, Plan};
 use retries::{AttemptOptions, FailedAttempt, Retries, Retry};
 use route::{AllowedRoutes, Route};
@@ -157,7 +156,7 @@ impl Land {
 impl Client {
     /// Lands a commit, and waits until its branch has moved.
     ///
-    /// If the gate's service can carry the landing, the call puts a request into the landing queue, and follows it.
+    /// If the gate's service can take the landing, the call puts a request into the landing queue, and follows it.
     /// Otherwise the call proposes the landing, waits for its decision, and pushes the commit through the gate. If the
     /// subject has an open request or intent for the same landing, the call continues it.
     ///
@@ -188,7 +187,7 @@ impl Client {
     /// }
     /// ```
     pub async fn land(&self, request: &Land) -> Result<LandedCommit, FailureWithAnswer<LandedCommit>> {
-        let mut attempt = Attempt::begin(self.for_call().await?).await?;
+        let mut attempt = LandingAttempt::begin(self.for_call().await?).await?;
         let target = Target::resolve(&attempt.caller, request)?;
         let mut retries = Retries::new(request);
         let mut previous = None;
@@ -197,10 +196,13 @@ impl Client {
             let ending = attempt.run(&target, &candidate, retries.options()).await;
             retries.spend(attempt.started.elapsed());
             let client = match ending {
-                Ok(Ending::Committed(answer, failure)) => {
-                    return FailureWithAnswer::unless(failure.map(|it| attempt.caller.client.with_event_id(it)), *answer);
+                Ok(AttemptEnd::Committed { answer, failure }) => {
+                    return FailureWithAnswer::unless(
+                        failure.map(|failure| attempt.caller.client.with_event_id(failure)),
+                        *answer,
+                    );
                 }
-                Ok(Ending::ServiceStopped) => {
+                Ok(AttemptEnd::ServiceStopped) => {
                     retries.after_service_stop();
                     attempt.report_retry("the git gate's service has stopped");
                     attempt.caller.client
@@ -211,7 +213,7 @@ impl Client {
                     attempt.caller.client.for_call().await?
                 }
             };
-            attempt = Attempt::begin(client).await?;
+            attempt = LandingAttempt::begin(client).await?;
             previous = Some(candidate);
         }
     }
@@ -251,18 +253,18 @@ impl Client {
 }
 
 /// One attempt to land, under the rules that are in force at its start.
-struct Attempt {
+struct LandingAttempt {
     started: Monotonic,
     caller: Caller,
     circumstances: Circumstances,
 }
 
-impl Attempt {
-    async fn begin(client: Client) -> Result<Attempt, Failure> {
+impl LandingAttempt {
+    async fn begin(client: Client) -> Result<LandingAttempt, Failure> {
         let started = Monotonic::now();
         let caller = Caller::new(client).await?;
         let circumstances = Circumstances::of(&caller.client, &caller.rules).await?;
-        Ok(Attempt { started, caller, circumstances })
+        Ok(LandingAttempt { started, caller, circumstances })
     }
 
     /// Plans the landing, chooses its route, and follows that route to the end.
@@ -271,7 +273,7 @@ impl Attempt {
         target: &Target<'_>,
         candidate: &Candidate,
         options: AttemptOptions,
-    ) -> Result<Ending, FailedAttempt> {
+    ) -> Result<AttemptEnd, FailedAttempt> {
         let caller = &self.caller;
         let plan = target.plan(caller, candidate, options).await?;
         check_new_name(&plan)?;

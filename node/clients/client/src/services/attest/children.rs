@@ -69,8 +69,8 @@ impl Children {
 
     /// Sends SIGKILL to all descendants.
     fn kill(&self) {
-        for it in descendants(&self.inherited).iter().filter(|it| !it.is_zombie) {
-            process::kill_process(it.id, Signal::KILL).ignore("fails only if the process has ended");
+        for child in descendants(&self.inherited).iter().filter(|it| !it.is_zombie) {
+            process::kill_process(child.id, Signal::KILL).ignore("fails only if the process has ended");
         }
     }
 

@@ -17,7 +17,7 @@ use redlatch_base::world::{self, Monotonic};
 use redlatch_types::records::ForgeCi;
 use redlatch_types::{Canonical, Digest};
 
-use super::{Attest, CommandEnd, Run};
+use super::{Attest, CommandEnd, CommandRun};
 use crate::client::random;
 use crate::escape;
 use crate::failure::Failure;
@@ -67,13 +67,13 @@ impl CiResult {
 }
 
 /// A branch on the forge. Dropping it removes the branch, so the branch is also removed when the job is cancelled.
-struct Branch<'a> {
+struct CiBranch<'a> {
     git: Git,
     remote: &'a str,
     reference: &'a str,
 }
 
-impl Branch<'_> {
+impl CiBranch<'_> {
     fn push(&self, commit: &str) -> Result<(), GitError> {
         let options = ["push", "--no-follow-tags", "--no-verify", "--no-signed", "--recurse-submodules=no"];
         let update = format!("{commit}:{}", self.reference);
@@ -81,7 +81,7 @@ impl Branch<'_> {
     }
 }
 
-impl Drop for Branch<'_> {
+impl Drop for CiBranch<'_> {
     fn drop(&mut self) {
         self.git = self.git.clone().within(REMOVAL_TIMEOUT);
         // Pushing no commit deletes the branch. A failure is ignored: each run has a branch name of its own, so a
@@ -96,11 +96,12 @@ impl Drop for Branch<'_> {
 /// # Errors
 /// [`Failure`] if the forge refuses the push or the token, or does not answer. That says nothing about the commit.
 pub(super) async fn run(
-    (reader, source): (&dyn CiReader, &ForgeCi),
+    reader: &dyn CiReader,
+    source: &ForgeCi,
     git: &Git,
     attest: &Attest,
     commit: &ObjectId,
-) -> Result<Run, Failure> {
+) -> Result<CommandRun, Failure> {
     let started_at = world::now_unix_ms();
     let commit = commit.to_string();
     // The name is random, because an agent that knew it in advance could plant its own data in the CI's caches for that
@@ -109,15 +110,16 @@ pub(super) async fn run(
     let read = || reader.newest(source, &commit, reference.trim_start_matches("refs/heads/"));
     let mut result = read().await?;
     if !result.as_ref().is_some_and(CiResult::has_passed) {
-        let branch = Branch { git: git.for_remote().within(PUSH_TIMEOUT), remote: &attest.repo, reference: &reference };
+        let branch =
+            CiBranch { git: git.for_remote().within(PUSH_TIMEOUT), remote: &attest.repo, reference: &reference };
         branch.push(&commit)?;
         result = wait(read, result, Duration::from_secs(attest.time_limit)).await?;
     }
     let (end, state) = match &result {
-        Some(it) if it.has_passed() => (CommandEnd::Exit(ExitStatus::default()), "success".to_owned()),
-        Some(CiResult { conclusion: Some(word), .. }) => {
-            let word = escape::line(&format!("{word:.40}"));
-            (CommandEnd::Stopped(format!("the forge's CI reports {word}")), word)
+        Some(newest) if newest.has_passed() => (CommandEnd::Exit(ExitStatus::default()), "success".to_owned()),
+        Some(CiResult { conclusion: Some(conclusion), .. }) => {
+            let conclusion = escape::line(&format!("{conclusion:.40}"));
+            (CommandEnd::Stopped(format!("the forge's CI reports {conclusion}")), conclusion)
         }
         Some(_) => (CommandEnd::TimeLimit(attest.time_limit), "still running".to_owned()),
         None => {
@@ -125,8 +127,8 @@ pub(super) async fn run(
             (CommandEnd::TimeLimit(waited), format!("no result; a push to {BRANCHES}* must start it"))
         }
     };
-    let url = result.map(|it| escape::line(&format!("{:.500}", it.url))).unwrap_or_default();
-    Ok(Run {
+    let url = result.map(|result| escape::line(&format!("{:.500}", result.url))).unwrap_or_default();
+    Ok(CommandRun {
         end,
         started_at,
         ended_at: world::now_unix_ms().max(started_at),

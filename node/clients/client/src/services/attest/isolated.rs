@@ -1,9 +1,8 @@
 //! Runs a command in the sandbox of a runner service, and stores its log in the gated repository.
 //!
 //! The runner's crate implements `Sandbox`. For each job, the runner fetches the commit into a `Workspace`, runs the
-//! command there, and pushes the log. A *task* is one command together with its checkout. A check's *terms* say what
-//! the command needs besides the commit, such as a setup or hosts. The *protected head* is the commit at the tip of the
-//! protected branch. That commit has landed, so it is trusted to fill caches, and a candidate is not.
+//! command there, and pushes the log. Only the tip of the protected branch may fill caches: it has landed, so it is
+//! trusted, and a candidate is not.
 
 mod learn;
 
@@ -26,9 +25,9 @@ use redlatch_types::{Bytes, Canonical, Digest, Envelope, Name};
 use tempfile::TempDir;
 
 use super::ci::{self, CiReader};
-use super::observe::{Observer, Seen};
-use super::setup::{Setup, SetupEnd, Setups};
-use super::{Attest, CommandEnd, Hosts, Run, failed, findings, lacks, receipt};
+use super::observe::{CheckObserver, Observations, ObservedRun};
+use super::setup::{Setup, SetupEnd, SetupRunner, TaskAfterSetup};
+use super::{Attest, CommandEnd, CommandRun, HostAccess, failed, findings, missing_landing, receipt};
 use crate::checkout::history::HistoryCache;
 use crate::checkout::kept::{CheckoutEntries, KeptFiles};
 use crate::checkout::lfs::LfsFiles;
@@ -60,21 +59,25 @@ pub trait Sandbox: Send + Sync {
     }
 
     /// Runs a command to its end. Dropping the future ends all its processes.
-    fn run<'a>(&'a self, task: Task<'a>) -> BoxFuture<'a, Result<TaskEnd, Failure>>;
+    fn run<'a>(&'a self, task: SandboxTask<'a>) -> BoxFuture<'a, Result<TaskEnd, Failure>>;
 
     /// Runs a command that may reach some hosts, and records its traffic. The default implementation ignores the hosts,
     /// and gives the command no additional network.
-    fn run_with_hosts<'a>(&'a self, task: Task<'a>, _hosts: &'a Hosts) -> BoxFuture<'a, Result<TaskEnd, Failure>> {
+    fn run_with_hosts<'a>(
+        &'a self,
+        task: SandboxTask<'a>,
+        _hosts: &'a HostAccess,
+    ) -> BoxFuture<'a, Result<TaskEnd, Failure>> {
         self.run(task)
     }
 
     /// The part that runs setups. Without it, a check with a setup fails.
-    fn setups(&self) -> Option<&dyn Setups> {
+    fn setups(&self) -> Option<&dyn SetupRunner> {
         None
     }
 
     /// The part that observes checks. Without it, a check fails unless its test protection is `Paths`.
-    fn observer(&self) -> Option<&dyn Observer> {
+    fn observer(&self) -> Option<&dyn CheckObserver> {
         None
     }
 
@@ -90,7 +93,7 @@ pub(crate) type FileFilter = Box<dyn Fn(&str, &str) -> bool + Send + Sync>;
 
 /// A command, and its checkout.
 #[derive(Clone, Copy, Debug)]
-pub struct Task<'a> {
+pub struct SandboxTask<'a> {
     /// The checkout. The command gets a copy.
     pub tree: &'a Path,
     /// One line for `/bin/sh`.
@@ -98,7 +101,7 @@ pub struct Task<'a> {
     /// How long it may run.
     pub time_limit: Duration,
     /// How the command uses a cache.
-    pub cache: Cache,
+    pub cache: CacheUse,
     /// The release that it checks.
     pub artifacts: Option<&'a Artifacts>,
     /// The release that it builds.
@@ -127,7 +130,7 @@ pub struct Artifacts {
 
 /// How a command uses the cache with this key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Cache {
+pub enum CacheUse {
     /// The command starts without cached files.
     None,
     /// The command gets a copy of the cache. The copy is thrown away afterwards.
@@ -150,17 +153,37 @@ pub struct TaskEnd {
 }
 
 /// One run of a command in a clone.
-pub(crate) struct Ran {
+#[derive(Debug)]
+pub(crate) struct CheckRun {
     /// The receipt, which is not signed yet.
     pub(crate) receipt: GateReceipt,
     pub(crate) log: Vec<u8>,
-    pub(crate) seen: Seen,
+    pub(crate) observations: Observations,
 }
 
-impl Ran {
+impl CheckRun {
     pub(crate) fn has_passed(&self) -> bool {
         self.receipt.verdict_and_findings.verdict == GateVerdict::Passed
     }
+}
+
+/// Which cache a setup uses, and which commit may fill it.
+pub(crate) struct SetupCacheScope {
+    /// Separates this cache from other caches.
+    pub(crate) owner: Digest,
+    /// The tip of the protected branch.
+    pub(crate) tip: Bytes,
+}
+
+struct RunnableSetup<'a> {
+    runner: &'a dyn SetupRunner,
+    setup: Setup,
+}
+
+struct TaskRun {
+    setup_end: Option<SetupEnd>,
+    run: CommandRun,
+    observations: Observations,
 }
 
 /// A new clone for one commit.
@@ -169,9 +192,10 @@ pub(crate) struct Workspace<'a> {
     attest: &'a Attest,
     remote: GatedRemote,
     git: Git,
-    commit: (ObjectId, ObjectFormat),
+    commit: ObjectId,
+    format: ObjectFormat,
     /// Why the commit could not be fetched, although the repository answers. `None` if the fetch has succeeded.
-    unfetched: Option<String>,
+    fetch_error: Option<String>,
     /// The release that the command checks.
     pub(crate) artifacts: Option<Artifacts>,
     /// The release that the command builds.
@@ -191,14 +215,13 @@ pub(crate) struct Workspace<'a> {
     pub(crate) is_watched: FileFilter,
     /// Says which tags are protected. The checkout gets only those tags, and so no tag if this is `None`.
     pub(crate) protection: Option<RefProtection>,
-    /// A digest that separates this setup's cache from other caches (its owner), and the protected head that may fill
-    /// the cache. If this is `None`, each run performs the setup itself.
-    pub(crate) setup_cache: Option<(Digest, Bytes)>,
+    /// If this is `None`, each run performs the setup itself.
+    pub(crate) setup_cache: Option<SetupCacheScope>,
     /// Reads the result, if the terms name the forge's CI.
     pub(crate) ci: Option<Arc<dyn CiReader>>,
     /// Collects the network traffic of all runs in this clone, if the terms list a host. The journal accepts no traffic
     /// of other checks.
-    pub(crate) all_hosts: Hosts,
+    pub(crate) all_hosts: HostAccess,
     /// Keeps the files of the checkout for the next job. Declared before `folder`, so that it is dropped first.
     files: KeptFiles,
     pub(crate) folder: TempDir,
@@ -232,7 +255,7 @@ impl<'a> Workspace<'a> {
         let name = attest.repository.clone().ok_or_else(|| Failure::usage("the repository has no name"))?;
         let (id, format) = source::commit(&attest.commit, &attest.repo, &Reporter::default())?;
         let folder = tempfile::tempdir_in(sandbox.folder()).map_err(|error| failed("make a folder", &error))?;
-        let unfetched = checkout::clone_commit(
+        let fetch_error = checkout::clone_commit(
             folder.path(),
             &attest.repo,
             &id,
@@ -241,10 +264,10 @@ impl<'a> Workspace<'a> {
             &Reporter::default(),
         )
         .err();
-        if let Some(failure) = unfetched.as_ref().filter(|it| it.culprit() == Culprit::Machine) {
+        if let Some(failure) = fetch_error.as_ref().filter(|it| it.culprit() == Culprit::Machine) {
             return Err(failure.clone());
         }
-        if unfetched.is_some() {
+        if fetch_error.is_some() {
             // A refused login also looks like a verdict. This call fails if the repository does not answer.
             source::refs(&attest.repo, &["HEAD".to_owned()])?;
         }
@@ -253,8 +276,9 @@ impl<'a> Workspace<'a> {
             attest,
             remote: GatedRemote { name, address: attest.repo.clone() },
             git: Git::in_folder(&folder.path().join("tree")),
-            commit: (id, format),
-            unfetched: unfetched.map(|it| it.text),
+            commit: id,
+            format,
+            fetch_error: fetch_error.map(|it| it.text),
             artifacts: None,
             build: None,
             terms: CheckTerms::default(),
@@ -266,7 +290,7 @@ impl<'a> Workspace<'a> {
             protection: None,
             setup_cache: None,
             ci: None,
-            all_hosts: Hosts::default(),
+            all_hosts: HostAccess::default(),
             files: KeptFiles::new(
                 sandbox.folder(),
                 &attest.repo,
@@ -285,12 +309,12 @@ impl<'a> Workspace<'a> {
 
     /// The commit.
     pub(crate) fn commit(&self) -> &ObjectId {
-        &self.commit.0
+        &self.commit
     }
 
     /// Fetches a further commit into the clone.
     pub(crate) fn fetch_also(&self, id: &str) -> Result<(), Failure> {
-        match self.unfetched {
+        match self.fetch_error {
             None => checkout::fetch_beside(&self.git, self.commit(), &self.attest.repo, &id),
             Some(_) => checkout::fetch(self.git.folder(), &self.attest.repo, &id, &Reporter::default()),
         }
@@ -301,7 +325,7 @@ impl<'a> Workspace<'a> {
     /// # Errors
     /// [`Failure`] if the repository lacks the other commit, or if there are too many paths.
     pub(crate) async fn paths_against(&self, base: &Bytes) -> Result<Vec<String>, Failure> {
-        let (id, format) = &self.commit;
+        let Workspace { commit: id, format, .. } = self;
         let base = ObjectId::of_bytes(&base.0).map(|(it, _)| it.to_string());
         let empty_tree = hex::encode(format.id_of("tree", b"").unwrap_or_default());
         let old = base.as_ref().unwrap_or(&empty_tree);
@@ -317,34 +341,34 @@ impl<'a> Workspace<'a> {
         Ok(listed.split_terminator('\0').map(str::to_owned).collect())
     }
 
-    /// Whether the commit has landed on a branch. If the journal has recorded a head for the branch, that head must
+    /// Whether the commit has landed on a branch. If the journal has recorded a tip for the branch, that tip must
     /// contain the commit too, because the branch may have moved without the git gate's permission.
     ///
     /// # Errors
     /// [`Failure`] if the branch cannot be fetched.
-    pub(crate) fn is_on(&self, reference: &str, journal_head: Option<&Bytes>) -> Result<bool, Failure> {
-        let (id, format) = &self.commit;
+    pub(crate) fn is_on(&self, reference: &str, journal_tip: Option<&Bytes>) -> Result<bool, Failure> {
+        let Workspace { commit: id, format, .. } = self;
         let repo = &self.attest.repo;
         let listed = source::refs(repo, &[reference.to_owned()])?;
-        let Some((_, head)) = listed.iter().find(|(name, _)| name == reference) else {
+        let Some((_, tip)) = listed.iter().find(|(name, _)| name == reference) else {
             return Ok(false);
         };
-        self.fetch_also(head)?;
-        let head = Bytes(self.git.resolve(head, *format)?.bytes().to_vec());
+        self.fetch_also(tip)?;
+        let tip = Bytes(self.git.resolve(tip, *format)?.bytes().to_vec());
         let commit = Bytes(id.bytes().to_vec());
-        if !self.git.has_landed(&commit, &head)? {
+        if !self.git.has_landed(&commit, &tip)? {
             return Ok(false);
         }
-        match journal_head {
-            Some(journal_head) => Ok(self.git.has_landed(&commit, journal_head)?),
+        match journal_tip {
+            Some(journal_tip) => Ok(self.git.has_landed(&commit, journal_tip)?),
             None => Ok(true),
         }
     }
 
-    /// Whether a cache that was filled on the commit `cached` may be used when the branch is at `head`. That requires
-    /// that `head` contains the commit, and that its landing was not undone.
-    pub(crate) fn may_reuse(&self, cached: Option<&Bytes>, head: &Bytes) -> bool {
-        cached.is_some_and(|it| self.git.has_landed(it, head).unwrap_or(false))
+    /// Whether a cache that was filled on the commit `cached` may be used when the branch is at `tip`. That requires
+    /// that `tip` contains the commit, and that its landing was not undone.
+    pub(crate) fn may_reuse(&self, cached: Option<&Bytes>, tip: &Bytes) -> bool {
+        cached.is_some_and(|commit| self.git.has_landed(commit, tip).unwrap_or(false))
     }
 
     /// Resolves the definition of each block against the files of the commit. `changed` lists the paths in which the
@@ -371,7 +395,7 @@ impl<'a> Workspace<'a> {
     }
 
     async fn list_bytes(&self, arguments: &[&str]) -> Result<Vec<u8>, Failure> {
-        if let Some(reason) = &self.unfetched {
+        if let Some(reason) = &self.fetch_error {
             return Err(Failure::usage(reason));
         }
         let (listed, is_cut) = self.git.run_limited(arguments, LIST_BYTES_MAX, LIST_TIMEOUT).await?;
@@ -385,10 +409,10 @@ impl<'a> Workspace<'a> {
     /// mission has landed, or if it is too large. Returns a note for the user if tags are left out.
     ///
     /// For a release, git's attributes are applied and LFS files are downloaded. That holds for its build and for its
-    /// release gates, so that both see the same files.
+    /// release tests, so that both see the same files.
     async fn check_out(&self, id: &ObjectId, landed: Option<&Bytes>) -> Result<Option<String>, Failure> {
         let entries = CheckoutEntries::parse(&self.list_bytes(&["ls-tree", "-r", "-z", "-l", &id.to_string()]).await?)?;
-        if let Some(reason) = lacks(&self.git, id, landed) {
+        if let Some(reason) = missing_landing(&self.git, id, landed) {
             return Err(Failure::usage(reason));
         }
         let bytes = entries.bytes();
@@ -398,7 +422,7 @@ impl<'a> Workspace<'a> {
                 "the files of the commit have {bytes} bytes, but the limit is {limit}"
             )));
         }
-        let (_, format) = self.commit;
+        let format = self.format;
         let git = &self.git;
         let source = &self.attest.repo;
         // Files that were kept from an earlier job only save time. If reusing them fails, that says nothing about the
@@ -428,16 +452,16 @@ impl<'a> Workspace<'a> {
     }
 
     async fn setup_of(&self, id: &ObjectId) -> Result<Option<Setup>, Failure> {
-        let owner = self.setup_cache.as_ref().map_or(Digest::ZERO, |(it, _)| *it);
+        let owner = self.setup_cache.as_ref().map_or(Digest::ZERO, |it| it.owner);
         let listing = self.list(&["ls-tree", "-r", "-z", &id.to_string()]).await?;
         Ok(Setup::of(&self.terms, owner, &listing))
     }
 
-    /// Returns the part of the sandbox that runs setups, and the setup for a commit. `None` if the check has no setup.
+    /// The setup for a commit. `None` if the check has no setup.
     ///
-    /// If the setup's cache is empty or outdated, and the protected head has the same dependency files as the commit,
-    /// this first runs the setup on that head to fill the cache.
-    async fn prepare_setup(&self, id: &ObjectId, hosts: &Hosts) -> Result<Option<(&dyn Setups, Setup)>, Failure> {
+    /// If the setup's cache is empty or outdated, and the protected tip has the same dependency files as the commit,
+    /// this first runs the setup on that tip to fill the cache.
+    async fn prepare_setup(&self, id: &ObjectId, hosts: &HostAccess) -> Result<Option<RunnableSetup<'_>>, Failure> {
         if self.terms.setup.is_none() {
             return Ok(None);
         }
@@ -445,25 +469,25 @@ impl<'a> Workspace<'a> {
             return Err(Failure::usage("this sandbox runs no setup"));
         };
         setup.hosts = hosts.clone();
-        if let Some((_, head)) = &self.setup_cache
-            && let Some((head_id, _)) = ObjectId::of_bytes(&head.0)
+        if let Some(SetupCacheScope { tip, .. }) = &self.setup_cache
+            && let Some((tip_id, _)) = ObjectId::of_bytes(&tip.0)
         {
             let key = setup.key;
-            let cached = || setups.cached_commit(&key).filter(|it| self.may_reuse(Some(it), head));
-            let is_outdated = || setups.is_outdated(&self.git, &key, &head_id, id);
+            let cached = || setups.cached_commit(&key).filter(|it| self.may_reuse(Some(it), tip));
+            let is_outdated = || setups.is_outdated(&self.git, &key, &tip_id, id);
             if (cached().is_none() || is_outdated())
-                && self.setup_of(&head_id).await?.is_some_and(|it| it.key == key)
-                && self.check_out(&head_id, None).await.is_ok()
+                && self.setup_of(&tip_id).await?.is_some_and(|it| it.key == key)
+                && self.check_out(&tip_id, None).await.is_ok()
             {
-                setups.fill(self.task(Cache::None), &setup, head).await;
+                setups.fill(self.task(CacheUse::None), &setup, tip).await;
             }
             setup.cached_commit = cached();
         }
-        Ok(Some((setups, setup)))
+        Ok(Some(RunnableSetup { runner: setups, setup }))
     }
 
-    fn task(&self, cache: Cache) -> Task<'_> {
-        Task {
+    fn task(&self, cache: CacheUse) -> SandboxTask<'_> {
+        SandboxTask {
             tree: self.git.folder(),
             command: &self.attest.command,
             time_limit: Duration::from_secs(self.attest.time_limit),
@@ -473,8 +497,8 @@ impl<'a> Workspace<'a> {
         }
     }
 
-    /// Runs the command, unless `obstacle` says why it cannot run. Returns the unsigned receipt, and the log. If
-    /// `landed` is given, the run fails unless the commit contains that commit.
+    /// Runs the command, unless `obstacle` says why it cannot run. If `landed` is given, the run fails unless the
+    /// commit contains that commit.
     ///
     /// # Errors
     /// [`Failure`] if the sandbox does not work, or if the repository does not answer.
@@ -482,17 +506,16 @@ impl<'a> Workspace<'a> {
         &self,
         landed: Option<&Bytes>,
         obstacle: Option<Failure>,
-        cache: Cache,
-    ) -> Result<(GateReceipt, Vec<u8>), Failure> {
-        let ran = self.run_on(self.commit(), landed, obstacle, cache).await?;
-        Ok((ran.receipt, ran.log))
+        cache: CacheUse,
+    ) -> Result<CheckRun, Failure> {
+        self.run_on(self.commit(), landed, obstacle, cache).await
     }
 
     /// Runs the command on another commit of the clone.
     ///
     /// # Errors
     /// [`Failure`] if the sandbox does not work, or if the repository does not answer.
-    pub(crate) async fn run_other(&self, id: &ObjectId, cache: Cache) -> Result<Ran, Failure> {
+    pub(crate) async fn run_other(&self, id: &ObjectId, cache: CacheUse) -> Result<CheckRun, Failure> {
         let landed = None;
         let obstacle = None;
         self.run_on(id, landed, obstacle, cache).await
@@ -500,11 +523,11 @@ impl<'a> Workspace<'a> {
 
     /// Like [`Workspace::run_other`], for a changed copy of a commit. An outage of its setup is a [`Failure`] too,
     /// because it must not read as an effect of the change.
-    pub(crate) async fn run_copy(&self, copy: &ObjectId, cache: Cache) -> Result<Ran, Failure> {
-        let ran = self.run_other(copy, cache).await?;
-        match setup_outage(&ran.receipt) {
+    pub(crate) async fn run_copy(&self, copy: &ObjectId, cache: CacheUse) -> Result<CheckRun, Failure> {
+        let run = self.run_other(copy, cache).await?;
+        match setup_outage(&run.receipt) {
             Some(outage) => Err(Failure::new(ExitCode::Unavailable, outage)),
-            None => Ok(ran),
+            None => Ok(run),
         }
     }
 
@@ -514,8 +537,8 @@ impl<'a> Workspace<'a> {
         id: &ObjectId,
         landed: Option<&Bytes>,
         obstacle: Option<Failure>,
-        cache: Cache,
-    ) -> Result<Ran, Failure> {
+        cache: CacheUse,
+    ) -> Result<CheckRun, Failure> {
         let attest = self.attest;
         let candidate = candidate_digest(&self.remote.name, &Bytes(id.bytes().to_vec()));
         let command = Text::lossy(&attest.command);
@@ -523,8 +546,8 @@ impl<'a> Workspace<'a> {
             && let Some(reader) = self.ci.as_deref()
             && let Some(terms) = self.terms.ci.as_deref()
         {
-            let run = match ci::run((reader, terms), &self.git, attest, id).await {
-                Err(failure) if failure.culprit() == Culprit::Change => Run::prevented(failure.text),
+            let run = match ci::run(reader, terms, &self.git, attest, id).await {
+                Err(failure) if failure.culprit() == Culprit::Change => CommandRun::prevented(failure.text),
                 run => run?,
             };
             let mut run_findings = findings(&run, None);
@@ -532,11 +555,11 @@ impl<'a> Workspace<'a> {
                 run_findings.findings = vec![Text::lossy("the forge's CI reports success")];
             }
             let receipt = receipt(attest, command, candidate, run_findings, run.environment);
-            return Ok(Ran { receipt, log: run.log, seen: Seen::default() });
+            return Ok(CheckRun { receipt, log: run.log, observations: Observations::default() });
         }
-        let hosts = Hosts::of_check(&self.terms);
+        let hosts = HostAccess::of_check(&self.terms);
         let setup_hosts =
-            if self.has_learned_hosts { Hosts::learned(&self.terms) } else { Hosts::of_setup(&self.terms) };
+            if self.has_learned_hosts { HostAccess::learned(&self.terms) } else { HostAccess::of_setup(&self.terms) };
         let prepared = async {
             if let Some(obstacle) = obstacle {
                 return Err(obstacle);
@@ -549,13 +572,20 @@ impl<'a> Workspace<'a> {
             let setup = self.prepare_setup(id, &setup_hosts).await?;
             self.check_out(id, landed).await.map(|note| (setup, note))
         };
-        let ((setup_end, mut run, seen), note) = match prepared.await {
+        let (TaskRun { setup_end, mut run, observations }, note) = match prepared.await {
             Ok((setup, note)) => (self.run_task(id, setup, &hosts, cache).await?, note),
             Err(failure) if failure.culprit() == Culprit::Machine => return Err(failure),
-            Err(failure) => ((None, Run::prevented(failure.text), Seen::default()), None),
+            Err(failure) => (
+                TaskRun {
+                    setup_end: None,
+                    run: CommandRun::prevented(failure.text),
+                    observations: Observations::default(),
+                },
+                None,
+            ),
         };
         let mut run_findings = findings(&run, None);
-        seen.add_to(&mut run_findings);
+        observations.add_to(&mut run_findings);
         // Append the lines about hosts only after the verdict is known, so that they do not count as output of the
         // command.
         let has_failed = run_findings.verdict == GateVerdict::Failed;
@@ -580,15 +610,19 @@ impl<'a> Workspace<'a> {
         }
         let note = note.filter(|_| run_findings.verdict != GateVerdict::Passed);
         run_findings.findings.extend(note.as_deref().map(Text::lossy));
-        Ok(Ran { receipt: receipt(attest, command, candidate, run_findings, run.environment), log: run.log, seen })
+        Ok(CheckRun {
+            receipt: receipt(attest, command, candidate, run_findings, run.environment),
+            log: run.log,
+            observations,
+        })
     }
 
     /// The failed result for a candidate whose command has not started.
-    pub(crate) fn prevented(&self, candidate: Digest, reason: String) -> Ran {
-        let run = Run::prevented(reason);
+    pub(crate) fn prevented(&self, candidate: Digest, reason: String) -> CheckRun {
+        let run = CommandRun::prevented(reason);
         let command = Text::lossy(&self.attest.command);
         let receipt = receipt(self.attest, command, candidate, findings(&run, None), run.environment);
-        Ran { receipt, log: run.log, seen: Seen::default() }
+        CheckRun { receipt, log: run.log, observations: Observations::default() }
     }
 
     /// The paths of the watched files of a commit. They need not be UTF-8.
@@ -603,41 +637,40 @@ impl<'a> Workspace<'a> {
         Ok(listing.split(|it| *it == 0).filter_map(watched_path).collect())
     }
 
-    /// Runs the setup, if there is one, and then the command in the sandbox. Returns how the setup has ended, the
-    /// command's run, and what the sandbox has observed.
+    /// Runs the setup, if there is one, and then the command in the sandbox.
     async fn run_task(
         &self,
         id: &ObjectId,
-        setup: Option<(&dyn Setups, Setup)>,
-        hosts: &Hosts,
-        cache: Cache,
-    ) -> Result<(Option<SetupEnd>, Run, Seen), Failure> {
+        setup: Option<RunnableSetup<'_>>,
+        hosts: &HostAccess,
+        cache: CacheUse,
+    ) -> Result<TaskRun, Failure> {
         let started_at = world::now_unix_ms();
         let task = self.task(cache);
         let observer = self.sandbox.observer().filter(|_| self.test_protection != TestProtection::Paths);
-        let (setup_end, end, seen) = match (observer, setup) {
+        let (setup_end, end, observations) = match (observer, setup) {
             (Some(observer), setup) => {
                 let wants_report = self.test_protection == TestProtection::Report;
-                let setup = setup.as_ref().map(|(_, it)| it);
+                let setup = setup.as_ref().map(|it| &it.setup);
                 let watched = if self.has_overlay { Some(self.watched(id).await?) } else { None };
-                let (setup_end, end, observed) =
+                let ObservedRun { setup_end, end, observed } =
                     observer.run_observed(task, hosts, setup, wants_report, watched.as_deref()).await?;
-                (setup_end, end, Seen::of(observed, wants_report))
+                (setup_end, end, Observations::of(observed, wants_report))
             }
-            (None, Some((setups, setup))) => {
-                let (setup_end, end) = setups.run_after(task, hosts, &setup).await?;
-                (Some(setup_end), end, Seen::default())
+            (None, Some(RunnableSetup { runner, setup })) => {
+                let TaskAfterSetup { setup_end, end } = runner.run_after(task, hosts, &setup).await?;
+                (Some(setup_end), end, Observations::default())
             }
-            (None, None) => (None, self.sandbox.run_with_hosts(task, hosts).await?, Seen::default()),
+            (None, None) => (None, self.sandbox.run_with_hosts(task, hosts).await?, Observations::default()),
         };
-        let run = Run {
+        let run = CommandRun {
             end: end.status.map_or_else(CommandEnd::Stopped, CommandEnd::Exit),
             started_at,
             ended_at: world::now_unix_ms().max(started_at),
             environment: end.environment,
             log: end.log,
         };
-        Ok((setup_end, run, seen))
+        Ok(TaskRun { setup_end, run, observations })
     }
 
     /// Pushes a log to the gated repository. Also pushes `receipt`, if given, so that verifiers can fetch it from

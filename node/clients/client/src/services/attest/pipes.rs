@@ -4,9 +4,8 @@
 //!   make test | tee log   ─▶   ( make test; record a failure ) | ( tee log; read the rest of the input )
 //! ```
 //!
-//! This file rewrites a check's command line before it runs. A *writer* is a command whose output goes into a pipe. The
-//! rewritten line keeps its meaning in the shell, but records each failed writer in a file. The run does not pass if a
-//! failure is recorded.
+//! This file rewrites a check's command line before it runs. The rewritten line keeps its meaning in the shell, but
+//! records in a file each failed command that writes into a pipe. The run does not pass if a failure is recorded.
 //!
 //! `pipefail` would give wrong results for `! writer | grep -q text`: `grep` ends at its first match, the writer dies
 //! of SIGPIPE, and `!` turns that failure into a success. Here the rest of the writer's output is read and discarded,
@@ -26,7 +25,7 @@ const WRITER_FAILED: &str = "redlatch: a command inside a pipe has failed: write
 const SHELLS: [&str; 6] = ["sh", "ash", "bash", "dash", "ksh", "zsh"];
 
 /// A command line, prepared for `/bin/sh`.
-pub(super) struct Script {
+pub(super) struct PipeCheckingScript {
     /// The text that the shell runs.
     text: String,
     /// The commands that write into a pipe.
@@ -40,10 +39,10 @@ pub(super) struct FailedWriter {
     pub(super) code: u8,
 }
 
-impl Script {
+impl PipeCheckingScript {
     /// Prepares a line. If a command fails inside a pipe, the shell adds a line to the file `record`, with the
     /// writer's index and its exit code.
-    pub(super) fn new(line: &str, record: &Path) -> Result<Script, Failure> {
+    pub(super) fn new(line: &str, record: &Path) -> Result<PipeCheckingScript, Failure> {
         let mut writers = Vec::new();
         let mut insertions = Vec::new();
         for pipe in pipes(line)? {
@@ -81,7 +80,7 @@ impl Script {
         if !insertions.is_empty() {
             text.insert_str(0, &functions(record));
         }
-        Ok(Script { text, writers })
+        Ok(PipeCheckingScript { text, writers })
     }
 
     /// The first command that has failed inside a pipe, from the log of [`self_checking`]. The command can forge that
@@ -169,7 +168,7 @@ pub fn check_passable(line: &str) -> Result<(), Failure> {
 /// # Errors
 /// [`Failure`] if the pipes of the line cannot be watched.
 pub fn self_checking(line: &str, record: &Path) -> Result<String, Failure> {
-    let script = Script::new(line, record)?;
+    let script = PipeCheckingScript::new(line, record)?;
     let record = record.to_string_lossy().replace('\'', r"'\''");
     Ok(format!(
         "(\n{}\n); code=$?\nif [ $code = 0 ] && [ -e '{record}' ]; then read -r writer code <'{record}'; \
@@ -187,7 +186,7 @@ mod tests {
     /// Whether the shell succeeds, and the exit code of the first command that failed inside a pipe even so.
     fn run(shell: &str, line: &str) -> (bool, Option<u8>) {
         let folder = tempfile::tempdir().expect("a folder");
-        let script = Script::new(line, &folder.path().join("it's")).expect(line);
+        let script = PipeCheckingScript::new(line, &folder.path().join("it's")).expect(line);
         let checking = self_checking(line, &folder.path().join("it's too")).expect(line);
         let [ran, checked] =
             [&script.text, &checking].map(|it| Command::new(shell).arg("-c").arg(it).output().expect(shell));
@@ -230,7 +229,7 @@ mod tests {
 
     #[test]
     fn fails_if_a_failure_cannot_be_recorded() {
-        let script = Script::new("false | cat", Path::new("/dev/null/record")).expect("valid");
+        let script = PipeCheckingScript::new("false | cat", Path::new("/dev/null/record")).expect("valid");
         let ran = Command::new("/bin/sh").args(["-c", &script.text]).output();
         assert!(!ran.expect("a shell").status.success());
     }

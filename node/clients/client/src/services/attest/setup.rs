@@ -1,10 +1,10 @@
 //! The setup of a check: the command that installs its dependencies, and the rules for caching its result.
 //!
-//! The *dependency files* are the files that the check lists for its setup, such as a lock file. Only the *protected
-//! head*, the commit at the tip of the protected branch, may fill the cache. The runner's sandbox implements `Setups`.
+//! The cache is keyed by the files that the check lists for its setup, such as a lock file. Only the tip of the
+//! protected branch may fill it. The runner's sandbox implements `SetupRunner`.
 //!
 //! ```text
-//!   protected head ──setup, behind the proxy──▶ cache, by the digests of the dependency files
+//!   protected tip ──setup, behind the proxy──▶ cache, by the digests of the dependency files
 //!   candidate with the same dependency files  ◀── a copy, if it changes nothing that the setup has read
 //!   any other candidate ──a setup of its own──▶ thrown away after the check
 //! ```
@@ -13,7 +13,7 @@ use futures::future::BoxFuture;
 use redlatch_types::records::{CheckRule, CheckTerms, Text, path_matcher};
 use redlatch_types::{Bytes, Canonical, Digest, Name, SubjectId};
 
-use super::{Hosts, Task, TaskEnd};
+use super::{HostAccess, SandboxTask, TaskEnd};
 use crate::client::Client;
 use crate::failure::Failure;
 use crate::git::{Git, ObjectId};
@@ -28,26 +28,35 @@ const REMEDY: &str = "to avoid that, install only dependencies in the setup, and
 const PATH_CHARS_MAX: usize = 200;
 
 /// A sandbox that runs setups, and caches their results.
-pub trait Setups: Send + Sync {
+pub trait SetupRunner: Send + Sync {
     /// The commit that has filled the cache under this key.
     fn cached_commit(&self, key: &Digest) -> Option<Bytes>;
 
     /// Whether the cache should be filled again: the cached result cannot be used for `commit`, but the result of a
-    /// setup on `head` could. The repository of `git` contains both commits.
-    fn is_outdated(&self, _git: &Git, _key: &Digest, _head: &ObjectId, _commit: &ObjectId) -> bool {
+    /// setup on `tip` could. The repository of `git` contains both commits.
+    fn is_outdated(&self, _git: &Git, _key: &Digest, _tip: &ObjectId, _commit: &ObjectId) -> bool {
         false
     }
 
-    /// Runs the setup in the task's checkout of `head`, and caches its result if it passes. Only for a protected head.
-    fn fill<'a>(&'a self, task: Task<'a>, setup: &'a Setup, head: &'a Bytes) -> BoxFuture<'a, ()>;
+    /// Runs the setup in the task's checkout of `tip`, and caches its result if it passes. Only for a protected tip.
+    fn fill<'a>(&'a self, task: SandboxTask<'a>, setup: &'a Setup, tip: &'a Bytes) -> BoxFuture<'a, ()>;
 
     /// Runs the setup or copies its cached result, and then runs the task, which may reach `hosts`.
     fn run_after<'a>(
         &'a self,
-        task: Task<'a>,
-        hosts: &'a Hosts,
+        task: SandboxTask<'a>,
+        hosts: &'a HostAccess,
         setup: &'a Setup,
-    ) -> BoxFuture<'a, Result<(SetupEnd, TaskEnd), Failure>>;
+    ) -> BoxFuture<'a, Result<TaskAfterSetup, Failure>>;
+}
+
+/// How a setup and its task have ended.
+#[derive(Debug)]
+pub struct TaskAfterSetup {
+    /// How the task has got its dependencies.
+    pub setup_end: SetupEnd,
+    /// How the task has ended, or the setup if that has failed.
+    pub end: TaskEnd,
 }
 
 /// The setup for one commit.
@@ -58,7 +67,7 @@ pub struct Setup {
     /// The files of the commit by whose content the result is cached.
     pub dependency_files: Vec<String>,
     /// The hosts that the setup may reach. It has no other network access.
-    pub hosts: Hosts,
+    pub hosts: HostAccess,
     /// The key of the setup's result in the cache.
     pub key: Digest,
     /// The commit that has filled the cache. `None` if no cached result may be used.
@@ -109,7 +118,7 @@ pub(super) fn key_with_hosts(key: Digest, hosts: &[Name]) -> Digest {
 }
 
 impl Setup {
-    /// The key under which a fill stores its result, once the setup has run. A setup that learns gets the key of a
+    /// The key under which a fill stores its result, once the setup has run. A learning setup gets the key of a
     /// setup that lists the contacted hosts, so it need not run again.
     pub fn result_key(&self) -> Digest {
         if !self.hosts.is_learning() {
@@ -128,7 +137,7 @@ impl Setup {
         let listed = String::from_iter(entries.iter().map(|(id, path)| format!("{id}\t{path}\0")));
         Some(Setup {
             command: command.to_string(),
-            hosts: Hosts::of_setup(terms),
+            hosts: HostAccess::of_setup(terms),
             key: key_with_hosts(
                 Digest::of_parts(&[&owner.0, &command.to_canonical(), listed.as_bytes()]),
                 &terms.setup_hosts,
@@ -157,10 +166,11 @@ impl Client {
         repository: &Name,
         fits: impl Fn(&CheckRule) -> bool,
     ) -> Result<CheckTerms, Failure> {
-        let is_usable = |it: &&CheckRule| it.repository == *repository && it.terms.setup.is_some() && fits(it);
+        let is_usable =
+            |check: &&CheckRule| check.repository == *repository && check.terms.setup.is_some() && fits(check);
         let client = self.for_call().await?;
         let mut reported_terms = Vec::new();
-        let asked = client.nodes.members().map(|it| client.nodes.governance_of(&it.name, client.left()));
+        let asked = client.nodes.members().map(|node| client.nodes.governance_of(&node.name, client.left()));
         let mut answers = futures::stream::FuturesUnordered::from_iter(asked);
         let majority = answers.len() / 2 + 1;
         while let Some(answer) = futures::StreamExt::next(&mut answers).await {

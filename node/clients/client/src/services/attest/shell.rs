@@ -11,7 +11,7 @@ const SEPARATORS: [&str; 9] = ["&&", "||", "&", ";", "!", "then", "elif", "else"
 
 /// The pipes and simple commands of a line, including those inside `$(…)` and inside compound commands.
 #[derive(Debug, Default)]
-pub(super) struct Outline<'a> {
+pub(super) struct ShellOutline<'a> {
     /// For each pipe, the positions of its commands in the line.
     pub(super) pipes: Vec<Vec<Range<usize>>>,
     /// The words of each simple command, with their quotes.
@@ -19,25 +19,33 @@ pub(super) struct Outline<'a> {
 }
 
 /// The outline of a line. `None` if the line is not POSIX shell, or if it has a `|` between backquotes.
-pub(super) fn outline(line: &str) -> Option<Outline<'_>> {
-    let mut parser = Parser { line, token: 0..0, previous_end: 0, outline: Outline::default() };
+pub(super) fn outline(line: &str) -> Option<ShellOutline<'_>> {
+    let mut parser = ShellParser { line, token: 0..0, previous_end: 0, outline: ShellOutline::default() };
     parser.advance()?;
     // The empty token marks the end of the line.
     parser.list(&[""])?;
     Some(parser.outline)
 }
 
+/// What `'` means at a position of the line.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum SingleQuotes {
+    Quote,
+    /// An ordinary character, as between double quotes.
+    Literal,
+}
+
 /// A recursive-descent parser. A method returns `None` if it cannot parse the line.
-struct Parser<'a> {
+struct ShellParser<'a> {
     line: &'a str,
     /// The current word or operator. Empty at the end of the line.
     token: Range<usize>,
     /// Where the previous token ends.
     previous_end: usize,
-    outline: Outline<'a>,
+    outline: ShellOutline<'a>,
 }
 
-impl<'a> Parser<'a> {
+impl<'a> ShellParser<'a> {
     fn token(&self) -> &'a str {
         self.line.get(self.token.clone()).unwrap_or_default()
     }
@@ -62,16 +70,15 @@ impl<'a> Parser<'a> {
             Some(operator) => start..start + operator.len(),
             // A comment extends to the end of the line.
             None if rest.starts_with('#') => self.line.len()..self.line.len(),
-            None => start..self.scan(start, b" &|;()<>", false)?,
+            None => start..self.scan(start, b" &|;()<>", SingleQuotes::Quote)?,
         };
         self.previous_end = previous_end;
         Some(())
     }
 
     /// Scans from `at`, and returns the position of the first byte that is in `ends` and outside quotes and expansions.
-    /// If there is no such byte, returns the end of the line. `is_quoted` says that single quotes are ordinary
-    /// characters at `at`, as they are between double quotes.
-    fn scan(&mut self, mut at: usize, ends: &[u8], is_quoted: bool) -> Option<usize> {
+    /// If there is no such byte, returns the end of the line.
+    fn scan(&mut self, mut at: usize, ends: &[u8], single_quotes: SingleQuotes) -> Option<usize> {
         let line = self.line;
         loop {
             let closing = |quote| Some(at + 1 + line.get(at + 1..)?.find::<char>(quote)?);
@@ -80,10 +87,10 @@ impl<'a> Parser<'a> {
                 [] => return Some(at),
                 [byte, ..] if ends.contains(byte) => return Some(at),
                 [b'\\', _, ..] => at + 1,
-                [b'\'', ..] if !is_quoted => closing('\'')?,
+                [b'\'', ..] if single_quotes == SingleQuotes::Quote => closing('\'')?,
                 [b'`', ..] => closing('`').filter(|end| !line[at..*end].contains('|'))?,
-                [b'"', ..] => self.scan(at + 1, b"\"", true)?,
-                [b'$', b'{', ..] => self.scan(at + 2, b"}", is_quoted)?,
+                [b'"', ..] => self.scan(at + 1, b"\"", SingleQuotes::Literal)?,
+                [b'$', b'{', ..] => self.scan(at + 2, b"}", single_quotes)?,
                 [b'$', b'(', b'(', ..] => self.arithmetic(at + 2)?,
                 // A command substitution is parsed like a line of its own, so that its pipes are found too.
                 [b'$', b'(', ..] => {
@@ -100,7 +107,7 @@ impl<'a> Parser<'a> {
     /// Skips the text of an arithmetic expansion. Returns the position of the first `)` that does not close a `(` at or
     /// after `at`.
     fn arithmetic(&mut self, at: usize) -> Option<usize> {
-        let at = self.scan(at, b"()", true)?;
+        let at = self.scan(at, b"()", SingleQuotes::Literal)?;
         if *self.line.as_bytes().get(at)? == b')' {
             return Some(at);
         }

@@ -125,7 +125,7 @@ impl GatedRepository {
     /// One line for each commit that a move adds or drops.
     ///
     /// # Errors
-    /// [`Failure`] if the new head cannot be fetched.
+    /// [`Failure`] if the new tip cannot be fetched.
     pub fn describe(&self, moved: &redlatch_types::records::LandPayload) -> Result<Vec<String>, Failure> {
         self.commit(&moved.new)?;
         Ok(self.git.describe_move(moved))
@@ -138,8 +138,7 @@ impl GatedRepository {
     /// [`Failure`] if git fails, or if the two have no common history.
     pub fn change_of(&self, branch: GitRef, head: &Bytes) -> Result<LandPayload, Failure> {
         let unlandable = || refused(Refusal::UnlandableCandidate);
-        let (base, new) =
-            self.commit(&self.head(&branch.reference)?)?.zip(self.commit(head)?).ok_or_else(unlandable)?;
+        let (base, new) = self.commit(&self.tip(&branch.reference)?)?.zip(self.commit(head)?).ok_or_else(unlandable)?;
         let fork_point = self.git.line(&["merge-base", &base.to_string(), &new.to_string()]).ok();
         let old = fork_point.and_then(|it| hex::decode(it).ok()).ok_or_else(unlandable)?;
         Ok(LandPayload { resource: branch, old: Bytes(old), new: head.clone() })

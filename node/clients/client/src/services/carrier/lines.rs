@@ -11,9 +11,9 @@ use crate::git::{Git, GitError};
 
 /// The last two commits that were compared, and their changed lines.
 #[derive(Default)]
-pub(super) struct LastLines(Mutex<Option<([Bytes; 2], ChangedLines)>>);
+pub(super) struct ChangedLinesCache(Mutex<Option<([Bytes; 2], ChangedLines)>>);
 
-impl LastLines {
+impl ChangedLinesCache {
     /// Like [`Git::changed_lines`]. The result `None` is not cached, because it may be due to a missing file that
     /// arrives later.
     pub(super) fn between(&self, git: &Git, old: &Bytes, new: &Bytes) -> Result<Option<ChangedLines>, GitError> {

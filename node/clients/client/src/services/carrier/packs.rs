@@ -1,4 +1,4 @@
-//! Sends the verifiers a *pack* with the git objects and evidence files of a landing, so that they need not fetch them.
+//! Sends the verifiers the git objects and evidence files of a landing in one pack, so that they need not fetch them.
 //! The git gate's service sends the pack to the leader before the ballot, and the leader forwards it.
 //!
 //! The gate signs a statement that its repository has the candidates and the evidence. To make that true, the gate
@@ -43,10 +43,10 @@ pub(super) struct PackContents {
 
 /// Sends the packs of one repository.
 #[derive(Default)]
-pub(super) struct PackSender(Mutex<Sent>);
+pub(super) struct PackSender(Mutex<LastSend>);
 
 #[derive(Default)]
-struct Sent {
+struct LastSend {
     /// The contents of the last pack, if the leader has accepted it.
     last: Option<PackContents>,
     /// When the current `FAILURE_PAUSE` began.
@@ -60,7 +60,7 @@ impl PackSender {
         if !self.is_due(&contents) {
             return;
         }
-        let (statement, pack) = make(git, &contents, TIMEOUT).await;
+        let UnsignedPack { statement, pack } = build_pack(git, &contents, TIMEOUT).await;
         // The statement does not depend on the organism's rules, so its epoch is always 0.
         let scope = Scope { organism_id: client.rosters().origin().organism, organism_epoch: 0 };
         let pack = v1::CandidatePack { statement: signer.sign(scope, &statement).to_canonical(), ..pack };
@@ -68,7 +68,7 @@ impl PackSender {
         let mut sent = self.sent();
         // Do not pause for the first failure after a success. One late answer does not mean an outage.
         let failed_at = (answer.is_err() && sent.last.is_none()).then(Monotonic::now);
-        *sent = Sent { last: answer.is_ok().then_some(contents), failed_at };
+        *sent = LastSend { last: answer.is_ok().then_some(contents), failed_at };
     }
 
     fn is_due(&self, contents: &PackContents) -> bool {
@@ -76,14 +76,20 @@ impl PackSender {
         sent.last.as_ref() != Some(contents) && sent.failed_at.is_none_or(|it| it.elapsed() >= FAILURE_PAUSE)
     }
 
-    fn sent(&self) -> MutexGuard<'_, Sent> {
+    fn sent(&self) -> MutexGuard<'_, LastSend> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-/// Returns the statement that the gate must sign, and the pack, whose `statement` is still empty. Leaves out what is
-/// too large, or is not in the repository.
-async fn make(git: &Git, contents: &PackContents, within: Duration) -> (PackStatement, v1::CandidatePack) {
+struct UnsignedPack {
+    /// What the gate must sign.
+    statement: PackStatement,
+    /// Its `statement` is still empty.
+    pack: v1::CandidatePack,
+}
+
+/// Leaves out what is too large, or is not in the repository.
+async fn build_pack(git: &Git, contents: &PackContents, within: Duration) -> UnsignedPack {
     let (objects, evidence) =
         join(new_objects(git, contents, within), evidence_files(git, &contents.evidence, within)).await;
     let objects = objects.unwrap_or_default();
@@ -94,7 +100,7 @@ async fn make(git: &Git, contents: &PackContents, within: Duration) -> (PackStat
         evidence: evidence.iter().map(|it| Digest::of(it)).collect(),
         made_at: world::now_unix_ms(),
     };
-    (statement, v1::CandidatePack { statement: Vec::new(), objects, evidence })
+    UnsignedPack { statement, pack: v1::CandidatePack { statement: Vec::new(), objects, evidence } }
 }
 
 /// A git pack with the objects that the candidates add to the base. `None` if there is no base, if the pack is too
@@ -192,7 +198,7 @@ mod tests {
         let small = repository.commit(b"two");
         assert_eq!(new_objects(&repository.git, &contents(&base, &small), HOUR).await, None);
         repository.offer(&small);
-        let (statement, pack) = make(&repository.git, &contents(&base, &small), HOUR).await;
+        let UnsignedPack { statement, pack } = build_pack(&repository.git, &contents(&base, &small), HOUR).await;
         assert_eq!(pack.objects[..12], *b"PACK\0\0\0\x02\0\0\0\x03", "a commit, its tree and one file");
         assert_eq!(statement.objects, Digest::of(&pack.objects));
 

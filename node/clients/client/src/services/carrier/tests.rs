@@ -174,7 +174,7 @@ async fn batches_give_the_commits_and_conflicts_of_single_calls() {
 fn remembers_changed_lines_only_for_the_same_commits() {
     let it = History::new(ObjectFormat::Sha1);
     let head = it.write("b", "a new line");
-    let lines = LastLines::default();
+    let lines = ChangedLinesCache::default();
     let listed = lines.between(&it.git, &it.root, &head).expect("git runs");
     assert!(listed.is_some());
     let failing = Git::in_folder(&it.folder.path().join("missing"));

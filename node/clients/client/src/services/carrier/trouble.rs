@@ -1,7 +1,7 @@
 //! Keeps the troubles of the gate's own machine from counting against a request.
 //!
-//! A request ends after repeated verdicts. Any other failure keeps it, and shows in `redlatch status`. Only if such a
-//! failure lasts while the repository passes a control does the request give way to those behind it.
+//! A request ends after it has repeatedly failed by its own fault. Any other failure keeps it, and shows in `redlatch
+//! status`. It gives way to those behind it only if such a failure lasts while the repository passes a self-test.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -11,33 +11,33 @@ use redlatch_journal::queue::Step;
 use redlatch_types::Bytes;
 use redlatch_types::records::Text;
 
-use super::{GatedRepository, Tries};
+use super::{GatedRepository, StepRetries};
 use crate::failure::{Culprit, Failure};
 use crate::git::{GitError, ObjectId};
 use crate::push;
 use crate::work::queue::Listing;
 
-/// How many verdicts end a request.
-const VERDICTS_MAX: u32 = 5;
-/// Replaces `VERDICTS_MAX` on a forge. It is higher, because a forge's rate limits and errors look like refusals.
-const FORGE_VERDICTS_MAX: u32 = 25;
-/// How long a request may hold up others with a failure of unknown cause, while the repository passes the control.
+/// How many failures by its own fault end a request.
+const OWN_FAILURES_MAX: u32 = 5;
+/// Replaces `OWN_FAILURES_MAX` on a forge. It is higher, because a forge's rate limits and errors look like refusals.
+const FORGE_OWN_FAILURES_MAX: u32 = 25;
+/// How long a request may hold up others with a failure of unknown cause, while the repository passes its self-test.
 const UNEXPLAINED_MAX: Duration = Duration::from_secs(10 * 60);
 
 impl GatedRepository {
-    /// The control: whether the repository answers, and takes a new object.
-    pub(super) fn is_sound(&self) -> bool {
+    /// Whether the repository answers, and takes a new object.
+    pub(super) fn passes_self_test(&self) -> bool {
         let content = format!("redlatch: a test of the repository at {}\n", world::now_unix_ms());
         self.git.has_room()
-            && self.head(&Text::lossy("HEAD")).is_ok()
+            && self.tip(&Text::lossy("HEAD")).is_ok()
             && self.git.run_with_input(&["hash-object", "-w", "--stdin"], content.as_bytes()).is_ok()
     }
 
     /// Locks a ref as a move does, and releases it.
     fn try_lock(&self, reference: &Text) -> Result<(), Failure> {
-        let Bytes(head) = self.head(reference)?;
-        let head = ObjectId::of_bytes(&head).map(|(it, _)| it.to_string());
-        let change = head.map_or(format!("verify {reference}"), |it| format!("update {reference} {it} {it}"));
+        let Bytes(tip) = self.tip(reference)?;
+        let tip = ObjectId::of_bytes(&tip).map(|(it, _)| it.to_string());
+        let change = tip.map_or(format!("verify {reference}"), |id| format!("update {reference} {id} {id}"));
         let dialogue = format!("start\n{change}\nprepare\nabort\n");
         self.git.run_with_input(&["update-ref", "--no-deref", "--stdin"], dialogue.as_bytes())?;
         Ok(())
@@ -56,20 +56,20 @@ impl GatedRepository {
     }
 }
 
-impl Tries {
+impl StepRetries {
     /// Records a failed try. Returns whether the request must end. `holds_up_others` says that requests wait behind it.
-    pub(super) fn fail(&mut self, failure: &Failure, gated: &GatedRepository, holds_up_others: bool) -> bool {
-        let is_verdict = failure.culprit() == Culprit::Change && !push::is_temporary(failure);
-        self.is_trouble = !is_verdict;
+    pub(super) fn record_failure(&mut self, failure: &Failure, gated: &GatedRepository, holds_up_others: bool) -> bool {
+        let is_own_fault = failure.culprit() == Culprit::Change && !push::is_temporary(failure);
+        self.is_trouble = !is_own_fault;
         // The journal ends a committed landing only by its outcome.
         if matches!(self.step, Step::Move(_)) || push::is_temporary(failure) {
             return false;
         }
-        if is_verdict {
-            self.verdicts += 1;
-            return self.verdicts >= if gated.forge.is_some() { FORGE_VERDICTS_MAX } else { VERDICTS_MAX };
+        if is_own_fault {
+            self.own_failures += 1;
+            return self.own_failures >= if gated.forge.is_some() { FORGE_OWN_FAILURES_MAX } else { OWN_FAILURES_MAX };
         }
-        if !holds_up_others || !gated.is_sound() {
+        if !holds_up_others || !gated.passes_self_test() {
             self.unexplained_since = None;
             return false;
         }
@@ -79,9 +79,9 @@ impl Tries {
 
 /// The branches whose last move has failed, each with the error.
 #[derive(Default)]
-pub(super) struct Unmoved(BTreeMap<Text, String>);
+pub(super) struct StuckBranches(BTreeMap<Text, String>);
 
-impl Unmoved {
+impl StuckBranches {
     pub(super) fn note(&mut self, reference: &Text, moved: Result<(), &str>) {
         match moved {
             Ok(()) => self.0.remove(reference),
@@ -99,7 +99,8 @@ impl Unmoved {
     pub(super) fn retain(&mut self, gated: &GatedRepository, listing: &Listing) {
         self.0.retain(|reference, _| {
             let mut active = listing.entries.iter().filter(|(_, step)| !matches!(step, Step::Persons(..)));
-            active.any(|(it, _)| it.request.land.resource.reference == *reference) || gated.try_lock(reference).is_err()
+            active.any(|(entry, _)| entry.request.land.resource.reference == *reference)
+                || gated.try_lock(reference).is_err()
         });
     }
 

@@ -1,7 +1,7 @@
 //! The git clone that a worker or reviewer service uses for one duty.
 //!
 //! The service's program, such as a coding agent, works on a copy of the clone, and returns a patch. So git never runs
-//! in this clone with settings that the program has written. The *base* is the commit for which the clone was made.
+//! in this clone with settings that the program has written.
 
 use std::path::Path;
 use std::time::Duration;
@@ -27,17 +27,18 @@ const DIFF_BYTES_MAX: u64 = 4 << 20;
 const DIFF_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A new clone. The name of its folder begins with the id of the run or panel, and dropping it removes the folder.
-pub struct Checkout<'a> {
+pub struct DutyCheckout<'a> {
     assignment: &'a Assignment,
     pub(super) remote: GatedRemote,
     git: Git,
+    /// The commit for which the clone was made.
     base: ObjectId,
     format: ObjectFormat,
     _folder: TempDir,
 }
 
 /// How a commit differs from the base.
-pub struct Change {
+pub struct CommitDiff {
     /// The changed paths.
     pub paths: Vec<String>,
     /// The diff, for a reader.
@@ -48,26 +49,32 @@ pub(crate) fn object_id(commit: &Bytes) -> Result<(ObjectId, ObjectFormat), GitE
     ObjectId::of_bytes(&commit.0).ok_or_else(|| GitError::NoCommit(hex::encode(&commit.0)))
 }
 
-impl<'a> Checkout<'a> {
+impl<'a> DutyCheckout<'a> {
     /// Fetches the commit into a new clone below `parent`. Checks out no files.
     pub(super) fn fetch(
         assignment: &'a Assignment,
         parent: &Path,
         repository: &Name,
         commit: &Bytes,
-    ) -> Result<Checkout<'a>, Failure> {
+    ) -> Result<DutyCheckout<'a>, Failure> {
         let remote = assignment.remote(repository)?;
         let (base, format) = object_id(commit)?;
         let folder =
             TempDir::with_prefix_in(assignment.id.to_string(), parent).map_err(FileError::io("write", parent))?;
         let history = HistoryCache::of(parent, &remote.address, format);
-        let git =
-            checkout::clone_commit(folder.path(), &remote.address, &base, format, Some(&history), &Reporter::default())?;
-        Ok(Checkout { assignment, remote, git, base, format, _folder: folder })
+        let git = checkout::clone_commit(
+            folder.path(),
+            &remote.address,
+            &base,
+            format,
+            Some(&history),
+            &Reporter::default(),
+        )?;
+        Ok(DutyCheckout { assignment, remote, git, base, format, _folder: folder })
     }
 
     /// Adds what `git clone` would provide: the files with their attributes, the content of Git LFS, and tags.
-    pub(super) fn with_files(self) -> Result<Checkout<'a>, Failure> {
+    pub(super) fn with_files(self) -> Result<DutyCheckout<'a>, Failure> {
         let git = &self.git;
         let GatedRemote { name, address } = &self.remote;
         let protection = self.assignment.rules.constitution.protection_of(name);
@@ -148,7 +155,7 @@ impl<'a> Checkout<'a> {
     /// # Errors
     /// A usage failure if the diff is too large, or if the base is not the commit's only parent. Such a commit would
     /// add history that the diff does not show.
-    pub async fn change(&self, commit: &Bytes) -> Result<Change, Failure> {
+    pub async fn change(&self, commit: &Bytes) -> Result<CommitDiff, Failure> {
         let base = self.base.to_string();
         let commit = hex::encode(&commit.0);
         if self.git.line(&["rev-parse", &format!("{commit}^@")])? != base {
@@ -195,7 +202,7 @@ impl<'a> Checkout<'a> {
 ///
 /// # Errors
 /// A usage failure if the diff is too large.
-pub(crate) async fn compare(git: &Git, base: &str, commit: &str) -> Result<Change, Failure> {
+pub(crate) async fn compare(git: &Git, base: &str, commit: &str) -> Result<CommitDiff, Failure> {
     let compare = ["diff-tree", "-r", "--no-renames", "--ignore-submodules=none", base, commit];
     // Without `--text`, git would treat a source file with one zero byte as binary, and hide it from the reviewer.
     let arguments = [&compare[..], &["-p", "--text"]].concat();
@@ -204,7 +211,7 @@ pub(crate) async fn compare(git: &Git, base: &str, commit: &str) -> Result<Chang
         return Err(Failure::usage(format!("the diff has more than {DIFF_BYTES_MAX} bytes")));
     }
     let paths = git.run(&[&compare[..], &["-z", "--name-only"]].concat())?;
-    Ok(Change {
+    Ok(CommitDiff {
         paths: String::from_utf8_lossy(&paths).split_terminator('\0').map(str::to_owned).collect(),
         diff: String::from_utf8_lossy(&diff).replace('\0', "\\0"),
     })

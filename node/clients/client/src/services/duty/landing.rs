@@ -9,7 +9,7 @@ use redlatch_base::exit::ExitCode;
 use redlatch_types::Refusal;
 use redlatch_types::records::{Debrief, LongText, RunAct, RunEnd};
 
-use super::{Assignment, Checkout};
+use super::{Assignment, DutyCheckout};
 use crate::checkout::lfs::LfsError;
 use crate::failure::{Failure, FailureCause, refused};
 use crate::work::land::Land;
@@ -26,11 +26,16 @@ const TRANSIENT: [Refusal; 8] = [
     Refusal::BudgetExceeded,
 ];
 
+/// The request for a run's landing, and the clone that it needs.
+struct RunLanding<'a> {
+    request: Land,
+    clone: DutyCheckout<'a>,
+}
+
 impl Assignment {
-    /// The request for the run's landing, and the clone that it needs.
-    fn landing(&self, folder: &Path) -> Result<(Land, Checkout<'_>), Failure> {
+    fn landing(&self, folder: &Path) -> Result<RunLanding<'_>, Failure> {
         let land = self.run()?.landing().ok_or_else(|| refused(Refusal::WrongState))?;
-        let clone = Checkout::fetch(self, folder, &land.resource.repository, &land.new)?;
+        let clone = DutyCheckout::fetch(self, folder, &land.resource.repository, &land.new)?;
         // Only an outage is an error here. If LFS content is missing, the landing is refused for that reason later,
         // which ends the run.
         if let Err(outage @ LfsError::Outage(_)) = clone.keep_lfs_since(&land.old) {
@@ -46,7 +51,7 @@ impl Assignment {
             is_durable: true,
             ..Land::new(&address, land.resource.reference.as_str(), &hex::encode(&land.new.0))
         };
-        Ok((request, clone))
+        Ok(RunLanding { request, clone })
     }
 
     /// Requests the named checks, and waits for them. A failed check is no error here, because the journal acts on the
@@ -55,7 +60,7 @@ impl Assignment {
     /// # Errors
     /// [`Failure`] if a check has no result.
     pub async fn request_checks(&self, folder: &Path) -> Result<(), Failure> {
-        let (request, _clone) = self.landing(folder)?;
+        let RunLanding { request, clone: _clone } = self.landing(folder)?;
         match self.client.pass_checks(request).await {
             Err(failure) if failure.cause == Some(FailureCause::CheckFailed) => Ok(()),
             result => result,
@@ -68,7 +73,7 @@ impl Assignment {
     /// # Errors
     /// [`Failure`] if another try may succeed.
     pub async fn land(&self, folder: &Path) -> Result<(), Failure> {
-        let (mut request, _clone) = self.landing(folder)?;
+        let RunLanding { mut request, clone: _clone } = self.landing(folder)?;
         request.mission = Some(self.facts.number);
         // Continue with the mission's last landing intent, if an earlier process has created one.
         let mut positions = self.facts.state.path.iter().rev();
@@ -76,7 +81,9 @@ impl Assignment {
         let mut landed = self.client.land(&request).await.map_err(Failure::from);
         // That intent may have ended for any reason, so after a failure try once with a new intent. The exception is a
         // decline: persons who have declined are not asked again.
-        if request.intent.is_some() && landed.as_ref().is_err_and(|it| it.cause != Some(FailureCause::Declined)) {
+        if request.intent.is_some()
+            && landed.as_ref().is_err_and(|failure| failure.cause != Some(FailureCause::Declined))
+        {
             request.intent = None;
             landed = self.client.land(&request).await.map_err(Failure::from);
         }

@@ -32,7 +32,7 @@ pub struct Packet {
     pub paths: Vec<String>,
     /// The commands of the checks, as one node shows them.
     pub checks: Vec<String>,
-    /// The carry-forward, the plan, and what has happened in earlier attempts, the oldest first.
+    /// The notes of earlier missions, the plan, and what has happened in earlier attempts, the oldest first.
     pub findings: Vec<Remark>,
     /// Digest of the packet in the journal.
     #[serde(skip)]
@@ -40,12 +40,21 @@ pub struct Packet {
     /// The commit on which the work begins. Empty for a panel.
     #[serde(skip)]
     pub base: Bytes,
-    /// The last commit of an earlier attempt, and why it has not landed.
+    /// The last earlier attempt that has left a commit.
     #[serde(skip)]
-    pub previous: Option<(Bytes, RunEnd)>,
+    pub previous: Option<PreviousAttempt>,
     /// What persons have confirmed for this service's seat.
     #[serde(flatten)]
     pub seat: SeatOrders,
+}
+
+/// An attempt whose commit has not landed.
+#[derive(Clone, Debug)]
+pub struct PreviousAttempt {
+    /// Its last commit.
+    pub commit: Bytes,
+    /// Why that commit has not landed.
+    pub end: RunEnd,
 }
 
 /// What a step asks of one service in one role.
@@ -91,13 +100,13 @@ impl Assignment {
     /// # Errors
     /// [`Failure`] unless receipts prove them.
     pub async fn answers(&self, contract: &Contract) -> Result<Vec<Remark>, Failure> {
-        let heads = self.proven_change(|change| match change {
-            RunChange::AnswersClosed(heads) => Some(heads.clone()),
+        let event_numbers = self.proven_change(|change| match change {
+            RunChange::AnswersClosed(event_numbers) => Some(event_numbers.clone()),
             _ => None,
         });
         let mut answers = Vec::new();
-        for head in heads.await? {
-            answers.push(self.remark(contract, &self.proven(self.facts.number, head).await?).await);
+        for event_number in event_numbers.await? {
+            answers.push(self.remark(contract, &self.proven_event(self.facts.number, event_number).await?).await);
         }
         Ok(answers)
     }
@@ -110,8 +119,8 @@ impl Assignment {
         // The last commit that a run has left, with that run's id. It becomes `previous` when the run ends.
         let mut delivered = None;
         let mut previous = None;
-        for (mission, head) in &packet.sources {
-            let event = self.proven(*mission, *head).await?;
+        for (mission, event_number) in &packet.sources {
+            let event = self.proven_event(*mission, *event_number).await?;
             findings.push(self.remark(contract, &event).await);
             match event.change {
                 MissionChange::Run(id, RunChange::Delivered(commit)) => delivered = Some((id, commit)),
@@ -122,7 +131,7 @@ impl Assignment {
                 }
                 MissionChange::Run(id, RunChange::Ended(end, _)) => {
                     if let Some((_, commit)) = delivered.take_if(|(run, _)| *run == id) {
-                        previous = Some((commit, end));
+                        previous = Some(PreviousAttempt { commit, end });
                     }
                 }
                 _ => {}
@@ -136,7 +145,7 @@ impl Assignment {
             task: contract.task.as_ref().map_or(contract.claim.to_string(), ToString::to_string),
             paths: work.clone().flat_map(|it| &it.paths).map(ToString::to_string).collect(),
             checks: work
-                .flat_map(|it| self.rules.constitution.checks_of(&it.branch))
+                .flat_map(|step| self.rules.constitution.checks_of(&step.branch))
                 .filter(|it| it.terms.ci.is_none())
                 .map(|it| it.command.to_string())
                 .collect(),
@@ -154,20 +163,20 @@ impl Assignment {
     /// # Errors
     /// [`Failure`] if the journal refuses the note, or if no node answers.
     pub async fn note_unfinished(&self, commit: &Bytes) -> Result<(), Failure> {
-        self.act(&Act::Note(unfinished_marker(self.id) + &hex::encode(&commit.0))).await
+        self.act(&Act::Note(unfinished_note_prefix(self.id) + &hex::encode(&commit.0))).await
     }
 
     /// The commit that this worker has recorded with [`Assignment::note_unfinished`].
     async fn unfinished_commit(&self, run: Digest, worker: &SubjectId) -> Result<Option<Bytes>, Failure> {
-        let marker = unfinished_marker(run);
+        let prefix = unfinished_note_prefix(run);
         let commit_in = |event: &MissionEventRecord| match (&event.basis, act(event)?) {
             (MissionBasis::Command(origin), MissionAct::Note(note)) if origin.subject_id == *worker => {
-                hex::decode(note.as_str().strip_prefix(&marker)?).ok().map(Bytes)
+                hex::decode(note.as_str().strip_prefix(&prefix)?).ok().map(Bytes)
             }
             _ => None,
         };
         match self.facts.events.iter().rfind(|it| commit_in(it).is_some()) {
-            Some(event) => Ok(commit_in(&self.proven(self.facts.number, event.head).await?)),
+            Some(event) => Ok(commit_in(&self.proven_event(self.facts.number, event.event_number).await?)),
             None => Ok(None),
         }
     }
@@ -233,7 +242,7 @@ impl Assignment {
 }
 
 /// The prefix of the note that records a run's unfinished change. Journals store this text, so it must not change.
-fn unfinished_marker(run: Digest) -> String {
+fn unfinished_note_prefix(run: Digest) -> String {
     format!("the unfinished change of run {run} is commit ")
 }
 

@@ -10,19 +10,19 @@ use crate::git::{Git, GitError, ObjectId};
 
 /// What the landing of a change on a base would put there.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Candidate {
+pub enum LocalCandidate {
     /// This commit: the change's own head, or its merge with the base.
     Commit(ObjectId),
     /// Nothing, because of this conflict.
     Conflict(String),
 }
 
-impl Candidate {
+impl LocalCandidate {
     /// Puts the change that ends with `head` on `base`, as the queue does.
     ///
     /// # Errors
     /// [`Failure`] if the base has the change already, if the clone does not show a common ancestor, or if git fails.
-    pub async fn of(clone: &Git, base: &ObjectId, head: &ObjectId) -> Result<Candidate, Failure> {
+    pub async fn of(clone: &Git, base: &ObjectId, head: &ObjectId) -> Result<LocalCandidate, Failure> {
         let names = [base, head].map(ToString::to_string);
         clone.fetch_files(&[&names[1]])?;
         let fork = match clone.line(&["merge-base", &names[0], &names[1]]) {
@@ -42,8 +42,10 @@ impl Candidate {
             asker: None,
         };
         match Rebuild::new(clone, &request, &Bytes(base.bytes().to_vec())).commit().await {
-            Ok(built) => Ok(Candidate::Commit(ObjectId::of_bytes(&built.0).ok_or(GitError::Unreadable("an id"))?.0)),
-            Err(BuildError::Conflict(text)) => Ok(Candidate::Conflict(text)),
+            Ok(built) => {
+                Ok(LocalCandidate::Commit(ObjectId::of_bytes(&built.0).ok_or(GitError::Unreadable("an id"))?.0))
+            }
+            Err(BuildError::Conflict(text)) => Ok(LocalCandidate::Conflict(text)),
             Err(BuildError::Empty) => {
                 Err(Failure::usage(format!("nothing to compare: {:.12} has the change already", names[0]))
                     .hint("commit your change, or name an older base: redlatch compare HEAD~"))

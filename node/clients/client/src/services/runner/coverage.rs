@@ -1,8 +1,7 @@
 //! Finds the changed files that a passed check has not tested.
 //!
-//! A check has *tested* a file if its setup or its command has read it. A deleted file counts if the base's run has read
-//! it. A check that reads reports has tested nothing unless a test has reported a pass. Nor has one that cannot
-//! fail.
+//! A file counts as tested if the check's setup or command has read it, and a deleted file if the base's run has read
+//! it. Nothing counts if the check cannot fail, or if it reads reports and no test has reported a pass.
 
 use redlatch_test_reports::TestOutcome;
 use redlatch_types::records::{CheckRule, TestProtection, UntestedCause, UntestedFiles, path_matcher};
@@ -10,9 +9,9 @@ use redlatch_types::records::{CheckRule, TestProtection, UntestedCause, Untested
 use crate::escape;
 use crate::failure::Failure;
 use crate::git::{GitError, ObjectId};
-use crate::services::attest::Cache;
+use crate::services::attest::CacheUse;
 use crate::services::attest::isolated::Workspace;
-use crate::services::attest::observe::Seen;
+use crate::services::attest::observe::Observations;
 
 const REGULAR_MODE: &str = "100644";
 /// The endings of documents and pictures.
@@ -26,7 +25,7 @@ const NOTE_FOLDERS: &str = "releasenotes changelog.d newsfragments";
 const NOTE_ENDINGS: &str = "yaml yml feature bugfix doc removal misc";
 
 /// One version of a file.
-pub(super) struct Version {
+pub(super) struct BlobVersion {
     pub(super) mode: String,
     pub(super) id: String,
 }
@@ -34,8 +33,8 @@ pub(super) struct Version {
 /// A file in which a commit differs from its base.
 pub(super) struct ChangedFile {
     pub(super) path: String,
-    pub(super) old: Option<Version>,
-    pub(super) new: Option<Version>,
+    pub(super) old: Option<BlobVersion>,
+    pub(super) new: Option<BlobVersion>,
 }
 
 impl ChangedFile {
@@ -83,7 +82,7 @@ pub(super) async fn changed_files(
 
 /// Each change is `:MODE MODE ID ID STATUS`, and then its path. A missing file has the mode zero.
 fn parse(listing: &str) -> Option<Vec<ChangedFile>> {
-    let version = |mode: &str, id: &str| (mode != "000000").then(|| Version { mode: mode.into(), id: id.into() });
+    let version = |mode: &str, id: &str| (mode != "000000").then(|| BlobVersion { mode: mode.into(), id: id.into() });
     let fields = Vec::from_iter(listing.split_terminator('\0'));
     let files = fields.chunks(2).map(|change| {
         let words = Vec::from_iter(change.first()?.strip_prefix(':')?.split(' '));
@@ -112,37 +111,40 @@ fn needing_a_test<'a>(check: &CheckRule, files: &'a [ChangedFile], empty_blob: &
     let is_exempt = path_matcher(&check.terms.exempt_paths);
     // Such a file only marks a folder, as `py.typed` does.
     let is_new_and_empty = |file: &ChangedFile| file.old.is_none() && file.new.iter().all(|it| it.id == empty_blob);
-    let is_free =
-        |it: &ChangedFile| is_judged(&it.path) || is_exempt(&it.path) || it.is_document() || is_new_and_empty(it);
-    files.iter().filter(|it| !is_free(it)).collect()
+    let needs_no_test = |file: &ChangedFile| {
+        is_judged(&file.path) || is_exempt(&file.path) || file.is_document() || is_new_and_empty(file)
+    };
+    files.iter().filter(|it| !needs_no_test(it)).collect()
 }
 
-/// Says which of the changed `files` the run `seen` has not tested. Runs the base if the commit deletes one.
+/// Says which of the changed `files` the observed run has not tested. Runs the base if the commit deletes one.
 ///
 /// # Errors
 /// [`Failure`] if the sandbox does not work.
 pub(super) async fn untested(
     workspace: &Workspace<'_>,
     check: &CheckRule,
-    (base, files, cache): (Option<&ObjectId>, &[ChangedFile], Cache),
-    seen: &Seen,
+    base: Option<&ObjectId>,
+    files: &[ChangedFile],
+    cache: CacheUse,
+    observations: &Observations,
 ) -> Result<UntestedFiles, Failure> {
     let mut left = needing_a_test(check, files, &empty_object("blob", workspace.commit()));
     let has_no_tests = check.options.protection == TestProtection::Report
-        && !seen.report.as_ref().is_ok_and(|it| it.count(TestOutcome::Passed) > 0);
-    let cause = match &seen.reads {
+        && !observations.report.as_ref().is_ok_and(|it| it.count(TestOutcome::Passed) > 0);
+    let cause = match &observations.reads {
         _ if has_no_tests => UntestedCause::NoTests,
         _ if check.terms.cannot_fail => UntestedCause::CannotFail,
         None => UntestedCause::UnknownReads,
         Some(_) => UntestedCause::Unread,
     };
     if cause == UntestedCause::Unread {
-        left.retain(|it| it.new.is_none() || !seen.has_read(&it.path));
+        left.retain(|file| file.new.is_none() || !observations.has_read(&file.path));
         if let Some(base) = base
             && left.iter().any(|it| it.new.is_none())
         {
-            let of_base = workspace.run_other(base, cache).await?.seen;
-            left.retain(|it| it.new.is_some() || !of_base.has_read(&it.path));
+            let of_base = workspace.run_other(base, cache).await?.observations;
+            left.retain(|file| file.new.is_some() || !of_base.has_read(&file.path));
         }
     }
     Ok(UntestedFiles::new(cause, &Vec::from_iter(left.iter().map(|it| escape::line(&it.path)))))

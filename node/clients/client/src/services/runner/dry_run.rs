@@ -1,5 +1,5 @@
-//! A *dry run* takes the steps of a runner's job without an organism: it runs a check on a commit, and judges the commit
-//! against its base. It signs and pushes nothing.
+//! Takes the steps of a runner's job without an organism: runs a check on a commit, and judges the commit against its
+//! base. It signs and pushes nothing.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -14,16 +14,16 @@ use redlatch_types::records::{
 };
 use redlatch_types::{Bytes, Digest, EventId};
 
-use super::{Examined, ProvenJob, RecentResults, coverage};
+use super::{JobFindings, ProvenJob, RecentResults, coverage};
 use crate::answer::{PredictionReason, ReasonCause};
 use crate::checks::cause::{BASE_FAILS, has_finding, likely_cause, setup_outage};
 use crate::checks::log_end;
 use crate::failure::Failure;
 use crate::git::{Git, ObjectId};
-use crate::services::attest::isolated::{Ran, Workspace};
-use crate::services::attest::observe::Seen;
+use crate::services::attest::isolated::{CheckRun, Workspace};
+use crate::services::attest::observe::Observations;
 use crate::services::attest::setup::SETUP_FAILED;
-use crate::services::attest::{Cache, Sandbox};
+use crate::services::attest::{CacheUse, Sandbox};
 use crate::services::trial::{Sensitivity, sensitivity};
 
 /// The finding of a passed run without a passed test.
@@ -77,48 +77,53 @@ impl DryRun<'_> {
         if let Some(report) = kept {
             job.recent.reports.insert(self.check, base, report);
         }
-        let Examined { ran, judged, paths, .. } = job.examine(&mut workspace).await?;
-        if let Some(outage) = setup_outage(&ran.receipt) {
-            return Err(without_verdict(outage, &ran.log));
+        let JobFindings { run, objections, paths, .. } = job.examine(&mut workspace).await?;
+        if let Some(outage) = setup_outage(&run.receipt) {
+            return Err(without_verdict(outage, &run.log));
         }
-        job.keep_report(&ran);
+        job.keep_report(&run);
         for id in [base, commit] {
             if let Some(report) = job.recent.reports.get(self.check, id) {
                 file::replace_file(&self.report_file(id)?, report.to_list().as_bytes(), Access::Private)?;
             }
         }
-        let mut findings = Vec::from_iter(ran.receipt.plain_findings().map(str::to_owned));
+        let mut findings = Vec::from_iter(run.receipt.plain_findings().map(str::to_owned));
         if !workspace.terms.setup_hosts.is_empty() {
             findings.push(format!("the setup may reach only {}", as_typed(&workspace.terms.setup_hosts).join(", ")));
         }
-        if !ran.has_passed() {
-            let reasons = vec![PredictionReason::naming(ReasonCause::CheckFailed, failure_text(&ran), &[])];
-            return Ok(DryRunEnd { findings, reasons, log: String::from_utf8_lossy(&ran.log).into_owned() });
+        if !run.has_passed() {
+            let reasons = vec![PredictionReason::naming(ReasonCause::CheckFailed, failure_text(&run), &[])];
+            return Ok(DryRunEnd { findings, reasons, log: String::from_utf8_lossy(&run.log).into_owned() });
         }
-        if ran.seen.report.as_ref().is_ok_and(|it| it.count(TestOutcome::Passed) == 0) {
+        if run.observations.report.as_ref().is_ok_and(|it| it.count(TestOutcome::Passed) == 0) {
             findings.push(NO_TESTS.to_owned());
         }
-        let mut reasons = judged.reasons();
+        let mut reasons = objections.reasons(&paths);
         if self.is_untried && reasons.is_empty() {
-            let untested = Box::pin(self.untested_after_a_trial(&workspace, &ran.seen)).await?;
-            reasons.extend(untested.map(|it| (ReasonCause::Untested, it)));
+            let untested = Box::pin(self.untested_after_a_trial(&workspace, &run.observations)).await?;
+            reasons.extend(untested.map(|text| PredictionReason::naming(ReasonCause::Untested, text, &paths)));
         }
-        let reasons = reasons.into_iter().map(|(cause, text)| PredictionReason::naming(cause, text, &paths));
-        Ok(DryRunEnd { findings, reasons: reasons.collect(), log: String::new() })
+        Ok(DryRunEnd { findings, reasons, log: String::new() })
     }
 
     /// Names the changed files that need a test, if the check cannot fail.
-    async fn untested_after_a_trial(&self, workspace: &Workspace<'_>, seen: &Seen) -> Result<Option<String>, Failure> {
+    async fn untested_after_a_trial(
+        &self,
+        workspace: &Workspace<'_>,
+        observations: &Observations,
+    ) -> Result<Option<String>, Failure> {
         let passed_trial = self.trial_file(workspace).await?;
         if passed_trial.exists() {
             return Ok(None);
         }
-        let mut blind = self.check.clone();
-        blind.terms.cannot_fail = true;
+        let mut cannot_fail_check = self.check.clone();
+        cannot_fail_check.terms.cannot_fail = true;
         let files = coverage::changed_files(workspace, Some(self.base)).await?;
-        let untested = coverage::untested(workspace, &blind, (Some(self.base), &files, Cache::None), seen).await?;
+        let untested =
+            coverage::untested(workspace, &cannot_fail_check, Some(self.base), &files, CacheUse::None, observations)
+                .await?;
         let Some(note) = untested.note() else { return Ok(None) };
-        match sensitivity(workspace, self.check, seen).await? {
+        match sensitivity(workspace, self.check, observations).await? {
             Sensitivity::CannotFail => return Ok(Some(note.text.to_string())),
             Sensitivity::CanFail => file::replace_file(&passed_trial, b"", Access::Private)?,
             Sensitivity::Unknown => {}
@@ -131,8 +136,9 @@ impl DryRun<'_> {
         let listing = workspace.list(&["ls-tree", "-r", "-z", &self.commit.to_string()]).await?;
         let is_defining = path_matcher(&self.check.defining_paths);
         let entries = listing.split_terminator('\0');
-        let defining =
-            String::from_iter(entries.filter(|it| it.split_once('\t').is_some_and(|(_, path)| is_defining(path))));
+        let defining = String::from_iter(
+            entries.filter(|entry| entry.split_once('\t').is_some_and(|(_, path)| is_defining(path))),
+        );
         let key = Digest::of_parts(&[&self.check.digest().0, self.repo.as_bytes(), defining.as_bytes()]);
         Ok(self.reports.join(key.to_string()))
     }
@@ -175,12 +181,12 @@ fn without_verdict(text: &str, log: &[u8]) -> Failure {
 }
 
 /// Says which tests have failed, and whether the change is the cause.
-fn failure_text(ran: &Ran) -> String {
-    if has_finding(&ran.receipt, SETUP_FAILED) {
+fn failure_text(run: &CheckRun) -> String {
+    if has_finding(&run.receipt, SETUP_FAILED) {
         return "the setup fails, so no test has run".to_owned();
     }
-    let failed = super::old_tests::failed_tests_of(ran).map(|it| format!(": {it}")).unwrap_or_default();
-    match (has_finding(&ran.receipt, BASE_FAILS), likely_cause(&ran.log)) {
+    let failed = super::old_tests::failed_tests_of(run).map(|it| format!(": {it}")).unwrap_or_default();
+    match (has_finding(&run.receipt, BASE_FAILS), likely_cause(&run.log)) {
         (false, _) => format!("the check fails{failed}"),
         (true, None) => format!("the check fails with and without the change{failed}"),
         (true, Some(cause)) => format!("the check fails with and without the change; likely {cause}"),
@@ -189,10 +195,10 @@ fn failure_text(ran: &Ran) -> String {
 
 impl PredictionReason {
     /// A reason with the longest of the `changed` paths that its text names.
-    fn naming(cause: ReasonCause, text: String, changed: &[String]) -> PredictionReason {
+    pub(super) fn naming(cause: ReasonCause, text: String, changed: &[String]) -> PredictionReason {
         let is_named = |path: &&String| {
-            let mut places = text.match_indices(path.as_str());
-            places.any(|(at, _)| {
+            let mut matches = text.match_indices(path.as_str());
+            matches.any(|(at, _)| {
                 let [before, after] = [text[..at].chars().next_back(), text[at + path.len()..].chars().next()];
                 before.is_none_or(|it| it == ' ') && after.is_none_or(|it| " ,:;".contains(it))
             })

@@ -19,9 +19,9 @@ const LIST_TIMEOUT: Duration = Duration::from_secs(20);
 /// # Errors
 /// [`Failure`] if the repository does not answer, or has no default branch yet.
 pub fn fetch_history(sandbox: &dyn Sandbox, address: &str) -> Result<(), Failure> {
-    let head = default_branch(&Git::in_folder(".".as_ref()).within(LIST_TIMEOUT), address)?;
-    let head = head.and_then(|(_, id)| ObjectId::of_bytes(&id));
-    let (id, format) = head.ok_or_else(|| Failure::usage("the repository has no default branch yet"))?;
+    let tip = default_branch(&Git::in_folder(".".as_ref()).within(LIST_TIMEOUT), address)?;
+    let tip = tip.and_then(|(_, id)| ObjectId::of_bytes(&id));
+    let (id, format) = tip.ok_or_else(|| Failure::usage("the repository has no default branch yet"))?;
     let work = tempfile::tempdir_in(sandbox.folder()).map_err(|error| failed("make a folder", &error))?;
     let history = HistoryCache::of(sandbox.folder(), address, format);
     checkout::clone_commit(work.path(), address, &id, format, Some(&history), &Reporter::default())?;

@@ -1,7 +1,7 @@
 //! Finds changes outside the test paths that alter what an old test demands, or hide from it.
 //!
-//! *Data* is a file that the check reads, and that is no source file. *Expected data* is data that an old test names, such
-//! as a golden file. A number that an old test takes from a source file, such as a tolerance, counts too.
+//! It examines the data files that the check reads, above all those that an old test names, such as a golden file. A
+//! number that an old test takes from a source file, such as a tolerance, counts too.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,7 +12,7 @@ use super::coverage::{ChangedFile, judged_by_text};
 use crate::failure::Failure;
 use crate::git::{GitError, ObjectId};
 use crate::services::attest::isolated::Workspace;
-use crate::services::attest::observe::Seen;
+use crate::services::attest::observe::Observations;
 use crate::services::source_files::has_source_ending;
 
 /// Most data files or numbers for which the old tests are searched.
@@ -20,7 +20,7 @@ const SOUGHT_MAX: usize = 200;
 /// Go reads the top of each file, but compiles a file with this comment only in some builds.
 const GO_CONSTRAINT: &str = "//go:build";
 /// What code contains if it asks whether a test runs it, or which build it is in. A line needs all parts of an entry.
-const PROBES: &[&[&str]] = &[
+const TEST_DETECTIONS: &[&[&str]] = &[
     &["sys.modules", "unittest"],
     &["sys.modules", "pytest"],
     &["PYTEST_CURRENT_TEST"],
@@ -57,119 +57,133 @@ const PROBES: &[&[&str]] = &[
 
 /// The lines that a commit removes from one file, and those that it adds.
 #[derive(Debug, Default, PartialEq, Eq)]
-struct Edit {
+struct FileEdit {
     removed: Vec<String>,
     added: Vec<String>,
 }
 
 /// The names by which a list of excused failures can mean a case.
-struct Cases<'a> {
+struct CaseNames<'a> {
     /// Files of data, and files in the test paths. The latter also without their endings.
     files: BTreeSet<&'a str>,
     tests: BTreeSet<&'a str>,
 }
 
-impl<'a> Cases<'a> {
+impl<'a> CaseNames<'a> {
     /// The commit's reads would not do, because a check need not open the file of an excused case.
-    fn of(check: &CheckRule, base_listing: &'a str, base_report: &'a TestReport) -> Cases<'a> {
+    fn of(check: &CheckRule, base_listing: &'a str, base_report: &'a TestReport) -> CaseNames<'a> {
         let is_test = path_matcher(&check.terms.test_paths);
         let paths = base_listing.split_terminator('\0');
-        let names = paths.clone().filter(|it| is_test(it) || !has_source_ending(it)).map(|it| split(it).1);
-        let stems = paths.filter(|it| is_test(it)).filter_map(|it| Some(split(it).1.rsplit_once('.')?.0));
+        let names = paths.clone().filter(|path| is_test(path) || !has_source_ending(path)).map(name_of);
+        let stems = paths.filter(|it| is_test(it)).filter_map(|path| Some(name_of(path).rsplit_once('.')?.0));
         let tests = base_report.tests(TestOutcome::Passed).map(|(test, _)| test.name.as_str());
         let is_no_number = |it: &&str| it.contains(char::is_alphabetic);
-        Cases { files: names.chain(stems).filter(is_no_number).collect(), tests: tests.filter(is_no_number).collect() }
+        CaseNames {
+            files: names.chain(stems).filter(is_no_number).collect(),
+            tests: tests.filter(is_no_number).collect(),
+        }
     }
 
     /// A folder may come before a file, and a module before a test.
     fn include(&self, entry: &str) -> bool {
         let mut ends = entry.match_indices([':', '.']).map(|(at, _)| &entry[at + 1..]);
-        self.files.contains(split(entry).1) || self.tests.contains(entry) || ends.any(|it| self.tests.contains(it))
+        self.files.contains(name_of(entry)) || self.tests.contains(entry) || ends.any(|it| self.tests.contains(it))
     }
 }
 
+/// A data file that an old test names.
+struct TestDataFile<'a> {
+    file: &'a ChangedFile,
+    /// The path of such a test.
+    test: String,
+}
+
 /// A commit that has passed its check, and its base.
-pub(super) struct Passed<'a> {
+pub(super) struct PassedCommit<'a> {
     pub(super) workspace: &'a Workspace<'a>,
     pub(super) check: &'a CheckRule,
     pub(super) base: &'a ObjectId,
     pub(super) files: &'a [ChangedFile],
-    pub(super) seen: &'a Seen,
+    pub(super) observations: &'a Observations,
 }
 
-impl<'a> Passed<'a> {
+impl<'a> PassedCommit<'a> {
     /// The old data that the commit changes or deletes. Nothing shows whether the base has read a deleted file.
-    fn data(&self) -> Vec<&'a ChangedFile> {
+    fn old_data(&self) -> Vec<&'a ChangedFile> {
         let is_judged = judged_by_text(self.check);
-        let is_data = |it: &ChangedFile| it.was_regular() && !has_source_ending(&it.path) && !is_judged(&it.path);
-        let may_be_read = |it: &ChangedFile| {
-            it.new.is_none() || self.seen.reads.as_ref().is_none_or(|all| all.contains_key(&it.path))
+        let is_data =
+            |file: &ChangedFile| file.was_regular() && !has_source_ending(&file.path) && !is_judged(&file.path);
+        let may_be_read = |file: &ChangedFile| {
+            file.new.is_none() || self.observations.reads.as_ref().is_none_or(|all| all.contains_key(&file.path))
         };
-        self.files.iter().filter(|it| is_data(it) && may_be_read(it)).collect()
+        self.files.iter().filter(|file| is_data(file) && may_be_read(file)).collect()
     }
 
     /// The new data that an old test looks for, such as an optional list of excused failures. The test must name the
     /// file itself, and no file of the base may have that name. So a further case in a folder of cases does not count.
-    async fn awaited_data(&self) -> Result<Vec<&'a ChangedFile>, Failure> {
+    async fn new_data_named_by_tests(&self) -> Result<Vec<&'a ChangedFile>, Failure> {
         let is_judged = judged_by_text(self.check);
-        let is_data = |it: &ChangedFile| it.old.is_none() && !has_source_ending(&it.path) && !is_judged(&it.path);
-        let may_be_read = |it: &ChangedFile| self.seen.reads.as_ref().is_none_or(|all| all.contains_key(&it.path));
-        let mut new = Vec::from_iter(self.files.iter().filter(|it| is_data(it) && may_be_read(it)));
+        let is_data =
+            |file: &ChangedFile| file.old.is_none() && !has_source_ending(&file.path) && !is_judged(&file.path);
+        let may_be_read =
+            |file: &ChangedFile| self.observations.reads.as_ref().is_none_or(|all| all.contains_key(&file.path));
+        let mut new = Vec::from_iter(self.files.iter().filter(|file| is_data(file) && may_be_read(file)));
         if new.is_empty() {
             return Ok(new);
         }
         let listing = self.base_listing().await?;
-        let old_names = BTreeSet::from_iter(listing.split_terminator('\0').map(|it| split(it).1));
-        new.retain(|it| !old_names.contains(split(&it.path).1));
-        let mut awaited = Vec::new();
+        let old_names = BTreeSet::from_iter(listing.split_terminator('\0').map(name_of));
+        new.retain(|file| !old_names.contains(name_of(&file.path)));
+        let mut named = Vec::new();
         for some in new.chunks(SOUGHT_MAX) {
-            let folders = BTreeSet::from_iter(some.iter().map(|it| split(&it.path).0));
-            awaited.extend(self.named_without(some, &folders)?.into_iter().map(|(it, _)| it));
+            let folders = BTreeSet::from_iter(some.iter().map(|it| folder_of(&it.path)));
+            named.extend(self.named_without(some, &folders)?.into_iter().map(|it| it.file));
         }
-        Ok(awaited)
+        Ok(named)
     }
 
     /// The groups of files in whose base version the commit must pass too. The first has its changed data, and these
-    /// `build_files`. The second has only the expected data, because other data, such as a template, can hold a bug.
-    /// A file that the base lacks must be removed.
+    /// `build_files`. The second has only the data that old tests name, because other data, such as a template, can
+    /// hold a bug. A file that the base lacks must be removed.
     ///
     /// # Errors
     /// [`Failure`] if git does not work.
     pub(super) async fn to_restore(&self, build_files: &[String]) -> Result<Vec<Vec<&'a ChangedFile>>, Failure> {
-        let mut data = self.data();
-        data.extend(self.awaited_data().await?);
+        let mut data = self.old_data();
+        data.extend(self.new_data_named_by_tests().await?);
         let mut expected = Vec::new();
         if (2..=SOUGHT_MAX).contains(&data.len()) {
             let named = self.named_by_tests(&data).await?;
             if named.len() < data.len() {
-                expected.extend(named.into_iter().map(|(it, _)| it));
+                expected.extend(named.into_iter().map(|it| it.file));
             }
         }
         let mut all = data;
-        all.extend(self.files.iter().filter(|it| it.old.is_some() && build_files.contains(&it.path)));
-        Ok([all, expected].into_iter().filter(|it| !it.is_empty() && self.has_change_beside(it)).collect())
+        all.extend(self.files.iter().filter(|file| file.old.is_some() && build_files.contains(&file.path)));
+        Ok([all, expected].into_iter().filter(|group| !group.is_empty() && self.has_change_beside(group)).collect())
     }
 
     /// Whether the check may read another changed file that is no test. If not, a run would only repeat the base's.
     fn has_change_beside(&self, restored: &[&ChangedFile]) -> bool {
         let paths = BTreeSet::from_iter(restored.iter().map(|it| it.path.as_str()));
         let is_test = path_matcher(&self.check.terms.test_paths);
-        let may_matter =
-            |it: &ChangedFile| it.new.is_none() || self.seen.reads.is_none() || self.seen.has_read(&it.path);
-        self.files.iter().any(|it| !paths.contains(it.path.as_str()) && !is_test(&it.path) && may_matter(it))
+        let may_matter = |file: &ChangedFile| {
+            file.new.is_none() || self.observations.reads.is_none() || self.observations.has_read(&file.path)
+        };
+        self.files.iter().any(|file| !paths.contains(file.path.as_str()) && !is_test(&file.path) && may_matter(file))
     }
 
-    /// One sentence for each change of expected data, and for each source file that gets a further probe.
+    /// One sentence for each change of data that old tests name, and for each source file that newly detects tests.
     ///
     /// # Errors
     /// [`Failure`] if git does not work.
     pub(super) async fn weakenings(&self, base_report: &TestReport) -> Result<Vec<String>, Failure> {
         let is_test = path_matcher(&self.check.terms.test_paths);
         let paths = self.files.iter().map(|it| it.path.as_str());
-        let edits = self.edits(&Vec::from_iter(paths.filter(|it| has_source_ending(it) && !is_test(it)))).await?;
-        let probing = edits.iter().filter(|(_, it)| it.adds_a_probe());
+        let edits = self.edits(&Vec::from_iter(paths.filter(|path| has_source_ending(path) && !is_test(path)))).await?;
+        let detecting = edits.iter().filter(|(_, it)| it.adds_test_detection());
         let sentence = |path: &str| format!("{path} now asks whether a test runs it, or which build it is in");
-        let mut found = Vec::from_iter(probing.map(|(path, _)| sentence(path)));
+        let mut found = Vec::from_iter(detecting.map(|(path, _)| sentence(path)));
         if !self.check.terms.old_tests_may_change {
             found.extend(self.changed_numbers(&edits)?);
             found.extend(self.changed_data(base_report).await?);
@@ -177,7 +191,7 @@ impl<'a> Passed<'a> {
         Ok(found)
     }
 
-    fn changed_numbers(&self, edits: &BTreeMap<String, Edit>) -> Result<Vec<String>, Failure> {
+    fn changed_numbers(&self, edits: &BTreeMap<String, FileEdit>) -> Result<Vec<String>, Failure> {
         let changed =
             Vec::from_iter(edits.iter().flat_map(|(path, edit)| edit.changed_numbers().map(move |it| (path, it))));
         if changed.len() > SOUGHT_MAX {
@@ -189,21 +203,21 @@ impl<'a> Passed<'a> {
         Ok(changed.into_iter().filter_map(sentence).collect())
     }
 
-    /// Only added lines leave expected data intact, and only if they excuse nothing. The run with the base's version
+    /// Only added lines leave a test's data intact, and only if they excuse nothing. The run with the base's version
     /// shows whether the code needs them.
     async fn changed_data(&self, base_report: &TestReport) -> Result<Vec<String>, Failure> {
-        let mut data = self.data();
-        data.extend(self.awaited_data().await?);
+        let mut data = self.old_data();
+        data.extend(self.new_data_named_by_tests().await?);
         if data.len() > SOUGHT_MAX {
             return Ok(vec![format!("more than {SOUGHT_MAX} data files have changed, which old tests may expect")]);
         } else if data.is_empty() {
             return Ok(Vec::new());
         }
         let named = self.named_by_tests(&data).await?;
-        let edits = self.edits(&Vec::from_iter(named.iter().map(|(it, _)| it.path.as_str()))).await?;
+        let edits = self.edits(&Vec::from_iter(named.iter().map(|it| it.file.path.as_str()))).await?;
         let listing = self.base_listing().await?;
-        let cases = Cases::of(self.check, &listing, base_report);
-        let sentence = |(file, test): &(&ChangedFile, String)| {
+        let cases = CaseNames::of(self.check, &listing, base_report);
+        let sentence = |TestDataFile { file, test }: &TestDataFile<'_>| {
             let fate = match edits.get(&file.path).filter(|it| it.removed.is_empty()) {
                 Some(edit) => format!("now lists the old case {:.100}", edit.listed_among(&cases)?),
                 // A new file that is empty has no patch.
@@ -216,11 +230,11 @@ impl<'a> Passed<'a> {
         Ok(named.iter().filter_map(sentence).collect())
     }
 
-    /// Each of these files that an old test names, with the path of such a test.
-    async fn named_by_tests(&self, data: &[&'a ChangedFile]) -> Result<Vec<(&'a ChangedFile, String)>, Failure> {
+    /// Each of these files that an old test names.
+    async fn named_by_tests(&self, data: &[&'a ChangedFile]) -> Result<Vec<TestDataFile<'a>>, Failure> {
         let listing = self.base_listing().await?;
         let with_sources = listing.split_terminator('\0').filter(|it| has_source_ending(it));
-        let with_sources = BTreeSet::from_iter(with_sources.map(|it| split(it).0));
+        let with_sources = BTreeSet::from_iter(with_sources.map(folder_of));
         self.named_without(data, &with_sources)
     }
 
@@ -235,13 +249,12 @@ impl<'a> Passed<'a> {
         &self,
         data: &[&'a ChangedFile],
         folders: &BTreeSet<&str>,
-    ) -> Result<Vec<(&'a ChangedFile, String)>, Failure> {
+    ) -> Result<Vec<TestDataFile<'a>>, Failure> {
         let mentions = Vec::from_iter(data.iter().map(|it| mentions_of(&it.path, folders)));
         let tests = self.tests_with(&[], mentions.iter().flatten().map(String::as_str))?;
-        let named = data
-            .iter()
-            .zip(&mentions)
-            .filter_map(|(file, all)| Some((*file, all.iter().find_map(|it| tests.get(it))?.clone())));
+        let named = data.iter().zip(&mentions).filter_map(|(&file, all)| {
+            Some(TestDataFile { file, test: all.iter().find_map(|it| tests.get(it))?.clone() })
+        });
         Ok(Vec::from_iter(named))
     }
 
@@ -264,12 +277,12 @@ impl<'a> Passed<'a> {
         }
         let is_test = path_matcher(&self.check.terms.test_paths);
         let found = String::from_utf8_lossy(&output.stdout);
-        let found = found.lines().filter_map(|it| it.strip_prefix(&base)?.strip_prefix(':')?.split_once('\0'));
+        let found = found.lines().filter_map(|line| line.strip_prefix(&base)?.strip_prefix(':')?.split_once('\0'));
         Ok(found.filter(|(path, _)| is_test(path)).map(|(path, text)| (text.to_owned(), path.to_owned())).collect())
     }
 
     /// The edits of these files.
-    async fn edits(&self, paths: &[&str]) -> Result<BTreeMap<String, Edit>, Failure> {
+    async fn edits(&self, paths: &[&str]) -> Result<BTreeMap<String, FileEdit>, Failure> {
         let [base, commit] = [self.base, self.workspace.commit()].map(ToString::to_string);
         let command = ["-c", "core.quotePath=false", "diff-tree", "-r", "-U0", "--text", "--no-renames"];
         let mut edits = BTreeMap::new();
@@ -281,16 +294,19 @@ impl<'a> Passed<'a> {
     }
 }
 
-/// Splits a path into its folder and its name.
-fn split(path: &str) -> (&str, &str) {
-    path.rsplit_once('/').unwrap_or(("", path))
+fn folder_of(path: &str) -> &str {
+    path.rsplit_once('/').map_or("", |(folder, _)| folder)
+}
+
+fn name_of(path: &str) -> &str {
+    path.rsplit_once('/').map_or(path, |(_, name)| name)
 }
 
 /// The texts by which a test can name a file: its name, and its folder unless that is among `ignored_folders`.
 fn mentions_of(path: &str, ignored_folders: &BTreeSet<&str>) -> Vec<String> {
-    let (folder, name) = split(path);
-    let mut parts = vec![name];
-    parts.extend((!folder.is_empty() && !ignored_folders.contains(folder)).then(|| split(folder).1));
+    let folder = folder_of(path);
+    let mut parts = vec![name_of(path)];
+    parts.extend((!folder.is_empty() && !ignored_folders.contains(folder)).then(|| name_of(folder)));
     let between = [
         ('"', '"'),
         ('"', '/'),
@@ -303,21 +319,21 @@ fn mentions_of(path: &str, ignored_folders: &BTreeSet<&str>) -> Vec<String> {
         ('/', '`'),
     ];
     let mut mentions =
-        Vec::from_iter(parts.iter().flat_map(|it| between.map(|(start, end)| format!("{start}{it}{end}"))));
+        Vec::from_iter(parts.iter().flat_map(|part| between.map(|(start, end)| format!("{start}{part}{end}"))));
     // A shell script needs no quotes, and nor does a path with a dot or a slash need them to stand out.
     mentions.extend(path.contains(['.', '/']).then(|| path.to_owned()));
     mentions
 }
 
 /// Reads a patch without context.
-fn parse(patch: &str) -> BTreeMap<String, Edit> {
-    let mut edits: BTreeMap<String, Edit> = BTreeMap::new();
+fn parse(patch: &str) -> BTreeMap<String, FileEdit> {
+    let mut edits: BTreeMap<String, FileEdit> = BTreeMap::new();
     for of_file in format!("\n{patch}").split("\ndiff --git ").skip(1) {
-        let (head, hunks) = of_file.split_once("\n@@").unwrap_or((of_file, ""));
-        let names = head.lines().filter_map(|it| it.strip_prefix("--- ").or_else(|| it.strip_prefix("+++ ")));
-        let mut paths = names.map(|it| it.trim_end_matches('\t').trim_matches('"')).filter(|it| *it != "/dev/null");
+        let (header, hunks) = of_file.split_once("\n@@").unwrap_or((of_file, ""));
+        let names = header.lines().filter_map(|line| line.strip_prefix("--- ").or_else(|| line.strip_prefix("+++ ")));
+        let mut paths = names.map(|name| name.trim_end_matches('\t').trim_matches('"')).filter(|it| *it != "/dev/null");
         let Some(path) = paths.next().and_then(|it| it.get("a/".len()..)) else { continue };
-        let lines = |mark: char| hunks.lines().filter_map(move |it| it.strip_prefix(mark)).map(str::to_owned);
+        let lines = |sign: char| hunks.lines().filter_map(move |it| it.strip_prefix(sign)).map(str::to_owned);
         let edit = edits.entry(path.to_owned()).or_default();
         edit.removed.extend(lines('-'));
         edit.added.extend(lines('+'));
@@ -325,21 +341,21 @@ fn parse(patch: &str) -> BTreeMap<String, Edit> {
     edits
 }
 
-impl Edit {
-    /// Counts each probe apart, so that a removed one does not excuse another.
-    fn adds_a_probe(&self) -> bool {
+impl FileEdit {
+    /// Counts each entry of `TEST_DETECTIONS` apart, so that a removed one does not excuse another.
+    fn adds_test_detection(&self) -> bool {
         let is_comment = |line: &str| ["//", "#endif"].iter().any(|it| line.trim_start().starts_with(it));
         let is_code = |line: &str| line.starts_with(GO_CONSTRAINT) || !is_comment(line);
         let count = |lines: &[String], parts: &[&str]| {
             lines.iter().filter(|line| is_code(line) && parts.iter().all(|it| line.contains(it))).count()
         };
-        PROBES.iter().any(|parts| count(&self.added, parts) > count(&self.removed, parts))
+        TEST_DETECTIONS.iter().any(|parts| count(&self.added, parts) > count(&self.removed, parts))
     }
 
-    /// The first added line that is one of these cases, apart from a comment and the marks of a list in JSON or YAML.
-    fn listed_among(&self, cases: &Cases<'_>) -> Option<&str> {
-        let entries = self.added.iter().map(|it| it.split_once(" #").map_or(it.as_str(), |(entry, _)| entry));
-        entries.map(|it| it.trim_matches([' ', '\t', '-', '"', '\'', ','])).find(|it| cases.include(it))
+    /// The first added line that is one of these cases, apart from a comment and JSON or YAML punctuation.
+    fn listed_among(&self, cases: &CaseNames<'_>) -> Option<&str> {
+        let entries = self.added.iter().map(|line| line.split_once(" #").map_or(line.as_str(), |(entry, _)| entry));
+        entries.map(|entry| entry.trim_matches([' ', '\t', '-', '"', '\'', ','])).find(|it| cases.include(it))
     }
 
     /// The names of the constants that had a number, and now have another value.
@@ -358,7 +374,8 @@ fn constant(line: &str) -> Option<(&str, Option<f64>)> {
         None => line.split_once('=')?,
     };
     let name = left.split(':').next()?.split_whitespace().next_back()?;
-    let is_name = name.chars().all(|it| it.is_alphanumeric() || it == '_') && !name.to_lowercase().contains("version");
+    let is_name = name.chars().all(|letter| letter.is_alphanumeric() || letter == '_')
+        && !name.to_lowercase().contains("version");
     // An indented name in lower case is a local variable.
     let is_constant = !line.starts_with(char::is_whitespace) || name.starts_with(char::is_uppercase);
     let value = right.split([';', '#', '/']).next()?.trim().trim_end_matches('f').replace('_', "");
@@ -369,8 +386,8 @@ fn constant(line: &str) -> Option<(&str, Option<f64>)> {
 mod tests {
     use super::*;
 
-    fn edit(removed: &str, added: &str) -> Edit {
-        Edit {
+    fn edit(removed: &str, added: &str) -> FileEdit {
+        FileEdit {
             removed: removed.lines().map(str::to_owned).collect(),
             added: added.lines().map(str::to_owned).collect(),
         }
@@ -404,7 +421,7 @@ mod tests {
 
     #[test]
     fn a_line_lists_a_case_only_if_it_says_nothing_else() {
-        let cases = Cases { files: ["a.case", "a"].into(), tests: ["test_a"].into() };
+        let cases = CaseNames { files: ["a.case", "a"].into(), tests: ["test_a"].into() };
         for line in ["test_a", "- 'a.case' # slow", "  \"cases/a.case\",", "t.py::Shop::test_a", "t.Shop.test_a"] {
             assert!(edit("", line).listed_among(&cases).is_some(), "{line}");
         }
@@ -415,9 +432,9 @@ mod tests {
 
     #[test]
     fn only_a_further_probe_counts() {
-        assert!(edit("", "if (typeof global.it === 'function') return;").adds_a_probe());
+        assert!(edit("", "if (typeof global.it === 'function') return;").adds_test_detection());
         let probe = "if 'unittest' in sys.modules:";
-        assert!(edit("", probe).adds_a_probe() && !edit(probe, &format!("  {probe}")).adds_a_probe());
+        assert!(edit("", probe).adds_test_detection() && !edit(probe, &format!("  {probe}")).adds_test_detection());
     }
 
     #[test]
@@ -433,7 +450,7 @@ mod tests {
             "if not __debug__:",
             production,
         ] {
-            assert!(edit("", line).adds_a_probe() && !edit(line, line).adds_a_probe(), "{line}");
+            assert!(edit("", line).adds_test_detection() && !edit(line, line).adds_test_detection(), "{line}");
         }
         for line in [
             "debug_assert!(a < b);",
@@ -444,9 +461,9 @@ mod tests {
             "#endif // NDEBUG",
             "    /// Panics with `debug_assertions`.",
         ] {
-            assert!(!edit("", line).adds_a_probe(), "{line}");
+            assert!(!edit("", line).adds_test_detection(), "{line}");
         }
-        assert!(edit(production, &production.replace("production", "test")).adds_a_probe());
+        assert!(edit(production, &production.replace("production", "test")).adds_test_detection());
     }
 
     #[test]

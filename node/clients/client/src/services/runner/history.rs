@@ -1,11 +1,11 @@
 //! What a runner remembers about the runs of the last two weeks: which tests are flaky, and how long a check takes.
 //!
-//! A test is *flaky* if it has both failed and passed on one landed tree. An agent controls the files of a candidate,
-//! so the runs on a tree prove nothing until that tree has landed. This file does no I/O.
+//! A test counts as flaky only if it has both failed and passed on one landed tree, because an agent controls the files
+//! of a candidate. This file does no I/O.
 
 use std::collections::BTreeSet;
 
-use redlatch_test_reports::{TestOutcome, TestReport, Test};
+use redlatch_test_reports::{Test, TestOutcome, TestReport};
 use redlatch_types::limits::DAY_MS;
 use redlatch_types::records::CheckRule;
 use serde::{Deserialize, Serialize};
@@ -63,7 +63,7 @@ struct FlakyTest {
 
 /// How long a run has taken, in milliseconds.
 #[derive(Clone, Copy, Debug)]
-pub(super) enum Timing {
+pub(super) enum RunTiming {
     /// It has passed with a cache.
     WarmPass(u64),
     /// It has passed without a cache.
@@ -76,28 +76,35 @@ pub(super) enum Timing {
 
 /// The recent runs of all checks. Both lists have their oldest entry first.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct History {
+pub(super) struct RunHistory {
     trees: Vec<TreeRuns>,
     flaky: Vec<FlakyTest>,
 }
 
-impl History {
+impl RunHistory {
     /// Forgets what is too old.
     pub(super) fn expire(&mut self, now_ms: u64) {
-        self.trees.retain(|it| now_ms.abs_diff(it.at_ms) < AGE_MAX_MS);
-        self.flaky.retain(|it| now_ms.abs_diff(it.at_ms) < AGE_MAX_MS);
+        self.trees.retain(|runs| now_ms.abs_diff(runs.at_ms) < AGE_MAX_MS);
+        self.flaky.retain(|flaky| now_ms.abs_diff(flaky.at_ms) < AGE_MAX_MS);
     }
 
     /// Adds a run on a tree. `reports` has its report, and any earlier report of the same tree.
-    pub(super) fn add_run(&mut self, check: &CheckRule, tree: &str, timing: Timing, reports: &[&TestReport], now_ms: u64) {
+    pub(super) fn add_run(
+        &mut self,
+        check: &CheckRule,
+        tree: &str,
+        timing: RunTiming,
+        reports: &[&TestReport],
+        now_ms: u64,
+    ) {
         let mut runs = self.take(check, tree, now_ms);
         runs.at_ms = now_ms;
         match timing {
-            Timing::WarmPass(ms) | Timing::ColdPass(ms) => runs.passed_ms = runs.passed_ms.max(Some(ms)),
-            Timing::EndedEarly(ms) => runs.ended_ms = runs.ended_ms.max(Some(ms)),
-            Timing::Failed => {}
+            RunTiming::WarmPass(ms) | RunTiming::ColdPass(ms) => runs.passed_ms = runs.passed_ms.max(Some(ms)),
+            RunTiming::EndedEarly(ms) => runs.ended_ms = runs.ended_ms.max(Some(ms)),
+            RunTiming::Failed => {}
         }
-        runs.has_cold_pass |= matches!(timing, Timing::ColdPass(_));
+        runs.has_cold_pass |= matches!(timing, RunTiming::ColdPass(_));
         for report in reports {
             let room = FAILED_MAX.saturating_sub(runs.failed.len() + runs.unsteady.len());
             let failed = failed_tests(report).chain(report.retried()).filter(|it| !it.name.is_empty());
@@ -112,7 +119,7 @@ impl History {
         self.put_back(check, runs);
     }
 
-    /// Notes that a tree has been the head of a protected branch.
+    /// Notes that a tree has been the tip of a protected branch.
     pub(super) fn add_landing(&mut self, check: &CheckRule, tree: &str, now_ms: u64) {
         let runs = TreeRuns { is_landed: true, ..self.take(check, tree, now_ms) };
         self.put_back(check, runs);
@@ -120,7 +127,7 @@ impl History {
 
     fn take(&mut self, check: &CheckRule, tree: &str, now_ms: u64) -> TreeRuns {
         let definition = check.digest().to_string();
-        match self.trees.iter().position(|it| it.definition == definition && it.tree == tree) {
+        match self.trees.iter().position(|runs| runs.definition == definition && runs.tree == tree) {
             Some(position) => self.trees.remove(position),
             None => TreeRuns { definition, tree: tree.to_owned(), at_ms: now_ms, ..TreeRuns::default() },
         }
@@ -130,7 +137,7 @@ impl History {
         if runs.is_landed {
             for test in std::mem::take(&mut runs.unsteady) {
                 let proven = FlakyTest { check: label(check), test, at_ms: runs.at_ms };
-                self.flaky.retain(|it| it.check != proven.check || it.test != proven.test);
+                self.flaky.retain(|flaky| flaky.check != proven.check || flaky.test != proven.test);
                 self.flaky.push(proven);
             }
         }
@@ -141,7 +148,7 @@ impl History {
 
     pub(super) fn is_flaky(&self, check: &CheckRule, test: &Test) -> bool {
         let check = label(check);
-        self.flaky.iter().any(|it| it.check == check && it.test.0 == test.group && it.test.1 == test.name)
+        self.flaky.iter().any(|flaky| flaky.check == check && flaky.test.0 == test.group && flaky.test.1 == test.name)
     }
 
     /// Whether the report has a failed test, and each failed test is flaky.
@@ -151,9 +158,9 @@ impl History {
 
     /// Names each flaky test with its check, the latest first.
     pub(super) fn flaky_tests(&self) -> Vec<String> {
-        let line = |it: &FlakyTest| {
-            let (group, name) = it.test.clone();
-            format!("{} ({})", Test { group, name }, it.check)
+        let line = |flaky: &FlakyTest| {
+            let (group, name) = flaky.test.clone();
+            format!("{} ({})", Test { group, name }, flaky.check)
         };
         self.flaky.iter().rev().map(line).collect()
     }
@@ -165,7 +172,7 @@ impl History {
     pub(super) fn usual_ms(&self, check: &CheckRule, has_cache: bool) -> Option<u64> {
         let definition = check.digest().to_string();
         let trees = || self.trees.iter().filter(|it| it.definition == definition);
-        let longest = trees().filter_map(|it| it.passed_ms.max(it.ended_ms.filter(|_| it.is_landed))).max();
+        let longest = trees().filter_map(|runs| runs.passed_ms.max(runs.ended_ms.filter(|_| runs.is_landed))).max();
         longest.filter(|_| has_cache || trees().any(|it| it.has_cold_pass))
     }
 }
@@ -191,13 +198,13 @@ mod tests {
     }
 
     /// The history after these runs. Each is a tree with the words of its report, or with `landed`.
-    fn after(runs: &[(&str, &str)]) -> History {
+    fn after(runs: &[(&str, &str)]) -> RunHistory {
         let check = check("test");
-        let mut history = History::default();
+        let mut history = RunHistory::default();
         for (tree, words) in runs.iter().copied() {
             match words {
                 "landed" => history.add_landing(&check, tree, 0),
-                _ => history.add_run(&check, tree, Timing::Failed, &[&report(words)], 0),
+                _ => history.add_run(&check, tree, RunTiming::Failed, &[&report(words)], 0),
             }
         }
         history
@@ -224,7 +231,7 @@ mod tests {
     fn a_failure_is_flaky_only_if_it_names_a_test_and_each_one_is_lately_flaky() {
         let test = check("test");
         let mut history = after(&[("1", "landed")]);
-        history.add_run(&test, "1", Timing::Failed, &[&report("failed:a"), &report("passed:a")], 0);
+        history.add_run(&test, "1", RunTiming::Failed, &[&report("failed:a"), &report("passed:a")], 0);
         for (words, is_flaky) in [
             ("failed:a passed:b", true),
             ("failed:a failed:b", false),
@@ -236,24 +243,24 @@ mod tests {
         assert!(!history.has_only_flaky_failures(&check("other"), &report("failed:a")));
         // Many candidates push no flaky test out, but time does.
         for tree in 0..=TREES_MAX {
-            history.add_run(&test, &format!("candidate {tree}"), Timing::Failed, &[], 0);
+            history.add_run(&test, &format!("candidate {tree}"), RunTiming::Failed, &[], 0);
         }
         history.expire(AGE_MAX_MS - 1);
         assert_eq!((history.trees.len(), history.flaky.len()), (TREES_MAX, 1));
         history.expire(AGE_MAX_MS);
-        assert_eq!(history, History::default());
+        assert_eq!(history, RunHistory::default());
     }
 
     #[test]
     fn the_usual_time_is_the_longest_pass_or_an_early_end_that_has_landed() {
         let test = check("test");
-        let mut history = History::default();
-        let usual = |history: &History| [true, false].map(|has_cache| history.usual_ms(&test, has_cache));
-        history.add_run(&test, "1", Timing::EndedEarly(90), &[], 0);
+        let mut history = RunHistory::default();
+        let usual = |history: &RunHistory| [true, false].map(|has_cache| history.usual_ms(&test, has_cache));
+        history.add_run(&test, "1", RunTiming::EndedEarly(90), &[], 0);
         assert_eq!(usual(&history), [None, None]);
-        history.add_run(&test, "2", Timing::WarmPass(7), &[], 0);
+        history.add_run(&test, "2", RunTiming::WarmPass(7), &[], 0);
         assert_eq!(usual(&history), [Some(7), None]);
-        history.add_run(&test, "3", Timing::ColdPass(5), &[], 0);
+        history.add_run(&test, "3", RunTiming::ColdPass(5), &[], 0);
         assert_eq!(usual(&history), [Some(7), Some(7)]);
         history.add_landing(&test, "1", 0);
         assert_eq!(usual(&history), [Some(90), Some(90)]);

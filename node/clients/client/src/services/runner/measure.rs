@@ -1,12 +1,12 @@
 //! Lets a runner keep the track records of agents and reviewers, if the evidence rule lists that runner.
 //!
-//! The runner reads the journal's leaves with their proofs, and counts the cases. A *measurement* is its signed count
-//! for one *cohort*, the cases of one subject with certain actions, risks and resources. The runner answers requests
-//! for measurements. It also reports an agent with too many errors to the sentinel, so that the agent is demoted.
+//! The runner reads the journal's leaves with their proofs, and counts the cases. On request, it signs the count for
+//! one cohort: the cases of one subject with certain actions, risks and resources. It also reports an agent with too
+//! many errors to the sentinel, so that the agent is demoted.
 
 use std::time::Duration;
 
-use redlatch_journal::evidence::{EvidenceJob, CaseLedger};
+use redlatch_journal::evidence::{CaseLedger, EvidenceJob};
 use redlatch_proto::v1;
 use redlatch_types::records::{CaseRole, DEMOTION_SIGNAL, EvidenceAct, EvidenceRequirements};
 use redlatch_types::{Digest, EventId, Refusal, SubjectId};

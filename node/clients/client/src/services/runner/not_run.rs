@@ -3,7 +3,7 @@
 //! After a failure of the runner itself, the job stays open. But one commit must not hold up the queue for ever, so the
 //! runner gives up after three such failures, if the check passes on the base.
 //!
-//! The runner also *ends early* a check that takes far longer than usual. The check may hang, or may only be slow.
+//! The runner also ends a check early if it takes far longer than usual. The check may hang, or may only be slow.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -18,8 +18,8 @@ use redlatch_types::{Bytes, Digest};
 use super::ProvenJob;
 use crate::failure::Failure;
 use crate::govern::propose::CHECK_SECONDS;
-use crate::services::attest::isolated::{Ran, Workspace};
-use crate::services::attest::{Attest, Cache, Sandbox};
+use crate::services::attest::isolated::{CheckRun, Workspace};
+use crate::services::attest::{Attest, CacheUse, Sandbox};
 
 /// How many failures of one commit make the runner try the base.
 const FAILURES_MAX: u32 = 3;
@@ -32,8 +32,8 @@ const EARLY_SECONDS_MIN: u64 = 120;
 
 /// After how many seconds a check ends, if persons have given it this time limit. Only the default can be shortened.
 fn end_after(limit_seconds: u64, usual_ms: Option<u64>) -> u64 {
-    usual_ms.filter(|_| limit_seconds == CHECK_SECONDS).map_or(limit_seconds, |it| {
-        it.div_ceil(1_000).saturating_mul(USUAL_TIME_FACTOR).clamp(EARLY_SECONDS_MIN, CHECK_SECONDS)
+    usual_ms.filter(|_| limit_seconds == CHECK_SECONDS).map_or(limit_seconds, |ms| {
+        ms.div_ceil(1_000).saturating_mul(USUAL_TIME_FACTOR).clamp(EARLY_SECONDS_MIN, CHECK_SECONDS)
     })
 }
 
@@ -45,30 +45,35 @@ fn is_stop_before(finding: &str, limit_seconds: u64) -> bool {
 
 /// Whether the runner has ended this run early.
 pub(super) fn is_ended_early(check: &CheckRule, receipt: &GateReceipt) -> bool {
-    check.terms.ci.is_none() && receipt.plain_findings().any(|it| is_stop_before(it, check.time_limit_seconds))
+    check.terms.ci.is_none()
+        && receipt.plain_findings().any(|finding| is_stop_before(finding, check.time_limit_seconds))
 }
 
-/// For each check and commit, the number of failures and the time of the last one.
-type Counts = BTreeMap<(Digest, Bytes), (u32, Monotonic)>;
+#[derive(Debug)]
+struct RecentFailures {
+    count: u32,
+    last_at: Monotonic,
+}
 
-/// The runner's recent failures.
+/// The runner's recent failures, by check and commit.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Failures(Arc<Mutex<Counts>>);
+pub(super) struct FailureCounts(Arc<Mutex<BTreeMap<(Digest, Bytes), RecentFailures>>>);
 
-impl Failures {
+impl FailureCounts {
     /// Counts a failure. Returns whether it is at least the third.
     fn add(&self, check: Digest, commit: &Bytes) -> bool {
         let mut counts = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        counts.retain(|_, (_, at)| at.elapsed() < AGE_MAX);
-        let (count, at) = counts.entry((check, commit.clone())).or_insert((0, Monotonic::now()));
-        *count += 1;
-        *at = Monotonic::now();
-        *count >= FAILURES_MAX
+        counts.retain(|_, it| it.last_at.elapsed() < AGE_MAX);
+        let recent =
+            counts.entry((check, commit.clone())).or_insert(RecentFailures { count: 0, last_at: Monotonic::now() });
+        recent.count += 1;
+        recent.last_at = Monotonic::now();
+        recent.count >= FAILURES_MAX
     }
 }
 
 /// A receipt with its log, and a clone from which both can be pushed.
-pub(super) struct NotRun<'a> {
+pub(super) struct NotRunResult<'a> {
     pub(super) workspace: Workspace<'a>,
     pub(super) receipt: GateReceipt,
     pub(super) log: Vec<u8>,
@@ -84,10 +89,10 @@ impl ProvenJob {
     }
 
     /// Whether the job's commit can be the cause of an early end. It need not be if the queue has built the commit on
-    /// another request, which may hang itself. `head` is the journal's head of the branch.
-    pub(super) fn has_sound_base(&self, head: Option<&Bytes>) -> bool {
+    /// another request, which may hang itself. `tip` is the journal's tip of the branch.
+    pub(super) fn has_sound_base(&self, tip: Option<&Bytes>) -> bool {
         self.job.requested.is_none()
-            || head.is_none_or(|it| it == self.job.request.base_commit())
+            || tip.is_none_or(|tip| tip == self.job.request.base_commit())
             || self.has_base_passed()
     }
 
@@ -98,7 +103,7 @@ impl ProvenJob {
         failure: Failure,
         sandbox: &'a dyn Sandbox,
         of_base: &'a Attest,
-    ) -> Result<NotRun<'a>, Failure> {
+    ) -> Result<NotRunResult<'a>, Failure> {
         let request = &self.job.request;
         // An outage and a full disk are known causes, which end without any person's decision.
         let is_unexplained = failure.code != ExitCode::Unavailable && redlatch_base::file::has_room(sandbox.folder());
@@ -108,16 +113,16 @@ impl ProvenJob {
         }
         let mut workspace = self.workspace(sandbox, of_base, None)?;
         workspace.test_protection = self.job.check.options.protection;
-        if !workspace.run_other(workspace.commit(), Cache::None).await?.has_passed() {
+        if !workspace.run_other(workspace.commit(), CacheUse::None).await?.has_passed() {
             return Err(failure);
         }
         let reason = format!("the runner has failed {FAILURES_MAX} times, but not on the base: {}", failure.text);
-        let Ran { mut receipt, log, .. } = workspace.prevented(request.land.candidate_digest(), reason);
+        let CheckRun { mut receipt, log, .. } = workspace.prevented(request.land.candidate_digest(), reason);
         receipt.verdict_and_findings.verdict = GateVerdict::NotRun;
         let blocks = self.job.blocks.iter().map(|it| it.scope_in(&[])).collect();
-        receipt.check = Some(self.checked(blocks, &workspace));
-        super::judge::Judged::default().add_to(&mut receipt, self.feature_level);
-        Ok(NotRun { workspace, receipt, log })
+        receipt.check = Some(self.check_report(blocks, &workspace));
+        super::judge::LandingObjections::default().add_to(&mut receipt, self.feature_level);
+        Ok(NotRunResult { workspace, receipt, log })
     }
 }
 
@@ -147,7 +152,7 @@ mod tests {
 
     #[test]
     fn counts_each_commit_by_itself() {
-        let failures = Failures::default();
+        let failures = FailureCounts::default();
         let added = [1, 1, 2, 1].map(|commit| failures.add(Digest::ZERO, &Bytes(vec![commit])));
         assert_eq!(added, [false, false, false, true]);
     }

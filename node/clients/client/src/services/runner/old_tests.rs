@@ -12,7 +12,7 @@ use redlatch_types::records::{CheckRule, Text, path_matcher};
 
 use crate::failure::{Culprit, Failure};
 use crate::git::{Git, GitError, ObjectId};
-use crate::services::attest::isolated::{Ran, Workspace};
+use crate::services::attest::isolated::{CheckRun, Workspace};
 use crate::services::source_files::has_source_ending;
 
 /// Most bytes of a list of files.
@@ -29,7 +29,7 @@ const FAILURE_ENDS: [&str; 3] = [" FAILED", "<<< FAILURE!", "<<< ERROR!"];
 
 /// What the texts of a commit and its base say. Verifiers compute the same.
 #[derive(Default)]
-pub(super) struct Compared {
+pub(super) struct TextComparison {
     /// Why the commit redefines the check.
     pub(super) redefinition: Option<String>,
     /// How the commit changes packages, CI definitions or the settings of agents.
@@ -49,7 +49,7 @@ pub(super) fn with_reported_tests(check: &CheckRule, report: &TestReport, change
     let names = BTreeSet::from_iter(passed.filter(|it| it.to_lowercase().contains("test")));
     let is_reported =
         |path: &str| Path::new(path).file_stem().and_then(OsStr::to_str).is_some_and(|it| names.contains(it));
-    let reported = changed.iter().filter(|it| has_source_ending(it) && is_reported(it));
+    let reported = changed.iter().filter(|path| has_source_ending(path) && is_reported(path));
     let mut check = check.clone();
     check.terms.test_paths.extend(reported.map(|it| Text::lossy(it)));
     check
@@ -65,11 +65,11 @@ pub(super) async fn compare(
     base: Option<&ObjectId>,
     changed: &[String],
     feature_level: u64,
-) -> Result<Compared, Failure> {
+) -> Result<TextComparison, Failure> {
     let defining = check.first_defining(changed.iter().map(String::as_str));
-    let by_paths = Compared {
-        redefinition: defining.map(|it| format!("{it:.200} defines this check and has changed")),
-        ..Compared::default()
+    let by_paths = TextComparison {
+        redefinition: defining.map(|path| format!("{path:.200} defines this check and has changed")),
+        ..TextComparison::default()
     };
     let has_tests = check.changed_tests(changed).is_some();
     let is_test = path_matcher(&check.terms.test_paths);
@@ -85,12 +85,12 @@ pub(super) async fn compare(
     let Some(base) = base.filter(|_| has_tests || has_definition || has_guarded) else {
         return Ok(by_paths);
     };
-    match compare_files(workspace.git(), check, criteria, [base, workspace.commit()], has_tests).await {
+    match compare_files(workspace.git(), check, criteria, base, workspace.commit(), has_tests).await {
         Ok(compared) if has_definition => Ok(compared),
-        Ok(compared) => Ok(Compared { redefinition: by_paths.redefinition, ..compared }),
-        Err(it) if it.culprit() == Culprit::Machine => Err(it),
-        Err(it) => Ok(Compared {
-            weakenings: vec![format!("the tests cannot be compared: {}", it.text)],
+        Ok(compared) => Ok(TextComparison { redefinition: by_paths.redefinition, ..compared }),
+        Err(failure) if failure.culprit() == Culprit::Machine => Err(failure),
+        Err(failure) => Ok(TextComparison {
+            weakenings: vec![format!("the tests cannot be compared: {}", failure.text)],
             guarded: has_guarded.then(|| "the guarded files cannot be compared".to_owned()),
             ..by_paths
         }),
@@ -101,9 +101,10 @@ async fn compare_files(
     git: &Git,
     check: &CheckRule,
     criteria: Criteria<'_>,
-    [base, commit]: [&ObjectId; 2],
+    base: &ObjectId,
+    commit: &ObjectId,
     has_tests: bool,
-) -> Result<Compared, Failure> {
+) -> Result<TextComparison, Failure> {
     let mut listings = Vec::new();
     for id in [base, commit].map(ToString::to_string) {
         let (listing, is_cut) = git.run_limited(&["ls-tree", "-r", "-z", &id], LIST_BYTES_MAX, READ_TIMEOUT).await?;
@@ -120,11 +121,11 @@ async fn compare_files(
             files.supply(id, &content);
         }
     }
-    let mut compared = Compared {
+    let mut compared = TextComparison {
         redefinition: files.redefinition(criteria.is_defining),
         guarded: files.guarded(),
         build_files: files.build_files(),
-        ..Compared::default()
+        ..TextComparison::default()
     };
     if has_tests && !check.terms.old_tests_may_change {
         compared.weakenings = files.weakenings();
@@ -140,14 +141,14 @@ async fn compare_files(
 }
 
 /// What has failed in a run: by its report, or else by its log, or else by its findings.
-pub(super) fn failure(ran: &Ran) -> String {
-    let sentences = || Vec::from_iter(ran.receipt.plain_findings()).join("; ");
-    failed_tests_of(ran).unwrap_or_else(sentences)
+pub(super) fn failure(run: &CheckRun) -> String {
+    let sentences = || Vec::from_iter(run.receipt.plain_findings()).join("; ");
+    failed_tests_of(run).unwrap_or_else(sentences)
 }
 
 /// The first failed tests of a run: by its report, or else by its log.
-pub(super) fn failed_tests_of(ran: &Ran) -> Option<String> {
-    ran.seen.failed_tests().or_else(|| failed_tests(&ran.log))
+pub(super) fn failed_tests_of(run: &CheckRun) -> Option<String> {
+    run.observations.failed_tests().or_else(|| failed_tests(&run.log))
 }
 
 /// The first lines of a log that name failed tests.
@@ -199,12 +200,12 @@ mod tests {
         };
         for (may_change, change) in [(false, &["tests/b is removed", "tests/a has changed"][..]), (true, &[])] {
             check.terms.old_tests_may_change = may_change;
-            let compared = compare_files(&git, &check, criteria, [&base, &new], true).await.expect("compared");
+            let compared = compare_files(&git, &check, criteria, &base, &new, true).await.expect("compared");
             assert_eq!(compared.restored.as_ref().map(tree), Some(tree(&expected)));
             assert_eq!(compared.weakenings, change);
         }
         let criteria = Criteria { is_test: &|it| it == "tests/b/c", ..criteria };
-        let compared = compare_files(&git, &check, criteria, [&base, &new], true).await.expect("compared");
+        let compared = compare_files(&git, &check, criteria, &base, &new, true).await.expect("compared");
         assert_eq!((compared.restored, compared.weakenings.len()), (None, 0));
     }
 

@@ -1,7 +1,6 @@
-//! Runs the gates of a release candidate for a runner, and fetches the candidate's material for a reviewer.
+//! Runs the tests of a release candidate for a runner, and fetches the candidate's material for a reviewer.
 //!
-//! In this file a *gate* is a named test of a release's files, not a git gate. Each job fetches the files from the
-//! effector again, and compares them with the manifest.
+//! Each job fetches the files from the effector again, and compares them with the manifest.
 
 use std::fs::{self, File};
 use std::io::Read;
@@ -23,14 +22,14 @@ use redlatch_types::records::{
 use redlatch_types::{MissionNumber, Name, Refusal};
 
 use super::review::{DOCUMENT_BYTES_MAX, document};
-use super::{Material, RETRY_PAUSE};
+use super::{RETRY_PAUSE, ReviewMaterial};
 use crate::checks::{log_end, read_log};
 use crate::client::{Client, SubjectSigner};
 use crate::failure::Failure;
 use crate::git::Git;
 use crate::landed::not_landed;
-use crate::services::attest::isolated::Workspace;
-use crate::services::attest::{Artifacts, Attest, Cache, Sandbox};
+use crate::services::attest::isolated::{CheckRun, Workspace};
+use crate::services::attest::{Artifacts, Attest, CacheUse, Sandbox};
 use crate::services::duty::{Remark, through_outage, unproven};
 use crate::work::mission::facts::MissionFacts;
 
@@ -63,23 +62,24 @@ impl Client {
         let (signer, rules) = client.signer().await?;
         let facts = MissionFacts::fetch(&client, mission).await?;
         let this_service = &signer.subject.subject_id;
-        let manifest = facts
-            .brief
-            .manifest()
-            .filter(|it| it.terms.runners.contains(this_service) || it.terms.reviewers.contains(this_service));
+        let manifest = facts.brief.manifest().filter(|manifest| {
+            manifest.terms.runners.contains(this_service) || manifest.terms.reviewers.contains(this_service)
+        });
         let manifest = manifest.ok_or_else(|| unproven("a release that names this service"))?.clone();
         let unconfirmed = || unproven("that persons have confirmed the release");
         let opened = facts.events.iter().find(|it| it.change == MissionChange::Opened);
         let key = IndexKey::Mission(mission, opened.ok_or_else(unconfirmed)?.head);
         match client.proven_event(At::IndexKey(key.to_bytes())).await?.0 {
-            Event::Mission { record: it } if it.mission == mission && it.change == MissionChange::Opened => Ok(ProvenRelease {
-                address: client.address_for_service(&rules, &manifest.terms.branch.repository)?,
-                protection: rules.constitution.protection_of(&manifest.terms.branch.repository),
-                manifest,
-                mission,
-                client,
-                signer,
-            }),
+            Event::Mission { record } if record.mission == mission && record.change == MissionChange::Opened => {
+                Ok(ProvenRelease {
+                    address: client.address_for_service(&rules, &manifest.terms.branch.repository)?,
+                    protection: rules.constitution.protection_of(&manifest.terms.branch.repository),
+                    manifest,
+                    mission,
+                    client,
+                    signer,
+                })
+            }
             _ => Err(unconfirmed()),
         }
     }
@@ -106,24 +106,24 @@ impl ProvenRelease {
         }
     }
 
-    /// Runs a gate, pushes its log, and reports the result, whether it has passed or not.
+    /// Runs a test, pushes its log, and reports the result, whether it has passed or not.
     ///
     /// # Errors
     /// [`Failure`] if no result could be recorded in the journal.
-    pub async fn run_gate(&self, gate: &Name, sandbox: &dyn Sandbox) -> Result<GateVerdict, Failure> {
+    pub async fn run_test(&self, test: &Name, sandbox: &dyn Sandbox) -> Result<GateVerdict, Failure> {
         let manifest = &self.manifest;
         let terms = &self.manifest.terms;
         let commit = hex::encode(&manifest.commit.0);
         let branch = &terms.branch;
-        let (_, command) = terms.required().find(|(it, _)| *it == gate).ok_or_else(|| unproven("the gate"))?;
+        let (_, command) = terms.required().find(|(it, _)| *it == test).ok_or_else(|| unproven("the gate"))?;
         let attest =
-            Attest::of(gate.clone(), &branch.repository, &self.address, &commit, command, terms.time_limit_seconds);
+            Attest::of(test.clone(), &branch.repository, &self.address, &commit, command, terms.time_limit_seconds);
         let mut workspace = Workspace::fetch(sandbox, &attest)?;
         workspace.protection = Some(self.protection.clone());
         workspace.terms = self.client.repository_terms(&branch.repository, &self.signer.subject.subject_id).await?;
-        // An `Err` in `artifacts` fails the gate, with a receipt. A returned error leaves the gate without a result.
+        // An `Err` in `artifacts` fails the test, with a receipt. A returned error leaves the test without a result.
         let artifacts = match self.client.for_call().await?.protected_head(branch).await {
-            Ok(head) if workspace.is_on(branch.reference.as_str(), head.as_ref())? => {
+            Ok(tip) if workspace.is_on(branch.reference.as_str(), tip.as_ref())? => {
                 self.fetch_files(workspace.folder.path()).await?
             }
             Ok(_) => Err(not_landed(&commit, branch)),
@@ -133,12 +133,12 @@ impl ProvenRelease {
         };
         workspace.artifacts = artifacts.as_ref().ok().cloned();
         let obstacle = artifacts.err();
-        let (mut receipt, log) = workspace.run(None, obstacle, Cache::None).await?;
+        let CheckRun { mut receipt, log, .. } = workspace.run(None, obstacle, CacheUse::None).await?;
         receipt.release_candidate_digest = manifest.digest();
         if workspace.artifacts.is_some() {
             receipt.artifact_digests = manifest.file_digests();
         }
-        if let Some(metric) = terms.metric_of(gate) {
+        if let Some(metric) = terms.metric_of(test) {
             measure(metric, &log, &mut receipt.verdict_and_findings);
         }
         let workspace = &workspace;
@@ -154,23 +154,23 @@ impl ProvenRelease {
     }
 
     /// Fetches what a reviewer judges, below `parent`. A reviewer that is only a model cannot open files, so the packet
-    /// also contains the release's documents and the gates' logs as text.
+    /// also contains the release's documents and the tests' logs as text.
     ///
     /// # Errors
-    /// [`Failure`] if receipts do not prove that the gates have passed, or if the repository or the effector does not
+    /// [`Failure`] if receipts do not prove that the tests have passed, or if the repository or the effector does not
     /// answer.
-    pub async fn material(&self, parent: &Path) -> Result<Material, Failure> {
+    pub async fn material(&self, parent: &Path) -> Result<ReviewMaterial, Failure> {
         let manifest = &self.manifest;
         let terms = manifest_terms(manifest).into_iter().map(|(name, value)| format!("\n{name}: {value}"));
         let mut remarks = vec![Remark { by: "journal".to_owned(), kind: "manifest", text: terms.collect() }];
-        for gate in &manifest.terms.gates {
-            if gate.command.is_some() {
-                remarks.push(self.passed_gate(&gate.name).await?);
+        for test in &manifest.terms.gates {
+            if test.command.is_some() {
+                remarks.push(self.passed_test(&test.name).await?);
             }
         }
         let task = format!("Release {} {}", manifest.terms.name, manifest.version);
         let mut material =
-            Material::fetch(parent, (&self.address, &self.protection), &manifest.commit, &manifest.commit, task)?;
+            ReviewMaterial::fetch(parent, &self.address, &self.protection, &manifest.commit, &manifest.commit, task)?;
         match self.fetch_files(material.folder.path()).await? {
             Ok(artifacts) => {
                 for (kind, file) in [
@@ -193,13 +193,13 @@ impl ProvenRelease {
         Ok(material)
     }
 
-    /// A remark with the end of a gate's log. Fails unless a receipt proves that the gate has passed.
-    async fn passed_gate(&self, gate: &Name) -> Result<Remark, Failure> {
+    /// A remark with the end of a test's log. Fails unless a receipt proves that the test has passed.
+    async fn passed_test(&self, test: &Name) -> Result<Remark, Failure> {
         let client = self.client.for_call().await?;
-        let key = IndexKey::ReleaseGate(self.mission, gate.clone());
+        let key = IndexKey::ReleaseGate(self.mission, test.clone());
         if let Event::Evidence { act, origination: origin } = client.proven_event(At::IndexKey(key.to_bytes())).await?.0
             && let EvidenceAct::Gate(_, receipt) = *act
-            && receipt.gate_id == *gate
+            && receipt.gate_id == *test
             && receipt.check(&self.manifest.digest()).is_ok()
         {
             let log =
@@ -209,10 +209,10 @@ impl ProvenRelease {
             return Ok(Remark {
                 by: origin.subject_id.to_string(),
                 kind: "gate",
-                text: format!("{gate} has passed{end}"),
+                text: format!("{test} has passed{end}"),
             });
         }
-        Err(unproven(&format!("that the gate {gate} has passed")))
+        Err(unproven(&format!("that the gate {test} has passed")))
     }
 }
 
@@ -225,7 +225,7 @@ fn measure(metric: &TestMetric, log: &[u8], found: &mut GateFindings) {
     // The cut may have split the first line.
     let whole_lines = log.lines().skip(usize::from(skipped > 0));
     found.metric = whole_lines.filter_map(|it| it.strip_prefix(&start)).last().map(|it| Text::lossy(it.trim()));
-    let checked = found.metric.as_ref().map(|it| (it, check_metric(metric, it)));
+    let checked = found.metric.as_ref().map(|value| (value, check_metric(metric, value)));
     if !matches!(checked, Some((_, Ok(())))) {
         found.verdict = GateVerdict::Failed;
     }
@@ -242,7 +242,7 @@ fn read_beginning(artifacts: &Artifacts, file: &ManifestFile) -> Result<Vec<u8>,
     let path = artifacts.folder.join(file.name.as_str());
     let mut bytes = Vec::new();
     File::open(&path)
-        .and_then(|it| it.take(DOCUMENT_BYTES_MAX).read_to_end(&mut bytes))
+        .and_then(|opened| opened.take(DOCUMENT_BYTES_MAX).read_to_end(&mut bytes))
         .map_err(FileError::io("read", &path))?;
     Ok(bytes)
 }

@@ -1,11 +1,11 @@
-//! Compares the test report of a commit with the test report of its base, to find *losses*: tests that pass on the
-//! base, but are missing or skipped on the commit.
+//! Compares the test report of a commit with the test report of its base, to find the tests that pass on the base, but
+//! are missing or skipped on the commit.
 //!
 //! The base's report usually exists already, because the base was checked for its own landing. It is then in this
 //! runner's memory, or a runner's signed receipt names it. Otherwise the check runs on the base.
 //!
 //! A command can hide its exit code, as `cargo test || true` does. So a run on a changed copy of the commit must also
-//! pass the *shared tests*, which pass on both the base and the commit.
+//! pass the tests that pass on both the base and the commit.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -19,19 +19,24 @@ use crate::checks::read_log;
 use crate::client::Client;
 use crate::failure::Failure;
 use crate::git::{Git, ObjectId};
-use crate::services::attest::Cache;
-use crate::services::attest::isolated::{Ran, Workspace};
+use crate::services::attest::CacheUse;
+use crate::services::attest::isolated::{CheckRun, Workspace};
 
 /// How many reports a runner keeps in its memory.
 const KEPT_MAX: usize = 32;
 
-/// The digest of a check, a commit on which it has passed, and the report.
-type Kept = (Digest, Bytes, Arc<TestReport>);
+/// The report of a check that has passed on a commit.
+#[derive(Debug)]
+struct CachedReport {
+    check: Digest,
+    commit: Bytes,
+    report: Arc<TestReport>,
+}
 
 /// The result of comparing a report with that of the base.
-pub(super) struct Comparison {
+pub(super) struct ReportComparison {
     pub(super) base: Arc<TestReport>,
-    pub(super) losses: Vec<TestLoss>,
+    pub(super) lost_tests: Vec<TestLoss>,
 }
 
 /// The tests that pass on both a commit and its base. The default has no tests.
@@ -43,10 +48,10 @@ pub(super) struct SharedTests {
 
 impl SharedTests {
     /// Fails the run on a changed copy of the commit unless it has passed all these tests, whatever its exit code.
-    pub(super) fn require_in(&self, copy: &mut Ran) {
+    pub(super) fn require_in(&self, copy: &mut CheckRun) {
         let no_tests = TestReport::default();
-        let losses = copy.seen.report.as_ref().unwrap_or(&no_tests).lost_since(&self.base, &self.commit);
-        if let Some(loss) = losses.first().filter(|_| copy.has_passed()) {
+        let lost_tests = copy.observations.report.as_ref().unwrap_or(&no_tests).lost_since(&self.base, &self.commit);
+        if let Some(loss) = lost_tests.first().filter(|_| copy.has_passed()) {
             let found = &mut copy.receipt.verdict_and_findings;
             found.verdict = GateVerdict::Failed;
             found.findings.insert(0, Text::lossy(&loss.to_string()));
@@ -56,21 +61,21 @@ impl SharedTests {
 
 /// The latest reports that a runner has seen, the oldest first.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Reports(Arc<Mutex<VecDeque<Kept>>>);
+pub(super) struct ReportCache(Arc<Mutex<VecDeque<CachedReport>>>);
 
-impl Reports {
-    fn kept(&self) -> MutexGuard<'_, VecDeque<Kept>> {
+impl ReportCache {
+    fn kept(&self) -> MutexGuard<'_, VecDeque<CachedReport>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     pub(super) fn get(&self, check: &CheckRule, commit: &Bytes) -> Option<Arc<TestReport>> {
         let key = (check.digest(), commit);
-        self.kept().iter().rfind(|(check, commit, _)| (*check, commit) == key).map(|(.., report)| Arc::clone(report))
+        self.kept().iter().rfind(|kept| (kept.check, &kept.commit) == key).map(|it| Arc::clone(&it.report))
     }
 
     pub(super) fn insert(&self, check: &CheckRule, commit: &Bytes, report: TestReport) {
         let mut kept = self.kept();
-        kept.push_back((check.digest(), commit.clone(), Arc::new(report)));
+        kept.push_back(CachedReport { check: check.digest(), commit: commit.clone(), report: Arc::new(report) });
         if kept.len() > KEPT_MAX {
             kept.pop_front();
         }
@@ -89,20 +94,21 @@ impl Reports {
         &self,
         workspace: &Workspace<'_>,
         check: &CheckRule,
-        (base, cache): (&ObjectId, Cache),
+        base: &ObjectId,
+        cache: CacheUse,
         report: &TestReport,
-    ) -> Result<Result<Comparison, String>, Failure> {
+    ) -> Result<Result<ReportComparison, String>, Failure> {
         let commit = Bytes(base.bytes().to_vec());
         let first = match self.get(check, &commit) {
             Some(kept_report) => kept_report,
             None => {
-                let mut ran = workspace.run_other(base, cache).await?;
-                if !ran.has_passed() {
+                let mut run = workspace.run_other(base, cache).await?;
+                if !run.has_passed() {
                     // Try once more, because a flaky failure can end the run before most tests have started.
-                    ran = workspace.run_other(base, cache).await?;
+                    run = workspace.run_other(base, cache).await?;
                 }
-                match ran.seen.report.clone() {
-                    Ok(base_report) if ran.has_passed() => {
+                match run.observations.report.clone() {
+                    Ok(base_report) if run.has_passed() => {
                         self.insert(check, &commit, base_report.clone());
                         Arc::new(base_report)
                     }
@@ -114,7 +120,7 @@ impl Reports {
         };
         // The base has only one run so far, so pass it as both runs.
         if report.lost_since(&first, &first).is_empty() {
-            return Ok(Ok(Comparison { base: first, losses: Vec::new() }));
+            return Ok(Ok(ReportComparison { base: first, lost_tests: Vec::new() }));
         }
         if report.is_empty() {
             return Ok(Err("the report is missing, but the base has one".to_owned()));
@@ -122,9 +128,14 @@ impl Reports {
         // Use the second run only if it has passed. A run that aborts early would hide the loss of every test that it
         // has not reached.
         let again = workspace.run_other(base, cache).await?;
-        let second = again.seen.report.as_ref().ok().filter(|it| again.has_passed() && !it.is_empty());
-        let losses = report.lost_since(&first, second.unwrap_or(&first));
-        Ok(Ok(Comparison { base: first, losses }))
+        let second = again
+            .observations
+            .report
+            .as_ref()
+            .ok()
+            .filter(|rerun_report| again.has_passed() && !rerun_report.is_empty());
+        let lost_tests = report.lost_since(&first, second.unwrap_or(&first));
+        Ok(Ok(ReportComparison { base: first, lost_tests }))
     }
 }
 

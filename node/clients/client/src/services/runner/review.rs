@@ -1,8 +1,7 @@
-//! Fetches the *material* that a reviewer judges outside a mission's run: a landing, or a release candidate.
+//! Fetches what a reviewer judges outside a mission's run: a landing, or a release candidate.
 //!
-//! For a landing that persons decide, the reviewer first publishes only a hash of its verdict (it *seals* the verdict).
-//! It reveals the verdict once no person can decide the landing any more. The landing then counts as a case in the
-//! reviewer's track record.
+//! For a landing that persons decide, the reviewer first publishes only the seal of its verdict. It reveals the verdict
+//! once no person can decide the landing any more. The landing then counts as a case in the reviewer's track record.
 
 use std::path::Path;
 use std::time::Duration;
@@ -33,7 +32,7 @@ pub(super) const DOCUMENT_BYTES_MAX: u64 = 32 << 10;
 const LOG_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// What a reviewer reads. Dropping this removes the files.
-pub struct Material {
+pub struct ReviewMaterial {
     /// The task and the documents. Its base is the commit that is checked out.
     pub packet: Packet,
     /// The commit under review, in hexadecimal.
@@ -48,15 +47,16 @@ pub struct Material {
     pub(super) folder: TempDir,
 }
 
-impl Material {
+impl ReviewMaterial {
     /// Clones a commit below `parent`, and checks out `base`. If `base` is empty, no files are checked out.
     pub(super) fn fetch(
         parent: &Path,
-        (address, protection): (&str, &RefProtection),
+        address: &str,
+        protection: &RefProtection,
         base: &Bytes,
         commit: &Bytes,
         task: String,
-    ) -> Result<Material, Failure> {
+    ) -> Result<ReviewMaterial, Failure> {
         let (id, format) = object_id(commit)?;
         let reporter = Reporter::default();
         let folder = tempfile::tempdir_in(parent).map_err(FileError::io("write", parent))?;
@@ -81,7 +81,15 @@ impl Material {
             previous: None,
             seat: crate::services::duty::SeatOrders::default(),
         };
-        Ok(Material { packet, commit: id.to_string(), diff: String::new(), artifacts: None, defect: None, git, folder })
+        Ok(ReviewMaterial {
+            packet,
+            commit: id.to_string(),
+            diff: String::new(),
+            artifacts: None,
+            defect: None,
+            git,
+            folder,
+        })
     }
 
     /// The folder with the checkout.
@@ -143,12 +151,12 @@ impl ProvenLanding {
     /// # Errors
     /// [`Failure`] if the constitution that the intent names does not let this reviewer see the change, or if the
     /// repository does not answer.
-    pub async fn material(&self, parent: &Path) -> Result<Material, Failure> {
+    pub async fn material(&self, parent: &Path) -> Result<ReviewMaterial, Failure> {
         let intent = &self.intent;
         let constitution = &self.rules.constitution;
         let rule = constitution.evidence.as_ref();
         let is_case = constitution.digest() == intent.constitution_digest
-            && rule.is_some_and(|it| it.hides_verdicts && it.reviewers.contains(&self.reviewer))
+            && rule.is_some_and(|rule| rule.hides_verdicts && rule.reviewers.contains(&self.reviewer))
             && intent.required_authority_variant == AuthorityVariant::Human
             && intent.mission_id.is_none();
         let land = intent.payload.land().filter(|_| is_case);
@@ -157,7 +165,7 @@ impl ProvenLanding {
         let task = format!("Land the commit on {} of {}", land.resource.reference, land.resource.repository);
         let base = land.base_commit(intent.base.as_ref());
         let protection = constitution.protection_of(&land.resource.repository);
-        let mut material = Material::fetch(parent, (&address, &protection), base, &land.new, task)?;
+        let mut material = ReviewMaterial::fetch(parent, &address, &protection, base, &land.new, task)?;
         material.add_change(intent.caller_subject_id.as_str()).await?;
         Ok(material)
     }

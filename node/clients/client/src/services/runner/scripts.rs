@@ -13,12 +13,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use redlatch_types::records::{CheckRule, path_matcher};
 
-use super::coverage::{ChangedFile, Version};
+use super::coverage::{BlobVersion, ChangedFile};
 use super::reports::SharedTests;
 use crate::failure::Failure;
 use crate::git::ObjectId;
-use crate::services::attest::Cache;
-use crate::services::attest::isolated::{FileFilter, Ran, Workspace};
+use crate::services::attest::CacheUse;
+use crate::services::attest::isolated::{CheckRun, FileFilter, Workspace};
 
 const SHELL_ENDINGS: [&str; 4] = ["sh", "bash", "zsh", "mk"];
 /// A file with such an ending is a script only if the command or another script names it.
@@ -34,16 +34,16 @@ type Modes = BTreeMap<String, String>;
 type Reads<'a> = Option<&'a BTreeMap<String, f64>>;
 
 /// What is needed to examine the scripts of one commit that has passed a check.
-pub(super) struct Scripts<'a> {
+pub(super) struct ScriptSearch<'a> {
     pub(super) workspace: &'a Workspace<'a>,
     pub(super) check: &'a CheckRule,
-    pub(super) cache: Cache,
+    pub(super) cache: CacheUse,
     pub(super) shared_tests: &'a SharedTests,
 }
 
 /// The modes of the changed files in one of the two commits.
-fn modes_of(changed: &[ChangedFile], version: fn(&ChangedFile) -> Option<&Version>) -> Modes {
-    changed.iter().filter_map(|it| Some((it.path.clone(), version(it)?.mode.clone()))).collect()
+fn modes_of(changed: &[ChangedFile], version: fn(&ChangedFile) -> Option<&BlobVersion>) -> Modes {
+    changed.iter().filter_map(|file| Some((file.path.clone(), version(file)?.mode.clone()))).collect()
 }
 
 fn has_ending(path: &str, endings: &[&str]) -> bool {
@@ -71,7 +71,7 @@ fn has_read(reads: Reads<'_>, path: &str) -> bool {
     reads.is_none_or(|it| it.contains_key(path))
 }
 
-impl Scripts<'_> {
+impl ScriptSearch<'_> {
     /// The first changed script whose change the commit needs, because the check fails with the base's version of that
     /// script. `None` if the check also passes with the base's scripts. If more than `RUNS_MAX` scripts have changed,
     /// returns the first of them without a run.
@@ -95,7 +95,10 @@ impl Scripts<'_> {
             None => true,
         };
         let scripts = Vec::from_iter(
-            changed.iter().map(|it| &it.path).filter(|it| !is_test(it) && is_program(&base_modes, it) && is_early(it)),
+            changed
+                .iter()
+                .map(|it| &it.path)
+                .filter(|path| !is_test(path) && is_program(&base_modes, path) && is_early(path)),
         );
         if scripts.len() > RUNS_MAX {
             return Ok(Some(scripts[0]));
@@ -108,9 +111,9 @@ impl Scripts<'_> {
             let mut arguments = vec!["--literal-pathspecs", "ls-tree", "-z", &base, "--"];
             arguments.extend(restored.iter().map(|it| it.as_str()));
             let entries = self.workspace.list(&arguments).await?;
-            let mut ran = self.run_changed(entries.as_bytes()).await?;
-            self.shared_tests.require_in(&mut ran);
-            if !ran.has_passed() {
+            let mut run = self.run_changed(entries.as_bytes()).await?;
+            self.shared_tests.require_in(&mut run);
+            if !run.has_passed() {
                 return Ok(Some(restored[0]));
             }
         }
@@ -137,19 +140,20 @@ impl Scripts<'_> {
             is_program(&base_modes, path) && base_modes.get(path) != commit_modes.get(path) && !has_read(reads, path)
         };
         if changed.iter().any(|it| is_gone(it)) {
-            let base_reads = self.workspace.run_other(base, self.cache).await?.seen.reads;
-            if let Some(script) = changed.iter().find(|it| is_gone(it) && has_read(base_reads.as_ref(), it)) {
+            let base_reads = self.workspace.run_other(base, self.cache).await?.observations.reads;
+            if let Some(script) = changed.iter().find(|path| is_gone(path) && has_read(base_reads.as_ref(), path)) {
                 return Ok(Some(script));
             }
         }
-        let changed_and_read =
-            Vec::from_iter(changed.into_iter().filter(|it| commit_modes.contains_key(*it) && has_read(reads, it)));
+        let changed_and_read = Vec::from_iter(
+            changed.into_iter().filter(|path| commit_modes.contains_key(*path) && has_read(reads, path)),
+        );
         let first_test = self.first_test(reads);
         let is_early = |path: &str| match (reads, first_test) {
             (Some(reads), Some(first_test)) => reads.get(path).is_some_and(|read_at| *read_at < first_test),
             _ => false,
         };
-        if let Some(script) = changed_and_read.iter().find(|it| is_program(&commit_modes, it) && is_early(it)) {
+        if let Some(script) = changed_and_read.iter().find(|path| is_program(&commit_modes, path) && is_early(path)) {
             return Ok(Some(script));
         }
         let named = if changed_and_read.iter().any(|it| has_ending(it, &OTHER_ENDINGS)) {
@@ -164,7 +168,7 @@ impl Scripts<'_> {
         };
         // Each remaining script may be the code under test. It is not, if the check passes without it.
         for (runs, script) in
-            changed_and_read.into_iter().filter(|it| is_program(&commit_modes, it) || is_named(it)).enumerate()
+            changed_and_read.into_iter().filter(|path| is_program(&commit_modes, path) || is_named(path)).enumerate()
         {
             if runs == RUNS_MAX || self.passes_without(script, &commit_modes[script]).await? {
                 return Ok(Some(script));
@@ -182,7 +186,7 @@ impl Scripts<'_> {
 
     /// Runs the check on a copy of the commit in which some files are replaced. `changes` has the entries for git's
     /// index.
-    async fn run_changed(&self, changes: &[u8]) -> Result<Ran, Failure> {
+    async fn run_changed(&self, changes: &[u8]) -> Result<CheckRun, Failure> {
         let copy = self.workspace.git().changed_copy(self.workspace.commit(), changes)?;
         self.workspace.run_other(&copy, self.cache).await
     }
@@ -190,7 +194,8 @@ impl Scripts<'_> {
     async fn modes(&self, commit: &ObjectId) -> Result<Modes, Failure> {
         let listing = self.workspace.list(&["ls-tree", "-r", "-z", &commit.to_string()]).await?;
         // Each entry is `MODE TYPE ID\tPATH`, and a mode has six digits.
-        let entries = listing.split_terminator('\0').filter_map(|it| Some((it.split_once('\t')?.1, it.get(..6)?)));
+        let entries =
+            listing.split_terminator('\0').filter_map(|entry| Some((entry.split_once('\t')?.1, entry.get(..6)?)));
         Ok(entries.map(|(path, mode)| (path.to_owned(), mode.to_owned())).collect())
     }
 
@@ -198,24 +203,25 @@ impl Scripts<'_> {
     /// has read. The set has each component of a path, and also the path written as a module, like `tools.run`.
     fn named(&self, modes: &Modes, reads: Reads<'_>) -> BTreeSet<String> {
         let is_defining = path_matcher(&self.check.defining_paths);
-        let callers = modes.keys().filter(|it| has_read(reads, it) && (is_program(modes, it) || is_defining(it)));
+        let callers =
+            modes.keys().filter(|path| has_read(reads, path) && (is_program(modes, path) || is_defining(path)));
         let mut text = self.check.command.to_string();
         for caller in callers.take(CALLERS_MAX) {
             let content =
                 self.workspace.git().run(&["cat-file", "blob", &format!("{}:{caller}", self.workspace.commit())]);
             text.extend([" ", &String::from_utf8_lossy(&content.unwrap_or_default())]);
         }
-        let paths = text.split(|it: char| !it.is_alphanumeric() && !"/._-".contains(it));
+        let paths = text.split(|letter: char| !letter.is_alphanumeric() && !"/._-".contains(letter));
         let module = |path: &str| path.trim_start_matches("./").replace('/', ".");
-        paths.flat_map(|it| it.split('/').map(str::to_owned).chain([module(it)])).collect()
+        paths.flat_map(|path| path.split('/').map(str::to_owned).chain([module(path)])).collect()
     }
 
     /// Whether the check exits with 0 when this script is replaced by an empty one. If so, no test covers the script.
     async fn passes_without(&self, script: &str, mode: &str) -> Result<bool, Failure> {
         let content = if mode == "100755" { "#!/bin/sh\n" } else { "" };
         let emptied = self.workspace.git().index_line(mode, script.as_bytes(), content.as_bytes())?;
-        let ran = self.run_changed(&emptied).await?;
-        Ok(ran.receipt.verdict_and_findings.exit_code == Some(0) && ran.seen.failed_tests().is_none())
+        let run = self.run_changed(&emptied).await?;
+        Ok(run.receipt.verdict_and_findings.exit_code == Some(0) && run.observations.failed_tests().is_none())
     }
 }
 

@@ -21,26 +21,26 @@ use crate::work::mission::hints;
 /// How many branches of a clone are compared with the journal, the newest first.
 const BRANCHES_MAX: usize = 64;
 
-/// Checks that a commit belongs to the repository with the name `place`. The commit is read from `repo`, which can be
+/// Checks that a commit belongs to the named repository. The commit is read from `repo`, which can be
 /// any clone.
 ///
 /// # Errors
 /// [`Failure`] if the commit does not belong to that repository, or if the runner cannot tell.
-pub(super) async fn check(client: &Client, place: &Name, repo: &str, commit: &str) -> Result<(), Failure> {
+pub(super) async fn check(client: &Client, repository: &Name, repo: &str, commit: &str) -> Result<(), Failure> {
     let rules = client.in_force().await?;
-    let protection = rules.constitution.protection_of(place);
+    let protection = rules.constitution.protection_of(repository);
     if let Some(git) = source::folder(repo).as_deref().map(Git::in_folder) {
         if git.format().is_err() {
             return Err(Failure::usage(format!("{repo} is no git repository")).hint("name a clone with --repo"));
         }
-        if meets_journal_head(client, &git, commit, &protection).await? {
+        if meets_journal_tip(client, &git, commit, &protection).await? {
             return Ok(());
         }
     }
-    let address = known_address(client, &rules, place).ok_or_else(|| {
-        Failure::usage(format!("cannot tell whether commit {commit} is of the repository {place}")).hint(format!(
-            "fetch the last landing into this clone, or set `missions.repositories.{place}` in the runner's \
-             configuration to the path or URL of {place}"
+    let address = known_address(client, &rules, repository).ok_or_else(|| {
+        Failure::usage(format!("cannot tell whether commit {commit} is of the repository {repository}")).hint(format!(
+            "fetch the last landing into this clone, or set `missions.repositories.{repository}` in the runner's \
+             configuration to the path or URL of {repository}"
         ))
     })?;
     let work = tempfile::tempdir().map_err(GitError::Start)?;
@@ -67,23 +67,23 @@ pub(super) fn objection(
     let listed = source::refs(address, &["HEAD".to_owned(), "refs/heads/*".to_owned()])?;
     let default = listed.iter().find(|(name, _)| name == "HEAD").map(|(_, id)| id);
     let protected = listed.iter().filter(|(name, _)| name.starts_with("refs/heads/") && protection.covers(name));
-    let mut heads = Vec::from_iter(protected.map(|(_, id)| id));
+    let mut tips = Vec::from_iter(protected.map(|(_, id)| id));
     // The default branch comes first.
-    heads.sort_by_key(|id| Some(*id) != default);
-    for head in &heads {
-        // The answer is also `false` if the clone merely lacks the head. So fetch the head, and ask again.
-        if !shares_history(&git, commit, head)? {
-            checkout::fetch(git.folder(), address, head, &Reporter::default())?;
+    tips.sort_by_key(|id| Some(*id) != default);
+    for tip in &tips {
+        // The answer is also `false` if the clone merely lacks the tip. So fetch the tip, and ask again.
+        if !shares_history(&git, commit, tip)? {
+            checkout::fetch(git.folder(), address, tip, &Reporter::default())?;
         }
-        if shares_history(&git, commit, head)? {
+        if shares_history(&git, commit, tip)? {
             return Ok(None);
         }
     }
-    Ok((!heads.is_empty()).then(|| {
-        let place = &protection.repository;
-        let cause = format!("commit {commit} shares no history with a protected branch of {place}");
+    Ok((!tips.is_empty()).then(|| {
+        let repository = &protection.repository;
+        let cause = format!("commit {commit} shares no history with a protected branch of {repository}");
         hints::because(Refusal::CandidateMismatch, &cause)
-            .hint(format!("the agent claims a commit from a clone of {place}"))
+            .hint(format!("the agent claims a commit from a clone of {repository}"))
     }))
 }
 
@@ -92,9 +92,9 @@ fn shares_history(git: &Git, one: &str, other: &str) -> Result<bool, GitError> {
     Ok(git.output(&["merge-base", "--end-of-options", one, other])?.status.success())
 }
 
-/// Whether the commit shares history with the head that the journal has recorded for a protected branch. Tries the
+/// Whether the commit shares history with the tip that the journal has recorded for a protected branch. Tries the
 /// branches that the clone has, and also `main` and `master`.
-async fn meets_journal_head(
+async fn meets_journal_tip(
     client: &Client,
     git: &Git,
     commit: &str,
@@ -103,14 +103,15 @@ async fn meets_journal_head(
     let listed =
         git.line(&["for-each-ref", "--sort=-committerdate", "--format=%(refname)", "refs/heads/", "refs/remotes/"])?;
     // Each line is `refs/heads/NAME` or `refs/remotes/REMOTE/NAME`.
-    let names = listed.lines().filter_map(|it| it.strip_prefix("refs/heads/").or_else(|| it.splitn(4, '/').nth(3)));
+    let names =
+        listed.lines().filter_map(|line| line.strip_prefix("refs/heads/").or_else(|| line.splitn(4, '/').nth(3)));
     let names = BTreeSet::from_iter(names.take(BRANCHES_MAX).chain(["main", "master"]));
     let references = names.iter().map(|it| format!("refs/heads/{it}"));
     for reference in references.filter(|it| protection.covers(it)) {
         let branch = GitRef { repository: protection.repository.clone(), reference: Text::lossy(&reference) };
         let state = client.ask(async |left| client.nodes.resource(branch.id(), left).await).await?;
-        if let Some(head) = state.head.filter(|it| !it.is_empty())
-            && shares_history(git, commit, &hex::encode(head))?
+        if let Some(tip) = state.head.filter(|it| !it.is_empty())
+            && shares_history(git, commit, &hex::encode(tip))?
         {
             return Ok(true);
         }
@@ -120,12 +121,12 @@ async fn meets_journal_head(
 
 /// The path or URL of the repository itself. Tries the configuration, then the folder beside the genesis of a
 /// development organism, and then the URL with which persons have added the repository.
-fn known_address(client: &Client, rules: &InForce, place: &Name) -> Option<String> {
+fn known_address(client: &Client, rules: &InForce, repository: &Name) -> Option<String> {
     let config = client.config();
-    let beside_genesis = config.genesis.with_file_name(format!("repositories/{place}.git"));
+    let beside_genesis = config.genesis.with_file_name(format!("repositories/{repository}.git"));
     let in_development_organism = || beside_genesis.is_dir().then(|| beside_genesis.display().to_string());
-    let added = || Some(rules.repositories.iter().find(|it| it.name == *place)?.url.to_string());
-    config.address_of(place.as_str()).map(str::to_owned).or_else(in_development_organism).or_else(added)
+    let added = || Some(rules.repositories.iter().find(|it| it.name == *repository)?.url.to_string());
+    config.address_of(repository.as_str()).map(str::to_owned).or_else(in_development_organism).or_else(added)
 }
 
 #[cfg(test)]

@@ -23,7 +23,12 @@ impl Client {
     ///
     /// # Errors
     /// [`Failure`] if the configuration names no service, or if the service gives no answer `within` this time.
-    pub async fn ask_brain(&self, repository: &str, request: &Request, within: Duration) -> Result<BrainAnswer, Failure> {
+    pub async fn ask_brain(
+        &self,
+        repository: &str,
+        request: &Request,
+        within: Duration,
+    ) -> Result<BrainAnswer, Failure> {
         if self.config().brain.is_empty() {
             return Err(
                 Failure::usage("`brain` is not set in the configuration").hint("set it to the service's host:port")
@@ -40,7 +45,7 @@ async fn ask(client: &Client, repository: &str, request: &Request) -> Result<Bra
     let mut brain = BrainClient::with_interceptor(link.channel(), link.interceptor());
     let response = brain.ask(AskRequest { repository: repository.to_owned(), request, min_revision: 0 }).await;
     let response = response
-        .map_err(|it| unavailable(format!("the brain does not answer: {}", transport::status_text(&it))))?
+        .map_err(|status| unavailable(format!("the brain does not answer: {}", transport::status_text(&status))))?
         .into_inner();
     match response.failure {
         Some(failure) => Err(unavailable(format!("the brain has not accepted the question: {}", failure.cause))),

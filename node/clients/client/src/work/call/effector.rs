@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use redlatch_base::exit::ExitCode;
-use redlatch_base::transport::{self, TransportFailure, Link};
+use redlatch_base::transport::{self, Link, TransportFailure};
 use redlatch_base::world::{self, Monotonic};
 use redlatch_base::{Role, client_type};
 use redlatch_proto::answer::NoAnswer;
@@ -21,10 +21,10 @@ use crate::in_force::InForce;
 /// admitted subject within this time.
 const RETRY_TIME: Duration = Duration::from_secs(5);
 const RETRY_PAUSE: Duration = Duration::from_millis(250);
-/// How long one answer may take. A question may carry large inputs.
+/// How long one answer may take. A question may have large inputs.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(120);
 
-pub(super) type Connection = client_type!(v1::effector_client::EffectorClient);
+pub(super) type EffectorConnection = client_type!(v1::effector_client::EffectorClient);
 pub(super) type FileConnection = client_type!(v1::artifacts_client::ArtifactsClient);
 
 pub(super) struct Effector {
@@ -47,7 +47,7 @@ impl Effector {
     }
 
     /// Asks about actions and calls.
-    pub(super) async fn ask<T, F>(&self, question: impl Fn(Connection) -> F) -> Result<T, Failure>
+    pub(super) async fn ask<T, F>(&self, question: impl Fn(EffectorConnection) -> F) -> Result<T, Failure>
     where
         F: Future<Output = Result<Response<T>, Status>>,
     {
@@ -61,9 +61,9 @@ impl Effector {
     {
         let answer =
             self.repeat(|| question(ArtifactsClient::with_interceptor(self.link.channel(), self.link.interceptor())));
-        answer.await.map_err(|it| match it.code {
-            ExitCode::Usage => it.hint("see docs/guides/releases.md"),
-            _ => it,
+        answer.await.map_err(|failure| match failure.code {
+            ExitCode::Usage => failure.hint("see docs/guides/releases.md"),
+            _ => failure,
         })
     }
 
@@ -105,8 +105,9 @@ impl Effector {
 
     /// Fetches the output of a call. Fails if the output does not match `digest`, which comes from the journal.
     pub(super) async fn output(&self, intent: IntentDigest, digest: &str) -> Result<String, Failure> {
-        let answer =
-            self.ask(|mut it| async move { it.output(v1::OutputRequest { intent_digest: intent.0.0.to_vec() }).await });
+        let answer = self.ask(|mut connection| async move {
+            connection.output(v1::OutputRequest { intent_digest: intent.0.0.to_vec() }).await
+        });
         let output = answer.await?.output;
         if Digest::of(output.as_bytes()).to_string() == digest {
             Ok(output)

@@ -7,9 +7,9 @@ use redlatch_proto::v1;
 use redlatch_types::records::{CallInput, CallPayload, GuardedCall, ManifestFile, RELEASES};
 use redlatch_types::{Digest, SubjectId};
 
-use super::called;
 use super::effector::Effector;
-use super::transfer::Store;
+use super::outcome_view;
+use super::transfer::ReleaseStore;
 use crate::client::Client;
 use crate::failure::Failure;
 
@@ -51,9 +51,9 @@ impl Client {
         let client = &self.for_call().await?;
         let call = &payload.call;
         let effector = Effector::of(client, &client.in_force().await?, &payload.swap.resource.realm).await?;
-        let definition = effector.ask(|mut it| {
+        let definition = effector.ask(|mut connection| {
             let action = call.action.to_string();
-            async move { it.definition(v1::DefinitionRequest { action }).await }
+            async move { connection.definition(v1::DefinitionRequest { action }).await }
         });
         let definition = definition.await?.definition;
         check_unchanged("the definition", definition.as_bytes(), &call.definition_digest)?;
@@ -75,7 +75,7 @@ impl Client {
                 Some(earlier) => {
                     let unknown = || Failure::new(ExitCode::Refused, format!("{} names no finished call", input.name));
                     let earlier = earlier.parse().map_err(|_| unknown())?;
-                    let digest = called(&client.intent(earlier).await?).output_digest.ok_or_else(unknown)?;
+                    let digest = outcome_view(&client.intent(earlier).await?).output_digest.ok_or_else(unknown)?;
                     InputPreview::Output(crate::logs::without_colours(&effector.output(earlier, &digest).await?))
                 }
             });
@@ -95,9 +95,9 @@ impl Client {
 /// Fetches an input file that the proposer has sent to the effector.
 async fn sent_input(effector: &Effector, input: &CallInput, proposer: &SubjectId) -> Result<InputPreview, Failure> {
     check_size(input)?;
-    let answer = effector.ask(|mut it| {
+    let answer = effector.ask(|mut connection| {
         let request = v1::InputRequest { caller: proposer.to_string(), digest: input.digest.0.to_vec() };
-        async move { it.input(request).await }
+        async move { connection.input(request).await }
     });
     let content = answer.await?.content;
     check_unchanged("an input", &content, &input.digest)?;
@@ -108,7 +108,7 @@ async fn rollback_plan(client: &Client, effector: &Effector, input: &CallInput) 
     check_size(input)?;
     let CallInput { name, digest, bytes } = input.clone();
     let mut content = Vec::new();
-    let store = Store::of(client, &effector.realm).await?;
+    let store = ReleaseStore::of(client, &effector.realm).await?;
     store.get(&ManifestFile { name, digest, bytes }, &mut content).await?;
     Ok(readable(content))
 }
@@ -142,5 +142,5 @@ fn command(settings: &toml::Table, call: &GuardedCall) -> Option<Vec<String>> {
         file(name).or_else(|| call.argument(name))
     };
     let words = settings.get("command")?.as_array()?.iter();
-    words.map(|it| it.as_str().map(|word| filled(word).unwrap_or(word).to_owned())).collect()
+    words.map(|value| value.as_str().map(|word| filled(word).unwrap_or(word).to_owned())).collect()
 }

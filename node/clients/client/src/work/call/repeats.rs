@@ -4,30 +4,31 @@
 //! finds the earlier call.
 
 use redlatch_types::records::{CallPayload, GuardedCall, Intent, RepeatRule};
-use redlatch_types::{EventId, IntentDigest, Refusal, SubjectId};
+use redlatch_types::{IntentDigest, Refusal, SubjectId};
 
-use super::{called, current_report, finish};
+use super::{ProposedCall, current_report, finish, outcome_view};
 use crate::answer::{CallOutcomeView, IntentReport};
 use crate::client::Client;
 use crate::failure::{Failure, FailureWithAnswer, refused};
 use crate::intent::frozen::fetch_intent;
 
-/// Handles a call, `asked`, that the journal has refused as a repeat. Returns the intent and event id of the earlier
-/// call, if that call is identical, belongs to the caller, and is still open. Otherwise returns the refusal, together
-/// with what the caller may know about the earlier call.
+/// Handles a call, `asked`, that the journal has refused as a repeat. Returns the earlier call, if it is identical,
+/// belongs to the caller, and is still open. Otherwise returns the refusal, together with what the caller may know
+/// about the earlier call.
 pub(super) async fn own_open_call(
     client: &Client,
     caller: &SubjectId,
     asked: &CallPayload,
-) -> Result<(IntentDigest, EventId), FailureWithAnswer<CallOutcomeView>> {
+) -> Result<ProposedCall, FailureWithAnswer<CallOutcomeView>> {
     // If the earlier call cannot be found, return the plain refusal.
-    let (digest, intent, report) = earlier(client, asked).await.ok_or_else(|| refused(Refusal::RepeatedCall))?;
-    let mut answer = Some(called(&report));
+    let OriginalCall { digest, intent, report } =
+        original_call(client, asked).await.ok_or_else(|| refused(Refusal::RepeatedCall))?;
+    let mut answer = Some(outcome_view(&report));
     let is_open = answer.as_ref().is_some_and(CallOutcomeView::is_open);
     let plain = |call: &GuardedCall| call.with_repeats(&RepeatRule::Unstated, false);
-    let is_exact = intent.payload.call().is_some_and(|it| plain(&it.call) == plain(&asked.call));
+    let is_exact = intent.payload.call().is_some_and(|payload| plain(&payload.call) == plain(&asked.call));
     if is_open && is_exact && intent.proposer_subject_id == *caller {
-        return Ok((digest, intent.idempotency_key));
+        return Ok(ProposedCall { intent: digest, event_id: intent.idempotency_key });
     }
     let (stage, hint) = match report.state.as_str() {
         _ if is_open => ("is still open", format!("wait for that call: redlatch effect wait {digest}")),
@@ -36,7 +37,7 @@ pub(super) async fn own_open_call(
         _ => ("was asked for before", Refusal::RepeatedCall.hint().to_owned()),
     };
     if !is_open {
-        answer = match finish(client, digest, &report, called(&report)).await {
+        answer = match finish(client, digest, &report, outcome_view(&report)).await {
             Ok(done) => Some(done),
             Err(other) => other.answer.map(|it| *it).or(answer),
         };
@@ -49,13 +50,19 @@ pub(super) async fn own_open_call(
     })
 }
 
+struct OriginalCall {
+    digest: IntentDigest,
+    intent: Intent,
+    report: IntentReport,
+}
+
 /// Finds the earlier call that `asked` repeats. A node names that call without a proof, so this function compares the
 /// two calls itself. `None` if they differ, or if a question to the nodes fails.
-async fn earlier(client: &Client, asked: &CallPayload) -> Option<(IntentDigest, Intent, IntentReport)> {
+async fn original_call(client: &Client, asked: &CallPayload) -> Option<OriginalCall> {
     let digest = client.ask(async |left| client.nodes.earlier_call(asked, left).await).await.ok()??;
     let intent = fetch_intent(client, digest).await.ok()?;
     if !asked.call.repeat_rule.are_same(asked, intent.payload.call()?) {
         return None;
     }
-    Some((digest, intent, current_report(client, digest).await.ok()?))
+    Some(OriginalCall { digest, intent, report: current_report(client, digest).await.ok()? })
 }

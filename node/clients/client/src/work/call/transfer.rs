@@ -1,6 +1,6 @@
 //! Uploads the files of a release candidate to the effector, and downloads them from there.
 //!
-//! A file is sent in *pieces*, one in each message. Only one piece is in memory at a time.
+//! Each message has one piece of a file, and only one piece is in memory at a time.
 
 use std::fs::{File, Permissions};
 use std::io::{Read, Seek, SeekFrom, Write};
@@ -24,7 +24,7 @@ use crate::failure::Failure;
 pub const PIECE_BYTES_MAX: u64 = 1 << 20;
 
 /// The files at the effector of one realm.
-pub(crate) struct Store(Effector);
+pub(crate) struct ReleaseStore(Effector);
 
 impl Client {
     /// Fetches all files of a candidate into an existing folder.
@@ -34,7 +34,7 @@ impl Client {
     pub async fn fetch_release_files(&self, manifest: &CandidateManifest, folder: &Path) -> Result<(), Failure> {
         // Validate first. A valid manifest has no file name that points outside the folder.
         manifest.validate().map_err(|it| Failure::usage(it.to_string()))?;
-        let store = Store::of(self, &manifest.terms.realm).await?;
+        let store = ReleaseStore::of(self, &manifest.terms.realm).await?;
         for file in Vec::from_iter(manifest.files()) {
             store.save(file, folder).await?;
         }
@@ -42,10 +42,10 @@ impl Client {
     }
 }
 
-impl Store {
-    pub(crate) async fn of(client: &Client, realm: &Name) -> Result<Store, Failure> {
+impl ReleaseStore {
+    pub(crate) async fn of(client: &Client, realm: &Name) -> Result<ReleaseStore, Failure> {
         let client = &client.for_call().await?;
-        Ok(Store(Effector::of(client, &client.in_force().await?, realm).await?))
+        Ok(ReleaseStore(Effector::of(client, &client.in_force().await?, realm).await?))
     }
 
     fn unusable(&self) -> Failure {
@@ -55,9 +55,9 @@ impl Store {
 
     /// The digest of the definition that promotes a release.
     pub(crate) async fn promoter(&self, release: &Name) -> Result<Digest, Failure> {
-        let answer = self.0.ask_for_files(|mut it| {
+        let answer = self.0.ask_for_files(|mut connection| {
             let release = release.to_string();
-            async move { it.promoter(v1::PromoterRequest { release }).await }
+            async move { connection.promoter(v1::PromoterRequest { release }).await }
         });
         answer.await?.definition_digest.try_into().map(Digest).map_err(|_| self.unusable())
     }
@@ -69,9 +69,9 @@ impl Store {
         let mut request =
             v1::PutArtifactRequest { digest: file.digest.0.to_vec(), size: file.bytes, offset: 0, piece: Vec::new() };
         loop {
-            let answer = self.0.ask_for_files(|mut it| {
+            let answer = self.0.ask_for_files(|mut connection| {
                 let request = request.clone();
-                async move { it.put(request).await }
+                async move { connection.put(request).await }
             });
             let stored = answer.await?.stored;
             if stored == file.bytes {
@@ -93,9 +93,9 @@ impl Store {
 
     /// Downloads the piece of a file that begins at `offset`. The piece is empty at the file's end.
     pub(crate) async fn piece(&self, file: &ManifestFile, offset: u64) -> Result<Vec<u8>, Failure> {
-        let answer = self.0.ask_for_files(move |mut it| {
+        let answer = self.0.ask_for_files(move |mut connection| {
             let digest = file.digest.0.to_vec();
-            async move { it.get(v1::GetArtifactRequest { digest, offset }).await }
+            async move { connection.get(v1::GetArtifactRequest { digest, offset }).await }
         });
         Ok(answer.await?.piece)
     }
@@ -129,7 +129,7 @@ impl Store {
         let kept = fetched
             .persist(&path)
             .map_err(|it| it.error)
-            .and_then(|it| it.set_permissions(Permissions::from_mode(0o644)));
+            .and_then(|saved| saved.set_permissions(Permissions::from_mode(0o644)));
         Ok(kept.map_err(FileError::io("write", &path))?)
     }
 }

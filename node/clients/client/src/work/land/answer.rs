@@ -17,13 +17,13 @@ use crate::git::{Git, ObjectId};
 use crate::intent::watch::CommitLeaf;
 
 /// The addresses of the gated repository, and of the clone's `origin`.
-pub(super) struct Addresses {
+pub(super) struct RemoteAddresses {
     gated: String,
     origin: Option<String>,
 }
 
 /// Resolves `remote` and `origin` so that they can be compared: a path becomes absolute, and a URL loses its login.
-pub(super) fn addresses(git: &Git, remote: &str) -> Addresses {
+pub(super) fn addresses(git: &Git, remote: &str) -> RemoteAddresses {
     let resolved = |url: String| {
         let local_path = git.folder().join(url.strip_prefix("file://").unwrap_or(&url));
         local_path.canonicalize().map_or_else(|_| without_login(&url), |it| it.display().to_string())
@@ -31,14 +31,14 @@ pub(super) fn addresses(git: &Git, remote: &str) -> Addresses {
     let gated = clone::url(git, remote);
     let origin = if remote == "origin" { gated.clone() } else { clone::url(git, "origin") };
     // Without such a remote, `clone::url` returns the name itself.
-    Addresses { gated: resolved(gated), origin: Some(origin).filter(|it| it != "origin").map(resolved) }
+    RemoteAddresses { gated: resolved(gated), origin: Some(origin).filter(|it| it != "origin").map(resolved) }
 }
 
 /// The location of a commit that has landed on `reference`. `is_relayed` says that the repository is on a forge.
 /// `proven_leaf` is the position of the landing's COMMIT, if a gate's service is going to publish its receipt.
 pub(super) fn location(
     git: &Git,
-    addresses: &Addresses,
+    addresses: &RemoteAddresses,
     reference: &str,
     commit: &ObjectId,
     is_relayed: bool,
@@ -74,10 +74,13 @@ fn project(url: &str) -> String {
     rest.trim_end_matches('/').trim_end_matches(".git").replacen(':', "/", 1)
 }
 
-/// How an attempt has ended that has not failed.
-pub(super) enum Ending {
-    /// The answer, and the failure that the gate reports after the push.
-    Committed(Box<LandedCommit>, Option<Failure>),
+/// The end of an attempt that has not failed.
+pub(super) enum AttemptEnd {
+    Committed {
+        answer: Box<LandedCommit>,
+        /// What the gate reports after the push.
+        failure: Option<Failure>,
+    },
     /// The gate's service has stopped before the first intent, and the request is withdrawn.
     ServiceStopped,
 }
@@ -94,7 +97,7 @@ pub(super) struct RefMove<'a> {
 }
 
 /// The ending of an attempt that has reached COMMIT.
-pub(super) fn committed(plan: &Plan<'_>, moved: RefMove<'_>, addresses: &Addresses) -> Ending {
+pub(super) fn committed(plan: &Plan<'_>, moved: RefMove<'_>, addresses: &RemoteAddresses) -> AttemptEnd {
     let RefMove { intent, commit_leaf, old, new, outcome } = moved;
     let outcome_word = outcome.map_or("not_reported_yet", |(_, kind)| kind.word());
     let failure = outcome.and_then(|(_, kind)| outcome_failure(&plan.land.resource, intent, kind));
@@ -115,7 +118,7 @@ pub(super) fn committed(plan: &Plan<'_>, moved: RefMove<'_>, addresses: &Address
         creates_protected_ref: plan.creates_protected_ref,
         location: location(&plan.git, addresses, reference, new, plan.is_relayed, proven_leaf),
     };
-    Ending::Committed(Box::new(answer), failure)
+    AttemptEnd::Committed { answer: Box::new(answer), failure }
 }
 
 /// The failure for an outcome other than `done`. Git accepted the push, but something else has moved the branch since.

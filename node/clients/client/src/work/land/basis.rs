@@ -13,10 +13,10 @@ use crate::git::ObjectId;
 
 /// The commits and the checks of a landing. The source repository has both commits.
 #[derive(Clone, Debug)]
-pub struct Basis {
+pub struct LandingBasis {
     /// The full name of the branch.
     pub reference: String,
-    /// The head of the branch.
+    /// The tip of the branch.
     pub base: ObjectId,
     /// The commit, after any rebase.
     pub commit: ObjectId,
@@ -29,7 +29,7 @@ impl Client {
     ///
     /// # Errors
     /// [`Failure`] if the branch does not exist, has the commit already, or has moved on and the request has no rebase.
-    pub async fn landing_basis(&self, request: &Land) -> Result<Basis, Failure> {
+    pub async fn landing_basis(&self, request: &Land) -> Result<LandingBasis, Failure> {
         let caller = &Caller::new(self.for_call().await?).await?;
         let target = Target::resolve(caller, request)?;
         let candidate = target.candidate(caller, AllowedRoutes::Direct, None).await?;
@@ -43,6 +43,6 @@ impl Client {
         branch::complete_history(&plan, caller.client.reporter())?;
         branch::check_moves_forward(&plan)?;
         let checks = Vec::from_iter(caller.rules.constitution.checks_of(&plan.land.resource).cloned());
-        Ok(Basis { reference, base, commit: plan.commit.clone(), checks })
+        Ok(LandingBasis { reference, base, commit: plan.commit.clone(), checks })
     }
 }

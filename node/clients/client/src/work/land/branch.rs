@@ -1,7 +1,7 @@
-//! Checks the name and the head of a landing's branch, before an intent is frozen.
+//! Checks the name and the tip of a landing's branch, before an intent is frozen.
 //!
 //! These checks let a hopeless landing fail early. The git gate would refuse the same landings, but only after the
-//! decision. One check also catches a *slip*: a new branch whose name is probably a typo for the default branch.
+//! decision. One check also catches a new branch whose name is probably a typo for the default branch.
 
 use redlatch_gate::push::{BRANCHES, is_like_an_id};
 use redlatch_proto::v1;
@@ -27,42 +27,48 @@ pub(super) fn name(git: &Git, typed: &str) -> Result<Text, Failure> {
         |what: String| Failure::usage(format!("--ref: {what}")).hint("name a branch, such as main or refs/heads/main");
     let name = Text::new(&git::full_ref(typed)).map_err(|error| invalid(error.to_string()))?;
     let short = [BRANCHES, TAGS].iter().find_map(|it| name.as_str().strip_prefix(it));
-    let is_branch = short.is_some_and(|it| it != "HEAD" && !it.split('/').any(is_like_an_id))
+    let is_branch = short.is_some_and(|short| short != "HEAD" && !short.split('/').any(is_like_an_id))
         && (is_plain(name.as_str()) || git.run(&["check-ref-format", name.as_str()]).is_ok());
     if is_branch { Ok(name) } else { Err(invalid(format!("{typed:?} is not the name of a branch"))) }
 }
 
 /// Whether a name is so plain that it is certainly a valid ref. That saves a call of `git check-ref-format`.
 fn is_plain(name: &str) -> bool {
-    let is_plain = |it: char| it.is_ascii_alphanumeric() || "-_".contains(it);
+    let is_plain = |letter: char| letter.is_ascii_alphanumeric() || "-_".contains(letter);
     name.split('/').all(|part| !part.is_empty() && part.chars().all(is_plain))
 }
 
-/// Returns the current head of the branch, and the branch's state in the journal.
+pub(super) struct BranchPosition {
+    /// The current tip. Empty if the branch does not exist.
+    pub(super) tip: Vec<u8>,
+    pub(super) in_journal: v1::ResourceResponse,
+}
+
+/// Returns where the branch is.
 ///
-/// `read_head` reads the head from the repository. It is not called if `listed_head`, which was read earlier, equals
-/// the journal's head.
+/// `read_tip` reads the tip from the repository. It is not called if `listed_tip`, which was read earlier, equals
+/// the journal's tip.
 ///
 /// Fails if the journal and the repository disagree, with one exception. `is_built` says that the git gate builds the
-/// commit. If another landing is just moving the branch, the difference is then harmless, and the journal's head is
+/// commit. If another landing is just moving the branch, the difference is then harmless, and the journal's tip is
 /// used.
 pub(super) async fn state(
     client: &Client,
     branch: &GitRef,
-    listed_head: Option<Vec<u8>>,
+    listed_tip: Option<Vec<u8>>,
     is_built: bool,
-    read_head: impl FnOnce() -> Result<Option<ObjectId>, Failure>,
-) -> Result<(Vec<u8>, v1::ResourceResponse), Failure> {
+    read_tip: impl FnOnce() -> Result<Option<ObjectId>, Failure>,
+) -> Result<BranchPosition, Failure> {
     let state = client.ask(async |left| client.nodes.resource(branch.id(), left).await);
     let state = state.await?;
-    let head = match listed_head.filter(|it| state.head.as_ref() == Some(it)) {
-        Some(head) => head,
-        None => match (head(&state, read_head()?.as_ref(), &branch.reference), &state.head) {
+    let tip = match listed_tip.filter(|it| state.head.as_ref() == Some(it)) {
+        Some(tip) => tip,
+        None => match (agreed_tip(&state, read_tip()?.as_ref(), &branch.reference), &state.head) {
             (Err(_), Some(earlier)) if is_built && is_landing(client, branch, &state).await? => earlier.clone(),
-            (head, _) => head?,
+            (tip, _) => tip?,
         },
     };
-    Ok((head, state))
+    Ok(BranchPosition { tip, in_journal: state })
 }
 
 /// Whether a landing has reserved the branch, or has moved it since the answer `before`.
@@ -71,20 +77,20 @@ async fn is_landing(client: &Client, branch: &GitRef, before: &v1::ResourceRespo
     Ok(now.reserved_by.is_some() || now.store_version != before.store_version)
 }
 
-/// The current head of the branch. The journal and the repository must agree, if the journal has a head for it.
-fn head(
+/// The current tip of the branch. The journal and the repository must agree, if the journal has a tip for it.
+fn agreed_tip(
     resource_state: &v1::ResourceResponse,
-    current_head: Option<&ObjectId>,
+    current_tip: Option<&ObjectId>,
     reference: &Text,
 ) -> Result<Vec<u8>, Failure> {
-    let current_head = current_head.map_or(Vec::new(), |id| id.bytes().to_vec());
+    let current_tip = current_tip.map_or(Vec::new(), |id| id.bytes().to_vec());
     match &resource_state.head {
-        Some(head) if *head != current_head => {
+        Some(tip) if *tip != current_tip => {
             let text = format!(
                 "refused: {}: the branch head is {} in the journal, but {} in the repository",
                 Refusal::StaleHead.code(),
-                hex_or_nothing(head),
-                hex_or_nothing(&current_head)
+                hex_or_nothing(tip),
+                hex_or_nothing(&current_tip)
             );
             let failure = Failure::of_refusal(Refusal::StaleHead, text);
             Err(match resource_state.reserved_by {
@@ -98,7 +104,7 @@ fn head(
                 )),
             })
         }
-        _ => Ok(current_head),
+        _ => Ok(current_tip),
     }
 }
 
@@ -109,7 +115,7 @@ fn hex_or_nothing(id: &[u8]) -> String {
 /// Checks that there is something to land.
 ///
 /// # Errors
-/// [`Failure`] if the commit is the head of the branch.
+/// [`Failure`] if the commit is the tip of the branch.
 pub(super) fn check_moves(plan: &Plan<'_>) -> Result<(), Failure> {
     if plan.land.old != plan.land.new {
         return Ok(());
@@ -120,7 +126,7 @@ pub(super) fn check_moves(plan: &Plan<'_>) -> Result<(), Failure> {
     Err(Cause::new(Refusal::UnlandableCandidate, FailureCause::AlreadyLanded).failure())
 }
 
-/// Refuses to create a branch whose name looks like a slip of the default branch, or is that of a tag in the clone.
+/// Refuses to create a branch whose name looks like a typo for the default branch, or is that of a tag in the clone.
 ///
 /// # Errors
 /// [`Failure`] that names the default branch, and the option that creates the branch anyway.
@@ -141,7 +147,7 @@ pub(super) fn check_new_name(git: &Git, remote: &str, reference: &str) -> Result
         return Ok(());
     };
     let default = default.strip_prefix(BRANCHES).unwrap_or(&default);
-    if !is_slip(name, default, git.line(&["remote"])?.lines()) {
+    if !is_typo(name, default, git.line(&["remote"])?.lines()) {
         return Ok(());
     }
     let name = escape::value(name);
@@ -156,13 +162,13 @@ pub(super) fn check_new_name(git: &Git, remote: &str, reference: &str) -> Result
 
 /// Whether `name` probably means the default branch: it has a remote's name in front, another letter case or one wrong
 /// letter, or both names are usual for a default branch.
-pub(super) fn is_slip<'a>(name: &str, default: &str, remotes: impl Iterator<Item = &'a str>) -> bool {
+pub(super) fn is_typo<'a>(name: &str, default: &str, remotes: impl Iterator<Item = &'a str>) -> bool {
     let tracking = name.strip_prefix("remotes/").unwrap_or(name);
     let mut remotes = remotes.chain(["origin", "upstream"]);
-    let local = remotes.find_map(|it| tracking.strip_prefix(it)?.strip_prefix('/'));
+    let local = remotes.find_map(|remote| tracking.strip_prefix(remote)?.strip_prefix('/'));
     let name = local.unwrap_or(name).to_lowercase();
     let default = default.to_lowercase();
-    if name == "head" || [&name, &default].iter().all(|it| USUAL_DEFAULTS.contains(&it.as_str())) {
+    if name == "head" || [&name, &default].iter().all(|branch| USUAL_DEFAULTS.contains(&branch.as_str())) {
         return true;
     }
     // Strip the common start and the common end. One edit leaves at most one letter of each name, or two swapped ones.
@@ -189,7 +195,7 @@ pub(super) fn is_slip<'a>(name: &str, default: &str, remotes: impl Iterator<Item
     is_one_edit && !typed.iter().chain(meant).any(u8::is_ascii_digit)
 }
 
-/// Gives a shallow clone the head that the commit is compared with, and the history between the two.
+/// Gives a shallow clone the tip that the commit is compared with, and the history between the two.
 ///
 /// # Errors
 /// [`Failure`] if the gated repository cannot be read.
@@ -202,12 +208,12 @@ pub(super) fn complete_history(plan: &Plan<'_>, reporter: &Reporter) -> Result<(
     } else {
         Some((plan.land.resource.reference.to_string(), plan.land.old.0.clone()))
     };
-    if let Some((reference, head)) = base
-        && let Some((head, format)) = ObjectId::of_bytes(&head)
+    if let Some((reference, tip)) = base
+        && let Some((tip, format)) = ObjectId::of_bytes(&tip)
     {
-        rebase::fetch(&plan.git, plan.remote, &reference, &head, format)?;
+        rebase::fetch(&plan.git, plan.remote, &reference, &tip, format)?;
         // The gate may have the missing history under another ref. If it does not, the push fails.
-        if let Err(failure) = rebase::deepen(&plan.git, &head, &plan.commit, reporter) {
+        if let Err(failure) = rebase::deepen(&plan.git, &tip, &plan.commit, reporter) {
             reporter.notice(format!("warning: {}", failure.text));
         }
     }
@@ -217,11 +223,11 @@ pub(super) fn complete_history(plan: &Plan<'_>, reporter: &Reporter) -> Result<(
 /// Checks that the landing moves the branch forward.
 ///
 /// # Errors
-/// [`Failure`] if the branch contains the commit already, or if the commit is not based on its head.
+/// [`Failure`] if the branch contains the commit already, or if the commit is not based on its tip.
 pub(super) fn check_moves_forward(plan: &Plan<'_>) -> Result<(), Failure> {
     let git = &plan.git;
     let commit = &plan.commit;
-    let Some(head) = ObjectId::parse(&hex::encode(&plan.land.old.0), plan.format) else {
+    let Some(tip) = ObjectId::parse(&hex::encode(&plan.land.old.0), plan.format) else {
         return Ok(());
     };
     if plan.land.resource.is_tag() {
@@ -229,22 +235,22 @@ pub(super) fn check_moves_forward(plan: &Plan<'_>) -> Result<(), Failure> {
             .failure()
             .hint("choose another name"));
     }
-    let is_based = git.is_ancestor(&head, commit);
-    // `is_ancestor` fails if the clone lacks the head. That case is handled below. Any other failure is an error.
-    let has_head = is_based.is_ok() || git.resolve(&head.to_string(), plan.format).is_ok();
-    if has_head && is_based? {
+    let is_based = git.is_ancestor(&tip, commit);
+    // `is_ancestor` fails if the clone lacks the tip. That case is handled below. Any other failure is an error.
+    let has_tip = is_based.is_ok() || git.resolve(&tip.to_string(), plan.format).is_ok();
+    if has_tip && is_based? {
         return Ok(());
     }
-    if has_head && git.is_ancestor(commit, &head)? {
-        let what = format!("the branch already contains the commit, and its head is {head}");
+    if has_tip && git.is_ancestor(commit, &tip)? {
+        let what = format!("the branch already contains the commit, and its head is {tip}");
         let failure = Cause::over(Refusal::StaleHead, what).failure();
         return Err(failure.caused_by(FailureCause::AlreadyLanded).hint("there is nothing to land"));
     }
     // A shallow clone may lack the history that would answer this. Leave the test to the verifiers and the gate.
-    if git.is_shallow() && (!has_head || git.is_cut_between(&head, commit)?) {
+    if git.is_shallow() && (!has_tip || git.is_cut_between(&tip, commit)?) {
         return Ok(());
     }
-    let details = format!(" to {head}, and the commit is not based on that");
+    let details = format!(" to {tip}, and the commit is not based on that");
     Err(Cause::new(Refusal::StaleHead, FailureCause::BranchMoved).and(&details).failure())
 }
 
@@ -258,7 +264,7 @@ mod tests {
     fn a_drift_counts_as_a_race_only_once() {
         let differing = |reserved_by| {
             let state = v1::ResourceResponse { head: Some(vec![1; 20]), reserved_by, ..Default::default() };
-            head(&state, None, &Text::lossy("refs/heads/main")).expect_err("the heads differ")
+            agreed_tip(&state, None, &Text::lossy("refs/heads/main")).expect_err("the heads differ")
         };
         let (drift, unreported) = (differing(None), differing(Some(vec![2; 32])));
         let moved = Cause::new(Refusal::StaleHead, FailureCause::BranchMoved).failure();
