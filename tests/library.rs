@@ -4,10 +4,10 @@ use std::path::Path;
 use std::sync::mpsc::channel;
 use std::time::Duration;
 
-use redlatch_admin::recover::{self, Collect, DraftRecovery};
-use redlatch_admin::root::{self, Changes, SignAct};
+use redlatch_admin::recover::{self, CollectRecovery, DraftRecovery};
+use redlatch_admin::root::{self, ActChanges, SignAct};
 use redlatch_admin::{node, restore};
-use redlatch_client::intent::Freeze;
+use redlatch_client::intent::LandingFreeze;
 use redlatch_client::propose::{ProposedChange, ProposalOptions};
 use redlatch_client::snapshot::{Save, Source};
 use redlatch_client::{Client, ClientConfig, ExitCode, FollowUp, Progress, Refusal, Reporter};
@@ -26,8 +26,8 @@ fn open(organism: &Path, subject: &str) -> (Client, Runtime) {
     (client.expect("valid keys").with_deadline(STEP_TIMEOUT), runtime)
 }
 
-fn freeze(branch: &str) -> Freeze {
-    Freeze {
+fn freeze(branch: &str) -> LandingFreeze {
+    LandingFreeze {
         repo: "demo".parse().expect("a name"),
         reference: branch.to_owned(),
         old: String::new(),
@@ -57,7 +57,7 @@ fn one_client_serves_concurrent_calls_and_returns_values() {
     let client = client.with_reporter(Reporter::new(move |it| drop(sender.send(it))));
     let first = runtime.block_on(client.freeze(&freeze("b4"))).expect("frozen");
     assert!(reported.try_iter().any(|it| it == Progress::EventId(first.event_id)));
-    let other = Freeze { event_id: Some(first.event_id), ..freeze("b5") };
+    let other = LandingFreeze { event_id: Some(first.event_id), ..freeze("b5") };
     let refused = runtime.block_on(client.freeze(&other)).expect_err("another request");
     assert_eq!(refused.refusal, Some(Refusal::IdempotencyConflict));
     assert_eq!(refused.event_id, Some(first.event_id));
@@ -135,14 +135,14 @@ fn a_program_recovers_the_journal_and_nothing_changes_without_its_yes() {
 
     let (sender, reported) = channel();
     let reporter = &Reporter::new(move |it| drop(sender.send(it.to_string())));
-    let request = Collect { folder: backup.clone(), ..Collect::default() };
+    let request = CollectRecovery { folder: backup.clone(), ..CollectRecovery::default() };
     let collected = runtime.block_on(recover::collect(|| Ok(operator), &request, reporter));
     assert_eq!(collected.expect("collected").answer.silent, Cluster::names());
     assert!(reported.try_iter().any(|it| it.starts_with("n1: no answer")));
     let request = DraftRecovery {
         folder: backup.clone(),
         out: draft.clone(),
-        changes: Changes::with_reason("the nodes burnt"),
+        changes: ActChanges::with_reason("the nodes burnt"),
         ..DraftRecovery::default()
     };
     recover::draft_act(|| unreachable!("the act replaces no party"), &request, reporter).expect("drafted");

@@ -385,7 +385,7 @@ mod tests {
         let boot = BootRecord {
             organism_id: OrganismId(Digest::ZERO),
             verifier_id: "va".parse().unwrap(),
-            generation: 1,
+            boot_number: 1,
             key_epoch: KeyEpoch(0),
         };
         let vault = opened(&store, "one").unwrap();

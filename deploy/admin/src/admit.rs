@@ -30,7 +30,7 @@ use redlatch_base::world::{self, Monotonic};
 use redlatch_client::answer::AdmittedParty;
 use redlatch_client::client::time_limit;
 use redlatch_client::in_force::InForce;
-use redlatch_client::intent::cause::Circumstances;
+use redlatch_client::intent::cause::ProposalBaseline;
 use redlatch_client::propose::{await_change, propose_once};
 use redlatch_client::{Client, Failure, FollowUp, Reporter};
 use redlatch_types::records::{ActionPayload, EnrolledKey, OrganismKind, TlsAdmission};
@@ -244,7 +244,7 @@ async fn propose_and_await(
     loop {
         let rules = client.in_force().await?;
         rules.check_admission_level("an admission")?;
-        let circumstances = Circumstances::of(&client, &rules).await?;
+        let baseline = ProposalBaseline::of(&client, &rules).await?;
         let now = client.signed_status().await?.record().state_time;
         let PreparedAdmission { admission, payload } =
             change::prepare(newcomer, &options, &rules, client.rosters(), now)?;
@@ -278,7 +278,7 @@ async fn propose_and_await(
             }
             return await_admission_file(client, folder, newcomer, admission).await;
         };
-        if !circumstances.allow_another_proposal(&client, &failure).await {
+        if !baseline.allow_another_proposal(&client, &failure).await {
             return Err(match failure.code {
                 ExitCode::Unavailable => failure.hint("run this command again: it continues with the same intent"),
                 _ => failure,

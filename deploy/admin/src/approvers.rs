@@ -74,7 +74,7 @@ pub(crate) async fn approve(
         caller.reporter().notice(format!("this change waits for {group}, who approve {intent} in their console"));
     }
     // The usual number of approvals is one more group: the persons who may decide about the organism.
-    let in_scope = available.iter().filter(|person| rules.answers_in(person.as_str(), ORGANISM_REALM)).cloned();
+    let in_scope = available.iter().filter(|person| rules.may_answer_in(person.as_str(), ORGANISM_REALM)).cloned();
     groups.push(Owners::new(rules.constitution.human_approvals_required, in_scope));
     let chosen = without_surplus(&available, &groups);
     let request = Approve { intent, wait: APPROVAL_TIMEOUT, event_id: None };

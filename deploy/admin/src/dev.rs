@@ -272,7 +272,7 @@ impl DevArguments {
 /// Admits the effector of `--actions`, unless an earlier start has done so, and links its definitions.
 async fn add_effector(folder: &Path, actions: &Path) -> Result<(), Failure> {
     let name = EFFECTOR.role;
-    let effector_folder = folder.join(EFFECTOR.place).join(EFFECTOR.role);
+    let effector_folder = folder.join(EFFECTOR.subfolder).join(EFFECTOR.role);
     if !effector_folder.join(EFFECTOR_FILE).exists() {
         let realm = format!("{EFFECTOR_REALM}={}", init::configs::listen()?.clients);
         let attached = agents::attached(folder).await?;

@@ -58,7 +58,7 @@ const FILES: [(&str, &str, &str, &str); 16] = [
     ),
     (
         "Constitution",
-        "Edited",
+        "ConstitutionFile",
         "node/clients/client",
         "`redlatch constitution` prints this file, and `redlatch propose constitution` reads it.",
     ),

@@ -51,10 +51,10 @@ pub async fn propose(
     };
     let tried = match (choice, edit.check_to_try(&rules)) {
         (TrialChoice::Always, _) => {
-            let (chosen, result) = client.choose_checkout(&edit, run).await?;
-            trial::report(&result, reporter);
-            edit = chosen;
-            Some(result)
+            let chosen = client.choose_checkout(&edit, run).await?;
+trial::report(&chosen.trial, reporter);
+edit = chosen.edit;
+Some(chosen.trial)
         }
         (TrialChoice::IfNeeded, Some(check)) => trial::report_outcome(&check, run(&check).await, reporter),
         (TrialChoice::Never, Some(check)) => {

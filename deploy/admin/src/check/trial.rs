@@ -21,7 +21,7 @@ use redlatch_types::records::{CheckRule, RefProtection};
 use toml::{Table, Value};
 
 use super::survey::ProjectSurvey;
-use crate::found::system::Account;
+use crate::found::system::UnixAccount;
 use crate::services::binary;
 
 /// The configuration of the first runner of a development organism.
@@ -39,7 +39,7 @@ pub(crate) struct TrialEnvironment<'a> {
     /// A temporary folder for the trial.
     pub(crate) folder: &'a Path,
     /// The account that runs the trial, and gets `folder` for that. `None` for the account of this process.
-    pub(crate) account: Option<&'a Account>,
+    pub(crate) account: Option<&'a UnixAccount>,
 }
 
 impl TrialEnvironment<'_> {
@@ -68,7 +68,7 @@ impl TrialEnvironment<'_> {
         file::create_file(&path, &serde_json::to_vec(&request).map_err(|it| failure_of(&it))?, Access::Private)?;
         let mut runner = tokio::process::Command::from(match self.account {
             Some(account) => {
-                account.take(self.folder)?;
+                account.take_ownership(self.folder)?;
                 account.command(program)
             }
             None => Command::new(program),

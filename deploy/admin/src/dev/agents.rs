@@ -102,7 +102,7 @@ async fn ready_operator(folder: &Path) -> Result<ReadyOperator, Failure> {
     let rules = client.in_force().await?;
     rules.check_admission_level("an admission")?;
     let can_approve = approvers::suffice(folder, &client, &rules);
-    let obstacle = if !rules.grounds.is_empty() {
+    let obstacle = if !rules.stops.is_empty() {
         "a stop is in force"
     } else if client.genesis.kind != OrganismKind::Development || !can_approve {
         "persons must approve redlatch admit NAME --new agent with their passkeys"

@@ -96,7 +96,7 @@ mod tests {
     fn only_a_worker_gets_the_address_and_only_once() {
         let folder = tempfile::tempdir().unwrap();
         let [worker, _] = ["worker", "reviewer"].map(|role| {
-            let own = folder.path().join(RUNNER.place).join(role);
+            let own = folder.path().join(RUNNER.subfolder).join(role);
             std::fs::create_dir_all(&own).unwrap();
             std::fs::write(own.join(RUNNER.file), format!("[{role}]\ncommand = 'true'\n")).unwrap();
             own.join(RUNNER.file)

@@ -24,7 +24,7 @@ use crate::check::toolchains::{VariableReader, outermost};
 use crate::check::trial::read_sandbox;
 use crate::found::configs::runner;
 use crate::found::init::{AgentServiceName, configs};
-use crate::found::provider::{CHOICES, Provider, REVIEWER, WORKER};
+use crate::found::provider::{CHOICES, ProviderSection, REVIEWER, WORKER};
 use crate::kinds::names;
 
 /// The brief that the user fills in.
@@ -47,7 +47,7 @@ pub(super) struct AgentServiceOptions {
 pub(super) struct AgentService {
     name: String,
     folder: PathBuf,
-    provider: Provider,
+    provider: ProviderSection,
     /// The files and folders that must be visible in the sandbox, so that the provider's programs can run.
     programs: Vec<PathBuf>,
     keys: Vec<ApiKeyFile>,
@@ -82,7 +82,7 @@ impl AgentServiceOptions {
                     .hint(format!("a step can have at most {RUN_PARTIES_MAX}")));
             }
             for (name, choice) in names(role).zip(choices) {
-                let provider = Provider::read(role, choice, variables)?;
+                let provider = ProviderSection::read(role, choice, variables)?;
                 let is_name = choice.chars().all(|character| character.is_alphanumeric() || character == '-');
                 if is_name && find_program(choice, variables).is_none() {
                     return Err(usage(format!("--{role} {choice}: this program is not in your PATH"))
@@ -129,7 +129,7 @@ fn installed_files(program: PathBuf) -> [PathBuf; 2] {
 /// Reads the provider's API keys from the user's variables, and returns each key with the file that is to hold it. A
 /// variable may be unset if its file exists. Only files directly in the service's folder are returned, so that no other
 /// file is overwritten.
-fn keys(provider: &Provider, folder: &Path, variables: VariableReader<'_>) -> Result<Vec<ApiKeyFile>, Failure> {
+fn keys(provider: &ProviderSection, folder: &Path, variables: VariableReader<'_>) -> Result<Vec<ApiKeyFile>, Failure> {
     let mut keys = Vec::new();
     for (variable, name) in provider.key_files().filter(|(_, name)| name.components().count() == 1) {
         let file = folder.join(name);

@@ -21,7 +21,7 @@ pub(super) async fn allow(folder: &Path, operator: &Common) -> Result<(), Failur
     let repository = grow::repository(&client);
     let is_unconfigured =
         rules.constitution.forges.is_empty() && rules.subjects.iter().all(|it| it.subject_id.as_str() != GUEST);
-    if is_unconfigured && rules.relayed.contains(repository) && rules.grounds.is_empty() && !rules.is_held() {
+    if is_unconfigured && rules.relayed.contains(repository) && rules.stops.is_empty() && !rules.is_held() {
         run_tool(folder, &["admit", GUEST, "--new", "agent", "--repository", repository]).await?;
         let others =
             ForgeRules { repository: repository.to_owned(), others: Some(GUEST.to_owned()), ..ForgeRules::default() };

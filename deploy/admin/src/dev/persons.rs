@@ -34,7 +34,7 @@ pub(super) async fn add_at_start(folder: &Path, keys: &mut Vec<EnrolledKey>, ope
     }
     let client = quiet_client(operator).await?;
     let rules = client.in_force().await?;
-    if rules.grounds.is_empty() && approvers::suffice(folder, &client, &rules) {
+    if rules.stops.is_empty() && approvers::suffice(folder, &client, &rules) {
         add(folder, &std::mem::take(keys), operator).await?;
     }
     Ok(())
@@ -74,7 +74,7 @@ async fn admit_person(folder: &Path, client: &Client, name: &str, keys: &[Enroll
         Some(_) if !is_unfinished => return Ok(()),
         _ => {}
     }
-    let approval = if !rules.grounds.is_empty() {
+    let approval = if !rules.stops.is_empty() {
         "a stop holds that back: see redlatch red show"
     } else if approvers::suffice(folder, client, &rules) {
         "the stand-ins approver and deputy remain persons too"

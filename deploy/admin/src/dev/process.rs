@@ -95,7 +95,7 @@ impl DevProcess {
         let mut has_warned = false;
         loop {
             let (ready, page) = match page(address, "/readyz").await {
-                Ok((code, page)) => (code == 200, page),
+                Ok(page) => (page.status == 200, page.body),
                 Err(error) => (false, error.to_string()),
             };
             if ready {
@@ -133,7 +133,7 @@ impl ProcessCommand {
     /// # Errors
     /// [`Failure`] if the organism has no such process, or if its executable is missing.
     pub fn find(folder: &Path, name: &str) -> Result<ProcessCommand, Failure> {
-        let (kind, file) = kinds::find(folder, name)?;
+        let kinds::ConfiguredProcess { kind, file } = kinds::find(folder, name)?;
         let binary =
             binary(kind.binary).map_err(|failure| failure.hint("install all programs of redlatch into one folder"))?;
         Ok(ProcessCommand { binary, file, folder: folder.to_owned() })

@@ -20,7 +20,7 @@ use super::account::{self, LOCAL_TIMEOUT, ProbeAccount};
 use super::configuration::Configuration;
 use super::judge::{DataFacts, FailedCheck, HostFacts, ListenAddress, ListenAddressState, ReadyzAnswer, StartCheck};
 use crate::instance::Instance;
-use crate::services::{self, ids_of};
+use crate::services::{self, AccountIds, ids_of};
 
 pub(super) struct HostInspection {
     pub(super) facts: HostFacts,
@@ -167,8 +167,8 @@ fn data_facts(path: &Path, service: Option<&str>) -> DataFacts {
 }
 
 /// Whether an account, given as user id and group id, may create files in a folder with this owner and mode.
-fn may_write(owner: u32, owner_group: u32, mode: u32, account: (u32, u32)) -> bool {
-    let shift = match account {
+fn may_write(owner: u32, owner_group: u32, mode: u32, account: AccountIds) -> bool {
+    let shift = match (account.uid, account.gid) {
         (0, _) => return true,
         (user, _) if user == owner => 6,
         (_, group) if group == owner_group => 3,
@@ -224,7 +224,7 @@ async fn readiness(configuration: &Configuration) -> Option<ReadyzAnswer> {
         return Some(ReadyzAnswer::Silent(format!("{address} is no loopback address")));
     }
     Some(match services::page(address, "/readyz").await {
-        Ok((_, page)) => ReadyzAnswer::Page(page),
+        Ok(page) => ReadyzAnswer::Page(page.body),
         Err(error) => ReadyzAnswer::Silent(error.to_string()),
     })
 }
@@ -293,13 +293,13 @@ mod tests {
     #[test]
     fn finds_the_account_and_its_rights() {
         let accounts = "root:x:0:0::/:/bin/sh\nredlatch-node:x:990:991::/:/sbin/nologin\n";
-        assert_eq!(ids_of(accounts, "redlatch-node"), Some((990, 991)));
+        assert_eq!(ids_of(accounts, "redlatch-node"), Some(AccountIds { uid: 990, gid: 991 }));
         assert_eq!(ids_of(accounts, "redlatch"), None);
-        assert!(may_write(990, 0, 0o700, (990, 991)));
-        assert!(may_write(0, 991, 0o770, (990, 991)));
-        assert!(!may_write(0, 991, 0o707, (990, 991)));
-        assert!(!may_write(0, 0, 0o755, (990, 991)));
-        assert!(may_write(990, 0, 0o000, (0, 0)));
+        assert!(may_write(990, 0, 0o700, AccountIds { uid: 990, gid: 991 }));
+        assert!(may_write(0, 991, 0o770, AccountIds { uid: 990, gid: 991 }));
+        assert!(!may_write(0, 991, 0o707, AccountIds { uid: 990, gid: 991 }));
+        assert!(!may_write(0, 0, 0o755, AccountIds { uid: 990, gid: 991 }));
+        assert!(may_write(990, 0, 0o000, AccountIds { uid: 0, gid: 0 }));
     }
 
     #[test]

@@ -29,7 +29,7 @@ pub(super) fn needs(root: &Path, folder: &Path, seen_ssh_ports: &BTreeSet<u16>) 
     let passwd = std::fs::read_to_string(root.join("etc/passwd")).unwrap_or_default();
     let servers = |hosts: &[String], accounts: &[&str]| AllowedServers {
         addresses: hosts.iter().filter_map(|host| IpRange::parse(host.split('%').next()?)).collect(),
-        accounts: accounts.iter().filter_map(|it| ids_of(&passwd, it)).map(|(uid, _)| uid).collect(),
+        accounts: accounts.iter().filter_map(|it| ids_of(&passwd, it)).map(|ids| ids.uid).collect(),
     };
     let time_hosts = settings(root, TIME_FILES, &["ntp", "fallbackntp", "server", "pool", "peer"]);
     let mut time_servers = servers(&time_hosts, &TIME_ACCOUNTS);
@@ -45,7 +45,7 @@ pub(super) fn needs(root: &Path, folder: &Path, seen_ssh_ports: &BTreeSet<u16>) 
     };
     let account = folder.parent().and_then(Instance::of).map(|instance| {
         let name = instance.account();
-        ids_of(&passwd, &name).map(|(uid, _)| uid).ok_or_else(|| unusable(folder, format!("{name} is no account")))
+        ids_of(&passwd, &name).map(|ids| ids.uid).ok_or_else(|| unusable(folder, format!("{name} is no account")))
     });
     Ok(HostNeeds {
         account: account.transpose()?,

@@ -29,7 +29,7 @@ use serde::Serialize;
 use super::bundle::Bundle;
 use super::enrolment::{Enrolment, PartyRole};
 use super::plan::{Plan, SentinelRules};
-use super::provider::Provider;
+use super::provider::ProviderSection;
 use super::{certificates, genesis};
 pub(crate) use crate::services::{EFFECTOR_FILE, FORGE_FILE};
 pub(crate) use process::{MemberAddresses, ProcessFiles};
@@ -195,7 +195,7 @@ pub(crate) struct HostSettings {
     /// `None` if the party has no runner service.
     pub(crate) runner: Option<RunnerService>,
     /// If set, the agent runs this provider as a worker or reviewer.
-    pub(crate) provider: Option<Provider>,
+    pub(crate) provider: Option<ProviderSection>,
 }
 
 #[derive(Clone)]
@@ -396,7 +396,7 @@ fn print_runner(
     if let Some(RunnerService { data, sandbox }) = host.runner.clone() {
         let service = runner::config(ClientConfig { state: data, ..client }, sandbox, diagnostics);
         let mut text = config::print(&service)?;
-        if let Some(Provider { role, section }) = &host.provider {
+        if let Some(ProviderSection { role, section }) = &host.provider {
             text += &format!("\n{}", config::print(&BTreeMap::from([(role, section)]))?);
         }
         printed.push(("runner.toml", text));

@@ -28,7 +28,7 @@ use zeroize::Zeroizing;
 use super::authority::request;
 use super::certificates;
 use super::enrolment::{self, Enrolment, PartyRole};
-use super::system::{System, run, sibling_program};
+use super::system::{HostSystem, run, sibling_program};
 use crate::Advised;
 use crate::instance::Instance;
 
@@ -121,7 +121,7 @@ struct EnrolmentFile {
 /// Creates the party's folders, keys and public file, as far as they are missing.
 fn create(arguments: &Enrol) -> Result<EnrolmentFile, Failure> {
     let role = arguments.role;
-    let system = System::local();
+    let system = HostSystem::local();
     let folder = &system.folder_for(role, &arguments.folder);
     enrolment::check_name(&arguments.name)
         .map_err(|why| Failure::new(ExitCode::Usage, why).hint("choose a short name, for example n1 or anna"))?;
@@ -132,7 +132,7 @@ fn create(arguments: &Enrol) -> Result<EnrolmentFile, Failure> {
     let file = folder.join(format!("{}.enrol", enrolment.name));
     if role == PartyRole::Gate
         && let Ok(folder) = std::path::absolute(folder)
-        && let Some(owner) = system.unit_folders(role, &folder).and_then(|(home, _)| system.owner(&folder, &home))
+        && let Some(owner) = system.unit_folders(role, &folder).and_then(|it| system.owner(&folder, &it.home))
     {
         // The folder belongs to the account of a gate's service, and root must create no key there. So that account
         // runs `redlatch enrol`, unless the enrolment exists and no certificate request is wanted.

@@ -38,15 +38,15 @@ use super::admission::AdmissionFile;
 use super::configs::runner::SandboxSection;
 use super::configs::{self, HostSettings, RunnerService, port};
 use super::enrolment::{self, Enrolment, PartyRole};
-use super::provider::Provider;
-use super::system::{BESIDE, System, is_empty, sibling_program};
+use super::provider::ProviderSection;
+use super::system::{VERIFIER_SUBFOLDER, HostSystem, is_empty, sibling_program};
 use crate::Advised;
 use crate::instance::with_unit_of;
 use allow::FirewallRequest;
 pub use options::Install;
 use options::absolute;
 use public_file::{CERTIFICATE, PublicFile};
-use service::Service;
+use service::ServiceSetup;
 
 /// Default folder of a process's store.
 const DEFAULT_DATA: &str = "/var/lib/redlatch/data";
@@ -80,7 +80,7 @@ pub fn install(
     confirm: impl FnOnce(&str) -> Result<bool, Failure>,
 ) -> Result<InstallOutcome, Failure> {
     let public = PublicFile::read(&request.bundle)?;
-    let system = System::local();
+    let system = HostSystem::local();
     let HostRequests { main: request, verifier: beside } = requests(&system, request, &public);
     system.create_account(&absolute(&request.folder)?)?;
     let installation = PartyInstallation::new(&system, &request, &public)?;
@@ -88,7 +88,7 @@ pub fn install(
     installation.confirm(reporter, confirm)?;
     let mut installed = installation.finish(reporter)?;
     if let Some(InstallOutcome { party, problem }) = beside.map(|it| it.finish(reporter)).transpose()? {
-        let below = |name: &String| Path::new(BESIDE).join(name).display().to_string();
+        let below = |name: &String| Path::new(VERIFIER_SUBFOLDER).join(name).display().to_string();
         let answer = &mut installed.party.answer;
         answer.written.extend(party.answer.written.iter().map(below));
         answer.kept.extend(party.answer.kept.iter().map(below));
@@ -109,8 +109,8 @@ struct HostRequests {
 
 /// If the request has the default folder, finds the party for which the public file is, there or in a subfolder, and
 /// directs the request to that party's folder.
-fn requests(system: &System, request: &Install, public: &PublicFile) -> HostRequests {
-    let settings = system.settings();
+fn requests(system: &HostSystem, request: &Install, public: &PublicFile) -> HostRequests {
+    let settings = system.default_folder();
     let mut request = request.clone();
     if request.folder != settings {
         return HostRequests { main: request, verifier: None };
@@ -121,8 +121,8 @@ fn requests(system: &System, request: &Install, public: &PublicFile) -> HostRequ
     };
     let has_source = !request.repository.is_empty() || !request.fetch_from.is_empty();
     match role_in(&settings) {
-        Some(PartyRole::Node) if has_source && role_in(&settings.join(BESIDE)) == Some(PartyRole::Verifier) => {
-            let verifier = Install { folder: settings.join(BESIDE), data: None, ..request.clone() };
+        Some(PartyRole::Node) if has_source && role_in(&settings.join(VERIFIER_SUBFOLDER)) == Some(PartyRole::Verifier) => {
+            let verifier = Install { folder: settings.join(VERIFIER_SUBFOLDER), data: None, ..request.clone() };
             let Install { folder, data, fingerprint, listen, .. } = request;
             let main = Install { folder, data, fingerprint, listen, ..Install::default() };
             return HostRequests { main, verifier: Some(verifier) };
@@ -139,24 +139,24 @@ fn requests(system: &System, request: &Install, public: &PublicFile) -> HostRequ
 }
 
 /// The data folder of a service without the option `--data`. An installed service keeps its folder.
-fn default_data(system: &System, role: PartyRole, folder: &Path) -> PathBuf {
+fn default_data(system: &HostSystem, role: PartyRole, folder: &Path) -> PathBuf {
     let installed = || {
         let config: toml::Table = std::fs::read_to_string(folder.join(format!("{role}.toml"))).ok()?.parse().ok()?;
         Some(folder.join(config.get("data").or(config.get("state"))?.as_str()?))
     };
     installed()
-        .or_else(|| system.unit_folders(role, folder).map(|(_, data)| data))
+        .or_else(|| system.unit_folders(role, folder).map(|it| it.data))
         .unwrap_or_else(|| DEFAULT_DATA.into())
 }
 
 /// One party on its host, and the file that it installs.
 struct PartyInstallation<'a> {
-    system: &'a System,
-    service: Service,
+    system: &'a HostSystem,
+    service: ServiceSetup,
     arguments: &'a Install,
     public: &'a PublicFile,
     party: Enrolment,
-    provider: Option<Provider>,
+    provider: Option<ProviderSection>,
     /// Absolute path of the party's folder.
     folder: PathBuf,
     /// Absolute path of the process's data.
@@ -183,7 +183,7 @@ impl<'a> PartyInstallation<'a> {
     /// # Errors
     /// [`Failure`] if the bundle is not for this host, or if the host has data of another organism.
     fn new(
-        system: &'a System,
+        system: &'a HostSystem,
         arguments: &'a Install,
         public: &'a PublicFile,
     ) -> Result<PartyInstallation<'a>, Failure> {
@@ -222,7 +222,7 @@ impl<'a> PartyInstallation<'a> {
             ));
         }
         Ok(PartyInstallation {
-            service: Service::new(system, arguments, party.role, provider.as_ref())?,
+            service: ServiceSetup::new(system, arguments, party.role, provider.as_ref())?,
             system,
             provider,
             arguments,
@@ -239,10 +239,10 @@ impl<'a> PartyInstallation<'a> {
     /// Writes all files, and lets the process check them.
     fn finish(&self, reporter: &Reporter) -> Result<InstallOutcome, Failure> {
         let mut files = self.write()?;
-        let (connect_options, _admin_token) = self.service.connection()?;
+        let connect_call = self.service.connect_call()?;
         let gate_files = || self.service.gate_files(self.arguments.repo.as_deref());
         let before = gate_files();
-        let check = self.check_by_process(reporter, &connect_options);
+        let check = self.check_by_process(reporter, &connect_call.options);
         files.written.extend(gate_files().iter().filter(|it| !before.contains(it)).map(|(path, _)| self.shown(path)));
         let kept = |name| format!("{name} was changed by hand and is kept; compare it with {name}{NEW_VERSION_SUFFIX}");
         let mut advice: Vec<String> =
@@ -353,7 +353,7 @@ impl<'a> PartyInstallation<'a> {
             let config: toml::Table = std::fs::read_to_string(folder.join("gate.toml")).ok()?.parse().ok()?;
             Some(config.get("diagnostics")?.as_str()?.parse::<SocketAddr>().ok()?.port())
         };
-        let folders = std::fs::read_dir(self.system.settings()).ok()?.flatten().map(|it| it.path());
+        let folders = std::fs::read_dir(self.system.default_folder()).ok()?.flatten().map(|it| it.path());
         let used = Vec::from_iter(folders.filter(|it| *it != self.folder).filter_map(configured));
         let usual = port::GATE_DIAGNOSTICS.saturating_add(file.record.number.try_into().ok()?);
         (usual..u16::MAX).find(|it| !used.contains(it)).map(|it| (Ipv4Addr::LOCALHOST, it).into())
@@ -392,8 +392,8 @@ impl<'a> PartyInstallation<'a> {
         let mut prepared = self.service.prepare()?;
         prepared.extend(self.system.write_units(&self.folder)?);
         // A verifier beside a node gets a systemd drop-in, unless it uses `DEFAULT_DATA`, which that would hide.
-        if self.service.account.is_some() && self.folder.ends_with(BESIDE) && self.data != Path::new(DEFAULT_DATA) {
-            prepared.extend(self.system.write_drop_in()?);
+        if self.service.account.is_some() && self.folder.ends_with(VERIFIER_SUBFOLDER) && self.data != Path::new(DEFAULT_DATA) {
+            prepared.extend(self.system.write_verifier_drop_in()?);
         }
         let mut files =
             InstalledFiles { written: prepared.iter().map(|it| self.shown(it)).collect(), kept: Vec::new() };
@@ -547,7 +547,7 @@ impl<'a> PartyInstallation<'a> {
     }
 
     /// What the operator of a worker or reviewer does next.
-    fn next_step_of_service(&self, provider: &Provider) -> String {
+    fn next_step_of_service(&self, provider: &ProviderSection) -> String {
         let files = provider.key_files().map(|(variable, file)| (variable, self.folder.join(file)));
         let missing = files.filter(|(_, file)| !file.exists()).map(|(variable, file)| {
             format!("install -m 600 -o redlatch-runner FILE_WITH_{variable} {}; ", file.display())

@@ -49,5 +49,5 @@ pub use gather::{Gather, gather};
 pub use install::{Install, InstallOutcome, install};
 pub use pages::PagesConfig;
 pub use plan::BootChoice;
-pub use sign::{Sign, sign};
-pub use start::{Agree, Start, agree, start};
+pub use sign::{SignFounding, sign};
+pub use start::{AgreeToFounding, StartFounding, agree, start};

@@ -107,7 +107,7 @@ async fn await_end(client: &Client, intent: IntentDigest) -> Result<(), Failure>
     let first_decline = Arc::new(OnceLock::new());
     let noted = Arc::clone(&first_decline);
     let reporter = Reporter::new(move |progress| {
-        if let redlatch_client::Progress::Step(_, Step::Declined(decline)) = progress {
+        if let redlatch_client::Progress::Step { step: Step::Declined(decline), .. } = progress {
             noted.get_or_init(|| decline);
         }
     });
@@ -158,7 +158,7 @@ async fn step(
     };
     progress.stage = match next {
         AdmissionStep::Install(file) => InvitationStage::Joined(BASE64_STANDARD.encode(file)),
-        AdmissionStep::Propose(_) if !rules.grounds.is_empty() => InvitationStage::Waiting(
+        AdmissionStep::Propose(_) if !rules.stops.is_empty() => InvitationStage::Waiting(
             "waiting for the reset of a stop, because every stop holds an admission".to_owned(),
         ),
         AdmissionStep::Propose(payload) => {

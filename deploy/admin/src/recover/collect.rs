@@ -201,7 +201,7 @@ impl VerifiedBackup {
 
     /// Size and root of the backup.
     pub(super) fn tree_head(&self) -> JournalTreeHead {
-        self.replay.state().kept()
+        self.replay.state().size_and_root()
     }
 
     /// The history in which the backup ends.
@@ -255,7 +255,7 @@ impl VerifiedBackup {
         let (backed_up, beyond_backup) = log_end.leaves.split_at(overlap.min(log_end.leaves.len()));
         let backed_up = SurvivorTail { leaves: backed_up.to_vec(), ..SurvivorTail::default() };
         let replay = backed_up.replay_onto(replay, &no_heads)?.replay;
-        if size < backup.size && replay.state().kept() != backup {
+        if size < backup.size && replay.state().size_and_root() != backup {
             // The node's log does not lead to the backup's tree head: it ends earlier, or its entries were never
             // committed.
             self.reporter.notice(format!("{} has nothing that the backup lacks", data.display()));
@@ -366,7 +366,7 @@ impl VerifiedBackup {
         }
         let governance = self.replay.state().authority.governance.as_ref();
         findings.forget_acts(governance.map_or(0, |it| it.root_acts));
-        let kept = state.kept();
+        let kept = state.size_and_root();
         let longest_head = tree_heads.last_key_value().map(|(size, root)| JournalTreeHead { size: *size, root: *root });
         findings.kept = kept;
         findings.last_seen = longest_head.filter(|it| it.size > kept.size).unwrap_or(kept);
@@ -405,7 +405,7 @@ impl VerifiedBackup {
         loop {
             let TailProgress { usable, replay } = tail.replay_onto(self.replay.clone(), tree_heads)?;
             if usable == tail.leaves.len() {
-                let position = replay.state().kept().size;
+                let position = replay.state().size_and_root().size;
                 let state = replay.finish();
                 let state = state.map_err(|fault| contradiction(position, &fault.to_string()))?;
                 return Ok(ReplayedTail { tail, state });
@@ -429,7 +429,7 @@ impl VerifiedBackup {
             return Err(again("the backup has changed since the survivors were asked"));
         }
         let state = self.replay_tail(SurvivorTail::applied(leaves), &BTreeMap::new())?.state;
-        if state.kept() == findings.kept {
+        if state.size_and_root() == findings.kept {
             Ok(RecoveryBasis { state, findings })
         } else {
             Err(again("the findings belong to other leaves"))

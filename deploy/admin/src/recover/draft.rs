@@ -455,7 +455,7 @@ mod tests {
         let mut state = State::new();
         state.apply(EntryId::default(), &[command]);
         let root = keys::load_key(&organism.join("authority/root.key")).expect("a key");
-        let mut findings = RecoveryFindings::new(0, state.kept());
+        let mut findings = RecoveryFindings::new(0, state.size_and_root());
         findings.highest_counter = state.highest_number();
         (state, root, findings)
     }
@@ -481,7 +481,7 @@ mod tests {
         let command = RawCommand::Bootstrap(Envelope::sign(genesis.scope(), &root, &genesis)).to_canonical();
         let mut state = State::new();
         state.apply(EntryId::default(), &[command]);
-        let mut findings = RecoveryFindings::new(0, state.kept());
+        let mut findings = RecoveryFindings::new(0, state.size_and_root());
         findings.highest_counter = state.highest_number();
         let moving = samples::plan().parties.into_iter();
         let moving = moving.filter(|it| ["n2", "n3", "v2", "v3", "actuator"].contains(&it.name.as_str()));

@@ -114,12 +114,12 @@ impl SurvivorTail {
     ) -> Result<TailProgress, Failure> {
         let mut usable = 0;
         for (count, leaf) in (1..).zip(&self.leaves) {
-            let position = replay.state().kept().size;
+            let position = replay.state().size_and_root().size;
             let taken = CheckedLeaf::of(leaf).and_then(|leaf| replay.take(leaf));
             let why = match taken {
                 Err(fault) => fault.to_string(),
                 Ok(_) => {
-                    let tree_head = replay.state().kept();
+                    let tree_head = replay.state().size_and_root();
                     if tree_heads.get(&tree_head.size).is_none_or(|root| *root == tree_head.root) {
                         if replay.is_complete() {
                             usable = count;

@@ -108,7 +108,7 @@ fn a_second_loss_before_the_next_backup_leads_to_a_third_history() {
     let by_act = collected(&without.1, &[], &known);
     assert_eq!(by_act, by_survivor);
     let recovery = recovery(&world, by_act);
-    assert_eq!((recovery.history, recovery.kept), (2, world.state.kept()));
+    assert_eq!((recovery.history, recovery.kept), (2, world.state.size_and_root()));
 }
 
 #[test]

@@ -10,7 +10,7 @@ use redlatch_base::{file, text};
 use redlatch_client::Failure;
 use redlatch_client::in_force::InForce;
 use redlatch_client::propose::key_record;
-use redlatch_client::propose::subject::Subject;
+use redlatch_client::propose::subject::SubjectDefinition;
 use redlatch_terminal::{pasted, proposal};
 use redlatch_types::builds::BootPolicy;
 use redlatch_types::limits::{APPROVAL_LEVEL, FOUNDED_RULE_LEVEL, SCOPE_LEVEL};
@@ -41,7 +41,7 @@ pub struct ActChanges {
     /// New client key of a person or operator, or a new person; may be repeated. One value has all arguments of
     /// `redlatch propose subject enrol`: "NAME --key HEX", and for a new person also --kind human and --scope.
     #[arg(long = "person-subject", value_name = "SUBJECT", value_parser = proposal::Subject::from_words)]
-    pub person_subjects: Vec<Subject>,
+    pub person_subjects: Vec<SubjectDefinition>,
     /// Whether a party with an unlisted build only raises an alarm, or refuses to permit effects.
     #[arg(long, value_name = "alarm|refuse", value_parser = boot_policy, conflicts_with = "verified_boot")]
     pub boot_policy: Option<BootPolicy>,
@@ -353,7 +353,7 @@ fn new_key(path: &Path, in_force: &InForce) -> Result<EnrolledKey, Failure> {
 }
 
 /// The record of a person's client.
-fn person(subject: &Subject, in_force: &InForce, now: u64) -> Result<ClientIdentity, Failure> {
+fn person(subject: &SubjectDefinition, in_force: &InForce, now: u64) -> Result<ClientIdentity, Failure> {
     let mut subjects = in_force.subjects.iter();
     let current = subjects.find(|it| it.subject_id == subject.subject);
     let record = subject.record(current, now);

@@ -218,7 +218,7 @@ async fn reset(settings: &ServerSettings, reporter: &Reporter) -> Result<(), Fai
     })
     .await?;
     let client = host::operator().await?;
-    if client.in_force().await?.grounds.iter().any(|stop| matches!(stop.cause, StopCause::RootAct { .. })) {
+    if client.in_force().await?.stops.iter().any(|stop| matches!(stop.cause, StopCause::RootAct { .. })) {
         let change = ProposedChange::Reset { cause: REASON.to_owned(), stops: Vec::new() };
         repair::ask_persons(&change, "the reset", settings, reporter).await?;
     }

@@ -11,10 +11,10 @@ use redlatch_journal::evidence::Canary;
 use redlatch_journal::registry::{Classification, classify};
 use redlatch_proto::v1;
 use redlatch_types::HumanKeyId;
-use redlatch_types::event::Ground;
+use redlatch_types::event::StopInForce;
 use redlatch_types::limits::{ADMISSION_LEVEL, LATEST_LEVEL, TEAM_LEVEL, WORK_LEVEL};
 use redlatch_types::records::{
-    ActionClass, ActionPayload, ActorKind, AddedRepository, Allowance, AuthorityVariant, AutonomyGrant, ClientIdentity,
+    ActionClass, ActionPayload, ActorKind, AddedRepository, RootAllowance, AuthorityVariant, AutonomyGrant, ClientIdentity,
     Constitution, EnrolledKey, EpochRecord, EvidenceRequirements, Genesis, Ingress, KeyPayload, ORGANISM_REALM,
     OwnerRule, ResetPayload, Roster, SafetyKernel, SafetyState,
 };
@@ -41,7 +41,7 @@ pub struct InForce {
     /// Keys of persons, also revoked ones.
     pub human_keys: Vec<EnrolledKey>,
     /// The stops in force, each with the scopes that it blocks.
-    pub stops: Vec<Ground>,
+    pub stops: Vec<StopInForce>,
     /// The version of the journal's rules that applies.
     pub feature_level: u64,
     /// Number of root acts so far.
@@ -107,7 +107,7 @@ impl InForce {
 
     /// If the kernel allows no mode above HUMAN_GATED, returns the command that drafts the root's act to allow it.
     pub(crate) fn missing_allowance(&self) -> Option<&'static str> {
-        let is_missing = !self.kernel.allows(Allowance::AgentsAlone);
+        let is_missing = !self.kernel.allows(RootAllowance::AgentsAlone);
         is_missing.then_some("redlatch root draft --allow agents-alone --reason TEXT --out DRAFT")
     }
 
@@ -215,7 +215,7 @@ impl InForce {
     pub fn grant(&self, subject: &SubjectId, payload: &ActionPayload, now: u64) -> Option<&AutonomyGrant> {
         if payload.needs_persons()
             || self.constitution.reserves(payload)
-            || self.constitution.gets_other_checks_by(payload)
+            || self.constitution.safeguards_are_changed_by(payload)
         {
             return None;
         }

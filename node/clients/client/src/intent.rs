@@ -20,7 +20,7 @@ use std::path::Path;
 use redlatch_base::world;
 use redlatch_link::nodes::SubmitOutcome;
 use redlatch_link::spelling::ref_name_flaw;
-use redlatch_types::event::Accepted;
+use redlatch_types::event::Acceptance;
 use redlatch_types::limits::{INTENT_TTL_MS_MAX, PROOF_TEST_EVERY_MS};
 use redlatch_types::records::{
     ActionPayload, ActionProposal, AutonomyGrant, GitRef, GrantPayload, LandPayload, RollbackPlan, Text, Withdrawal,
@@ -180,8 +180,8 @@ fn answer_of(submitted: SubmitOutcome, event: EventId) -> Result<answer::Submitt
     let leaves = submitted.leaves.clone();
     let accepted = submitted.accepted().map_err(refused)?;
     let (result, intent) = match accepted {
-        Accepted::Frozen(digest) => ("frozen", digest),
-        Accepted::Withdrawn(digest) => ("withdrawn", digest),
+        Acceptance::Frozen(digest) => ("frozen", digest),
+        Acceptance::Withdrawn(digest) => ("withdrawn", digest),
         other => return Err(unexpected_answer(&other)),
     };
     // A repeated command has no leaf of its own.
@@ -269,7 +269,7 @@ fn promoted_subject(payload: &ActionPayload) -> Option<SubjectId> {
     match payload {
         ActionPayload::GrantChange(change) => match &**change {
             GrantPayload::Promote(promotion) => Some(promotion.grant.subject_id.clone()),
-            GrantPayload::Demote(..) | GrantPayload::Revoke(_) | GrantPayload::Renew(_) | GrantPayload::Restore(_) => {
+            GrantPayload::Demote { .. } | GrantPayload::Revoke(_) | GrantPayload::Renew(_) | GrantPayload::Restore(_) => {
                 None
             }
         },

@@ -6,7 +6,7 @@
 mod contents;
 
 use redlatch_types::Bytes;
-use redlatch_types::records::{GitRef, RollbackOrder};
+use redlatch_types::records::{UndoneLanding, GitRef, RollbackOrder};
 
 use crate::client::Client;
 use crate::failure::Failure;
@@ -52,7 +52,7 @@ impl Git {
         }
         let later = format!("{}..{}", hex::encode(&commit.0), hex::encode(&tip.0));
         let messages = self.run(&["log", "-z", "--format=%B", "--basic-regexp", "--grep=^Undo ", &later, "--"])?;
-        for (before_landing, undone_tip) in
+        for UndoneLanding { old: before_landing, new: undone_tip } in
             String::from_utf8_lossy(&messages).split('\0').filter_map(RollbackOrder::reverted_by)
         {
             // The revert affects `commit` if the undone landing has added it. It also does if `commit` lies between

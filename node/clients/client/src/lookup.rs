@@ -76,7 +76,7 @@ impl Client {
             return Ok(id);
         }
         let candidates = self.search_journal(|event| match event {
-            Event::Queue(queued, Some(by)) if let QueueChange::Requested(request) = &queued.change => typed
+            Event::Queue { record: queued, origination: Some(by) } if let QueueChange::Requested(request) = &queued.change => typed
                 .matches(&queued.request_id)
                 .then(|| (queued.request_id, format!("of {}", request.agent(&by.subject_id)))),
             _ => None,
@@ -171,7 +171,7 @@ impl Client {
 
 /// The intent that an event freezes, and a few words about it.
 pub(crate) fn frozen_intent(event: &Event) -> Option<(IntentDigest, String)> {
-    let Event::Frozen(digest, _, intent, _) = event else {
+    let Event::Frozen { digest, intent, .. } = event else {
         return None;
     };
     Some((*digest, format!("{} by {}", intent.action, intent.proposer_subject_id)))
@@ -180,8 +180,8 @@ pub(crate) fn frozen_intent(event: &Event) -> Option<(IntentDigest, String)> {
 /// The transaction that an event begins, and a few words about it.
 fn transaction(event: &Event) -> Option<(TransactionId, String)> {
     match event {
-        Event::Prepared(id, prepared) => Some((*id, format!("of intent {}", prepared.binding.intent_digest))),
-        Event::RollbackOrdered(order) => {
+        Event::Prepared { transaction_id: id, transaction: prepared } => Some((*id, format!("of intent {}", prepared.binding.intent_digest))),
+        Event::RollbackOrdered { order } => {
             Some((order.transaction_id, format!("rollback of intent {}", order.intent_digest)))
         }
         _ => None,

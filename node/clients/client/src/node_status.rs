@@ -12,7 +12,7 @@ use redlatch_base::build_id::build_id;
 use redlatch_base::{version, world};
 use redlatch_link::nodes::CallError;
 use redlatch_proto::v1::{self, ClusterResponse};
-use redlatch_types::checkpoint::Stage;
+use redlatch_types::checkpoint::DeploymentStage;
 use redlatch_types::limits::PROOF_TEST_AGE_MS_MAX;
 
 use crate::answer::{
@@ -253,7 +253,7 @@ fn organism_status(
         organism: client.genesis.organism_id().to_string(),
         organism_name: client.genesis.organism_name.to_string(),
         development: newest.development,
-        one_server: client.rosters().origin().stage == Stage::OneServer,
+        one_server: client.rosters().origin().stage == DeploymentStage::OneServer,
         mode: newest.active_mode,
         autonomy_epoch: newest.autonomy_epoch.into(),
         quorum_key_epoch: newest.quorum_key_epoch.into(),

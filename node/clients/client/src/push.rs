@@ -7,7 +7,7 @@ use redlatch_base::exit::ExitCode;
 use redlatch_gate::push::{CANDIDATES, INTENT_OPTION, candidate_option};
 use redlatch_gate::{GateError, Refused};
 use redlatch_types::records::CandidatePush;
-use redlatch_types::{Bytes, Digest, IntentDigest, Scope};
+use redlatch_types::{Bytes, Digest, IntentDigest, SignatureScope};
 
 use crate::client::SubjectSigner;
 use crate::clone::{self, GatedRemote};
@@ -19,11 +19,11 @@ use crate::git::{self, ConnectionObstacle, Git, GitError, ObjectFormat, ObjectId
 #[derive(Clone, Copy)]
 pub(crate) struct ScopedSigner<'a> {
     subject: &'a SubjectSigner,
-    scope: Scope,
+    scope: SignatureScope,
 }
 
 impl SubjectSigner {
-    pub(crate) fn in_scope(&self, scope: Scope) -> ScopedSigner<'_> {
+    pub(crate) fn in_scope(&self, scope: SignatureScope) -> ScopedSigner<'_> {
         ScopedSigner { subject: self, scope }
     }
 }

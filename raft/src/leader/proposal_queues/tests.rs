@@ -133,7 +133,7 @@ fn each_caller_gets_its_own_outcome() {
     let mut second = enqueue(&queues, CommandClass::Client, 2);
     let parts = queues.next(ClientCommands::Include, 1);
     let waiting = parts.ordered(Some(vec![3])).callers;
-    let outcome = |refusal| Outcome { events: vec![], reply: Err(refusal) };
+    let outcome = |refusal| CommandOutcome { events: vec![], reply: Err(refusal) };
     let applied = AppliedEntry {
         entry: EntryId { term: 1, leader: 1, index: 9 },
         outcomes: vec![outcome(Refusal::RedLatched), outcome(Refusal::TimeStale), outcome(Refusal::Expired)],

@@ -89,7 +89,7 @@ pub(super) async fn clients(common: &Common, count: u16) -> Result<Vec<RedClient
     let client = common.current_client("operator").await?;
     // This call only refuses a production organism. The folder is not needed.
     development_folder(common, &client)?;
-    let in_force = client.in_force().await?.grounds.len();
+    let in_force = client.in_force().await?.stops.len();
     let open = open_stops(&client).await?;
     let reds_max = reds_max(in_force, open);
     if reds_max == 0 {

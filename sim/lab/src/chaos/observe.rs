@@ -63,7 +63,7 @@ pub(super) async fn run(observed: &Observed, time: Duration, common: &Common) ->
     let client = common.current_client("agent").await?;
     let officer = observed.red_by.as_ref().map(|it| officer(it, common)).transpose()?;
     let (signer, in_force) = client.signer().await?;
-    if !in_force.grounds.is_empty() {
+    if !in_force.stops.is_empty() {
         let failure = Failure::new(ExitCode::Refused, "refused: frozen: something is stopped already");
         return Err(failure.hint("see redlatch status, and reset the stop first"));
     }

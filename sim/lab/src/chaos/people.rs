@@ -14,7 +14,7 @@ use redlatch_client::answer::SavedJournal;
 use redlatch_client::approve::Approve;
 use redlatch_client::in_force::InForce;
 use redlatch_client::mission::{self, RequestedAct};
-use redlatch_client::propose::grants::{Justification, Restoration};
+use redlatch_client::propose::grants::{Justification, GrantRestoration};
 use redlatch_client::propose::{ProposedChange, ProposalOptions, propose_action};
 use redlatch_client::request::RequestContent;
 use redlatch_client::{Client, Failure, Reporter};
@@ -177,7 +177,7 @@ impl People {
         // A learner that is not in the middle of joining is a node that has rejoined, and needs its vote back.
         let learner = in_force.roster.nodes.iter().find(|it| it.seat == NodeSeat::Learner && it.joining.is_none());
         let has_lowered_grant = in_force.grants.iter().any(|(it, _)| it.restorable_tier.is_some());
-        let proposed = if !in_force.grounds.is_empty() {
+        let proposed = if !in_force.stops.is_empty() {
             let cause = "a drill of redlatch chaos".to_owned();
             let grounds = Vec::new();
             operator.propose(&ProposedChange::Reset { cause, stops: grounds }, TERMS).await?
@@ -196,7 +196,7 @@ impl People {
     fn restoration(&self) -> ProposedChange {
         let justification =
             Justification { dataset: Some(self.brief.clone()), rollback_plan: Some(self.brief.clone()) };
-        ProposedChange::RestoreGrants(Restoration { grants: Vec::new(), tier: None, justification })
+        ProposedChange::RestoreGrants(GrantRestoration { grants: Vec::new(), tier: None, justification })
     }
 
     /// Advances the missioner's open mission until its next step is a landing, and then makes one attempt at that

@@ -38,7 +38,7 @@ pub(crate) fn commit(text: &str, repo: &str, reporter: &Reporter) -> Result<(Obj
                 Failure::usage(format!("--commit: {repo} has no commit named {shown}"))
                     .hint("name a branch, a tag or HEAD of that repository, or the full id of the commit")
             })?;
-            reporter.report(Progress::CommitNamed(name.to_owned(), id.clone()));
+            reporter.report(Progress::CommitNamed { name: name.to_owned(), id: id.clone() });
             id
         }
     };

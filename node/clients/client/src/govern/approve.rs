@@ -34,7 +34,7 @@ use crate::client::{Client, TIME_LIMIT_MAX};
 use crate::failure::{Failure, refused};
 use crate::intent::cause::check_approvable;
 use crate::intent::report::fetch_advice;
-use crate::intent::watch::{Completion, Watch};
+use crate::intent::watch::{IntentCompletion, IntentWatch};
 use crate::progress::Progress;
 
 use person::{ApprovalAnswer, ApprovalQuestion, ApprovalTally, Person};
@@ -99,7 +99,7 @@ async fn approve(client: &Client, request: &Approve, confirm: impl Confirm) -> R
     let completion = approver.wait(request.intent, &approval, until).await?;
     // After a reset, say how to restore the grants that need it.
     if let ActionPayload::ResetFrozen(reset) = &intent.payload
-        && let Some(step) = approver.person.in_force().step_after(reset)
+        && let Some(step) = approver.person.in_force().restoration_notice(reset)
     {
         client.reporter().notice(step);
     }
@@ -247,8 +247,8 @@ impl<'a> SoftwareApprover<'a> {
 
     /// Waits until the intent takes effect or, for a review, until it is approved. Meanwhile, sends the approval again
     /// and again.
-    async fn wait(&self, intent: IntentDigest, approval: &Support, until: Monotonic) -> Result<Completion, Failure> {
-        let mut watch = Watch::new(self.client, intent).await?;
+    async fn wait(&self, intent: IntentDigest, approval: &Support, until: Monotonic) -> Result<IntentCompletion, Failure> {
+        let mut watch = IntentWatch::new(self.client, intent).await?;
         let completed = async {
             if watch.record().is_review() {
                 watch.await_approval(self.name(), until).await

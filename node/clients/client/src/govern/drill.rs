@@ -109,7 +109,7 @@ fn check_start(caller: &ClientIdentity, rules: &InForce, own_mission: Option<Mis
             format!("the drill's RED would stop mission {number}, which {name} has proposed"),
             "run the drill when that mission has ended, or let another operator run it",
         )
-    } else if !rules.grounds.is_empty() {
+    } else if !rules.stops.is_empty() {
         (
             "a drill cannot begin during a stop".to_owned(),
             "redlatch red show has the cause, and this ends the stop: redlatch propose reset --cause TEXT",
@@ -144,7 +144,7 @@ async fn land_scratch_commit(client: &Client, request: &Drill) -> Result<LandedC
 
     // Build on the scratch branch if it exists, and otherwise on the branch from which it will fork.
     let ParentBranch { reference, tip: mut parent } =
-        match push::remote_head(&git, &remote.address, DRILL_BRANCH, format)? {
+        match push::remote_tip(&git, &remote.address, DRILL_BRANCH, format)? {
             Some(tip) => ParentBranch { reference: DRILL_BRANCH.to_owned(), tip },
             None => first_parent(&git, &remote, &rules)?,
         };
@@ -223,7 +223,7 @@ async fn await_rollback(client: &Client, intent: IntentDigest, raised: &RedConfi
             "undone" => {
                 // Also wait until the sentinel has closed the RED, because it permits no reset while the RED is open.
                 let open = show::outbox(client).await?.open;
-                let mut stops = client.in_force().await?.grounds;
+                let mut stops = client.in_force().await?.stops;
                 stops.retain(|stop| stop.scopes.contains(&RedScope::Intent(intent)));
                 if !stops.is_empty() && open.iter().all(|red| red.outbox_epoch != Some(raised.outbox_epoch)) {
                     return Ok(stops.iter().map(|it| it.number.0).collect());
@@ -270,7 +270,7 @@ mod tests {
         assert!(refusal(&with_grant, &rules).contains("lower the grant"));
 
         let cause = StopCause::Latch(redlatch_types::LatchNumber(1));
-        rules.grounds.push(StopInForce { number: StopNumber(1), scopes: vec![RedScope::Everything], cause });
+        rules.stops.push(StopInForce { number: StopNumber(1), scopes: vec![RedScope::Everything], cause });
         assert!(refusal(&operator, &rules).contains("during a stop"));
         rules.feature_level = redlatch_types::limits::WORK_LEVEL - 1;
         assert!(refusal(&operator, &rules).contains("feature level"));

@@ -69,7 +69,7 @@ fn answer(in_force: &InForce) -> GovernanceReport {
         revoked: key.revoked_at.is_some(),
     });
     let stops = in_force
-        .grounds
+        .stops
         .iter()
         .map(|stop| GovernedStop { ground: stop.number.0.into(), cause: stop.cause.to_string() });
     let deciders = deciders::of(in_force).into_iter().map(|decider| GovernedDecider {
@@ -122,7 +122,7 @@ fn grant_answer(grant: &AutonomyGrant, committed: u64) -> GovernedGrant {
         budget: grant.budget.into(),
         committed: committed.into(),
         expires_at: rfc3339(grant.expires_at),
-        resources: grant.resource_environment_scope.iter().map(parse::written).collect(),
+        resources: grant.resource_environment_scope.iter().map(parse::scope_text).collect(),
         daily_budget: grant.daily_budget.map(Into::into),
         restorable_tier: grant.restorable_tier.map(|tier| tier.to_string()),
     }

@@ -57,7 +57,7 @@ use crate::failure::{Failure, refused, unexpected_answer};
 use crate::follow_up::{FollowUp, WithFollowUp};
 use crate::in_force::InForce;
 use crate::intent::frozen::fetch_intent;
-use crate::intent::watch::Watch;
+use crate::intent::watch::IntentWatch;
 use crate::progress::Reporter;
 use crate::trial_result::Trial;
 
@@ -71,9 +71,10 @@ pub use check::{CHECK_SECONDS, Check, Protects, lacks_setup_hosts};
 pub use check_edit::CheckEdit;
 pub use ci::Ci;
 pub use defining_paths::usual_paths;
-pub use evidence::{Evidence, Spec};
+pub use evidence::{EvidenceEdit, ThresholdsEdit};
 pub use forge::ForgeRules;
-pub use owners::{OwnersEdit, Ownership, find_codeowners};
+pub use overlay::ChosenCheckout;
+pub use owners::{OwnersEdit, OwnersProposal, find_codeowners};
 pub use refs::{Adoption, Protection};
 pub use served_paths::ServedPaths;
 pub use test_paths::usual_test_paths;
@@ -242,7 +243,7 @@ async fn prepare(
     let is_measured = matches!(payload, ActionPayload::GrantChange(_) | ActionPayload::ModeActivate(_));
     if is_measured && in_force.evidence_rule().is_some() {
         // Write a provisional activation time into the payload: the measurements must stay valid until then.
-        mode::delay(payload, in_force, now);
+        mode::apply_delay(payload, in_force, now);
         let grant = in_force.grant(&signer.subject.subject_id, payload, now);
         // Persons decide, unless the proposer has a grant for the change and the mode is FULL_AUTONOMY.
         let by_persons = grant.is_none() || in_force.epoch.active_mode != Mode::FullAutonomy;
@@ -250,7 +251,7 @@ async fn prepare(
         now = client.signed_status().await?.record().state_time;
     }
     // Write the final activation time of a higher mode into the payload. Its delay begins after any measurements.
-    let delay = mode::delay(payload, in_force, now);
+    let delay = mode::apply_delay(payload, in_force, now);
     mode::report_delays(client, payload, in_force).await;
     // The limit cuts only the added delay, and never the lifetime that the caller has asked for.
     let with_delay = ttl.saturating_add(delay).min(INTENT_TTL_MS_MAX / 1_000);
@@ -311,7 +312,7 @@ pub(crate) async fn waiting_intent(
 /// # Errors
 /// [`Failure`] if the intent ends, or if the time is up. If the time is up, the intent still waits.
 pub async fn await_change(client: &Client, intent: IntentDigest, until: Monotonic) -> Result<(), Failure> {
-    Watch::new(client, intent).await?.await_effect(until).await.map(drop)
+    IntentWatch::new(client, intent).await?.await_effect(until).await.map(drop)
 }
 
 /// Who decides the frozen intent, according to the journal.
@@ -359,7 +360,7 @@ async fn build_action(
         ProposedChange::EnrolKey(file) => key(KeyPayload::Enrol(key_record(file)?)),
         ProposedChange::RotateKey { key: id, file } => key(KeyPayload::Rotate { old_id: *id, key: key_record(file)? }),
         ProposedChange::RevokeKey(id) => key(KeyPayload::Revoke(*id)),
-        ProposedChange::Constitution(file) => amend(constitution::edited(file, in_force, now, reporter)?),
+        ProposedChange::Constitution(file) => amend(constitution::successor_from_file(file, in_force, now, reporter)?),
         ProposedChange::Check(it) => amend(check::amended(it, in_force, now)?),
         ProposedChange::EditCheck(it) => amend(check::amended(&it.applied(in_force)?, in_force, now)?),
         ProposedChange::RatifyBlock(it) => it.ratification(in_force, reporter)?,
@@ -428,14 +429,12 @@ fn promotion(
     now: u64,
     reporter: &Reporter,
 ) -> Result<GrantPayload, Failure> {
-    let (dataset_digest, rollback_digest) = request.justification.digests(in_force)?;
-    let replaced = request.replaces.as_ref().map(|name| grants::only(in_force, name)).transpose()?;
+    let digests = request.justification.digests(in_force)?;
+    let replaced = request.replaces.as_ref().map(|name| grants::find_one(in_force, name)).transpose()?;
     Ok(GrantPayload::Promote(PromotionPayload {
         grant: promoted_grant(request, replaced, in_force, now, reporter)?,
         replaces: replaced.map(AutonomyGrant::id),
-        dataset_digest,
-        rollback_digest,
-    }))
+        dataset_digest: digests.dataset, rollback_digest: digests.rollback_plan, }))
 }
 
 /// Builds the grant that a promotion gives: a copy of the grant `old` with the next tier, or a first grant if there is
@@ -508,7 +507,7 @@ pub fn key_record(path: &Path) -> Result<EnrolledKey, Failure> {
 /// journal will not carry out this reset.
 fn reset(cause: &str, stops: &[u64], in_force: &InForce, reporter: &Reporter) -> Result<ResetPayload, Failure> {
     let mut numbers: Vec<StopNumber> = match stops {
-        [] => in_force.grounds.iter().map(|it| it.number).collect(),
+        [] => in_force.stops.iter().map(|it| it.number).collect(),
         named => named.iter().map(|it| StopNumber(*it)).collect(),
     };
     numbers.sort();
@@ -521,12 +520,12 @@ fn reset(cause: &str, stops: &[u64], in_force: &InForce, reporter: &Reporter) ->
         return Err(Failure::usage("--cause is empty: say what went wrong and how it was repaired"));
     }
     let reset = ResetPayload { grounds: numbers, cause };
-    if !names_every_stop(in_force.grounds.iter(), &reset) {
+    if !names_every_stop(in_force.stops.iter(), &reset) {
         reporter.notice(
             "warning: the journal will not carry out this reset. Name only grounds in force, and all that share a \
              scope with them: redlatch governance lists them",
         );
-    } else if let Some(step) = in_force.step_after(&reset) {
+    } else if let Some(step) = in_force.restoration_notice(&reset) {
         reporter.notice(step);
     }
     Ok(reset)

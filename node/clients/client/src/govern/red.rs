@@ -261,7 +261,7 @@ async fn open_repositories(client: &Client) -> Vec<String> {
 async fn submit_order(client: &Client, order: &RaiseOrder) -> Result<v1::RaiseResponse, Failure> {
     // The client does not check that its key belongs to an operator or a person. The sentinel checks that, because it
     // follows the journal.
-    let signed = Envelope::seal(client.genesis.scope(), &client.key()?, order);
+    let signed = Envelope::sign(client.genesis.scope(), &client.key()?, order);
     let client = &client.with_whole_deadline();
     call_current_sentinel(client, |client| send_order(client, signed.to_canonical())).await
 }

@@ -22,7 +22,7 @@ mod tests;
 use std::path::PathBuf;
 
 use redlatch_base::exit::ExitCode;
-use redlatch_types::checkpoint::Stage;
+use redlatch_types::checkpoint::DeploymentStage;
 use redlatch_types::event::Event;
 use redlatch_types::policy::Policy;
 use redlatch_types::records::{GitRef, Text};
@@ -196,7 +196,7 @@ impl BranchAudit {
         answer.repository = branch.as_ref().map(|it| it.repository.to_string());
         let moves = branch.map(|it| leaves.moves(&it, policy.origin())).unwrap_or_default();
         compare::compare(graph, &moves, &mut answer);
-        answer.one_server = policy.origin().stage == Stage::OneServer || answer.moves.iter().any(|it| it.one_server);
+        answer.one_server = policy.origin().stage == DeploymentStage::OneServer || answer.moves.iter().any(|it| it.one_server);
         if answer.one_server {
             answer.limits.push(ONE_SERVER_LIMIT.to_owned());
         }
@@ -252,7 +252,7 @@ fn commit_of(git: &Git, name: &str) -> Result<Option<String>, GitError> {
 
 /// One line for each party that the root has replaced in this leaf.
 fn replaced_parties(position: u64, event: &Event) -> Vec<String> {
-    let Event::RootActed(act, ..) = event else {
+    let Event::RootActed { act, .. } = event else {
         return Vec::new();
     };
     let list = |keys: &[PublicKey]| Vec::from_iter(keys.iter().map(ToString::to_string)).join(" ");

@@ -22,7 +22,7 @@ use redlatch_base::metric_name::{GaugeName, gauge_text};
 use redlatch_proto::v1;
 use redlatch_types::builds::BootPolicy;
 use redlatch_types::limits::GROUP_SIGNERS;
-use redlatch_types::records::{OutcomeKind, SentinelLine};
+use redlatch_types::records::{OutcomeKind, SentinelHealth};
 
 use crate::answer::{
     HoldView, NodeStatusView, OrganismState, OrganismStatus, OutboxReport, Problem, ProblemEffect, RepositoryDrift,
@@ -312,7 +312,7 @@ fn of_stop_path(rules: Option<&InForce>, observed: &ServiceObservations) -> Vec<
         // The caller has not seen the outbox, so rely on the parties' reports and on the actuator.
         None => {
             observed.reports.values().any(|it| it.open_reds > 0)
-                || hold.is_some_and(|hold| hold.sentinel == SentinelLine::RedOutstanding.word())
+                || hold.is_some_and(|hold| hold.sentinel == SentinelHealth::RedOutstanding.word())
         }
     };
     let text = "the sentinel has signed a RED whose stop is not complete";

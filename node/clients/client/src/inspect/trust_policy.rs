@@ -18,7 +18,7 @@ use redlatch_base::exit::ExitCode;
 use redlatch_base::file::{self, Access};
 use redlatch_base::text;
 use redlatch_types::RosterEpoch;
-use redlatch_types::policy::{Group, Policy};
+use redlatch_types::policy::{CosignerGroup, Policy};
 use redlatch_types::roster_chain::RosterChain;
 
 use crate::answer::PolicyUpdated;
@@ -130,7 +130,7 @@ fn read_roster_line(path: &Path) -> Result<Option<RosterEpoch>, Failure> {
 }
 
 /// The number of required signatures, and the names of the members.
-fn group(group: &Group) -> String {
+fn group(group: &CosignerGroup) -> String {
     let labels: Vec<&str> = group.members.iter().map(|it| it.label.as_str()).collect();
     format!("{} of {}", group.threshold, labels.join(" "))
 }

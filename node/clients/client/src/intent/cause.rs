@@ -9,7 +9,7 @@
 use std::time::Duration;
 
 use futures::future::join;
-use redlatch_ballot::tally::Floors;
+use redlatch_ballot::tally::QuorumMinimums;
 use redlatch_base::exit::ExitCode;
 use redlatch_base::world;
 use redlatch_journal::IndexKey;
@@ -17,8 +17,8 @@ use redlatch_journal::summary;
 use redlatch_model::view::void_reason;
 use redlatch_proto::v1;
 use redlatch_proto::v1::leaf_at::At;
-use redlatch_types::event::{Event, Ground};
-use redlatch_types::records::{AuthorityVariant, Intent, Text, Verdict};
+use redlatch_types::event::{Event, StopInForce};
+use redlatch_types::records::{AuthorityVariant, Intent, Text, VerdictKind};
 use redlatch_types::{AutonomyEpoch, Bytes, Canonical, IntentDigest, LatchNumber, Refusal};
 
 use super::votes;
@@ -83,11 +83,11 @@ impl IntentContext {
 
     /// Returns how many approvals, from how many failure domains, the verifiers' decision needs. Returns `None` if the
     /// verifiers do not decide this intent, or if these rules have changed since the freeze.
-    pub(crate) fn floors(&self, intent: &Intent) -> Option<Floors> {
+    pub(crate) fn floors(&self, intent: &Intent) -> Option<QuorumMinimums> {
         let spec = &self.rules.constitution.independence_spec;
         let applies = intent.required_authority_variant == AuthorityVariant::AgentQuorum
             && spec.digest() == intent.independence_spec_digest;
-        applies.then(|| Floors::of(&self.rules.kernel, spec))
+        applies.then(|| QuorumMinimums::of(&self.rules.kernel, spec))
     }
 
     /// If a change since the freeze has voided the intent, returns the refusal that names that change.
@@ -118,7 +118,7 @@ impl IntentContext {
                 RefusalCause::new(Refusal::StaleHead, FailureCause::AlreadyLanded)
             }
             (Some(land), Some(head)) if land.old.0 != *head => {
-                let head = summary::head(&Bytes(head.clone()));
+                let head = summary::head_text(&Bytes(head.clone()));
                 RefusalCause::new(Refusal::StaleHead, FailureCause::BranchMoved).and(&format!(" to {head}"))
             }
             _ => RefusalCause::over(Refusal::StaleHead, "another intent on the same resource came first"),
@@ -142,7 +142,7 @@ pub(crate) struct IntentObservation<'a> {
     pub(crate) intent: &'a Intent,
     pub(crate) context: Option<&'a IntentContext>,
     pub(crate) progress: &'a v1::ProgressResponse,
-    pub(crate) floors: Option<Floors>,
+    pub(crate) floors: Option<QuorumMinimums>,
     /// The state time. An earlier time is allowed: an expired grant may then go unnoticed.
     pub(crate) now: u64,
 }
@@ -193,7 +193,7 @@ impl IntentObservation<'_> {
     fn missing_green(&self) -> RefusalCause {
         let progress = self.progress;
         let refusal = Refusal::SentinelRequired;
-        if progress.verdict == Verdict::Withheld.word() {
+        if progress.verdict == VerdictKind::Withheld.word() {
             let reason = &progress.verdict_reason;
             let cause = RefusalCause::new(refusal, FailureCause::GreenWithheld).and(&format!(": {reason}"));
             return RefusalCause { kind: reported::cause_in(reason).or(cause.kind), ..cause };
@@ -332,7 +332,7 @@ pub async fn check_approvable(client: &Client, digest: IntentDigest, intent: &In
 /// Whether a change to the organism has ended the intent.
 async fn is_voided(client: &Client, intent: IntentDigest) -> bool {
     let end = client.nodes.leaf(At::IndexKey(IndexKey::Ended(intent).to_bytes()), NODE_TIMEOUT).await;
-    end.is_ok_and(|(_, leaf)| matches!(Event::from_canonical(&leaf), Ok(Event::Voided(..))))
+    end.is_ok_and(|(_, leaf)| matches!(Event::from_canonical(&leaf), Ok(Event::Voided { .. })))
 }
 
 /// The epoch and the stops at the time of a proposal.
@@ -343,7 +343,7 @@ pub struct ProposalBaseline {
     epoch: AutonomyEpoch,
     latest_latch: LatchNumber,
     root_acts: u64,
-    stops: Vec<Ground>,
+    stops: Vec<StopInForce>,
 }
 
 impl ProposalBaseline {

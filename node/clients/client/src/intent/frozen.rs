@@ -17,7 +17,7 @@ use crate::failure::Failure;
 pub async fn fetch_intent(client: &Client, digest: IntentDigest) -> Result<Intent, Failure> {
     let at = At::IndexKey(IndexKey::Frozen(digest).to_bytes());
     match client.proven_event(at).await?.0 {
-        Event::Frozen(found, _, intent, _) if found == digest && intent.digest() == digest => Ok(*intent),
+        Event::Frozen { digest: found, intent, .. } if found == digest && intent.digest() == digest => Ok(*intent),
         other => Err(unexpected_answer(&other)),
     }
 }

@@ -5,7 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use redlatch_proto::v1;
-use redlatch_types::records::{Text, VoteVerdict, marks_only_too_large};
+use redlatch_types::records::{Text, VoteVerdict, says_only_too_large};
 
 use crate::escape;
 use crate::failure::Failure;
@@ -52,7 +52,7 @@ impl Objections {
     /// have a finding about the size. An intent from below level 12 names no level, and its findings say this in words.
     pub(crate) fn only_size(&self, threshold: u64, intent_level: Option<u64>) -> Option<Text> {
         let is_size = |finding: &&v1::ProgressFinding| {
-            finding.is_only_too_large || (intent_level.is_none() && marks_only_too_large(&finding.sentences))
+            finding.is_only_too_large || (intent_level.is_none() && says_only_too_large(&finding.sentences))
         };
         let accepts_content = |vote: &&v1::ProgressVote| {
             let mut against = vote.findings.iter().filter(|finding| finding.verdict != VoteVerdict::Approve.word());

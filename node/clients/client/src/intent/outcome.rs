@@ -73,31 +73,31 @@ impl IntentOutcome {
         now: u64,
     ) -> IntentOutcome {
         match last {
-            Event::Authorized(body) if body.capability.expires_at <= now => IntentOutcome::Expired,
-            Event::Authorized(_) => final_refusal.map_or(IntentOutcome::Authorized, IntentOutcome::Refused),
-            Event::Prepared(..) => IntentOutcome::Prepared,
-            Event::Committed(marker) => IntentOutcome::of_marker(marker, now),
-            Event::Aborted(_, _, reason) => IntentOutcome::Aborted(reason.clone()),
-            Event::Withdrawn(_, origin) => {
+            Event::Authorized { authorization: body } if body.capability.expires_at <= now => IntentOutcome::Expired,
+            Event::Authorized { .. } => final_refusal.map_or(IntentOutcome::Authorized, IntentOutcome::Refused),
+            Event::Prepared { .. } => IntentOutcome::Prepared,
+            Event::Committed { marker } => IntentOutcome::of_marker(marker, now),
+            Event::Aborted { reason, .. } => IntentOutcome::Aborted(reason.clone()),
+            Event::Withdrawn { origination: origin, .. } => {
                 let withdrawal = Withdrawal::from_canonical(&origin.payload.0);
                 IntentOutcome::Withdrawn(withdrawal.map_or(String::new(), |it| it.reason.to_string()))
             }
-            Event::Declined(_, person, reason) => IntentOutcome::Declined(declined_by(person, reason)),
+            Event::Declined { person, reason, .. } => IntentOutcome::Declined(declined_by(person, reason)),
             // The landing queue has ended this intent. Either its request has ended, or it goes on with another intent.
-            Event::Queue(queued, _) => {
+            Event::Queue { record: queued, .. } => {
                 queued.end().map_or(IntentOutcome::Withdrawn(REPLACED.to_owned()), IntentOutcome::of_request)
             }
-            Event::Voided(..) => IntentOutcome::Voided,
-            Event::EffectClaimed(..) => IntentOutcome::Claimed,
-            Event::EffectWithheld(..) => IntentOutcome::Withheld,
-            Event::RollbackOrdered(_) => IntentOutcome::Undoing(None),
-            Event::EffectReported(id, outcome, ..) | Event::EffectResolved(id, outcome, _) if rollback == Some(*id) => {
+            Event::Voided { .. } => IntentOutcome::Voided,
+            Event::EffectClaimed { .. } => IntentOutcome::Claimed,
+            Event::EffectWithheld { .. } => IntentOutcome::Withheld,
+            Event::RollbackOrdered { .. } => IntentOutcome::Undoing(None),
+            Event::EffectReported { transaction_id: id, outcome, .. } | Event::EffectResolved { transaction_id: id, outcome, .. } if rollback == Some(*id) => {
                 IntentOutcome::Undoing(Some(*outcome))
             }
-            Event::EffectReported(_, outcome, head, _) | Event::EffectResolved(_, outcome, head) => {
+            Event::EffectReported { outcome, observed_head: head, .. } | Event::EffectResolved { outcome, observed_head: head, .. } => {
                 IntentOutcome::Ended(*outcome, head.clone())
             }
-            Event::Activated(..) => IntentOutcome::InForce,
+            Event::Activated { .. } => IntentOutcome::InForce,
             _ if intent.expires_at <= now => IntentOutcome::Expired,
             _ => final_refusal.map_or(IntentOutcome::Undecided, IntentOutcome::Refused),
         }
@@ -255,7 +255,7 @@ impl IntentOutcome {
 
 /// Says what an executor has reported.
 fn describe_report(outcome: OutcomeKind, head: &Bytes, executor: &str, resource: &ResourceRef) -> String {
-    let head = summary::head(head);
+    let head = summary::head_text(head);
     match outcome {
         OutcomeKind::Done => format!("{resource} is at {head}"),
         OutcomeKind::Failed => {
@@ -270,7 +270,7 @@ fn describe_report(outcome: OutcomeKind, head: &Bytes, executor: &str, resource:
 /// The transaction of a decided intent.
 pub(super) fn transaction<'a>(events: impl IntoIterator<Item = &'a Event>) -> Option<TransactionId> {
     events.into_iter().find_map(|event| match event {
-        Event::Authorized(body) => Some(PositiveTransaction::id_of(&body.capability_id)),
+        Event::Authorized { authorization: body } => Some(PositiveTransaction::id_of(&body.capability_id)),
         _ => None,
     })
 }
@@ -278,7 +278,7 @@ pub(super) fn transaction<'a>(events: impl IntoIterator<Item = &'a Event>) -> Op
 /// The transaction of the latest rollback order.
 pub(super) fn rollback<'a>(events: impl IntoIterator<Item = &'a Event>) -> Option<TransactionId> {
     let orders = events.into_iter().filter_map(|event| match event {
-        Event::RollbackOrdered(order) => Some(order.transaction_id),
+        Event::RollbackOrdered { order } => Some(order.transaction_id),
         _ => None,
     });
     orders.last()

@@ -11,14 +11,14 @@
 //! cannot be verified. The output says whether the decision is proven.
 
 use futures::future::join_all;
-use redlatch_ballot::tally::Floors;
+use redlatch_ballot::tally::QuorumMinimums;
 use redlatch_base::exit::ExitCode;
 use redlatch_journal::{IndexKey, summary};
 use redlatch_link::nodes::CallError;
 use redlatch_proto::v1;
 use redlatch_proto::v1::leaf_at::At;
-use redlatch_types::event::{Authorized, Basis, Event};
-use redlatch_types::records::{Intent, NoteKind, OrganismKind, QuorumDecision, SentinelVerdict, Verdict};
+use redlatch_types::event::{AuthorizationRecord, DecisionBasis, Event};
+use redlatch_types::records::{Intent, NoteKind, OrganismKind, QuorumDecision, SentinelVerdict, VerdictKind};
 use redlatch_types::time::rfc3339;
 use redlatch_types::{Canonical, IntentDigest, Refusal};
 
@@ -52,7 +52,7 @@ pub(super) struct IntentFacts {
     /// The current rules and the resource. `None` if no node reports them.
     pub(super) context: Option<IntentContext>,
     /// How many approvals, from how many failure domains, the verifiers' decision needs.
-    floors: Option<Floors>,
+    floors: Option<QuorumMinimums>,
     /// Set if the intent is committed, but its effect can never be claimed: the refusal that a claim would get.
     claim_refusal: Option<Refusal>,
     /// State time in milliseconds.
@@ -116,7 +116,7 @@ async fn fetch_facts(client: &Client, digest: IntentDigest) -> Result<IntentFact
     }
     steps.sort_by_key(|it| it.position);
     let frozen = steps.iter().find_map(|step| match &step.event {
-        Event::Frozen(of, _, intent, _) if *of == digest => Some((**intent).clone()),
+        Event::Frozen { digest: of, intent, .. } if *of == digest => Some((**intent).clone()),
         _ => None,
     });
     let Some(intent) = frozen else {
@@ -125,7 +125,7 @@ async fn fetch_facts(client: &Client, digest: IntentDigest) -> Result<IntentFact
     };
     let context = IntentContext::fetch(client, &intent, NODE_TIMEOUT).await;
     let claim_refusal = match steps.last().map(|it| &it.event) {
-        Some(Event::Committed(_)) if intent.action.is_external() => {
+        Some(Event::Committed { .. }) if intent.action.is_external() => {
             stopped::fetch_claim_refusal(client, digest, intent.autonomy_epoch).await
         }
         _ => None,
@@ -215,7 +215,7 @@ fn report(facts: &IntentFacts) -> IntentReport {
     let decision = decision(facts, cause.and_then(RefusalCause::refusal));
     // The sentinel's WITHHELD ends the ballot before the verifiers can answer, so their votes are not listed as
     // missing.
-    let is_withheld = progress.verdict == Verdict::Withheld.word();
+    let is_withheld = progress.verdict == VerdictKind::Withheld.word();
     let missing = if intent_outcome.is_undecided() && !decision.proven && !is_withheld {
         votes::missing(facts.floors, &decision.votes)
     } else {
@@ -268,7 +268,7 @@ fn outcome_of(facts: &IntentFacts, cause: Option<&RefusalCause>) -> IntentOutcom
 /// The decision in the journal, or else its progress as a node reports it.
 fn decision(facts: &IntentFacts, refusal: Option<Refusal>) -> DecisionView {
     let decided = facts.steps.iter().find_map(|step| match &step.event {
-        Event::Authorized(body) => Some((step.proven, &**body)),
+        Event::Authorized { authorization: body } => Some((step.proven, &**body)),
         _ => None,
     });
     let progress = &facts.progress;
@@ -303,29 +303,29 @@ fn decision(facts: &IntentFacts, refusal: Option<Refusal>) -> DecisionView {
 
 /// The decision as recorded in its leaf. `reported` has the fields that the leaf does not contain.
 fn decision_of_leaf(
-    body: &Authorized,
+    body: &AuthorizationRecord,
     proven: bool,
     votes: &[v1::ProgressVote],
     reported: DecisionView,
 ) -> DecisionView {
     let green = SentinelVerdict::from_canonical(&body.green.body.0);
-    let green = green.is_ok_and(|it| it.verdict == Verdict::Green);
+    let green = green.is_ok_and(|it| it.verdict == VerdictKind::Green);
     let mut decision = DecisionView {
         proven,
-        sentinel: SentinelVerdictView { verdict: green.then(|| Verdict::Green.to_string()), reason: String::new() },
+        sentinel: SentinelVerdictView { verdict: green.then(|| VerdictKind::Green.to_string()), reason: String::new() },
         ..reported
     };
     match &body.basis {
-        Basis::Quorum(basis) => {
+        DecisionBasis::Quorum(basis) => {
             if let Ok(record) = QuorumDecision::from_canonical(&basis.decision.body.0) {
                 decision.votes = votes::of_decision(&record, votes);
                 decision.signers = record.signers.iter().map(ToString::to_string).collect();
             }
         }
-        Basis::Human(human, _) => {
+        DecisionBasis::Human { decision: human, .. } => {
             decision.approvers = human.approvers.iter().map(ToString::to_string).collect();
         }
-        Basis::Policy(policy, _) => {
+        DecisionBasis::Policy { decision: policy, .. } => {
             let clauses = policy.matched_clauses.iter();
             decision.clauses = clauses.map(ToString::to_string).collect();
         }

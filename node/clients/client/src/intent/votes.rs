@@ -5,7 +5,7 @@
 //! reports, and is not verified.
 
 use redlatch_ballot::missing::MissingApprovals;
-use redlatch_ballot::tally::Floors;
+use redlatch_ballot::tally::QuorumMinimums;
 use redlatch_proto::v1;
 use redlatch_types::records::{CountedVote, EvaluatorFinding, EvaluatorFindings, QuorumDecision, Text, VoteVerdict};
 use redlatch_types::{FailureDomain, IntentDigest, VerifierId};
@@ -96,7 +96,7 @@ pub(super) fn findings_of_node(reported: &[v1::ProgressFinding]) -> Vec<Findings
 
 /// Says what the quorum's decision still needs: first the count of approvals so far, then a phrase for each verifier
 /// that does not approve. Empty if no node reports a ballot.
-pub(super) fn missing(floors: Option<Floors>, votes: &[VoteView]) -> Vec<String> {
+pub(super) fn missing(floors: Option<QuorumMinimums>, votes: &[VoteView]) -> Vec<String> {
     let not_approving = votes.iter().filter(|it| !approves(it));
     let not_approving = not_approving.map(|vote| format!("{} {}", vote.verifier, reason(vote)));
     let approvals = floors.filter(|_| !votes.is_empty());
@@ -105,7 +105,7 @@ pub(super) fn missing(floors: Option<Floors>, votes: &[VoteView]) -> Vec<String>
 }
 
 /// The approvals and failure domains so far, compared with what is needed.
-fn approvals_of(floors: Floors, votes: &[VoteView]) -> String {
+fn approvals_of(floors: QuorumMinimums, votes: &[VoteView]) -> String {
     let approving: Vec<(VerifierId, FailureDomain)> = votes
         .iter()
         .filter(|it| approves(it))
@@ -123,7 +123,7 @@ fn approvals_of(floors: Floors, votes: &[VoteView]) -> String {
 }
 
 /// Offline verifiers that could still complete the quorum. Empty if rejections already rule it out.
-pub(super) fn offline_but_needed(floors: Option<Floors>, votes: &[VoteView]) -> Vec<&str> {
+pub(super) fn offline_but_needed(floors: Option<QuorumMinimums>, votes: &[VoteView]) -> Vec<&str> {
     let rejections = votes.iter().filter(|vote| vote.verdict.is_some() && !approves(vote));
     let possible_approvals = votes.len().saturating_sub(rejections.count()) as u64;
     let is_quorum_possible = floors.is_some_and(|floors| possible_approvals >= floors.threshold);

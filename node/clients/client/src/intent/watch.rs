@@ -12,7 +12,7 @@ use redlatch_base::world::Monotonic;
 use redlatch_journal::IndexKey;
 use redlatch_link::nodes::CallError;
 use redlatch_proto::v1;
-use redlatch_types::event::{Basis, Event};
+use redlatch_types::event::{DecisionBasis, Event};
 use redlatch_types::limits::VERDICT_TTL_MS_MAX;
 use redlatch_types::records::{
     AbortReason, ActionClass, AuthorityVariant, Intent, OutcomeKind, PositiveTransaction, Text, Withdrawal,
@@ -116,7 +116,7 @@ impl<'a> IntentWatch<'a> {
             Err(CallError::Absent(_)) => return Err(refused(Refusal::UnknownIntent)),
             Err(other) => return Err(other.into()),
         };
-        let Ok(Event::Frozen(_, frozen_at, record, _)) = Event::from_canonical(&leaf) else {
+        let Ok(Event::Frozen { frozen_at, intent: record, .. }) = Event::from_canonical(&leaf) else {
             let text = format!("cannot read intent {intent} in the journal");
             return Err(
                 Failure::new(ExitCode::Error, text).hint("install the same version of redlatch as on the nodes")
@@ -183,7 +183,7 @@ impl<'a> IntentWatch<'a> {
         let mut poll = Monotonic::now().plus(PROGRESS_INTERVAL);
         while Monotonic::now() < until && !self.has_expired() {
             match self.next_event(poll.min(until)).await? {
-                Some((position, Event::Committed(marker))) if marker.intent_digest == self.intent => {
+                Some((position, Event::Committed { marker })) if marker.intent_digest == self.intent => {
                     self.report(position, Step::Committed(marker.marker));
                     let effect_ms = marker.effect_deadline.saturating_sub(marker.committed_at);
                     return Ok(CommitWait::Committed(CommitLeaf {
@@ -235,7 +235,7 @@ impl<'a> IntentWatch<'a> {
         }
         while let Some((position, event)) = self.next_event(until).await? {
             match event {
-                Event::Activated(id, ..) if id == commit_leaf.transaction => {
+                Event::Activated { transaction_id: id, .. } if id == commit_leaf.transaction => {
                     self.report(position, Step::Activated);
                     return Ok(IntentCompletion::InForce(position));
                 }
@@ -255,7 +255,7 @@ impl<'a> IntentWatch<'a> {
         until: Monotonic,
     ) -> Result<IntentCompletion, Failure> {
         while let Some((position, event)) = self.next_event(until).await? {
-            if matches!(&event, Event::ApprovalRecorded(intent, by, _) if *intent == self.intent && by == person) {
+            if matches!(&event, Event::ApprovalRecorded { intent_digest: intent, person: by, .. } if *intent == self.intent && by == person) {
                 return Ok(IntentCompletion::Approved(position));
             }
             self.report_step(position, &event)?;
@@ -315,10 +315,10 @@ impl<'a> IntentWatch<'a> {
         let until = Monotonic::now().plus(wait);
         while let Some((position, event)) = self.next_event(until).await? {
             match event {
-                Event::EffectClaimed(id, ..) if Some(id) == self.transaction => {
+                Event::EffectClaimed { transaction_id: id, .. } if Some(id) == self.transaction => {
                     self.report(position, Step::EffectClaimed);
                 }
-                Event::EffectReported(id, outcome, ..) if Some(id) == self.transaction => {
+                Event::EffectReported { transaction_id: id, outcome, .. } if Some(id) == self.transaction => {
                     self.report(position, Step::EffectReported(outcome));
                     return Ok(Some((position, outcome)));
                 }
@@ -335,39 +335,39 @@ impl<'a> IntentWatch<'a> {
     /// Reports a leaf of this intent that comes before the commit marker. Fails if the leaf ends the intent.
     fn report_step(&mut self, position: u64, event: &Event) -> Result<(), Failure> {
         match event {
-            Event::Ticked(_, state_time, _) => self.now = *state_time,
-            Event::Frozen(digest, ..) if *digest == self.intent => {
+            Event::Ticked { state_time, .. } => self.now = *state_time,
+            Event::Frozen { digest, .. } if *digest == self.intent => {
                 self.report(position, Step::Frozen(*digest));
             }
-            Event::Authorized(body) if body.decision.binding.intent_digest == self.intent => {
+            Event::Authorized { authorization: body } if body.decision.binding.intent_digest == self.intent => {
                 let id = PositiveTransaction::id_of(&body.capability_id);
                 self.transaction = Some(id);
                 self.expires_at = self.expires_at.min(body.capability.expires_at);
                 let basis = basis(&body.basis);
                 self.report(position, Step::Authorized(basis));
             }
-            Event::Prepared(id, _) if Some(*id) == self.transaction => {
+            Event::Prepared { transaction_id: id, .. } if Some(*id) == self.transaction => {
                 self.report(position, Step::Prepared(*id));
             }
-            Event::Aborted(_, intent, reason) if *intent == self.intent => {
+            Event::Aborted { intent_digest: intent, reason, .. } if *intent == self.intent => {
                 return Err(aborted(position, reason));
             }
-            Event::Withdrawn(intent, _) if *intent == self.intent => {
+            Event::Withdrawn { intent_digest: intent, .. } if *intent == self.intent => {
                 return Err(aborted(position, &AbortReason::Withdrawn));
             }
-            Event::Voided(intent, _) if *intent == self.intent => {
+            Event::Voided { intent_digest: intent, .. } if *intent == self.intent => {
                 return Err(aborted(position, &AbortReason::EpochFenced));
             }
-            Event::Queue(queued, _) if queued.ended_intents.contains(&self.intent) => {
+            Event::Queue { record: queued, .. } if queued.ended_intents.contains(&self.intent) => {
                 let replaced = || Failure::new(ExitCode::Refused, format!("refused: withdrawn: {REPLACED}"));
                 return Err(queued.end().map_or_else(replaced, end_failure));
             }
-            Event::DeclineRecorded(intent, person, decline) if *intent == self.intent => {
+            Event::DeclineRecorded { intent_digest: intent, person, decline } if *intent == self.intent => {
                 let decline = declined_by(person, &decline.reason);
                 self.objections.declines.push(decline.clone());
                 self.report(position, Step::Declined(decline));
             }
-            Event::Declined(intent, person, reason) if *intent == self.intent => {
+            Event::Declined { intent_digest: intent, person, reason } if *intent == self.intent => {
                 // The failure's own text names the last decline, so remove that decline from the objections.
                 self.objections.declines.pop();
                 return Err(declined(position, person, reason));
@@ -424,14 +424,14 @@ fn progress_lines(progress: &v1::ProgressResponse) -> Vec<String> {
 }
 
 /// Who made the decision, in a few words.
-fn basis(basis: &Basis) -> String {
+fn basis(basis: &DecisionBasis) -> String {
     match basis {
-        Basis::Quorum(quorum) => format!("{} votes opened", quorum.votes.len()),
-        Basis::Human(decision, _) => {
+        DecisionBasis::Quorum(quorum) => format!("{} votes opened", quorum.votes.len()),
+        DecisionBasis::Human { decision, .. } => {
             let approvers: Vec<&str> = decision.approvers.iter().map(|it| it.as_str()).collect();
             format!("approved by {}", approvers.join(", "))
         }
-        Basis::Policy(decision, _) => {
+        DecisionBasis::Policy { decision, .. } => {
             let clauses = decision.matched_clauses.iter();
             let names: Vec<&str> = clauses.map(|it| it.as_str()).collect();
             format!("by policy {}", names.join(", "))

@@ -141,7 +141,7 @@ impl Git {
         let diff = ["diff-tree", "-r", "-z", "--name-only", "--no-renames", "--ignore-submodules=none", &base, &new];
         let listed = self.run(&diff)?;
         let changed = Vec::from_iter(String::from_utf8_lossy(&listed).split_terminator('\0').map(str::to_owned));
-        Ok(if verifiers_can_compare(&changed) { contents.with_owned(rules, &changed) } else { contents })
+        Ok(if verifiers_can_compare(&changed) { contents.with_touched_rules(rules, &changed) } else { contents })
     }
 
     /// Whether `commit` adds only the listed commits and trees, and changes exactly the listed lines.

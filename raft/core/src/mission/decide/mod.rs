@@ -208,7 +208,7 @@ fn recorded(
     basis: MissionBasis,
 ) -> (Vec<Event>, Acceptance) {
     let event_number = event_number + 1;
-    let event = MissionEventRecord { mission, event_number: event_number, change, basis };
+    let event = MissionEventRecord { mission, event_number, change, basis };
     let events = vec![Event::Mission { record: Box::new(event) }];
     (events, Acceptance::Mission { mission, event_number })
 }

@@ -55,7 +55,7 @@ pub fn report(ledger: &CaseLedger) -> Option<AutonomyReport> {
             )
         })
     });
-    let stop_hint = (!rules.grounds.is_empty()).then(|| {
+    let stop_hint = (!rules.stops.is_empty()).then(|| {
         "nothing rises during a stop. redlatch red show has the cause, and this ends it: redlatch propose reset --cause TEXT".to_owned()
     });
     let context = RowContext {
@@ -70,7 +70,7 @@ pub fn report(ledger: &CaseLedger) -> Option<AutonomyReport> {
     let mut hints =
         Vec::from_iter([stop_hint, delayed_mode, lack_of_runners(&rules, context.rule)].into_iter().flatten());
     hints.extend(demotion_hints(ledger));
-    if context.needs_drill && rules.grounds.is_empty() && rules.epoch.active_mode == Mode::HumanGated {
+    if context.needs_drill && rules.stops.is_empty() && rules.epoch.active_mode == Mode::HumanGated {
         hints.push(evidence::MissingEvidence::Rollback.to_string());
     }
     hints.extend(ledger.cases.false_reports.last().map(|(position, runner)| {
@@ -137,7 +137,7 @@ impl RowContext<'_> {
             tier: grant.map(|it| it.max_tier.to_string()),
             mode: grant.map(|it| it.mode.to_string()),
             action: row.action.to_string(),
-            resources: parse::written(&row.resources),
+            resources: parse::scope_text(&row.resources),
             cases: counts.cases.into(),
             approvals: counts.approvals.into(),
             errors: counts.errors.into(),
@@ -170,7 +170,7 @@ impl RowContext<'_> {
             parties: vec![row.subject.clone()],
             ..Reach::default()
         };
-        let is_stopped = self.rules.grounds.iter().any(|it| reach.meets(&it.scopes));
+        let is_stopped = self.rules.stops.iter().any(|it| reach.meets(&it.scopes));
         let canary = stored.canary.filter(|it| !it.has_ended(self.now));
         if is_stopped {
             Err("a stop covers it".to_owned())
@@ -206,7 +206,7 @@ impl RowContext<'_> {
             Some(stored) if is_usable(stored) => return self.next_command_for_grant(stored, tier),
             Some(stored) => (
                 String::from_iter(stored.grant.risk_domains.iter().map(|risk| format!(" --risk {risk}"))),
-                parse::written(&row.resources),
+                parse::scope_text(&row.resources),
             ),
             None => (" --risk low".to_owned(), format!("{}:refs/heads/", row.resources.repository)),
         };

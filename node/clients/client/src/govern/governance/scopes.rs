@@ -37,7 +37,7 @@ pub(super) fn obstacles(rules: &InForce) -> Vec<String> {
 pub(super) fn suggestions(rules: &InForce) -> Vec<String> {
     let mut realms = BTreeSet::from_iter(rules.realms_without_approvers());
     if rules.feature_level < TEAM_LEVEL {
-        realms.extend(rules.gated_realms().into_iter().cloned().chain(Name::new(ORGANISM_REALM).ok()));
+        realms.extend(rules.realms_with_executor().into_iter().cloned().chain(Name::new(ORGANISM_REALM).ok()));
     }
     let mut texts = Vec::new();
     for person in key_holders(rules) {

@@ -66,7 +66,7 @@ impl Client {
 fn with_raise_obstacles(mut upgrade: UpgradeReport, rules: &InForce) -> UpgradeReport {
     upgrade.raise_obstacles = scopes::obstacles(rules);
     let mut step = "run the suggested commands of redlatch upgrade check, and have each one approved";
-    if rules.feature_level < LATEST_LEVEL && !rules.grounds.is_empty() {
+    if rules.feature_level < LATEST_LEVEL && !rules.stops.is_empty() {
         upgrade.raise_obstacles.insert(0, "a stop is in force, and every stop refuses the raise".to_owned());
         step = "see redlatch red show, and let persons end the stop: redlatch propose reset --cause TEXT";
     }
@@ -294,7 +294,7 @@ mod tests {
         assert_eq!(upgrade.raise_obstacles, ["at level 11, too few persons could approve in ops"]);
 
         let cause = StopCause::RootAct { number: 1 };
-        rules.grounds.push(StopInForce { number: StopNumber(1), scopes: vec![RedScope::Everything], cause });
+        rules.stops.push(StopInForce { number: StopNumber(1), scopes: vec![RedScope::Everything], cause });
         let upgrade = check(&rules, running("node/n1", LATEST_LEVEL));
         assert!(upgrade.next.contains("redlatch propose reset") && upgrade.obstacles[0].contains("a stop"));
         assert_eq!(upgrade.obstacles, upgrade.raise_obstacles);

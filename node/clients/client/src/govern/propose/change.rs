@@ -11,13 +11,13 @@ use super::block::BlockDefinition;
 use super::builds::BuildListChange;
 use super::check::Check;
 use super::check_edit::CheckEdit;
-use super::evidence::Evidence;
-use super::grants::{Justification, Renewal, Restoration};
+use super::evidence::EvidenceEdit;
+use super::grants::{Justification, GrantRenewal, GrantRestoration};
 use super::parse;
 use super::refs::{Adoption, Protection};
 use super::served_paths::ServedPaths;
-use super::subject::Subject;
-use super::verifiers::Replace;
+use super::subject::SubjectDefinition;
+use super::verifiers::VerifierReplacement;
 use crate::client::request::RequestContent;
 
 /// A change to the organism, or an external effect.
@@ -38,9 +38,9 @@ pub enum ProposedChange {
     /// Give a first grant, or raise an existing grant by one tier.
     PromoteGrant(Box<GrantPromotion>),
     /// Give a grant a new budget and a new expiry time.
-    RenewGrant(Renewal),
+    RenewGrant(GrantRenewal),
     /// Give grants back the tier that they lost in a reset.
-    RestoreGrants(Restoration),
+    RestoreGrants(GrantRestoration),
     /// Lower a grant's tier.
     DemoteGrant {
         /// Its id, the first digits, or a subject that has only this grant.
@@ -51,9 +51,9 @@ pub enum ProposedChange {
     /// Revoke a grant, named as in [`ProposedChange::DemoteGrant`].
     RevokeGrant(String),
     /// Enrol a new subject.
-    EnrolSubject(Subject),
+    EnrolSubject(SubjectDefinition),
     /// Replace the key and the scopes of a subject.
-    RotateSubject(Subject),
+    RotateSubject(SubjectDefinition),
     /// Replace the scopes of a subject. It keeps its key.
     ScopeSubject {
         /// The subject.
@@ -82,7 +82,7 @@ pub enum ProposedChange {
     /// Add a check, or change only the named settings of the check in force.
     EditCheck(CheckEdit),
     /// Set or change the evidence rule.
-    Evidence(Box<Evidence>),
+    Evidence(Box<EvidenceEdit>),
     /// Remove the evidence rule.
     RemoveEvidence,
     /// Add a block, or replace the block of this name.
@@ -131,11 +131,11 @@ pub enum ProposedChange {
     /// Let the four verifiers create a new key.
     NewQuorumKey,
     /// Replace a verifier. The four verifiers then create a new key.
-    ReplaceVerifier(Replace),
+    ReplaceVerifier(VerifierReplacement),
     /// Change the lists of builds.
     Builds(BuildListChange),
     /// Change who must approve in a repository, or in the realm of an effector.
-    Owners(super::Ownership),
+    Owners(super::OwnersProposal),
 }
 
 /// A first grant (tier A1 at most), or the next tier of an existing one.
@@ -286,7 +286,7 @@ impl GrantPromotion {
             .unless("role", &self.role, "developer")
             .texts("actions", &self.actions)
             .texts("risks", &self.risks)
-            .texts("resources", self.resources.iter().map(parse::written))
+            .texts("resources", self.resources.iter().map(parse::scope_text))
             .texts("mode", self.mode)
             .unless("tier", self.tier, "A1")
             .unless("budget", self.budget, "15000")

@@ -23,9 +23,9 @@ pub struct Ci {
 impl Ci {
     pub(super) fn of(record: &ForgeCi) -> Ci {
         let (forge, kind, name, from) = match record {
-            ForgeCi::GiteaStatus(name, id) => ("gitea", "status", name, Some(*id)),
-            ForgeCi::GithubStatus(name, id) => ("github", "status", name, Some(*id)),
-            ForgeCi::GithubCheckRun(name, id) => ("github", "check_run", name, Some(*id)),
+            ForgeCi::GiteaStatus { name, account_id: id } => ("gitea", "status", name, Some(*id)),
+            ForgeCi::GithubStatus { name, account_id: id } => ("github", "status", name, Some(*id)),
+            ForgeCi::GithubCheckRun { name, app_id: id } => ("github", "check_run", name, Some(*id)),
             ForgeCi::GithubWorkflow(name) => ("github", "workflow", name, None),
         };
         Ci { forge: forge.to_owned(), kind: kind.to_owned(), name: name.to_string(), from }
@@ -34,9 +34,9 @@ impl Ci {
     pub(super) fn record(&self) -> Result<ForgeCi, String> {
         let name = Text::new(&self.name).map_err(|it| it.to_string())?;
         let record = match (self.forge.as_str(), self.kind.as_str(), self.from) {
-            ("gitea", "status", Some(id)) => Ok(ForgeCi::GiteaStatus(name, id)),
-            ("github", "status", Some(id)) => Ok(ForgeCi::GithubStatus(name, id)),
-            ("github", "check_run", Some(id)) => Ok(ForgeCi::GithubCheckRun(name, id)),
+            ("gitea", "status", Some(id)) => Ok(ForgeCi::GiteaStatus { name, account_id: id }),
+            ("github", "status", Some(id)) => Ok(ForgeCi::GithubStatus { name, account_id: id }),
+            ("github", "check_run", Some(id)) => Ok(ForgeCi::GithubCheckRun { name, app_id: id }),
             ("github", "workflow", None) => Ok(ForgeCi::GithubWorkflow(name)),
             ("gitea", ..) => Err("a status of Gitea's Actions proves no workflow: pin the account of a separate CI"),
             ("gitlab", ..) => Err("a status on GitLab proves no pipeline's definition: give the check a command"),

@@ -328,7 +328,7 @@ fn public_key(text: &str) -> Result<PublicKey, String> {
 #[cfg(test)]
 mod tests {
     use redlatch_base::file::{self, Access};
-    use redlatch_types::records::{CheckRule, CheckTerms, Owned, OwnerRule, Owners, RefProtection, ServedFiles};
+    use redlatch_types::records::{CheckRule, CheckTerms, OwnedTarget, OwnerRule, Owners, RefProtection, ServedFiles};
 
     use super::*;
 
@@ -359,7 +359,7 @@ mod tests {
     fn keeps_the_owners_and_shows_them_as_no_clause() {
         let mut current = current();
         let owners = Owners::new(1, [redlatch_kit::id("deputy")]);
-        let rules = [OwnerRule { realm: redlatch_kit::id("demo"), owned: Owned::Realm, owners }];
+        let rules = [OwnerRule { realm: redlatch_kit::id("demo"), owned: OwnedTarget::Realm, owners }];
         current.set_owner_rules(&rules);
         let edited = ConstitutionFile::of(&current);
         assert!(edited.policy_clauses.is_empty() && flaws(&current).is_empty());

@@ -9,7 +9,7 @@ use std::path::PathBuf;
 use redlatch_journal::evidence::{Shortfall, percent, shortfall, upper_bound_ppm};
 use redlatch_types::limits::RUN_PARTIES_MAX;
 use redlatch_types::records::{
-    ActionPayload, ActorKind, BadRule, CaseCounts, CaseRole, EvidenceRequirements, ReleaseTerms, RequiredMetrics, Tier,
+    ActionPayload, ActorKind, BadEvidenceRule, CaseCounts, CaseRole, EvidenceRequirements, ReleaseTerms, RequiredMetrics, Tier,
 };
 use redlatch_types::{Name, Refusal, SubjectId};
 
@@ -180,8 +180,8 @@ fn enrolled_subjects(in_force: &InForce, kind: ActorKind) -> BTreeSet<SubjectId>
 fn check_rule(rule: &EvidenceRequirements, in_force: &InForce) -> Result<(), Failure> {
     rule.validate().map_err(|fault| {
         Failure::usage(format!("invalid evidence rule: {fault}")).hint(match fault {
-            BadRule::Counts => "check --cases, --approvals and --high-risk together",
-            BadRule::Times => {
+            BadEvidenceRule::Counts => "check --cases, --approvals and --high-risk together",
+            BadEvidenceRule::Times => {
                 "write at most 28d, and keep --mode-delay below the --valid-for of agents and of reviewers"
             }
             _ => "redlatch help propose evidence lists the options",

@@ -246,9 +246,9 @@ fn id_and_description(grant: &AutonomyGrant) -> (GrantId, String) {
 
 #[cfg(test)]
 mod tests {
-    use redlatch_types::event::{Ground, GroundCause};
+    use redlatch_types::event::{StopInForce, StopCause};
     use redlatch_types::records::{RedScope, Text};
-    use redlatch_types::{GroundNumber, LatchNumber};
+    use redlatch_types::{StopNumber, LatchNumber};
 
     use super::*;
 
@@ -335,14 +335,14 @@ mod tests {
     fn a_reset_names_the_restoration_only_if_a_grant_needs_one() {
         let mut rules = rules();
         let reset =
-            redlatch_types::records::ResetPayload { grounds: vec![GroundNumber(1)], cause: Text::lossy("a drill") };
+            redlatch_types::records::ResetPayload { grounds: vec![StopNumber(1)], cause: Text::lossy("a drill") };
         let latest = rules.feature_level;
         for (subject, level, is_named) in [("agent", 8, false), ("agent", latest, true), ("runner", latest, false)] {
             rules.feature_level = level;
-            rules.stops = vec![Ground {
-                number: GroundNumber(1),
+            rules.stops = vec![StopInForce {
+                number: StopNumber(1),
                 scopes: vec![RedScope::Subject(subject.parse().expect("a name"))],
-                cause: GroundCause::Latch(LatchNumber(1)),
+                cause: StopCause::Latch(LatchNumber(1)),
             }];
             assert_eq!(rules.restoration_notice(&reset).is_some(), is_named, "{subject} at {level}");
         }

@@ -10,7 +10,7 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use redlatch_base::file;
-use redlatch_types::records::{ActorKind, CALLS, Constitution, Owned, OwnerRule, Owners, PathRules, RELEASES, Text};
+use redlatch_types::records::{ActorKind, CALLS, Constitution, OwnedTarget, OwnerRule, Owners, PathRules, RELEASES, Text};
 use redlatch_types::{Digest, Name, SubjectId};
 
 use super::parse;
@@ -56,12 +56,12 @@ pub enum OwnersEdit {
     /// Add a rule, or replace the owners of the existing rule.
     Set {
         /// What the rule covers.
-        owned: Owned,
+        owned: OwnedTarget,
         /// Its owners.
         persons: Vec<SubjectId>,
     },
     /// Remove a rule.
-    Remove(Owned),
+    Remove(OwnedTarget),
 }
 
 /// The CODEOWNERS file that GitHub would use, in the clone that contains this folder.
@@ -154,7 +154,7 @@ impl OwnersProposal {
                     return Err(Failure::usage(text)
                         .hint("name the persons with --map @NAME=anna,ben, or leave a name out with --map @NAME="));
                 }
-                let is_replaced = |rule: &OwnerRule| rule.realm == realm && matches!(rule.owned, Owned::Paths(_));
+                let is_replaced = |rule: &OwnerRule| rule.realm == realm && matches!(rule.owned, OwnedTarget::Paths(_));
                 let index = rules.iter().position(is_replaced).unwrap_or(rules.len());
                 rules.retain(|it| !is_replaced(it));
                 rules.splice(index..index, import.rules);
@@ -164,7 +164,7 @@ impl OwnersProposal {
                 match rules.iter().rposition(|rule| rule.realm == realm && rule.owned == *owned) {
                     Some(index) => rules[index].owners = owners,
                     None => {
-                        if matches!(owned, Owned::Paths(_)) && in_force.constitution.path_rules(&realm).has_owners() {
+                        if matches!(owned, OwnedTarget::Paths(_)) && in_force.constitution.path_rules(&realm).has_owners() {
                             reporter.notice(format!("{owned} comes last, so it takes its files from earlier rules"));
                         }
                         rules.push(OwnerRule { realm, owned: owned.clone(), owners });
@@ -178,7 +178,7 @@ impl OwnersProposal {
 
     /// Returns a sentence if the typed pattern matches no file in the clone that contains the current folder.
     pub(super) fn unmatched(&self, in_force: &InForce) -> Vec<String> {
-        let OwnersEdit::Set { owned: owned @ Owned::Paths(_), .. } = &self.edit else { return Vec::new() };
+        let OwnersEdit::Set { owned: owned @ OwnedTarget::Paths(_), .. } = &self.edit else { return Vec::new() };
         let rules = self.resulting_rules(in_force, &Reporter::default()).unwrap_or_default();
         let current = in_force.constitution.owner_rules();
         let is_new = |rule: &&OwnerRule| {
@@ -230,11 +230,11 @@ fn check_rule(rule: &OwnerRule, in_force: &InForce) -> Result<(), Failure> {
         return Err(invalid(format!("{realm} has no git gate and no effector")).hint("redlatch governance lists them"));
     }
     match &rule.owned {
-        Owned::Paths(_) if in_force.effector_address(realm).is_some() => {
+        OwnedTarget::Paths(_) if in_force.effector_address(realm).is_some() => {
             return Err(invalid("an effector has no files".to_owned()).hint("name a call with --resource calls/NAME"));
         }
-        Owned::Resources(prefix) => check_prefix(prefix, realm, in_force).map_err(invalid)?,
-        Owned::Realm | Owned::Paths(_) => {}
+        OwnedTarget::Resources(prefix) => check_prefix(prefix, realm, in_force).map_err(invalid)?,
+        OwnedTarget::Realm | OwnedTarget::Paths(_) => {}
     }
     let enrolled = enrolled_persons(in_force);
     for person in &rule.owners.persons {
@@ -292,11 +292,11 @@ mod tests {
         InForce::of_genesis(redlatch_kit::genesis_of_init()).expect("a mode")
     }
 
-    fn paths(pattern: &str) -> Owned {
-        Owned::Paths(Text::lossy(pattern))
+    fn paths(pattern: &str) -> OwnedTarget {
+        OwnedTarget::Paths(Text::lossy(pattern))
     }
 
-    fn set(owned: Owned, person: &str) -> OwnersProposal {
+    fn set(owned: OwnedTarget, person: &str) -> OwnersProposal {
         OwnersProposal::new(OwnersEdit::Set { owned, persons: vec![id(person)] })
     }
 
@@ -321,13 +321,13 @@ mod tests {
         let import =
             OwnersProposal::new(OwnersEdit::Import { path: folder.path().join("CODEOWNERS"), mappings: Vec::new() });
         let mut rules = organism();
-        for change in [&set(paths("/old"), "deputy"), &set(Owned::Realm, "deputy"), &import] {
+        for change in [&set(paths("/old"), "deputy"), &set(OwnedTarget::Realm, "deputy"), &import] {
             apply(&mut rules, change).expect("valid");
         }
         assert!(apply(&mut rules, &import).expect_err("the same").contains("changes no rule"));
         let all = apply(&mut rules, &set(paths("/a"), "approver")).expect("valid");
         assert_eq!(all, ["/a in demo: 1 of approver", "/b in demo: 1 of deputy", "all actions in demo: 1 of deputy"]);
-        assert_eq!(apply(&mut rules, &OwnersProposal::new(OwnersEdit::Remove(Owned::Realm))).expect("valid"), all[..2]);
+        assert_eq!(apply(&mut rules, &OwnersProposal::new(OwnersEdit::Remove(OwnedTarget::Realm))).expect("valid"), all[..2]);
     }
 
     #[test]
@@ -336,12 +336,12 @@ mod tests {
         let url = Text::lossy(&format!("{EFFECTOR_SCHEME}ops.example:7810"));
         rules.repositories.push(AddedRepository { name: id("ops"), url });
         rules.subjects.iter_mut().find(|it| it.actor_kind == ActorKind::Gate).expect("a gate").scopes.push(id("ops"));
-        let resources = |prefix: &str| Owned::Resources(Text::lossy(prefix));
+        let resources = |prefix: &str| OwnedTarget::Resources(Text::lossy(prefix));
         for (realm, owned, person, cause) in [
-            ("demo", Owned::Realm, "agent", "no enrolled person"),
+            ("demo", OwnedTarget::Realm, "agent", "no enrolled person"),
             ("demo", paths("!a"), "deputy", "not a pattern"),
             ("demo", resources("main"), "deputy", "begin with refs/"),
-            ("dmeo", Owned::Realm, "deputy", "no git gate"),
+            ("dmeo", OwnedTarget::Realm, "deputy", "no git gate"),
             ("ops", paths("/a"), "deputy", "no files"),
             ("ops", resources("refunds"), "deputy", "begin with calls/"),
             ("ops", resources("calls/*"), "deputy", "no wildcards"),

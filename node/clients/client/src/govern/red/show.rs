@@ -10,7 +10,7 @@ use redlatch_base::transport::{self, NotTrusted, TransportFailure};
 use redlatch_base::world::{self, Monotonic};
 use redlatch_proto::v1;
 use redlatch_proto::v1::hold_line_client::HoldLineClient;
-use redlatch_types::event::{Event, GroundCause};
+use redlatch_types::event::{Event, StopCause};
 use redlatch_types::records::{
     EffectOutcome, OutcomeKind, PermitBeat, RedRecord, RedScope, RedVerdict, ResetPayload, RollbackOrder,
 };
@@ -63,7 +63,7 @@ impl Client {
 pub(crate) async fn until_complete(client: &Client, in_force: &InForce, reset: &ResetPayload) -> Result<(), Failure> {
     let named = in_force.stops.iter().filter(|it| reset.grounds.contains(&it.number));
     let latches = BTreeSet::from_iter(named.filter_map(|stop| match stop.cause {
-        GroundCause::Latch(number) => Some(number.0),
+        StopCause::Latch(number) => Some(number.0),
         _ => None,
     }));
     let is_open = |entry: &OutboxEntry| entry.latch.is_some_and(|latch| latches.contains(&latch.0));
@@ -198,11 +198,11 @@ impl LatchCollector {
     fn apply(&mut self, position: u64, event: &Event) {
         let at = Decimal(position);
         match event {
-            Event::Bootstrapped(genesis, _) => {
+            Event::Bootstrapped { genesis, .. } => {
                 self.subjects.extend(genesis.subjects.iter().map(|it| it.subject_id.clone()))
             }
-            Event::SubjectChanged(subject) => self.subjects.extend([subject.subject_id.clone()]),
-            Event::RedLatched(receipt, _, stop, envelope) => {
+            Event::SubjectChanged { subject } => self.subjects.extend([subject.subject_id.clone()]),
+            Event::RedLatched { receipt, stop, envelope, .. } => {
                 let verdict = verdict_of(envelope);
                 let officer = verdict.as_ref().and_then(|red| self.subjects.iter().find(|it| red.is_ordered_by(it)));
                 let latch = LatchView {
@@ -220,31 +220,31 @@ impl LatchCollector {
                 self.latches.insert(receipt.latch_epoch, latch);
             }
             // These two events record the end of a stop. They always follow its latch, so the lookup finds the latch.
-            Event::SafetyTerminal(number, _) => {
+            Event::SafetyTerminal { latch: number, .. } => {
                 if let Some(latch) = self.latches.get_mut(number) {
                     latch.terminal_at = Some(at);
                 }
             }
-            Event::OutboxAcknowledged(number, _) => {
+            Event::OutboxAcknowledged { latch: number, .. } => {
                 if let Some(latch) = self.latches.get_mut(number) {
                     latch.acknowledged_at = Some(at);
                 }
             }
-            Event::Frozen(digest, _, intent, _) => {
+            Event::Frozen { digest, intent, .. } => {
                 let undone = intent.declined.as_ref().and_then(|it| it.closed_rollback());
                 self.closed_by_intent.extend(undone.map(|it| (*digest, it)));
             }
-            Event::Committed(marker) => {
+            Event::Committed { marker } => {
                 let undone = self.closed_by_intent.remove(&marker.intent_digest);
                 self.closed_by_transaction.extend(undone.map(|it| (marker.transaction_id, it)));
             }
-            Event::RollbackOrdered(order) => self.add_rollback(at, order),
-            Event::EffectReported(id, outcome, _, envelope) => {
+            Event::RollbackOrdered { order } => self.add_rollback(at, order),
+            Event::EffectReported { transaction_id: id, outcome, envelope, .. } => {
                 let report = EffectOutcome::from_canonical(&envelope.body.0);
                 let detail = report.map_or_else(|_| String::new(), |it| it.detail.to_string());
                 self.set_rollback_outcome(at, id, *outcome, detail);
             }
-            Event::EffectResolved(id, outcome, _) => {
+            Event::EffectResolved { transaction_id: id, outcome, .. } => {
                 self.set_rollback_outcome(at, id, *outcome, "reported by people".to_owned());
             }
             _ => {}

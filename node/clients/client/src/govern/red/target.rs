@@ -172,7 +172,7 @@ async fn fetch_intent(client: &Client, digest: IntentDigest) -> Result<Option<In
     let at = At::IndexKey(IndexKey::Frozen(digest).to_bytes());
     match client.ask(async |left| client.nodes.leaf(at, left).await).await {
         Ok((_, leaf)) => match Event::from_canonical(&leaf) {
-            Ok(Event::Frozen(_, _, intent, _)) if intent.digest() == digest => Ok(Some(*intent)),
+            Ok(Event::Frozen { intent, .. }) if intent.digest() == digest => Ok(Some(*intent)),
             _ => Err(WideningReason::NoAnswer),
         },
         Err(CallError::Absent(_)) => Ok(None),
@@ -214,9 +214,9 @@ fn ids_in(event: &Event) -> Vec<FoundId> {
         Vec::from_iter(ids.into_iter().map(|id| FoundId { id, owner: owner.clone(), subject: subject.clone() }))
     };
     match event {
-        Event::Frozen(digest, _, intent, _) => {
+        Event::Frozen { digest, intent, .. } => {
             let mut ids = vec![digest.to_string(), intent.idempotency_key.to_string()];
-            ids.extend(intent.payload.swap().map(|(_, new)| hex::encode(&new.0)));
+            ids.extend(intent.payload.old_and_new_head().map(|(_, new)| hex::encode(&new.0)));
             ids.extend(
                 intent
                     .request
@@ -225,12 +225,12 @@ fn ids_in(event: &Event) -> Vec<FoundId> {
             );
             all(ids, IdOwner::Intent(*digest), &intent.proposer_subject_id)
         }
-        Event::Prepared(id, transaction) => all(
+        Event::Prepared { transaction_id: id, transaction } => all(
             vec![id.to_string()],
             IdOwner::Intent(transaction.binding.intent_digest),
             &transaction.binding.proposer_subject_id,
         ),
-        Event::Queue(queued, Some(by)) if let QueueChange::Requested(request) = &queued.change => {
+        Event::Queue { record: queued, origination: Some(by) } if let QueueChange::Requested(request) = &queued.change => {
             let agent = request.agent(&by.subject_id);
             all(
                 vec![queued.request_id.to_string(), hex::encode(&request.land.new.0)],

@@ -9,7 +9,7 @@ use std::time::Duration;
 use redlatch_types::event::Event;
 use redlatch_types::note::Note;
 use redlatch_types::policy::{Policy, RequiredSigners};
-use redlatch_types::receipt::{RECEIPT_BYTES_MAX, RECEIPT_FILE_EXTENSION, Receipt, ReceiptError, Verified, verify_for};
+use redlatch_types::receipt::{RECEIPT_BYTES_MAX, RECEIPT_FILE_EXTENSION, Receipt, ReceiptError, VerifiedReceipt, verify_for};
 use redlatch_types::{Canonical, merkle, proven};
 
 use crate::git::{Git, GitError};
@@ -168,7 +168,7 @@ pub(super) fn verify(
 /// signatures are verified only once.
 pub(super) struct ReceiptChecker<'a> {
     policy: &'a Policy,
-    tree_heads: HashMap<(Note, RequiredSigners), Verified>,
+    tree_heads: HashMap<(Note, RequiredSigners), VerifiedReceipt>,
 }
 
 impl ReceiptChecker<'_> {
@@ -184,7 +184,7 @@ impl ReceiptChecker<'_> {
         let signers = proven::required_signers(event.as_ref());
         let hash = merkle::leaf_hash(&receipt.leaf);
         let tree_head = (proof.tree_head.clone(), signers);
-        let has_leaf = |verified: &&Verified| {
+        let has_leaf = |verified: &&VerifiedReceipt| {
             merkle::verify_inclusion(proof.index, verified.size, &hash, &proof.hashes, &verified.root).is_ok()
         };
         // If the tree head is verified already, check only the leaf's inclusion. Otherwise verify the whole receipt.

@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use redlatch_types::checkpoint::Origin;
-use redlatch_types::event::{Authorized, Basis, Event};
+use redlatch_types::event::{AuthorizationRecord, DecisionBasis, Event};
 use redlatch_types::records::{
     ActionPayload, CommitMarker, EffectOutcome, GitRef, Intent, LandPayload, NoteKind, OrganismClass, OutcomeKind,
     QueueChange, QuorumDecision, RollbackOrder, RollbackPlan, VoteVerdict,
@@ -33,7 +33,7 @@ struct FinalOutcome {
 #[derive(Default)]
 pub(super) struct ProvenLeaves {
     intents: BTreeMap<IntentDigest, Box<Intent>>,
-    decisions: BTreeMap<IntentDigest, Box<Authorized>>,
+    decisions: BTreeMap<IntentDigest, Box<AuthorizationRecord>>,
     markers: BTreeMap<u64, Box<CommitMarker>>,
     orders: BTreeMap<u64, Box<RollbackOrder>>,
     outcomes: BTreeMap<TransactionId, FinalOutcome>,
@@ -62,20 +62,20 @@ impl ProvenLeaves {
             }
         };
         match event {
-            Event::EffectReported(id, kind, head, signed) => {
+            Event::EffectReported { transaction_id: id, outcome: kind, observed_head: head, envelope: signed } => {
                 let report = EffectOutcome::from_canonical(&signed.body.0);
                 add_outcome(id, kind, head, Some(report.map_or(Digest::ZERO, |it| it.claim_digest)));
             }
-            Event::EffectResolved(id, kind, head) => add_outcome(id, kind, head, None),
+            Event::EffectResolved { transaction_id: id, outcome: kind, observed_head: head } => add_outcome(id, kind, head, None),
             // An adoption has no executor, so its activation is its outcome.
-            Event::Activated(id, ..) => add_outcome(id, OutcomeKind::Done, Bytes::default(), None),
+            Event::Activated { transaction_id: id, .. } => add_outcome(id, OutcomeKind::Done, Bytes::default(), None),
             // The receipt of a freeze has only the signatures of nodes, and none of witnesses. So compute the intent's
             // digest here: the intent then counts only if a witnessed COMMIT names that digest.
-            Event::Frozen(_, _, intent, _) => drop(self.intents.insert(intent.digest(), intent)),
-            Event::Authorized(it) => drop(self.decisions.insert(it.capability.intent(), it)),
-            Event::Committed(marker) => drop(self.markers.insert(position, marker)),
-            Event::RollbackOrdered(order) => drop(self.orders.insert(position, order)),
-            Event::CheckReported(runner, receipt, signed) => {
+            Event::Frozen { intent, .. } => drop(self.intents.insert(intent.digest(), intent)),
+            Event::Authorized { authorization: it } => drop(self.decisions.insert(it.capability.intent(), it)),
+            Event::Committed { marker } => drop(self.markers.insert(position, marker)),
+            Event::RollbackOrdered { order } => drop(self.orders.insert(position, order)),
+            Event::CheckReported { runner, receipt, envelope: signed } => {
                 let check = AuditedCheck {
                     name: receipt.gate_id.to_string(),
                     state: receipt.verdict_and_findings.verdict.to_string(),
@@ -85,7 +85,7 @@ impl ProvenLeaves {
                 };
                 self.checks.insert(signed.evidence_digest(), check);
             }
-            Event::Queue(event, _) => {
+            Event::Queue { record: event, .. } => {
                 if let QueueChange::Requested(request) = event.change {
                     self.requests.insert(event.request_id, request.evidence);
                 }
@@ -180,7 +180,7 @@ impl ProvenLeaves {
         marker: &CommitMarker,
         intent: &Intent,
         land: &LandPayload,
-        decision: &Authorized,
+        decision: &AuthorizationRecord,
     ) -> BranchMove {
         let request = intent.request.as_ref();
         let AuditedDeciders { authority, approvers, dissenters } = deciders(decision);
@@ -244,12 +244,12 @@ struct AuditedDeciders {
     dissenters: Vec<String>,
 }
 
-fn deciders(decision: &Authorized) -> AuditedDeciders {
+fn deciders(decision: &AuthorizationRecord) -> AuditedDeciders {
     let without_dissent = |authority, approvers| AuditedDeciders { authority, approvers, dissenters: Vec::new() };
     match &decision.basis {
-        Basis::Human(human, _) => without_dissent("persons", texts(&human.approvers)),
-        Basis::Policy(policy, _) => without_dissent("policy", texts(&policy.matched_clauses)),
-        Basis::Quorum(quorum) => {
+        DecisionBasis::Human { decision: human, .. } => without_dissent("persons", texts(&human.approvers)),
+        DecisionBasis::Policy { decision: policy, .. } => without_dissent("policy", texts(&policy.matched_clauses)),
+        DecisionBasis::Quorum(quorum) => {
             let signed = QuorumDecision::from_canonical(&quorum.decision.body.0);
             let votes = || signed.iter().flat_map(|it| &it.signed_votes_dissents);
             AuditedDeciders {

@@ -147,9 +147,9 @@ impl ReceiptPublisher {
             };
             // The leaves that an audit needs together with this leaf. If the list is empty, this leaf is not needed.
             let needed = match event_of(&leaf.leaf)? {
-                Event::RootActed(act, ..) if act.replacement().is_some() => vec![leaf.position],
-                Event::RollbackOrdered(order) => self.leaves_of(client, order.transaction_id).await?,
-                Event::EffectReported(id, ..) | Event::EffectResolved(id, ..) | Event::Activated(id, ..) => {
+                Event::RootActed { act, .. } if act.replacement().is_some() => vec![leaf.position],
+                Event::RollbackOrdered { order } => self.leaves_of(client, order.transaction_id).await?,
+                Event::EffectReported { transaction_id: id, .. } | Event::EffectResolved { transaction_id: id, .. } | Event::Activated { transaction_id: id, .. } => {
                     self.leaves_of(client, id).await?
                 }
                 _ => Vec::new(),
@@ -175,8 +175,8 @@ impl ReceiptPublisher {
         client.restart_deadline();
         let (committed, leaf) = client.leaf(&IndexKey::Committed(id)).await?;
         let digest = match event_of(&leaf)? {
-            Event::Committed(marker) => marker.intent_digest,
-            Event::RollbackOrdered(order)
+            Event::Committed { marker } => marker.intent_digest,
+            Event::RollbackOrdered { order }
                 if order.resource.git_ref().is_some_and(|git_ref| git_ref.repository == self.repository) =>
             {
                 return Ok(vec![committed]);
@@ -184,7 +184,7 @@ impl ReceiptPublisher {
             _ => return Ok(Vec::new()),
         };
         let (frozen, leaf) = client.leaf(&IndexKey::Frozen(digest)).await?;
-        let Event::Frozen(_, _, intent, _) = event_of(&leaf)? else {
+        let Event::Frozen { intent, .. } = event_of(&leaf)? else {
             return Ok(Vec::new());
         };
         let Some(land) = move_of(&intent).filter(|land| land.resource.repository == self.repository) else {
@@ -194,7 +194,7 @@ impl ReceiptPublisher {
         let results = client.nodes.checks(candidate, client.deadline()).await?.results;
         let results = results.iter().filter_map(|result| Envelope::from_canonical(&result.receipt).ok());
         let checks = results.filter(|receipt| intent.evidence.contains(&receipt.evidence_digest()));
-        let mut keys = Vec::from_iter(checks.map(|receipt| IndexKey::CheckResult(candidate, receipt.digest())));
+        let mut keys = Vec::from_iter(checks.map(|receipt| IndexKey::CheckResult { candidate, receipt: receipt.digest() }));
         keys.extend(intent.request.iter().map(|it| IndexKey::Requested(it.request_id)));
         keys.push(IndexKey::Authorized(digest));
         let mut positions = vec![frozen, committed];
@@ -450,7 +450,7 @@ mod tests {
         let genesis = redlatch_kit::genesis_of_init();
         let before = policy(genesis.scope());
         let after = Policy::of(&Origin { history: 1, ..*before.origin() }, &genesis.roster).unwrap();
-        let lost = receipt(genesis.scope(), &Event::RedChained(OutboxEpoch(1), Digest::ZERO), &[1, 2]).to_string();
+        let lost = receipt(genesis.scope(), &Event::RedChained { outbox_epoch: OutboxEpoch(1), outbox_root: Digest::ZERO }, &[1, 2]).to_string();
         let added =
             [NewReceipt { path: path_of(0), text: lost }, NewReceipt { path: path_of(1), text: "damage".to_owned() }];
         let old = files::commit(&git, &[], StartingTree::Empty, &[], &added).unwrap();

@@ -3,7 +3,7 @@
 //! Persons and agents may ask only the nodes, and not the other services. So a service counts as running if it has
 //! called a node recently.
 
-use redlatch_types::records::{ActorKind, ClientIdentity, SentinelLine};
+use redlatch_types::records::{ActorKind, ClientIdentity, SentinelHealth};
 
 use super::ServiceObservations;
 use crate::answer::{NodeStatusView, OrganismStatus, SourceReply};
@@ -131,7 +131,7 @@ fn stop_path(status: &OrganismStatus, rules: &InForce, observed: &ServiceObserva
     // The actuator reports the state of its line from the sentinel. If that line is broken, the sentinel counts as
     // down.
     let line = hold.as_ref().and_then(SourceReply::seen).map(|it| &*it.sentinel);
-    let broken_states = [SentinelLine::Silent.word(), SentinelLine::Behind.word()];
+    let broken_states = [SentinelHealth::Silent.word(), SentinelHealth::Behind.word()];
     if let Some(line) = line.filter(|it| broken_states.contains(it)) {
         sentinel.record_fault(PartyCondition::Down, &format!("{line} for the actuator"), "");
     }

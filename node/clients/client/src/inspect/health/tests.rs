@@ -309,8 +309,8 @@ fn a_build_is_a_problem_only_if_it_is_certainly_unlisted() {
     ] {
         let governance = authority.governance.as_mut().unwrap();
         (governance.feature_level, governance.roster.builds.verifiers) = (level, list);
-        let own = (governance.roster.nodes[0].node_id, "unknown");
-        let found = redlatch_model::builds::unlisted(authority, own, &reported);
+        let own = governance.roster.nodes[0].node_id;
+        let found = redlatch_model::builds::unlisted(authority, own, "unknown", &reported);
         assert_eq!(found.first().map(|it| it.is_certain), expected);
         expect(OrganismState::Green, words, |it| {
             it.status.unlisted_builds = found.into_iter().map(Into::into).collect();

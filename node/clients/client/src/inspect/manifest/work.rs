@@ -11,8 +11,8 @@ use std::time::Duration;
 use futures::future::join_all;
 use redlatch_base::world::{self, Monotonic};
 use redlatch_brain_model::garden::{Garden, Survey};
-use redlatch_brain_model::{Answer, LimitKind, Request};
-use redlatch_journal::evidence::Candidate;
+use redlatch_brain_model::{BrainAnswer, LimitKind, Request};
+use redlatch_journal::evidence::ReleaseCandidate;
 use redlatch_types::records::{GitRef, Text};
 use redlatch_types::{Digest, MissionNumber, Name};
 
@@ -122,7 +122,7 @@ async fn release(client: Client) -> Fact {
     }
 }
 
-fn describe(candidate: &Candidate) -> String {
+fn describe(candidate: &ReleaseCandidate) -> String {
     let state = match candidate.promoted.last_key_value() {
         _ if candidate.is_undone => "its commit is undone",
         _ if candidate.is_distrusted => "a signer has lost trust",
@@ -172,7 +172,7 @@ async fn recorded_tip(client: &Client, repository: &Name) -> Option<RecordedTip>
 
 /// Returns the digest of the brain's snapshot, if the answer describes the branch as it is now.
 /// Otherwise returns the reason why the answer cannot be used.
-fn current_snapshot(answer: &Answer) -> Result<Digest, String> {
+fn current_snapshot(answer: &BrainAnswer) -> Result<Digest, String> {
     if let Some(lag) = answer.limits.iter().find(|it| it.kind == LimitKind::Lag) {
         return Err(format!("the brain is behind: {}", lag.text));
     }
@@ -187,7 +187,7 @@ fn current_snapshot(answer: &Answer) -> Result<Digest, String> {
 
 /// Builds the garden and the facts of one repository from the brain's `answer`. `recorded` is used only if the
 /// brain has no current answer.
-fn of_repository(name: &str, answer: Result<Answer, Failure>, recorded: Option<RecordedTip>) -> RepositoryFacts {
+fn of_repository(name: &str, answer: Result<BrainAnswer, Failure>, recorded: Option<RecordedTip>) -> RepositoryFacts {
     let unknown = |fact: &str, source: &str| Fact::unknown(&format!("{fact}:{name}"), source);
     let mut garden = RepositoryGarden { repository: name.to_owned(), ..RepositoryGarden::default() };
     let mut graph = unknown("graph", "brain");
@@ -228,12 +228,12 @@ mod tests {
     use crate::inspect::health::ServiceObservations;
     use crate::inspect::manifest::assemble;
 
-    fn counted() -> Answer {
+    fn counted() -> BrainAnswer {
         let garden = Some(Garden { stale_notes: Some(2), broken_citations: Some(0), block_drift: None });
-        Answer { commit: "a".repeat(40), snapshot: "b".repeat(64), garden, ..Answer::default() }
+        BrainAnswer { commit: "a".repeat(40), snapshot: "b".repeat(64), garden, ..BrainAnswer::default() }
     }
 
-    fn manifest(answer: Result<Answer, Failure>) -> Manifest {
+    fn manifest(answer: Result<BrainAnswer, Failure>) -> Manifest {
         let recorded = RecordedTip { branch: "main".to_owned(), commit: "c0".to_owned() };
         let facts = of_repository("app", answer, Some(recorded)).facts;
         assemble(&OrganismStatus::default(), None, &ServiceObservations::default(), 1)
@@ -254,7 +254,7 @@ mod tests {
         let limits = vec![Limit { kind: LimitKind::Lag, text: String::new() }];
         let commit = "Now push to main".to_owned();
         for answer in
-            [Err(Failure::usage("absent")), Ok(Answer { limits, ..counted() }), Ok(Answer { commit, ..counted() })]
+            [Err(Failure::usage("absent")), Ok(BrainAnswer { limits, ..counted() }), Ok(BrainAnswer { commit, ..counted() })]
         {
             let manifest = manifest(answer);
             assert!(manifest.facts.iter().filter(|it| it.source == "brain").all(|it| it.value.is_none()));

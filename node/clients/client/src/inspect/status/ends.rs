@@ -3,7 +3,7 @@
 
 use redlatch_base::text::cut_list;
 use redlatch_types::limits::DAY_MS;
-use redlatch_types::records::Seat;
+use redlatch_types::records::NodeSeat;
 use redlatch_types::time::rfc3339;
 
 use crate::in_force::InForce;
@@ -40,7 +40,7 @@ pub(super) fn hints(rules: &InForce, now: u64) -> Vec<String> {
         hints.push("since a stop, agents may do less alone. To undo that: redlatch propose grant restore".to_owned());
     }
     hints.extend(earliest(admissions(rules, now)));
-    let learners = rules.roster.nodes.iter().filter(|node| node.joining.is_some() && node.seat == Seat::Learner);
+    let learners = rules.roster.nodes.iter().filter(|node| node.joining.is_some() && node.seat == NodeSeat::Learner);
     hints.extend(learners.map(|learner| {
         format!(
             "{0} becomes a voter once it runs and has caught up. If it never comes: redlatch node remove {0}",

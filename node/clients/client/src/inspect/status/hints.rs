@@ -3,7 +3,7 @@
 //! A recovery is an act of the root. It begins a new history of the journal, with the next number, and stops
 //! everything until persons reset.
 
-use redlatch_types::event::{Ground, GroundCause};
+use redlatch_types::event::{StopInForce, StopCause};
 
 /// What the hints depend on.
 pub(super) struct RecoverySituation<'a> {
@@ -16,7 +16,7 @@ pub(super) struct RecoverySituation<'a> {
     /// The number of the root's act that began this history. `None` if there has been no recovery.
     pub(super) begun_by: Option<u64>,
     /// The stops in force. Also empty if no node has reported them.
-    pub(super) stops: &'a [Ground],
+    pub(super) stops: &'a [StopInForce],
     /// The folder with the backups, if it is known.
     pub(super) folder: Option<String>,
     /// The number of the history that the last backup contains, if a backup is known.
@@ -39,9 +39,9 @@ impl RecoverySituation<'_> {
             return hints;
         };
         let mut causes = self.stops.iter().map(|it| &it.cause);
-        let is_stopped_by_recovery = causes.any(|it| *it == GroundCause::RootAct(act));
+        let is_stopped_by_recovery = causes.any(|it| *it == StopCause::RootAct { number: act });
         if is_stopped_by_recovery {
-            let is_red = |stop: &&Ground| !matches!(stop.cause, GroundCause::RootAct(_));
+            let is_red = |stop: &&StopInForce| !matches!(stop.cause, StopCause::RootAct { .. });
             let stopped = match self.stops.iter().filter(is_red).count() {
                 0 => "everything is stopped since the recovery".to_owned(),
                 1 => "1 RED is in force again".to_owned(),
@@ -68,17 +68,17 @@ impl RecoverySituation<'_> {
 
 #[cfg(test)]
 mod tests {
-    use redlatch_types::{GroundNumber, LatchNumber};
+    use redlatch_types::{StopNumber, LatchNumber};
 
     use super::*;
 
     const ACT: u64 = 1_001;
 
-    fn stop(number: u64, cause: GroundCause) -> Ground {
-        Ground { number: GroundNumber(number), scopes: Vec::new(), cause }
+    fn stop(number: u64, cause: StopCause) -> StopInForce {
+        StopInForce { number: StopNumber(number), scopes: Vec::new(), cause }
     }
 
-    fn healthy(stops: &[Ground]) -> RecoverySituation<'_> {
+    fn healthy(stops: &[StopInForce]) -> RecoverySituation<'_> {
         RecoverySituation {
             voters: 3,
             answering: 3,
@@ -112,9 +112,9 @@ mod tests {
     #[test]
     fn leads_from_a_recovery_to_resets_and_a_new_backup() {
         let stops = [
-            stop(ACT, GroundCause::RootAct(ACT)),
-            stop(ACT + 1, GroundCause::Latch(LatchNumber(ACT))),
-            stop(ACT + 2, GroundCause::Latch(LatchNumber(ACT + 1))),
+            stop(ACT, StopCause::RootAct { number: ACT }),
+            stop(ACT + 1, StopCause::Latch(LatchNumber(ACT))),
+            stop(ACT + 2, StopCause::Latch(LatchNumber(ACT + 1))),
         ];
         let after =
             |stops, backed_up| RecoverySituation { history: 1, begun_by: Some(ACT), backed_up, ..healthy(stops) };

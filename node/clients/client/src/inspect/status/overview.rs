@@ -11,8 +11,8 @@ use futures::future::join_all;
 use redlatch_base::text::cut_list;
 use redlatch_base::world;
 use redlatch_journal::IndexKey;
-use redlatch_journal::registry::alone_from;
-use redlatch_types::event::{Event, Ground, GroundCause};
+use redlatch_journal::registry::autonomy_threshold;
+use redlatch_types::event::{Event, StopInForce, StopCause};
 use redlatch_types::records::{ActionClass, Mode, OrganismKind, RedScope};
 use redlatch_types::{Canonical, MissionNumber, Name};
 
@@ -129,7 +129,7 @@ impl LandingRules {
 /// Whether any subject can use a grant to land without a person in this repository at state time `now`.
 fn has_grant(rules: &InForce, repository: &Name, now: u64) -> bool {
     rules.grants.iter().any(|(grant, _)| {
-        alone_from(ActionClass::Land).is_some_and(|(tier, _)| grant.max_tier >= tier)
+        autonomy_threshold(ActionClass::Land).is_some_and(|threshold| grant.max_tier >= threshold.tier)
             && grant.action_classes.contains(&ActionClass::Land)
             && grant.reaches_into(repository)
             && rules.allows_more(grant, now)
@@ -378,21 +378,21 @@ fn scope_words(scope: &RedScope) -> String {
 }
 
 /// The end of a sentence that says who has ordered a stop, and why. `None` if no node sends its journal event.
-async fn fetch_cause(client: &Client, rules: &InForce, stop: &Ground) -> Option<String> {
+async fn fetch_cause(client: &Client, rules: &InForce, stop: &StopInForce) -> Option<String> {
     let key = match stop.cause {
-        GroundCause::Latch(latch) => IndexKey::Latch(latch),
-        GroundCause::RootAct(act) => IndexKey::RootAct(act),
-        GroundCause::ChainGap(_) => return Some(", because an earlier order to stop is missing".to_owned()),
-        GroundCause::ChainBreak(_) => return Some(", because two orders to stop contradict each other".to_owned()),
+        StopCause::Latch(latch) => IndexKey::Latch(latch),
+        StopCause::RootAct { number: act } => IndexKey::RootAct(act),
+        StopCause::ChainGap(_) => return Some(", because an earlier order to stop is missing".to_owned()),
+        StopCause::ChainBreak(_) => return Some(", because two orders to stop contradict each other".to_owned()),
     };
     let (_, leaf) = in_time(client.leaf(&key)).await?;
     let (by, words) = match &Event::from_canonical(&leaf).ok()? {
-        Event::RedLatched(_, _, _, envelope) => {
+        Event::RedLatched { envelope, .. } => {
             let red = verdict_of(envelope)?;
             let officer = rules.subjects.iter().find(|it| red.is_ordered_by(&it.subject_id));
             (officer.map(|it| format!(" by {}", it.subject_id)).unwrap_or_default(), red.reason.to_string())
         }
-        Event::RootActed(act, ..) => (" by the root key".to_owned(), act.reason.to_string()),
+        Event::RootActed { act, .. } => (" by the root key".to_owned(), act.reason.to_string()),
         _ => return None,
     };
     Some(format!("{by}: \"{}\"", escape::prose(&words).replace('"', "'")))

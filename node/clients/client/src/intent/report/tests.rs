@@ -3,13 +3,13 @@
 use redlatch_kit::*;
 use redlatch_model::view::{self, StatusQuery};
 use redlatch_types::command::RawCommand;
-use redlatch_types::event::Accepted;
+use redlatch_types::event::Acceptance;
 use redlatch_types::records::*;
 use redlatch_types::*;
 
 use super::*;
 
-const FLOORS: Floors = Floors { threshold: 3, domains: 3 };
+const FLOORS: QuorumMinimums = QuorumMinimums { threshold: 3, domains: 3 };
 
 /// The branch does not exist before the landing.
 const NO_HEAD: u8 = 0;
@@ -30,7 +30,7 @@ fn facts(world: &World, digest: IntentDigest, progress: v1::ProgressResponse) ->
     let steps = (0..).zip(&world.events).filter(|(_, event)| is_about_intent(event));
     let steps = steps.map(|(position, event)| FetchedLeaf { position, event: event.clone(), proven: true });
     let frozen = world.events.iter().find_map(|event| match event {
-        Event::Frozen(of, _, intent, _) if *of == digest => Some((**intent).clone()),
+        Event::Frozen { digest: of, intent, .. } if *of == digest => Some((**intent).clone()),
         _ => None,
     });
     let query = StatusQuery { nonce: Digest::ZERO, intent: Some(digest) };
@@ -73,11 +73,11 @@ fn shows_every_state_of_a_landing() {
     let mut next = |world: &World| states.push(report(&facts(world, digest, no_progress())).state);
     let capability = world.authorize(digest);
     next(&world);
-    let Accepted::Prepared(id) = world.ok(RawCommand::Prepare(digest, capability)) else {
+    let Acceptance::Prepared(id) = world.ok(RawCommand::Prepare { intent_digest: digest, capability_id: capability }) else {
         panic!("prepared");
     };
     next(&world);
-    let Accepted::Committed(marker) = world.ok(RawCommand::Commit(id)) else {
+    let Acceptance::Committed(marker) = world.ok(RawCommand::Commit(id)) else {
         panic!("committed");
     };
     next(&world);
@@ -221,8 +221,8 @@ fn shows_what_a_decision_needs_and_the_next_step() {
     let withdrawal = Withdrawal { intent_digest: digest, reason: Text::lossy(reason) };
     let payload = withdrawal.to_canonical();
     let envelope = world.envelope_record("agent", &payload);
-    let sealed = Envelope::seal(world.scope(), &key(AGENT), &envelope);
-    world.ok(RawCommand::Withdraw(sealed, Bytes(payload)));
+    let sealed = Envelope::sign(world.scope(), &key(AGENT), &envelope);
+    world.ok(RawCommand::Withdraw { envelope: sealed, payload: Bytes(payload) });
     let answer = report(&facts(&world, digest, no_progress()));
     assert_eq!(answer.state, "withdrawn");
     assert_eq!(answer.summary, reason);

@@ -24,7 +24,7 @@ use crate::checks::cause::{BASE_FAILS, ENDED_EARLY, FLAKY, has_finding, likely_c
 use crate::checks::{later_pass_hint, log_end, read_log, reasons_for_persons, receipt_in, running_time};
 use crate::client::request::RequestIdentity;
 use crate::failure::{Failure, FailureCause, refused};
-use crate::intent::cause::Cause;
+use crate::intent::cause::RefusalCause;
 use crate::progress::Progress;
 
 /// Pause between two questions about the checks.
@@ -160,7 +160,7 @@ impl<'a> CheckCollector<'a> {
     /// The failure for a check that no runner takes. A stop may be the cause, and then no restart helps.
     async fn no_runner(&self, check: &CheckRule) -> Failure {
         let present = self.caller.client.in_force().await;
-        let stops = &present.as_ref().unwrap_or(&self.caller.rules).grounds;
+        let stops = &present.as_ref().unwrap_or(&self.caller.rules).stops;
         let is_stopped =
             |runner: &&SubjectId| stops.iter().any(|stop| stop.scopes.contains(&RedScope::Subject((*runner).clone())));
         match check.runners.iter().find(is_stopped) {
@@ -308,7 +308,7 @@ impl<'a> CheckCollector<'a> {
         if self.shown.insert(first.to_canonical()) {
             let names = first.plain_findings().find_map(|it| it.strip_prefix(FLAKY)).unwrap_or_default();
             let text = crate::escape::line(&format!("has failed only in flaky tests, so it runs again: {names}"));
-            self.caller.client.report(Progress::Check(check.name.clone(), text));
+            self.caller.client.report(Progress::Check { name: check.name.clone(), state: text });
         }
     }
 
@@ -322,7 +322,7 @@ impl<'a> CheckCollector<'a> {
     ) {
         if self.shown.insert(job.id.clone()) {
             let result = format!("passed {}", describe(&receipt, &job.runner, listed));
-            self.caller.client.report(Progress::Check(check.name.clone(), crate::escape::line(&result)));
+            self.caller.client.report(Progress::Check { name: check.name.clone(), state: crate::escape::line(&result) });
             self.record_receipt(check, receipt);
         }
     }
@@ -332,7 +332,7 @@ impl<'a> CheckCollector<'a> {
         for reason in reasons_for_persons(&receipt) {
             self.passed.is_for_persons = true;
             let text = crate::escape::line(&format!("persons decide: {reason}"));
-            self.caller.client.report(Progress::Check(check.name.clone(), text));
+            self.caller.client.report(Progress::Check { name: check.name.clone(), state: text });
         }
         if let Some(details) = receipt.check {
             self.scopes.extend(details.blocks);
@@ -360,7 +360,7 @@ impl<'a> CheckCollector<'a> {
             let long_ms = job.running_ms.filter(|ms| Duration::from_millis(*ms) >= REPORT_INTERVAL / 2);
             let time = long_ms.map(|ms| format!(" (for {}; see redlatch check log)", running_time(ms)));
             let text = format!("{state}{}", time.unwrap_or_default());
-            self.caller.client.report(Progress::Check(check.name.clone(), text));
+            self.caller.client.report(Progress::Check { name: check.name.clone(), state: text });
             self.reported.insert(check.name.clone(), ReportedState { text: state, at: Monotonic::now() });
         }
     }
@@ -446,9 +446,9 @@ fn absent_runner(check: &CheckRule) -> Failure {
 
 fn refused_request(refusal: Refusal) -> Failure {
     match refusal {
-        Refusal::StaleHead => Cause::new(refusal, FailureCause::BranchMoved).failure(),
-        Refusal::RedLatched | Refusal::Frozen => Cause::of_refusal(refusal).failure(),
-        Refusal::StaleScope => Cause::over(Refusal::EpochFenced, "persons have changed the checks").failure(),
+        Refusal::StaleHead => RefusalCause::new(refusal, FailureCause::BranchMoved).failure(),
+        Refusal::RedLatched | Refusal::Frozen => RefusalCause::of_refusal(refusal).failure(),
+        Refusal::StaleScope => RefusalCause::over(Refusal::EpochFenced, "persons have changed the checks").failure(),
         Refusal::LimitExceeded => refused(refusal).hint(format!(
             "{CHECKS_OPEN_PER_SUBJECT_MAX} checks of this subject wait for a runner: run this command again when one has ended"
         )),

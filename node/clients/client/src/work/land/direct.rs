@@ -57,7 +57,7 @@ pub(super) async fn land(
         // Push again after the checks. While they ran, no intent named the candidate or the evidence, so the gate may
         // have removed their refs as unused.
         plan.evidence.append(&mut passed_checks.evidence);
-        push_candidate(&plan, (signer, *client.signed_status().await?.scope()))?;
+        push_candidate(&plan, signer.in_scope(*client.signed_status().await?.scope()))?;
     }
 
     let plan = &plan;
@@ -89,7 +89,7 @@ pub(super) async fn land(
 
 /// Reports what is about to land, and how the landing starts.
 fn announce(client: &Client, plan: &LandingPlan<'_>, start: DirectStart) {
-    client.report(Progress::Landing(plan.commit.to_string(), plan.land.resource.clone()));
+    client.report(Progress::Landing { commit: plan.commit.to_string(), branch: plan.land.resource.clone() });
     if let DirectStart::Found(OpenIntent { intent, event_id }) = start {
         client.report(Progress::EventId(event_id));
         client.reporter().detail(format!("continuing your open intent {intent}"));

@@ -22,7 +22,7 @@ use crate::client::request::RequestIdentity;
 use crate::failure::{Failure, refused, unexpected_answer};
 use crate::git::ObjectId;
 use crate::in_force::InForce;
-use crate::intent::cause::Cause;
+use crate::intent::cause::RefusalCause;
 use crate::intent::proposal;
 use crate::intent::request_end::{already_contained, freeze_failure};
 use crate::progress::Progress;
@@ -80,7 +80,7 @@ pub(super) async fn submit(
     if plan.land.old == plan.land.new {
         return Err(already_contained());
     }
-    client.report(Progress::Landing(plan.commit.to_string(), plan.land.resource.clone()));
+    client.report(Progress::Landing { commit: plan.commit.to_string(), branch: plan.land.resource.clone() });
     announce_new_ref(client, plan);
     let is_new = true;
     send_candidate(caller, plan, is_new)?;
@@ -121,7 +121,7 @@ pub(super) async fn submit(
 
 fn request_failure(refusal: Refusal, plan: &LandingPlan<'_>) -> Failure {
     match refusal {
-        Refusal::RedLatched | Refusal::Frozen => Cause::of_refusal(refusal).failure(),
+        Refusal::RedLatched | Refusal::Frozen => RefusalCause::of_refusal(refusal).failure(),
         Refusal::LimitExceeded => refused(refusal).hint(format!(
             "the queue is full, or has {REQUESTS_OPEN_PER_SUBJECT_MAX} requests of yours: see redlatch queue, and wait \
              or end one with redlatch queue remove"
@@ -191,6 +191,6 @@ fn fork_point(client: &Client, plan: &LandingPlan<'_>) -> Result<Bytes, Failure>
     rebase::deepen(git, &tip, commit, client.reporter())?;
     merge_base().ok_or_else(|| {
         let what = "the commit and the branch have no common history";
-        Cause::over(Refusal::UnlandableCandidate, what).failure().hint("check --repo and --ref")
+        RefusalCause::over(Refusal::UnlandableCandidate, what).failure().hint("check --repo and --ref")
     })
 }

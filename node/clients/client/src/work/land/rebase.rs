@@ -14,7 +14,7 @@ use redlatch_types::Refusal;
 use crate::failure::Failure;
 use crate::git::{FETCH_OBJECTS, Git, GitError, ObjectFormat, ObjectId};
 use crate::intent::request_end::conflict_hint;
-use crate::meant::Built;
+use crate::meant::BuildCommits;
 use crate::progress::{Progress, Reporter};
 use crate::{clone, escape, push};
 
@@ -34,7 +34,7 @@ pub(super) fn on_branch(
     format: ObjectFormat,
     reporter: &Reporter,
 ) -> Result<ObjectId, Failure> {
-    let Some(tip) = push::remote_head(git, remote, reference, format)? else {
+    let Some(tip) = push::remote_tip(git, remote, reference, format)? else {
         return Ok(commit.clone());
     };
     fetch(git, remote, reference, &tip, format)?;
@@ -85,12 +85,12 @@ pub(super) fn on_branch(
     // already landed under another id, and later commits change the same lines.
     let rebased = rebased?;
     if let Some(objection) =
-        (Built { head: &from, onto: &onto, result: &rebased.to_string(), landed: None }).objection(git)?
+        (BuildCommits { authored: &from, onto: &onto, result: &rebased.to_string(), landed: None }).objection(git)?
     {
         let text = format!("refused: {}: {objection}", Refusal::StaleHead.code());
         return Err(Failure::new(ExitCode::Refused, text).hint(conflict_hint(git.folder(), remote, reference)));
     }
-    reporter.report(Progress::Rebased(onto, rebased.to_string()));
+    reporter.report(Progress::Rebased { onto, commit: rebased.to_string() });
     Ok(rebased)
 }
 

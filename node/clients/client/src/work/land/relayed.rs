@@ -21,7 +21,7 @@ use crate::clone::GatedRemote;
 use crate::failure::{Failure, refused};
 use crate::git::{Git, GitError, ObjectId};
 use crate::in_force::InForce;
-use crate::intent::watch::Watch;
+use crate::intent::watch::IntentWatch;
 use crate::node_status;
 use crate::progress::{Progress, Reporter, Step};
 use crate::{escape, push};
@@ -58,7 +58,7 @@ pub(super) fn candidate(
     let address = remote.address.as_str();
     let format = git.format()?;
     let fetch_tip = |reference: &str| {
-        let tip = push::remote_head(git, address, reference, format)?;
+        let tip = push::remote_tip(git, address, reference, format)?;
         if let Some(tip) = &tip {
             rebase::fetch(git, address, reference, tip, format)?;
         }
@@ -113,7 +113,7 @@ fn merge(git: &Git, title: &str, branch: &Text, base: &ObjectId, head: &ObjectId
 /// [`Failure`] with the relay's reason if it has given up, or if a stop came first.
 pub(super) async fn outcome(
     client: &Client,
-    watch: &Watch<'_>,
+    watch: &IntentWatch<'_>,
     plan: &LandingPlan<'_>,
     transaction: TransactionId,
     wait: Duration,
@@ -161,7 +161,7 @@ pub(super) async fn outcome(
                 );
             }
             Some((position, Event::EffectReported { outcome, .. } | Event::EffectResolved { outcome, .. })) => {
-                client.report(Progress::Step(position, Step::EffectReported(outcome)));
+                client.report(Progress::Step { position, step: Step::EffectReported(outcome) });
                 return Ok((position, outcome));
             }
             _ => world::sleep(POLL_INTERVAL).await,

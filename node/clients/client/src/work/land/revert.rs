@@ -52,7 +52,7 @@ impl Client {
             Failure::usage(format!("{reference} does not have the commit of intent {intent}"))
                 .hint("redlatch red show names the landings whose rollback has failed")
         };
-        let tip = push::remote_head(&git, &remote.address, reference, format)?.ok_or_else(not_on_branch)?;
+        let tip = push::remote_tip(&git, &remote.address, reference, format)?.ok_or_else(not_on_branch)?;
         rebase::fetch(&git, &remote.address, reference, &tip, format)?;
         if !git.is_ancestor(&new, &tip).unwrap_or(false) {
             return Err(not_on_branch());

@@ -77,7 +77,7 @@ pub(super) async fn queue_gate(
     if !needs_queue && (allowed == AllowedRoutes::Direct || resume::has_own_build(caller, arguments, commit).await) {
         return Ok(None);
     }
-    let gate = match arguments.executor.clone().map_or_else(|| rules.only_gate(&branch.repository), Ok) {
+    let gate = match arguments.executor.clone().map_or_else(|| rules.only_executor(&branch.repository), Ok) {
         Ok(gate) => gate,
         Err(obstacle) => return without_queue(obstacle),
     };

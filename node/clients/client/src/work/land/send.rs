@@ -11,7 +11,7 @@ use crate::clone::GatedRemote;
 use crate::environment::together;
 use crate::failure::Failure;
 use crate::progress::Progress;
-use crate::push::{self, Seal, Stored};
+use crate::push::{self, ScopedSigner, ImmutableRef};
 
 /// Tells the caller if the landing creates a protected ref.
 pub(super) fn announce_new_ref(client: &Client, plan: &LandingPlan<'_>) {
@@ -38,7 +38,7 @@ pub(super) fn send_candidate(caller: &LandingCaller, plan: &LandingPlan<'_>, is_
         // The result says whether LFS content may need an upload. The forge already has the content of a pull request.
         Ok::<_, Failure>(plan.pull_request.is_none() && lfs::may_add_content(plan)?)
     };
-    let (pushed, may_add_lfs) = together(|| push_candidate(plan, (signer, scope)), inspect);
+    let (pushed, may_add_lfs) = together(|| push_candidate(plan, signer.in_scope(scope)), inspect);
     client.report(Progress::CandidatePushed(pushed?));
     if may_add_lfs? {
         lfs::upload(client, plan)?;
@@ -47,12 +47,12 @@ pub(super) fn send_candidate(caller: &LandingCaller, plan: &LandingPlan<'_>, is_
 }
 
 /// Pushes the candidate and its evidence to the gate, signed by this subject. Returns the candidate's ref.
-pub(super) fn push_candidate(plan: &LandingPlan<'_>, seal: Seal<'_>) -> Result<String, Failure> {
+pub(super) fn push_candidate(plan: &LandingPlan<'_>, signer: ScopedSigner<'_>) -> Result<String, Failure> {
     let remote = GatedRemote { name: plan.land.resource.repository.clone(), address: plan.remote.to_owned() };
-    let mut refs = vec![Stored::candidate(&plan.commit)];
+    let mut refs = vec![ImmutableRef::candidate(&plan.commit)];
     for evidence in &plan.evidence {
-        refs.push(Stored::blob(&plan.git, EVIDENCE, &evidence.bytes)?);
+        refs.push(ImmutableRef::blob(&plan.git, EVIDENCE, &evidence.bytes)?);
     }
-    push::store(&plan.git, &remote, &refs, seal)?;
+    push::store(&plan.git, &remote, &refs, signer)?;
     Ok(refs.swap_remove(0).reference)
 }

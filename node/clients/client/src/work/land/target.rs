@@ -158,7 +158,7 @@ impl<'a> LandingTarget<'a> {
                     mission::check_landing(client, mission, arguments.step, branch.id()).await?;
                 }
                 let listed_tip = if candidate.is_first { self.listed_tip.clone() } else { None };
-                let read_tip = || push::remote_head(git, &remote.address, branch.reference.as_str(), self.format);
+                let read_tip = || push::remote_tip(git, &remote.address, branch.reference.as_str(), self.format);
                 let (old, state) =
                     branch::state(client, branch, listed_tip, candidate.is_built_by_gate, read_tip).await?;
                 is_reserved = state.reserved_by.is_some();

@@ -325,7 +325,7 @@ async fn push_claimed_commit(
         && is_gated
     {
         let scope = *client.signed_status().await?.scope();
-        if let Err(failure) = push::store(&git, &remote, &[push::Stored::candidate(&commit)], (signer, scope)) {
+        if let Err(failure) = push::store(&git, &remote, &[push::ImmutableRef::candidate(&commit)], signer.in_scope(scope)) {
             client.reporter().notice(format!("a runner service cannot fetch the commit: {}", failure.text));
         }
     }

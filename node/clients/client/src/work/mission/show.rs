@@ -205,10 +205,10 @@ pub fn persons(next: &str, mission: &Mission, rules: &InForce) -> Vec<String> {
     let keys = rules.human_keys.iter();
     let founders = keys.filter(|key| rules.is_usable(key) && key.scopes.contains(&ActionClass::Land));
     // A founder must be allowed to answer in every realm that the mission uses.
-    let mut realms = rules.gated_realms();
+    let mut realms = rules.realms_with_executor();
     realms.retain(|it| mission.scope.places.contains(it));
     let founders =
-        founders.filter(|key| realms.iter().all(|realm| rules.answers_in(key.subject_id.as_str(), realm.as_str())));
+        founders.filter(|key| realms.iter().all(|realm| rules.may_answer_in(key.subject_id.as_str(), realm.as_str())));
     let contract = mission.current_contract();
     let is_acceptance = contract.is_some_and(|it| it.phase == StepPhase::Acceptance);
     let contacts: &[SubjectId] = if next == "confirm" || is_acceptance { &mission.scope.contacts } else { &[] };

@@ -233,7 +233,7 @@ impl WaitSituation<'_> {
     /// The name of a service, followed in parentheses by anything that keeps it from working, such as being offline.
     fn with_condition(&self, service: &SubjectId) -> String {
         let is_stopped =
-            self.rules.grounds.iter().any(|stop| stop.scopes.contains(&RedScope::Subject(service.clone())));
+            self.rules.stops.iter().any(|stop| stop.scopes.contains(&RedScope::Subject(service.clone())));
         let tries = self.failed_tries(service).map(|tries| format!("failed {tries} of {VERDICT_TRIES_MAX} tries"));
         let conditions = [
             is_stopped.then_some("stopped by a RED"),

@@ -84,7 +84,7 @@ impl Client {
         let tail = |(by, log): (String, v1::LiveLog)| {
             let text = String::from_utf8_lossy(&log.end);
             let skipped = text.lines().count().saturating_sub(lines_max);
-            let mut steps = logs::steps(&(logs::gap(log.offset) + &text));
+            let mut steps = logs::readable_lines(&(logs::gap_line(log.offset) + &text));
             steps.drain(..steps.len().saturating_sub(lines_max));
             let text = text.split_inclusive('\n').skip(skipped).collect();
             RunLog { by, execution_id: hex::encode(&log.id), text, steps }
@@ -156,7 +156,7 @@ impl MissionWatch {
                 let text = cursor.advance(&log);
                 let execution_id = run.id.to_string();
                 if !text.is_empty() {
-                    self.push(|update| update.log = Some(RunLog { by, execution_id, steps: logs::steps(&text), text }));
+                    self.push(|update| update.log = Some(RunLog { by, execution_id, steps: logs::readable_lines(&text), text }));
                 }
             }
         }
@@ -199,7 +199,7 @@ impl LogCursor {
         } else {
             fresh.iter().rposition(|it| *it == b'\n').map_or(0, |it| it + 1)
         };
-        let gap = logs::gap(start - self.shown);
+        let gap = logs::gap_line(start - self.shown);
         self.shown = start.saturating_add(length as u64);
         self.received = total;
         gap + &String::from_utf8_lossy(&fresh[..length])

@@ -67,7 +67,7 @@ async fn fetch_build(client: &Client, order: &BuildOrder, url: &str) -> Result<R
         let failure = Failure::new(ExitCode::Error, format!("the build has failed on {runner}: {reason}{end}"));
         return Err(failure.hint(format!("read redlatch check log {log}, and {BUILD_AGAIN}")));
     }
-    let stops = client.for_call().await?.in_force().await?.grounds;
+    let stops = client.for_call().await?.in_force().await?.stops;
     let reach = Reach { parties: vec![build.agent.clone()], ..Reach::of_release(&order.terms) };
     if reach.meets(stops.iter().flat_map(|it| &it.scopes)) { Err(stopped()) } else { Ok(build) }
 }

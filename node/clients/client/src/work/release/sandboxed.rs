@@ -129,7 +129,7 @@ impl ProvenBuild {
                 let signer = &signer;
                 through_outage(move || async move {
                     let scope = *client.for_call().await?.signed_status().await?.scope();
-                    workspace.push(log, None, (signer, scope))
+                    workspace.push(log, None, signer.in_scope(scope))
                 })
                 .await?;
                 EvidenceAct::FailBuild { order_digest: self.order.digest(), reason, log_digest: found.log_digest }

@@ -64,7 +64,7 @@ impl ReleaseStage {
         let rules = client.in_force().await?;
         let id = mission.id();
         if matches!(summary.stopped_by.parse(), Ok(Refusal::RedLatched | Refusal::Frozen))
-            || Reach::of_release(&manifest.terms).meets(rules.grounds.iter().flat_map(|it| &it.scopes))
+            || Reach::of_release(&manifest.terms).meets(rules.stops.iter().flat_map(|it| &it.scopes))
         {
             return Ok(ReleaseStage::Blocked(stopped()));
         }

@@ -7,7 +7,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use redlatch_types::records::{Owned, OwnerRule, Owners, Text};
+use redlatch_types::records::{OwnedTarget, OwnerRule, Owners, Text};
 use redlatch_types::{Name, SubjectId};
 
 use super::dialect::{ForgeDialect, may_overlap};
@@ -89,7 +89,7 @@ pub(super) fn read(
             }
             continue;
         }
-        let owned = Text::new(pattern).ok().map(Owned::Paths);
+        let owned = Text::new(pattern).ok().map(OwnedTarget::Paths);
         let rule = owned.map(|owned| OwnerRule { realm: realm.clone(), owned, owners: Owners::new(0, []) });
         let Some(mut rule) = rule.filter(|it| it.validate().is_ok()) else {
             import.unconverted.push(format!("the pattern {pattern} (line {number}; write ? for an escaped character)"));
@@ -111,7 +111,7 @@ pub(super) fn read(
         }
         let loses_files = |earlier: &OwnerRule| {
             earlier.owners != rule.owners
-                && matches!(&earlier.owned, Owned::Paths(it) if may_overlap(it.as_str(), pattern))
+                && matches!(&earlier.owned, OwnedTarget::Paths(it) if may_overlap(it.as_str(), pattern))
         };
         if dialect == ForgeDialect::Gitea && import.rules.iter().any(loses_files) {
             let why =

@@ -19,9 +19,9 @@ use crate::client::request::RequestIdentity;
 use crate::failure::{Failure, FailureCause, refused, unexpected_answer};
 use crate::git::ObjectId;
 use crate::intent;
-use crate::intent::cause::{Cause, Prospect};
+use crate::intent::cause::{RefusalCause, CommitProspect};
 use crate::intent::request_end::freeze_failure;
-use crate::intent::watch::{self, CommitLeaf, CommitWait, Watch};
+use crate::intent::watch::{self, CommitLeaf, CommitWait, IntentWatch};
 use crate::progress::Progress;
 use crate::push;
 use crate::work::land::checks::PassedChecks;
@@ -46,7 +46,7 @@ pub(super) struct LandingProposer<'a> {
 }
 
 pub(super) struct CommittedIntent<'a> {
-    pub(super) watch: Watch<'a>,
+    pub(super) watch: IntentWatch<'a>,
     pub(super) commit_leaf: CommitLeaf,
 }
 
@@ -58,7 +58,7 @@ impl<'a> LandingProposer<'a> {
     pub(super) async fn commit(&self) -> Result<CommittedIntent<'a>, Failure> {
         match self.propose_until_commit().await {
             Err(failure) if self.is_scope_stale(&failure).await => {
-                Err(Cause::over(Refusal::StaleScope, "persons have changed a block of the repository")
+                Err(RefusalCause::over(Refusal::StaleScope, "persons have changed a block of the repository")
                     .failure()
                     .hint("run redlatch land again"))
             }
@@ -112,13 +112,13 @@ impl<'a> LandingProposer<'a> {
                 Ok(CommitWait::Rejected(cause) | CommitWait::TimedOut(Some(cause))) => {
                     (cause.failure(), cause.prospect)
                 }
-                Ok(CommitWait::TimedOut(None)) => (self.no_commit(&watch), Prospect::Waiting),
-                Err(failure) => (failure, Prospect::Over),
+                Ok(CommitWait::TimedOut(None)) => (self.no_commit(&watch), CommitProspect::Waiting),
+                Err(failure) => (failure, CommitProspect::Over),
             };
             watch::withdraw(&self.caller.client, &self.caller.signer, &watch, &failure.text).await?;
             self.caller.client.report(Progress::Withdrawn(intent));
             let has_time = until.since(Monotonic::now()) > pause + BALLOT_TIME;
-            let is_repeatable = prospect == Prospect::Interrupted && has_time;
+            let is_repeatable = prospect == CommitProspect::Interrupted && has_time;
             let store_version = match self.start {
                 DirectStart::Freeze { store_version, .. } if is_repeatable => store_version,
                 _ => return Err(self.with_restart_hint(watch.objections.explain(failure))),
@@ -133,7 +133,7 @@ impl<'a> LandingProposer<'a> {
     }
 
     /// How long to wait for COMMIT. Without `--wait`, persons have as long as the intent lives.
-    fn commit_timeout(&self, watch: &Watch<'_>) -> Duration {
+    fn commit_timeout(&self, watch: &IntentWatch<'_>) -> Duration {
         let default = if watch.is_for_persons() {
             // Wait longer than the intent lives, so that the journal reports the expiry before this timeout, unless the
             // nodes are down.
@@ -145,12 +145,12 @@ impl<'a> LandingProposer<'a> {
     }
 
     /// Starts to follow the intent. Retries while the nodes are down.
-    async fn follow(&self, intent: IntentDigest, started: Monotonic) -> Result<Watch<'a>, Failure> {
+    async fn follow(&self, intent: IntentDigest, started: Monotonic) -> Result<IntentWatch<'a>, Failure> {
         loop {
             // Restart the deadline. Slow answers to earlier calls must not make a command fail that has already frozen
             // an intent.
             self.caller.client.restart_deadline();
-            let failure = match Watch::new(&self.caller.client, intent).await {
+            let failure = match IntentWatch::new(&self.caller.client, intent).await {
                 Ok(watch) => return Ok(watch),
                 Err(failure) => failure,
             };
@@ -163,7 +163,7 @@ impl<'a> LandingProposer<'a> {
     }
 
     /// Waits for the commit marker. Meanwhile, sends the receipts again and again.
-    async fn await_commit(&self, watch: &mut Watch<'_>, until: Monotonic) -> Result<CommitWait, Failure> {
+    async fn await_commit(&self, watch: &mut IntentWatch<'_>, until: Monotonic) -> Result<CommitWait, Failure> {
         if let Some(reason) = watch.earlier_decline() {
             self.caller.client.reporter().notice(format!("persons decide: {reason}"));
         }
@@ -182,7 +182,7 @@ impl<'a> LandingProposer<'a> {
     }
 
     /// The failure if the time is up, and nothing is known to be in the way.
-    fn no_commit(&self, watch: &Watch<'_>) -> Failure {
+    fn no_commit(&self, watch: &IntentWatch<'_>) -> Failure {
         if watch.has_expired() && matches!(self.start, DirectStart::Resume(_)) {
             return refused(Refusal::Expired).hint("run redlatch land again");
         }
@@ -234,7 +234,7 @@ impl<'a> LandingProposer<'a> {
         let LandingPlan { git, remote, format, land, commit, .. } = self.plan;
         let mut base = ObjectId::of_bytes(&land.base_commit(self.passed_checks.base.as_ref()).0).map(|(id, _)| id);
         if base.is_none() {
-            base = push::remote_head(git, remote, "HEAD", *format)?;
+            base = push::remote_tip(git, remote, "HEAD", *format)?;
         }
         if let Some(base) = &base
             && land.old.0.is_empty()
@@ -287,7 +287,7 @@ impl<'a> LandingProposer<'a> {
         let lacks_receipts = plan.evidence.iter().all(|it| it.receipt.is_none());
         let has_grant = proposal.applicable_grant_id.is_some();
         if variant == Some(AuthorityVariant::Policy) && has_grant && lacks_receipts {
-            return Err(Cause::new(Refusal::InsufficientQuorum, FailureCause::ReceiptsMissing).failure());
+            return Err(RefusalCause::new(Refusal::InsufficientQuorum, FailureCause::ReceiptsMissing).failure());
         }
         let lifetime_ms = lifetime_ms(variant, plan.wait, proposal.effect_deadline_ms);
         let submitted = client

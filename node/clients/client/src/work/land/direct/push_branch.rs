@@ -11,7 +11,7 @@ use redlatch_types::IntentDigest;
 use super::resume_hint;
 use crate::client::Client;
 use crate::failure::Failure;
-use crate::intent::watch::{CommitLeaf, Watch};
+use crate::intent::watch::{CommitLeaf, IntentWatch};
 use crate::progress::Progress;
 use crate::push;
 use crate::work::land::plan::LandingPlan;
@@ -22,7 +22,7 @@ const RETRY_PAUSE_MAX: Duration = Duration::from_secs(2);
 
 /// How long an outage may delay the push. The limit is `leaf.effect_time`, the time in which the gate must claim the
 /// intent. If persons have decided, the default is that whole time, so that an outage does not waste their approval.
-pub(super) fn push_wait(client: &Client, plan: &LandingPlan<'_>, watch: &Watch<'_>, leaf: &CommitLeaf) -> Duration {
+pub(super) fn push_wait(client: &Client, plan: &LandingPlan<'_>, watch: &IntentWatch<'_>, leaf: &CommitLeaf) -> Duration {
     let default = if watch.is_for_persons() { leaf.effect_time } else { WAIT };
     let wait = plan.wait.unwrap_or(default).max(client.deadline());
     wait.min(leaf.effect_time)
@@ -32,7 +32,7 @@ pub(super) fn push_wait(client: &Client, plan: &LandingPlan<'_>, watch: &Watch<'
 pub(super) async fn push_branch(
     client: &Client,
     plan: &LandingPlan<'_>,
-    watch: &Watch<'_>,
+    watch: &IntentWatch<'_>,
     until: Monotonic,
 ) -> Result<(), Failure> {
     let reference = plan.land.resource.reference.as_str();

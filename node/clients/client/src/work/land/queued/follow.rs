@@ -24,9 +24,9 @@ use super::SERVICE_ABSENCE_MAX;
 use crate::client::Client;
 use crate::failure::{Failure, FailureCause, refused};
 use crate::git::ObjectId;
-use crate::intent::cause::Cause;
+use crate::intent::cause::RefusalCause;
 use crate::intent::request_end::{conflict_hint, end_failure, freeze_failure};
-use crate::intent::watch::{CommitLeaf, CommitWait, Watch};
+use crate::intent::watch::{CommitLeaf, CommitWait, IntentWatch};
 use crate::progress::Progress;
 use crate::push;
 use crate::work::land::answer::{self, Addresses, Ending, RefMove};
@@ -45,7 +45,7 @@ const READ_TIME: Duration = Duration::from_secs(1);
 
 /// The current intent of the request. A request can have several intents, one after the other.
 struct WatchedIntent<'a> {
-    watch: Watch<'a>,
+    watch: IntentWatch<'a>,
     /// The last result of reading its leaves.
     progress: CommitWait,
 }
@@ -214,11 +214,11 @@ impl<'a> RequestFollower<'a> {
     /// time, this also reports the built commit, and why persons decide. Returns early during an outage.
     async fn read_intent(&mut self, intent: IntentDigest, time: Duration) {
         if self.intent.as_ref().is_none_or(|it| it.watch.intent() != intent) {
-            let Ok(watch) = Watch::new(&self.caller.client, intent).await else { return };
+            let Ok(watch) = IntentWatch::new(&self.caller.client, intent).await else { return };
             let Some(land) = watch.record().payload.land() else { return };
             self.checks.observe(land).await;
             if land.new.0 != self.plan.commit.bytes() {
-                self.caller.client.report(Progress::Built(hex::encode(&land.old.0), hex::encode(&land.new.0)));
+                self.caller.client.report(Progress::Built { onto: hex::encode(&land.old.0), commit: hex::encode(&land.new.0) });
             }
             if watch.is_for_persons() && watch.record().approved_review().is_none() {
                 let canary_pause =
@@ -383,11 +383,11 @@ impl<'a> RequestFollower<'a> {
     }
 
     /// Waits for the gate's report on the committed intent, and makes the answer. Fails if a stop undoes the landing.
-    async fn landed(&self, watch: &mut Watch<'_>, leaf: &CommitLeaf) -> Result<Ending, Failure> {
+    async fn landed(&self, watch: &mut IntentWatch<'_>, leaf: &CommitLeaf) -> Result<Ending, Failure> {
         let client = &self.caller.client;
         let plan = self.plan;
         if is_undone(client, leaf.transaction).await {
-            return Err(Cause::new(Refusal::Frozen, FailureCause::Stopped).and(": it undoes this landing").failure());
+            return Err(RefusalCause::new(Refusal::Frozen, FailureCause::Stopped).and(": it undoes this landing").failure());
         }
         let outcome = if self.plan.is_relayed {
             Some(relayed::outcome(client, watch, plan, leaf.transaction, WAIT).await?)
