@@ -11,7 +11,7 @@ use redlatch_base::routine::RoutinePlan;
 use redlatch_base::world;
 use redlatch_journal::decide::roster_after_step;
 use redlatch_journal::{Authority, majority};
-use redlatch_raft::proposal_queues::Class;
+use redlatch_raft::proposal_queues::CommandClass;
 use redlatch_store::Engine;
 use redlatch_types::command::RawCommand;
 use redlatch_types::in_force::AdmittedSubject;
@@ -85,7 +85,7 @@ pub(crate) async fn complete_joinings<E: Engine>(context: Arc<NodeContext<E>>) {
     let routine = context.routines.add(RoutinePlan::new("joining", "complete the joining of a node"), "");
     loop {
         world::sleep(world::poll_pause(POLL_INTERVAL)).await;
-        let (steps, size) = context.raft.read(|state| (pending_steps(&state.authority), state.head().size));
+        let (steps, size) = context.raft.read(|state| (pending_steps(&state.authority), state.tree_head().size));
         if steps != pending {
             pending = steps;
             pending_since_size = size;
@@ -102,7 +102,7 @@ pub(crate) async fn complete_joinings<E: Engine>(context: Arc<NodeContext<E>>) {
             && waiting.is_safe(&context, &majority::voters(next), Some(*node)).await
         {
             let command = RawCommand::AdvanceRoster(Box::new(next.clone())).to_canonical();
-            let proposed = context.raft.propose(Class::Client, command, STEP_DEADLINE).await;
+            let proposed = context.raft.propose(CommandClass::Client, command, STEP_DEADLINE).await;
             tracing::info!(roster = %next.roster_epoch, sent = proposed.is_ok(), "proposed a step of a joining");
             let reply = proposed.map(|it| it.outcome.reply).map_err(|it| it.to_string());
             routine.note(reply.and_then(|reply| reply.map(drop).map_err(|refusal| refusal.to_string())));

@@ -1,7 +1,7 @@
 //! Converts the node's errors to gRPC statuses.
 
 use redlatch_proto::answer::NoAnswer;
-use redlatch_raft::node::ReceiptWait;
+use redlatch_raft::node::ReceiptWaitError;
 use redlatch_raft::proposal_queues::ProposeError;
 use redlatch_raft::read_point::ReadPointError;
 use redlatch_store::StorageFault;
@@ -30,10 +30,10 @@ pub(crate) fn read_point_status(error: ReadPointError) -> Status {
 }
 
 /// The gRPC status for a receipt that this node cannot provide yet, or cannot read.
-pub(crate) fn receipt_status(error: &ReceiptWait) -> Status {
+pub(crate) fn receipt_status(error: &ReceiptWaitError) -> Status {
     match error {
-        ReceiptWait::NotYet | ReceiptWait::WitnessesMissing => NoAnswer::NotYet.status(error.to_string()),
-        ReceiptWait::Storage(fault) => storage_status(fault),
+        ReceiptWaitError::NotYet | ReceiptWaitError::WitnessesMissing => NoAnswer::NotYet.status(error.to_string()),
+        ReceiptWaitError::Storage(fault) => storage_status(fault),
     }
 }
 

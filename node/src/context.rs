@@ -109,8 +109,8 @@ impl<E: Engine> NodeContext<E> {
     pub(crate) fn unlisted_builds(&self, own_id: NodeId) -> Vec<v1::UnlistedBuild> {
         let parties = self.parties.get().filter(|_| self.raft.leads());
         let verifiers = parties.map(|it| it.builds()).unwrap_or_default();
-        let own = (own_id, build_id());
-        self.raft.read(|state| builds::unlisted(&state.authority, own, &verifiers))
+        let build = build_id();
+        self.raft.read(|state| builds::unlisted(&state.authority, own_id, build, &verifiers))
     }
 
     /// A node's name in the roster in force.

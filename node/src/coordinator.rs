@@ -38,7 +38,7 @@ use redlatch_base::world::{self, JoinHandle, Monotonic};
 use redlatch_journal::authority::{EffectStage, IntentStage, TransactionStage};
 use redlatch_journal::{Authority, Command, decide, majority};
 use redlatch_model::builds;
-use redlatch_raft::proposal_queues::{Class, Committed, ProposeError};
+use redlatch_raft::proposal_queues::{CommandClass, CommittedCommand, ProposeError};
 use redlatch_service::logs::INTENT_ID;
 use redlatch_store::Engine;
 use redlatch_types::command::RawCommand;
@@ -375,8 +375,8 @@ async fn propose_next_steps<E: Engine>(context: &NodeContext<E>, digest: IntentD
 
 /// Proposes a command and records a refusal. Returns whether the intent's next step can follow now.
 async fn propose<E: Engine>(context: &NodeContext<E>, digest: IntentDigest, command: &RawCommand) -> bool {
-    let proposed = context.raft.propose(Class::Client, command.to_canonical(), STEP_DEADLINE).await;
-    match proposed.map(|it: Committed| it.outcome.reply) {
+    let proposed = context.raft.propose(CommandClass::Client, command.to_canonical(), STEP_DEADLINE).await;
+    match proposed.map(|it: CommittedCommand| it.outcome.reply) {
         Ok(Ok(accepted)) => {
             tracing::info!({ INTENT_ID } = %digest, ?accepted, "applied a step of the intent");
             return true;

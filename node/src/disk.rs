@@ -13,9 +13,9 @@ use std::time::Duration;
 
 use redlatch_base::world;
 use redlatch_model::settings::DiskLimits;
-use redlatch_raft::proposal_queues::Class;
-use redlatch_service::running::Running;
-use redlatch_store::{Engine, Usage};
+use redlatch_raft::proposal_queues::CommandClass;
+use redlatch_service::running::RunningService;
+use redlatch_store::{Engine, VolumeUsage};
 use redlatch_types::command::CommandKind;
 
 use crate::context::NodeContext;
@@ -37,7 +37,7 @@ pub(crate) struct DiskSpace {
 }
 
 impl DiskSpace {
-    fn of(usage: Usage, limits: DiskLimits) -> DiskSpace {
+    fn of(usage: VolumeUsage, limits: DiskLimits) -> DiskSpace {
         let usable = usage.free.saturating_sub(RESERVE_BYTES);
         let on_volume = usage.used.saturating_add(usable);
         let limit = limits.max_bytes.unwrap_or(u64::MAX).min(on_volume);
@@ -89,7 +89,7 @@ impl DiskMonitor {
         (is_due && !space.is_full()).then(|| format!("disk nearly full: {}", describe(space)))
     }
 
-    fn record_usage(&self, usage: Usage) {
+    fn record_usage(&self, usage: VolumeUsage) {
         let space = DiskSpace::of(usage, self.limits);
         let mut previous = self.space.lock().unwrap_or_else(PoisonError::into_inner);
         if previous.is_full() != space.is_full() {
@@ -118,11 +118,11 @@ fn is_always_accepted(kind: CommandKind) -> bool {
             | CommandKind::ReportOutcome
             | CommandKind::AnswerMission
     );
-    ends_work || queue_class(kind) != Class::Client
+    ends_work || queue_class(kind) != CommandClass::Client
 }
 
 /// Begins to watch the disk of a node.
-pub(crate) fn start<E: Engine>(context: &Arc<NodeContext<E>>, running: &mut Running) {
+pub(crate) fn start<E: Engine>(context: &Arc<NodeContext<E>>, running: &mut RunningService) {
     // In the simulator the store has no volume, so there is nothing to watch.
     if measure(context) {
         running.spawn(watch(Arc::clone(context)));
@@ -157,8 +157,8 @@ mod tests {
         DiskMonitor::new(DiskLimits { max_bytes: max_mb.map(|max| max * MB), alarm_percent: 80 })
     }
 
-    fn usage(used: u64, free: u64) -> Usage {
-        Usage { used: used * MB, free: free * MB }
+    fn usage(used: u64, free: u64) -> VolumeUsage {
+        VolumeUsage { used: used * MB, free: free * MB }
     }
 
     #[test]
@@ -193,7 +193,7 @@ mod tests {
         let disk = monitor(Some(1));
         disk.record_usage(usage(2, 50_000));
         for kind in CommandKind::ALL.iter().copied() {
-            let is_stop = queue_class(kind) != Class::Client;
+            let is_stop = queue_class(kind) != CommandClass::Client;
             assert!(disk.refuses(kind).is_none() || !is_stop, "{kind:?}");
         }
         for new_work in [CommandKind::FreezeIntent, CommandKind::ClaimEffect] {

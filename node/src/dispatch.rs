@@ -13,7 +13,7 @@ use std::time::Duration;
 use redlatch_base::world::Monotonic;
 use redlatch_journal::checks::CheckJob;
 use redlatch_journal::mission::{Duty, NextAct, WorkerRun};
-use redlatch_journal::scope::Act;
+use redlatch_journal::scope::PositiveAct;
 use redlatch_journal::{Authority, IndexKey};
 use redlatch_proto::v1;
 use redlatch_proto::v1::job::Kind;
@@ -96,15 +96,15 @@ fn check_jobs(authority: &Authority, runner: &ClientIdentity) -> impl Iterator<I
         let check = authority.open_check(job)?;
         let repository = &job.request.land.resource.repository;
         let is_unstopped = |subject| {
-            authority.stop_of(Act::Check(repository, subject)).is_none()
-                && job.mission.is_none_or(|mission| authority.stop_of(Act::Run(mission, repository, subject)).is_none())
+            authority.stop_of(PositiveAct::Check { repository, party: subject }).is_none()
+                && job.mission.is_none_or(|mission| authority.stop_of(PositiveAct::Run { mission, repository, party: subject }).is_none())
         };
         let may_run = authority.governance.as_ref()?.may_check(runner, check, &job.requester);
         // In the landing queue, the git gate has sent the request on behalf of the requester.
         let sender = job.queued.as_ref().map_or(&job.requester, |(gate, _)| gate);
         (may_run && is_unstopped(&job.requester) && is_unstopped(&runner.subject_id)).then(|| OpenJob {
             id: check_attempt_id(job),
-            kind: Kind::Check(IndexKey::Origin(sender.clone(), job.request_id).to_bytes()),
+            kind: Kind::Check(IndexKey::Origin { sender: sender.clone(), event_id: job.request_id }.to_bytes()),
             subject: job.requester.clone(),
             since: job.requested_at,
         })
@@ -117,7 +117,7 @@ fn mission_proof_jobs(authority: &Authority, runner: &ClientIdentity) -> impl It
     missions.filter_map(|(number, mission)| {
         let is_due = authority.mission_next_act(*number) == Some(NextAct::Verify)
             && authority.mission_stopped_by(*number).is_none()
-            && authority.stop_of(Act::Proof(*number, &runner.subject_id)).is_none();
+            && authority.stop_of(PositiveAct::Proof { mission: *number, runner: &runner.subject_id }).is_none();
         if !is_due {
             return None;
         }
@@ -147,7 +147,7 @@ impl Dispatch {
     pub(crate) fn open_duties(&mut self, authority: &Authority, name: &SubjectId, now: Monotonic) -> Vec<OpenJob> {
         self.record_heartbeat(name, now);
         let duties = authority.duties(name).into_iter().chain(self.takeover(authority, name, now)).filter(|duty| {
-            duty.kind == DutyKind::Clean || authority.stop_of(Act::Mission(duty.mission, name)).is_none()
+            duty.kind == DutyKind::Clean || authority.stop_of(PositiveAct::Mission { mission: duty.mission, party: name }).is_none()
         });
         let job = |duty: Duty| {
             // Reviewers share one job. Every other duty belongs to one subject.
@@ -188,7 +188,7 @@ impl Dispatch {
         let duty = authority.duties(&mission.agent).into_iter().find(|it| it.kind.is_transferable())?;
         let run = mission.work.run.as_ref()?;
         let is_unstopped = |worker| {
-            let act = Act::Run(duty.mission, &run.terms.branch.repository, worker);
+            let act = PositiveAct::Run { mission: duty.mission, repository: &run.terms.branch.repository, party: worker };
             authority.stop_of(act).is_none()
         };
         let mut fallbacks = run.terms.fallbacks_of(&mission.agent);

@@ -23,10 +23,10 @@ use redlatch_base::world::{self, Monotonic};
 use redlatch_journal::{Authority, Command, State, admit, decide};
 use redlatch_model::deadlines::{is_tick_due, ticks_on_demand};
 use redlatch_model::view;
-use redlatch_raft::cosign::CosignHold;
+use redlatch_raft::cosign::WithholdReason;
 use redlatch_raft::depose::STATE_TIME_STALL_MAX;
-use redlatch_raft::proposal_queues::{Class, ProposeError, QueueLengths};
-use redlatch_service::running::Running;
+use redlatch_raft::proposal_queues::{CommandClass, ProposeError, QueueLengths};
+use redlatch_service::running::RunningService;
 use redlatch_store::Engine;
 use redlatch_types::command::RawCommand;
 use redlatch_types::event::Event;
@@ -58,7 +58,7 @@ const VOID_REASONS: [AbortReason; 6] = [
 ];
 
 /// Starts the tasks. They run until the service stops.
-pub(crate) fn start<E: Engine>(context: &Arc<NodeContext<E>>, running: &mut Running) {
+pub(crate) fn start<E: Engine>(context: &Arc<NodeContext<E>>, running: &mut RunningService) {
     let tick_wanted = Arc::new(Notify::new());
     running.spawn(withhold_cosignatures(Arc::clone(context)));
     running.spawn(latch_or_forward_reds(Arc::clone(context)));
@@ -74,23 +74,23 @@ pub(crate) fn start<E: Engine>(context: &Arc<NodeContext<E>>, running: &mut Runn
 /// pending REDs change.
 async fn withhold_cosignatures<E: Engine>(context: Arc<NodeContext<E>>) {
     let mut applied_positions = context.raft.watch_applied_position();
-    let mut last_hold = CosignHold::None;
+    let mut last_hold = WithholdReason::None;
     loop {
         applied_positions.borrow_and_update();
         let (clock, pending_reds) =
             context.raft.read(|state| (state.authority.clock, context.pending_reds.prune(&state.authority)));
         context.clock.compare(clock.tick, clock.state_time);
         let hold = if pending_reds > 0 {
-            CosignHold::RedHeld
+            WithholdReason::RedHeld
         } else if context.clock.is_fit() {
-            CosignHold::None
+            WithholdReason::None
         } else {
-            CosignHold::ClockUnfit
+            WithholdReason::ClockUnfit
         };
         if hold != last_hold {
             tracing::warn!(?hold, "the reason to withhold cosignatures has changed");
             // Only a fault of the store makes this fail. That ends the process anyway.
-            if context.raft.hold_cosigning(hold).await.is_err() {
+            if context.raft.set_withhold_reason(hold).await.is_err() {
                 return;
             }
             last_hold = hold;
@@ -116,7 +116,7 @@ async fn latch_or_forward_reds<E: Engine>(context: Arc<NodeContext<E>>) {
             continue;
         };
         if context.raft.leads() {
-            let proposed = context.raft.propose(Class::Red, command, STEP_DEADLINE).await;
+            let proposed = context.raft.propose(CommandClass::Red, command, STEP_DEADLINE).await;
             tracing::info!(latched = proposed.is_ok(), "proposed the pending REDs");
             routine.note(proposed.map(drop));
             world::sleep(RED_RETRY_PAUSE).await;
@@ -170,7 +170,7 @@ async fn receive_forwarded<E: Engine>(context: Arc<NodeContext<E>>, tick_wanted:
             Ok(Command::Tick { .. }) if should_propose_tick(&context) => {
                 // One poll of the future passes the tick to the proposer. Do not wait for the
                 // outcome, because the next message may be a RED.
-                let proposed = context.raft.propose(Class::Safety, command, STEP_DEADLINE);
+                let proposed = context.raft.propose(CommandClass::Safety, command, STEP_DEADLINE);
                 let _ = proposed.now_or_never();
             }
             _ => {}
@@ -215,7 +215,7 @@ async fn request_ticks<E: Engine>(context: Arc<NodeContext<E>>, tick_wanted: Arc
             // The leader adds a tick to every batch of client commands. So send a command that
             // changes nothing: the journal refuses to abort a transaction that does not exist.
             let no_op = RawCommand::Abort { transaction_id: TransactionId(Digest::ZERO), reason: AbortReason::Expired };
-            routine.note(context.raft.propose(Class::Client, no_op.to_canonical(), STEP_DEADLINE).await.map(drop));
+            routine.note(context.raft.propose(CommandClass::Client, no_op.to_canonical(), STEP_DEADLINE).await.map(drop));
         } else {
             routine.succeeded();
         }
@@ -264,7 +264,7 @@ async fn propose_aborts<E: Engine>(context: &NodeContext<E>) -> Result<(), Propo
         tracing::info!(transaction = %id, ?reason, "aborting a transaction that can no longer commit");
         context
             .raft
-            .propose(Class::Client, RawCommand::Abort { transaction_id: id, reason }.to_canonical(), STEP_DEADLINE)
+            .propose(CommandClass::Client, RawCommand::Abort { transaction_id: id, reason }.to_canonical(), STEP_DEADLINE)
             .await?;
     }
     Ok(())

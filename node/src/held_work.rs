@@ -88,52 +88,52 @@ fn passes(command: &Command) -> bool {
 fn queue_act_passes(act: &QueueAct) -> bool {
     match act {
         // A git gate ends a request whose steps are refused again and again, as in a held organism.
-        QueueAct::End(_, cause, ..) => *cause != RequestEnd::Refused,
+        QueueAct::End { cause, .. } => *cause != RequestEnd::Refused,
         QueueAct::Request(_)
-        | QueueAct::List(..)
-        | QueueAct::Build(..)
-        | QueueAct::Advance(_)
-        | QueueAct::Retry(..)
-        | QueueAct::Forge(..)
-        | QueueAct::Front(_)
-        | QueueAct::TooLarge(..) => false,
+        | QueueAct::List { .. }
+        | QueueAct::Build { .. }
+        | QueueAct::Advance { .. }
+        | QueueAct::Retry { .. }
+        | QueueAct::Forge { .. }
+        | QueueAct::Front { .. }
+        | QueueAct::TooLarge { .. } => false,
     }
 }
 
 fn mission_act_passes(act: &MissionAct) -> bool {
     match act {
-        MissionAct::Run(_, act) => run_act_passes(act),
+        MissionAct::Run { act, .. } => run_act_passes(act),
         // A run can end with a note and a branch, in which its worker delegates a part.
         MissionAct::Note(_)
         | MissionAct::Branch(_)
         | MissionAct::Cancel
         | MissionAct::GiveUp(_)
-        | MissionAct::Record(_) => true,
+        | MissionAct::Record { .. } => true,
         MissionAct::New(_)
         | MissionAct::Ready(_)
         | MissionAct::Claim(_)
-        | MissionAct::Enter(_)
-        | MissionAct::Park(_)
-        | MissionAct::Spend(..)
+        | MissionAct::Enter { .. }
+        | MissionAct::Park { .. }
+        | MissionAct::Spend { .. }
         | MissionAct::Assign(_)
-        | MissionAct::Complete(_) => false,
+        | MissionAct::Complete { .. } => false,
     }
 }
 
 fn run_act_passes(act: &RunAct) -> bool {
     match act {
-        RunAct::Start(_) | RunAct::TakeOver(_) => false,
+        RunAct::Start { .. } | RunAct::TakeOver(_) => false,
         // A worker ends its run if the landing is refused, as in a held organism. That would cost an attempt.
-        RunAct::Fail(end, _) => *end != RunEnd::Refused,
-        RunAct::Deliver(..)
-        | RunAct::Review(..)
+        RunAct::Fail { end, .. } => *end != RunEnd::Refused,
+        RunAct::Deliver { .. }
+        | RunAct::Review { .. }
         | RunAct::NoVerdict(_)
         | RunAct::Seal(_)
-        | RunAct::Reveal(..)
+        | RunAct::Reveal { .. }
         | RunAct::Choose(_)
         | RunAct::Reserve(_)
         | RunAct::Settle(_)
-        | RunAct::OverBudget(_)
+        | RunAct::OverBudget { .. }
         | RunAct::Ready
         | RunAct::Unready(_)
         | RunAct::Clean => true,
@@ -145,7 +145,7 @@ fn answer_passes(decision: &MissionDecision) -> bool {
         MissionDecision::Decline | MissionDecision::Close(_) | MissionDecision::WaiveCleanup(_) => true,
         MissionDecision::Confirm
         | MissionDecision::Approve
-        | MissionDecision::Unblock(_)
+        | MissionDecision::Unblock { .. }
         | MissionDecision::WaiveReadiness => false,
     }
 }
@@ -154,13 +154,13 @@ fn evidence_act_passes(act: &EvidenceAct) -> bool {
     match act {
         EvidenceAct::Request(_) | EvidenceAct::OrderBuild(_) => false,
         EvidenceAct::Measure(_)
-        | EvidenceAct::MarkWrong(..)
-        | EvidenceAct::Seal(..)
-        | EvidenceAct::Reveal(..)
-        | EvidenceAct::Gate(..)
-        | EvidenceAct::Review(..)
+        | EvidenceAct::MarkWrong { .. }
+        | EvidenceAct::Seal { .. }
+        | EvidenceAct::Reveal { .. }
+        | EvidenceAct::Gate { .. }
+        | EvidenceAct::Review { .. }
         | EvidenceAct::Build(_)
-        | EvidenceAct::FailBuild(..) => true,
+        | EvidenceAct::FailBuild { .. } => true,
     }
 }
 
@@ -226,14 +226,14 @@ mod tests {
 
     #[test]
     fn a_refusal_ends_no_request_and_no_run_but_a_withdrawal_and_a_result_do() {
-        let ends_request = |cause| queue_act_passes(&QueueAct::End(Digest::ZERO, cause, None, Vec::new()));
-        assert!(!ends_request(RequestEnd::Refused) && !queue_act_passes(&QueueAct::Advance(Digest::ZERO)));
+        let ends_request = |cause| queue_act_passes(&QueueAct::End { request_id: Digest::ZERO, cause, refusal: None, remarks: Vec::new() });
+        assert!(!ends_request(RequestEnd::Refused) && !queue_act_passes(&QueueAct::Advance { request_id: Digest::ZERO }));
         assert!([RequestEnd::Withdrawn, RequestEnd::Removed, RequestEnd::SentBack].into_iter().all(ends_request));
-        let reports = |act| mission_act_passes(&MissionAct::Run(Digest::ZERO, Box::new(act)));
-        assert!(!reports(RunAct::Start(Bytes::default())));
-        assert!(!reports(RunAct::Fail(RunEnd::Refused, Debrief::default())));
-        assert!(reports(RunAct::Fail(RunEnd::NoProgress, Debrief::default())));
-        assert!(reports(RunAct::Deliver(Bytes::default(), Debrief::default())) && reports(RunAct::Clean));
+        let reports = |act| mission_act_passes(&MissionAct::Run { id: Digest::ZERO, act: Box::new(act) });
+        assert!(!reports(RunAct::Start { base: Bytes::default() }));
+        assert!(!reports(RunAct::Fail { end: RunEnd::Refused, debrief: Debrief::default() }));
+        assert!(reports(RunAct::Fail { end: RunEnd::NoProgress, debrief: Debrief::default() }));
+        assert!(reports(RunAct::Deliver { commit: Bytes::default(), debrief: Debrief::default() }) && reports(RunAct::Clean));
         assert!(answer_passes(&MissionDecision::Decline) && !answer_passes(&MissionDecision::Confirm));
     }
 }

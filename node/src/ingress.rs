@@ -5,22 +5,22 @@
 //! and COMMIT, are never accepted from outside.
 
 use redlatch_base::Role;
-use redlatch_raft::proposal_queues::Class;
+use redlatch_raft::proposal_queues::CommandClass;
 use redlatch_types::command::CommandKind;
 
 /// Returns the queue in which a command waits. REDs go first, then the commands of a stop, then client commands.
 ///
 /// A test pulse (`ProveStopPath`) waits with the client commands. The journal compares the pulse with state time, so
 /// the pulse needs the tick that precedes each batch of client commands.
-pub const fn queue_class(kind: CommandKind) -> Class {
+pub const fn queue_class(kind: CommandKind) -> CommandClass {
     match kind {
-        CommandKind::LatchRed => Class::Red,
+        CommandKind::LatchRed => CommandClass::Red,
         CommandKind::StoreSafetyIntent
         | CommandKind::PrepareSafety
         | CommandKind::ClaimSafety
         | CommandKind::FinishSafety
-        | CommandKind::AcknowledgeOutbox => Class::Safety,
-        _ => Class::Client,
+        | CommandKind::AcknowledgeOutbox => CommandClass::Safety,
+        _ => CommandClass::Client,
     }
 }
 
@@ -89,7 +89,7 @@ mod tests {
     use redlatch_types::command::RawCommand;
     use redlatch_types::records::AbortReason;
     use redlatch_types::{
-        Bytes, Canonical, CapabilityId, Digest, Envelope, IntentDigest, OrganismId, PublicKey, Scope, Signature,
+        Bytes, Canonical, CapabilityId, Digest, Envelope, IntentDigest, OrganismId, PublicKey, SignatureScope, Signature,
         TickNumber, TransactionId,
     };
 
@@ -154,16 +154,16 @@ mod tests {
     #[test]
     fn only_latch_red_uses_the_red_queue() {
         for kind in CommandKind::ALL.iter().copied() {
-            let is_red = queue_class(kind) == Class::Red;
+            let is_red = queue_class(kind) == CommandClass::Red;
             assert_eq!(is_red, kind == CommandKind::LatchRed);
         }
-        assert_eq!(queue_class(CommandKind::FreezeIntent), Class::Client);
-        assert_eq!(queue_class(CommandKind::AcknowledgeOutbox), Class::Safety);
+        assert_eq!(queue_class(CommandKind::FreezeIntent), CommandClass::Client);
+        assert_eq!(queue_class(CommandKind::AcknowledgeOutbox), CommandClass::Safety);
     }
 
     fn envelope() -> Envelope {
         Envelope {
-            scope: Scope { organism_id: OrganismId(Digest::ZERO), organism_epoch: 1 },
+            scope: SignatureScope { organism_id: OrganismId(Digest::ZERO), organism_epoch: 1 },
             key: PublicKey([1; 32]),
             body: Bytes(vec![1]),
             signature: Signature([2; 64]),

@@ -25,7 +25,7 @@ impl WaitingChange {
         voters: &BTreeSet<NodeId>,
         promoted: Option<NodeId>,
     ) -> bool {
-        let whole = context.raft.whole_nodes().await;
+        let whole = context.raft.nodes_with_whole_journal().await;
         let Err(lacking) = majority::check(voters, &whole) else {
             self.0 = None;
             return promoted.is_none_or(|it| whole.contains(&it));

@@ -246,7 +246,7 @@ impl NodeMetrics {
         term.set(metrics.term);
         is_leader.set(i64::from(metrics.role == RaftRole::Leader));
         has_leader.set(i64::from(metrics.leader.is_some()));
-        is_voter.set(i64::from(metrics.standing.counts()));
+        is_voter.set(i64::from(metrics.roster_status.is_voter()));
         unaddressed.set(metrics.unreachable.len());
         self.grants_running_out.set(values.grants_running_out);
         let [red, safety, client] = &self.waiting;
@@ -288,7 +288,7 @@ fn disk(registry: &Registry) -> [Gauge; 4] {
 fn bumps(registry: &Registry) -> [Counter; BumpCause::ALL.len()] {
     BumpCause::ALL.map(|cause| {
         let help = "Times that the autonomy epoch was raised, by cause.";
-        registry.counter(BUMPS, help, &[("cause", cause.word())])
+        registry.counter(BUMPS, help, &[("cause", cause.label())])
     })
 }
 

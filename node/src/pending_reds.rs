@@ -11,7 +11,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use redlatch_journal::Authority;
 use redlatch_journal::admit::RedEntry;
-use redlatch_raft::depose::Unlatched;
+use redlatch_raft::depose::UnlatchedReds;
 use redlatch_types::command::RawCommand;
 use redlatch_types::mandate::{Mandate, mandate};
 use redlatch_types::records::{RedRecord, RedScope};
@@ -128,13 +128,13 @@ impl PendingReds {
     }
 
     /// The REDs that this state has not latched, as many as fit into one command.
-    pub(crate) fn unlatched(&self, authority: &Authority) -> Option<Unlatched> {
+    pub(crate) fn unlatched(&self, authority: &Authority) -> Option<UnlatchedReds> {
         self.prune(authority);
         self.next_batch()
     }
 
     /// The REDs for one command, in the order of the sentinel's chain.
-    fn next_batch(&self) -> Option<Unlatched> {
+    fn next_batch(&self) -> Option<UnlatchedReds> {
         let set = self.lock();
         let mut pending: Vec<&PendingRed> = set.reds.values().collect();
         pending.sort_by_key(|pending| pending.entry.as_ref().map(|entry| entry.outbox_epoch));
@@ -143,7 +143,7 @@ impl PendingReds {
             .take(redlatch_types::limits::RED_SEGMENT_LEN_MAX)
             .map(|pending| pending.envelope.clone())
             .collect();
-        (!batch.is_empty()).then(|| Unlatched {
+        (!batch.is_empty()).then(|| UnlatchedReds {
             reds: batch.iter().map(Envelope::digest).collect(),
             command: RawCommand::LatchRed(batch).to_canonical(),
         })

@@ -22,9 +22,9 @@ use redlatch_model::view;
 use redlatch_raft::node::{OpenedNode, RaftNode, RaftNodeConfig, StartError};
 use redlatch_raft::proposal_queues::ProposerLimits;
 use redlatch_raft::shared::WallClock;
-use redlatch_raft::standing::Standing;
+use redlatch_raft::standing::RosterStatus;
 use redlatch_service::diagnostics::{Condition, Readiness, Registry};
-use redlatch_service::running::Running;
+use redlatch_service::running::RunningService;
 use redlatch_store::Engine;
 use redlatch_types::records::Genesis;
 use redlatch_types::{Digest, Envelope, Name, NodeId};
@@ -95,7 +95,7 @@ pub struct NodeProcess<E: Engine> {
     peers_address: SocketAddr,
     clients_address: SocketAddr,
     /// Both servers, the drivers, and the task that updates the metrics.
-    running: Running,
+    running: RunningService,
 }
 
 /// The conditions of the readiness check, by name.
@@ -152,7 +152,7 @@ impl<E: Engine> NodeProcess<E> {
         let peer_addresses = parts.peers.clone();
         let routines = parts.readiness.routines().clone();
         let opened = RaftNode::open(raft_config(parts, node_id, name)).await?;
-        let mut running = Running::default();
+        let mut running = RunningService::default();
         let routes = Routes::new()
             .service(opened.peer_service(running.stopped()))
             .service(FoundingService::server(Arc::clone(&node_founding)));
@@ -354,8 +354,8 @@ async fn update_diagnostics<E: Engine>(
             let waits_for = node_founding.waits_for();
             waits_for.unwrap_or_else(|| "not applied yet".to_owned())
         });
-        let standing = metrics.standing;
-        let is_member = matches!(standing, Standing::Voter | Standing::Learner);
+        let standing = metrics.roster_status;
+        let is_member = matches!(standing, RosterStatus::Voter | RosterStatus::Learner);
         set_condition(&conditions.roster, is_member, || standing.to_string());
         set_condition(&conditions.leader, metrics.leader.is_some(), || why_no_leader(&context.raft));
         set_condition(&conditions.clock, !context.clock.is_unfit_too_long(), || {

@@ -31,7 +31,7 @@ use redlatch_proto::v1::quarantine_server::{self, QuarantineServer};
 use redlatch_raft::alarm::FatalCause;
 use redlatch_raft::node::StartError;
 use redlatch_service::diagnostics::{Diagnostics, GaugeName};
-use redlatch_service::running::Running;
+use redlatch_service::running::RunningService;
 use redlatch_store::StorageFault;
 use tokio::sync::Notify;
 use tonic::{Request, Response, Status};
@@ -104,7 +104,7 @@ impl DataFault {
 /// A node in quarantine.
 #[derive(Debug)]
 pub struct Quarantine {
-    running: Running,
+    running: RunningService,
     ended: Arc<Notify>,
 }
 
@@ -130,7 +130,7 @@ impl Quarantine {
         let routes = Routes::new()
             .service(AuthorityServer::new(ClosedAuthority(text)))
             .service(QuarantineServer::new(QuarantineService(Arc::clone(&ended))));
-        let mut running = Running::default();
+        let mut running = RunningService::default();
         running.serve(listener.on_red_line(), routes);
         Ok(Quarantine { running, ended })
     }
@@ -218,7 +218,7 @@ unavailable! {
 
 #[cfg(test)]
 mod tests {
-    use redlatch_raft::peers::{PeerRow, VoteMark};
+    use redlatch_raft::peers::{PeerRow, StoredVote};
     use redlatch_types::NodeId;
 
     use super::*;
@@ -238,7 +238,7 @@ mod tests {
             assert_eq!(cause(StartError::Storage(fault.clone()).into()), expected, "{fault}");
             assert_eq!(cause(StartFailure::Fatal(FatalCause::Storage(fault))), expected);
         }
-        let vote = VoteMark { term: 2, node: None, committed: false };
+        let vote = StoredVote { term: 2, node: None, committed: false };
         let row = PeerRow { node: 1, incarnation: 2, vote, log: None };
         assert_eq!(cause(StartError::RolledBack { peer: NodeId(2), row }.into()), Some(DataFaultKind::RolledBack));
         assert_eq!(cause(StartFailure::Fatal(FatalCause::RolledBack(row))), Some(DataFaultKind::RolledBack));

@@ -27,7 +27,7 @@ use redlatch_model::config::NodeConfig;
 use redlatch_model::settings::NodeSigningKeys;
 use redlatch_raft::node::StartError;
 use redlatch_raft::salvage::StoppedStore;
-use redlatch_raft::seed::{SeedError, Seeded, seed};
+use redlatch_raft::seed::{SeedError, SeededStore, seed};
 use redlatch_store::{DB_FOLDER, RocksEngine, RocksOptions, StorageFault, StoreLock};
 use redlatch_tiles::TileFolder;
 use redlatch_types::checkpoint::Checkpoint;
@@ -46,7 +46,7 @@ const RESTORING: &str = "restoring";
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RestoreOutcome {
     /// The new store.
-    pub new_store: Seeded,
+    pub new_store: SeededStore,
     /// Where the old store is now. `None` if there was none.
     pub old_store: Option<PathBuf>,
     /// Whether the act names this node. Otherwise the node has to join the others.

@@ -15,11 +15,11 @@ use redlatch_base::transport::{Credentials, Dialer};
 use redlatch_base::{build_id, world};
 use redlatch_link::founding;
 use redlatch_model::config::NodeConfig;
-use redlatch_raft::node::{StartError, cut_log_mark};
+use redlatch_raft::node::{StartError, data_loss_record};
 use redlatch_raft::proposal_queues::ProposerLimits;
 use redlatch_raft::shared::WallClock;
 use redlatch_service::diagnostics::{Condition, Diagnostics};
-use redlatch_service::shell::{HostResources, Service, Settings};
+use redlatch_service::shell::{HostResources, Service, ShellSettings};
 use redlatch_service::store::is_new;
 use redlatch_service::supervisor;
 use redlatch_store::{RocksEngine, RocksOptions};
@@ -59,8 +59,8 @@ impl Service for NodeService {
     type Files = NodeFiles;
     type Process = StartedNode;
 
-    fn settings(config: &NodeConfig) -> Settings<'_> {
-        Settings { logs: &config.logs, diagnostics: config.listen.diagnostics }
+    fn settings(config: &NodeConfig) -> ShellSettings<'_> {
+        ShellSettings { logs: &config.logs, diagnostics: config.listen.diagnostics }
     }
 
     fn host_resources(config: &NodeConfig) -> HostResources<'_> {
@@ -180,7 +180,7 @@ fn open(data: &Path, organism: OrganismId, may_rejoin: bool) -> Result<RocksEngi
     data_folder::claim(data, organism)?;
     let options = RocksOptions::default();
     let opened = if may_rejoin {
-        RocksEngine::open_cutting(data, options, &cut_log_mark())
+        RocksEngine::open_cutting(data, options, &data_loss_record())
     } else {
         RocksEngine::open(data, options)
     };

@@ -7,7 +7,7 @@ use redlatch_base::setup::SetupFailure;
 use redlatch_base::transport::TransportError;
 use redlatch_raft::alarm::FatalCause;
 use redlatch_raft::node::StartError;
-use redlatch_service::running::Ended;
+use redlatch_service::running::ServiceFailure;
 use redlatch_store::StorageFault;
 use redlatch_types::OrganismId;
 
@@ -41,11 +41,11 @@ pub enum StartFailure {
     Fatal(FatalCause),
 }
 
-impl From<Ended<FatalCause>> for StartFailure {
-    fn from(ended: Ended<FatalCause>) -> StartFailure {
+impl From<ServiceFailure<FatalCause>> for StartFailure {
+    fn from(ended: ServiceFailure<FatalCause>) -> StartFailure {
         match ended {
-            Ended::Fatal(cause) => StartFailure::Fatal(cause),
-            Ended::Server(error) => StartFailure::Transport(error),
+            ServiceFailure::Fatal(cause) => StartFailure::Fatal(cause),
+            ServiceFailure::Server(error) => StartFailure::Transport(error),
         }
     }
 }

@@ -28,7 +28,8 @@ use redlatch_base::keys::sign_until_success;
 use redlatch_base::world::{self, Monotonic};
 use redlatch_link::accuse::accuse;
 use redlatch_proto::v1;
-use redlatch_raft::heads::CosignedHead;
+use redlatch_raft::cosign::ForkEvidence;
+use redlatch_raft::heads::MajorityTreeHead;
 use redlatch_store::{Engine, StorageFault};
 use redlatch_types::VerifierId;
 use redlatch_types::note::SignatureLine;
@@ -160,7 +161,7 @@ async fn collect_cosignatures<E: Engine>(
     context: &NodeContext<E>,
     parties: &PartyClients,
     last_tree_sizes: &mut BTreeMap<VerifierId, u64>,
-    tree_head: &CosignedHead,
+    tree_head: &MajorityTreeHead,
 ) -> bool {
     let requests = parties.voters().map(|witness| {
         let from = last_tree_sizes.get(&witness).copied().unwrap_or(0);
@@ -214,7 +215,7 @@ async fn cosignature<E: Engine>(
     parties: &PartyClients,
     witness: &VerifierId,
     mut from: u64,
-    tree_head: &CosignedHead,
+    tree_head: &MajorityTreeHead,
 ) -> Option<CosignAttemptResult> {
     for _ in 0..ATTEMPTS_MAX {
         let request = request(context, from.min(tree_head.size), tree_head).ok()??;
@@ -227,7 +228,7 @@ async fn cosignature<E: Engine>(
             WitnessAnswer::Last(Some(note)) => {
                 // The witness's last head also has signatures of nodes. The cosigner compares it with this node's
                 // tree, and so detects a fork.
-                from = context.raft.cosigner().receive_witness_head(&note).ok()?;
+                from = context.raft.cosigner().receive_witness_tree_head(&note).ok()?;
                 if from > tree_head.size {
                     return Some(CosignAttemptResult { tree_size: from, signature: None });
                 }
@@ -242,10 +243,10 @@ async fn cosignature<E: Engine>(
 fn request<E: Engine>(
     context: &NodeContext<E>,
     from: u64,
-    tree_head: &CosignedHead,
+    tree_head: &MajorityTreeHead,
 ) -> Result<Option<v1::WitnessRequest>, StorageFault> {
     let consistency_proof = context.raft.consistency_proof(from, tree_head.size)?;
-    Ok(consistency_proof.map(|(root, proof)| v1::WitnessRequest::new(from, &root, &proof, &tree_head.note)))
+    Ok(consistency_proof.map(|proof| v1::WitnessRequest::new(from, &proof.old_root, &proof.hashes, &tree_head.note)))
 }
 
 /// Waits until this node sees a fork. Then sends the two contradicting heads to the sentinel, and retries until the
@@ -266,7 +267,7 @@ pub(crate) async fn report_fork<E: Engine>(context: Arc<NodeContext<E>>, parties
         tracing::error!("no sentinel is configured to receive the alarm: tell the administrator of the sentinel");
         return;
     };
-    let (other_head, own_head) = loop {
+    let ForkEvidence { other: other_head, own: own_head } = loop {
         if let Some(both) = context.raft.cosigner().contradiction() {
             break both;
         }

@@ -58,7 +58,7 @@ fn a_build_that_the_boot_policy_refuses_confirms_no_claim() {
         governance.roster.builds.nodes = vec![listed];
         let signable = builds::signable(&world.state.authority, &build, claimed.clone());
         assert_eq!(signable, NodeStatement { effect, ..claimed.clone() });
-        let reported = builds::unlisted(&world.state.authority, (NodeId(1), &build), &[].into());
+        let reported = builds::unlisted(&world.state.authority, NodeId(1), &build, &[].into());
         assert!(effect == EffectState::Claimed || !reported.is_empty(), "a refusal is reported at every level");
     }
 }
@@ -163,7 +163,7 @@ fn holds_neither_latched_nor_forged_reds() {
     let RawCommand::LatchRed(envelopes) = &red else {
         panic!("a segment");
     };
-    let forged = redlatch_types::Envelope::seal(
+    let forged = redlatch_types::Envelope::sign(
         envelopes[0].scope,
         &world::key(world::AGENT),
         &envelopes[0].open::<redlatch_types::records::RedRecord>().unwrap().record().clone(),
@@ -200,7 +200,7 @@ fn waits_for_time_only_while_an_intent_is_live() {
     let withdrawal = Withdrawal { intent_digest: intent, reason: Default::default() };
     let payload = withdrawal.to_canonical();
     let record = world.envelope_record("agent", &payload);
-    let envelope = redlatch_types::Envelope::seal(world.scope(), &world::key(world::AGENT), &record);
+    let envelope = redlatch_types::Envelope::sign(world.scope(), &world::key(world::AGENT), &record);
     world.ok(RawCommand::Withdraw { envelope, payload: redlatch_types::Bytes(payload) });
     assert!(!view::needs_ticks(&world.state.authority));
 }

@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use redlatch_base::world;
-use redlatch_gate::effector::{Ending, Job, Programs};
+use redlatch_gate::effector::{CallEnding, CommittedCall, CallPrograms};
 use redlatch_types::IntentDigest;
 use redlatch_types::records::OutcomeKind;
 
@@ -17,25 +17,25 @@ const STEP_TIME: Duration = Duration::from_secs(1);
 
 pub(crate) struct SimPrograms(pub(crate) Stage);
 
-impl Programs for SimPrograms {
+impl CallPrograms for SimPrograms {
     type Prepared = IntentDigest;
 
-    async fn prepare(&self, job: &Job) -> Result<IntentDigest, String> {
+    async fn prepare(&self, job: &CommittedCall) -> Result<IntentDigest, String> {
         self.0.history().gate.calls.insert(job.intent);
         world::sleep(STEP_TIME).await;
         Ok(job.intent)
     }
 
-    async fn run(&self, intent: IntentDigest, _: impl Future<Output = ()>) -> Ending {
+    async fn run(&self, intent: IntentDigest, _: impl Future<Output = ()>) -> CallEnding {
         let at_us = self.0.now_us();
         self.0.note(Who::World, format_args!("the program of {intent} starts"));
         self.0.history().gate.let_through.push(AllowedPush { at_us, intent, asks_actuator: true });
         self.0.history().gate.moved.push(RefMove { at_us, intent, is_rollback: false });
         world::sleep(STEP_TIME).await;
-        Ending::new(OutcomeKind::Done, "simulated")
+        CallEnding::new(OutcomeKind::Done, "simulated")
     }
 
-    async fn recover(&self, _: &Job) -> Ending {
-        Ending::new(OutcomeKind::OutcomeUnknown, "simulated")
+    async fn recover(&self, _: &CommittedCall) -> CallEnding {
+        CallEnding::new(OutcomeKind::OutcomeUnknown, "simulated")
     }
 }

@@ -10,8 +10,8 @@ use std::time::Duration;
 
 use redlatch_base::world;
 use redlatch_gate::relay::{Fence, Forge, PushFailure};
-use redlatch_gate::rules::binding::Move;
-use redlatch_gate::{GateError, Refused, Repository};
+use redlatch_gate::rules::binding::RequestedMove;
+use redlatch_gate::{GateError, GateRefusal, RefStore};
 use redlatch_types::records::{Intent, RollbackOrder, Text};
 use redlatch_types::{Bytes, Digest, IntentDigest};
 
@@ -40,7 +40,7 @@ pub(crate) struct ForgeState {
 
 /// One atomic push of a ref and its fence.
 pub(crate) struct Push {
-    wanted: Move,
+    wanted: RequestedMove,
     /// The fence that the push expects. The push fails if the fence has moved.
     from: Fence,
     /// The number of the landing's marker, which the new fence records.
@@ -99,8 +99,8 @@ fn child_of(commit: &[u8]) -> Bytes {
 }
 
 impl Forge for SimForge {
-    fn head(&self, reference: &Text) -> Result<Vec<u8>, GateError> {
-        self.deliver().head(reference)
+    fn tip(&self, reference: &Text) -> Result<Vec<u8>, GateError> {
+        self.deliver().tip(reference)
     }
 
     fn fence(&self, reference: &Text) -> Result<Fence, GateError> {
@@ -121,12 +121,12 @@ impl Forge for SimForge {
     }
 
     fn revert(&self, order: &RollbackOrder) -> Result<(), GateError> {
-        let reference = order.resource.git_ref().ok_or(Refused::IntentMismatch)?.reference.clone();
-        let head = self.head(&reference)?;
+        let reference = order.resource.git_ref().ok_or(GateRefusal::IntentMismatch)?.reference.clone();
+        let head = self.tip(&reference)?;
         if self.has_same_files(&head, &order.new.0)? {
             let (new, files) = (child_of(&head), self.files_of(&order.old.0));
             self.with(|it| it.reverts.insert(new.0.clone(), files));
-            self.deliver().move_ref(&Move { reference, old: Bytes(head), new }, order.intent_digest, true);
+            self.deliver().move_ref(&RequestedMove { reference, old: Bytes(head), new }, order.intent_digest, true);
         }
         Ok(())
     }
@@ -135,7 +135,7 @@ impl Forge for SimForge {
         Ok(None)
     }
 
-    async fn push(&self, wanted: &Move, from: &Fence, marker: u64) -> Result<(), PushFailure> {
+    async fn push(&self, wanted: &RequestedMove, from: &Fence, marker: u64) -> Result<(), PushFailure> {
         let at_us = self.stage.now_us();
         let intent = {
             let mut history = self.stage.history();
@@ -153,7 +153,7 @@ impl Forge for SimForge {
             delay
         });
         world::sleep(delay.min(ANSWER_TIMEOUT)).await;
-        let has_landed = self.deliver().head(&wanted.reference).is_ok_and(|it| it == wanted.new.0);
+        let has_landed = self.deliver().tip(&wanted.reference).is_ok_and(|it| it == wanted.new.0);
         match has_landed {
             _ if delay > ANSWER_TIMEOUT => Err(PushFailure::Lost("no answer".to_owned())),
             true => Ok(()),

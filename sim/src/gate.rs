@@ -21,12 +21,12 @@ use redlatch_base::exit::Failure;
 use redlatch_base::key_value::StoreError;
 use redlatch_base::transport::Dialer;
 use redlatch_base::world;
-use redlatch_gate::effector::{carry_out, open_calls};
+use redlatch_gate::effector::{execute_call, open_calls};
 use redlatch_gate::relay::relay;
-use redlatch_gate::rules::binding::{GateIdentity, Move};
+use redlatch_gate::rules::binding::{GateIdentity, RequestedMove};
 use redlatch_gate::state::{GateState, PusherId};
 use redlatch_gate::{
-    Bounds, Gate, GateError, GateParts, Host, Refused, check_head, is_due, let_through, reconcile, settle,
+    GateTimeLimits, Gate, GateError, GateParts, ExecutorHost, GateRefusal, check_tip, is_due, let_through, reconcile, settle,
 };
 use redlatch_service::store::{SimDisk, SimStore};
 use redlatch_types::roster_chain::RosterChain;
@@ -77,8 +77,8 @@ impl GateHost {
     }
 }
 
-impl Host for GateHost {
-    fn keep(&self, rosters: &RosterChain) -> Result<(), Failure> {
+impl ExecutorHost for GateHost {
+    fn store_rosters(&self, rosters: &RosterChain) -> Result<(), Failure> {
         let mut kept = self.rosters.lock().unwrap_or_else(PoisonError::into_inner);
         kept.clone_from(rosters);
         Ok(())
@@ -160,14 +160,14 @@ impl Running {
             rosters,
             nodes: nodes(organism),
             actuator: self.host.actuator().map(str::to_owned),
-            bounds: Bounds::default(),
+            time_limits: GateTimeLimits::default(),
             host: Box::new(self.host.clone()),
         })
     }
 
     /// Opens the gate's state, which only one process can hold at a time.
     async fn lock_state(&self, wait: Duration) -> Result<GateState<SimStore>, StoreError> {
-        GateState::hold(|| self.disk.open(), wait).await
+        GateState::lock(|| self.disk.open(), wait).await
     }
 
     /// Pushes one landing after another, and repeats pushes with an unclear answer.
@@ -194,7 +194,7 @@ impl Running {
     }
 
     /// Committed landings that may still be pushed.
-    fn open_landings(&self) -> Vec<(IntentDigest, Move)> {
+    fn open_landings(&self) -> Vec<(IntentDigest, RequestedMove)> {
         let finished_landings = self.finished_landings.lock().unwrap_or_else(PoisonError::into_inner);
         let history = self.stage().history();
         let landings = history.journal.landings.iter();
@@ -203,7 +203,7 @@ impl Running {
     }
 
     /// One `git push`, with both hooks.
-    async fn push(&self, intent: IntentDigest, wanted: &Move, git_time: Duration) -> Result<(), GateError> {
+    async fn push(&self, intent: IntentDigest, wanted: &RequestedMove, git_time: Duration) -> Result<(), GateError> {
         let refs = self.remote();
         let push = refs.begin();
         let landed = self.land(intent, wanted, git_time, &push).await;
@@ -215,7 +215,7 @@ impl Running {
     async fn land(
         &self,
         intent: IntentDigest,
-        wanted: &Move,
+        wanted: &RequestedMove,
         git_time: Duration,
         push: &PusherId,
     ) -> Result<(), GateError> {
@@ -223,10 +223,10 @@ impl Running {
         let mut gate = self.gate()?;
         let possible_holds = gate.check_holds_early(intent).await?;
         gate.catch_up().await?;
-        check_head(refs, wanted)?;
+        check_tip(refs, wanted)?;
         let permit = gate.permit(wanted, intent).await;
         let permit = permit.map_err(|error| possible_holds.explain(error))?;
-        let deadline = gate.bounds().deadline;
+        let deadline = gate.time_limits().deadline;
         let state = self.lock_state(deadline).await?;
         let_through(&mut gate, refs, &state, &permit, push.clone()).await?;
         drop(state);
@@ -259,8 +259,8 @@ impl Running {
                 gate.catch_up().await?;
                 let survey = gate.survey(|| Ok(forge.deliver().all())).await?;
                 assert_eq!(survey.moved, [], "only the relays move refs");
-                gate.report_survey(&survey, |it| it.is_relay = true).await?;
-                let state = GateState::hold(|| disk.open(), gate.bounds().deadline).await?;
+                gate.report_comparison(&survey, |it| it.is_relay = true).await?;
+                let state = GateState::lock(|| disk.open(), gate.time_limits().deadline).await?;
                 relay(&mut gate, &forge, &state).await
             };
             match round.await {
@@ -278,11 +278,11 @@ impl Running {
             let round = async {
                 let mut gate = self.gate()?;
                 gate.catch_up().await?;
-                let state = GateState::hold(|| disk.open(), gate.bounds().deadline).await?;
+                let state = GateState::lock(|| disk.open(), gate.time_limits().deadline).await?;
                 for intent in open_calls(&gate, &state).await?.due {
                     // Wait until the other effector has seen the call too, so that both try to claim it.
                     world::sleep(Duration::from_millis(EFFECTOR_ROUND_MS)).await;
-                    carry_out(&mut gate, &programs, &state, intent).await?;
+                    execute_call(&mut gate, &programs, &state, intent).await?;
                 }
                 Ok::<(), GateError>(())
             };
@@ -314,14 +314,14 @@ impl Running {
     /// roster. Any other round does nothing unless a rollback is due.
     async fn run_round(&self, gate: &mut Gate, is_full: bool) -> Result<(), GateError> {
         if is_full {
-            gate.follow().await.ignore("the known roster stays valid");
+            gate.follow_roster().await.ignore("the known roster stays valid");
         }
         let refs = &self.remote();
         let open = gate.rollbacks().await?;
         if !is_full && !is_due(refs, &open)? {
             return Ok(());
         }
-        let state = self.lock_state(gate.bounds().deadline).await?;
+        let state = self.lock_state(gate.time_limits().deadline).await?;
         let pending_work = reconcile(gate, refs, &state).await?;
         refs.record_pending_work(pending_work);
         Ok(())
@@ -332,7 +332,7 @@ impl Running {
 fn may_pass_later(error: &GateError) -> bool {
     match error {
         GateError::Refused(refused) => {
-            matches!(refused, Refused::NotCommitted | Refused::NotProven | Refused::Journal(Refusal::UnknownIntent))
+            matches!(refused, GateRefusal::NotCommitted | GateRefusal::NotProven | GateRefusal::Journal(Refusal::UnknownIntent))
         }
         _ => true,
     }

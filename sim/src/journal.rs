@@ -6,7 +6,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use redlatch_gate::rules::binding::Move;
+use redlatch_gate::rules::binding::RequestedMove;
 use redlatch_promises::acts::ActTracker;
 use redlatch_promises::heads::BranchTracker;
 pub use redlatch_promises::steps::IntentStep;
@@ -90,7 +90,7 @@ pub struct DecisionSeen {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Landing {
     /// The ref with its old and its new value.
-    pub wanted: Move,
+    pub wanted: RequestedMove,
     /// Whether the intent is committed.
     pub is_committed: bool,
 }
@@ -372,7 +372,7 @@ fn clock_reading(signed: &Envelope) -> Option<(NodeId, TickNumber)> {
 /// The move of a ref, if the intent lands a change.
 fn landing(intent: &Intent) -> Option<Landing> {
     let land = intent.payload.land()?;
-    let wanted = Move { reference: land.resource.reference.clone(), old: land.old.clone(), new: land.new.clone() };
+    let wanted = RequestedMove { reference: land.resource.reference.clone(), old: land.old.clone(), new: land.new.clone() };
     Some(Landing { wanted, is_committed: false })
 }
 

@@ -20,7 +20,7 @@ use redlatch_base::world;
 use redlatch_base::{PeerIdentity, Role, exit};
 use redlatch_journal::Authority;
 use redlatch_model::settings::{DiskLimits, PartyAddresses, Timing};
-use redlatch_node::quarantine::{Finding, Quarantine};
+use redlatch_node::quarantine::{DataFault, Quarantine};
 use redlatch_node::{NodeParts, NodeProcess, StartFailure};
 use redlatch_raft::node::{RaftNode, RaftRole, StartError, data_loss_record};
 use redlatch_raft::proposal_queues::ProposerLimits;
@@ -130,7 +130,7 @@ struct SeatState {
     /// Whether the disk has the store of an earlier history of the journal.
     is_outdated: bool,
     /// The bad data that an earlier process has found. While this is set, the node starts in quarantine.
-    finding: Option<Finding>,
+    finding: Option<DataFault>,
     raft: Option<Raft>,
     exit: Option<String>,
 }
@@ -234,7 +234,7 @@ impl Seat {
         let reason = match self.run().await {
             Ok(()) => "stopped".to_owned(),
             Err(failure) => {
-                if let Some(finding) = Finding::of(&failure).filter(|_| self.has_quarantine.load(Ordering::Relaxed)) {
+                if let Some(finding) = DataFault::of(&failure).filter(|_| self.has_quarantine.load(Ordering::Relaxed)) {
                     self.lock().finding = Some(finding);
                 }
                 exit::chain(&failure)
@@ -271,7 +271,7 @@ impl Seat {
 
     /// Waits until an operator ends the quarantine. Then marks the store as a real node does, so that the node rejoins
     /// as a learner at its next start. A damaged store is first replaced by an empty one.
-    async fn run_in_quarantine(&self, finding: &Finding) -> Result<(), StartFailure> {
+    async fn run_in_quarantine(&self, finding: &DataFault) -> Result<(), StartFailure> {
         let credentials = credentials(&self.stage.organism, Role::Node, &node_name(self.id));
         let address = socket(&clients_address(self.id));
         let quarantine = Quarantine::start(finding, address, &credentials, &Diagnostics::default()).await?;

@@ -11,10 +11,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use redlatch_gate::rules::binding::Move;
-use redlatch_gate::rules::settle::Pusher;
+use redlatch_gate::rules::binding::RequestedMove;
+use redlatch_gate::rules::settle::PushLiveness;
 use redlatch_gate::state::PusherId;
-use redlatch_gate::{GateError, PendingWork, Refused, Repository};
+use redlatch_gate::{GateError, PendingWork, GateRefusal, RefStore};
 use redlatch_types::IntentDigest;
 use redlatch_types::records::{RollbackOrder, Text};
 
@@ -104,7 +104,7 @@ impl Remote {
 
     /// Moves a ref on the authority of this intent, if the ref has the expected old value. Returns whether it
     /// moved.
-    pub(crate) fn push(&self, wanted: &Move, intent: IntentDigest) -> bool {
+    pub(crate) fn push(&self, wanted: &RequestedMove, intent: IntentDigest) -> bool {
         self.move_ref(wanted, intent, false)
     }
 
@@ -114,7 +114,7 @@ impl Remote {
     }
 
     /// Moves a ref by compare-and-swap, and records the move. Returns `false` if the ref lacks the expected old value.
-    pub(crate) fn move_ref(&self, wanted: &Move, intent: IntentDigest, is_rollback: bool) -> bool {
+    pub(crate) fn move_ref(&self, wanted: &RequestedMove, intent: IntentDigest, is_rollback: bool) -> bool {
         let mut inner = self.0.refs.lock();
         let head = inner.heads.entry(wanted.reference.clone()).or_default();
         if *head != wanted.old.0 {
@@ -131,22 +131,22 @@ impl Remote {
     }
 }
 
-impl Repository for Remote {
-    fn head(&self, reference: &Text) -> Result<Vec<u8>, GateError> {
+impl RefStore for Remote {
+    fn tip(&self, reference: &Text) -> Result<Vec<u8>, GateError> {
         let inner = self.0.refs.lock();
         Ok(inner.heads.get(reference).cloned().unwrap_or_default())
     }
 
     fn swap(&self, order: &RollbackOrder) -> Result<(), GateError> {
-        let git = order.resource.git_ref().ok_or(Refused::IntentMismatch)?;
-        let back = Move { reference: git.reference.clone(), old: order.new.clone(), new: order.old.clone() };
+        let git = order.resource.git_ref().ok_or(GateRefusal::IntentMismatch)?;
+        let back = RequestedMove { reference: git.reference.clone(), old: order.new.clone(), new: order.old.clone() };
         self.move_ref(&back, order.intent_digest, true);
         Ok(())
     }
 
-    fn pusher(&self, id: &PusherId, _: &Text) -> Pusher {
+    fn pusher(&self, id: &PusherId, _: &Text) -> PushLiveness {
         let inner = self.0.refs.lock();
         let is_of_this_boot = id.boot.as_str() == inner.boot.to_string();
-        if is_of_this_boot && inner.running_pushes.contains(&id.pid) { Pusher::MayStillMove } else { Pusher::Gone }
+        if is_of_this_boot && inner.running_pushes.contains(&id.pid) { PushLiveness::MayStillMove } else { PushLiveness::Gone }
     }
 }

@@ -34,7 +34,7 @@ fn main() -> ExitCode {
     failpoint::observe(move |step| wait_while_armed(Path::new(&folder), step));
     let mut arguments = std::iter::once(OsString::from("redlatch-failpoints")).chain(arguments);
     let result = match kind.to_str() {
-        Some("node") => shell::run::<redlatch_node::shell::Node>(arguments),
+        Some("node") => shell::run::<redlatch_node::shell::NodeService>(arguments),
         Some("verifier") => shell::run::<redlatch_verifier::shell::Verifier>(arguments),
         Some("voter") => shell::run::<voter::Voter>(arguments),
         Some("sentinel") => shell::run::<redlatch_sentinel::shell::Sentinel>(arguments),

@@ -17,7 +17,7 @@ use redlatch_client::snapshot::Meter;
 use redlatch_client::snapshot::folder::{Lock, lock_saved, signed_head};
 use redlatch_client::{Failure, Reporter};
 use redlatch_model::config::NodeConfig;
-use redlatch_node::restore::{Restored, check_inputs, restore};
+use redlatch_node::restore::{RestoreOutcome, check_inputs, restore};
 use redlatch_node::salvage::StoppedNode;
 use redlatch_tiles::TileFolder;
 use redlatch_types::Signed;
@@ -133,7 +133,7 @@ fn restore_store(
     backup: &Path,
     act: &Signed<RootAct>,
     reporter: &Reporter,
-) -> Result<Restored, Failure> {
+) -> Result<RestoreOutcome, Failure> {
     let recovery = act.record().recovery.as_ref();
     let size = recovery.map_or(0, |it| it.kept.size);
     let mut progress = Meter::new("restored", 0, size, reporter);
@@ -142,7 +142,7 @@ fn restore_store(
 }
 
 /// Builds the command's answer. Fails if no store was restored, or if the restored stores differ.
-fn answer(restored: &[Restored]) -> Result<RestoredStores, Failure> {
+fn answer(restored: &[RestoreOutcome]) -> Result<RestoredStores, Failure> {
     let mut stores = restored.iter().map(|it| it.new_store);
     let Some(first) = stores.next() else {
         return Err(Failure::new(ExitCode::Error, "no node was restored"));

@@ -17,7 +17,7 @@ use redlatch_base::world::{self, Monotonic};
 use redlatch_journal::{admit, decide};
 use redlatch_store::Engine;
 use redlatch_types::command::{HumanAuthorization, PolicyAuthorization, RawCommand};
-use redlatch_types::records::{AuthorityVariant, SentinelVerdict, Verdict};
+use redlatch_types::records::{AuthorityVariant, SentinelVerdict, VerdictKind};
 use redlatch_types::{Canonical, Envelope, IntentDigest, Refusal};
 
 use super::ballot::{DecisionObstacle, freeze_receipt};
@@ -51,7 +51,7 @@ pub(super) async fn run<E: Engine>(
         return context.progress.waiting(&digest, Refusal::SentinelRequired, note);
     };
     context.progress.verdict(&digest, signed.record());
-    if signed.record().verdict != Verdict::Green {
+    if signed.record().verdict != VerdictKind::Green {
         return context.progress.abstained(&digest, Refusal::SentinelRequired);
     }
     let Some(command) = decision_command(&context, digest, variant, verdict, confirmations) else {

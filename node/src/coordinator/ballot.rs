@@ -21,9 +21,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
-use redlatch_ballot::coordinator::{AnswerFault, Blame, Deadlines, Request};
-use redlatch_ballot::messages::{BallotPacket, GroupKeyPackage, SealedAnswer};
-use redlatch_ballot::{Coordinator, FreezeProof, FrozenIntent, Step, Terms};
+use redlatch_ballot::coordinator::{AnswerFault, Blame, Deadlines, BallotRequestId};
+use redlatch_ballot::messages::{SealedVoteRequest, GroupKeyPackage, SealedAnswer};
+use redlatch_ballot::{Coordinator, FreezeProof, FrozenIntent, CoordinatorStep, BallotRules};
 use redlatch_base::Ignore;
 use redlatch_base::world::{self, Monotonic};
 use redlatch_journal::IndexKey;
@@ -70,7 +70,7 @@ const VOTERS_MIN: usize = 3;
 /// An answer that a task has received.
 enum BallotInput {
     /// A verifier's answer, with the request that it answers.
-    Voter { from: VerifierId, request: Request, response: VerifierResponse },
+    Voter { from: VerifierId, request: BallotRequestId, response: VerifierResponse },
     /// The sentinel's signed verdict.
     Verdict(Envelope),
 }
@@ -78,7 +78,7 @@ enum BallotInput {
 /// What a ballot starts from.
 struct BallotSetup {
     /// Who may vote, and the quorum's key.
-    terms: Terms,
+    terms: BallotRules,
     frozen: FrozenIntent,
     /// The receipt of the intent's freeze.
     receipt: String,
@@ -194,7 +194,7 @@ async fn setup<E: Engine>(context: &NodeContext<E>, digest: &IntentDigest) -> Re
 }
 
 /// The voters and rules in force. `None` while the quorum has no key.
-fn terms<E: Engine>(context: &NodeContext<E>) -> Option<Terms> {
+fn terms<E: Engine>(context: &NodeContext<E>) -> Option<BallotRules> {
     let in_force = context.raft.read(|state| {
         let governance = state.authority.governance.as_ref()?;
         let key = governance.quorum_key.as_ref()?;
@@ -221,7 +221,7 @@ fn terms<E: Engine>(context: &NodeContext<E>) -> Option<Terms> {
             repositories: BTreeMap::new(),
         })
     })?;
-    Terms::in_force(&in_force).ok()
+    BallotRules::in_force(&in_force).ok()
 }
 
 /// Returns the public keys that belong to the quorum's group key, once three verifiers are ready to sign with it. If
@@ -231,7 +231,7 @@ fn terms<E: Engine>(context: &NodeContext<E>) -> Option<Terms> {
 /// simply counts as silent in this ballot.
 async fn public_key_package(
     parties: &PartyClients,
-    terms: &Terms,
+    terms: &BallotRules,
 ) -> Result<GroupKeyPackage, BTreeMap<VerifierId, VerifierStatus>> {
     let pinned = terms.quorum_key().map(|it| it.public_key_package_digest);
     if let Some(remembered) = parties.remembered_package(pinned) {
@@ -310,37 +310,37 @@ impl<E: Engine> Ballot<E> {
     }
 
     /// Executes a step of the coordinator. Returns `true` at the end of the ballot.
-    async fn execute_step(&self, coordinator: &Coordinator, step: Step) -> bool {
+    async fn execute_step(&self, coordinator: &Coordinator, step: CoordinatorStep) -> bool {
         let request = step.request().map(|(_, request)| request);
         match step {
-            Step::Ask { to, term } => {
-                let packet = BallotPacket { intent: self.intent.clone().into(), term, fresh: self.fresh_digest(term) };
+            CoordinatorStep::Ask { to, term } => {
+                let packet = SealedVoteRequest { intent: self.intent.clone().into(), term, fresh: self.fresh_digest(term) };
                 let call = VerifierRequest::Ballot(v1::BallotRequest {
                     packet: packet.to_canonical(),
                     freeze_receipt: self.receipt.to_string(),
                 });
                 self.ask(to, request, call);
             }
-            Step::Open { to, sheet } if coordinator.sheet() == Some(&sheet) => {
+            CoordinatorStep::Open { to, seal_list: sheet } if coordinator.seal_list() == Some(&sheet) => {
                 let call = VerifierRequest::Open(v1::OpenRequest { sheet: sheet.to_canonical() });
                 self.ask(to, request, call);
             }
             // The step is outdated, because the coordinator has switched to another sheet.
-            Step::Open { .. } => {}
-            Step::Sign { to, package } => {
+            CoordinatorStep::Open { .. } => {}
+            CoordinatorStep::Sign { to, package } => {
                 let call = VerifierRequest::Sign(v1::SignRequest { package: package.to_canonical() });
                 self.ask(to, request, call);
             }
-            Step::Sentinel => self.ask_sentinel(),
-            Step::Blame(blame) => self.report_bad_share(&blame),
-            Step::Authorize(authorization) => {
+            CoordinatorStep::Sentinel => self.ask_sentinel(),
+            CoordinatorStep::Blame(blame) => self.report_bad_share(&blame),
+            CoordinatorStep::Authorize(authorization) => {
                 let command = RawCommand::Authorize(authorization);
                 self.record_end(BallotEnd::Decided);
                 self.context.progress.decided(&self.digest);
                 propose(&self.context, self.digest, &command).await;
                 return true;
             }
-            Step::Abstain(why) => {
+            CoordinatorStep::Abstain(why) => {
                 let refusal = why.refusal();
                 tracing::warn!({ INTENT_ID } = %self.digest, %refusal, "the ballot ended without a decision");
                 self.record_end(BallotEnd::Abstained);
@@ -404,15 +404,15 @@ impl<E: Engine> Ballot<E> {
     }
 
     /// Asks a verifier in a separate task. If it cannot be reached, asks again for a while.
-    fn ask(&self, to: VerifierId, request: Option<Request>, call: VerifierRequest) {
+    fn ask(&self, to: VerifierId, request: Option<BallotRequestId>, call: VerifierRequest) {
         let Some(request) = request else {
             return;
         };
         let parties = Arc::clone(&self.parties);
         let input = self.input.clone();
         let retry_for = match request {
-            Request::Packet(_) => KEYS_DEADLINE,
-            Request::Sheet(_) | Request::Package(_) => SILENT_AFTER,
+            BallotRequestId::Vote(_) => KEYS_DEADLINE,
+            BallotRequestId::Open(_) | BallotRequestId::Sign(_) => SILENT_AFTER,
         };
         world::spawn(async move {
             let until = Monotonic::now().plus(retry_for);
@@ -453,7 +453,7 @@ impl<E: Engine> Ballot<E> {
     }
 
     /// Passes an answer to the coordinator.
-    fn handle_input(&self, coordinator: &mut Coordinator, input: BallotInput) -> Vec<Step> {
+    fn handle_input(&self, coordinator: &mut Coordinator, input: BallotInput) -> Vec<CoordinatorStep> {
         let now = self.now();
         match input {
             BallotInput::Verdict(envelope) => {
@@ -467,7 +467,7 @@ impl<E: Engine> Ballot<E> {
             BallotInput::Voter { from, request, response: VerifierResponse::Silent } => {
                 // Silence after a packet counts as a refusal. For a sheet or package, the coordinator has its own time
                 // limit.
-                if matches!(request, Request::Packet(_)) {
+                if matches!(request, BallotRequestId::Vote(_)) {
                     let refusal = Refusal::InsufficientQuorum;
                     return coordinator.handle_refusal(&from, request, refusal, now);
                 }
@@ -479,7 +479,7 @@ impl<E: Engine> Ballot<E> {
                 // A verifier that has already opened its vote for another sheet sends that sheet with its refusal.
                 let opened_sheet = opened_sheet.and_then(|it| SealList::from_canonical(&it).ok());
                 match (request, opened_sheet) {
-                    (Request::Sheet(_), Some(sheet)) => coordinator.handle_other_sheet(&from, sheet, now),
+                    (BallotRequestId::Open(_), Some(sheet)) => coordinator.handle_other_seal_list(&from, sheet, now),
                     _ => coordinator.handle_refusal(&from, request, refusal, now),
                 }
             }
@@ -494,10 +494,10 @@ impl<E: Engine> Ballot<E> {
         &self,
         coordinator: &mut Coordinator,
         from: &VerifierId,
-        request: Request,
+        request: BallotRequestId,
         bytes: &[u8],
         now: u64,
-    ) -> Vec<Step> {
+    ) -> Vec<CoordinatorStep> {
         let progress = &self.context.progress;
         let envelope = || Envelope::from_canonical(bytes).ok();
         let unreadable = || {
@@ -505,15 +505,15 @@ impl<E: Engine> Ballot<E> {
             Vec::new()
         };
         match request {
-            Request::Packet(_) => {
+            BallotRequestId::Vote(_) => {
                 let Ok(answer) = SealedAnswer::from_canonical(bytes) else {
                     return unreadable();
                 };
-                let late = coordinator.sheet().is_some_and(|it| it.seal_of(from).is_none());
+                let late = coordinator.seal_list().is_some_and(|it| it.seal_of(from).is_none());
                 progress.sealed(&self.digest, from, late);
                 self.steps_or_note(from, coordinator.handle_sealed(from, answer, now))
             }
-            Request::Sheet(sheet) => {
+            BallotRequestId::Open(sheet) => {
                 let Some(vote) = envelope() else {
                     return unreadable();
                 };
@@ -524,7 +524,7 @@ impl<E: Engine> Ballot<E> {
                 }
                 self.steps_or_note(from, steps)
             }
-            Request::Package(_) => {
+            BallotRequestId::Sign(_) => {
                 let Some(share) = envelope() else {
                     return unreadable();
                 };
@@ -543,7 +543,7 @@ impl<E: Engine> Ballot<E> {
 
     /// Returns the next steps. If the answer was invalid, notes that for people and returns no
     /// steps.
-    fn steps_or_note(&self, from: impl std::fmt::Display, steps: Result<Vec<Step>, AnswerFault>) -> Vec<Step> {
+    fn steps_or_note(&self, from: impl std::fmt::Display, steps: Result<Vec<CoordinatorStep>, AnswerFault>) -> Vec<CoordinatorStep> {
         steps.unwrap_or_else(|fault| {
             tracing::warn!({ INTENT_ID } = %self.digest, %from, %fault, "ignored an invalid answer");
             self.context.progress.note(&self.digest, &format!("{from}: {fault}"));

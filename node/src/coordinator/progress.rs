@@ -9,7 +9,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use redlatch_proto::v1;
 use redlatch_types::records::{
-    CountedVote, EvaluatorFinding, EvaluatorFindings, Roster, RosterVerifier, SentinelVerdict, Verdict, VerifierVote,
+    CountedVote, EvaluatorFinding, EvaluatorFindings, Roster, RosterVerifier, SentinelVerdict, VerdictKind, VerifierVote,
 };
 use redlatch_types::{IntentDigest, Refusal, VerifierId};
 
@@ -165,7 +165,7 @@ impl DecisionProgress {
     pub(super) fn verdict(&self, digest: &IntentDigest, verdict: &SentinelVerdict) {
         self.change(digest, |record| {
             record.verdict = verdict.verdict.to_string();
-            if verdict.verdict != Verdict::Green {
+            if verdict.verdict != VerdictKind::Green {
                 let reason = verdict.reason.as_ref();
                 record.verdict_reason = reason.map_or_else(String::new, ToString::to_string);
             }

@@ -284,7 +284,7 @@ fn leaves_the_hints_about_a_request_and_its_receipts_to_a_gate_that_sends_packs(
         let land = proposal.payload.land().unwrap().clone();
         let packed = is_packed.then(|| land.resource.repository.clone()).into_iter().collect();
         let contents = LandingContents::new(land.new.clone(), None);
-        let result = BuildResult::Commit(land.new.clone(), contents, Digest::ZERO);
+        let result = BuildResult::Commit { commit: land.new.clone(), contents, change_digest: Digest::ZERO };
         let build = CandidateBuild { onto: land.old.clone(), result };
         let entry = redlatch_journal::queue::QueuedRequest {
             id: Digest::ZERO,
@@ -328,7 +328,7 @@ fn forwards_only_a_pack_that_a_gate_has_signed() {
         made_at: 0,
     };
     for (signer, expected) in [(GATE, Some(land.new.0)), (AGENT, None), (ROOT, None)] {
-        let statement = Envelope::seal(world.scope(), &key(signer), &statement).to_canonical();
+        let statement = Envelope::sign(world.scope(), &key(signer), &statement).to_canonical();
         let pack = SignedPack::open(redlatch_proto::v1::CandidatePack { statement, ..Default::default() }).unwrap();
         assert_eq!(hint_about_pack(&world.state.authority, &pack).map(|it| it.candidate), expected);
     }

@@ -17,7 +17,7 @@ use std::path::{Path, PathBuf};
 use redlatch_base::exit::Failure;
 use redlatch_base::file::{self, Access, FileError};
 use redlatch_base::world;
-use redlatch_raft::node::cut_log_mark;
+use redlatch_raft::node::data_loss_record;
 use redlatch_store::{DB_FOLDER, Durability, Engine, RocksEngine, RocksOptions, StorageFault, StoreLock};
 use redlatch_types::Digest;
 
@@ -105,7 +105,7 @@ impl QuarantinedStore {
 
     /// Ends the quarantine.
     ///
-    /// Before the quarantine file is removed, `cut_log_mark` records inside the store that data may be lost. So the
+    /// Before the quarantine file is removed, `data_loss_record` records inside the store that data may be lost. So the
     /// node can only return as a learner, even if no peer notices the loss.
     pub(super) fn end(self) -> Result<(), Failure> {
         self.keep_evidence()?;
@@ -114,7 +114,7 @@ impl QuarantinedStore {
             empty_store(&store).map_err(FileError::io("empty", &store))?;
         }
         drop(self.lock);
-        let engine = match RocksEngine::open_cutting(&self.data, RocksOptions::default(), &cut_log_mark()) {
+        let engine = match RocksEngine::open_cutting(&self.data, RocksOptions::default(), &data_loss_record()) {
             Ok(engine) => engine,
             Err(fault) => {
                 // The store may have more damage than the file says. Rewrite the file, so that the next attempt empties
@@ -127,7 +127,7 @@ impl QuarantinedStore {
                 return Err(failure.into());
             }
         };
-        futures::executor::block_on(engine.write(cut_log_mark(), Durability::Synced)).map_err(unusable)?;
+        futures::executor::block_on(engine.write(data_loss_record(), Durability::Synced)).map_err(unusable)?;
         let quarantine_file = store.join(QUARANTINE_FILE);
         fs::remove_file(&quarantine_file).map_err(FileError::io("remove", &quarantine_file))?;
         Ok(file::sync_folder(&quarantine_file)?)
@@ -191,7 +191,7 @@ mod tests {
         let engine = RocksEngine::open_read_only(data).expect("a store");
         let has = |family, key: &[u8]| engine.get(family, key).expect("readable").is_some();
         let is_stored = |op: &Op| matches!(op, Op::Put { family, key, .. } if has(*family, key));
-        (has(Family::Log, b"entry"), cut_log_mark().ops().iter().all(is_stored))
+        (has(Family::Log, b"entry"), data_loss_record().ops().iter().all(is_stored))
     }
 
     #[test]

@@ -139,7 +139,7 @@ pub(super) fn results<E: Engine>(
     context: &NodeContext<E>,
     candidate: Digest,
 ) -> Result<LatestItems<CheckAttemptResult>, StorageFault> {
-    let key = |byte| IndexKey::CheckResult(candidate, Digest([byte; 32])).to_bytes();
+    let key = |byte| IndexKey::CheckResult { candidate, receipt: Digest([byte; 32]) }.to_bytes();
     let LatestItems { items: positions, is_cut } = latest_positions(context, key, RESULTS_MAX)?;
     let mut results = Vec::new();
     for position in positions {

@@ -13,7 +13,7 @@ use redlatch_base::{Role, build_id};
 use redlatch_journal::Authority;
 use redlatch_model::{gates, view};
 use redlatch_proto::v1;
-use redlatch_raft::membership::Step;
+use redlatch_raft::membership::MembershipStep;
 use redlatch_raft::node::{RaftMetrics, RaftRole};
 use redlatch_store::Engine;
 use redlatch_types::NodeId;
@@ -144,10 +144,10 @@ fn describe_node<E: Engine>(context: &NodeContext<E>) -> v1::ClusterResponse {
         held_reds: u64::try_from(context.pending_reds.len()).unwrap_or(u64::MAX),
         build_id: build_id::build_id().to_owned(),
         version: redlatch_base::version::text().to_owned(),
-        standing: metrics.standing.word().to_owned(),
+        standing: metrics.roster_status.name().to_owned(),
         membership: metrics
             .step
-            .filter(|step| *step != Step::Followed)
+            .filter(|step| *step != MembershipStep::MatchesRoster)
             .map(|step| step.to_string())
             .unwrap_or_default(),
         certificate: Some(context.credentials.validity().into()),

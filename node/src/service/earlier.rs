@@ -104,7 +104,7 @@ fn candidate_notes<E: Engine>(
     candidate: Digest,
     current_intent: &IntentDigest,
 ) -> Result<Vec<String>, StorageFault> {
-    let key = |byte| IndexKey::Candidate(candidate, IntentDigest(Digest([byte; 32]))).to_bytes();
+    let key = |byte| IndexKey::Candidate { candidate, intent: IntentDigest(Digest([byte; 32])) }.to_bytes();
     let LatestItems { items: freezes, is_cut } = checks::latest_positions(context, key, INTENTS_MAX)?;
     let mut notes = check_notes(context, candidate)?;
     if is_cut {
@@ -165,7 +165,7 @@ fn why_undecided<E: Engine>(
     if variant == AuthorityVariant::AgentQuorum && votes.is_empty() {
         parts.push("this node knows no votes, so verifiers may have rejected it".to_owned());
     }
-    let decline = |byte| IndexKey::Decline(intent, Digest([byte; 32])).to_bytes();
+    let decline = |byte| IndexKey::Decline { intent, person: Digest([byte; 32]) }.to_bytes();
     for position in context.raft.find_between(&decline(0), &decline(0xff), usize::MAX)? {
         if let Some(Event::DeclineRecorded { person, decline: recorded, .. }) = event_at(context, Some(position))? {
             parts.push(format!("declined by {person}: {}", recorded.reason));

@@ -57,6 +57,6 @@ pub(super) fn feature<E: Engine>(context: &NodeContext<E>, role: Role) -> Result
     let support =
         FeatureSupport { node_id: context.raft.node_id(), roster_epoch, feature_level: context.feature_level };
     let support =
-        Envelope::try_seal(scope, &context.record_key, &support).map_err(|it| NoAnswer::Unavailable.status(it.0))?;
+        Envelope::try_sign(scope, &context.record_key, &support).map_err(|it| NoAnswer::Unavailable.status(it.0))?;
     Ok(v1::FeatureResponse { support: support.to_canonical() })
 }

@@ -19,7 +19,7 @@ use redlatch_proto::answer::NoAnswer;
 use redlatch_proto::v1;
 use redlatch_store::Engine;
 use redlatch_types::event::Event;
-use redlatch_types::records::{AuthorityVariant, OrganismKind, QuorumDecision, SealLine, SealList, Verdict};
+use redlatch_types::records::{AuthorityVariant, OrganismKind, QuorumDecision, SealLine, SealList, VerdictKind};
 use redlatch_types::{Canonical, Digest, IntentDigest, VerifierId};
 use tonic::Status;
 
@@ -225,7 +225,7 @@ async fn progress_of_decision<E: Engine>(
     });
     v1::ProgressResponse {
         // The journal accepts no decision without the sentinel's GREEN.
-        verdict: Verdict::Green.to_string(),
+        verdict: VerdictKind::Green.to_string(),
         votes: counted.iter().map(|vote| counted_vote(vote, findings.get(&vote.verifier_id))).chain(unopened).collect(),
         ..v1::ProgressResponse::default()
     }

@@ -78,7 +78,7 @@ pub(super) async fn status<E: Engine>(
     let (scope, status) = scope_and_status
         .ok_or_else(|| NoAnswer::Unavailable.status("the journal has no genesis yet; try again later"))?;
     let envelope =
-        Envelope::try_seal(scope, &context.record_key, &status).map_err(|it| NoAnswer::Unavailable.status(it.0))?;
+        Envelope::try_sign(scope, &context.record_key, &status).map_err(|it| NoAnswer::Unavailable.status(it.0))?;
     Ok(v1::StatusResponse { status: envelope.to_canonical() })
 }
 

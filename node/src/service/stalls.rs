@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use redlatch_base::world::Monotonic;
 use redlatch_journal::Authority;
-use redlatch_journal::queue::{QueuedRequest, Step};
+use redlatch_journal::queue::{QueuedRequest, QueueStep};
 use redlatch_proto::v1;
 use redlatch_store::Engine;
 use redlatch_types::limits::EVALUATION_MS_MAX;
@@ -39,7 +39,7 @@ struct TermTimers {
     started_at: Monotonic,
     sampled_at: Monotonic,
     /// The current step of each request, and when this leader first saw that step.
-    steps: BTreeMap<Digest, (Step, Monotonic)>,
+    steps: BTreeMap<Digest, (QueueStep, Monotonic)>,
     /// The branches that should have moved, each with its tip, and when this leader first saw the move due. A new
     /// intent or request does not restart this timer: only a new tip does.
     moves: BTreeMap<GitRef, (Bytes, Monotonic)>,
@@ -67,7 +67,7 @@ impl StepTimers {
     }
 
     /// Records the current step of each request. The ages are in the order of `steps`.
-    fn update(&self, term: u64, steps: Vec<(Digest, Step)>, now: Monotonic) -> StepAges {
+    fn update(&self, term: u64, steps: Vec<(Digest, QueueStep)>, now: Monotonic) -> StepAges {
         let mut timers = self.lock();
         let same_term = timers.take().filter(|it| it.term == term);
         let new =
@@ -120,20 +120,20 @@ struct StepFacts {
 
 /// Returns why a request holds up its branch, as the end of a sentence about the branch. `None` if the step is not
 /// overdue yet, or has no time limit. A wait for persons, for another request or for a running check has no limit.
-fn stall_cause(step: &Step, facts: StepFacts) -> Option<&'static str> {
+fn stall_cause(step: &QueueStep, facts: StepFacts) -> Option<&'static str> {
     let gate_step_limit = if facts.has_error { REQUEST_TIME_MAX } else { STEP_TIME_MAX };
     let (limit, cause) = match step {
-        Step::Move(_) if facts.is_gate_silent => return Some("is reserved by a git gate whose service does not run"),
-        Step::Move(_) => (STEP_TIME_MAX, "is reserved for a landing whose push is overdue"),
+        QueueStep::Move(_) if facts.is_gate_silent => return Some("is reserved by a git gate whose service does not run"),
+        QueueStep::Move(_) => (STEP_TIME_MAX, "is reserved for a landing whose push is overdue"),
         _ if !facts.has_service => return None,
         // If the git gate cannot list a request's commits, the request is not in line yet, so it blocks no other.
-        Step::List(_) if facts.has_error => return None,
+        QueueStep::List(_) if facts.has_error => return None,
         // `true` marks a build on top of a commit that has not landed. Such a build can wait for the request in front.
-        Step::Build(_, true) | Step::Persons(..) | Step::Behind(_) | Step::Forge(_) => return None,
-        Step::Checks(_) if !facts.lacks_runner => return None,
-        Step::Checks(_) => (STEP_TIME_MAX, "waits for a check that no runner takes"),
-        Step::Reserved => (REQUEST_TIME_MAX, "is reserved for a landing or rollback that is overdue"),
-        Step::Decision(_) => {
+        QueueStep::Build { is_ahead: true, .. } | QueueStep::Persons { .. } | QueueStep::Behind(_) | QueueStep::Forge(_) => return None,
+        QueueStep::Checks(_) if !facts.lacks_runner => return None,
+        QueueStep::Checks(_) => (STEP_TIME_MAX, "waits for a check that no runner takes"),
+        QueueStep::Reserved => (REQUEST_TIME_MAX, "is reserved for a landing or rollback that is overdue"),
+        QueueStep::Decision(_) => {
             (Duration::from_millis(EVALUATION_MS_MAX) + gate_step_limit, "waits for an overdue decision")
         }
         _ if facts.is_gate_silent => (STEP_TIME_MAX, "waits for a git gate whose service does not run"),
@@ -185,7 +185,7 @@ pub(super) fn faults<E: Engine>(context: &NodeContext<E>) -> Vec<v1::Fault> {
         let mut plan = authority.queue_plan(|_| true);
         if held_work::is_held(authority) {
             // Only the move of a committed landing is due. The other steps wait for the raise.
-            plan.retain(|(_, step)| matches!(step, Step::Move(_)));
+            plan.retain(|(_, step)| matches!(step, QueueStep::Move(_)));
         }
         let steps = plan.iter().map(|(entry, step)| (entry.id, step.clone())).collect();
         let StepAges { ages, watched_for } = context.step_timers.update(term, steps, Monotonic::now());
@@ -197,7 +197,7 @@ pub(super) fn faults<E: Engine>(context: &NodeContext<E>) -> Vec<v1::Fault> {
                 has_service: gates_with_service.contains(&gate),
                 is_gate_silent: watched_for > SILENCE_MAX && !running_gates.contains(&gate),
                 has_error: context.step_errors.has(&entry.id),
-                lacks_runner: matches!(step, Step::Checks(_)) && lacks_runner(authority, &context.dispatch(), entry),
+                lacks_runner: matches!(step, QueueStep::Checks(_)) && lacks_runner(authority, &context.dispatch(), entry),
             };
             let land = &entry.request.land;
             if let Some(cause) = stall_cause(step, facts) {
@@ -213,9 +213,9 @@ pub(super) fn faults<E: Engine>(context: &NodeContext<E>) -> Vec<v1::Fault> {
         }
         // A request that waits for persons does not hold up its branch.
         let active =
-            plan.iter().filter(|(_, step)| !matches!(step, Step::Persons(..) | Step::Behind(_) | Step::Forge(_)));
+            plan.iter().filter(|(_, step)| !matches!(step, QueueStep::Persons { .. } | QueueStep::Behind(_) | QueueStep::Forge(_)));
         let landings = active.filter_map(|(entry, step)| {
-            Some(BuiltLanding { land: entry.landing()?, is_committed: matches!(step, Step::Move(_)) })
+            Some(BuiltLanding { land: entry.landing()?, is_committed: matches!(step, QueueStep::Move(_)) })
         });
         let unmoved_branches = context.step_timers.unmoved_branches(&Vec::from_iter(landings), Monotonic::now());
         for branch in &unmoved_branches {
@@ -273,21 +273,21 @@ mod tests {
         let failing = StepFacts { has_error: true, ..usual };
         let silent = StepFacts { is_gate_silent: true, ..usual };
         for (step, facts, first_minute) in [
-            (Step::Move(intent), silent, Some(0)),
-            (Step::Move(intent), failing, Some(2)),
-            (Step::Freeze(Vec::new()), usual, Some(2)),
-            (Step::List(None), silent, Some(2)),
-            (Step::List(None), StepFacts { has_service: false, ..silent }, None),
-            (Step::List(None), failing, None),
-            (Step::Build(None, false), failing, Some(16)),
-            (Step::Build(None, true), usual, None),
-            (Step::Checks(Vec::new()), usual, None),
-            (Step::Checks(Vec::new()), StepFacts { lacks_runner: true, ..usual }, Some(2)),
-            (Step::Decision(intent), usual, Some(7)),
-            (Step::Reserved, usual, Some(16)),
-            (Step::Persons(intent, Vec::new()), silent, None),
-            (Step::Forge(1), usual, None),
-            (Step::Behind(Digest::ZERO), usual, None),
+            (QueueStep::Move(intent), silent, Some(0)),
+            (QueueStep::Move(intent), failing, Some(2)),
+            (QueueStep::Freeze(Vec::new()), usual, Some(2)),
+            (QueueStep::List(None), silent, Some(2)),
+            (QueueStep::List(None), StepFacts { has_service: false, ..silent }, None),
+            (QueueStep::List(None), failing, None),
+            (QueueStep::Build { onto: None, is_ahead: false }, failing, Some(16)),
+            (QueueStep::Build { onto: None, is_ahead: true }, usual, None),
+            (QueueStep::Checks(Vec::new()), usual, None),
+            (QueueStep::Checks(Vec::new()), StepFacts { lacks_runner: true, ..usual }, Some(2)),
+            (QueueStep::Decision(intent), usual, Some(7)),
+            (QueueStep::Reserved, usual, Some(16)),
+            (QueueStep::Persons { intent, persons: Vec::new() }, silent, None),
+            (QueueStep::Forge(1), usual, None),
+            (QueueStep::Behind(Digest::ZERO), usual, None),
         ] {
             let is_stalled =
                 |it: &u64| stall_cause(&step, StepFacts { age: Duration::from_secs(it * 60), ..facts }).is_some();
@@ -339,7 +339,7 @@ mod tests {
                 timers.update(term, vec![(Digest::ZERO, step)], start.plus(Duration::from_secs(seconds)));
             ages[0].as_secs()
         };
-        assert_eq!([age(1, Step::List(None), 0), age(1, Step::List(None), 9)], [0, 9]);
-        assert_eq!([age(1, Step::Reserved, 10), age(1, Step::Reserved, 12), age(2, Step::Reserved, 13)], [0, 2, 0]);
+        assert_eq!([age(1, QueueStep::List(None), 0), age(1, QueueStep::List(None), 9)], [0, 9]);
+        assert_eq!([age(1, QueueStep::Reserved, 10), age(1, QueueStep::Reserved, 12), age(2, QueueStep::Reserved, 13)], [0, 2, 0]);
     }
 }

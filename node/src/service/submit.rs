@@ -12,7 +12,7 @@ use redlatch_journal::EntryId;
 use redlatch_journal::{Command, IndexKey, admit};
 use redlatch_proto::answer::NoAnswer;
 use redlatch_proto::v1::{SubmitRequest, SubmitResponse};
-use redlatch_raft::proposal_queues::{Class, Proposal};
+use redlatch_raft::proposal_queues::{CommandClass, Proposal};
 use redlatch_store::Engine;
 use redlatch_types::command::CommandKind;
 use redlatch_types::event::{Acceptance, Event, Reply};
@@ -42,7 +42,7 @@ pub(super) async fn submit<E: Engine>(
     };
     check_allowed(context, role, kind)?;
     let class = queue_class(kind);
-    let precedence = (class == Class::Red).then(|| context.precedence.pause_clients());
+    let precedence = (class == CommandClass::Red).then(|| context.precedence.pause_clients());
     // Refuse an invalid command here, without the journal. The other replicas admit it again.
     let admitted = match admit_in_turn(&context.client_checks, &context.precedence, kind, &command).await {
         Ok(admitted) => admitted,
@@ -67,7 +67,7 @@ pub(super) async fn submit<E: Engine>(
         .await
         .map_err(|error| answer::proposal_status(error, |id| context.name_of(id)))?;
     drop(precedence);
-    if class == Class::Client {
+    if class == CommandClass::Client {
         context.precedence.wait_for_reds().await;
     }
     if is_red {
@@ -129,7 +129,7 @@ async fn admit_in_turn(
     command: &[u8],
 ) -> Result<Command, Refusal> {
     let _permit = match queue_class(kind) {
-        Class::Client => {
+        CommandClass::Client => {
             precedence.wait_for_reds().await;
             // This fails only for a closed semaphore, and this one is never closed.
             let permit = client_checks.acquire().await.ok();
@@ -138,7 +138,7 @@ async fn admit_in_turn(
             tokio::task::yield_now().await;
             permit
         }
-        Class::Red | Class::Safety => None,
+        CommandClass::Red | CommandClass::Safety => None,
     };
     admit(command)
 }
@@ -174,7 +174,7 @@ pub(super) fn archived_outcome<E: Engine>(
     subject: &SubjectId,
     event: &EventId,
 ) -> Result<Option<ArchivedOutcome>, Status> {
-    let key = IndexKey::Origin(subject.clone(), *event).to_bytes();
+    let key = IndexKey::Origin { sender: subject.clone(), event_id: *event }.to_bytes();
     let storage = |fault| answer::storage_status(&fault);
     let Some(position) = context.raft.find(&key).map_err(storage)? else {
         return Ok(None);
@@ -195,7 +195,7 @@ fn first_outcome(event: &Event) -> Option<Acceptance> {
         Event::Withdrawn { intent_digest: digest, .. } => Some(Acceptance::Withdrawn(*digest)),
         Event::ChallengeIssued { challenge_id: id, .. } => Some(Acceptance::ChallengeIssued(*id)),
         Event::Mission { record: event } => {
-            Some(Acceptance::Mission { mission: event.mission, event_number: event.head })
+            Some(Acceptance::Mission { mission: event.mission, event_number: event.event_number })
         }
         Event::CheckRequested { job, .. } => Some(Acceptance::CheckRequested { job_id: job.request.job_id() }),
         Event::Queue { record: event, .. } => Some(Acceptance::Queued { request_id: event.request_id }),

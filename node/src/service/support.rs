@@ -18,7 +18,7 @@ use redlatch_link::candidate_pack::SignedPack;
 use redlatch_proto::answer::NoAnswer;
 use redlatch_proto::v1;
 use redlatch_proto::v1::support_request::Support as SentSupport;
-use redlatch_raft::proposal_queues::{Class, ProposeError};
+use redlatch_raft::proposal_queues::{CommandClass, ProposeError};
 use redlatch_store::Engine;
 use redlatch_types::command::RawCommand;
 use redlatch_types::event::Acceptance;
@@ -167,7 +167,7 @@ async fn record<E: Engine>(
     if dry_run.events.is_empty() {
         return Ok(recorded_intent(dry_run.reply));
     }
-    let proposed = context.raft.propose(Class::Client, command, RECORD_DEADLINE).await;
+    let proposed = context.raft.propose(CommandClass::Client, command, RECORD_DEADLINE).await;
     match proposed {
         Ok(committed) => Ok(recorded_intent(committed.outcome.reply)),
         // A repeat is safe, so the caller may simply send the answer again.

@@ -58,7 +58,7 @@ fn find_contradiction(moved: &[RefMove], reported: &ReportedOutcome, reported_us
 
 #[cfg(test)]
 mod tests {
-    use redlatch_gate::rules::binding::Move;
+    use redlatch_gate::rules::binding::RequestedMove;
     use redlatch_types::records::Text;
     use redlatch_types::{Bytes, Digest, IntentDigest};
 
@@ -77,7 +77,7 @@ mod tests {
         history.gate.moved = moved.to_vec();
         history.gate.is_present = true;
         let landing = Landing {
-            wanted: Move { reference: Text::lossy("refs/heads/main"), old: Bytes(vec![]), new: Bytes(vec![1; 20]) },
+            wanted: RequestedMove { reference: Text::lossy("refs/heads/main"), old: Bytes(vec![]), new: Bytes(vec![1; 20]) },
             is_committed: true,
         };
         history.journal.landings.insert(INTENT, landing);

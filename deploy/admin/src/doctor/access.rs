@@ -13,7 +13,7 @@ use futures::future::join_all;
 use redlatch_client::answer::{Severity, DoctorFinding};
 use redlatch_client::client::random;
 use redlatch_client::git;
-use redlatch_gate::Refused;
+use redlatch_gate::GateRefusal;
 use serde_json::Value;
 
 use super::account::{self, LOCAL_TIMEOUT, ProbeAccount};
@@ -180,7 +180,7 @@ async fn probe_remote(
     let verb = match output.status.code() {
         Some(0) => return Ok(None),
         // The push has reached the hook of a gate, which refuses every deletion.
-        Some(PUSH_FAILED) if messages.contains(Refused::Delete.code()) => return Ok(None),
+        Some(PUSH_FAILED) if messages.contains(GateRefusal::Delete.code()) => return Ok(None),
         Some(PUSH_FAILED) => "push to",
         _ => "fetch",
     };

@@ -5,7 +5,7 @@
 
 use redlatch_base::exit::ExitCode;
 use redlatch_gate::push::{CANDIDATES, INTENT_OPTION, candidate_option};
-use redlatch_gate::{GateError, Refused};
+use redlatch_gate::{GateError, GateRefusal};
 use redlatch_types::records::CandidatePush;
 use redlatch_types::{Bytes, Digest, IntentDigest, SignatureScope};
 
@@ -205,7 +205,7 @@ pub(crate) fn gate_failure(error: GateError, reference: &str) -> Failure {
 fn attribute_to_gate(failure: Failure, refusal_code: Option<&str>, reference: &str) -> Failure {
     Failure {
         refusal: refusal_code.and_then(|it| it.parse().ok()),
-        cause: (refusal_code == Some(Refused::NotCommitted.code())).then_some(FailureCause::CommitNotSeen),
+        cause: (refusal_code == Some(GateRefusal::NotCommitted.code())).then_some(FailureCause::CommitNotSeen),
         text: format!("the git gate of {reference}: {}", failure.text),
         ..failure
     }

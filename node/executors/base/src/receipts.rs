@@ -8,7 +8,7 @@ use redlatch_base::exit;
 use redlatch_base::routine::{Routine, RoutinePlan};
 use redlatch_base::world::{self, Monotonic};
 use redlatch_client::Failure;
-use redlatch_client::audit::Publisher;
+use redlatch_client::audit::ReceiptPublisher;
 use redlatch_client::carrier::GatedRepository;
 use redlatch_gate::GateError;
 use redlatch_types::Name;
@@ -31,7 +31,7 @@ pub(crate) async fn publish(
     mut open: impl FnMut() -> Result<GatedRepository, GateError>,
     routine: &Routine,
 ) {
-    let mut publisher = Publisher::new(repository.clone());
+    let mut publisher = ReceiptPublisher::new(repository.clone());
     loop {
         // Sleep first: at the start, the other loops of a relay create its copy of the repository.
         world::sleep(routine.pause(POLL_INTERVAL)).await;

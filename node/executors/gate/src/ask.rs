@@ -23,7 +23,7 @@ use redlatch_types::receipt::Receipt;
 use redlatch_types::records::{
     CommitMarker, EffectOutcome, Intent, NodeStatement, OutcomeKind, PositiveTransaction, Text,
 };
-use redlatch_types::{Bytes, Canonical, Digest, Envelope, IntentDigest, Refusal, Scope, Signed, TransactionId};
+use redlatch_types::{Bytes, Canonical, Digest, Envelope, IntentDigest, Refusal, SignatureScope, Signed, TransactionId};
 
 use crate::gate::Gate;
 use crate::planted::Bug;
@@ -171,9 +171,9 @@ impl Gate {
         }
     }
 
-    /// Asks any node of the current history for the `Scope` that new signatures must have: the
+    /// Asks any node of the current history for the `SignatureScope` that new signatures must have: the
     /// organism's id and current epoch. This is not the scope of a stop.
-    pub(crate) async fn fetch_scope(&self) -> Result<Scope, GateError> {
+    pub(crate) async fn fetch_scope(&self) -> Result<SignatureScope, GateError> {
         let history = self.parts.rosters.origin().history;
         let status =
             self.roster_view.nodes.fetch_status_since(history, nonce(), self.parts.time_limits.deadline).await?;
@@ -186,7 +186,7 @@ impl Gate {
     /// [`GateError::Refused`] with the journal's refusal: the ref must not move.
     pub(crate) async fn claim(&self, open: &OpenClaim) -> Result<(), GateError> {
         let scope = self.scope_of(open);
-        let envelope = Envelope::seal(scope, &self.parts.key, &open.claim);
+        let envelope = Envelope::sign(scope, &self.parts.key, &open.claim);
         let accepted = self.submit(RawCommand::ClaimEffect(envelope)).await??;
         match accepted {
             Acceptance::EffectClaimed(marker) if marker == open.claim.marker => Ok(()),
@@ -211,12 +211,12 @@ impl Gate {
             detail: Text::lossy(detail),
             result: None,
         };
-        let envelope = Envelope::seal(self.scope_of(open), &self.parts.key, &record);
+        let envelope = Envelope::sign(self.scope_of(open), &self.parts.key, &record);
         self.submit(RawCommand::ReportOutcome(envelope)).await
     }
 
-    fn scope_of(&self, open: &OpenClaim) -> Scope {
-        Scope { organism_id: self.parts.identity.organism, organism_epoch: open.organism_epoch }
+    fn scope_of(&self, open: &OpenClaim) -> SignatureScope {
+        SignatureScope { organism_id: self.parts.identity.organism, organism_epoch: open.organism_epoch }
     }
 
     /// Submits a claim or a report. Both are idempotent: the journal answers a repeat like the
@@ -239,7 +239,7 @@ impl Gate {
     /// - [`GateError::Refused`] if one node reports a stop, or if a majority reports that the claim
     ///   is no longer open.
     /// - [`GateError::Unavailable`] if too few nodes answer in time.
-    pub(crate) async fn fresh_status(&self, permit: &EffectPermit, scope: &Scope) -> Result<Monotonic, GateError> {
+    pub(crate) async fn fresh_status(&self, permit: &EffectPermit, scope: &SignatureScope) -> Result<Monotonic, GateError> {
         let asked_at = Monotonic::now();
         if Bug::NodesUnasked.planted() {
             return Ok(asked_at);

@@ -274,7 +274,7 @@ async fn begin(
 }
 
 async fn claim(gate: &Gate, open: &StoredCall) -> Result<(), GateError> {
-    let envelope = Envelope::seal(gate.fetch_scope().await?, &gate.parts.key, &open.claim);
+    let envelope = Envelope::sign(gate.fetch_scope().await?, &gate.parts.key, &open.claim);
     match gate.submit(RawCommand::ClaimEffect(envelope)).await? {
         Ok(Acceptance::EffectClaimed(marker)) if marker == open.claim.marker => Ok(()),
         Ok(_) => Err(GateRefusal::NotOutstanding.into()),

@@ -249,7 +249,7 @@ fn judge(beat: &PermitBeat, covers_push: impl Fn(&RedScope) -> bool) -> Result<(
 mod tests {
     use redlatch_types::records::ActionClass;
 
-    use redlatch_types::{OutboxEpoch, Scope, SigningKey};
+    use redlatch_types::{OutboxEpoch, SignatureScope, SigningKey};
 
     use super::*;
     use crate::rules::binding::tests::intent;
@@ -300,18 +300,18 @@ mod tests {
     fn rejects_a_permit_beat_with_another_key_nonce_or_organism() {
         let (key, stranger) = (SigningKey::from_seed([3; 32]), SigningKey::from_seed([4; 32]));
         let organism = OrganismId(Digest::of(b"organism"));
-        let scope = |organism_id| Scope { organism_id, organism_epoch: 1 };
+        let scope = |organism_id| SignatureScope { organism_id, organism_epoch: 1 };
         let record = beat(vec![], SentinelHealth::Beating);
         let nonce = record.nonce;
         let is_accepted = |envelope: &Envelope, nonce| {
             verified_beat(&key.public_key(), &organism, &envelope.to_canonical(), nonce).is_some()
         };
-        let good = Envelope::seal(scope(organism), &key, &record);
+        let good = Envelope::sign(scope(organism), &key, &record);
         assert!(is_accepted(&good, nonce));
         assert!(!is_accepted(&good, Digest::ZERO));
-        let by_stranger = Envelope::seal(scope(organism), &stranger, &record);
+        let by_stranger = Envelope::sign(scope(organism), &stranger, &record);
         assert!(!is_accepted(&by_stranger, nonce));
-        let for_other_organism = Envelope::seal(scope(OrganismId(Digest::ZERO)), &key, &record);
+        let for_other_organism = Envelope::sign(scope(OrganismId(Digest::ZERO)), &key, &record);
         assert!(!is_accepted(&for_other_organism, nonce));
         let mut altered = good;
         altered.body.0[10] ^= 1;

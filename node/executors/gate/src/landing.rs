@@ -19,7 +19,7 @@ use redlatch_base::exit::ExitCode;
 use redlatch_base::key_value::Store;
 use redlatch_base::world::Monotonic;
 use redlatch_types::records::OutcomeKind;
-use redlatch_types::{Bytes, Refusal, Scope};
+use redlatch_types::{Bytes, Refusal, SignatureScope};
 
 use crate::gate::Gate;
 use crate::refusal::{GateError, GateRefusal};
@@ -136,7 +136,7 @@ pub(crate) struct AskedAt {
 pub(crate) async fn confirm_no_stop(
     gate: &mut Gate,
     permit: &EffectPermit,
-    scope: &Scope,
+    scope: &SignatureScope,
 ) -> Result<AskedAt, GateError> {
     loop {
         let hold_line = gate.check_holds(permit).await?;

@@ -8,7 +8,7 @@ use minicbor::{Decode, Encode};
 use redlatch_base::key_value::{Store, StoreError, Table};
 use redlatch_base::world::{self, Monotonic};
 use redlatch_types::records::{EffectClaim, Text};
-use redlatch_types::{Bytes, Canonical, IntentDigest, MarkerNumber, ResourceId, Scope, TransactionId};
+use redlatch_types::{Bytes, Canonical, IntentDigest, MarkerNumber, ResourceId, SignatureScope, TransactionId};
 
 use crate::effector::StoredCall;
 use crate::planted::Bug;
@@ -93,7 +93,7 @@ pub(crate) struct OpenClaim {
 
 impl OpenClaim {
     /// The claim of a permitted move, before it is sent.
-    pub(crate) fn of(permit: &EffectPermit, scope: &Scope, pusher: PusherId) -> OpenClaim {
+    pub(crate) fn of(permit: &EffectPermit, scope: &SignatureScope, pusher: PusherId) -> OpenClaim {
         OpenClaim {
             intent: permit.intent,
             claim: permit.claim.clone(),

@@ -153,7 +153,7 @@ impl Gate {
         report.previous_digest = in_journal.previous_digest;
         if report != in_journal {
             report.previous_digest = last.map_or(Digest::ZERO, GateReport::digest);
-            let envelope = Envelope::seal(self.fetch_scope().await?, &self.parts.key, &report);
+            let envelope = Envelope::sign(self.fetch_scope().await?, &self.parts.key, &report);
             self.submit(RawCommand::ReportGate(envelope)).await??;
         }
         Ok(())

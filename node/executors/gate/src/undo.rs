@@ -101,7 +101,7 @@ impl Gate {
         &self,
         record: &EffectOutcome,
     ) -> Result<Result<Acceptance, Refusal>, GateError> {
-        let envelope = Envelope::seal(self.fetch_scope().await?, &self.parts.key, record);
+        let envelope = Envelope::sign(self.fetch_scope().await?, &self.parts.key, record);
         self.submit(RawCommand::ReportOutcome(envelope)).await
     }
 }

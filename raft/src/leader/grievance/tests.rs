@@ -299,7 +299,7 @@ impl Cluster {
     }
 
     /// `since` returns when a node began to hold the RED.
-    fn membership_step(&mut self, ms: u64, since: impl Fn(u64) -> Option<u64>) {
+    fn step(&mut self, ms: u64, since: impl Fn(u64) -> Option<u64>) {
         let now = self.started.plus(Duration::from_millis(ms));
         let voters: BTreeSet<u64> = self.nodes.keys().copied().collect();
         for id in voters.clone() {

@@ -271,7 +271,7 @@ pub(crate) mod tests {
             effects: vec![],
             base: None,
             redefined_checks: Vec::new(),
-            marked_notes: Default::default(),
+            legacy_notes: Default::default(),
             typed_notes: Default::default(),
             feature_level: None,
             void_receipts: Vec::new(),

@@ -33,7 +33,7 @@ fn call() -> impl Strategy<Value = StoreEvent> {
     ]
 }
 
-fn membership_step() -> impl Strategy<Value = StoreEvent> {
+fn step() -> impl Strategy<Value = StoreEvent> {
     prop_oneof![
         6 => call(),
         2 => (call(), 0_usize..3).prop_map(|(during, keep)| StoreEvent::Cut {
