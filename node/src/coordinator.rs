@@ -25,7 +25,7 @@ mod confirmations;
 mod hints;
 mod parties;
 mod progress;
-mod support;
+mod inputs;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -55,7 +55,7 @@ pub(crate) use ballot::long_ballot_ms;
 pub(crate) use hints::hint_about_pack;
 pub(crate) use parties::{DecisionParty, PartyClients, WitnessAnswer};
 pub(crate) use progress::{DecisionProgress, counted_vote, unopened_vote};
-pub(crate) use support::DecisionInputs;
+pub(crate) use inputs::DecisionInputs;
 
 /// How often the state is checked while no entry is applied and no step ends.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);

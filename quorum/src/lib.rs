@@ -20,10 +20,10 @@
 
 #![forbid(unsafe_code)]
 
-mod activation;
+mod journal_applier;
 mod alarm;
 mod ballot_history;
-mod boot_counter;
+mod boot_registrar;
 pub mod ceremony;
 #[cfg(not(madsim))]
 pub mod config;

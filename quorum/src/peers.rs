@@ -8,7 +8,7 @@
 //! A rolled back or copied disk has forgotten votes and nonces, but peers remember the later boots. Once a peer proves
 //! a later boot, the proof is stored, and no process starts from the store again. A peer cannot stop a healthy
 //! verifier: it must show a claim that this verifier's own key has signed. The journal remembers boots too: see
-//! [`crate::boot_counter`].
+//! [`crate::boot_registrar`].
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};

@@ -32,10 +32,10 @@ use redlatch_types::policy::Policy;
 use redlatch_types::records::{BootClaim, Genesis, JournalTreeHead};
 use redlatch_types::{Digest, Envelope, KeyEpoch, OrganismId, Signed, SigningKey, VerifierId};
 
-use crate::activation::JournalApplier;
+use crate::journal_applier::JournalApplier;
 use crate::alarm::Alarm;
 use crate::ballot_history;
-use crate::boot_counter::BootRegistrar;
+use crate::boot_registrar::BootRegistrar;
 use crate::ceremony::{self, CeremonyParts, CeremonyRunner};
 use crate::current_trust::CurrentTrust;
 use crate::driver::{self, BallotWriter};

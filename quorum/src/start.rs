@@ -1,6 +1,6 @@
 //! Why a verifier does not start, or stops while it runs. Each reason has a message, an exit code and a hint.
 
-use redlatch_ballot::terms::InvalidBallotRules;
+use redlatch_ballot::rules::InvalidBallotRules;
 use redlatch_ballot::verifier::StartFault;
 use redlatch_base::exit::{ExitCode, ProcessError};
 use redlatch_base::key_value::StoreError;

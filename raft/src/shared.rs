@@ -36,8 +36,8 @@ use crate::log::config::{self, Membership, Vote};
 use crate::log::log_store::LogStore;
 use crate::members::membership::{MembershipStep, Seats, is_in_every_majority};
 use crate::members::rejoined::{DiskCoveredSince, RejoinRecord};
-use crate::members::standing::RosterStatus;
-use crate::peer::links::PeerConnections;
+use crate::members::roster_status::RosterStatus;
+use crate::peer::connections::PeerConnections;
 use crate::peer::memory::PeerMemory;
 use crate::peer::wire;
 

@@ -5,7 +5,7 @@ use redlatch_types::NodeId;
 use redlatch_types::note::KeyError;
 use redlatch_types::policy::PolicyError;
 
-use crate::peer::links::PeerAddressError;
+use crate::peer::connections::PeerAddressError;
 use crate::peer::peers::PeerRow;
 
 /// Why a node does not start.

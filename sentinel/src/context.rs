@@ -17,7 +17,7 @@
 //! they wait in a queue of their own (`lock_low_priority`), and a stop waits for at most one of them.
 
 mod former_reds;
-mod memories;
+mod remembering_parties;
 mod monitoring;
 
 use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard};
@@ -422,7 +422,7 @@ impl<S: Store> SentinelContext<S> {
         let open = entries.filter(|(_, entry)| entry.progress != EntryProgress::Closed);
         let open: Vec<OutboxEpoch> = open.map(|(number, _)| number).collect();
         self.metrics.update_metrics(outbox.last_red().number, &open);
-        Ok(self.key.fault().map(|it| it.0).or_else(|| memories::unhealthy_reason(outbox)))
+        Ok(self.key.fault().map(|it| it.0).or_else(|| remembering_parties::unhealthy_reason(outbox)))
     }
 
     /// Handles an answer of the actuator. `acknowledged` is its last acknowledged RED when the request was sent.

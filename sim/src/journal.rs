@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use redlatch_gate::rules::binding::RequestedMove;
 use redlatch_promises::acts::ActTracker;
-use redlatch_promises::heads::BranchTracker;
+use redlatch_promises::branches::BranchTracker;
 pub use redlatch_promises::steps::IntentStep;
 use redlatch_types::event::{AuthorizationRecord, DecisionBasis, RedArrival, Event, Origination};
 use redlatch_types::records::{

@@ -8,7 +8,7 @@
 
 mod credentials;
 mod destination;
-pub mod sealed;
+pub mod tpm_encrypted;
 
 use std::fs::{self, DirBuilder, File, Metadata, OpenOptions, Permissions};
 use std::io::{self, Read, Write};
@@ -154,7 +154,7 @@ impl ProcessError for FileError {
             FileError::NotRegular { .. } => Some("name a regular file".into()),
             FileError::NotPrivate { .. } => Some("write it to another filesystem".into()),
             FileError::TooLarge { .. } => Some("check that this is the right file".into()),
-            FileError::Io { verb: sealed::DECRYPT_VERB, .. } => {
+            FileError::Io { verb: tpm_encrypted::DECRYPT_VERB, .. } => {
                 Some("it opens only for root, on its own host, after the same boot: see docs/operate/boot.md".into())
             }
             FileError::Missing { .. } | FileError::Io { .. } => None,
@@ -395,8 +395,8 @@ fn notice_for_slow_input(path: &Path) -> Option<WaitNotice> {
 pub fn read_private(path: &Path) -> Result<Zeroizing<Vec<u8>>, FileError> {
     let _notice = notice_for_slow_input(path);
     // If only the file's TPM-encrypted form exists, read the secret from there.
-    if sealed::replaces(path) {
-        return sealed::decrypt(&sealed::path_of(path));
+    if tpm_encrypted::replaces(path) {
+        return tpm_encrypted::decrypt(&tpm_encrypted::path_of(path));
     }
     let file = File::open(path).map_err(FileError::io("read", path))?;
     // Check the permissions of the open file and not of the path, because the path may lead to another file by now.

@@ -35,7 +35,7 @@ mod catch_up;
 mod compare;
 mod deferred;
 mod history;
-mod later;
+mod later_roster;
 mod replacement;
 mod trust;
 
@@ -561,7 +561,7 @@ impl Follower {
         let checked = self.check_receipt(leaf, &text);
         if matches!(checked, Err(CallError::NotYet(_)))
             && let Ok(receipt) = Receipt::parse(text.as_bytes())
-            && let Some(proven) = later::prove(&self.trust, nodes, &receipt).await
+            && let Some(proven) = later_roster::prove(&self.trust, nodes, &receipt).await
         {
             return self.check_leaf(leaf, &receipt, proven);
         }

@@ -29,7 +29,7 @@ mod quarantine;
 pub mod rosters;
 mod subjects;
 mod submit;
-mod trust;
+mod rejections;
 mod waiting;
 
 use std::collections::BTreeMap;

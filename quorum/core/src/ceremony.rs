@@ -33,7 +33,7 @@ use crate::messages::{CeremonyId, CeremonyRound1, CeremonyRound2, GroupKeyPackag
 use crate::records::{BootRecord, CeremonyRecord, Row, ShareRow};
 use crate::share::InactiveShare;
 use crate::tally::{MEMBERS, THRESHOLD};
-use crate::terms::{BallotRules, OwnSeat};
+use crate::rules::{BallotRules, OwnSeat};
 
 pub use fault::CeremonyFault;
 

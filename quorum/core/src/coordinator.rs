@@ -23,7 +23,7 @@
 //! the time.
 
 mod opening;
-mod sheet;
+mod seal_list;
 mod signing;
 mod step;
 
@@ -35,9 +35,9 @@ use redlatch_types::{Digest, Envelope, IntentDigest, Refusal, Signed, VerifierId
 use crate::decision::{self, BallotIntent};
 use crate::group;
 use crate::messages::{GroupKeyPackage, SealedAnswer, SigningCommitments};
-use crate::terms::{BallotRules, FrozenIntent};
+use crate::rules::{BallotRules, FrozenIntent};
 use opening::VoteOpening;
-use sheet::VerifiedAnswer;
+use seal_list::VerifiedAnswer;
 use signing::SigningProgress;
 
 pub use signing::RENEWALS_MAX;

@@ -14,7 +14,7 @@ use redlatch_types::sign::{Record, preimage};
 use redlatch_types::{Bytes, Canonical, Digest, Envelope, IntentDigest, Signature, Signed};
 
 use crate::tally::SignerSubset;
-use crate::terms::BallotRules;
+use crate::rules::BallotRules;
 
 /// The intent on which a ballot decides.
 #[derive(Debug, Clone, Copy)]

@@ -49,7 +49,7 @@ pub mod planted;
 pub mod records;
 pub mod share;
 pub mod tally;
-pub mod terms;
+pub mod rules;
 pub mod verifier;
 pub mod witness;
 
@@ -61,5 +61,5 @@ pub use coordinator::{Abstention, Coordinator, CoordinatorStep};
 pub use records::{Row, VerifierEffect};
 pub use share::{InactiveShare, KeyShare, ShareError};
 pub use tally::SignerSubset;
-pub use terms::{BallotRules, FreezeProof, FrozenIntent, OwnSeat, QuorumKey};
+pub use rules::{BallotRules, FreezeProof, FrozenIntent, OwnSeat, QuorumKey};
 pub use verifier::{BallotAnswer, BallotRefusal, Verifier, VoteProgress};

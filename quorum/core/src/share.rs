@@ -22,7 +22,7 @@ use zeroize::Zeroizing;
 use crate::group;
 use crate::messages::{GroupKeyPackage, PublicShare};
 use crate::tally::{MEMBERS, THRESHOLD};
-use crate::terms::{BallotRules, OwnSeat, QuorumKey};
+use crate::rules::{BallotRules, OwnSeat, QuorumKey};
 
 const MAGIC: &[u8; 8] = b"RLQSHARE";
 const SUITE: &[u8; 23] = b"FROST-ED25519-SHA512-v1";

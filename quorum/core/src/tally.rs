@@ -12,7 +12,7 @@ use redlatch_types::records::{
 use redlatch_types::{IntentDigest, Signed, SubjectId, VerifierId};
 
 use crate::missing::MissingApprovals;
-use crate::terms::BallotRules;
+use crate::rules::BallotRules;
 
 /// Number of verifiers that share the quorum's key.
 pub const MEMBERS: u16 = 4;

@@ -34,7 +34,7 @@ use crate::planted::Bug;
 use crate::records::{BallotRecord, NonceBatch, Row, SentShare, VerifierEffect};
 use crate::share::KeyShare;
 use crate::tally::{self, SignerSubset};
-use crate::terms::{BallotRules, FrozenIntent, OwnSeat};
+use crate::rules::{BallotRules, FrozenIntent, OwnSeat};
 
 pub use answer::{BallotAnswer, BallotRefusal, CommitmentRequest, Evaluation, VoteProgress};
 pub use start::{StartFault, StartupState};

@@ -12,7 +12,7 @@
 //! Each evaluator has its own folder with its settings. [`config`] assigns evaluators to action classes. The simulation
 //! has evaluators of its own, because it has no files, processes or networks.
 
-mod case;
+mod input;
 #[cfg(not(madsim))]
 pub mod cedar;
 #[cfg(not(madsim))]
@@ -35,7 +35,7 @@ pub mod impact;
 mod keys;
 #[cfg(not(madsim))]
 pub mod model;
-mod panel;
+mod evaluator_set;
 #[cfg(not(madsim))]
 pub mod repositories;
 #[cfg(all(test, not(madsim)))]
@@ -52,9 +52,9 @@ use redlatch_types::Name;
 use redlatch_types::checkpoint::DeploymentStage;
 use redlatch_types::records::{ActionClass, EvaluatorFinding, Text, VoteVerdict};
 
-pub use case::{AnnouncedLanding, BallotCount, BallotHistory, EvaluatorInput};
-pub(crate) use panel::CombinedJudgement;
-pub use panel::EvaluatorSet;
+pub use input::{AnnouncedLanding, BallotCount, BallotHistory, EvaluatorInput};
+pub(crate) use evaluator_set::CombinedJudgement;
+pub use evaluator_set::EvaluatorSet;
 
 /// Maximum number of an evaluator's sentences in one finding.
 const SENTENCES_MAX: usize = 32;

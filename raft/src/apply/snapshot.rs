@@ -26,7 +26,7 @@ use crate::heads::{MajorityTreeHead, TreeHeadKeys};
 use crate::log::config::{LogId, Snapshot, SnapshotMeta, StoredMembership, Vote};
 use crate::log::entry::{decode_membership, encode_membership};
 use crate::members::membership::Seats;
-use crate::peer::links::MESSAGE_BYTES_MAX;
+use crate::peer::connections::MESSAGE_BYTES_MAX;
 use crate::peer::wire;
 use crate::planted::Bug;
 

@@ -30,11 +30,11 @@ use crate::heads::{
     TreeHeadKeys,
 };
 use crate::planted::Bug;
-use deferred::SigningQueue;
+use signing_queue::SigningQueue;
 pub use witnessed::ForkEvidence;
 use witnessed::WitnessedTreeHeads;
 
-mod deferred;
+mod signing_queue;
 mod witnessed;
 
 /// Key in `Meta` of the last tree head that this node has signed: size u64, root.

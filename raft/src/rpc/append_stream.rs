@@ -25,7 +25,7 @@ use tonic::{Request, Status};
 
 use crate::log::config::{LogId, TypeConfig, Vote};
 use crate::log::entry;
-use crate::peer::links::PeerSession;
+use crate::peer::connections::PeerSession;
 use crate::peer::wire;
 use crate::planted::Bug;
 use crate::shared::SharedNode;

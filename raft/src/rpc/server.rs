@@ -39,7 +39,7 @@ use crate::leader::proposal_queues::CommandClass;
 use crate::log::config::{Entry, LogId, Snapshot, TypeConfig, Vote};
 use crate::log::entry;
 use crate::members::rejoined::DiskCoveredSince;
-use crate::peer::links::MESSAGE_BYTES_MAX;
+use crate::peer::connections::MESSAGE_BYTES_MAX;
 use crate::peer::wire;
 use crate::planted::{Bug, Hostile};
 use crate::shared::{Raft, SharedNode};

@@ -20,7 +20,7 @@ use tonic::Status;
 use crate::alarm::FatalCause;
 use crate::apply::machine::WitnessProgress;
 use crate::apply::snapshot;
-use crate::peer::links::PeerSession;
+use crate::peer::connections::PeerSession;
 use crate::peer::wire;
 use crate::shared::SharedNode;
 

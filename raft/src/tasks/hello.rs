@@ -22,7 +22,7 @@ use crate::alarm::FatalCause;
 use crate::members::membership::Seats;
 use crate::members::rejoined::{DiskCoveredSince, RejoinRecord};
 use crate::peer::floor::{self, PromiseFloor};
-use crate::peer::links::call;
+use crate::peer::connections::call;
 use crate::peer::peers::{DiskState, HelloVerdict, PeerRow, PeerTable, judge_hello};
 use crate::peer::wire;
 use crate::shared::SharedNode;

@@ -1,6 +1,6 @@
 //! `only_landed_commits_count`: the base of a new branch must be a commit that reached a protected branch while that
 //! branch was protected. A release never publishes a commit whose rollback was ordered. The check itself is in
-//! [`redlatch_promises::heads`].
+//! [`redlatch_promises::branches`].
 
 use super::Invariant;
 

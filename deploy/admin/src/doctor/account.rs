@@ -12,7 +12,7 @@ use std::{fs, io};
 
 use redlatch_base::Ignore;
 use redlatch_base::config::ENV_PREFIX;
-use redlatch_base::file::sealed;
+use redlatch_base::file::tpm_encrypted;
 use redlatch_base::{setup, world};
 use redlatch_client::environment;
 use redlatch_types::records::OrganismKind;
@@ -104,7 +104,7 @@ impl ProbeAccount {
         for (number, (variable, file)) in keys.iter().enumerate() {
             command.env(variable, file);
             let (kind, file) =
-                if sealed::replaces(file) { ("sealed", sealed::path_of(file)) } else { ("key", file.clone()) };
+                if tpm_encrypted::replaces(file) { ("sealed", tpm_encrypted::path_of(file)) } else { ("key", file.clone()) };
             if unit.passes_keys && belongs_to_root(&file) {
                 let copy = format!("/dev/shm/{number}.key");
                 command.arg(kind).arg(file).arg(&copy).env(variable, copy);

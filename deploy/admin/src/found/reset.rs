@@ -6,7 +6,7 @@
 use std::path::{Path, PathBuf};
 
 use clap::Args;
-use redlatch_base::file::{self, FileError, sealed};
+use redlatch_base::file::{self, FileError, tpm_encrypted};
 use redlatch_base::{keys, world};
 use redlatch_client::Failure;
 use redlatch_client::answer::{NewKey, ResetKeys};
@@ -72,7 +72,7 @@ fn find(ResetParty { role, folder }: &ResetParty) -> Result<Configuration, Failu
 /// Refuses a key that is sealed or in a hardware token. The new key would be a plain file, so the reset would silently
 /// remove that protection.
 fn check_plain(path: &Path) -> Result<(), Failure> {
-    if sealed::path_of(path).exists() {
+    if tpm_encrypted::path_of(path).exists() {
         return Err(Failure::usage(format!("{} is sealed", path.display()))
             .hint("run redlatch key unseal first, and redlatch key seal afterwards"));
     }

@@ -16,7 +16,7 @@ use std::{fs, io};
 
 use clap::{Args, ValueEnum};
 use redlatch_base::exit::ExitCode;
-use redlatch_base::file::{self, Access, FileError, sealed};
+use redlatch_base::file::{self, Access, FileError, tpm_encrypted};
 use redlatch_base::keys::{KeyError, load_key};
 use redlatch_client::Failure;
 
@@ -95,11 +95,11 @@ pub fn seal(request: &SealKeys) -> Result<Vec<PathBuf>, Failure> {
         return Err(Failure::new(ExitCode::Usage, "a key in a token cannot be sealed")
             .hint("seal its PIN with systemd-creds, and pass it with LoadCredentialEncrypted=token.pin"));
     }
-    let contents = files.iter().map(|(name, plain)| sealed::encrypt(plain, name, &request.pcrs));
+    let contents = files.iter().map(|(name, plain)| tpm_encrypted::encrypt(plain, name, &request.pcrs));
     let contents: Vec<Vec<u8>> = contents.collect::<Result<_, _>>()?;
     let mut text = "# From `redlatch key seal`. Each line replaces a credential of the unit.\n[Service]\n".to_owned();
     for ((name, plain), content) in files.iter().zip(contents) {
-        let path = sealed::path_of(plain);
+        let path = tpm_encrypted::path_of(plain);
         file::replace_file(&path, &content, Access::Private)?;
         text.push_str(&format!("LoadCredentialEncrypted={name}:{}\n", path.display()).replace('%', "%%"));
     }
@@ -110,7 +110,7 @@ pub fn seal(request: &SealKeys) -> Result<Vec<PathBuf>, Failure> {
     if !request.keep {
         files.iter().try_for_each(|(_, plain)| remove(plain))?;
     }
-    Ok(files.iter().map(|(_, plain)| sealed::path_of(plain)).collect())
+    Ok(files.iter().map(|(_, plain)| tpm_encrypted::path_of(plain)).collect())
 }
 
 /// Stores the keys as plain files again, and returns their paths. Needs no TPM for a plain file that exists.
@@ -119,14 +119,14 @@ pub fn seal(request: &SealKeys) -> Result<Vec<PathBuf>, Failure> {
 /// [`Failure`] if a key cannot be decrypted, or if its sealed and plain files differ. All sealed files then stay.
 pub fn unseal(paths: &PartyPaths) -> Result<Vec<PathBuf>, Failure> {
     let UnitCredentials { files, drop_in } = paths.credentials()?;
-    files.iter().filter(|(_, plain)| sealed::can_decrypt(plain)).try_for_each(|(_, plain)| sealed::compare(plain))?;
+    files.iter().filter(|(_, plain)| tpm_encrypted::can_decrypt(plain)).try_for_each(|(_, plain)| tpm_encrypted::compare(plain))?;
     for (_, plain) in &files {
         // `read_private` decrypts the sealed file if that has replaced the plain one.
         file::replace_file(plain, &file::read_private(plain)?, Access::Private)?;
     }
     remove(&drop_in)?;
     paths.reload()?;
-    files.iter().try_for_each(|(_, plain)| remove(&sealed::path_of(plain)))?;
+    files.iter().try_for_each(|(_, plain)| remove(&tpm_encrypted::path_of(plain)))?;
     Ok(files.into_iter().map(|(_, plain)| plain).collect())
 }
 

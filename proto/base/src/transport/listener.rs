@@ -37,7 +37,7 @@ use tonic::transport::server::Connected;
 use super::address::not_bound;
 use super::calls::CallLimiter;
 use super::expiring::{self, Expiring};
-use super::pending::{ConnectionLimiter, ConnectionSlot};
+use super::connection_limiter::{ConnectionLimiter, ConnectionSlot};
 use super::{Credentials, Limits, TransportError, own_threads, verify};
 use crate::Ignore;
 use crate::certificate::{AllowedPeers, ProcessCertificate};

@@ -43,7 +43,7 @@ mod listener;
 #[cfg(not(madsim))]
 mod own_threads;
 #[cfg(not(madsim))]
-mod pending;
+mod connection_limiter;
 #[cfg(not(madsim))]
 mod provider;
 #[cfg(not(madsim))]

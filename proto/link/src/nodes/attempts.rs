@@ -23,7 +23,7 @@ use redlatch_base::transport::NotTrusted;
 use redlatch_base::world::{self, Monotonic};
 
 use super::call::{AttemptOutcome, EndedAttempt};
-use super::trust::CertificateRejections;
+use super::rejections::CertificateRejections;
 
 /// How long a node may be silent before the next one is asked as well.
 const HEDGE_DELAY: Duration = Duration::from_millis(300);

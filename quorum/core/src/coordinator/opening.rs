@@ -4,7 +4,7 @@
 //! dissent is recorded. The decision names the seals that stayed unopened. A vote that arrives later is still included
 //! in the next signing package.
 //!
-//! `sheet.rs` explains what happens if two verifiers have sent the same seal.
+//! `seal_list.rs` explains what happens if two verifiers have sent the same seal.
 
 use std::collections::BTreeMap;
 

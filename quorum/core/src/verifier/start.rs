@@ -12,7 +12,7 @@ use redlatch_types::{AutonomyEpoch, KeyEpoch};
 use super::Verifier;
 use crate::records::{BootRecord, Row, VerifierEffect};
 use crate::share::KeyShare;
-use crate::terms::{BallotRules, OwnSeat};
+use crate::rules::{BallotRules, OwnSeat};
 
 /// What the caller has found in the store, and has learned from other parties, before the start.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]

@@ -30,10 +30,10 @@
 mod chain;
 mod deliver;
 mod history;
-mod lanes;
-mod memories;
+mod schedule;
+mod remembering_parties;
 mod request;
-mod standing;
+mod reds_in_force;
 mod stored;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -50,12 +50,12 @@ use redlatch_types::{
 pub use chain::{ChainFault, ChainOwner, OutboxPosition, verify_chain};
 pub use deliver::RedDelivery;
 pub use history::OutboxHistory;
-use lanes::DeliverySchedules;
-pub use lanes::{RETRY_FIRST_MS, RETRY_MAX_MS, RedReceiver};
-pub use memories::{OtherParties, RememberingParty, VERIFIERS_OFFLINE_MAX};
+use schedule::DeliverySchedules;
+pub use schedule::{RETRY_FIRST_MS, RETRY_MAX_MS, RedReceiver};
+pub use remembering_parties::{OtherParties, RememberingParty, VERIFIERS_OFFLINE_MAX};
 use request::{MergedRequests, asks_for, coalesce, is_everything, lost_request, verdict_record, widened};
 pub use request::{RedRequest, scope_covers};
-pub use standing::{OutboxStatus, REDS_IN_FORCE_KEPT_MAX, REDS_IN_FORCE_MAX};
+pub use reds_in_force::{OutboxStatus, REDS_IN_FORCE_KEPT_MAX, REDS_IN_FORCE_MAX};
 use stored::DecodedOutbox;
 pub use stored::{
     CorruptOutbox, EntryLink, EntryProgress, OtherEntries, OutboxDamage, OutboxRecords, OutboxState, OutboxWrite,

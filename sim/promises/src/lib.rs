@@ -14,6 +14,6 @@
 
 pub mod acts;
 pub mod facts;
-pub mod heads;
+pub mod branches;
 pub mod latches;
 pub mod steps;

@@ -43,7 +43,7 @@ use redlatch_types::{Digest, HumanKeyId};
 
 use crate::alarm::{Alarm, FatalCause};
 use crate::ballot_history;
-use crate::boot_counter::BootRegistrar;
+use crate::boot_registrar::BootRegistrar;
 use crate::ceremony::CeremonyRunner;
 use crate::signer::Signer;
 use crate::store::{self, StorageError, StoredFollowerState};
