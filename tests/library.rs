@@ -9,7 +9,7 @@ use redlatch_admin::root::{self, ActChanges, SignAct};
 use redlatch_admin::{node, restore};
 use redlatch_client::intent::LandingFreeze;
 use redlatch_client::propose::{ProposedChange, ProposalOptions};
-use redlatch_client::snapshot::{Save, Source};
+use redlatch_client::snapshot::{Save, SaveSource};
 use redlatch_client::{Client, ClientConfig, ExitCode, FollowUp, Progress, Refusal, Reporter};
 use redlatch_tests::cluster::{Cluster, STEP_TIMEOUT};
 use redlatch_tests::eventually;
@@ -129,7 +129,7 @@ fn a_program_recovers_the_journal_and_nothing_changes_without_its_yes() {
     let folder = organism.organism_folder();
     let (operator, runtime) = open(&folder, "operator");
     let [backup, draft, act] = ["backup", "draft", "act"].map(|it| folder.with_file_name(it));
-    let save = Save::new(&backup, Source::Checkpoint).expect("a new folder");
+    let save = Save::new(&backup, SaveSource::Checkpoint).expect("a new folder");
     runtime.block_on(operator.save(save)).expect("saved");
     Cluster::names().iter().for_each(|it| organism.kill(it));
 

@@ -181,7 +181,7 @@ impl WantedRules {
         }
         let mut written = Vec::new();
         if self.new_rosters.is_some_and(|count| count > 0) {
-            rosters::keep(&self.folder.join(FOLDER), &self.genesis, &self.chain)?;
+            rosters::store(&self.folder.join(FOLDER), &self.genesis, &self.chain)?;
             written.push(format!("{FOLDER}/rosters"));
         }
         for (name, text) in files {

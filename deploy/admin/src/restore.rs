@@ -13,8 +13,8 @@ use std::path::Path;
 use redlatch_base::config::{self, Sources};
 use redlatch_base::exit::ExitCode;
 use redlatch_client::answer::RestoredStores;
-use redlatch_client::snapshot::Meter;
-use redlatch_client::snapshot::folder::{Lock, lock_saved, signed_head};
+use redlatch_client::snapshot::LeafProgress;
+use redlatch_client::snapshot::folder::{Lock, lock_saved, signed_tree_head};
 use redlatch_client::{Failure, Reporter};
 use redlatch_model::config::NodeConfig;
 use redlatch_node::restore::{RestoreOutcome, check_inputs, restore};
@@ -46,7 +46,7 @@ pub fn node(
     };
     node.check()?;
     // Refuse a folder that is not a backup.
-    signed_head(&TileFolder::new(backup))?;
+    signed_tree_head(&TileFolder::new(backup))?;
     check_old_store(&node.data, recovery.kept.size, reporter)?;
     check_inputs(node, backup, &act)?;
     reporter.notice(format!(
@@ -136,7 +136,7 @@ fn restore_store(
 ) -> Result<RestoreOutcome, Failure> {
     let recovery = act.record().recovery.as_ref();
     let size = recovery.map_or(0, |it| it.kept.size);
-    let mut progress = Meter::new("restored", 0, size, reporter);
+    let mut progress = LeafProgress::new("restored", 0, size, reporter);
     let restored = restore(node, backup, act, &mut |leaves| progress.show(leaves));
     Ok(restored?)
 }

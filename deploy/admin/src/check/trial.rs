@@ -14,7 +14,7 @@ use redlatch_base::file::{self, Access, FileError};
 use redlatch_base::world::{self, Monotonic};
 use redlatch_client::in_force::InForce;
 use redlatch_client::propose::{Check, lacks_setup_hosts};
-use redlatch_client::trial::{COMMAND, Request, Trial};
+use redlatch_client::trial::{COMMAND, TrialRequest, Trial};
 use redlatch_client::{Client, Failure, Reporter, escape};
 use redlatch_types::Canonical;
 use redlatch_types::records::{CheckRule, RefProtection};
@@ -57,7 +57,7 @@ impl TrialEnvironment<'_> {
         if let Some(setup) = &check.terms.setup {
             reporter.notice(format!("the setup runs first, and can take minutes: {}", escape::line(setup.as_str())));
         }
-        let request = Request {
+        let request = TrialRequest {
             check: check.to_canonical(),
             protection: self.protection.to_canonical(),
             repo: self.repo.to_owned(),

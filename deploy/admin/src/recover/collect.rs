@@ -17,7 +17,7 @@ use std::time::Duration;
 use clap::Args;
 use redlatch_base::exit::ExitCode;
 use redlatch_client::answer::RecoveryInventory;
-use redlatch_client::snapshot::folder::{Lock, SignedHead, lock_saved, replay, replay_under, signed_head};
+use redlatch_client::snapshot::folder::{Lock, VerifiedTreeHead, lock_saved, replay, replay_under, signed_tree_head};
 use redlatch_client::{Client, Failure, Reporter};
 use redlatch_journal::State;
 use redlatch_journal::replay::Replay;
@@ -113,7 +113,7 @@ pub async fn collect(
 /// A backup that stays locked until `_lock` is dropped.
 pub(super) struct LockedBackup {
     pub(super) _lock: File,
-    pub(super) tree_head: SignedHead,
+    pub(super) tree_head: VerifiedTreeHead,
 }
 
 /// Locks a backup in which findings will be stored.
@@ -123,7 +123,7 @@ pub(super) struct LockedBackup {
 pub(super) fn lock_backup(path: &Path, reporter: &Reporter) -> Result<LockedBackup, Failure> {
     let lock = lock_saved(path, Lock::Write, reporter)?;
     let folder = TileFolder::new(path);
-    let tree_head = signed_head(&folder)?;
+    let tree_head = signed_tree_head(&folder)?;
     check_writable(&folder)?;
     // Refuse damaged findings before the long work.
     RecoveryFindings::read(&folder)?;
@@ -131,7 +131,7 @@ pub(super) fn lock_backup(path: &Path, reporter: &Reporter) -> Result<LockedBack
 }
 
 /// Refuses a backup that does not belong to the client's organism.
-pub(super) fn check_organism(backup: &Path, tree_head: &SignedHead, client: &Client) -> Result<(), Failure> {
+pub(super) fn check_organism(backup: &Path, tree_head: &VerifiedTreeHead, client: &Client) -> Result<(), Failure> {
     if client.genesis.organism_id() == tree_head.checkpoint.origin.organism {
         return Ok(());
     }
@@ -194,7 +194,7 @@ impl VerifiedBackup {
     /// [`Failure`] if the folder has no backup, or if nodes and witnesses have not signed its leaves.
     pub(super) fn read(path: &Path, reporter: &Reporter) -> Result<VerifiedBackup, Failure> {
         let folder = TileFolder::new(path);
-        let tree_head = signed_head(&folder)?;
+        let tree_head = signed_tree_head(&folder)?;
         let replay = replay_under(&folder, &tree_head, reporter)?;
         Ok(VerifiedBackup { folder, origin: tree_head.checkpoint.origin, replay, reporter: reporter.clone() })
     }

@@ -12,7 +12,7 @@ use redlatch_base::file::FileError;
 use redlatch_client::answer::DraftedAct;
 use redlatch_client::client::random;
 use redlatch_client::in_force::InForce;
-use redlatch_client::snapshot::folder::{Lock, lock_saved, signed_head};
+use redlatch_client::snapshot::folder::{Lock, lock_saved, signed_tree_head};
 use redlatch_client::{Client, Failure, Reporter};
 use redlatch_journal::State;
 use redlatch_journal::authority::Governance;
@@ -136,7 +136,7 @@ pub fn draft_act(
 /// the operator's.
 fn read_successors(operator: &Client, request: &Replacements, backup: &Path) -> Result<Successors, Failure> {
     let folder = TileFolder::new(backup);
-    check_organism(backup, &signed_head(&folder)?, operator)?;
+    check_organism(backup, &signed_tree_head(&folder)?, operator)?;
     let mut rosters = operator.rosters().clone();
     let links = folder.rosters()?;
     for link in &links {

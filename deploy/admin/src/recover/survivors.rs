@@ -12,7 +12,7 @@ use std::time::Duration;
 use futures::future::join_all;
 use redlatch_base::transport;
 use redlatch_base::world::{self, Monotonic};
-use redlatch_client::tail::{self, Next};
+use redlatch_client::tail::{self, TailPoll};
 use redlatch_client::{Client, Failure, Reporter};
 use redlatch_proto::v1;
 use redlatch_proto::v1::sentinel_client::SentinelClient;
@@ -175,7 +175,7 @@ async fn leaves_of(client: &Client, node: &str, range: std::ops::Range<u64>) -> 
     let mut next = range.start;
     let mut journal = tail::Tail::until_end(&node, next);
     while range.contains(&next)
-        && let Next::Leaf(leaf) = journal.poll(Monotonic::now().plus(ANSWER_TIMEOUT)).await?
+        && let TailPoll::Leaf(leaf) = journal.poll(Monotonic::now().plus(ANSWER_TIMEOUT)).await?
         && leaf.position == next
     {
         leaves.push(leaf.leaf);

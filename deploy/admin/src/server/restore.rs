@@ -16,7 +16,7 @@ use redlatch_base::file::{self, Access};
 use redlatch_base::keys;
 use redlatch_client::answer::SourceReply;
 use redlatch_client::propose::ProposedChange;
-use redlatch_client::snapshot::folder::signed_head;
+use redlatch_client::snapshot::folder::signed_tree_head;
 use redlatch_client::{Client, ExitCode, Failure, Reporter};
 use redlatch_model::config::NodeConfig;
 use redlatch_terminal::output;
@@ -120,7 +120,7 @@ async fn end_emergency(
 /// Asks for the root key, copies the backup to the working folder, and extracts the archive with the keys and settings.
 /// Returns the root key. Writes nothing unless that key decrypts and authenticates the archive.
 fn unpack(folder: &Path, dialogue: &impl Dialogue, reporter: &Reporter) -> Result<SigningKey, Failure> {
-    if signed_head(&TileFolder::new(folder))?.checkpoint.origin.stage != DeploymentStage::OneServer {
+    if signed_tree_head(&TileFolder::new(folder))?.checkpoint.origin.stage != DeploymentStage::OneServer {
         return Err(Failure::usage("this is no backup of one server").hint("see docs/runbook/lost-server.md"));
     }
     let encrypted = file::read_file(&folder.join(backup::ARCHIVE))?;
@@ -173,7 +173,7 @@ async fn sign_act(
     let changes = ActChanges::with_reason(REASON);
     let draft = DraftRecovery { folder, out, changes, replacements, ..DraftRecovery::default() };
     recover::draft_act(operator, &draft, reporter)?;
-    let tree_head = signed_head(&TileFolder::new(&draft.folder))?;
+    let tree_head = signed_tree_head(&TileFolder::new(&draft.folder))?;
     reporter.notice(output::lines(&[
         ("organism", tree_head.checkpoint.origin.organism.to_string()),
         ("backup of", output::time(tree_head.signed_at_ms)),

@@ -332,7 +332,7 @@ impl Client {
         }
         if changes.taken > 0 {
             if !self.config.state.as_os_str().is_empty() {
-                crate::rosters::keep(&self.config.state, &self.genesis, &self.rosters)?;
+                crate::rosters::store(&self.config.state, &self.genesis, &self.rosters)?;
             }
             self.nodes = Nodes::of_roster(&self.dialer, self.rosters.roster(), &self.config.nodes)?;
         }

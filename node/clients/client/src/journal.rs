@@ -13,7 +13,7 @@ use crate::client::Client;
 use crate::describe;
 use crate::failure::Failure;
 use crate::progress::Progress;
-use crate::tail::{Next, Tail};
+use crate::tail::{TailPoll, Tail};
 
 /// How many leaves are read if the caller names no position.
 const DEFAULT_LEAVES: u64 = 20;
@@ -57,16 +57,16 @@ impl LeafReader {
         let mut is_silent = false;
         loop {
             match self.tail.poll(Monotonic::now().plus(timeout)).await? {
-                Next::Leaf(leaf) => return read(&leaf).map(Some),
-                Next::Nothing if self.follow => is_silent = false,
-                Next::Nothing => return Ok(None),
-                Next::Silence(error) if self.follow => {
+                TailPoll::Leaf(leaf) => return read(&leaf).map(Some),
+                TailPoll::NoNewLeaf if self.follow => is_silent = false,
+                TailPoll::NoNewLeaf => return Ok(None),
+                TailPoll::Unreachable(error) if self.follow => {
                     if !is_silent {
                         self.client.report(Progress::NoNode(error.to_string()));
                     }
                     is_silent = true;
                 }
-                Next::Silence(error) => {
+                TailPoll::Unreachable(error) => {
                     let next = self.tail.position();
                     return Err(Failure::from(error).hint(format!("continue with --from {next}")));
                 }

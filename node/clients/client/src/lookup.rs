@@ -19,7 +19,7 @@ use crate::client::Client;
 use crate::escape;
 use crate::failure::Failure;
 use crate::intent::cause::NODE_TIMEOUT;
-use crate::snapshot::Meter;
+use crate::snapshot::LeafProgress;
 use crate::tail::Tail;
 
 pub use redlatch_base::short_id::{LookupError, ShortId};
@@ -151,7 +151,7 @@ impl Client {
         pick: impl Fn(&Event) -> Option<T>,
     ) -> Result<Vec<T>, Failure> {
         let mut tail = Tail::new(&self.nodes, positions.start);
-        let mut meter = Meter::new("searched", positions.start, positions.end, self.reporter());
+        let mut meter = LeafProgress::new("searched", positions.start, positions.end, self.reporter());
         let mut found = Vec::new();
         for position in positions {
             let leaf = tail.next(Monotonic::now().plus(self.deadline())).await?.ok_or_else(|| {

@@ -86,7 +86,7 @@ pub fn store(folder: &Path, genesis: &Genesis, roster_chain: &RosterChain) -> Re
         let step = stored
             .add_link_among(link, roster_chain.links())
             .map_err(|error| Failure::new(ExitCode::Error, error.to_string()))?;
-        has_grown |= step == redlatch_types::roster_chain::Step::Next;
+        has_grown |= step == redlatch_types::roster_chain::LinkOutcome::Added;
     }
     if !has_grown {
         return Ok(());

@@ -64,7 +64,7 @@ struct StateFolderHost {
 
 impl ExecutorHost for StateFolderHost {
     fn store_rosters(&self, rosters: &RosterChain) -> Result<(), Failure> {
-        redlatch_client::rosters::keep(&self.state, &self.genesis, rosters)
+        redlatch_client::rosters::store(&self.state, &self.genesis, rosters)
     }
 
     fn notify(&self, what: &str) {
@@ -284,7 +284,7 @@ async fn follow_rosters(
     rosters: &mut RosterChain,
 ) -> Result<(), Failure> {
     nodes::rosters::follow(dialer, &config.nodes, rosters, ROSTER_TIMEOUT).await?;
-    redlatch_client::rosters::keep(&config.state, genesis, rosters)
+    redlatch_client::rosters::store(&config.state, genesis, rosters)
 }
 
 /// Adds the context to a failure to fetch later rosters: the trust policy fits none of the stored rosters.

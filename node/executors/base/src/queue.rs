@@ -1,6 +1,6 @@
 //! Runs the landing queue of one repository, in `gate watch` and in the relay.
 //!
-//! The client library's `Carrier` takes each request through its steps: build the commit, ask for checks, freeze the
+//! The client library's `QueueDriver` takes each request through its steps: build the commit, ask for checks, freeze the
 //! intent and move the ref. This file keeps it running, beside two more loops: one publishes receipts, and one reports
 //! the service's health to the nodes.
 
@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use redlatch_base::routine::{Routine, RoutinePlan, Routines};
 use redlatch_base::world::{self, Monotonic};
-use redlatch_client::carrier::{Carrier, GatedRepository};
+use redlatch_client::carrier::{QueueDriver, GatedRepository};
 use redlatch_client::{Failure, Progress, Reporter};
 use redlatch_gate::GateError;
 use redlatch_service::diagnostics::keep_reporting;
@@ -113,7 +113,7 @@ async fn run_carrier(
     mut open: impl FnMut() -> Result<GatedRepository, GateError>,
     routine: &Routine,
 ) {
-    let mut carrier = Carrier::new(repository.clone(), routine.clone());
+    let mut carrier = QueueDriver::new(repository.clone(), routine.clone());
     let reporter = Reporter::new(|progress| {
         if let Progress::Notice(text) = progress {
             note(&format!("redlatch: {text}"));

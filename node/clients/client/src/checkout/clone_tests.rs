@@ -12,8 +12,8 @@ use tempfile::TempDir;
 
 use super::lfs::LfsError;
 use super::*;
-use crate::services::attest::isolated::Workspace;
-use crate::services::attest::{Artifacts, Attest, Cache, Sandbox, Task, TaskEnd};
+use crate::services::attest::isolated::{CheckRun, Workspace};
+use crate::services::attest::{Artifacts, Attest, CacheUse, Sandbox, SandboxTask, TaskEnd};
 
 const PROJECT: &str = r"git init -q -b main . && git lfs install --local --skip-repo
     printf '*.bin filter=lfs -text\n*.bat eol=crlf\nother filter=other\n' >.gitattributes
@@ -118,7 +118,7 @@ impl Sandbox for Host<'_> {
         self.disk_bytes_max
     }
 
-    fn run<'a>(&'a self, task: Task<'a>) -> BoxFuture<'a, Result<TaskEnd, Failure>> {
+    fn run<'a>(&'a self, task: SandboxTask<'a>) -> BoxFuture<'a, Result<TaskEnd, Failure>> {
         let ended =
             Command::new("/bin/sh").args(["-c", task.command]).current_dir(task.tree).output().expect("a shell");
         let end = TaskEnd { status: Ok(ended.status), log: ended.stdout, environment: Digest::ZERO };
@@ -147,9 +147,9 @@ async fn a_check_gets_lfs_content_on_request_and_within_its_limit() {
             ref_prefixes: vec![Text::lossy("refs/tags/v")],
             allows_submodules: false,
         });
-        let first = workspace.run(None, None, Cache::None).await;
-        let second = workspace.run_other(&bench.id("main"), Cache::None).await.map(|it| (it.receipt, it.log));
-        for (receipt, log) in [first, second].map(|it| it.expect("a result")) {
+        let first = workspace.run(None, None, CacheUse::None).await;
+        let second = workspace.run_other(&bench.id("main"), CacheUse::None).await;
+        for CheckRun { receipt, log, .. } in [first, second].map(|it| it.expect("a result")) {
             let (log, findings) = (String::from_utf8_lossy(&log), receipt.verdict_and_findings.findings);
             assert!(log.contains(expected), "{log}");
             let has_note = findings.iter().any(|it| it.as_str().contains("lacks 1 of the tags"));
@@ -171,7 +171,7 @@ async fn a_kept_checkout_has_exactly_the_files_of_its_next_commit() {
         let attest = Attest::of(id("test"), &id("demo"), &bench.source(), commit, &Text::lossy(command), 60);
         let host = Host { bench: runner, disk_bytes_max: 1 << 20 };
         let workspace = Workspace::fetch(&host, &attest).expect("a clone");
-        let (_, log) = workspace.run(None, None, Cache::None).await.expect("a result");
+        let CheckRun { log, .. } = workspace.run(None, None, CacheUse::None).await.expect("a result");
         (String::from_utf8(log).expect("text"), fs::File::open(workspace.git().folder().join("same")).expect("a file"))
     };
     // `model.bin` becomes a sparse file that is too large to read.
@@ -252,8 +252,8 @@ async fn an_outage_before_the_command_is_no_verdict() {
     let host = Host { bench: &bench, disk_bytes_max: 1 << 20 };
     let attest = Attest::of(id("test"), &id("demo"), &bench.source(), "main", &Text::lossy("ls"), 60);
     let workspace = Workspace::fetch(&host, &attest).expect("a clone");
-    let run = |code| workspace.run(None, Some(Failure::new(code, "the base is not fetched")), Cache::None);
+    let run = |code| workspace.run(None, Some(Failure::new(code, "the base is not fetched")), CacheUse::None);
     assert_eq!(run(ExitCode::Unavailable).await.expect_err("no verdict").code, ExitCode::Unavailable);
-    let (receipt, _) = run(ExitCode::Usage).await.expect("a verdict");
+    let CheckRun { receipt, .. } = run(ExitCode::Usage).await.expect("a verdict");
     assert_eq!(receipt.verdict_and_findings.verdict, GateVerdict::Failed);
 }

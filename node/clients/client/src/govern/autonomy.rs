@@ -27,7 +27,7 @@ use crate::answer::AutonomyReport;
 use crate::client::Client;
 use crate::config::read_policy;
 use crate::failure::Failure;
-use crate::snapshot::Meter;
+use crate::snapshot::LeafProgress;
 use crate::tail::Tail;
 use stored::StoredLedger;
 
@@ -99,7 +99,7 @@ impl Client {
         loop {
             let first = ledger.size();
             let mut tail = Tail::new(&client.nodes, first);
-            let mut meter = Meter::new("counted", first, tree_head.size, client.reporter());
+            let mut meter = LeafProgress::new("counted", first, tree_head.size, client.reporter());
             while ledger.size() < tree_head.size {
                 let position = ledger.size();
                 let until = Monotonic::now().plus(client.deadline());

@@ -6,7 +6,7 @@
 
 use std::time::Duration;
 
-use redlatch_gate::Refused;
+use redlatch_gate::GateRefusal;
 
 use crate::client::random;
 use crate::git::{self, ConnectionObstacle, Git, GitError, ObjectFormat};
@@ -53,7 +53,7 @@ pub fn probe_push(remote: Git, url: &str) -> Result<(), String> {
 fn push_obstacle(messages: &str) -> Option<ConnectionObstacle> {
     // Two failures are harmless. A git gate refuses every deletion. And a repository without branches does not reveal
     // its hash algorithm, so `probe` may have guessed the wrong one.
-    if messages.contains(Refused::Delete.code()) || messages.contains("hash algorithm") {
+    if messages.contains(GateRefusal::Delete.code()) || messages.contains("hash algorithm") {
         return None;
     }
     let is_from_server = |line: &&str| line.starts_with("remote:") || line.contains("[remote rejected]");

@@ -25,7 +25,7 @@ use redlatch_base::routine::Routine;
 use redlatch_base::world::{self, Monotonic};
 use redlatch_gate::GateError;
 use redlatch_gate::push::{CANDIDATES, EVIDENCE};
-use redlatch_journal::queue::{QueuedRequest, Step};
+use redlatch_journal::queue::{QueuedRequest, QueueStep};
 use redlatch_link::fetch_checks::{checked_fetch, reports_missing_or_bad_objects};
 use redlatch_link::rebuild::{BuildError, Rebuild, has_conflict};
 use redlatch_proto::v1;
@@ -42,11 +42,11 @@ use crate::client::{Client, SubjectSigner};
 use crate::failure::{Failure, FailureCause, refused};
 use crate::git::{Git, GitError, ObjectId, listed_refs};
 use crate::in_force::InForce;
-use crate::intent::cause::{Cause, Prospect};
-use crate::intent::watch::Watch;
-use crate::meant::Built;
+use crate::intent::cause::{RefusalCause, CommitProspect};
+use crate::intent::watch::IntentWatch;
+use crate::meant::BuildCommits;
 use crate::push;
-use crate::work::queue::Listing;
+use crate::work::queue::QueueListing;
 
 pub use forge::{ForgeLanding, ListedCommit, PullRequests};
 use lines::ChangedLinesCache;
@@ -153,7 +153,7 @@ impl GatedRepository {
             return Ok(Bytes(tip));
         }
         let (git, address) = self.forge.as_ref().map_or((&self.git, "."), |forge| (&forge.remote, forge.url.as_str()));
-        let tip = push::remote_head(git, address, reference.as_str(), self.git.format()?)?;
+        let tip = push::remote_tip(git, address, reference.as_str(), self.git.format()?)?;
         Ok(Bytes(tip.map(|it| it.bytes().to_vec()).unwrap_or_default()))
     }
 
@@ -182,7 +182,7 @@ impl GatedRepository {
 
 /// The state of the retries for the current step of one request.
 struct StepRetries {
-    step: Step,
+    step: QueueStep,
     /// When the service first saw this step.
     since: Monotonic,
     /// The earliest time for the next try.
@@ -198,7 +198,7 @@ struct StepRetries {
 }
 
 impl StepRetries {
-    fn first(step: &Step) -> StepRetries {
+    fn first(step: &QueueStep) -> StepRetries {
         let now = Monotonic::now();
         let step = step.clone();
         StepRetries {
@@ -287,12 +287,12 @@ impl QueueDriver {
         &mut self,
         client: &Client,
         gated: &GatedRepository,
-        listing: &Listing,
+        listing: &QueueListing,
     ) -> Result<(), Failure> {
         self.tries.retain(|id, tries| listing.find(*id).is_some_and(|(_, step)| *step == tries.step));
         self.stuck_branches.retain(gated, listing);
         for (entry, step) in &listing.entries {
-            if matches!(step, Step::Persons(..) | Step::Behind(_) | Step::Reserved | Step::Checks(_)) {
+            if matches!(step, QueueStep::Persons { .. } | QueueStep::Behind(_) | QueueStep::Reserved | QueueStep::Checks(_)) {
                 continue;
             }
             let tries = self.tries.entry(entry.id).or_insert_with(|| StepRetries::first(step));
@@ -302,9 +302,9 @@ impl QueueDriver {
             client.restart_deadline();
             let (signer, rules) = &client.signer().await?;
             // In a held organism, only a committed landing goes on. The other steps wait for the raise.
-            let is_due = !rules.is_held() || matches!(step, Step::Move(_));
+            let is_due = !rules.is_held() || matches!(step, QueueStep::Move(_));
             if is_due && signer.subject.subject_id == entry.request.executor_subject_id {
-                let holds_up_others = listing.entries.iter().any(|(_, it)| *it == Step::Behind(entry.id));
+                let holds_up_others = listing.entries.iter().any(|(_, it)| *it == QueueStep::Behind(entry.id));
                 StepContext {
                     client,
                     signer,
@@ -317,7 +317,7 @@ impl QueueDriver {
                 }
                 .try_step(tries, holds_up_others)
                 .await?;
-                if matches!(step, Step::Move(_)) && gated.forge.is_none() {
+                if matches!(step, QueueStep::Move(_)) && gated.forge.is_none() {
                     let moved = if tries.last_error.is_empty() { Ok(()) } else { Err(tries.last_error.as_str()) };
                     self.stuck_branches.note(&entry.request.land.resource.reference, moved);
                 }
@@ -325,7 +325,7 @@ impl QueueDriver {
             // The pause grows with the age of the step. It may grow longer on a forge, because a request can wait there
             // for days, and each try uses calls of the forge's API.
             let waits_for_forge = gated.forge.is_some()
-                && matches!(step, Step::Forge(_) | Step::Build(..) | Step::BuildChild(..) | Step::Freeze(_));
+                && matches!(step, QueueStep::Forge(_) | QueueStep::Build { .. } | QueueStep::BuildChild { .. } | QueueStep::Freeze(_));
             let pause_max = if waits_for_forge { FORGE_PAUSE_MAX } else { RETRY_PAUSE };
             tries.next = Monotonic::now().plus((tries.since.elapsed() / 4).clamp(RETRY_PAUSE, pause_max));
         }
@@ -336,13 +336,12 @@ impl QueueDriver {
 /// Keeps telling the leader that this service runs. Sends nothing while `is_asking` is set, because the service's
 /// pending call for the queue tells the leader the same.
 async fn send_heartbeats(client: Client, repository: Name, is_asking: Arc<AtomicBool>) {
-    let is_carrying = true;
     loop {
         world::sleep(RETRY_PAUSE).await;
         if !is_asking.load(Ordering::Relaxed) {
             client
                 .clone()
-                .listing(repository.as_str(), is_carrying)
+                .listing_as_service(repository.as_str())
                 .await
                 .ignore("`Carrier::run` notices an outage itself, and reports it");
         }
@@ -374,26 +373,26 @@ impl StepContext<'_> {
         {
             return Ok(Some(act));
         }
-        if matches!(tries.step, Step::Freeze(_) | Step::Build(_, false)) {
+        if matches!(tries.step, QueueStep::Freeze(_) | QueueStep::Build { is_ahead: false, .. }) {
             self.stuck_branches.check(self.gated, &self.entry.request.land.resource.reference)?;
         }
         match &tries.step {
-            Step::Forge(_) => Ok(None),
-            Step::List(above) => self.list(above.as_ref()).map(Some),
-            Step::Build(_, is_ahead) if *is_ahead && !self.journal_has_tip().await? => Ok(None),
-            Step::Build(onto, _) => self.build(onto.clone(), None).await.map(Some),
-            Step::BuildChild(onto, _, parent) => self.build(onto.clone(), Some(parent)).await.map(Some),
-            Step::Decision(intent) => self.follow_decision(*intent, tries.since.elapsed()).await,
-            Step::Move(intent) => self.move_ref(*intent).map(|()| None),
-            Step::Freeze(receipts) if !receipts.is_empty() => {
+            QueueStep::Forge(_) => Ok(None),
+            QueueStep::List(above) => self.list(above.as_ref()).map(Some),
+            QueueStep::Build { is_ahead, .. } if *is_ahead && !self.journal_has_tip().await? => Ok(None),
+            QueueStep::Build { onto, .. } => self.build(onto.clone(), None).await.map(Some),
+            QueueStep::BuildChild { onto, parent, .. } => self.build(onto.clone(), Some(parent)).await.map(Some),
+            QueueStep::Decision(intent) => self.follow_decision(*intent, tries.since.elapsed()).await,
+            QueueStep::Move(intent) => self.move_ref(*intent).map(|()| None),
+            QueueStep::Freeze(receipts) if !receipts.is_empty() => {
                 if let Some(land) = self.entry.landing() {
                     self.send_pack(&land.new, None, receipts).await;
                 }
-                Ok(Some(QueueAct::Advance(self.entry.id)))
+                Ok(Some(QueueAct::Advance { request_id: self.entry.id }))
             }
             // `RequestCheck`, `Freeze`, `Drop` and `End` need no git: the journal makes them when the gate asks.
             // `try_due_steps` skips the steps that only wait.
-            _ => Ok(Some(QueueAct::Advance(self.entry.id))),
+            _ => Ok(Some(QueueAct::Advance { request_id: self.entry.id })),
         }
     }
 
@@ -413,7 +412,7 @@ impl StepContext<'_> {
             Ok(None) => None,
             Ok(Some(act)) => match self.client.act_on_queue(self.signer, &act).await? {
                 Ok(_) if self.is_ready_after(&act, &tries.step) => {
-                    let frozen = self.client.act_on_queue(self.signer, &QueueAct::Advance(id)).await?;
+                    let frozen = self.client.act_on_queue(self.signer, &QueueAct::Advance { request_id: id }).await?;
                     frozen.ignore("the next round asks for the freeze again");
                     None
                 }
@@ -442,9 +441,9 @@ impl StepContext<'_> {
     /// Whether the freeze is the only step that can follow this accepted act, so that the service need not ask for the
     /// next step. That is so after a successful build on the ref's tip, if no check can apply to the ref. It is never
     /// so for a relay, which must ask its forge before each freeze.
-    fn is_ready_after(&self, act: &QueueAct, step: &Step) -> bool {
-        matches!(act, QueueAct::Build(_, CandidateBuild { result: BuildResult::Commit(..), .. }))
-            && matches!(step, Step::Build(_, false))
+    fn is_ready_after(&self, act: &QueueAct, step: &QueueStep) -> bool {
+        matches!(act, QueueAct::Build { build: CandidateBuild { result: BuildResult::Commit { .. }, .. }, .. })
+            && matches!(step, QueueStep::Build { is_ahead: false, .. })
             && self.gated.forge.is_none()
             && self.rules.constitution.possible_checks_of(&self.entry.request.land.resource).next().is_none()
     }
@@ -453,14 +452,14 @@ impl StepContext<'_> {
     fn end(&self, failure: &Failure) -> QueueAct {
         let lines = failure.text.trim_start_matches("refused: ").lines().take(REQUEST_REMARKS_MAX);
         let remarks = lines.map(|it| Text::lossy(it.trim())).collect();
-        QueueAct::End(self.entry.id, RequestEnd::Refused, failure.refusal, remarks)
+        QueueAct::End { request_id: self.entry.id, cause: RequestEnd::Refused, refusal: failure.refusal, remarks }
     }
 
     /// The act that ends the request, if its change since `base` exceeds the hard limit on size. Otherwise `None`.
     fn end_if_huge(&self, base: &Bytes) -> Result<Option<QueueAct>, GitError> {
         let excess = size::excess(&self.gated.git, base, &self.entry.request.land.new)?;
         let refusal = Some(Refusal::LimitExceeded);
-        Ok(excess.map(|remark| QueueAct::End(self.entry.id, RequestEnd::Refused, refusal, vec![Text::lossy(&remark)])))
+        Ok(excess.map(|remark| QueueAct::End { request_id: self.entry.id, cause: RequestEnd::Refused, refusal, remarks: vec![Text::lossy(&remark)] }))
     }
 
     /// Returns the act that lists the commits and changed lines that the request adds to its base. `above`, if given,
@@ -480,8 +479,8 @@ impl StepContext<'_> {
         let lines = self.lines.between(git, above.unwrap_or(&land.old), &land.new)?;
         // List only the newest commits that fit. Commits that have landed as a squash pile up on an agent's branch, but
         // the parent's commit is among the newest.
-        let (contents, _) = git.newest_contents(&head, &Vec::from_iter(&bases))?;
-        Ok(QueueAct::List(self.entry.id, above.cloned(), contents.with_lines(lines.as_ref())))
+        let contents = git.newest_contents(&head, &Vec::from_iter(&bases))?.contents;
+        Ok(QueueAct::List { request_id: self.entry.id, parent_commit: above.cloned(), contents: contents.with_lines(lines.as_ref()) })
     }
 
     /// Builds the request's commit on top of `onto`, or on the ref's current tip if `onto` is `None`. Returns the act
@@ -493,7 +492,7 @@ impl StepContext<'_> {
         let head = self.gated.present_commit(&request.land.new)?;
         if has_conflict(&self.gated.read(&head)?) {
             let remark = Text::lossy("the commit has an unresolved conflict: run jj resolve, and land again");
-            return Ok(QueueAct::End(self.entry.id, RequestEnd::Refused, None, vec![remark]));
+            return Ok(QueueAct::End { request_id: self.entry.id, cause: RequestEnd::Refused, refusal: None, remarks: vec![remark] });
         }
         // A new branch without a base is compared with the default branch, as the hooks do.
         let base = match &request.base {
@@ -527,7 +526,7 @@ impl StepContext<'_> {
                 let below = request.base.as_ref().map_or(&onto, |it| &it.head);
                 contents = git.list_owned(contents, &owner_rules, below, &commit)?;
                 self.send_pack(&commit, base.as_ref(), &request.evidence).await;
-                BuildResult::Commit(commit, contents, change_digest)
+                BuildResult::Commit { commit, contents, change_digest }
             }
             Err(BuildError::Conflict(reason)) => BuildResult::Conflict(Text::lossy(&reason)),
             Err(BuildError::Empty) => BuildResult::Empty,
@@ -535,7 +534,7 @@ impl StepContext<'_> {
                 return Err(Failure::new(ExitCode::Error, error.to_string()));
             }
         };
-        Ok(QueueAct::Build(self.entry.id, CandidateBuild { onto, result }))
+        Ok(QueueAct::Build { request_id: self.entry.id, build: CandidateBuild { onto, result } })
     }
 
     /// Sends the verifiers these evidence files, and the git objects that `commit` and the requested commit add to
@@ -578,7 +577,7 @@ impl StepContext<'_> {
         let [head, onto, result] = [&requested.head, onto, result].map(|it| hex::encode(&it.0));
         let landed = parent.map(|it| hex::encode(&it.commit.0));
         let objection =
-            Built { head: &head, onto: &onto, result: &result, landed: landed.as_deref() }.objection(&self.gated.git);
+            BuildCommits { authored: &head, onto: &onto, result: &result, landed: landed.as_deref() }.objection(&self.gated.git);
         if let Some(objection) = objection.map_err(|it| BuildError::Git(it.to_string()))? {
             return Err(BuildError::Conflict(objection));
         }
@@ -594,7 +593,7 @@ impl StepContext<'_> {
     /// Returns `None` to keep waiting. Otherwise returns the act that asks for a new intent, that sends a change to
     /// persons because of its size, or that ends the request.
     async fn follow_decision(&self, intent: IntentDigest, waited: Duration) -> Result<Option<QueueAct>, Failure> {
-        let mut watch = Watch::new(self.client, intent).await?;
+        let mut watch = IntentWatch::new(self.client, intent).await?;
         if watch.record().required_authority_variant == AuthorityVariant::Policy {
             self.send_receipts(&watch).await?;
         }
@@ -610,14 +609,14 @@ impl StepContext<'_> {
             return Ok(None);
         };
         for _ in 0..FINDINGS_ASKS_MAX {
-            if cause.prospect == Prospect::Waiting || !watch.objections.lacks_findings() {
+            if cause.prospect == CommitProspect::Waiting || !watch.objections.lacks_findings() {
                 break;
             }
             world::sleep(RETRY_PAUSE).await;
             watch.fetch_cause().await;
         }
         let failure = watch.objections.explain(cause.failure());
-        let is_outage = cause.prospect == Prospect::Interrupted || failure.is_caused_by_outage();
+        let is_outage = cause.prospect == CommitProspect::Interrupted || failure.is_caused_by_outage();
         let is_overtaken = matches!(cause.kind, Some(FailureCause::Stopped | FailureCause::EpochEnded))
             || matches!(cause.refusal(), Some(Refusal::StaleHead | Refusal::ResourceReserved));
         let lacks_right =
@@ -626,16 +625,16 @@ impl StepContext<'_> {
         let threshold = self.rules.constitution.independence_spec.quorum_threshold;
         let too_large = watch.objections.only_size(threshold, watch.record().feature_level);
         Ok(match cause.prospect {
-            Prospect::Waiting if !lacks_right || waited < DECISION_WAIT => None,
-            _ if let Some(limit) = too_large => Some(QueueAct::TooLarge(self.entry.id, intent, limit)),
-            _ if is_outage || is_overtaken => (waited >= pause).then_some(QueueAct::Retry(self.entry.id, intent)),
+            CommitProspect::Waiting if !lacks_right || waited < DECISION_WAIT => None,
+            _ if let Some(limit) = too_large => Some(QueueAct::TooLarge { request_id: self.entry.id, intent, limit }),
+            _ if is_outage || is_overtaken => (waited >= pause).then_some(QueueAct::Retry { request_id: self.entry.id, intent }),
             _ => Some(self.end(&failure)),
         })
     }
 
     /// Sends the leader the gate receipts from which a policy decides the intent. This is repeated on each try, because
     /// a leader keeps them only in memory.
-    async fn send_receipts(&self, watch: &Watch<'_>) -> Result<(), Failure> {
+    async fn send_receipts(&self, watch: &IntentWatch<'_>) -> Result<(), Failure> {
         let mut receipts = Vec::new();
         for reference in watch.record().evidence.iter().map(|it| format!("{EVIDENCE}{it}")) {
             self.gated.fetch(&reference)?;
@@ -643,7 +642,7 @@ impl StepContext<'_> {
             receipts.extend(receipt_in(&bytes).map(|_| bytes));
         }
         if receipts.is_empty() {
-            return Err(Cause::new(Refusal::InsufficientQuorum, FailureCause::ReceiptsMissing).failure());
+            return Err(RefusalCause::new(Refusal::InsufficientQuorum, FailureCause::ReceiptsMissing).failure());
         }
         let receipts = Support::Receipts(v1::GateReceipts { intent_digest: watch.intent().0.0.to_vec(), receipts });
         match self.client.nodes.support(receipts, self.client.left()).await?.refusal.parse() {

@@ -23,7 +23,7 @@ use redlatch_proto::v1::leaf_at::At;
 use redlatch_types::event::{Acceptance, Event};
 use redlatch_types::records::{
     CheckTerms, Contract, GitRef, MissionAct, MissionBasis, MissionChange, MissionCommand, MissionEventRecord,
-    ProofMethod, RunAct, RunChange, Stall,
+    ProofMethod, RunAct, RunChange, StallCause,
 };
 use redlatch_types::{Bytes, Canonical, Digest, MissionNumber, Name, Refusal, SubjectId};
 
@@ -40,7 +40,7 @@ use crate::git::ObjectId;
 use crate::in_force::InForce;
 use crate::progress::Reporter;
 use crate::work::mission::facts::{MissionFacts, act, fetch_proven};
-use crate::work::mission::{Act, Claim};
+use crate::work::mission::{RequestedAct, ClaimOptions};
 
 /// How long a report is valid, in state time.
 const COMMAND_TTL_MS: u64 = 60 * 60 * 1_000;
@@ -111,7 +111,7 @@ async fn last_budget_question<F: Future<Output = Result<MissionEventRecord, Fail
 }
 
 fn asks_about_limit(event: &MissionEventRecord) -> bool {
-    matches!(&event.change, MissionChange::BranchOpened(it, _) if it.contract.digest == Stall::OverBudget.digest())
+    matches!(&event.change, MissionChange::BranchOpened { branch: it, .. } if it.contract.digest == StallCause::OverBudget.digest())
 }
 
 /// Repeats a call through an outage, so that finished work is not lost.
@@ -163,7 +163,7 @@ impl Assignment {
     pub async fn steps_to_prepare(&self) -> Result<Vec<&Contract>, Failure> {
         // The id of this duty is the digest of the event that has completed the mission's confirmation.
         let confirms = |event: &MissionEventRecord| {
-            matches!(event.change, MissionChange::Confirmed(_, true)) && Digest::of(&event.to_canonical()) == self.id
+            matches!(event.change, MissionChange::Confirmed { is_last: true, .. }) && Digest::of(&event.to_canonical()) == self.id
         };
         match self.facts.events.iter().find(|it| confirms(it)) {
             Some(event) if confirms(&self.proven_event(self.facts.number, event.event_number).await?) => {}
@@ -193,7 +193,7 @@ impl Assignment {
     /// [`Failure`] if the journal refuses the report, or after a long outage.
     pub async fn report_token_limit(&self) -> Result<(), Failure> {
         // The amount 0 means that the token limit was reached, not the budget.
-        self.report(RunAct::OverBudget(0)).await
+        self.report(RunAct::OverBudget { needed: 0 }).await
     }
 
     /// Like [`Assignment::report`], but also verifies the receipt. Use it if the service's next action relies on the
@@ -216,7 +216,7 @@ impl Assignment {
         let command = &MissionCommand {
             mission: self.facts.number,
             event_number: 0,
-            act: MissionAct::Run(self.id, Box::new(act)),
+            act: MissionAct::Run { id: self.id, act: Box::new(act) },
         };
         let submit = move || async move {
             let sign = |stamp: &_| self.signer.mission(stamp, request, command);
@@ -234,10 +234,10 @@ impl Assignment {
     /// [`Failure`] unless a receipt proves that this very call has started the run.
     pub async fn start(&self, contract: &Contract, checkout: &DutyCheckout<'_>) -> Result<Packet, Failure> {
         let request = RequestIdentity::unrepeatable();
-        let event_number = self.submit(RunAct::Start(checkout.base()), &request).await?;
+        let event_number = self.submit(RunAct::Start { base: checkout.base() }, &request).await?;
         let event = self.proven_event(self.facts.number, event_number).await?;
         match (&event.basis, &event.change) {
-            (MissionBasis::Command(origin), MissionChange::Run(id, RunChange::Started(packet)))
+            (MissionBasis::Command(origin), MissionChange::Run { id, change: RunChange::Started(packet) })
                 if origin.event_id == request.event && origin.subject_id == *self.subject() && *id == self.id =>
             {
                 self.read_packet(contract, packet).await
@@ -249,7 +249,7 @@ impl Assignment {
     /// Reads an event of a mission, and verifies its receipt.
     async fn proven_event(&self, mission: MissionNumber, event_number: u64) -> Result<MissionEventRecord, Failure> {
         let read = move || async move {
-            let at = At::IndexKey(IndexKey::Mission(mission, event_number).to_bytes());
+            let at = At::IndexKey(IndexKey::Mission { mission, event_number }.to_bytes());
             self.client.for_call().await?.proven_event(at).await
         };
         match through_outage(read).await?.0 {
@@ -267,7 +267,7 @@ impl Assignment {
     /// [`Failure`] if no receipt proves such an event.
     pub async fn proven_change<T>(&self, select: fn(&RunChange) -> Option<T>) -> Result<T, Failure> {
         let selected_in = |event: &MissionEventRecord| match &event.change {
-            MissionChange::Run(id, change) if *id == self.id => select(change),
+            MissionChange::Run { id, change } if *id == self.id => select(change),
             _ => None,
         };
         let event_number = self.facts.events.iter().find(|it| selected_in(it).is_some()).map(|it| it.event_number);
@@ -317,7 +317,7 @@ impl Assignment {
     }
 
     /// Acts as the mission's agent.
-    pub async fn act(&self, act: &Act) -> Result<(), Failure> {
+    pub async fn act(&self, act: &RequestedAct) -> Result<(), Failure> {
         self.client.act_on_mission(self.facts.number, act, None).await.map(drop)
     }
 
@@ -337,7 +337,7 @@ impl Assignment {
             _ => None,
         };
         let absent = contract.expected.as_str() == "absent";
-        self.act(&Act::Claim(Claim { commit, absent, ..Claim::default() })).await
+        self.act(&RequestedAct::Claim(ClaimOptions { commit, absent, ..ClaimOptions::default() })).await
     }
 
     /// Completes the mission. If landed runs have notes for later missions, a founder decides about those first.
@@ -349,7 +349,7 @@ impl Assignment {
         let mut delivered_notes = Vec::new();
         let mut notes = Vec::new();
         for event in &self.facts.events {
-            if let Some(RunAct::Deliver(_, debrief)) = run_act(event) {
+            if let Some(RunAct::Deliver { debrief, .. }) = run_act(event) {
                 delivered_notes = debrief.carry_forward;
             } else if matches!(event.change, MissionChange::Landed(_)) {
                 notes.extend(delivered_notes.drain(..).map(|it| it.to_string()));
@@ -357,9 +357,9 @@ impl Assignment {
         }
         let notes = cut_list(notes, CARRY_FORWARD_NOTES_MAX);
         if notes.is_empty() || self.facts.state.work.carry_forward.is_some() {
-            self.act(&Act::Complete(Vec::new())).await
+            self.act(&RequestedAct::Complete(Vec::new())).await
         } else {
-            self.act(&Act::CarryForward(notes)).await
+            self.act(&RequestedAct::CarryForward(notes)).await
         }
     }
 }
@@ -367,7 +367,7 @@ impl Assignment {
 /// What a worker or reviewer has reported, if the event records that.
 fn run_act(event: &MissionEventRecord) -> Option<RunAct> {
     match act(event)? {
-        MissionAct::Run(_, act) => Some(*act),
+        MissionAct::Run { act, .. } => Some(*act),
         _ => None,
     }
 }
@@ -379,13 +379,13 @@ fn bytes(id: &ObjectId) -> Bytes {
 #[cfg(test)]
 mod tests {
     use futures::executor::block_on;
-    use redlatch_types::records::{BranchKind, FrozenContract, OpenBranch, StepPhase};
+    use redlatch_types::records::{BranchKind, ContractSummary, OpenBranch, StepPhase};
 
     use super::*;
 
     /// An event that calls a founder for this reason.
-    fn question(event_number: u64, stall: Stall) -> MissionEventRecord {
-        let contract = FrozenContract {
+    fn question(event_number: u64, stall: StallCause) -> MissionEventRecord {
+        let contract = ContractSummary {
             digest: stall.digest(),
             phase: StepPhase::Work,
             method: ProofMethod::Judgement,
@@ -401,13 +401,13 @@ mod tests {
             contract,
             amount: 0,
         };
-        let change = MissionChange::BranchOpened(Box::new(branch), Digest::ZERO);
+        let change = MissionChange::BranchOpened { branch: Box::new(branch), tips: Digest::ZERO };
         MissionEventRecord { mission: MissionNumber(1), event_number, change, basis: MissionBasis::Journal }
     }
 
     #[test]
     fn only_a_proven_question_starts_a_new_count_of_tokens() {
-        let journal = [question(1, Stall::OverBudget), question(2, Stall::OverBudget), question(3, Stall::Deadline)];
+        let journal = [question(1, StallCause::OverBudget), question(2, StallCause::OverBudget), question(3, StallCause::Deadline)];
         let prove = |event_number: u64| {
             let event = journal.iter().find(|it| it.event_number == event_number).cloned();
             std::future::ready(event.ok_or_else(|| unproven("the event")))
@@ -417,7 +417,7 @@ mod tests {
         assert_eq!(period(&journal[..1]), Some(1));
         assert_eq!(period(&journal), Some(2));
         assert_eq!(period(&journal[1..]), Some(2), "a hidden earlier question changes nothing");
-        assert_eq!(period(&[question(3, Stall::OverBudget)]), None, "the journal has another event there");
-        assert_eq!(period(&[question(4, Stall::OverBudget)]), None, "the journal has no such event");
+        assert_eq!(period(&[question(3, StallCause::OverBudget)]), None, "the journal has another event there");
+        assert_eq!(period(&[question(4, StallCause::OverBudget)]), None, "the journal has no such event");
     }
 }

@@ -24,9 +24,9 @@ use std::time::Duration;
 
 use redlatch_base::exit::ExitCode;
 use redlatch_gate::rollbacks::{self, NoMajority};
-use redlatch_gate::rules::status::{Judgement, Question, Waiting, judge};
-use redlatch_gate::rules::token::{Token, check_history};
-use redlatch_gate::{Bounds, GateError};
+use redlatch_gate::rules::status::{StatusDecision, ExpectedStatus, WaitPhase, judge};
+use redlatch_gate::rules::token::{FencingToken, check_history};
+use redlatch_gate::{GateTimeLimits, GateError};
 use redlatch_journal::IndexKey;
 use redlatch_link::nodes::CallError;
 use redlatch_proto::v1::leaf_at::At;
@@ -211,7 +211,7 @@ async fn claim(
     let claim = committed.claim(key);
     let first_number = client.rosters().first_number();
     check_history(claim.marker, first_number).map_err(GateError::from)?;
-    let freshness = Bounds::default().hold_line_freshness;
+    let freshness = GateTimeLimits::default().hold_line_freshness;
     // A claim reserves its resource until its outcome is reported, so do not claim while the actuator is unreachable. A
     // HOLD is ignored here, and refused by the last check below. That refusal tells the caller to report the outcome,
     // which an earlier claim may still need.
@@ -225,7 +225,7 @@ async fn claim(
     }
     let scope = *client.signed_status().await?.scope();
     let command = RawCommand::ClaimEffect(signer.sign(scope, &claim));
-    let token = Token { history: committed.history, marker: claim.marker };
+    let token = FencingToken { history: committed.history, marker: claim.marker };
     match submit(client, &command).await {
         Ok(Acceptance::EffectClaimed(marker)) if marker == claim.marker => {}
         Ok(other) => return Err(unexpected_answer(&other)),
@@ -312,7 +312,7 @@ async fn check_nodes(
     client: &Client,
     voters: &[(NodeId, &str)],
     intent: IntentDigest,
-    token: Token,
+    token: FencingToken,
 ) -> Result<(), Failure> {
     let nonce = random();
     let questions = voters.iter().map(|(id, name)| async move {
@@ -328,11 +328,11 @@ async fn check_nodes(
         }
     }
     let roster = client.rosters().roster();
-    let question = Question { token, roster: roster.roster_epoch, majority: roster.majority() };
-    match judge(&question, &statuses, Waiting::Over) {
-        Judgement::Permit => Ok(()),
-        Judgement::Deny(why) => Err(not_permitted(Failure::new(ExitCode::Refused, why.to_string()))),
-        Judgement::Wait | Judgement::NoMajority => {
+    let question = ExpectedStatus { token, roster: roster.roster_epoch, majority: roster.majority() };
+    match judge(&question, &statuses, WaitPhase::Over) {
+        StatusDecision::Permit => Ok(()),
+        StatusDecision::Deny(why) => Err(not_permitted(Failure::new(ExitCode::Refused, why.to_string()))),
+        StatusDecision::Wait | StatusDecision::NoMajority => {
             let answered = statuses.len();
             let total = voters.len();
             let text = format!("only {answered} of {total} nodes confirm that nothing stops the effect");

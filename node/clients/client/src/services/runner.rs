@@ -446,7 +446,7 @@ impl Client {
         let repository = &proven.job.check.repository;
         let (signer, rules) = client.signer().await?;
         let reach = Reach::of_landing_work(std::slice::from_ref(repository), &signer.subject.subject_id);
-        Ok(rules.grounds.iter().any(|it| reach.meets(&it.scopes)))
+        Ok(rules.stops.iter().any(|it| reach.meets(&it.scopes)))
     }
 
     /// The journal's tip of the protected branch on which a job is based. `None` if it is unknown.
@@ -522,7 +522,7 @@ impl Client {
             let scope = *client.signed_status().await?.scope();
             let envelope = signer.sign(scope, &receipt);
             let passed = (verdict == GateVerdict::Passed).then_some(&envelope);
-            workspace.push_all(&Vec::from_iter(logs.iter().map(Vec::as_slice)), passed, (&signer, scope))?;
+            workspace.push_all(&Vec::from_iter(logs.iter().map(Vec::as_slice)), passed, signer.in_scope(scope))?;
             match client.submit(&RawCommand::ReportCheck(envelope)).await?.accepted() {
                 // Another runner was faster.
                 Ok(_) | Err(Refusal::AlreadySpent) => Ok(verdict),

@@ -24,9 +24,9 @@ use crate::failure::{Failure, FailureCause, refused};
 use crate::progress::{Progress, Reporter};
 use crate::services::attest::isolated::{CheckRun, Workspace};
 use crate::services::attest::{self, Attest, CacheUse, DedicatedProcess, OpenSandbox, Sandbox};
-use crate::work::mission::facts::{MissionFacts, fetch_head};
+use crate::work::mission::facts::{MissionFacts, fetch_event_number};
 use crate::work::mission::question::current_branch;
-use crate::work::mission::target::{self, Seen, Sources};
+use crate::work::mission::target::{self, TargetContent, ReadSources};
 use crate::work::mission::{candidate, changed, hints, submit_once};
 
 /// Which claim to verify, and what the runner may use for it.
@@ -148,7 +148,7 @@ impl ClaimVerification<'_> {
                 RunnerEvidence::Readback(_) => self.facts.state.event_number,
                 // A receipt is about a commit, so it stays valid if the mission has had further events meanwhile.
                 // Submit it with the number of the mission's newest event.
-                _ => fetch_head(client, mission).await?,
+                _ => fetch_event_number(client, mission).await?,
             };
             let reading = ContractEvidence { mission, event_number, contract: self.contract.clone(), evidence };
             submit_once(client, &RawCommand::VerifyMission(Box::new(reading)), mission, event_number).await
@@ -208,7 +208,7 @@ impl ClaimVerification<'_> {
             Ok(record) => record,
             Err(failure) => return self.refuted(failure),
         };
-        self.client.report(Progress::Read(seen.source, record.result.to_string()));
+        self.client.report(Progress::Read { source: seen.source, result: record.result.to_string() });
         Ok(ClaimResult::Proof(RunnerEvidence::Readback(self.sign(&record))))
     }
 
@@ -272,7 +272,7 @@ impl ClaimVerification<'_> {
             None => ancestry::objection(workspace.folder.path(), &commit, repo, &rules.protection_of(repository))?,
         };
         let CheckRun { mut receipt, log, .. } = workspace.run(self.landed(), obstacle, CacheUse::None).await?;
-        workspace.push(&log, None, (&self.signer, client.rosters().scope()))?;
+        workspace.push(&log, None, self.signer.in_scope(client.rosters().scope()))?;
         let found = &mut receipt.verdict_and_findings;
         found.findings.push(Text::lossy(&format!("redlatch check log {}", found.log_digest)));
         Ok(match receipt.check(&self.claimed) {
@@ -356,7 +356,7 @@ fn gate_id(mission: MissionNumber) -> Result<Name, Failure> {
 }
 
 /// The repositories, hosts and folder from which the runner may read, according to its configuration and its options.
-fn sources<'a>(arguments: &'a Verify, client: &Client) -> Sources<'a> {
+fn sources<'a>(arguments: &'a Verify, client: &Client) -> ReadSources<'a> {
     let mut allowed = client.mission_sources().clone();
     for (name, address) in &client.config().repositories {
         allowed.repositories.entry(name.clone()).or_insert(address.clone());
@@ -364,7 +364,7 @@ fn sources<'a>(arguments: &'a Verify, client: &Client) -> Sources<'a> {
     allowed.hosts.extend_from_slice(&arguments.hosts);
     allowed.public.extend_from_slice(&arguments.public);
     allowed.folder = arguments.folder.clone().unwrap_or(allowed.folder);
-    Sources {
+    ReadSources {
         allowed,
         repo: arguments.repo.as_deref(),
         authority: arguments.authority.as_deref(),
@@ -374,7 +374,7 @@ fn sources<'a>(arguments: &'a Verify, client: &Client) -> Sources<'a> {
 
 /// Builds the runner's statement of what it has read. If the statement would not prove the claim, fails with the
 /// refusal code that the journal would return.
-fn readback(facts: &MissionFacts, contract: &Contract, claimed: Digest, seen: &Seen) -> Result<Readback, Failure> {
+fn readback(facts: &MissionFacts, contract: &Contract, claimed: Digest, seen: &TargetContent) -> Result<Readback, Failure> {
     let content = seen.content.as_deref();
     let expected = &contract.expected;
     let result = target::result(content, expected);

@@ -22,7 +22,7 @@ use redlatch_base::file::FileError;
 use redlatch_journal::State;
 use redlatch_journal::evidence::Cases;
 use redlatch_journal::replay::{CheckedLeaf, LeafFault, Replay};
-use redlatch_journal::tiles::{self, Content, Tile, TileWriter};
+use redlatch_journal::tiles::{self, TileContent, Tile, TileWriter};
 use redlatch_tiles::{CHANGED_HINT, TileFolder};
 use redlatch_types::checkpoint::Checkpoint;
 use redlatch_types::event::Event;
@@ -90,7 +90,7 @@ impl VerifiedTreeHead {
     /// [`Failure`] if it covers other leaves, or belongs to another journal or history.
     pub fn check(&self, state: &State) -> Result<(), Failure> {
         let tree_head = &self.checkpoint;
-        let kept = state.kept();
+        let kept = state.size_and_root();
         if (kept.size, kept.root) != (tree_head.size, tree_head.root) {
             return Err(damaged("the signed head covers other leaves"));
         }
@@ -230,7 +230,7 @@ pub(super) fn replay_counting(
 ) -> Result<Replay, Failure> {
     let Checkpoint { size, root, .. } = tree_head.checkpoint;
     let missing = folder.first_missing(size);
-    if let Some(bundle) = missing.filter(|it| it.content == Content::Leaves) {
+    if let Some(bundle) = missing.filter(|it| it.content == TileContent::Leaves) {
         // Reading the missing bundle fails, which reports it before the long replay.
         folder.leaves(bundle)?;
     }

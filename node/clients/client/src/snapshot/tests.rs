@@ -49,12 +49,12 @@ fn try_save(folder: &TileFolder, world: &World, source: SaveSource<'_>) -> Resul
     let saved = save::check_saved(folder, world.scope().organism_id)?;
     let before = saved.map_or(0, |it| it.size);
     let mut writer = LeafWriter::open(folder, before).expect("complete");
-    writer.resume(world.state.kept().size).expect("written");
+    writer.resume(world.state.size_and_root().size).expect("written");
     let known = usize::try_from(writer.size()).expect("small");
     for leaf in &world.leaves[known..] {
         writer.add(leaf.clone()).expect("written");
     }
-    assert_eq!(writer.root(), world.state.kept().root);
+    assert_eq!(writer.root(), world.state.size_and_root().root);
     writer.finish().expect("written");
     let head = head(world, VERIFIERS.len());
     save::finish(folder, before, &head, &rosters(world), source, &Reporter::default())
@@ -95,7 +95,7 @@ fn a_saved_journal_proves_itself_after_each_save() {
         grow(&mut world, leaves);
         save(&folder, &world);
         let CheckedJournal { tree_head, state, .. } = check_all(&folder, &Reporter::default()).expect("good");
-        assert_eq!(tree_head.checkpoint.size, world.state.kept().size);
+        assert_eq!(tree_head.checkpoint.size, world.state.size_and_root().size);
         assert_eq!((tree_head.nodes.len(), tree_head.witnesses.len()), (3, 4));
         let mut authority = world.state.authority.clone();
         authority.stepped.clear();
@@ -150,7 +150,7 @@ fn names_the_first_bad_leaf() {
     let before = u64::try_from(committed).expect("small");
     let replay = folder::replay(&folder, Some(before), &Reporter::default());
     let state = replay.expect("good leaves").finish().expect("whole entries");
-    assert_eq!(state.kept().size, before);
+    assert_eq!(state.size_and_root().size, before);
 }
 
 #[test]
@@ -180,7 +180,7 @@ fn continues_an_interrupted_save() {
     let mut world = world();
     let (_place, folder) = saved(&world);
     grow(&mut world, 700);
-    let size = world.state.kept().size;
+    let size = world.state.size_and_root().size;
     // This run writes one more full bundle, and ends before the checkpoint.
     let mut writer = LeafWriter::open(&folder, 300).expect("complete");
     for leaf in &world.leaves[300..600] {
@@ -358,7 +358,7 @@ fn lists_which_journals_are_complete() {
     let (place, folder) = saved(&world);
     let listed = list::describe(place.path()).expect("a saved journal");
     assert_eq!(listed.problem, None);
-    assert_eq!(listed.leaves, Some(world.state.kept().size.into()));
+    assert_eq!(listed.leaves, Some(world.state.size_and_root().size.into()));
     let first = place.path().join("tile/entries/000");
     fs::remove_file(first).expect("it was there");
     let listed = list::describe(place.path()).expect("a saved journal");

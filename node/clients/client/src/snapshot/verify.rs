@@ -13,7 +13,7 @@ use redlatch_base::exit::ExitCode;
 use redlatch_journal::State;
 use redlatch_journal::evidence::Cases;
 use redlatch_journal::replay::LeafFault;
-use redlatch_journal::tiles::{self, Content, Tile, TileWriter};
+use redlatch_journal::tiles::{self, TileContent, Tile, TileWriter};
 use redlatch_tiles::TileFolder;
 use redlatch_types::Digest;
 use redlatch_types::checkpoint::Checkpoint;
@@ -82,7 +82,7 @@ pub(super) fn check_all(folder: &TileFolder, reporter: &Reporter) -> Result<Chec
     let tree_head = folder::signed_tree_head(folder)?;
     folder.check_act()?;
     let missing = folder.first_missing(tree_head.checkpoint.size);
-    if let Some(tile) = missing.filter(|tile| matches!(tile.content, Content::Hashes(_))) {
+    if let Some(tile) = missing.filter(|tile| matches!(tile.content, TileContent::Hashes(_))) {
         // Reading the missing tile fails, which reports it before the long replay.
         folder.hashes(tile)?;
     }

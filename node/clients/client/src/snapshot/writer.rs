@@ -3,7 +3,7 @@
 //! The writer keeps one bundle in memory. It does not check the leaves: the caller compares the root with a signed
 //! tree head.
 
-use redlatch_journal::tiles::{self, Content, TILE_WIDTH, Tile, TileWriter};
+use redlatch_journal::tiles::{self, TileContent, TILE_WIDTH, Tile, TileWriter};
 use redlatch_tiles::TileFolder;
 use redlatch_types::event::Event;
 use redlatch_types::merkle::leaf_hash;
@@ -125,5 +125,5 @@ impl<'a> LeafWriter<'a> {
 
 /// The last bundle of a journal of `size` leaves, if it is not full.
 fn partial_bundle(size: u64) -> Option<Tile> {
-    tiles::partial_tiles(size).find(|it| it.content == Content::Leaves)
+    tiles::partial_tiles(size).find(|it| it.content == TileContent::Leaves)
 }

@@ -12,9 +12,9 @@
 //! A landing takes these steps:
 //!
 //! 1. `target` resolves repository, branch and commit, once. For each attempt, it makes a candidate and a `plan`.
-//!    Before that, `route::carrier` checks whether the gate runs a service for the landing queue. Such a service
+//!    Before that, `route::queue_gate` checks whether the gate runs a service for the landing queue. Such a service
 //!    rebases or merges the commit itself, so the candidate depends on the answer.
-//! 2. `Route::choose` gives a new landing to that service, if there is one. A repeated landing keeps the route,
+//! 2. `LandingRoute::choose` gives a new landing to that service, if there is one. A repeated landing keeps the route,
 //!    queued or direct, that it had before.
 //! 3. `queued` hands the plan to the gate's service, which makes all steps after the diagram's first line
 //!    (see [`crate::carrier::QueueDriver`]). Without that service, `direct` makes those steps in this process.
@@ -50,14 +50,14 @@ use redlatch_types::{EventId, IntentDigest, MissionNumber, Name, SubjectId};
 use crate::answer::{LandedCommit, QueueEntry};
 use crate::client::Client;
 use crate::failure::{Failure, FailureWithAnswer};
-use crate::intent::cause::Circumstances;
+use crate::intent::cause::ProposalBaseline;
 use crate::progress::Progress;
 use answer::AttemptEnd;
 pub use basis::LandingBasis;
-use plan::{Caller, Plan};
-use retries::{AttemptOptions, FailedAttempt, Retries, Retry};
-use route::{AllowedRoutes, Route};
-use target::{Candidate, Target};
+use plan::{LandingCaller, LandingPlan};
+use retries::{AttemptOptions, FailedAttempt, Retries, RetryDecision};
+use route::{AllowedRoutes, LandingRoute};
+use target::{LandingCandidate, LandingTarget};
 
 /// How long to wait for COMMIT, and then for the gate, if there is no `--wait` and persons do not decide.
 const WAIT: Duration = Duration::from_secs(120);
@@ -188,7 +188,7 @@ impl Client {
     /// ```
     pub async fn land(&self, request: &Land) -> Result<LandedCommit, FailureWithAnswer<LandedCommit>> {
         let mut attempt = LandingAttempt::begin(self.for_call().await?).await?;
-        let target = Target::resolve(&attempt.caller, request)?;
+        let target = LandingTarget::resolve(&attempt.caller, request)?;
         let mut retries = Retries::new(request);
         let mut previous = None;
         loop {
@@ -223,19 +223,19 @@ impl Client {
     /// # Errors
     /// [`Failure`] if the journal refuses the request, or if no gate's service runs.
     pub async fn request_landing(&self, request: &Land) -> Result<QueueEntry, Failure> {
-        let caller = &Caller::new(self.for_call().await?).await?;
-        let target = Target::resolve(caller, request)?;
+        let caller = &LandingCaller::new(self.for_call().await?).await?;
+        let target = LandingTarget::resolve(caller, request)?;
         let candidate = target.candidate(caller, AllowedRoutes::Queued, None).await?;
         let options = AttemptOptions { is_durable: true, may_find_intent: false, ..AttemptOptions::first(request) };
         let mut plan = target.plan(caller, &candidate, options).await?;
         check_new_name(&plan)?;
-        let submitted = match Route::choose(caller, &plan, options).await? {
-            Route::Queued(start) => queued::submit(caller, &mut plan, start).await,
-            Route::Direct(_) => {
+        let submitted = match LandingRoute::choose(caller, &plan, options).await? {
+            LandingRoute::Queued(start) => queued::submit(caller, &mut plan, start).await,
+            LandingRoute::Direct(_) => {
                 Err(Failure::usage("this intent has no landing request").hint("continue it without --detach"))
             }
         };
-        let (id, _) = submitted.map_err(|it| caller.client.with_event_id(it))?;
+        let id = submitted.map_err(|it| caller.client.with_event_id(it))?.id;
         queued::warn_without_grant(caller, &plan);
         let mut entry = self.landing_request(id).await?;
         entry.next.get_or_insert_with(|| format!("redlatch queue show {id}"));
@@ -244,8 +244,8 @@ impl Client {
 
     /// Gets the named checks of a landing run, without proposing it. The gate must have the commit.
     pub(crate) async fn pass_checks(&self, request: Land) -> Result<(), Failure> {
-        let caller = &Caller::new(self.for_call().await?).await?;
-        let target = Target::resolve(caller, &request)?;
+        let caller = &LandingCaller::new(self.for_call().await?).await?;
+        let target = LandingTarget::resolve(caller, &request)?;
         let candidate = target.candidate(caller, AllowedRoutes::Direct, None).await?;
         let plan = target.plan(caller, &candidate, AttemptOptions::first(&request)).await?;
         checks::collect(caller, &plan).await.map(drop)
@@ -255,50 +255,50 @@ impl Client {
 /// One attempt to land, under the rules that are in force at its start.
 struct LandingAttempt {
     started: Monotonic,
-    caller: Caller,
-    circumstances: Circumstances,
+    caller: LandingCaller,
+    baseline: ProposalBaseline,
 }
 
 impl LandingAttempt {
     async fn begin(client: Client) -> Result<LandingAttempt, Failure> {
         let started = Monotonic::now();
-        let caller = Caller::new(client).await?;
-        let circumstances = Circumstances::of(&caller.client, &caller.rules).await?;
-        Ok(LandingAttempt { started, caller, circumstances })
+        let caller = LandingCaller::new(client).await?;
+        let baseline = ProposalBaseline::of(&caller.client, &caller.rules).await?;
+        Ok(LandingAttempt { started, caller, baseline })
     }
 
     /// Plans the landing, chooses its route, and follows that route to the end.
     async fn run(
         &self,
-        target: &Target<'_>,
-        candidate: &Candidate,
+        target: &LandingTarget<'_>,
+        candidate: &LandingCandidate,
         options: AttemptOptions,
     ) -> Result<AttemptEnd, FailedAttempt> {
         let caller = &self.caller;
         let plan = target.plan(caller, candidate, options).await?;
         check_new_name(&plan)?;
-        let route = Route::choose(caller, &plan, options).await?;
+        let route = LandingRoute::choose(caller, &plan, options).await?;
 
         let is_repeat = !plan.is_new();
         let creates_ref = plan.creates_ref();
-        let has_found_intent = matches!(route, Route::Direct(direct::Start::Found(..)));
+        let has_found_intent = matches!(route, LandingRoute::Direct(direct::DirectStart::Found(..)));
         let ending = match route {
-            Route::Queued(start) => Box::pin(queued::land(caller, plan, start)).await,
-            Route::Direct(start) => direct::land(caller, plan, start).await,
+            LandingRoute::Queued(start) => Box::pin(queued::land(caller, plan, start)).await,
+            LandingRoute::Direct(start) => direct::land(caller, plan, start).await,
         };
         ending.map_err(|failure| FailedAttempt { failure, is_repeat, creates_ref, has_found_intent })
     }
 
     /// Waits until the next attempt may begin. Returns the failure if no further attempt follows.
-    async fn retry_or_fail(&self, retry: Retry, failure: Failure) -> Result<(), Failure> {
+    async fn retry_or_fail(&self, retry: RetryDecision, failure: Failure) -> Result<(), Failure> {
         let client = &self.caller.client;
         let failure = client.with_event_id(failure);
         match retry {
-            Retry::Never => return Err(failure),
-            Retry::AfterPause => world::sleep(RETRY_PAUSE).await,
-            Retry::WithNewIntent => self.report_retry("the earlier intent has ended"),
-            Retry::IfOrganismChanged => {
-                if !self.circumstances.allow_another_proposal(client, &failure).await {
+            RetryDecision::Never => return Err(failure),
+            RetryDecision::AfterPause => world::sleep(RETRY_PAUSE).await,
+            RetryDecision::WithNewIntent => self.report_retry("the earlier intent has ended"),
+            RetryDecision::IfOrganismChanged => {
+                if !self.baseline.allow_another_proposal(client, &failure).await {
                     return Err(failure);
                 }
                 self.report_retry("a change to the organism came between");
@@ -314,7 +314,7 @@ impl LandingAttempt {
 
 /// Refuses to create a branch whose name looks like a typo for the default branch. Skips the test if `new_branch` is
 /// set. Also skips it in a mission, because persons have confirmed the mission's branches.
-fn check_new_name(plan: &Plan<'_>) -> Result<(), Failure> {
+fn check_new_name(plan: &LandingPlan<'_>) -> Result<(), Failure> {
     let is_confirmed = plan.arguments.new_branch || plan.arguments.mission.is_some();
     if plan.is_new() && plan.creates_ref() && !is_confirmed {
         branch::check_new_name(&plan.git, plan.remote, plan.land.resource.reference.as_str())?;

@@ -1,6 +1,6 @@
 //! The commands of `redlatch queue`: they list landing requests, end them, and move them to the front.
 //!
-//! An agent puts a request into the queue with [`crate::land`]. The git gate's service, the [`Carrier`], then takes the
+//! An agent puts a request into the queue with [`crate::land`]. The git gate's service, the [`QueueDriver`], then takes the
 //! request through its steps.
 
 mod ended;

@@ -34,7 +34,7 @@ use crate::client::Client;
 use crate::failure::{Failure, FailureWithAnswer};
 use crate::git::{Git, ObjectId};
 use crate::services::attest::OpenSandbox;
-use crate::work::call::transfer::Store;
+use crate::work::call::transfer::ReleaseStore;
 use crate::work::mission::facts::{
     LiveMissionState, candidates, fetch_brief, fetch_live, fetch_state, fetch_unproven_brief,
 };
@@ -219,7 +219,7 @@ async fn restore_files(client: &Client, mission: MissionNumber, saved: Option<&P
     ) {
         return Ok(());
     }
-    let store = Store::of(client, &manifest.terms.realm).await?;
+    let store = ReleaseStore::of(client, &manifest.terms.realm).await?;
     let copies = saved.and_then(|path| folder::intact_files(path, &manifest));
     for file in Vec::from_iter(manifest.files()) {
         match &copies {

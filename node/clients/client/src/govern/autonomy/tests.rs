@@ -99,7 +99,7 @@ fn a_reviewer_needs_hidden_verdicts_and_approvals() {
 
 #[test]
 fn an_audit_finds_two_runners_that_agree_on_false_numbers() {
-    let audit = |world: &World| verify(saved(world).0.path(), &Reporter::default()).expect("a good backup").0;
+    let audit = |world: &World| verify(saved(world).0.path(), &Reporter::default()).expect("a good backup").answer;
     let mut world = World::with_rule(|_| {});
     world.land_cases(1..=2);
     world.measure("agent");

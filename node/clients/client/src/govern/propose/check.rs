@@ -20,7 +20,7 @@ use crate::git::Git;
 use crate::in_force::InForce;
 use crate::services::attest::{check_passable, ci};
 use crate::trial_result::Trial;
-use crate::unmatched::Definition;
+use crate::unmatched::RulePatterns;
 
 /// The default time limit of a check, in seconds.
 pub const CHECK_SECONDS: u64 = 1_800;
@@ -256,12 +256,12 @@ impl Check {
     /// Returns the typed prefixes and patterns, so that the caller can find those that match nothing.
     ///
     /// Default patterns are left out, because most of them match nothing in any one project.
-    pub(super) fn definition(&self) -> Definition {
+    pub(super) fn definition(&self) -> RulePatterns {
         let defaults =
             [self.usual_paths(), usual_test_paths(), super::dependency_paths::of_setup(&self.setup)].concat();
         let defining = self.patterns();
         let patterns = defining.iter().chain(&self.dependency_paths).chain(&self.test_paths);
-        Definition {
+        RulePatterns {
             repository: self.repository.clone(),
             name: format!("check {}", self.name),
             prefixes: self.refs.clone(),

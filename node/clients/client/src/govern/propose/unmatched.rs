@@ -9,7 +9,7 @@ use super::change::ProposedChange;
 use super::check::Check;
 use crate::client::Client;
 use crate::in_force::InForce;
-use crate::unmatched::Definition;
+use crate::unmatched::RulePatterns;
 
 /// Returns a sentence for each new guard that matches nothing today. A permission that matches nothing does no harm, so
 /// the user is only told of it. `payload` is the action that was built from `change`.
@@ -22,7 +22,7 @@ pub(super) fn guards(
     let definitions = match (change, payload) {
         (ProposedChange::Owners(owners), _) => return owners.unmatched(in_force),
         (ProposedChange::RatifyBlock(block), _) => {
-            let of_block = Definition {
+            let of_block = RulePatterns {
                 repository: block.repository.as_ref().map(ToString::to_string).unwrap_or_default(),
                 name: format!("block {}", block.name),
                 prefixes: vec![block.branch.clone()],
@@ -34,12 +34,12 @@ pub(super) fn guards(
             let checks = block
                 .checks
                 .iter()
-                .map(|check| Definition { repository: of_block.repository.clone(), ..check.definition() });
+                .map(|check| RulePatterns { repository: of_block.repository.clone(), ..check.definition() });
             checks.chain([of_block.clone()]).collect()
         }
         (ProposedChange::PromoteGrant(promotion), _) if promotion.replaces.is_none() => {
             let scopes = promotion.resources.iter();
-            scopes.filter_map(|scope| Definition::of_scope("--resource", scope)).collect()
+            scopes.filter_map(|scope| RulePatterns::of_scope("--resource", scope)).collect()
         }
         (_, ActionPayload::ConstitutionAmend(it)) => added(&in_force.constitution, &it.constitution),
         _ => Vec::new(),
@@ -56,7 +56,7 @@ pub(super) fn guards(
 }
 
 /// The patterns and prefixes that `next` adds.
-fn added(current: &Constitution, next: &Constitution) -> Vec<Definition> {
+fn added(current: &Constitution, next: &Constitution) -> Vec<RulePatterns> {
     let current_definitions = definitions(current);
     let mut all = definitions(next);
     all.retain(|it| !current_definitions.contains(it));
@@ -76,27 +76,27 @@ fn added(current: &Constitution, next: &Constitution) -> Vec<Definition> {
 }
 
 /// The definitions of a constitution's checks, protections, served paths, mission refs and policy clauses.
-fn definitions(constitution: &Constitution) -> Vec<Definition> {
+fn definitions(constitution: &Constitution) -> Vec<RulePatterns> {
     let texts = |list: &[Text]| list.iter().map(Text::to_string).collect();
     let checks = constitution.checks.iter().map(|it| Check::of(it).definition());
-    let protections = constitution.protections.iter().map(|protection| Definition {
+    let protections = constitution.protections.iter().map(|protection| RulePatterns {
         repository: protection.repository.to_string(),
         name: "protection".to_owned(),
         prefixes: texts(&protection.ref_prefixes),
         is_guard: true,
-        ..Definition::default()
+        ..RulePatterns::default()
     });
-    let served = constitution.served_paths.iter().map(|served| Definition {
+    let served = constitution.served_paths.iter().map(|served| RulePatterns {
         repository: served.repository.to_string(),
         name: "served paths".to_owned(),
         patterns: texts(&served.paths),
-        ..Definition::default()
+        ..RulePatterns::default()
     });
-    let missions = constitution.mission_refs.iter().filter_map(|scope| Definition::of_scope("mission_refs", scope));
-    let missions = missions.map(|definition| Definition { is_guard: true, ..definition });
+    let missions = constitution.mission_refs.iter().filter_map(|scope| RulePatterns::of_scope("mission_refs", scope));
+    let missions = missions.map(|definition| RulePatterns { is_guard: true, ..definition });
     let clauses = constitution.policy_clauses().flat_map(|clause| {
         let scopes = clause.resource_environment_scope.iter();
-        scopes.filter_map(|scope| Definition::of_scope(&format!("clause {}", clause.clause_id), scope))
+        scopes.filter_map(|scope| RulePatterns::of_scope(&format!("clause {}", clause.clause_id), scope))
     });
     checks.chain(protections).chain(served).chain(missions).chain(clauses).collect()
 }

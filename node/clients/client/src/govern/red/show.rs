@@ -25,7 +25,7 @@ use crate::answer::{
 use crate::client::{Client, random};
 use crate::failure::Failure;
 use crate::in_force::InForce;
-use crate::tail::{Next, Tail};
+use crate::tail::{TailPoll, Tail};
 
 const COMPLETION_POLL_INTERVAL: Duration = Duration::from_millis(100);
 
@@ -183,13 +183,13 @@ pub async fn latches(client: &Client) -> Result<Vec<LatchView>, Failure> {
         // Each leaf gets the full deadline, however many leaves there are.
         let until = Monotonic::now().plus(client.deadline());
         match leaves.poll(until).await? {
-            Next::Leaf(leaf) => {
+            TailPoll::Leaf(leaf) => {
                 if let Ok(event) = Event::from_canonical(&leaf.leaf) {
                     journal.apply(leaf.position, &event);
                 }
             }
-            Next::Nothing => return Ok(journal.latches.into_values().collect()),
-            Next::Silence(error) => return Err(error.into()),
+            TailPoll::NoNewLeaf => return Ok(journal.latches.into_values().collect()),
+            TailPoll::Unreachable(error) => return Err(error.into()),
         }
     }
 }

@@ -31,8 +31,8 @@ use crate::client::Client;
 use crate::config::read_policy;
 use crate::failure::Failure;
 use crate::git::{Git, GitError, listed_refs};
-use crate::services::carrier::GatedRepository;
-use crate::tail::{Next, Tail};
+use crate::services::carrier::{ForgeRemote, GatedRepository};
+use crate::tail::{TailPoll, Tail};
 
 /// The file of the [`JournalScan`] in the gate's state.
 const SCAN_FILE: &str = "receipts.json";
@@ -141,9 +141,9 @@ impl ReceiptPublisher {
         let mut tail = Tail::until_end(&client.nodes, self.scan.next);
         loop {
             let leaf = match tail.poll(Monotonic::now().plus(client.deadline())).await? {
-                Next::Leaf(leaf) => leaf,
-                Next::Nothing => return Ok(!self.scan.positions.is_empty()),
-                Next::Silence(error) => return Err(error.into()),
+                TailPoll::Leaf(leaf) => leaf,
+                TailPoll::NoNewLeaf => return Ok(!self.scan.positions.is_empty()),
+                TailPoll::Unreachable(error) => return Err(error.into()),
             };
             // The leaves that an audit needs together with this leaf. If the list is empty, this leaf is not needed.
             let needed = match event_of(&leaf.leaf)? {
@@ -394,7 +394,7 @@ fn event_of(leaf: &[u8]) -> Result<Event, Failure> {
 fn read_ref(gated: &GatedRepository) -> Result<String, GitError> {
     let listed = match &gated.forge {
         None => gated.git.run(&["for-each-ref", "--format=%(objectname)%09%(refname)", RECEIPTS])?,
-        Some((remote, url)) => {
+        Some(ForgeRemote { remote, url }) => {
             remote.clone().within(FORGE_TIMEOUT).run(&["ls-remote", "--end-of-options", url, RECEIPTS])?
         }
     };
@@ -409,7 +409,7 @@ fn kind_of(git: &Git, id: &str) -> Result<String, GitError> {
 
 /// Fetches the tip of the ref if a relay's copy lacks it. Returns whether it is a commit that git accepts.
 fn fetch_commit(gated: &GatedRepository, tip: &str) -> Result<bool, GitError> {
-    if let Some((remote, url)) = &gated.forge
+    if let Some(ForgeRemote { remote, url }) = &gated.forge
         && kind_of(&gated.git, tip)? != "commit"
     {
         let spec = format!("+{RECEIPTS}:refs/kept/receipts");
@@ -424,7 +424,7 @@ fn fetch_commit(gated: &GatedRepository, tip: &str) -> Result<bool, GitError> {
 
 /// Moves the ref by compare-and-swap.
 fn move_ref(gated: &GatedRepository, old: &str, new: &str) -> Result<(), GitError> {
-    let Some((remote, url)) = &gated.forge else {
+    let Some(ForgeRemote { remote, url }) = &gated.forge else {
         return gated.git.run(&["update-ref", "--no-deref", RECEIPTS, new, old]).map(drop);
     };
     let lease = format!("--force-with-lease={RECEIPTS}:{old}");

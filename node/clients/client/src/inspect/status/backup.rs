@@ -17,7 +17,7 @@ use crate::client::Client;
 use crate::failure::Failure;
 use crate::inspect::health::ServiceObservations;
 use crate::node_status::NODE_TIMEOUT;
-use crate::snapshot::folder::{SignedHead, signed_head};
+use crate::snapshot::folder::{VerifiedTreeHead, signed_tree_head};
 
 /// A backup that is older than this is not recent. Nightly backups stay within the limit even if one night fails.
 const AGE_MS_MAX: u64 = 2 * DAY_MS;
@@ -55,12 +55,12 @@ pub(super) fn hint(status: &OrganismStatus) -> Option<String> {
 ///
 /// # Errors
 /// [`Failure`] if the tree head is damaged, or belongs to another organism.
-pub(super) fn last(path: &Path, organism: OrganismId) -> Result<Option<SignedHead>, Failure> {
+pub(super) fn last(path: &Path, organism: OrganismId) -> Result<Option<VerifiedTreeHead>, Failure> {
     let folder = TileFolder::new(path);
     if folder.checkpoint()?.is_none() {
         return Ok(None);
     }
-    let tree_head = signed_head(&folder)?;
+    let tree_head = signed_tree_head(&folder)?;
     if tree_head.checkpoint.origin.organism == organism {
         return Ok(Some(tree_head));
     }

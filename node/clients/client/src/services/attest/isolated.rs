@@ -38,7 +38,7 @@ use crate::environment::together;
 use crate::failure::{Culprit, Failure};
 use crate::git::{Git, ObjectFormat, ObjectId};
 use crate::progress::Reporter;
-use crate::push::{self, Seal, Stored};
+use crate::push::{self, ScopedSigner, ImmutableRef};
 
 /// Most bytes of a list of files.
 const LIST_BYTES_MAX: u64 = 64 << 20;
@@ -675,18 +675,18 @@ impl<'a> Workspace<'a> {
 
     /// Pushes a log to the gated repository. Also pushes `receipt`, if given, so that verifiers can fetch it from
     /// there.
-    pub(crate) fn push(&self, log: &[u8], receipt: Option<&Envelope>, seal: Seal<'_>) -> Result<(), Failure> {
-        self.push_all(&[log], receipt, seal)
+    pub(crate) fn push(&self, log: &[u8], receipt: Option<&Envelope>, signer: ScopedSigner<'_>) -> Result<(), Failure> {
+        self.push_all(&[log], receipt, signer)
     }
 
     /// Like [`Workspace::push`], for several logs.
-    pub(crate) fn push_all(&self, logs: &[&[u8]], receipt: Option<&Envelope>, seal: Seal<'_>) -> Result<(), Failure> {
-        let logs = BTreeSet::from_iter(logs).into_iter().map(|it| Stored::blob(&self.git, LOGS, it));
+    pub(crate) fn push_all(&self, logs: &[&[u8]], receipt: Option<&Envelope>, signer: ScopedSigner<'_>) -> Result<(), Failure> {
+        let logs = BTreeSet::from_iter(logs).into_iter().map(|it| ImmutableRef::blob(&self.git, LOGS, it));
         let mut refs = logs.collect::<Result<Vec<_>, _>>()?;
         if let Some(receipt) = receipt {
-            refs.push(Stored::blob(&self.git, EVIDENCE, &receipt.to_canonical())?);
+            refs.push(ImmutableRef::blob(&self.git, EVIDENCE, &receipt.to_canonical())?);
         }
-        push::store(&self.git, &self.remote, &refs, seal)
+        push::store(&self.git, &self.remote, &refs, signer)
     }
 }
 

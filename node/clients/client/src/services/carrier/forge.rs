@@ -6,7 +6,7 @@
 
 use futures::future::LocalBoxFuture;
 use redlatch_gate::push::{EVIDENCE, LOG_BYTES_MAX, LOGS};
-use redlatch_journal::queue::{QueuedRequest, Step};
+use redlatch_journal::queue::{QueuedRequest, QueueStep};
 use redlatch_types::limits::REQUEST_TTL_MS_MAX;
 use redlatch_types::records::{
     Constitution, ForgeRequester, GitRef, LandPayload, LandingMethod, LandingRequest, PullRequestLink, QueueAct,
@@ -32,7 +32,7 @@ pub trait PullRequests: Send + Sync {
     fn before<'a>(
         &'a self,
         entry: &'a QueuedRequest,
-        step: &'a Step,
+        step: &'a QueueStep,
         rules: &'a Constitution,
     ) -> LocalBoxFuture<'a, Result<Option<QueueAct>, Failure>>;
 }
@@ -72,9 +72,8 @@ impl Client {
     /// # Errors
     /// [`Failure`] if no leader answers.
     pub async fn queue_entries(&self, repository: &str) -> Result<Vec<(QueuedRequest, QueueEntry)>, Failure> {
-        let is_carrying = false;
-        let listing = self.for_call().await?.listing(repository, is_carrying).await?;
-        Ok(listing.entries.iter().map(|it| (it.0.clone(), listing.describe(it))).collect())
+        let listing = self.for_call().await?.listing(repository).await?;
+        Ok(listing.entries.iter().map(|(entry, step)| (entry.clone(), listing.describe(entry, step))).collect())
     }
 
     /// Submits the act by which a gate ends a request. Returns whether the request has ended, now or before.

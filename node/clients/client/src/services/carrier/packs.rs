@@ -15,7 +15,7 @@ use redlatch_gate::push::{CANDIDATES, EVIDENCE};
 use redlatch_link::candidate_pack::{FILE_BYTES_MAX, FILES_MAX, PACK_BYTES_MAX, PackStatement};
 use redlatch_proto::v1;
 use redlatch_proto::v1::support_request::Support;
-use redlatch_types::{Bytes, Canonical, Digest, Name, Scope};
+use redlatch_types::{Bytes, Canonical, Digest, Name, SignatureScope};
 use tokio::io::AsyncWriteExt;
 
 use crate::client::{Client, SubjectSigner};
@@ -62,7 +62,7 @@ impl PackSender {
         }
         let UnsignedPack { statement, pack } = build_pack(git, &contents, TIMEOUT).await;
         // The statement does not depend on the organism's rules, so its epoch is always 0.
-        let scope = Scope { organism_id: client.rosters().origin().organism, organism_epoch: 0 };
+        let scope = SignatureScope { organism_id: client.rosters().origin().organism, organism_epoch: 0 };
         let pack = v1::CandidatePack { statement: signer.sign(scope, &statement).to_canonical(), ..pack };
         let answer = client.nodes.support(Support::Pack(pack), TIMEOUT).await;
         let mut sent = self.sent();

@@ -10,7 +10,7 @@ use redlatch_types::Bytes;
 use redlatch_types::limits::{CHANGED_LINES_MAX, LATEST_LEVEL};
 use redlatch_types::records::LandingMethod::{self, Exact, Merge, Rebase, Squash};
 use redlatch_types::records::{
-    ChangedLines, CheckRule, CheckTerms, ForgeRequester, GitRef, Owned, OwnerRule, Owners, PathRules, RequestedLanding,
+    ChangedLines, CheckRule, CheckTerms, ForgeRequester, GitRef, OwnedTarget, OwnerRule, Owners, PathRules, RequestedLanding,
 };
 
 use super::*;
@@ -370,7 +370,7 @@ fn a_rename_touches_the_rules_of_both_paths() {
     let it = History::new(ObjectFormat::Sha1);
     let rules = PathRules::new(["/a", "/moved", "/other"].map(|pattern| OwnerRule {
         realm: "repo".parse().expect("a name"),
-        owned: Owned::Paths(Text::lossy(pattern)),
+        owned: OwnedTarget::Paths(Text::lossy(pattern)),
         owners: Owners::new(1, ["anna".parse().expect("a name")]),
     }));
     it.run(&["mv", "a", "moved"]);
@@ -401,7 +401,7 @@ fn changed_lines_do_not_depend_on_the_base_on_blanks_or_on_line_ends() {
     let listed = it.git.contents(&commit, Some(&base)).expect("git runs");
     for (lines, is_true) in [(&edit, true), (&ChangedLines::default(), false)] {
         let listed = listed.clone().with_lines(Some(lines));
-        assert_eq!(it.git.brings_only(&commit, Some(&base), &listed).expect("git runs"), is_true);
+        assert_eq!(it.git.adds_only(&commit, Some(&base), &listed).expect("git runs"), is_true);
     }
 }
 

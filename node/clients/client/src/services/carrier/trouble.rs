@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use redlatch_base::world::{self, Monotonic};
-use redlatch_journal::queue::Step;
+use redlatch_journal::queue::QueueStep;
 use redlatch_types::Bytes;
 use redlatch_types::records::Text;
 
@@ -15,7 +15,7 @@ use super::{GatedRepository, StepRetries};
 use crate::failure::{Culprit, Failure};
 use crate::git::{GitError, ObjectId};
 use crate::push;
-use crate::work::queue::Listing;
+use crate::work::queue::QueueListing;
 
 /// How many failures by its own fault end a request.
 const OWN_FAILURES_MAX: u32 = 5;
@@ -62,7 +62,7 @@ impl StepRetries {
         let is_own_fault = failure.culprit() == Culprit::Change && !push::is_temporary(failure);
         self.is_trouble = !is_own_fault;
         // The journal ends a committed landing only by its outcome.
-        if matches!(self.step, Step::Move(_)) || push::is_temporary(failure) {
+        if matches!(self.step, QueueStep::Move(_)) || push::is_temporary(failure) {
             return false;
         }
         if is_own_fault {
@@ -96,9 +96,9 @@ impl StuckBranches {
     }
 
     /// Forgets each branch on which no request is on its way, once git can lock it again.
-    pub(super) fn retain(&mut self, gated: &GatedRepository, listing: &Listing) {
+    pub(super) fn retain(&mut self, gated: &GatedRepository, listing: &QueueListing) {
         self.0.retain(|reference, _| {
-            let mut active = listing.entries.iter().filter(|(_, step)| !matches!(step, Step::Persons(..)));
+            let mut active = listing.entries.iter().filter(|(_, step)| !matches!(step, QueueStep::Persons { .. }));
             active.any(|(entry, _)| entry.request.land.resource.reference == *reference)
                 || gated.try_lock(reference).is_err()
         });

@@ -19,7 +19,7 @@ use crate::clone::GatedRemote;
 use crate::failure::Failure;
 use crate::git::{Git, GitError, ObjectFormat, ObjectId};
 use crate::progress::Reporter;
-use crate::push::{self, Stored};
+use crate::push::{self, ImmutableRef};
 
 /// Most bytes of a diff that a reviewer gets.
 const DIFF_BYTES_MAX: u64 = 4 << 20;
@@ -179,20 +179,20 @@ impl<'a> DutyCheckout<'a> {
     /// # Errors
     /// [`Failure`] if the gate refuses it, or after a long outage.
     pub async fn push_commit(&self, commit: &Bytes) -> Result<(), Failure> {
-        self.push(&[Stored::candidate(&object_id(commit)?.0)]).await
+        self.push(&[ImmutableRef::candidate(&object_id(commit)?.0)]).await
     }
 
     /// Pushes a log to the gate. Returns its digest.
     pub async fn push_log(&self, log: &[u8]) -> Result<Digest, Failure> {
-        self.push(&[Stored::blob(&self.git, LOGS, log)?]).await?;
+        self.push(&[ImmutableRef::blob(&self.git, LOGS, log)?]).await?;
         Ok(Digest::of(log))
     }
 
-    async fn push(&self, refs: &[Stored]) -> Result<(), Failure> {
+    async fn push(&self, refs: &[ImmutableRef]) -> Result<(), Failure> {
         let Assignment { client, signer, .. } = self.assignment;
         through_outage(move || async move {
             let scope = *client.for_call().await?.signed_status().await?.scope();
-            push::store(&self.git, &self.remote, refs, (signer, scope))
+            push::store(&self.git, &self.remote, refs, signer.in_scope(scope))
         })
         .await
     }

@@ -94,7 +94,7 @@ impl Assignment {
                     && failure.refusal.is_none_or(|it| !TRANSIENT.contains(&it)) =>
             {
                 let debrief = Debrief { outcome: LongText::lossy(&failure.text), ..Debrief::default() };
-                self.report(RunAct::Fail(RunEnd::Refused, debrief)).await
+                self.report(RunAct::Fail { end: RunEnd::Refused, debrief }).await
             }
             result => result.map(drop),
         }

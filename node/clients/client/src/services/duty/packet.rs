@@ -16,7 +16,7 @@ use super::{Assignment, run_act, unproven};
 use crate::checks::{log_end, read_log};
 use crate::failure::Failure;
 use crate::git::Git;
-use crate::work::mission::Act;
+use crate::work::mission::RequestedAct;
 use crate::work::mission::facts::act;
 
 /// What a program is told.
@@ -101,7 +101,7 @@ impl Assignment {
     /// [`Failure`] unless receipts prove them.
     pub async fn answers(&self, contract: &Contract) -> Result<Vec<Remark>, Failure> {
         let event_numbers = self.proven_change(|change| match change {
-            RunChange::AnswersClosed(event_numbers) => Some(event_numbers.clone()),
+            RunChange::AnswersClosed { event_numbers } => Some(event_numbers.clone()),
             _ => None,
         });
         let mut answers = Vec::new();
@@ -123,13 +123,13 @@ impl Assignment {
             let event = self.proven_event(*mission, *event_number).await?;
             findings.push(self.remark(contract, &event).await);
             match event.change {
-                MissionChange::Run(id, RunChange::Delivered(commit)) => delivered = Some((id, commit)),
-                MissionChange::Run(id, RunChange::OverBudget(service, _)) => {
+                MissionChange::Run { id, change: RunChange::Delivered { commit } } => delivered = Some((id, commit)),
+                MissionChange::Run { id, change: RunChange::OverBudget { service, .. } } => {
                     if let Some(commit) = self.unfinished_commit(id, &service).await? {
                         delivered = Some((id, commit));
                     }
                 }
-                MissionChange::Run(id, RunChange::Ended(end, _)) => {
+                MissionChange::Run { id, change: RunChange::Ended { end, .. } } => {
                     if let Some((_, commit)) = delivered.take_if(|(run, _)| *run == id) {
                         previous = Some(PreviousAttempt { commit, end });
                     }
@@ -163,7 +163,7 @@ impl Assignment {
     /// # Errors
     /// [`Failure`] if the journal refuses the note, or if no node answers.
     pub async fn note_unfinished(&self, commit: &Bytes) -> Result<(), Failure> {
-        self.act(&Act::Note(unfinished_note_prefix(self.id) + &hex::encode(&commit.0))).await
+        self.act(&RequestedAct::Note(unfinished_note_prefix(self.id) + &hex::encode(&commit.0))).await
     }
 
     /// The commit that this worker has recorded with [`Assignment::note_unfinished`].
@@ -216,14 +216,14 @@ impl Assignment {
         let (by, text) = match (&event.basis, &event.change) {
             (MissionBasis::Command(origin), _) => (origin.subject_id.as_str(), written_text(event)),
             (MissionBasis::Answer(answer), _) => ("founder", Some(answer.reason.to_string())),
-            (_, MissionChange::Run(_, RunChange::Ended(_, Some(receipt)))) => {
+            (_, MissionChange::Run { change: RunChange::Ended { failed_check: Some(receipt), .. }, .. }) => {
                 ("journal", self.failed_check(contract, receipt).await)
             }
             _ => ("journal", None),
         };
         let kind = match &event.change {
-            MissionChange::Run(_, RunChange::Ended(end, _)) => end.word(),
-            MissionChange::BranchOpened(branch, _) => branch.kind.word(),
+            MissionChange::Run { change: RunChange::Ended { end, .. }, .. } => end.word(),
+            MissionChange::BranchOpened { branch, .. } => branch.kind.word(),
             _ if matches!(event.basis, MissionBasis::Answer(_)) => "answer",
             other => other.word(),
         };
@@ -253,11 +253,11 @@ fn written_text(event: &MissionEventRecord) -> Option<String> {
         return Some(branch.contract.task?.to_string());
     }
     match run_act(event)? {
-        RunAct::Deliver(_, debrief) | RunAct::Fail(_, debrief) => {
+        RunAct::Deliver { debrief, .. } | RunAct::Fail { debrief, .. } => {
             let Debrief { outcome, deviations, notes, .. } = debrief;
             Some(format!("{outcome}{}{}", bullet_lines("deviation: ", &deviations), bullet_lines("note: ", &notes)))
         }
-        RunAct::Review(.., review) | RunAct::Reveal(review, _) | RunAct::Choose(review) => {
+        RunAct::Review { answer: review, .. } | RunAct::Reveal { answer: review, .. } | RunAct::Choose(review) => {
             let ReviewAnswer { verdict, summary, findings, .. } = review;
             Some(format!("{verdict}: {summary}{}", bullet_lines("", &findings)))
         }

@@ -11,8 +11,8 @@ use redlatch_base::exit::ExitCode;
 use redlatch_base::file::FileError;
 use redlatch_base::world::{self, Monotonic};
 use redlatch_journal::IndexKey;
-use redlatch_journal::evidence::{Unmet, check_metric};
-use redlatch_journal::summary::manifest_terms;
+use redlatch_journal::evidence::{UnmetMetric, check_metric};
+use redlatch_journal::summary::manifest_lines;
 use redlatch_proto::v1::leaf_at::At;
 use redlatch_types::event::Event;
 use redlatch_types::records::{
@@ -68,7 +68,7 @@ impl Client {
         let manifest = manifest.ok_or_else(|| unproven("a release that names this service"))?.clone();
         let unconfirmed = || unproven("that persons have confirmed the release");
         let opened = facts.events.iter().find(|it| it.change == MissionChange::Opened);
-        let key = IndexKey::Mission(mission, opened.ok_or_else(unconfirmed)?.head);
+        let key = IndexKey::Mission { mission, event_number: opened.ok_or_else(unconfirmed)?.event_number };
         match client.proven_event(At::IndexKey(key.to_bytes())).await?.0 {
             Event::Mission { record } if record.mission == mission && record.change == MissionChange::Opened => {
                 Ok(ProvenRelease {
@@ -145,11 +145,11 @@ impl ProvenRelease {
         let log = &log;
         through_outage(move || async move {
             let scope = *self.client.for_call().await?.signed_status().await?.scope();
-            workspace.push(log, None, (&self.signer, scope))
+            workspace.push(log, None, self.signer.in_scope(scope))
         })
         .await?;
         let verdict = receipt.verdict_and_findings.verdict;
-        self.client.deliver_evidence(&EvidenceAct::Gate(self.mission, Box::new(receipt))).await?;
+        self.client.deliver_evidence(&EvidenceAct::Gate { mission: self.mission, receipt: Box::new(receipt) }).await?;
         Ok(verdict)
     }
 
@@ -161,7 +161,7 @@ impl ProvenRelease {
     /// answer.
     pub async fn material(&self, parent: &Path) -> Result<ReviewMaterial, Failure> {
         let manifest = &self.manifest;
-        let terms = manifest_terms(manifest).into_iter().map(|(name, value)| format!("\n{name}: {value}"));
+        let terms = manifest_lines(manifest).into_iter().map(|(name, value)| format!("\n{name}: {value}"));
         let mut remarks = vec![Remark { by: "journal".to_owned(), kind: "manifest", text: terms.collect() }];
         for test in &manifest.terms.gates {
             if test.command.is_some() {
@@ -196,9 +196,9 @@ impl ProvenRelease {
     /// A remark with the end of a test's log. Fails unless a receipt proves that the test has passed.
     async fn passed_test(&self, test: &Name) -> Result<Remark, Failure> {
         let client = self.client.for_call().await?;
-        let key = IndexKey::ReleaseGate(self.mission, test.clone());
+        let key = IndexKey::ReleaseTest { mission: self.mission, test: test.clone() };
         if let Event::Evidence { act, origination: origin } = client.proven_event(At::IndexKey(key.to_bytes())).await?.0
-            && let EvidenceAct::Gate(_, receipt) = *act
+            && let EvidenceAct::Gate { receipt, .. } = *act
             && receipt.gate_id == *test
             && receipt.check(&self.manifest.digest()).is_ok()
         {
@@ -231,7 +231,7 @@ fn measure(metric: &TestMetric, log: &[u8], found: &mut GateFindings) {
     }
     let form = if metric.spec().is_some() { "ERRORS/CASES CORPUS" } else { "NUMBER" };
     found.findings.push(Text::lossy(&match checked {
-        Some((value, Ok(()) | Err(Unmet::Threshold))) => format!("{metric}, and is {value}"),
+        Some((value, Ok(()) | Err(UnmetMetric::Threshold))) => format!("{metric}, and is {value}"),
         Some((value, Err(unmet))) => format!("{metric}, and is {value}: {unmet}"),
         None => format!("{metric}, but the end of the log has no line {start}{form}"),
     }));

@@ -241,7 +241,7 @@ mod tests {
             time_limit_seconds: 60,
             runners: Vec::new(),
             defining_paths: vec![Text::lossy("Makefile")],
-            options: redlatch_types::records::CheckOptions::NONE.with_overlay(true),
+            options: redlatch_types::records::CheckOptions { allows_overlay: true, ..redlatch_types::records::CheckOptions::NONE },
             terms: CheckTerms { test_paths: vec![Text::lossy("tests")], ..CheckTerms::default() },
         };
         let is_watched = watched_files(&check, &["changed.py".to_owned()]);

@@ -38,7 +38,7 @@ impl Effector {
         let address = rules
             .effector_address(realm)
             .ok_or_else(|| Failure::usage(format!("the realm {realm} has no effector")))?;
-        let name = rules.only_gate(realm)?;
+        let name = rules.only_executor(realm)?;
         client.agreed_subjects("the effector's key").await?;
         Ok(Effector {
             realm: realm.clone(),

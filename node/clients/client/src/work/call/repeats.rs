@@ -25,7 +25,7 @@ pub(super) async fn own_open_call(
         original_call(client, asked).await.ok_or_else(|| refused(Refusal::RepeatedCall))?;
     let mut answer = Some(outcome_view(&report));
     let is_open = answer.as_ref().is_some_and(CallOutcomeView::is_open);
-    let plain = |call: &GuardedCall| call.with_repeats(&RepeatRule::Unstated, false);
+    let plain = |call: &GuardedCall| call.with_repeat_rule(&RepeatRule::Unstated);
     let is_exact = intent.payload.call().is_some_and(|payload| plain(&payload.call) == plain(&asked.call));
     if is_open && is_exact && intent.proposer_subject_id == *caller {
         return Ok(ProposedCall { intent: digest, event_id: intent.idempotency_key });

@@ -7,7 +7,7 @@ use redlatch_base::exit::ExitCode;
 use redlatch_types::records::{GitRef, OutcomeKind};
 use redlatch_types::{Bytes, IntentDigest};
 
-use super::plan::Plan;
+use super::plan::LandingPlan;
 use crate::answer::{Decimal, LandedCommit, Location};
 use crate::audit::RECEIPTS;
 use crate::clone::{self, without_login};
@@ -97,12 +97,12 @@ pub(super) struct RefMove<'a> {
 }
 
 /// The ending of an attempt that has reached COMMIT.
-pub(super) fn committed(plan: &Plan<'_>, moved: RefMove<'_>, addresses: &RemoteAddresses) -> AttemptEnd {
+pub(super) fn committed(plan: &LandingPlan<'_>, moved: RefMove<'_>, addresses: &RemoteAddresses) -> AttemptEnd {
     let RefMove { intent, commit_leaf, old, new, outcome } = moved;
     let outcome_word = outcome.map_or("not_reported_yet", |(_, kind)| kind.word());
     let failure = outcome.and_then(|(_, kind)| outcome_failure(&plan.land.resource, intent, kind));
     let reference = plan.land.resource.reference.as_str();
-    let proven_leaf = plan.carrier.as_ref().map(|_| commit_leaf.position);
+    let proven_leaf = plan.queue_gate.as_ref().map(|_| commit_leaf.position);
 
     let answer = LandedCommit {
         intent,

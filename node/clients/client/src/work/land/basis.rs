@@ -2,10 +2,10 @@
 
 use redlatch_types::records::CheckRule;
 
-use super::plan::Caller;
+use super::plan::LandingCaller;
 use super::retries::AttemptOptions;
 use super::route::AllowedRoutes;
-use super::target::Target;
+use super::target::LandingTarget;
 use super::{Land, branch};
 use crate::client::Client;
 use crate::failure::Failure;
@@ -30,8 +30,8 @@ impl Client {
     /// # Errors
     /// [`Failure`] if the branch does not exist, has the commit already, or has moved on and the request has no rebase.
     pub async fn landing_basis(&self, request: &Land) -> Result<LandingBasis, Failure> {
-        let caller = &Caller::new(self.for_call().await?).await?;
-        let target = Target::resolve(caller, request)?;
+        let caller = &LandingCaller::new(self.for_call().await?).await?;
+        let target = LandingTarget::resolve(caller, request)?;
         let candidate = target.candidate(caller, AllowedRoutes::Direct, None).await?;
         let plan = target.plan(caller, &candidate, AttemptOptions::first(request)).await?;
         let reference = plan.land.resource.reference.to_string();

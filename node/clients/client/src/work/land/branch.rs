@@ -8,12 +8,12 @@ use redlatch_proto::v1;
 use redlatch_types::Refusal;
 use redlatch_types::records::{GitRef, TAGS, Text};
 
-use super::plan::Plan;
+use super::plan::LandingPlan;
 use super::rebase;
 use crate::client::Client;
 use crate::failure::{Failure, FailureCause};
 use crate::git::{self, Git, ObjectId, USUAL_DEFAULTS};
-use crate::intent::cause::Cause;
+use crate::intent::cause::RefusalCause;
 use crate::intent::request_end::already_contained;
 use crate::progress::Reporter;
 use crate::{clone, escape};
@@ -116,14 +116,14 @@ fn hex_or_nothing(id: &[u8]) -> String {
 ///
 /// # Errors
 /// [`Failure`] if the commit is the tip of the branch.
-pub(super) fn check_moves(plan: &Plan<'_>) -> Result<(), Failure> {
+pub(super) fn check_moves(plan: &LandingPlan<'_>) -> Result<(), Failure> {
     if plan.land.old != plan.land.new {
         return Ok(());
     }
     if plan.rebased_from.is_some() {
         return Err(already_contained());
     }
-    Err(Cause::new(Refusal::UnlandableCandidate, FailureCause::AlreadyLanded).failure())
+    Err(RefusalCause::new(Refusal::UnlandableCandidate, FailureCause::AlreadyLanded).failure())
 }
 
 /// Refuses to create a branch whose name looks like a typo for the default branch, or is that of a tag in the clone.
@@ -136,7 +136,7 @@ pub(super) fn check_new_name(git: &Git, remote: &str, reference: &str) -> Result
     };
     if git.run(&["show-ref", "--verify", "--quiet", &format!("{TAGS}{name}")]).is_ok() {
         let name = escape::value(name);
-        return Err(Cause::over(Refusal::UnlandableCandidate, format!("{name} is a tag of this clone, and no branch"))
+        return Err(RefusalCause::over(Refusal::UnlandableCandidate, format!("{name} is a tag of this clone, and no branch"))
             .failure()
             .caused_by(FailureCause::BranchNameSlip)
             .hint(format!(
@@ -154,7 +154,7 @@ pub(super) fn check_new_name(git: &Git, remote: &str, reference: &str) -> Result
     let default = escape::value(default);
     let what =
         format!("the repository has no branch {name}, and that name looks like a slip of its default branch {default}");
-    Err(Cause::over(Refusal::UnlandableCandidate, what)
+    Err(RefusalCause::over(Refusal::UnlandableCandidate, what)
         .failure()
         .caused_by(FailureCause::BranchNameSlip)
         .hint(format!("land with --ref {default}, or add --new-branch to create {name}")))
@@ -199,7 +199,7 @@ pub(super) fn is_typo<'a>(name: &str, default: &str, remotes: impl Iterator<Item
 ///
 /// # Errors
 /// [`Failure`] if the gated repository cannot be read.
-pub(super) fn complete_history(plan: &Plan<'_>, reporter: &Reporter) -> Result<(), Failure> {
+pub(super) fn complete_history(plan: &LandingPlan<'_>, reporter: &Reporter) -> Result<(), Failure> {
     if !plan.was_shallow || !plan.git.is_shallow() {
         return Ok(());
     }
@@ -224,14 +224,14 @@ pub(super) fn complete_history(plan: &Plan<'_>, reporter: &Reporter) -> Result<(
 ///
 /// # Errors
 /// [`Failure`] if the branch contains the commit already, or if the commit is not based on its tip.
-pub(super) fn check_moves_forward(plan: &Plan<'_>) -> Result<(), Failure> {
+pub(super) fn check_moves_forward(plan: &LandingPlan<'_>) -> Result<(), Failure> {
     let git = &plan.git;
     let commit = &plan.commit;
     let Some(tip) = ObjectId::parse(&hex::encode(&plan.land.old.0), plan.format) else {
         return Ok(());
     };
     if plan.land.resource.is_tag() {
-        return Err(Cause::over(Refusal::UnlandableCandidate, "the tag exists, and a tag never moves")
+        return Err(RefusalCause::over(Refusal::UnlandableCandidate, "the tag exists, and a tag never moves")
             .failure()
             .hint("choose another name"));
     }
@@ -243,7 +243,7 @@ pub(super) fn check_moves_forward(plan: &Plan<'_>) -> Result<(), Failure> {
     }
     if has_tip && git.is_ancestor(commit, &tip)? {
         let what = format!("the branch already contains the commit, and its head is {tip}");
-        let failure = Cause::over(Refusal::StaleHead, what).failure();
+        let failure = RefusalCause::over(Refusal::StaleHead, what).failure();
         return Err(failure.caused_by(FailureCause::AlreadyLanded).hint("there is nothing to land"));
     }
     // A shallow clone may lack the history that would answer this. Leave the test to the verifiers and the gate.
@@ -251,14 +251,14 @@ pub(super) fn check_moves_forward(plan: &Plan<'_>) -> Result<(), Failure> {
         return Ok(());
     }
     let details = format!(" to {tip}, and the commit is not based on that");
-    Err(Cause::new(Refusal::StaleHead, FailureCause::BranchMoved).and(&details).failure())
+    Err(RefusalCause::new(Refusal::StaleHead, FailureCause::BranchMoved).and(&details).failure())
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::work::land::Land;
-    use crate::work::land::retries::{FailedAttempt, Retries, Retry};
+    use crate::work::land::retries::{FailedAttempt, Retries, RetryDecision};
 
     #[test]
     fn a_drift_counts_as_a_race_only_once() {
@@ -267,11 +267,11 @@ mod tests {
             agreed_tip(&state, None, &Text::lossy("refs/heads/main")).expect_err("the heads differ")
         };
         let (drift, unreported) = (differing(None), differing(Some(vec![2; 32])));
-        let moved = Cause::new(Refusal::StaleHead, FailureCause::BranchMoved).failure();
-        let landed = Cause::new(Refusal::StaleHead, FailureCause::AlreadyLanded).failure();
+        let moved = RefusalCause::new(Refusal::StaleHead, FailureCause::BranchMoved).failure();
+        let landed = RefusalCause::new(Refusal::StaleHead, FailureCause::AlreadyLanded).failure();
         let mut retries = Retries::new(&Land { rebase: true, ..Land::new("", "main", "HEAD") });
         let attempts = [&drift, &drift, &unreported, &unreported, &moved, &drift, &landed];
-        let races = attempts.map(|it| retries.after(&FailedAttempt::from(it.clone())) == Retry::AfterPause);
+        let races = attempts.map(|it| retries.after(&FailedAttempt::from(it.clone())) == RetryDecision::AfterPause);
         assert_eq!(races, [true, false, true, true, true, true, false]);
     }
 }

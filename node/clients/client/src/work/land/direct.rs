@@ -13,7 +13,7 @@ use redlatch_base::world::Monotonic;
 use redlatch_types::IntentDigest;
 use redlatch_types::records::OutcomeKind;
 
-use super::answer::{self, Ending, RefMove};
+use super::answer::{self, AttemptEnd, RefMove};
 use super::checks::{self, PassedChecks};
 use super::plan::{LandingCaller, LandingPlan};
 use super::resume::OpenIntent;
@@ -46,7 +46,7 @@ pub(super) async fn land(
     caller: &LandingCaller,
     mut plan: LandingPlan<'_>,
     start: DirectStart,
-) -> Result<Ending, Failure> {
+) -> Result<AttemptEnd, Failure> {
     let LandingCaller { client, signer, .. } = caller;
     branch::check_moves(&plan)?;
     announce(client, &plan, start);

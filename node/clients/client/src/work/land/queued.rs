@@ -1,6 +1,6 @@
 //! The queued route: hands a landing to the service of its gate as a signed request, and follows that request.
 //!
-//! The service builds the commit, gets it checked and decided, and moves the branch: see [`crate::carrier::Carrier`].
+//! The service builds the commit, gets it checked and decided, and moves the branch: see [`crate::carrier::QueueDriver`].
 
 mod follow;
 
@@ -13,7 +13,7 @@ use redlatch_types::limits::{REQUEST_TTL_MS_MAX, REQUESTS_OPEN_PER_SUBJECT_MAX};
 use redlatch_types::records::{ActionPayload, AuthorityVariant, LandingMethod, LandingRequest, QueueAct};
 use redlatch_types::{Bytes, Digest, MissionNumber, Refusal, SubjectId};
 
-use super::answer::Ending;
+use super::answer::AttemptEnd;
 use super::plan::{LandingCaller, LandingPlan};
 use super::send::{announce_new_ref, send_candidate};
 use super::{COMMAND_TTL_MS, REVIEW_TIME, branch, checks, rebase};
@@ -51,7 +51,7 @@ pub(super) async fn land(
     caller: &LandingCaller,
     mut plan: LandingPlan<'_>,
     start: QueuedStart,
-) -> Result<Ending, Failure> {
+) -> Result<AttemptEnd, Failure> {
     let SubmittedRequest { id, is_new } = submit(caller, &mut plan, start).await?;
     caller.client.report(Progress::Queued(id));
     RequestFollower::new(caller, &plan, id).run(is_new).await

@@ -159,7 +159,7 @@ impl<'a> LandingTarget<'a> {
                 }
                 let listed_tip = if candidate.is_first { self.listed_tip.clone() } else { None };
                 let read_tip = || push::remote_tip(git, &remote.address, branch.reference.as_str(), self.format);
-                let (old, state) =
+                let branch::BranchPosition { tip: old, in_journal: state } =
                     branch::state(client, branch, listed_tip, candidate.is_built_by_gate, read_tip).await?;
                 is_reserved = state.reserved_by.is_some();
                 let land =

@@ -156,14 +156,14 @@ fn refuses_to_rebase_in_a_shallow_clone_that_cannot_get_its_history() {
 
 #[test]
 fn refuses_only_new_names_that_look_like_the_default_branch() {
-    let is_slip = |name: &str, default| branch::is_slip(name, default, ["fork"].into_iter());
+    let is_typo = |name: &str, default| branch::is_typo(name, default, ["fork"].into_iter());
     for name in "Main mian mai mainn maim master origin/main fork/main remotes/origin/main origin/HEAD".split(' ') {
-        assert!(is_slip(name, "main"), "{name}");
+        assert!(is_typo(name, "main"), "{name}");
     }
     for name in ["next", "main2", "maintenance", "alice/main", "origin/next"] {
-        assert!(!is_slip(name, "main"), "{name}");
+        assert!(!is_typo(name, "main"), "{name}");
     }
-    assert!(!is_slip("release/1.3", "release/1.2") && !is_slip("main", "develop"));
+    assert!(!is_typo("release/1.3", "release/1.2") && !is_typo("main", "develop"));
 
     let world = World::new();
     world.run("git init -q work; git init -q -b master empty");

@@ -30,7 +30,7 @@ use crate::failure::Failure;
 use crate::follow_up::{FollowUp, WithFollowUp};
 use crate::in_force::InForce;
 use crate::progress::Reporter;
-use crate::unmatched::Definition;
+use crate::unmatched::RulePatterns;
 
 /// The proposal of a mission.
 #[derive(Clone, Debug)]
@@ -178,14 +178,14 @@ async fn brief_with_defaults(
 
 /// The path patterns of a step's work, in the form that `unmatched_guards` compares with the repository's files.
 /// `None` if the step has no work, or may change every path.
-fn path_patterns(step: &Contract) -> Option<Definition> {
+fn path_patterns(step: &Contract) -> Option<RulePatterns> {
     let paths = &step.terms.work.as_ref()?.paths;
-    paths.iter().all(|it| it.as_str() != "**").then(|| Definition {
+    paths.iter().all(|it| it.as_str() != "**").then(|| RulePatterns {
         repository: step.place.to_string(),
         name: "paths".to_owned(),
         prefixes: vec![step.target.to_string()],
         patterns: paths.iter().map(ToString::to_string).collect(),
-        ..Definition::default()
+        ..RulePatterns::default()
     })
 }
 

@@ -31,9 +31,9 @@ use crate::failure::Failure;
 use crate::git::{Git, GitError, ObjectFormat, ObjectId};
 use crate::landed::not_landed;
 use crate::progress::Reporter;
-use crate::services::attest::isolated::Workspace;
-use crate::services::attest::{Attest, Cache, OpenSandbox, SandboxRequest};
-use crate::work::call::transfer::Store;
+use crate::services::attest::isolated::{CheckRun, Workspace};
+use crate::services::attest::{Attest, CacheUse, OpenSandbox, SandboxRequest};
+use crate::work::call::transfer::ReleaseStore;
 
 const PROVENANCE_FILE: &str = "provenance.intoto.json";
 /// Most bytes of an SBOM.
@@ -79,7 +79,7 @@ pub(super) async fn candidate(
     let reporter = client.reporter();
     let agent = &signer.subject.subject_id;
     let terms = brief.terms_for(client, &rules, agent).await?;
-    let store = Store::of(client, &terms.realm).await?;
+    let store = ReleaseStore::of(client, &terms.realm).await?;
     // Ask the effector for the action that promotes this release. If it has none, this fails before the build.
     let definition_digest = store.promoter(&terms.name).await?;
     let source = request.source.as_path();
@@ -191,7 +191,7 @@ async fn build_here(
     workspace.protection = Some(protection);
     workspace.terms = check_terms;
     packed::prepare(&mut workspace, &build, &order.version)?;
-    let (receipt, log) = workspace.run(None, None, Cache::None).await?;
+    let CheckRun { receipt, log, .. } = workspace.run(None, None, CacheUse::None).await?;
     client.restart_deadline();
     for line in crate::logs::without_colours(&String::from_utf8_lossy(&log)).lines() {
         client.reporter().notice(format!("  | {}", escape::line(line.trim_end())));

@@ -29,7 +29,7 @@ use crate::client::Client;
 use crate::config::read_policy;
 use crate::environment::blocking;
 use crate::failure::Failure;
-use crate::receipt::{Rejection, judge_bytes};
+use crate::receipt::{ProvenLeaf, Rejection, judge_bytes};
 use crate::work::mission::facts::brief_in;
 
 const MANIFEST: &str = "manifest.json";
@@ -138,7 +138,7 @@ fn verify_folder(folder: &Path, policy: &Policy, channel: ReleaseChannel) -> Res
     let mut origin = String::new();
     for path in receipts(folder) {
         let name = path.display().to_string();
-        let (verified, event) =
+        let ProvenLeaf { verified, event } =
             judge_bytes(&file::read_file(&path).map_err(invalid)?, policy).map_err(|rejection| match rejection {
                 Rejection::Invalid(reason) => invalid(format!("{name}: {reason}")),
                 Rejection::PolicyNotMet(reason) => Rejection::PolicyNotMet(format!("{name}: {reason}")),

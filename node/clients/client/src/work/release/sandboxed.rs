@@ -29,10 +29,10 @@ use crate::client::Client;
 use crate::environment::blocking;
 use crate::failure::Failure;
 use crate::landed::not_landed;
-use crate::services::attest::isolated::Workspace;
-use crate::services::attest::{Attest, Cache, Sandbox};
+use crate::services::attest::isolated::{CheckRun, Workspace};
+use crate::services::attest::{Attest, CacheUse, Sandbox};
 use crate::services::duty::{through_outage, unproven};
-use crate::work::call::transfer::Store;
+use crate::work::call::transfer::ReleaseStore;
 
 /// A disk counts as full if this many bytes cannot be written to it.
 const FREE_BYTES_MIN: u64 = 4 << 20;
@@ -114,7 +114,7 @@ impl ProvenBuild {
         if obstacle.is_none() {
             packed::prepare(&mut workspace, build, &self.order.version)?;
         }
-        let (receipt, log) = workspace.run(None, obstacle, Cache::None).await?;
+        let CheckRun { receipt, log, .. } = workspace.run(None, obstacle, CacheUse::None).await?;
         let found = receipt.verdict_and_findings;
         let built = match found.verdict {
             GateVerdict::Passed => self.finish(build, &output, runner, sandbox.is_isolated()).await,
@@ -170,7 +170,7 @@ impl ProvenBuild {
     }
 
     async fn send(&self, files: &[BuiltFile]) -> Result<(), Failure> {
-        let store = Store::of(&self.client, &self.order.terms.realm).await?;
+        let store = ReleaseStore::of(&self.client, &self.order.terms.realm).await?;
         for file in files {
             store.put(&file.entry, &file.path).await?;
         }

@@ -16,7 +16,7 @@ use crate::client::Client;
 use crate::failure::Failure;
 use crate::in_force::InForce;
 use crate::intent::frozen::fetch_intent;
-use crate::work::call::{called, current_report};
+use crate::work::call::{outcome_view, current_report};
 use crate::work::mission::facts::{LiveMissionState, fetch_events, fetch_state};
 use crate::work::mission::hints::{join, position};
 use crate::work::mission::history::last_decline;
@@ -165,7 +165,7 @@ async fn stage_from_promotion(
     intent: IntentDigest,
 ) -> Result<ReleaseStage, Failure> {
     let report = current_report(client, intent).await?;
-    let call = called(&report);
+    let call = outcome_view(&report);
     let reason = if call.is_open() || call.detail.starts_with(&call.state) {
         format!("promotion to {channel}: {}", call.detail)
     } else {

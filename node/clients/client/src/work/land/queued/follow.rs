@@ -29,7 +29,7 @@ use crate::intent::request_end::{conflict_hint, end_failure, freeze_failure};
 use crate::intent::watch::{CommitLeaf, CommitWait, IntentWatch};
 use crate::progress::Progress;
 use crate::push;
-use crate::work::land::answer::{self, Addresses, Ending, RefMove};
+use crate::work::land::answer::{self, RemoteAddresses, AttemptEnd, RefMove};
 use crate::work::land::checks::{CheckCollector, OUTAGE_WAIT};
 use crate::work::land::plan::{LandingCaller, LandingPlan};
 use crate::work::land::{WAIT, rebase, relayed};
@@ -56,7 +56,7 @@ pub(super) struct RequestFollower<'a> {
     id: Digest,
     checks: CheckCollector<'a>,
     /// The addresses that the final answer needs. They are looked up at the start, while the service begins its work.
-    addresses: Addresses,
+    addresses: RemoteAddresses,
     intent: Option<WatchedIntent<'a>>,
     /// The step at which the request was last seen, and when that step was first seen.
     step: Option<(QueueStep, Monotonic)>,
@@ -92,7 +92,7 @@ impl<'a> RequestFollower<'a> {
     ///
     /// # Errors
     /// [`Failure`] with the cause. The request can then no longer land, unless the failure is indeterminate.
-    pub(super) async fn run(mut self, may_withdraw: bool) -> Result<Ending, Failure> {
+    pub(super) async fn run(mut self, may_withdraw: bool) -> Result<AttemptEnd, Failure> {
         let client = &self.caller.client;
         let started = Monotonic::now();
         let mut answered_at = started;
@@ -109,7 +109,7 @@ impl<'a> RequestFollower<'a> {
                     answered_at = Monotonic::now();
                     self.observe(&listing).await;
                     if self.has_service_stopped() && self.take_over(&listing).await? {
-                        return Ok(Ending::ServiceStopped);
+                        return Ok(AttemptEnd::ServiceStopped);
                     }
                     let other_requests = listing.entries.len() as u64 - 1;
                     pause = pause.min(Duration::from_millis(PAUSE_PER_REQUEST_MS * other_requests));
@@ -315,7 +315,7 @@ impl<'a> RequestFollower<'a> {
     }
 
     /// Turns the end of the request into the command's answer, or into the most specific failure that explains the end.
-    async fn finish(&mut self, end: &EndedRequest) -> Result<Ending, Failure> {
+    async fn finish(&mut self, end: &EndedRequest) -> Result<AttemptEnd, Failure> {
         let not_in_time = self.not_in_time();
         let is_decided = matches!(end.cause, RequestEnd::Landed | RequestEnd::NotMoved);
         if let Some(intent) = end.intent {
@@ -383,7 +383,7 @@ impl<'a> RequestFollower<'a> {
     }
 
     /// Waits for the gate's report on the committed intent, and makes the answer. Fails if a stop undoes the landing.
-    async fn landed(&self, watch: &mut IntentWatch<'_>, leaf: &CommitLeaf) -> Result<Ending, Failure> {
+    async fn landed(&self, watch: &mut IntentWatch<'_>, leaf: &CommitLeaf) -> Result<AttemptEnd, Failure> {
         let client = &self.caller.client;
         let plan = self.plan;
         if is_undone(client, leaf.transaction).await {
