@@ -16,7 +16,7 @@ use clap::Args;
 use redlatch_admin::Advised;
 use redlatch_client::Failure;
 use redlatch_client::answer::JsonAnswer;
-use redlatch_terminal::{Common, Done, output, screen};
+use redlatch_terminal::{CommonOptions, ExitResult, output, screen};
 
 // The option of a command that signs with the root's key.
 #[derive(Args)]
@@ -41,7 +41,7 @@ fn ask(question: &str, word: &str) -> Result<bool, Failure> {
 }
 
 /// Prints an answer, and then its advice on standard error.
-fn print<T: JsonAnswer>(common: &Common, advised: &Advised<T>, text: impl FnOnce(&T) -> String) -> Done {
+fn print<T: JsonAnswer>(common: &CommonOptions, advised: &Advised<T>, text: impl FnOnce(&T) -> String) -> ExitResult {
     common.print(&advised.answer, text)?;
     advised.advice.iter().for_each(|it| output::note(it));
     Ok(0)

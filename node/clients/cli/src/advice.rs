@@ -1,6 +1,5 @@
-//! Formats the verifiers' advice for `approve`, `decline` and `intent show`. When persons decide an intent,
-//! the *advice* tells them how each verifier would vote, and why. It comes from a node's report, and no signature
-//! proves it.
+//! Formats the verifiers' advice for `approve`, `decline` and `intent show`. It tells the persons who decide an intent
+//! how each verifier would vote, and why. It comes from a node's report, and no signature proves it.
 
 use std::os::fd::AsFd;
 
@@ -19,14 +18,14 @@ pub(crate) fn text(advice: &[VerifierAdvice], stream: impl AsFd) -> String {
     }
     let mut text = format!("{HEADING}\n");
     let approving = advice.iter().filter(|it| approves(&it.verdict));
-    let approving: Vec<String> = approving.map(name).collect();
+    let approving: Vec<String> = approving.map(verifier_name).collect();
     if !approving.is_empty() {
         text += &format!("no objection from {}; they leave any warning to persons\n", approving.join(", "));
     }
     let columns = screen::columns(stream);
-    for (names, reasons) in dissents(advice) {
-        let names = names.join(", ");
-        let reasons = reasons.iter().map(|(by, what)| (by.as_str(), what.as_str()));
+    for Dissent { verifiers, reasons } in dissents(advice) {
+        let names = verifiers.join(", ");
+        let reasons = reasons.iter().map(|reason| (reason.evaluator.as_str(), reason.sentence.as_str()));
         text += &format!("{names} would reject:\n");
         text += &screen::frame(&names, &reasons.collect::<Vec<_>>(), columns);
     }
@@ -38,45 +37,55 @@ fn approves(verdict: &str) -> bool {
     verdict == VoteVerdict::Approve.word()
 }
 
-fn name(advice: &VerifierAdvice) -> String {
+fn verifier_name(advice: &VerifierAdvice) -> String {
     escape::value(&advice.verifier)
 }
 
-/// The name of an evaluator, and one sentence of its finding.
-type Reason = (String, String);
+/// One sentence of an evaluator's finding.
+#[derive(PartialEq)]
+struct RejectionReason {
+    evaluator: String,
+    sentence: String,
+}
 
-/// Groups the verifiers that would reject by their reasons. Each pair has the verifiers' names and their common
-/// reasons.
-fn dissents(advice: &[VerifierAdvice]) -> Vec<(Vec<String>, Vec<Reason>)> {
-    let mut dissents: Vec<(Vec<String>, Vec<Reason>)> = Vec::new();
-    for dissent in advice.iter().filter(|it| !approves(&it.verdict)) {
-        let reasons = reasons(dissent);
-        let same_reasons = dissents.iter_mut().find(|(_, known)| *known == reasons);
-        match same_reasons {
-            Some((names, _)) => names.push(name(dissent)),
-            None => dissents.push((vec![name(dissent)], reasons)),
+/// Verifiers that would reject for the same reasons.
+struct Dissent {
+    verifiers: Vec<String>,
+    reasons: Vec<RejectionReason>,
+}
+
+fn dissents(advice: &[VerifierAdvice]) -> Vec<Dissent> {
+    let mut dissents: Vec<Dissent> = Vec::new();
+    for rejection in advice.iter().filter(|it| !approves(&it.verdict)) {
+        let reasons = reasons(rejection);
+        match dissents.iter_mut().find(|it| it.reasons == reasons) {
+            Some(dissent) => dissent.verifiers.push(verifier_name(rejection)),
+            None => dissents.push(Dissent { verifiers: vec![verifier_name(rejection)], reasons }),
         }
     }
     dissents
 }
 
 /// The findings of those evaluators of one verifier that reject the intent.
-fn reasons(dissent: &VerifierAdvice) -> Vec<Reason> {
+fn reasons(dissent: &VerifierAdvice) -> Vec<RejectionReason> {
     let rejecting = dissent.findings.iter().filter(|it| !approves(&it.verdict));
-    let reasons = rejecting.flat_map(|it| {
-        let sentences = it.sentences.iter();
-        sentences.map(|sentence| (escape::value(&it.evaluator), short(sentence)))
+    let reasons = rejecting.flat_map(|finding| {
+        let sentences = finding.sentences.iter();
+        sentences.map(|sentence| RejectionReason {
+            evaluator: escape::value(&finding.evaluator),
+            sentence: shorten_digests(sentence),
+        })
     });
     reasons.collect()
 }
 
 /// Shortens every digest in a sentence.
-pub(crate) fn short(text: &str) -> String {
-    let word = |word: &str| {
+pub(crate) fn shorten_digests(text: &str) -> String {
+    let shorten = |word: &str| {
         let bare = word.trim_end_matches([',', ':', ';']);
         describe::short(bare) + &word[bare.len()..]
     };
-    let words: Vec<String> = text.split(' ').map(word).collect();
+    let words: Vec<String> = text.split(' ').map(shorten).collect();
     words.join(" ")
 }
 
@@ -87,7 +96,8 @@ mod tests {
     use super::*;
 
     fn advice(verifier: &str, verdict: &str, sentence: &str) -> VerifierAdvice {
-        let finding = FindingsView { evaluator: "git".into(), verdict: verdict.into(), sentences: vec![sentence.into()] };
+        let finding =
+            FindingsView { evaluator: "git".into(), verdict: verdict.into(), sentences: vec![sentence.into()] };
         VerifierAdvice {
             verifier: verifier.into(),
             failure_domain: "east".into(),

@@ -1,14 +1,14 @@
 //! `redlatch approve`, `redlatch decline` and `redlatch authenticator`: how a person decides an intent in the terminal.
 //!
-//! To decide, the client opens a *challenge* in the journal: a question with a summary of the intent and a deadline.
-//! The person reads it, and signs the answer with an *authenticator*, the device or file that holds the person's key.
+//! The client opens a challenge in the journal, with a summary of the intent and a deadline. The person reads it, and
+//! signs the answer with their authenticator.
 
 use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Args;
 use redlatch_base::world;
-use redlatch_client::answer::{VerifierAdvice, ApprovedIntent, DeclinedIntent, LatchView};
+use redlatch_client::answer::{ApprovedIntent, DeclinedIntent, LatchView, VerifierAdvice};
 use redlatch_client::approve;
 use redlatch_client::approve::decline::{self, what_follows};
 use redlatch_client::approve::person::ApprovalQuestion;
@@ -18,8 +18,8 @@ use redlatch_client::lookup::ShortId;
 use redlatch_client::red::show::latches;
 use redlatch_client::{Client, ExitCode, Failure, authenticator, escape};
 use redlatch_terminal::output::{self, Format, note};
-use redlatch_terminal::{Common, Done, screen};
-use redlatch_types::event::{StopInForce, StopCause};
+use redlatch_terminal::{CommonOptions, ExitResult, screen};
+use redlatch_types::event::{StopCause, StopInForce};
 use redlatch_types::records::{ActionPayload, ApprovalChallenge, Intent, ResetPayload, Text};
 use redlatch_types::{EventId, IntentDigest, SubjectId};
 
@@ -29,7 +29,7 @@ use crate::advice;
 const REASONS_TIMEOUT: Duration = Duration::from_secs(5);
 
 #[derive(Args)]
-pub(crate) struct Approve {
+pub(crate) struct ApproveArguments {
     /// The intent to approve: its digest, or without --yes its first digits.
     intent: ShortId,
     /// Do not ask for confirmation. Use this only if the intent was already read.
@@ -55,7 +55,7 @@ pub(crate) struct NewAuthenticator {
 }
 
 #[derive(Args)]
-pub(crate) struct Decline {
+pub(crate) struct DeclineArguments {
     /// The intent to decline: its digest, or without --yes its first digits.
     intent: ShortId,
     /// Why you decline. The proposer sees it.
@@ -70,7 +70,7 @@ pub(crate) struct Decline {
 }
 
 /// Creates a software authenticator. The journal accepts its signatures only after its key has been enrolled.
-pub(crate) fn create_authenticator(arguments: &NewAuthenticator, format: Format) -> Done {
+pub(crate) fn create_authenticator(arguments: &NewAuthenticator, format: Format) -> ExitResult {
     let answer = authenticator::create_with_record(&arguments.out, arguments.person.clone())?;
     output::print(format, &answer, |answer| {
         output::lines(&[
@@ -84,8 +84,9 @@ pub(crate) fn create_authenticator(arguments: &NewAuthenticator, format: Format)
     Ok(0)
 }
 
-pub(crate) async fn approve(arguments: &Approve, common: &Common) -> Done {
-    let (client, intent) = client_and_intent(&arguments.intent, arguments.yes, common).await?;
+pub(crate) async fn approve(arguments: &ApproveArguments, common: &CommonOptions) -> ExitResult {
+    let client = client_to_decide(&arguments.intent, arguments.yes, common)?;
+    let intent = client.find_intent_to_answer(&arguments.intent).await?;
     let request = approve::Approve { intent, wait: Duration::from_secs(arguments.wait), event_id: arguments.event_id };
     let frozen = approve::fetch_intent(&client.for_call().await?, intent).await?;
     show_call(&client, &frozen).await;
@@ -97,25 +98,23 @@ pub(crate) async fn approve(arguments: &Approve, common: &Common) -> Done {
     common.print(&approved.await?, approved_text)
 }
 
-pub(crate) async fn decline(arguments: Decline, common: &Common) -> Done {
-    let (client, intent) = client_and_intent(&arguments.intent, arguments.yes, common).await?;
+pub(crate) async fn decline(arguments: DeclineArguments, common: &CommonOptions) -> ExitResult {
+    let client = client_to_decide(&arguments.intent, arguments.yes, common)?;
+    let intent = client.find_intent_to_answer(&arguments.intent).await?;
     let request = decline::Decline { intent, reason: arguments.reason, event_id: arguments.event_id };
     let declined = client.decline(&request, confirm("decline", arguments.yes, common.verbose, Vec::new()));
     common.print(&declined.await?, declined_text)
 }
 
-/// Returns the person's client, and the intent that `typed` identifies. With `yes`, `typed` must be the whole digest:
-/// the person then signs without reading the question, and an agent could make two intents that start with the same
-/// digits.
-async fn client_and_intent(typed: &ShortId, yes: bool, common: &Common) -> Result<(Client, IntentDigest), Failure> {
+/// Returns the person's client. With `yes`, `typed` must be the intent's whole digest: the person then signs without
+/// reading the question, and an agent could make two intents that start with the same digits.
+fn client_to_decide(typed: &ShortId, yes: bool, common: &CommonOptions) -> Result<Client, Failure> {
     if yes && typed.whole::<IntentDigest>().is_none() {
         return Err(Failure::new(ExitCode::Usage, "--yes needs the whole digest of the intent").hint(
             "give all 64 digits, which `redlatch -o json intent list` prints, or leave out --yes and read the intent",
         ));
     }
-    let client = client_of_person(yes, common)?;
-    let intent = client.find_intent_to_answer(typed).await?;
-    Ok((client, intent))
+    client_of_person(yes, common)
 }
 
 /// If the intent is a guarded call or the promotion of a release, shows its inputs and the definition of its action.
@@ -147,36 +146,35 @@ async fn show_call(client: &Client, intent: &Intent) {
     }
 }
 
-/// Describes each stop (*ground*) that a reset would end. The facts come from a node's report, and no receipt proves
-/// them.
+/// Describes each stop that a reset would end. The facts come from a node's report, and no receipt proves them.
 async fn describe_stops(client: &Client, reset: &ResetPayload) -> Vec<String> {
-    let grounds = client.in_force().await.map(|it| it.grounds).unwrap_or_default();
+    let in_force = client.in_force().await.map(|it| it.grounds).unwrap_or_default();
     let latches = world::timeout(REASONS_TIMEOUT, latches(client)).await;
     let latches = latches.ok().and_then(Result::ok).unwrap_or_default();
-    let texts = reset.grounds.iter().map(|number| match grounds.iter().find(|it| it.number == *number) {
-        Some(ground) => stop_text(ground, &latches),
+    let texts = reset.grounds.iter().map(|number| match in_force.iter().find(|it| it.number == *number) {
+        Some(stop) => stop_text(stop, &latches),
         None => format!("no node has said which stop ground {number} is; run: redlatch red show"),
     });
     texts.collect()
 }
 
 /// What a stop covers, and why it was raised.
-fn stop_text(ground: &StopInForce, latches: &[LatchView]) -> String {
-    let scopes = Vec::from_iter(ground.scopes.iter().map(ToString::to_string)).join(", ");
-    let start = format!("ground {} is the stop of {}, as a node reports it", ground.number, escape::value(&scopes));
-    let StopCause::Latch(number) = &ground.cause else {
-        return format!("{start}; cause: {}", ground.cause);
+fn stop_text(stop: &StopInForce, latches: &[LatchView]) -> String {
+    let scopes = Vec::from_iter(stop.scopes.iter().map(ToString::to_string)).join(", ");
+    let heading = format!("ground {} is the stop of {}, as a node reports it", stop.number, escape::value(&scopes));
+    let StopCause::Latch(number) = &stop.cause else {
+        return format!("{heading}; cause: {}", stop.cause);
     };
     let Some(latch) = latches.iter().find(|it| it.latch.0 == number.0) else {
-        return format!("{start}; for its reason, run: redlatch red show");
+        return format!("{heading}; for its reason, run: redlatch red show");
     };
     let author = latch.ordered_by.as_deref().unwrap_or("the sender of the stop");
     let reason = screen::frame(author, &[("reason", latch.reason.as_str())], screen::columns(std::io::stderr()));
-    format!("{start}\n{}", reason.trim_end())
+    format!("{heading}\n{}", reason.trim_end())
 }
 
 /// Returns the client of a person. Unless `yes` is set, fails if there is no terminal in which the person can confirm.
-pub(crate) fn client_of_person(yes: bool, common: &Common) -> Result<Client, Failure> {
+pub(crate) fn client_of_person(yes: bool, common: &CommonOptions) -> Result<Client, Failure> {
     let client = common.client("approver")?;
     if !yes {
         // Check this before opening a challenge, because each intent allows only a few challenges.

@@ -1,14 +1,14 @@
-//! `redlatch audit`: proves offline, from the journal receipts in a clone, that each *move* of a branch was decided. A
-//! move is a landing, an adoption or a rollback. The client library does the audit, and this file prints its result.
+//! `redlatch audit`: proves offline, from the journal receipts in a clone, that each landing, adoption and rollback on
+//! a branch was decided. The client library does the audit, and this file prints its result.
 
 use std::path::PathBuf;
 
 use clap::Args;
 use redlatch_client::answer::{AuditedBranch, AuditedCheck, AuditedCommit, AuditedMove};
 use redlatch_client::audit::Audit;
-use redlatch_terminal::{Common, Done, output};
+use redlatch_terminal::{CommonOptions, ExitResult, output};
 use redlatch_types::Name;
-use redlatch_types::checkpoint::{Origin, DeploymentStage};
+use redlatch_types::checkpoint::{DeploymentStage, Origin};
 
 #[derive(Args)]
 pub(crate) struct AuditArguments {
@@ -28,7 +28,7 @@ pub(crate) struct AuditArguments {
     source: PathBuf,
 }
 
-pub(crate) async fn run(arguments: AuditArguments, common: &Common) -> Done {
+pub(crate) async fn run(arguments: AuditArguments, common: &CommonOptions) -> ExitResult {
     let AuditArguments { branch, policy, since, repository, source } = arguments;
     common.print_result(Audit { source, branch, policy, since, repository }.run().await, text)
 }
@@ -45,14 +45,16 @@ fn text(answer: &AuditedBranch) -> String {
     ];
     pairs.extend(class(&answer.origin).map(|it| ("class", it)));
     pairs.extend(answer.seen_at.clone().map(|it| ("signed at", it)));
-    let commit = |it: &AuditedCommit| format!("{} {}", it.commit, it.summary).trim_end().to_owned();
-    for it in &answer.moves {
-        match it.kind.as_str() {
-            "adoption" => pairs.extend(it.commits.iter().map(|adopted| ("adopted", commit(adopted)))),
-            "rollback" => pairs.push(("undone", it.old.clone())),
-            "rollback_ordered" => pairs.push(match &it.closed_by {
-                Some(intent) => ("closed", format!("the rollback of {}, by persons with intent {intent}", it.old)),
-                None => ("NOT UNDONE", format!("{}, although a stop has ordered it", it.old)),
+    let commit = |audited: &AuditedCommit| format!("{} {}", audited.commit, audited.summary).trim_end().to_owned();
+    for branch_move in &answer.moves {
+        match branch_move.kind.as_str() {
+            "adoption" => pairs.extend(branch_move.commits.iter().map(|adopted| ("adopted", commit(adopted)))),
+            "rollback" => pairs.push(("undone", branch_move.old.clone())),
+            "rollback_ordered" => pairs.push(match &branch_move.closed_by {
+                Some(intent) => {
+                    ("closed", format!("the rollback of {}, by persons with intent {intent}", branch_move.old))
+                }
+                None => ("NOT UNDONE", format!("{}, although a stop has ordered it", branch_move.old)),
             }),
             _ => {}
         }
@@ -77,36 +79,38 @@ fn class(origin: &str) -> Option<String> {
 }
 
 /// The table row for one move.
-fn row(it: &AuditedMove) -> Vec<String> {
+fn row(branch_move: &AuditedMove) -> Vec<String> {
     let short = |id: &str| id.chars().take(12).collect::<String>();
-    let asked = it.asker.clone().or(it.proposer.clone()).unwrap_or_default();
-    let asked = asked + &it.pull_request.map(|number| format!(" in #{number}")).unwrap_or_default();
-    let mut decided = format!("{}: {}", it.decided_by, it.deciders.join(" "));
-    if !it.dissenters.is_empty() {
-        decided += &format!(", against {}", it.dissenters.join(" "));
+    let asked = branch_move.asker.clone().or(branch_move.proposer.clone()).unwrap_or_default();
+    let asked = asked + &branch_move.pull_request.map(|number| format!(" in #{number}")).unwrap_or_default();
+    let mut decided = format!("{}: {}", branch_move.decided_by, branch_move.deciders.join(" "));
+    if !branch_move.dissenters.is_empty() {
+        decided += &format!(", against {}", branch_move.dissenters.join(" "));
     }
-    if !it.owners.is_empty() {
-        decided += &format!(", as owners ({})", it.owners.join("; "));
+    if !branch_move.owners.is_empty() {
+        decided += &format!(", as owners ({})", branch_move.owners.join("; "));
     }
-    if let Some(review) = &it.review {
-        decided += &format!(", in review {} ({} verifiers confirm)", short(review), it.confirmations);
+    if let Some(review) = &branch_move.review {
+        decided += &format!(", in review {} ({} verifiers confirm)", short(review), branch_move.confirmations);
     }
-    if it.one_server {
+    if branch_move.one_server {
         decided += ", on one server";
     }
-    let other_evidence = it.other_evidence.iter().map(|id| format!("evidence {} without a receipt", short(id)));
-    let checks = Vec::from_iter(it.checks.iter().map(check).chain(other_evidence)).join(", ");
-    let cells = [it.marker.to_string(), it.kind.clone(), short(&it.new), asked, decided, checks];
+    let other_evidence =
+        branch_move.other_evidence.iter().map(|id| format!("evidence {} without a receipt", short(id)));
+    let checks = Vec::from_iter(branch_move.checks.iter().map(check_text).chain(other_evidence)).join(", ");
+    let cells =
+        [branch_move.marker.to_string(), branch_move.kind.clone(), short(&branch_move.new), asked, decided, checks];
     cells.map(|cell| if cell.is_empty() { "-".to_owned() } else { cell }).into()
 }
 
-fn check(it: &AuditedCheck) -> String {
-    let runner = it.runner.as_ref().map(|runner| format!(" on {runner}")).unwrap_or_default();
-    let redefined = if it.redefined { " (redefined)" } else { "" };
-    let weakened = if it.weakened { " (weakened)" } else { "" };
+fn check_text(check: &AuditedCheck) -> String {
+    let runner = check.runner.as_ref().map(|runner| format!(" on {runner}")).unwrap_or_default();
+    let redefined = if check.redefined { " (redefined)" } else { "" };
+    let weakened = if check.weakened { " (weakened)" } else { "" };
     let tries =
-        if it.failed_tries.is_empty() { String::new() } else { format!(" in try {}", it.failed_tries.len() + 1) };
-    format!("{} {}{runner}{tries}{redefined}{weakened}", it.name, it.state)
+        if check.failed_tries.is_empty() { String::new() } else { format!(" in try {}", check.failed_tries.len() + 1) };
+    format!("{} {}{runner}{tries}{redefined}{weakened}", check.name, check.state)
 }
 
 #[cfg(test)]

@@ -1,11 +1,11 @@
-//! `redlatch block`: lists blocks, which are named parts of a repository with checks of their own. It also proposes
-//! to *ratify* a block (make it part of the rules) or to *archive* one (end it).
+//! `redlatch block`: lists blocks, which are named parts of a repository with checks of their own. It also proposes to
+//! add a block to the rules (`ratify`), or to end one (`archive`).
 
 use clap::{Args, Subcommand};
-use redlatch_client::answer::{ListedBlocks, ListedBlock};
-use redlatch_client::propose::{BlockDefinition, CHECK_SECONDS, ProposedChange, Check};
-use redlatch_terminal::proposal::Proposal;
-use redlatch_terminal::{Common, Done, output};
+use redlatch_client::answer::{ListedBlock, ListedBlocks};
+use redlatch_client::propose::{BlockDefinition, CHECK_SECONDS, Check, ProposedChange};
+use redlatch_terminal::proposal::ProposalArguments;
+use redlatch_terminal::{CommonOptions, ExitResult, output};
 use redlatch_types::Name;
 use redlatch_types::records::RiskClass;
 
@@ -15,28 +15,28 @@ pub(crate) enum BlockCommand {
     /// List the blocks, and how many of their gate receipts are fresh.
     List,
     /// Propose a block, or replace the block of this name. Persons decide.
-    Ratify(Box<Ratify>),
+    Ratify(Box<RatifyArguments>),
     /// Propose to end a block and its checks. Persons decide.
-    Archive(Named),
+    Archive(BlockProposal),
 }
 
 /// A proposal about one block.
 #[derive(Args)]
-pub(crate) struct Named {
+pub(crate) struct BlockProposal {
     /// Name of the block, such as payments.
     name: Name,
     /// The repository. Not needed if the organism has only one.
     #[arg(long, value_name = "NAME")]
     repository: Option<Name>,
     #[command(flatten)]
-    proposal: Proposal,
+    proposal: ProposalArguments,
 }
 
 /// The paths and the checks of a block.
 #[derive(Args)]
-pub(crate) struct Ratify {
+pub(crate) struct RatifyArguments {
     #[command(flatten)]
-    block: Named,
+    block: BlockProposal,
     /// A file or folder of the block; may be repeated.
     #[arg(long = "path", value_name = "PATTERN", required = true)]
     paths: Vec<String>,
@@ -73,44 +73,49 @@ fn named_command(text: &str) -> Result<(Name, String), String> {
     Ok((Name::new(name).map_err(|it| it.to_string())?, command.to_owned()))
 }
 
-pub(crate) async fn run(command: BlockCommand, common: &Common) -> Done {
+pub(crate) async fn run(command: BlockCommand, common: &CommonOptions) -> ExitResult {
     let (proposal, change) = match command {
         BlockCommand::List => {
             return common.print(&common.client("operator")?.blocks().await?, table);
         }
-        BlockCommand::Archive(it) => (it.proposal, ProposedChange::ArchiveBlock { repository: it.repository, name: it.name }),
-        BlockCommand::Ratify(it) => {
-            let branch = match it.branch {
+        BlockCommand::Archive(BlockProposal { name, repository, proposal }) => {
+            (proposal, ProposedChange::ArchiveBlock { repository, name })
+        }
+        BlockCommand::Ratify(arguments) => {
+            let branch = match arguments.branch {
                 Some(named) => named,
                 None => {
                     let client = common.client("operator")?.for_call().await?;
-                    let repository = it.block.repository.as_ref().map(Name::as_str);
+                    let repository = arguments.block.repository.as_ref().map(Name::as_str);
                     client
                         .default_branch(&client.in_force().await?, repository)
-                        .map_err(|it| it.hint("name it with --branch"))?
+                        .map_err(|failure| failure.hint("name it with --branch"))?
                 }
             };
-            let checks = it.checks.iter().map(|(name, command)| Check {
+            let checks = arguments.checks.iter().map(|(name, command)| Check {
                 name: name.to_string(),
                 command: command.clone(),
-                time_limit: it.time_limit,
-                runners: it.runners.clone(),
-                paths: it.defined_by.clone(),
-                hosts: it.hosts.clone(),
-                test_paths: it.tests.test_paths.clone(),
-                no_test_paths: it.tests.no_test_paths,
-                old_tests_may_change: it.tests.old_tests_may_change,
+                time_limit: arguments.time_limit,
+                runners: arguments.runners.clone(),
+                paths: arguments.defined_by.clone(),
+                hosts: arguments.hosts.clone(),
+                test_paths: arguments.tests.test_paths.clone(),
+                no_test_paths: arguments.tests.no_test_paths,
+                old_tests_may_change: arguments.tests.old_tests_may_change,
                 ..Check::default()
             });
             let block = BlockDefinition {
                 checks: checks.collect(),
-                repository: it.block.repository,
-                name: it.block.name,
+                repository: arguments.block.repository,
+                name: arguments.block.name,
                 branch,
-                paths: it.paths,
-                risk: it.risk,
+                paths: arguments.paths,
+                risk: arguments.risk,
             };
-            (Proposal { is_for_future: it.future, ..it.block.proposal }, ProposedChange::RatifyBlock(block))
+            (
+                ProposalArguments { is_for_future: arguments.future, ..arguments.block.proposal },
+                ProposedChange::RatifyBlock(block),
+            )
         }
     };
     proposal.submit(&change, common).await
@@ -120,17 +125,17 @@ fn table(answer: &ListedBlocks) -> String {
     if answer.blocks.is_empty() {
         return "there are no blocks; redlatch block ratify proposes one\n".to_owned();
     }
-    let row = |it: &ListedBlock| {
-        let stale = it.checks.iter().filter(|check| check.receipt.is_none());
+    let row = |block: &ListedBlock| {
+        let stale = block.checks.iter().filter(|check| check.receipt.is_none());
         vec![
-            it.repository.clone(),
-            it.name.clone(),
-            it.branch.trim_start_matches("refs/heads/").to_owned(),
-            it.paths.join(" "),
-            it.risk.clone().unwrap_or_else(|| "-".to_owned()),
-            it.boundary_version.to_string(),
-            it.contract_version.to_string(),
-            it.summary.clone(),
+            block.repository.clone(),
+            block.name.clone(),
+            block.branch.trim_start_matches("refs/heads/").to_owned(),
+            block.paths.join(" "),
+            block.risk.clone().unwrap_or_else(|| "-".to_owned()),
+            block.boundary_version.to_string(),
+            block.contract_version.to_string(),
+            block.summary.clone(),
             Vec::from_iter(stale.map(|check| check.name.as_str())).join(" "),
         ]
     };

@@ -6,18 +6,18 @@ use std::process::Command;
 
 use clap::Args;
 use redlatch_client::{ExitCode, Failure, brain};
-use redlatch_terminal::Done;
+use redlatch_terminal::ExitResult;
 
 #[derive(Args)]
 #[command(disable_help_flag = true)]
-pub(crate) struct Brain {
+pub(crate) struct BrainArguments {
     /// The command for the program redlatch-brain, such as: seek WORDS. `redlatch brain --help` lists them.
     #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
     arguments: Vec<OsString>,
 }
 
 /// Executes `redlatch-brain`. Returns only if that program does not start.
-pub(crate) fn run() -> Done {
+pub(crate) fn run() -> ExitResult {
     let program = brain::program()?;
     let arguments = without_command(std::env::args_os().skip(1).collect());
     let error = Command::new(&program).args(arguments).exec();
@@ -28,18 +28,18 @@ pub(crate) fn run() -> Done {
 /// Removes the command `brain` from the arguments. Also removes a `--verbose` before it, because `redlatch-brain` has
 /// no such option. Skips the value of every other global option, because that value could be the word `brain`.
 fn without_command(mut words: Vec<OsString>) -> Vec<OsString> {
-    let mut place = 0;
-    while let Some(word) = words.get(place).map(|it| it.as_encoded_bytes()) {
+    let mut index = 0;
+    while let Some(word) = words.get(index).map(|it| it.as_encoded_bytes()) {
         if word == b"brain" {
-            words.remove(place);
+            words.remove(index);
             break;
         }
         if word == b"--verbose" {
-            words.remove(place);
+            words.remove(index);
             continue;
         }
         let needs_value = word == b"-o" || (word.starts_with(b"--") && !word.contains(&b'='));
-        place += 1 + usize::from(needs_value);
+        index += 1 + usize::from(needs_value);
     }
     words
 }

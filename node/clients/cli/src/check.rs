@@ -1,4 +1,4 @@
-//! `redlatch check`: shows the results and logs of a commit's checks. A *try* is one run of a check.
+//! `redlatch check`: shows the results and logs of a commit's checks.
 
 use std::path::PathBuf;
 
@@ -8,26 +8,26 @@ use redlatch_client::checks::{CheckedCommit, running_time};
 use redlatch_client::describe::quote_item;
 use redlatch_client::escape;
 use redlatch_client::lookup::ShortId;
-use redlatch_terminal::{Common, Done, output};
+use redlatch_terminal::{CommonOptions, ExitResult, output};
 use redlatch_types::Name;
 
 /// The named checks of a commit.
 #[derive(Subcommand)]
 pub(crate) enum CheckCommand {
     /// List all tries of the checks of a commit, or of the commit that the queue has built from it.
-    Show(Commit),
+    Show(CommitOptions),
     /// Print the log of a check.
     Log {
         /// Digest of the log, or its first digits. Default: a running try, the last failed one, or else the last one.
         digest: Option<ShortId>,
         #[command(flatten)]
-        of: Commit,
+        of: CommitOptions,
     },
 }
 
 /// A commit, and its repository.
 #[derive(Args)]
-pub(crate) struct Commit {
+pub(crate) struct CommitOptions {
     /// The commit: its full id, or a name in the current clone.
     #[arg(long, value_name = "COMMIT", default_value = "HEAD")]
     commit: String,
@@ -39,18 +39,18 @@ pub(crate) struct Commit {
     repo: Option<String>,
 }
 
-impl From<Commit> for CheckedCommit {
-    fn from(it: Commit) -> CheckedCommit {
+impl From<CommitOptions> for CheckedCommit {
+    fn from(options: CommitOptions) -> CheckedCommit {
         CheckedCommit {
-            commit: it.commit,
-            repository: it.repository,
-            repo: it.repo.unwrap_or_default(),
+            commit: options.commit,
+            repository: options.repository,
+            repo: options.repo.unwrap_or_default(),
             source: PathBuf::from("."),
         }
     }
 }
 
-pub(crate) async fn run(command: CheckCommand, common: &Common) -> Done {
+pub(crate) async fn run(command: CheckCommand, common: &CommonOptions) -> ExitResult {
     let client = common.client("agent")?;
     match command {
         CheckCommand::Show(commit) => common.print(&client.latest_checks(&commit.into()).await?, table),
@@ -61,8 +61,8 @@ pub(crate) async fn run(command: CheckCommand, common: &Common) -> Done {
                 None => None,
             };
             let answer = client.check_log(&commit, digest).await?;
-            common.print(&answer, |it| {
-                let log = redlatch_client::logs::without_colours(&it.log);
+            common.print(&answer, |answer| {
+                let log = redlatch_client::logs::without_colours(&answer.log);
                 log.lines().map(|line| escape::line(&line.replace('\t', "    ")) + "\n").collect()
             })
         }
@@ -73,12 +73,14 @@ fn table(answer: &CommitChecks) -> String {
     if answer.tries.is_empty() {
         return format!("no check has run on {}; redlatch land requests them\n", answer.commit);
     }
-    let row = |it: &CheckTry| {
-        let runner = it.runner.clone().unwrap_or_default();
-        let log = it.log_digest.clone().unwrap_or_default();
-        let findings = Vec::from_iter(it.findings.iter().map(|it| quote_item(it)));
-        let state = it.running_ms.map_or_else(|| it.state.clone(), |ms| format!("running for {}", running_time(ms.0)));
-        vec![it.check.clone(), it.number.to_string(), state, runner, log, findings.join("; ")]
+    let row = |check_try: &CheckTry| {
+        let runner = check_try.runner.clone().unwrap_or_default();
+        let log = check_try.log_digest.clone().unwrap_or_default();
+        let findings = Vec::from_iter(check_try.findings.iter().map(|finding| quote_item(finding)));
+        let state = check_try
+            .running_ms
+            .map_or_else(|| check_try.state.clone(), |ms| format!("running for {}", running_time(ms.0)));
+        vec![check_try.check.clone(), check_try.number.to_string(), state, runner, log, findings.join("; ")]
     };
     let rows: Vec<Vec<String>> = answer.tries.iter().map(row).collect();
     let cut_note = if answer.is_cut { "the commit has more tries than these\n" } else { "" };

@@ -96,7 +96,7 @@ async fn typed_digest(Arguments { common, command }: Arguments) -> Digest {
         Command::Intent { command: IntentCommand::Freeze(it) } => Freeze::from(it).content(),
         Command::Mission { command: MissionSubcommand::New(it) } => NewMission::from(it).content(),
         Command::Mission { command } => {
-            let (_, act) = command.act().expect("an act of the agent");
+            let act = command.into_agent_command().expect("an act of the agent").act;
             act.content(parse_number("m7").expect("a mission"))
         }
         Command::Propose(it) => it.change(&common).await.expect("a whole id needs no lookup").content(),

@@ -13,7 +13,7 @@ use redlatch_client::client::time_limit;
 use redlatch_client::effect::Report;
 use redlatch_client::lookup::ShortId;
 use redlatch_client::{Client, Failure, escape};
-use redlatch_terminal::{Common, Done, output};
+use redlatch_terminal::{CommonOptions, ExitResult, output};
 use redlatch_types::records::OutcomeKind;
 use redlatch_types::{Digest, EventId, Name};
 
@@ -26,16 +26,16 @@ pub(crate) enum EffectCommand {
         /// Name of the action.
         action: String,
         /// An argument; may be repeated. The journal keeps it for ever, so it must contain no secret.
-        #[arg(long = "arg", value_name = "NAME=VALUE", value_parser = named::<String>)]
+        #[arg(long = "arg", value_name = "NAME=VALUE", value_parser = name_and_value::<String>)]
         arguments: Vec<(String, String)>,
         /// An input file; may be repeated.
-        #[arg(long = "input", value_name = "NAME=FILE", value_parser = named::<PathBuf>)]
+        #[arg(long = "input", value_name = "NAME=FILE", value_parser = name_and_value::<PathBuf>)]
         inputs: Vec<(String, PathBuf)>,
         /// Realm of the effector. Default: the only one that has the action.
         #[arg(long, value_name = "NAME")]
         realm: Option<Name>,
         #[command(flatten)]
-        patience: Patience,
+        patience: CallWaitOptions,
         /// Event id of an earlier attempt: continue with its call.
         #[arg(long, value_name = "HEX")]
         event_id: Option<EventId>,
@@ -48,7 +48,7 @@ pub(crate) enum EffectCommand {
         /// Digest of the intent, or its first digits.
         intent: ShortId,
         #[command(flatten)]
-        patience: Patience,
+        patience: CallWaitOptions,
     },
     /// Run an effector, as a service. `--config` names its gate.toml.
     #[cfg(feature = "host")]
@@ -60,7 +60,7 @@ pub(crate) enum EffectCommand {
     /// Check an effector's configuration.
     #[cfg(feature = "host")]
     #[command(subcommand)]
-    Config(ConfigCommand),
+    Config(EffectorConfigCommand),
     /// Claim a committed effect, at most once among all processes. Carry it out only after exit code 0, and then at once.
     Claim {
         /// Digest of the intent, or its first digits.
@@ -92,43 +92,45 @@ pub(crate) enum EffectCommand {
 
 #[cfg(feature = "host")]
 #[derive(Subcommand)]
-pub(crate) enum ConfigCommand {
+pub(crate) enum EffectorConfigCommand {
     /// Check the definitions, their credentials, and the tools of their MCP servers. `--config` names the gate.toml.
     Check,
 }
 
 #[derive(Args)]
-pub(crate) struct Patience {
+pub(crate) struct CallWaitOptions {
     /// How long to wait, in seconds. The call goes on after that.
     #[arg(long, value_name = "SECONDS", default_value_t = 3_600)]
     wait: u64,
 }
 
 /// Parses `NAME=VALUE`.
-fn named<T: From<String>>(text: &str) -> Result<(String, T), &'static str> {
+fn name_and_value<T: From<String>>(text: &str) -> Result<(String, T), &'static str> {
     let (name, value) = text.split_once('=').ok_or("write a name, then =, then the value")?;
     Ok((name.to_owned(), value.to_owned().into()))
 }
 
-pub(crate) async fn run(command: EffectCommand, common: &Common) -> Done {
+pub(crate) async fn run(command: EffectCommand, common: &CommonOptions) -> ExitResult {
     // Every executor has the role `gate`, also a script.
     let gate = || common.client("gate");
     match command {
-        EffectCommand::Actions => common.print(&caller(common)?.actions().await?, actions_text),
+        EffectCommand::Actions => common.print(&agent_client(common)?.actions().await?, actions_text),
         EffectCommand::Call { action, arguments, inputs, realm, patience, event_id, again } => {
             let run = if again { Run::Again } else { Run::First };
             let call = Call { action, realm, arguments, inputs, event_id, is_event_id_generated: false, run };
-            common.print_result(caller(common)?.call(&call, time_limit(patience.wait)).await, called_text)
+            common.print_result(agent_client(common)?.call(&call, time_limit(patience.wait)).await, call_outcome_text)
         }
         EffectCommand::Wait { intent, patience } => {
-            let client = caller(common)?;
+            let client = agent_client(common)?;
             let intent = client.find_intent(&intent).await?;
-            common.print_result(client.await_call(intent, time_limit(patience.wait)).await, called_text)
+            common.print_result(client.await_call(intent, time_limit(patience.wait)).await, call_outcome_text)
         }
         #[cfg(feature = "host")]
-        EffectCommand::Serve { check } => serve(check, common).await,
+        EffectCommand::Serve { check: false } => serve(common).await,
         #[cfg(feature = "host")]
-        EffectCommand::Config(ConfigCommand::Check) => serve(true, common).await,
+        EffectCommand::Serve { check: true } | EffectCommand::Config(EffectorConfigCommand::Check) => {
+            check_config(common).await
+        }
         EffectCommand::Claim { intent, fenced, .. } => {
             let client = gate()?;
             let intent = client.find_intent(&intent).await?;
@@ -150,44 +152,50 @@ pub(crate) async fn run(command: EffectCommand, common: &Common) -> Done {
 
 /// An agent's client. Its progress lines may suggest `redlatch approve` to persons. They run that command in another
 /// shell, so the suggestion includes this command's `--dir`.
-fn caller(common: &Common) -> Result<Client, Failure> {
+fn agent_client(common: &CommonOptions) -> Result<Client, Failure> {
     let options = common.clone();
     let reporter = output::reporter_with(move |line| options.repeat_dir_in(line, &["approve"]));
     Ok(common.client("agent")?.with_reporter(reporter))
 }
 
-/// Runs an effector. With `only_check`, checks its configuration instead.
 #[cfg(feature = "host")]
-async fn serve(only_check: bool, common: &Common) -> Done {
+async fn serve(common: &CommonOptions) -> ExitResult {
     let config = redlatch_hooks::gate_config(common, "effector")?;
-    if !only_check {
-        redlatch_effector::serve(&config).await?;
-        return Ok(0);
-    }
+    redlatch_effector::serve(&config).await?;
+    Ok(0)
+}
+
+#[cfg(feature = "host")]
+async fn check_config(common: &CommonOptions) -> ExitResult {
+    let config = redlatch_hooks::gate_config(common, "effector")?;
     let checked = redlatch_effector::check(&config).await?;
-    common
-        .print(&redlatch_client::answer::CheckedActions { checked }, |it| format!("ok: {} actions\n", it.checked.len()))
+    common.print(&redlatch_client::answer::CheckedActions { checked }, |answer| {
+        format!("ok: {} actions\n", answer.checked.len())
+    })
 }
 
 fn actions_text(answer: &Actions) -> String {
     let mut blocks = Vec::new();
-    for it in &answer.actions {
-        let mut lines =
-            vec![("action", it.action.clone()), ("about", it.about.clone()), ("resource", it.resource.clone())];
-        lines.extend(it.arguments.iter().map(|(name, text)| ("--arg", format!("{name}: {text}"))));
-        lines.extend(it.inputs.iter().map(|(name, text)| ("--input", format!("{name}: {text}"))));
+    for action in &answer.actions {
+        let mut lines = vec![
+            ("action", action.action.clone()),
+            ("about", action.about.clone()),
+            ("resource", action.resource.clone()),
+        ];
+        lines.extend(action.arguments.iter().map(|(name, text)| ("--arg", format!("{name}: {text}"))));
+        lines.extend(action.inputs.iter().map(|(name, text)| ("--input", format!("{name}: {text}"))));
         blocks.push(output::lines(&lines));
     }
-    blocks.extend(answer.unanswered.values().map(|it| output::lines(&[("no answer", it.clone())])));
+    blocks.extend(answer.unanswered.values().map(|reason| output::lines(&[("no answer", reason.clone())])));
     if blocks.is_empty() { "no effector offers you an action\n".to_owned() } else { blocks.join("\n") }
 }
 
 /// Puts `|` before each line of a program's output, and escapes the text so that it cannot control the terminal.
 pub(crate) fn framed(text: &str) -> String {
-    text.lines().map(|it| format!("  | {}\n", escape::line(it))).collect()
+    text.lines().map(|line| format!("  | {}\n", escape::line(line))).collect()
 }
 
-fn called_text(answer: &CallOutcomeView) -> String {
+fn call_outcome_text(answer: &CallOutcomeView) -> String {
     framed(&redlatch_client::logs::without_colours(answer.output.as_deref().unwrap_or_default()))
         + &output::lines(&[
             ("intent", answer.intent.clone()),

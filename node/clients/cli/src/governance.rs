@@ -1,27 +1,27 @@
 //! The commands that show an organism's rules, and those for an upgrade.
 //!
 //! `redlatch governance` shows who may do what, and `constitution` prints the rules for editing. `upgrade check` shows
-//! which *build* (the digest of an executable) each party runs. `raise-level` finishes an upgrade.
+//! which build each party runs. `raise-level` finishes an upgrade.
 
 use std::path::{Path, PathBuf};
 
 use redlatch_client::answer::{GovernanceReport, GovernedDecider, GovernedGrant, ReleasedBuilds, UpgradeReport};
 use redlatch_client::deciders::SECOND_KEY;
 use redlatch_client::{Failure, release};
-use redlatch_terminal::{Common, Done, output};
+use redlatch_terminal::{CommonOptions, ExitResult, output};
 
-pub(crate) async fn run(common: &Common) -> Done {
+pub(crate) async fn run(common: &CommonOptions) -> ExitResult {
     common.print(&common.client("operator")?.governance().await?, text)
 }
 
-pub(crate) async fn constitution(common: &Common) -> Done {
+pub(crate) async fn constitution(common: &CommonOptions) -> ExitResult {
     output::write_text(&common.client("operator")?.constitution().await?)?;
     Ok(0)
 }
 
-pub(crate) async fn raise_level(common: &Common) -> Done {
+pub(crate) async fn raise_level(common: &CommonOptions) -> ExitResult {
     let level = common.client("operator")?.raise_level().await?;
-    common.print(&level, |it| output::lines(&[("feature level", it.feature_level.to_string())]))
+    common.print(&level, |answer| output::lines(&[("feature level", answer.feature_level.to_string())]))
 }
 
 /// Commands of `redlatch upgrade`.
@@ -50,7 +50,11 @@ pub(crate) struct ReleaseOptions {
 impl ReleaseOptions {
     /// Verifies the release in the folder of `--release`, and returns its builds. `None` if that option is not given.
     /// If `packages` is a folder, its packages are also compared with the release.
-    pub(crate) fn read(self, packages: Option<&Path>, common: &Common) -> Result<Option<ReleasedBuilds>, Failure> {
+    pub(crate) fn read(
+        self,
+        packages: Option<&Path>,
+        common: &CommonOptions,
+    ) -> Result<Option<ReleasedBuilds>, Failure> {
         let Some(folder) = self.release else {
             return Ok(None);
         };
@@ -62,7 +66,10 @@ impl ReleaseOptions {
     }
 }
 
-pub(crate) async fn upgrade(UpgradeCommand::Check { release, packages }: UpgradeCommand, common: &Common) -> Done {
+pub(crate) async fn upgrade(
+    UpgradeCommand::Check { release, packages }: UpgradeCommand,
+    common: &CommonOptions,
+) -> ExitResult {
     let release = release.read(packages.as_deref(), common)?;
     let upgrade = common.client("operator")?.check_upgrade(release).await?;
     common.print(&upgrade, upgrade_text)?;
@@ -76,7 +83,7 @@ pub(crate) fn release_lines(release: &ReleasedBuilds) -> Vec<(&'static str, Stri
         lines.push(("gates not run", release.gates_not_run.join(", ")));
     }
     for (role, builds) in &release.builds {
-        lines.extend(builds.iter().map(|it| ("released", format!("{it} {role}"))));
+        lines.extend(builds.iter().map(|build| ("released", format!("{build} {role}"))));
     }
     if release.differing_packages.as_ref().is_some_and(Vec::is_empty) {
         lines.push(("packages", "each is that of the release".to_owned()));
@@ -85,13 +92,13 @@ pub(crate) fn release_lines(release: &ReleasedBuilds) -> Vec<(&'static str, Stri
 }
 
 fn upgrade_text(upgrade: &UpgradeReport) -> String {
-    let rows = upgrade.parties.iter().map(|it| {
-        let level = match it.supported_level.map(|level| level.0) {
+    let rows = upgrade.parties.iter().map(|party| {
+        let level = match party.supported_level.map(|level| level.0) {
             None => "-".to_owned(),
             Some(0) => "below 9".to_owned(),
             Some(level) => level.to_string(),
         };
-        vec![it.party.clone(), it.build_id.get(..12).unwrap_or("-").to_owned(), level]
+        vec![party.party.clone(), party.build_id.get(..12).unwrap_or("-").to_owned(), level]
     });
     let level = format!("{} in force, {} in this tool", upgrade.feature_level, upgrade.supported_level);
     let mut lines = vec![("feature level", level)];
@@ -104,10 +111,11 @@ fn upgrade_text(upgrade: &UpgradeReport) -> String {
     }
     for (role, listed) in [("node/", &upgrade.node_builds), ("verifier/", &upgrade.verifier_builds)] {
         // Warn about each party that reports a build outside its role's list. An empty list allows every build.
-        let reporting = upgrade.parties.iter().filter(|it| it.party.starts_with(role) && !it.build_id.is_empty());
-        let unlisted = reporting.filter(|it| !listed.is_empty() && !listed.contains(&it.build_id));
+        let reporting =
+            upgrade.parties.iter().filter(|party| party.party.starts_with(role) && !party.build_id.is_empty());
+        let unlisted = reporting.filter(|party| !listed.is_empty() && !listed.contains(&party.build_id));
         lines.extend(
-            unlisted.map(|it| ("warning", format!("{} runs an unlisted build: see redlatch status", it.party))),
+            unlisted.map(|party| ("warning", format!("{} runs an unlisted build: see redlatch status", party.party))),
         );
     }
     if let Some(release) = &upgrade.release {
@@ -138,53 +146,52 @@ fn text(rules: &GovernanceReport) -> String {
         }
     };
     let nodes = rules.nodes.iter();
-    let nodes = nodes.map(|it| vec![it.node.clone(), it.number.to_string(), it.seat.clone()]);
+    let nodes = nodes.map(|node| vec![node.node.clone(), node.number.to_string(), node.seat.clone()]);
     add_table(&["NODE", "NUMBER", "SEAT"], nodes.collect());
     let note = |revoked: bool| if revoked { "revoked" } else { "" }.to_owned();
-    let subjects = rules.subjects.iter().map(|it| {
-        let name = it.subject.clone();
-        let note = match &it.admitted_until {
-            Some(until) if !it.revoked => format!("admitted until {until}"),
-            _ => note(it.revoked),
+    let subjects = rules.subjects.iter().map(|subject| {
+        let name = subject.subject.clone();
+        let note = match &subject.admitted_until {
+            Some(until) if !subject.revoked => format!("admitted until {until}"),
+            _ => note(subject.revoked),
         };
-        vec![name, it.kind.clone(), it.scopes.join(" "), note]
+        vec![name, subject.kind.clone(), subject.scopes.join(" "), note]
     });
     add_table(&["SUBJECT", "KIND", "SCOPES", "NOTE"], subjects.collect());
     let headings = ["GRANT", "SUBJECT", "TIER", "MODE", "ACTIONS", "USED", "UNTIL", "RESOURCES"];
     add_table(&headings, rules.grants.iter().map(grant_row).collect());
-    let repositories = rules.repositories.iter().map(|it| vec![it.repository.clone(), it.url.clone()]);
+    let repositories =
+        rules.repositories.iter().map(|repository| vec![repository.repository.clone(), repository.url.clone()]);
     add_table(&["REPOSITORY", "URL"], repositories.collect());
-    let owners = rules.owners.iter().map(|it| {
-        let resource = it.resource.as_ref().map(|prefix| format!("the resources {prefix}"));
-        let owned = it.path.clone().or(resource).unwrap_or_else(|| "all actions".to_owned());
-        vec![it.realm.clone(), owned, it.approvals.to_string(), it.persons.join(" ")]
+    let owners = rules.owners.iter().map(|rule| {
+        let resource = rule.resource.as_ref().map(|prefix| format!("the resources {prefix}"));
+        let owned = rule.path.clone().or(resource).unwrap_or_else(|| "all actions".to_owned());
+        vec![rule.realm.clone(), owned, rule.approvals.to_string(), rule.persons.join(" ")]
     });
     add_table(&["REALM", "OWNED", "APPROVALS", "OWNERS"], owners.collect());
-    let keys = rules
-        .human_keys
-        .iter()
-        .map(|it| vec![it.key.clone(), it.person.clone(), it.device.clone(), it.location.clone(), note(it.revoked)]);
+    let keys = rules.human_keys.iter().map(|key| {
+        vec![key.key.clone(), key.person.clone(), key.device.clone(), key.location.clone(), note(key.revoked)]
+    });
     add_table(&["KEY", "PERSON", "DEVICE", "KEPT", "NOTE"], keys.collect());
-    let grounds = rules.grounds.iter();
-    let grounds = grounds.map(|it| vec![it.ground.to_string(), it.cause.clone()]);
-    add_table(&["GROUND", "CAUSE"], grounds.collect());
+    let stops = rules.grounds.iter().map(|stop| vec![stop.ground.to_string(), stop.cause.clone()]);
+    add_table(&["GROUND", "CAUSE"], stops.collect());
     text + &deciders_text(&rules.deciders)
 }
 
-fn grant_row(it: &GovernedGrant) -> Vec<String> {
-    let daily = it.daily_budget.map(|budget| format!(", {budget} a day"));
-    let used = format!("{} of {}{}", it.committed, it.budget, daily.unwrap_or_default());
-    let was = it.restorable_tier.as_ref().map(|tier| format!(" (was {tier})"));
-    let tier = format!("{}{}", it.tier, was.unwrap_or_default());
+fn grant_row(grant: &GovernedGrant) -> Vec<String> {
+    let daily = grant.daily_budget.map(|budget| format!(", {budget} a day"));
+    let used = format!("{} of {}{}", grant.committed, grant.budget, daily.unwrap_or_default());
+    let was = grant.restorable_tier.as_ref().map(|tier| format!(" (was {tier})"));
+    let tier = format!("{}{}", grant.tier, was.unwrap_or_default());
     vec![
-        it.grant.clone(),
-        it.subject.clone(),
+        grant.grant.clone(),
+        grant.subject.clone(),
         tier,
-        it.mode.clone(),
-        it.actions.join(" "),
+        grant.mode.clone(),
+        grant.actions.join(" "),
         used,
-        it.expires_at.clone(),
-        it.resources.join(" "),
+        grant.expires_at.clone(),
+        grant.resources.join(" "),
     ]
 }
 
@@ -196,19 +203,19 @@ fn deciders_text(deciders: &[GovernedDecider]) -> String {
     }
     let rows: Vec<Vec<String>> = deciders
         .iter()
-        .map(|it| {
-            let approves = if it.can_approve { "yes" } else { "no" };
-            let others = if it.may_be_absent { "yes" } else { "NO" };
-            vec![it.person.clone(), approves.to_owned(), it.keys.to_string(), others.to_owned()]
+        .map(|decider| {
+            let approves = if decider.can_approve { "yes" } else { "no" };
+            let others = if decider.may_be_absent { "yes" } else { "NO" };
+            vec![decider.person.clone(), approves.to_owned(), decider.keys.to_string(), others.to_owned()]
         })
         .collect();
     let headings = ["PERSON", "CAN APPROVE", "KEYS", "OTHERS CAN DECIDE ALONE"];
     let mut text = format!("\n{}", output::table(&headings, &rows));
-    for it in deciders.iter().filter(|it| !it.may_be_absent) {
-        text += &format!("warning: without {}, persons cannot decide: enrol a key of another person\n", it.person);
+    for decider in deciders.iter().filter(|it| !it.may_be_absent) {
+        text += &format!("warning: without {}, persons cannot decide: enrol a key of another person\n", decider.person);
     }
-    for it in deciders.iter().filter(|it| it.needs_second_key) {
-        text += &format!("warning: {} has one key; {SECOND_KEY}\n", it.person);
+    for decider in deciders.iter().filter(|it| it.needs_second_key) {
+        text += &format!("warning: {} has one key; {SECOND_KEY}\n", decider.person);
     }
     text
 }

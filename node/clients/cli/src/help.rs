@@ -7,7 +7,7 @@ use clap::Command;
 use clap::error::{ContextKind, ContextValue};
 use clap_complete::Shell;
 use redlatch_base::file::FileError;
-use redlatch_terminal::{Done, output};
+use redlatch_terminal::{ExitResult, output};
 
 /// The width of the lists of commands.
 const COLUMNS: usize = 80;
@@ -84,7 +84,7 @@ fn with_lists(command: Command, groups: &[(&'static str, &[&'static str])], end:
 }
 
 /// `redlatch completion`.
-pub(crate) fn completion(command: Command, shell: Shell) -> Done {
+pub(crate) fn completion(command: Command, shell: Shell) -> ExitResult {
     output::write_text(&completion_script(command, shell))?;
     Ok(0)
 }
@@ -112,7 +112,7 @@ fn without_hidden(command: Command) -> Command {
 }
 
 /// `redlatch manual`.
-pub(crate) fn manual(command: Command, folder: &Path) -> Done {
+pub(crate) fn manual(command: Command, folder: &Path) -> ExitResult {
     // A page must not show the values of the environment variables on the machine that generates it.
     let command = command.mut_args(|it| it.hide_env_values(true));
     let written = std::fs::create_dir_all(folder).and_then(|()| clap_mangen::generate_to(command, folder));

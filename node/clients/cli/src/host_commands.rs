@@ -3,7 +3,7 @@
 
 use clap::Subcommand;
 use redlatch_lab::{bench, chaos, demo};
-use redlatch_terminal::{Common, Done};
+use redlatch_terminal::{CommonOptions, ExitResult};
 
 use crate::admin;
 
@@ -20,7 +20,7 @@ pub(crate) enum HostCommand {
         command: admin::recover::RecoverCommand,
     },
     /// Rebuild the store of this host's node from a backup, in a new history of the journal.
-    Restore(admin::recover::Restore),
+    Restore(admin::recover::RestoreArguments),
     /// Protect a repository with a git gate; run a check on a commit and sign the result.
     Gate {
         #[command(subcommand)]
@@ -40,7 +40,7 @@ pub(crate) enum HostCommand {
     },
 }
 
-pub(crate) async fn run(command: HostCommand, common: &Common) -> Done {
+pub(crate) async fn run(command: HostCommand, common: &CommonOptions) -> ExitResult {
     match command {
         HostCommand::Server { command } => admin::server::run(&command).await,
         HostCommand::Recover { command } => admin::recover::run(&command, common).await,

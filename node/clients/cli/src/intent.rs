@@ -1,5 +1,5 @@
-//! `redlatch intent`: freezes, withdraws, lists and shows intents. To *freeze* an intent means to store it in the
-//! journal, after which it cannot change. A *live* intent is one that has not ended.
+//! `redlatch intent`: freezes, withdraws, lists and shows intents. A frozen intent is stored in the journal, and can no
+//! longer change.
 
 mod report;
 
@@ -9,13 +9,13 @@ use redlatch_client::intent::{self, NOT_WANTED};
 use redlatch_client::lookup::ShortId;
 use redlatch_model::view::shorten;
 use redlatch_terminal::output::progress::short_id;
-use redlatch_terminal::{Common, Done, output};
+use redlatch_terminal::{CommonOptions, ExitResult, output};
 use redlatch_types::{EventId, Name, SubjectId};
 
 #[derive(Subcommand)]
 pub(crate) enum IntentCommand {
     /// Freeze an intent to land a commit on a branch.
-    Freeze(Freeze),
+    Freeze(FreezeArguments),
     /// Withdraw an intent that is not committed yet.
     Withdraw {
         /// Digest of the intent, or its first digits.
@@ -38,7 +38,7 @@ pub(crate) enum IntentCommand {
 }
 
 #[derive(Args)]
-pub(crate) struct Freeze {
+pub(crate) struct FreezeArguments {
     /// Name of the repository, as used in grants.
     #[arg(long)]
     repo: Name,
@@ -62,21 +62,21 @@ pub(crate) struct Freeze {
     event_id: Option<EventId>,
 }
 
-impl From<Freeze> for intent::Freeze {
-    fn from(it: Freeze) -> intent::Freeze {
+impl From<FreezeArguments> for intent::Freeze {
+    fn from(arguments: FreezeArguments) -> intent::Freeze {
         intent::Freeze {
-            repo: it.repo,
-            reference: it.reference,
-            old: it.old,
-            new: it.new,
-            executor: it.executor,
-            ttl: it.ttl,
-            event_id: it.event_id,
+            repo: arguments.repo,
+            reference: arguments.reference,
+            old: arguments.old,
+            new: arguments.new,
+            executor: arguments.executor,
+            ttl: arguments.ttl,
+            event_id: arguments.event_id,
         }
     }
 }
 
-pub(crate) async fn run(command: IntentCommand, common: &Common) -> Done {
+pub(crate) async fn run(command: IntentCommand, common: &CommonOptions) -> ExitResult {
     let client = common.client("agent")?;
     match command {
         IntentCommand::Freeze(it) => common.print(&client.freeze(&it.into()).await?, text),
@@ -84,7 +84,7 @@ pub(crate) async fn run(command: IntentCommand, common: &Common) -> Done {
             let intent = client.find_intent(&intent).await?;
             common.print(&client.withdraw(intent, &reason, event_id).await?, text)
         }
-        IntentCommand::List => common.print_answered(&client.intents().await?, list_text),
+        IntentCommand::List => common.print_with_follow_up(&client.intents().await?, list_text),
         IntentCommand::Show { intent } => {
             let shown = client.intent(client.find_intent(&intent).await?).await?;
             common.print(&shown, |it| report::of(it, common.verbose))

@@ -8,8 +8,8 @@ use redlatch_client::answer::{LeafView, VerifiedJournal};
 use redlatch_client::describe;
 use redlatch_client::journal::Leaves;
 use redlatch_client::snapshot::{Source, replay};
-use redlatch_terminal::output::{self, Format, Reader};
-use redlatch_terminal::{Common, Done};
+use redlatch_terminal::output::{self, Format, ReaderState};
+use redlatch_terminal::{CommonOptions, ExitResult};
 
 use crate::snapshot;
 
@@ -46,7 +46,7 @@ pub(crate) enum JournalCommand {
     },
 }
 
-pub(crate) async fn run(command: &JournalCommand, common: &Common) -> Done {
+pub(crate) async fn run(command: &JournalCommand, common: &CommonOptions) -> ExitResult {
     match command {
         JournalCommand::Tail { from, follow } => {
             let leaves = common.client("operator")?.leaves(*from, *follow).await?;
@@ -65,14 +65,14 @@ pub(crate) async fn run(command: &JournalCommand, common: &Common) -> Done {
 }
 
 /// Prints leaves until they end, or until the program that reads standard output has closed it.
-async fn print(mut leaves: Leaves, format: Format) -> Done {
+async fn print(mut leaves: Leaves, format: Format) -> ExitResult {
     let line = |leaf: &LeafView| {
         let position = leaf.position.0;
         let event = &leaf.event_view;
         format!("{position:>8}  {:<22} {}\n", describe::word(event), describe::line(event))
     };
     while let Some(leaf) = leaves.next().await? {
-        if output::print(format, &leaf, line)? == Reader::Gone {
+        if output::print(format, &leaf, line)? == ReaderState::Gone {
             break;
         }
     }

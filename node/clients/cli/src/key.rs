@@ -1,5 +1,5 @@
-//! `redlatch key`: creates, resets and seals the signing keys on one host. It also shows and replaces the *quorum key*,
-//! the joint signing key of which each of the four verifiers holds a share.
+//! `redlatch key`: creates, resets and encrypts the signing keys on one host. It also shows and replaces the joint key
+//! of which each of the four verifiers holds a share.
 
 use std::path::{Path, PathBuf};
 
@@ -9,8 +9,8 @@ use redlatch_base::{keys, world};
 use redlatch_client::answer::{NewKey, ResetKeys};
 use redlatch_client::propose::{ProposedChange, verifiers};
 use redlatch_terminal::output::{self, Format};
-use redlatch_terminal::proposal::Proposal;
-use redlatch_terminal::{Common, Done, pasted};
+use redlatch_terminal::proposal::ProposalArguments;
+use redlatch_terminal::{CommonOptions, ExitResult, pasted};
 use redlatch_types::{FailureDomain, PublicKey, VerifierId};
 
 #[derive(Subcommand)]
@@ -36,15 +36,15 @@ pub(crate) enum KeyCommand {
     /// Propose that the four verifiers create a new key. The shares of the old key become void.
     Dkg {
         #[command(flatten)]
-        proposal: Proposal,
+        proposal: ProposalArguments,
     },
     /// Propose new keys for a verifier on its present host. For a new host, use `admit`. The four verifiers then create
     /// a new key.
-    Replace(Replace),
+    Replace(ReplaceVerifierArguments),
 }
 
 #[derive(Args)]
-pub(crate) struct Replace {
+pub(crate) struct ReplaceVerifierArguments {
     /// Name of the verifier to replace.
     verifier: VerifierId,
     /// Public key for the new verifier's votes, hexadecimal.
@@ -60,30 +60,30 @@ pub(crate) struct Replace {
     #[arg(long)]
     domain: Option<FailureDomain>,
     #[command(flatten)]
-    proposal: Proposal,
+    proposal: ProposalArguments,
 }
 
-pub(crate) async fn run(command: KeyCommand, common: &Common) -> Done {
+pub(crate) async fn run(command: KeyCommand, common: &CommonOptions) -> ExitResult {
     match command {
-        KeyCommand::New { out, token } => new(&out, token.as_ref(), common.output),
+        KeyCommand::New { out, token } => create_key(&out, token.as_ref(), common.output),
         KeyCommand::Reset(request) => common.print(&reset::reset(&request)?, reset_text),
         KeyCommand::Seal(request) => {
             #[cfg(feature = "host")]
             redlatch_admin::server::check_not_archived(&request.place.folder)?;
             Ok(report_written(&seal::seal(&request)?))
         }
-        KeyCommand::Unseal(place) => Ok(report_written(&seal::unseal(&place)?)),
+        KeyCommand::Unseal(request) => Ok(report_written(&seal::unseal(&request)?)),
         KeyCommand::Status => status(common).await,
         KeyCommand::Dkg { proposal } => proposal.submit(&ProposedChange::NewQuorumKey, common).await,
-        KeyCommand::Replace(it) => {
+        KeyCommand::Replace(arguments) => {
             let change = ProposedChange::ReplaceVerifier(verifiers::Replace {
-                verifier: it.verifier,
-                vote_key: it.vote_key,
-                witness_key: it.witness_key,
-                name: it.name,
-                domain: it.domain,
+                verifier: arguments.verifier,
+                vote_key: arguments.vote_key,
+                witness_key: arguments.witness_key,
+                name: arguments.name,
+                domain: arguments.domain,
             });
-            it.proposal.submit(&change, common).await
+            arguments.proposal.submit(&change, common).await
         }
     }
 }
@@ -105,7 +105,7 @@ fn report_written(files: &[PathBuf]) -> u8 {
     0
 }
 
-fn new(out: &Path, token: Option<&keys::TokenUri>, format: Format) -> Done {
+fn create_key(out: &Path, token: Option<&keys::TokenUri>, format: Format) -> ExitResult {
     let destination = output::destination(out)?;
     let key = match token {
         Some(token) => keys::create_key_in(token, "key", &destination, &mut world::rng())?,
@@ -118,7 +118,7 @@ fn new(out: &Path, token: Option<&keys::TokenUri>, format: Format) -> Done {
     Ok(0)
 }
 
-async fn status(common: &Common) -> Done {
+async fn status(common: &CommonOptions) -> ExitResult {
     let (answer, tolerance) = common.client("operator")?.key_status().await?;
     output::print(common.output, &answer, |answer| {
         let key = match answer.quorum_key_epoch.0 {
@@ -130,9 +130,9 @@ async fn status(common: &Common) -> Done {
             ("roster", answer.roster_epoch.to_string()),
             ("tolerance", tolerance.to_string()),
         ]);
-        for it in &answer.verifiers {
-            let line = format!("{} in {}, vote key {}", it.verifier, it.domain, it.vote_key);
-            text.push_str(&output::lines(&[(&format!("seat {}", it.seat), line)]));
+        for verifier in &answer.verifiers {
+            let line = format!("{} in {}, vote key {}", verifier.verifier, verifier.domain, verifier.vote_key);
+            text.push_str(&output::lines(&[(&format!("seat {}", verifier.seat), line)]));
         }
         text
     })?;

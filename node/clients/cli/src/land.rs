@@ -15,19 +15,19 @@ use clap::Args;
 use redlatch_base::exit::ExitCode;
 use redlatch_client::answer::{LandedCommit, Location};
 use redlatch_client::lookup::ShortId;
-use redlatch_client::{Client, Failure, FailureCause, Progress, Reporter, FailureWithAnswer, land, mission};
+use redlatch_client::{Client, Failure, FailureCause, FailureWithAnswer, Progress, Reporter, land, mission};
 use redlatch_terminal::output::{self, Format, progress, waiting};
-use redlatch_terminal::{Common, Done};
+use redlatch_terminal::{CommonOptions, ExitResult};
 use redlatch_types::records::LandingMethod;
 use redlatch_types::{EventId, MissionNumber, Name, SubjectId};
 
-use summary::Summary;
+use summary::LandingSummary;
 
 const INTERRUPTED: &str = "interrupted, but nothing is cancelled: run the same command again to continue";
 
 /// What to land, and where. `--config` names the configuration of the proposing subject.
 #[derive(Args)]
-pub(crate) struct Land {
+pub(crate) struct LandArguments {
     /// Path or URL of the gated repository. Default: the one in the configuration, or else the clone's remote.
     #[arg(long, value_name = "URL_OR_PATH", value_parser = clap::builder::NonEmptyStringValueParser::new())]
     repo: Option<String>,
@@ -35,7 +35,7 @@ pub(crate) struct Land {
     #[arg(long, value_name = "NAME")]
     repository: Option<Name>,
     /// The branch: main, or refs/heads/main. Default: the one that the current branch follows, or else the default branch.
-    #[arg(long = "ref", value_name = "REF", value_parser = branch)]
+    #[arg(long = "ref", value_name = "REF", value_parser = parse_branch)]
     reference: Option<String>,
     /// The commit to land: an id, a branch, or any other name that git resolves in --source.
     #[arg(long, value_name = "COMMIT", default_value = "HEAD")]
@@ -101,12 +101,12 @@ pub(crate) struct Land {
     waive: Vec<Name>,
 }
 
-pub(crate) async fn run(arguments: Land, common: &Common) -> Done {
+pub(crate) async fn run(arguments: LandArguments, common: &CommonOptions) -> ExitResult {
     let client = common.client("agent")?;
     let makes_commit = arguments.makes_commit();
     let correct_hint = |failure| if makes_commit { repeat_without_id(failure) } else { failure };
     if common.verbose || common.output == Format::Json {
-        let client = client.with_reporter(reporter(makes_commit));
+        let client = client.with_reporter(verbose_reporter(makes_commit));
         return land_with(&client, arguments, common, None).await.map_err(correct_hint);
     }
     // Where a hint suggests one of these commands or options, the id that follows it is shortened.
@@ -115,7 +115,7 @@ pub(crate) async fn run(arguments: Land, common: &Common) -> Done {
         commands.push("check log");
     }
     progress::instruct_on_signal(INTERRUPTED);
-    let summary = Arc::new(Mutex::new(Summary::default()));
+    let summary = Arc::new(Mutex::new(LandingSummary::default()));
     let client = client.with_reporter(short_reporter(Arc::clone(&summary)));
     let done = land_with(&client, arguments, common, Some(&*summary)).await;
     done.map_err(|failure| summary::shorten_ids(wording::refusal(correct_hint(failure)), &commands))
@@ -134,7 +134,7 @@ fn repeat_without_id(failure: Failure) -> Failure {
     if may_be_open { failure.hint("run the same command again to continue") } else { failure }
 }
 
-impl Land {
+impl LandArguments {
     /// Whether this command itself creates the commit that lands. If so, it accepts neither `--intent` nor
     /// `--event-id`.
     fn makes_commit(&self) -> bool {
@@ -151,7 +151,12 @@ impl Land {
 }
 
 /// Lands the commit, and prints the answer. With a `summary`, prints the short form, and otherwise all fields.
-async fn land_with(client: &Client, arguments: Land, common: &Common, summary: Option<&Mutex<Summary>>) -> Done {
+async fn land_with(
+    client: &Client,
+    arguments: LandArguments,
+    common: &CommonOptions,
+    summary: Option<&Mutex<LandingSummary>>,
+) -> ExitResult {
     let intent = match &arguments.intent {
         Some(typed) => Some(client.find_intent(typed).await?),
         None => None,
@@ -215,7 +220,7 @@ async fn land_with(client: &Client, arguments: Land, common: &Common, summary: O
             ("outcome", answer.outcome.clone()),
         ];
         if has_landed {
-            lines.extend(location(answer));
+            lines.extend(location_lines(answer));
         }
         output::outcome_lines(&lines)
     })
@@ -223,7 +228,7 @@ async fn land_with(client: &Client, arguments: Land, common: &Common, summary: O
 
 /// The reporter for the short output. It prints only urgent lines at once, and keeps the rest for the final answer. In
 /// a terminal, it also shows what the landing is waiting for.
-fn short_reporter(summary: Arc<Mutex<Summary>>) -> Reporter {
+fn short_reporter(summary: Arc<Mutex<LandingSummary>>) -> Reporter {
     Reporter::new(move |step| {
         let mut summary = summary.lock().unwrap_or_else(PoisonError::into_inner);
         summary.add(&step).iter().for_each(|it| output::note(it));
@@ -233,7 +238,7 @@ fn short_reporter(summary: Arc<Mutex<Summary>>) -> Reporter {
 
 /// The reporter for `--verbose` and JSON. It shows every step, and how to continue after an interruption.
 /// `hides_event_id` is set for `--rebase` and `--revert`, which accept no event id.
-fn reporter(hides_event_id: bool) -> Reporter {
+fn verbose_reporter(hides_event_id: bool) -> Reporter {
     let full_reporter = output::reporter();
     Reporter::new(move |progress| match progress {
         Progress::EventId(_) if hides_event_id => {}
@@ -247,21 +252,21 @@ fn reporter(hides_event_id: bool) -> Reporter {
 }
 
 /// The lines that say in which repository the commit has landed, and how to get it into `origin` and into the clone.
-fn location(answer: &LandedCommit) -> impl Iterator<Item = (&'static str, String)> {
+fn location_lines(answer: &LandedCommit) -> impl Iterator<Item = (&'static str, String)> {
     let Location { address, is_origin, push_command, pull_command } = &answer.location;
     let created = answer.creates_protected_ref.then(|| format!("{}, which is protected", answer.r#ref));
     let origin = if *is_origin { ", which is origin" } else { "" };
     [
         ("created", created),
         ("now in", Some(format!("{address}{origin}"))),
-        ("origin", push_command.as_ref().map(|it| format!("is not updated; to publish the commit: {it}"))),
-        ("clone", pull_command.as_ref().map(|it| format!("to update your branch: {it}"))),
+        ("origin", push_command.as_ref().map(|command| format!("is not updated; to publish the commit: {command}"))),
+        ("clone", pull_command.as_ref().map(|command| format!("to update your branch: {command}"))),
     ]
     .into_iter()
     .filter_map(|(label, text)| Some((label, text?)))
 }
 
 /// Parses `--ref`. Refuses an empty name, so that an unset variable in a script does not select the default branch.
-fn branch(name: &str) -> Result<String, &'static str> {
+fn parse_branch(name: &str) -> Result<String, &'static str> {
     if name.is_empty() { Err("name a branch, such as main") } else { Ok(name.to_owned()) }
 }

@@ -56,14 +56,14 @@ use redlatch_base::Ignore;
 use redlatch_base::{exit, private_memory, version};
 use redlatch_client::Failure;
 use redlatch_terminal::output::{asks_for_json, refuse};
-use redlatch_terminal::{CommandLine, Common, Done, output, pasted};
+use redlatch_terminal::{CommandLine, CommonOptions, ExitResult, output, pasted};
 
 /// Decide, record and stop actions that cannot be undone.
 #[derive(Parser)]
 #[command(name = "redlatch", version = version::text())]
 struct Arguments {
     #[command(flatten)]
-    common: Common,
+    common: CommonOptions,
     #[command(subcommand)]
     command: Command,
 }
@@ -72,7 +72,7 @@ struct Arguments {
 enum Command {
     /// Create a development organism without running it. Use `redlatch dev`, which creates one and runs it.
     #[command(hide = true)]
-    Init(admin::found::Init),
+    Init(admin::found::InitArguments),
     /// Create the keys of one party of a production organism, on the host that uses them.
     Enrol(found::Enrol),
     /// Found a production organism: plan it, sign it, agree to it and start it.
@@ -141,13 +141,13 @@ enum Command {
     /// Propose a change of the rules, grants, checks or subjects.
     ///
     /// It also proposes raw effects, for an effector of your own.
-    Propose(propose::Propose),
+    Propose(propose::ProposeArguments),
     /// Approve an intent as a person, with an authenticator.
-    Approve(approve::Approve),
+    Approve(approve::ApproveArguments),
     /// Decline an intent as a person, with an authenticator.
     ///
     /// A queued landing ends at once, and another intent if too few persons remain.
-    Decline(approve::Decline),
+    Decline(approve::DeclineArguments),
     /// Create a software authenticator for a person (development organisms only).
     Authenticator(approve::NewAuthenticator),
     /// Create signing keys; show, replace or regenerate the key of the four verifiers.
@@ -179,7 +179,7 @@ enum Command {
         command: effect::EffectCommand,
     },
     /// Ask to put a commit on a protected branch, and wait until it is there.
-    Land(land::Land),
+    Land(land::LandArguments),
     /// Say whether a change would land alone, ask a person or fail.
     ///
     /// It needs only a clone. The exit code is 0 if it would land alone, 6 if a person would decide, and 3 if it fails.
@@ -207,7 +207,7 @@ enum Command {
     /// Ask where things are in a repository, and what a change reaches.
     ///
     /// The brain also keeps what others have learned.
-    Brain(brain::Brain),
+    Brain(brain::BrainArguments),
     /// Work on missions, which advance only on proof.
     Mission {
         #[command(subcommand)]
@@ -247,7 +247,7 @@ enum Command {
 }
 
 /// Reads the command line. Ends the process for `--help` and for invalid arguments. Returns `None` for `help --all`.
-fn arguments() -> Option<Arguments> {
+fn parse_arguments() -> Option<Arguments> {
     let parse = |mut command: clap::Command| Ok((command.try_get_matches_from_mut(std::env::args_os())?, command));
     // Try the cheaper definition first. For help and for errors, parse again with the whole definition.
     let parsed = parse(quick_command()).or_else(|_: clap::Error| match std::env::args_os().len() {
@@ -294,7 +294,7 @@ fn quick_command() -> clap::Command {
     #[cfg(feature = "host")]
     if std::env::args_os().nth(1).is_some_and(|it| it == "gate") {
         let gate = redlatch_hooks::GateCommand::augment_subcommands(clap::Command::new("gate"));
-        let command = <Common as clap::Args>::augment_args(clap::Command::new("redlatch"));
+        let command = <CommonOptions as clap::Args>::augment_args(clap::Command::new("redlatch"));
         return pasted::accept_pasted_ids(command.subcommand(gate.subcommand_required(true)));
     }
     pasted::accept_pasted_ids(Arguments::command())
@@ -314,7 +314,7 @@ fn main() -> ExitCode {
     if let Err(error) = private_memory::protect() {
         return exit::Failure::from(error).report();
     }
-    let Some(arguments) = arguments() else {
+    let Some(arguments) = parse_arguments() else {
         output::write_text(&help::all(command())).ignore("like clap's own help, this ignores write errors");
         return ExitCode::SUCCESS;
     };
@@ -348,7 +348,7 @@ fn main() -> ExitCode {
     }
 }
 
-async fn run(Arguments { common, command }: Arguments) -> Done {
+async fn run(Arguments { common, command }: Arguments) -> ExitResult {
     match command {
         Command::Init(arguments) => admin::found::init(&arguments, &common),
         Command::Enrol(arguments) => admin::found::enrol(&arguments, &common),

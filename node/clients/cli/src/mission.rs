@@ -1,10 +1,9 @@
 //! `redlatch mission`: the commands for missions. A mission is an agent's piece of work whose steps advance only on
 //! proof.
 //!
-//! Most commands are *acts* of the mission's agent, such as a claim that a step is done. A runner or a judge then
-//! verifies the claim.
-//! Here a *branch* is an extra step for something unforeseen, not a git branch, and a *contract* says what a step or
-//! branch must make true and how that is proven. The commands that a person signs are in `person`.
+//! Most commands are for the mission's agent, such as a claim that a step is done. A runner or a judge then verifies
+//! the claim. The commands that a person signs are in `person`. A mission's branch is an extra step for something
+//! unforeseen, not a git branch.
 
 mod person;
 mod text;
@@ -17,7 +16,7 @@ use redlatch_base::exit::ExitCode;
 use redlatch_client::attest::DedicatedProcess;
 use redlatch_client::mission::{self, RequestedAct, parse_number};
 use redlatch_client::{Failure, verification};
-use redlatch_terminal::{Common, Done, output};
+use redlatch_terminal::{CommonOptions, ExitResult, output};
 use redlatch_types::records::BranchKind;
 use redlatch_types::{EventId, MissionNumber, Name, SubjectId};
 
@@ -26,9 +25,9 @@ use text::{changed_text, exported_text, list_text, next_text, report_text};
 #[derive(Subcommand)]
 pub(crate) enum MissionSubcommand {
     /// Propose a mission, and say that its agent is ready.
-    New(New),
+    New(NewMissionArguments),
     /// Confirm the scope of a mission as a person, with an authenticator.
-    Confirm(person::Confirm),
+    Confirm(person::ConfirmArguments),
     /// Show what a mission waits for, which proof that needs, and who must act.
     Next {
         /// The mission, such as m7. Default: the one that works now.
@@ -44,15 +43,15 @@ pub(crate) enum MissionSubcommand {
         mission: Option<MissionNumber>,
     },
     /// Claim that the current step or branch is done.
-    Claim(Claim),
+    Claim(ClaimArguments),
     /// Verify the agent's claim as a runner.
-    Verify(Verify),
+    Verify(VerifyClaimArguments),
     /// Report something that the work did not foresee.
-    Branch(Box<Branch>),
+    Branch(Box<BranchArguments>),
     /// Work on an open branch now, or leave it to a later mission.
     Resolve {
         #[command(flatten)]
-        act: AgentAct,
+        act: AgentActOptions,
         /// Number of the branch.
         branch: u64,
         /// Leave the branch to a later mission.
@@ -60,11 +59,11 @@ pub(crate) enum MissionSubcommand {
         park: bool,
     },
     /// Answer as a person: yes or no to the current question, or let the work go on without a branch.
-    Answer(person::Answer),
+    Answer(person::AnswerArguments),
     /// Reserve an amount before a paid action.
     Spend {
         #[command(flatten)]
-        act: AgentAct,
+        act: AgentActOptions,
         /// The amount, in the unit of the budget.
         amount: u64,
         /// What it is for.
@@ -74,23 +73,23 @@ pub(crate) enum MissionSubcommand {
     /// Give the work to another agent. The position stays.
     Assign {
         #[command(flatten)]
-        act: AgentAct,
+        act: AgentActOptions,
         /// The new agent.
         agent: SubjectId,
     },
     /// Keep a work note in the mission's record. It changes nothing else.
     Note {
         #[command(flatten)]
-        act: AgentAct,
+        act: AgentActOptions,
         /// The note.
         text: String,
     },
     /// Give a part of the open run's work to another confirmed worker. The run ends, and the next one gets the debrief.
-    Delegate(Delegate),
+    Delegate(DelegateArguments),
     /// Ask a founder whether the next mission receives these notes. The work waits for the answer.
     CarryForward {
         #[command(flatten)]
-        act: AgentAct,
+        act: AgentActOptions,
         /// What the next mission should know; may be repeated.
         #[arg(long = "note", value_name = "TEXT", required = true)]
         notes: Vec<String>,
@@ -98,13 +97,13 @@ pub(crate) enum MissionSubcommand {
     /// End your mission as failed, after its cleanup. Over a blocking branch, this asks a founder.
     GiveUp {
         #[command(flatten)]
-        act: AgentAct,
+        act: AgentActOptions,
         /// Why the goal cannot be reached.
         #[arg(long, value_name = "TEXT")]
         reason: String,
     },
     /// Complete a mission, cancel a draft, or end a mission without success as a person.
-    Close(person::Close),
+    Close(person::CloseArguments),
     /// Show a mission with its steps, branches and events.
     Show {
         /// The mission, such as m7.
@@ -114,12 +113,12 @@ pub(crate) enum MissionSubcommand {
     /// List the missions that have not ended.
     List,
     /// Write a record for people about each mission that has ended.
-    Export(Export),
+    Export(ExportArguments),
 }
 
 /// What every command of an agent needs.
 #[derive(Args)]
-pub(crate) struct AgentAct {
+pub(crate) struct AgentActOptions {
     /// The mission, such as m7.
     #[arg(value_parser = parse_number)]
     mission: MissionNumber,
@@ -129,7 +128,7 @@ pub(crate) struct AgentAct {
 }
 
 #[derive(Args)]
-pub(crate) struct New {
+pub(crate) struct NewMissionArguments {
     /// The brief, in TOML. It needs a goal, and one step with a test command or with work for a worker.
     file: PathBuf,
     /// Only renew the readiness of this mission, because the old one has expired.
@@ -141,9 +140,9 @@ pub(crate) struct New {
 }
 
 #[derive(Args)]
-pub(crate) struct Claim {
+pub(crate) struct ClaimArguments {
     #[command(flatten)]
-    act: AgentAct,
+    act: AgentActOptions,
     /// The commit on which the command passes, or to which the ref points: its full id, or a name such as HEAD in the
     /// current folder.
     #[arg(long, value_name = "COMMIT")]
@@ -163,9 +162,9 @@ pub(crate) struct Claim {
 }
 
 #[derive(Args)]
-pub(crate) struct Branch {
+pub(crate) struct BranchArguments {
     #[command(flatten)]
-    act: AgentAct,
+    act: AgentActOptions,
     /// Short name of the cause. An open branch with the same cause is joined.
     #[arg(long, value_name = "NAME")]
     cause: Name,
@@ -179,13 +178,13 @@ pub(crate) struct Branch {
     #[arg(long, value_name = "NUMBER", default_value_t = 0)]
     amount: u64,
     #[command(flatten)]
-    contract: ContractOptions,
+    contract: ContractArguments,
 }
 
 #[derive(Args)]
-pub(crate) struct Delegate {
+pub(crate) struct DelegateArguments {
     #[command(flatten)]
-    act: AgentAct,
+    act: AgentActOptions,
     /// What to do.
     #[arg(long, value_name = "TEXT")]
     work: String,
@@ -202,7 +201,7 @@ pub(crate) struct Delegate {
 
 /// What must be true, and how it is proven. Exactly one of the first four options says how.
 #[derive(Args)]
-pub(crate) struct ContractOptions {
+pub(crate) struct ContractArguments {
     /// Proven if a runner runs this command on the claimed commit, and it passes.
     #[arg(long, value_name = "TEXT")]
     command: Option<String>,
@@ -230,7 +229,7 @@ pub(crate) struct ContractOptions {
 }
 
 #[derive(Args)]
-pub(crate) struct Verify {
+pub(crate) struct VerifyClaimArguments {
     /// The mission, such as m7.
     #[arg(value_parser = parse_number)]
     mission: MissionNumber,
@@ -267,74 +266,83 @@ pub(crate) struct Verify {
 }
 
 #[derive(Args)]
-pub(crate) struct Export {
+pub(crate) struct ExportArguments {
     /// Folder for the records: a Markdown file for each mission, and missions.jsonl with a line for each. A repeated
     /// run adds what is new.
     #[arg(long, value_name = "DIR")]
     out: PathBuf,
 }
 
-pub(crate) async fn run(command: MissionSubcommand, common: &Common) -> Done {
+pub(crate) async fn run(command: MissionSubcommand, common: &CommonOptions) -> ExitResult {
     let agent = || common.client("agent");
     match command {
-        MissionSubcommand::New(it) => common.print_answered(&agent()?.propose_mission(&it.into()).await?, changed_text),
+        MissionSubcommand::New(it) => {
+            common.print_with_follow_up(&agent()?.propose_mission(&it.into()).await?, changed_text)
+        }
         MissionSubcommand::Confirm(it) => person::confirm(&it, common).await,
         MissionSubcommand::Answer(it) => person::answer(&it, common).await,
-        // If a person ends the mission, `ending` is `None`. An agent's `close` is an act, which the last arm handles.
-        MissionSubcommand::Close(it) if it.ending().is_none() => person::close(&it, common).await,
-        MissionSubcommand::Verify(it) => {
-            if let Some(log) = &it.log {
-                output::keep_apart(log);
+        // If a person ends the mission, `agent_act` is `None`. The last arm handles an agent's `close`.
+        MissionSubcommand::Close(it) if it.agent_act().is_none() => person::close(&it, common).await,
+        MissionSubcommand::Verify(arguments) => {
+            if let Some(log) = &arguments.log {
+                output::reserve_if_stdout(log);
             }
             let client = common.client("runner")?;
-            let request = it.into();
+            let request = arguments.into();
             let verified = client.verify_mission(&request, redlatch_compare::local_sandbox, DedicatedProcess).await?;
             common.print(&verified, changed_text)
         }
         MissionSubcommand::Next { mission } => {
             let mut answer = agent()?.next_step(mission).await?;
-            answer.command =
-                answer.command.map(|it| common.repeat_dir_in(&it, &["mission", "land", "release", "approve"]));
+            answer.command = answer
+                .command
+                .map(|suggestion| common.repeat_dir_in(&suggestion, &["mission", "land", "release", "approve"]));
             common.print(&answer, next_text)
         }
         MissionSubcommand::Watch { mission } => watch::run(mission, common).await,
         MissionSubcommand::Show { mission } => common.print(&agent()?.mission(mission).await?, report_text),
         MissionSubcommand::List => common.print(&agent()?.missions().await?, list_text),
-        MissionSubcommand::Export(Export { out }) => {
+        MissionSubcommand::Export(ExportArguments { out }) => {
             let client = common.client("operator")?;
             common.print(&client.export_missions(&out).await?, exported_text)
         }
         other => {
             let no_act = || Failure::new(ExitCode::Usage, "this command is no act of an agent");
-            let (AgentAct { mission, event_id }, act) = other.act().ok_or_else(no_act)?;
-            common.print(&agent()?.act_on_mission(mission, &act, event_id).await?, changed_text)
+            let AgentCommand { options, act } = other.into_agent_command().ok_or_else(no_act)?;
+            common.print(&agent()?.act_on_mission(options.mission, &act, options.event_id).await?, changed_text)
         }
     }
 }
 
+/// A command with which the agent acts on its mission.
+pub(crate) struct AgentCommand {
+    options: AgentActOptions,
+    pub(crate) act: RequestedAct,
+}
+
 impl MissionSubcommand {
-    /// Converts a command of the mission's agent into its common options and its act. `None` for all other commands.
-    pub(crate) fn act(self) -> Option<(AgentAct, RequestedAct)> {
-        Some(match self {
-            MissionSubcommand::Claim(it) => {
+    /// `None` for a command that is no act of the mission's agent.
+    pub(crate) fn into_agent_command(self) -> Option<AgentCommand> {
+        let (options, act) = match self {
+            MissionSubcommand::Claim(arguments) => {
                 let claim = mission::ClaimOptions {
-                    commit: it.commit,
-                    file: it.file,
-                    absent: it.absent,
-                    note: it.note,
-                    used: it.used,
+                    commit: arguments.commit,
+                    file: arguments.file,
+                    absent: arguments.absent,
+                    note: arguments.note,
+                    used: arguments.used,
                 };
-                (it.act, RequestedAct::Claim(claim))
+                (arguments.act, RequestedAct::Claim(claim))
             }
-            MissionSubcommand::Branch(it) => {
+            MissionSubcommand::Branch(arguments) => {
                 let branch = mission::BranchOptions {
-                    cause: it.cause,
-                    kind: it.kind,
-                    parallel: it.parallel,
-                    amount: it.amount,
-                    contract: it.contract.into(),
+                    cause: arguments.cause,
+                    kind: arguments.kind,
+                    parallel: arguments.parallel,
+                    amount: arguments.amount,
+                    contract: arguments.contract.into(),
                 };
-                (it.act, RequestedAct::Branch(Box::new(branch)))
+                (arguments.act, RequestedAct::Branch(Box::new(branch)))
             }
             MissionSubcommand::Resolve { act, branch, park } => {
                 (act, if park { RequestedAct::Park(branch) } else { RequestedAct::Enter(branch) })
@@ -342,55 +350,61 @@ impl MissionSubcommand {
             MissionSubcommand::Spend { act, amount, purpose } => (act, RequestedAct::Spend { amount, purpose }),
             MissionSubcommand::Note { act, text } => (act, RequestedAct::Note(text)),
             MissionSubcommand::CarryForward { act, notes } => (act, RequestedAct::CarryForward(notes)),
-            MissionSubcommand::Delegate(it) => {
-                let part = mission::Delegation { work: it.work, paths: it.paths, to: it.to, attempts: it.attempts };
-                (it.act, RequestedAct::Delegate(part))
+            MissionSubcommand::Delegate(arguments) => {
+                let part = mission::Delegation {
+                    work: arguments.work,
+                    paths: arguments.paths,
+                    to: arguments.to,
+                    attempts: arguments.attempts,
+                };
+                (arguments.act, RequestedAct::Delegate(part))
             }
             MissionSubcommand::GiveUp { act, reason } => (act, RequestedAct::GiveUp(reason)),
             MissionSubcommand::Assign { act, agent } => (act, RequestedAct::Assign(agent)),
-            MissionSubcommand::Close(it) => {
-                let ending = it.ending()?;
-                (it.act, ending)
+            MissionSubcommand::Close(arguments) => {
+                let act = arguments.agent_act()?;
+                (arguments.act, act)
             }
             _ => return None,
-        })
+        };
+        Some(AgentCommand { options, act })
     }
 }
 
-impl From<New> for mission::NewMission {
-    fn from(it: New) -> mission::NewMission {
-        mission::NewMission { file: it.file, renew: it.renew, event_id: it.event_id }
+impl From<NewMissionArguments> for mission::NewMission {
+    fn from(arguments: NewMissionArguments) -> mission::NewMission {
+        mission::NewMission { file: arguments.file, renew: arguments.renew, event_id: arguments.event_id }
     }
 }
 
-impl From<ContractOptions> for mission::ContractOptions {
-    fn from(it: ContractOptions) -> mission::ContractOptions {
+impl From<ContractArguments> for mission::ContractOptions {
+    fn from(options: ContractArguments) -> mission::ContractOptions {
         mission::ContractOptions {
-            command: it.command,
-            land: it.land,
-            read: it.read,
-            judge: it.judge,
-            claim: it.claim,
-            expected: it.expected,
-            place: it.place,
-            verifiers: it.verifiers,
+            command: options.command,
+            land: options.land,
+            read: options.read,
+            judge: options.judge,
+            claim: options.claim,
+            expected: options.expected,
+            place: options.place,
+            verifiers: options.verifiers,
         }
     }
 }
 
-impl From<Verify> for verification::Verify {
-    fn from(it: Verify) -> verification::Verify {
+impl From<VerifyClaimArguments> for verification::Verify {
+    fn from(arguments: VerifyClaimArguments) -> verification::Verify {
         verification::Verify {
-            mission: it.mission,
-            repo: it.repo,
-            commit: it.commit,
-            log: it.log,
-            pass_env: it.pass_env,
-            time_limit: it.time_limit,
-            hosts: it.hosts,
-            folder: it.folder,
-            public: it.public,
-            authority: it.authority,
+            mission: arguments.mission,
+            repo: arguments.repo,
+            commit: arguments.commit,
+            log: arguments.log,
+            pass_env: arguments.pass_env,
+            time_limit: arguments.time_limit,
+            hosts: arguments.hosts,
+            folder: arguments.folder,
+            public: arguments.public,
+            authority: arguments.authority,
         }
     }
 }

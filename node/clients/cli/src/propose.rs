@@ -1,5 +1,5 @@
 //! `redlatch propose`: proposes a change of the organism, such as a new grant, check or subject, a reset, or an effect
-//! in another system. Each subcommand's options are converted into a `ProposedChange`, which the client library submits to the
+//! in another system. Each subcommand's options become a `ProposedChange`, which the client library submits to the
 //! journal as an intent. The change takes effect only after it is approved.
 
 mod check;
@@ -14,9 +14,9 @@ use redlatch_client::Failure;
 use redlatch_client::lookup::ShortId;
 use redlatch_client::propose::grants::{self, BUDGET, LIFE_S};
 use redlatch_client::propose::parse::scope;
-use redlatch_client::propose::{self, ProposedChange, ProposalOptions};
-use redlatch_terminal::proposal::{Proposal, Subject};
-use redlatch_terminal::{Common, Done, output, pasted};
+use redlatch_client::propose::{self, ProposalOptions, ProposedChange};
+use redlatch_terminal::proposal::{ProposalArguments, SubjectArguments};
+use redlatch_terminal::{CommonOptions, ExitResult, output, pasted};
 use redlatch_types::records::{ActionClass, Mode, OutcomeKind, ResolvePayload, ResourceScope, RiskClass, Tier};
 use redlatch_types::{Bytes, EventId, GrantId, HumanKeyId, Name, SubjectId};
 
@@ -25,9 +25,9 @@ pub(crate) use self::check::TestOptions;
 use crate::governance::{ReleaseOptions, release_lines};
 
 #[derive(Args)]
-pub(crate) struct Propose {
+pub(crate) struct ProposeArguments {
     #[command(subcommand)]
-    change: Kind,
+    change: ProposeCommand,
     /// How long the proposal is valid, in seconds of state time.
     #[arg(long, global = true, value_name = "SECONDS", default_value_t = ProposalOptions::default().ttl)]
     ttl: u64,
@@ -40,7 +40,7 @@ pub(crate) struct Propose {
 }
 
 #[derive(Subcommand)]
-enum Kind {
+enum ProposeCommand {
     /// Activate a mode.
     Mode(ModeChange),
     /// Promote, renew, restore, demote or revoke a grant.
@@ -108,9 +108,9 @@ enum Kind {
         remove: bool,
     },
     /// Accept the present head of a ref that has moved without its git gate. Run it in a clone.
-    Adopt(Adopt),
+    Adopt(AdoptOptions),
     /// List the builds that the parties should run. Any other build raises an alarm.
-    Builds(Builds),
+    Builds(BuildsOptions),
     /// Reopen what a stop or an act of the root has closed.
     Reset {
         /// What went wrong, and how it was repaired.
@@ -132,13 +132,13 @@ enum Kind {
         head: Bytes,
     },
     /// Ask an effector of your own to move a channel's head. `release new` builds, tests and promotes a release.
-    Release(Swap),
+    Release(HeadSwapOptions),
     /// Like `propose effect`, with the action class block_ratify: another system accepts a resource. No block changes.
-    ExternalRatify(Swap),
+    ExternalRatify(HeadSwapOptions),
     /// Like `propose effect`, with the action class block_archive: another system retires a resource. No block changes.
-    ExternalArchive(Swap),
+    ExternalArchive(HeadSwapOptions),
     /// Ask an effector of your own to move the head of a resource. `effect call` runs a defined action.
-    Effect(Swap),
+    Effect(HeadSwapOptions),
 }
 
 #[derive(Args)]
@@ -156,7 +156,7 @@ struct ModeChange {
 #[derive(Subcommand)]
 enum GrantChange {
     /// Give a first grant (tier A1 at most), or raise an existing grant by one tier.
-    Promote(Box<Promotion>),
+    Promote(Box<PromotionOptions>),
     /// Give a grant a new budget and a new end. Its tier stays.
     Renew {
         /// Id of the grant, its first digits, or its subject if that has only one grant.
@@ -171,7 +171,7 @@ enum GrantChange {
         #[arg(long, value_name = "SECONDS", default_value_t = LIFE_S, value_parser = clap::value_parser!(u64).range(1..))]
         life: u64,
         #[command(flatten)]
-        justification: Justification,
+        justification: JustificationOptions,
     },
     /// Give grants the tier back that a reset has taken. It needs no file, and reuses the evidence of these grants.
     Restore {
@@ -181,7 +181,7 @@ enum GrantChange {
         #[arg(long)]
         tier: Option<Tier>,
         #[command(flatten)]
-        justification: Justification,
+        justification: JustificationOptions,
     },
     /// Lower the tier of a grant.
     Demote {
@@ -198,7 +198,7 @@ enum GrantChange {
 }
 
 #[derive(Args)]
-struct Promotion {
+struct PromotionOptions {
     /// Subject that gets the grant. Not needed with --replaces.
     #[arg(long, required_unless_present = "replaces")]
     subject: Option<SubjectId>,
@@ -238,11 +238,11 @@ struct Promotion {
     #[arg(long, value_name = "SECONDS", default_value_t = LIFE_S)]
     life: u64,
     #[command(flatten)]
-    justification: Justification,
+    justification: JustificationOptions,
 }
 
 #[derive(Args)]
-struct Justification {
+struct JustificationOptions {
     /// File with the data that justifies the change. No file is needed under an evidence rule.
     #[arg(long, value_name = "FILE")]
     dataset: Option<PathBuf>,
@@ -251,18 +251,18 @@ struct Justification {
     rollback_plan: Option<PathBuf>,
 }
 
-impl From<Justification> for grants::Justification {
-    fn from(it: Justification) -> grants::Justification {
-        grants::Justification { dataset: it.dataset, rollback_plan: it.rollback_plan }
+impl From<JustificationOptions> for grants::Justification {
+    fn from(options: JustificationOptions) -> grants::Justification {
+        grants::Justification { dataset: options.dataset, rollback_plan: options.rollback_plan }
     }
 }
 
 #[derive(Subcommand)]
 enum SubjectChange {
     /// Enrol a subject by its signing key alone. `admit` also gives it a configuration for its host.
-    Enrol(Subject),
+    Enrol(SubjectArguments),
     /// Replace the key and the scopes of a subject.
-    Rotate(Subject),
+    Rotate(SubjectArguments),
     /// Replace the scopes of a subject. It keeps its key.
     Scopes {
         /// Name of the subject.
@@ -301,7 +301,7 @@ enum KeyChange {
 
 /// Changes the head of an external resource from `old` to `new`.
 #[derive(Args)]
-struct Swap {
+struct HeadSwapOptions {
     /// Environment or system that contains the resource.
     #[arg(long)]
     realm: Name,
@@ -319,13 +319,13 @@ struct Swap {
     executor: Option<SubjectId>,
 }
 
-pub(crate) async fn run(arguments: Propose, common: &Common) -> Done {
-    let Propose { ttl, event_id, future, .. } = arguments;
+pub(crate) async fn run(arguments: ProposeArguments, common: &CommonOptions) -> ExitResult {
+    let ProposeArguments { ttl, event_id, future, .. } = arguments;
     let trial_choice = match &arguments.change {
-        Kind::Check(it) => Some(it.trial_choice()),
+        ProposeCommand::Check(it) => Some(it.trial_choice()),
         _ => None,
     };
-    let proposal = Proposal { ttl, event_id, is_for_future: future };
+    let proposal = ProposalArguments { ttl, event_id, is_for_future: future };
     let change = arguments.change(common).await?;
     if matches!(
         change,
@@ -344,60 +344,66 @@ pub(crate) async fn run(arguments: Propose, common: &Common) -> Done {
         _ => return proposal.submit(&change, common).await,
     };
     let client = common.client("operator")?;
-    let proposing = redlatch_admin::check::propose(&client, edit, choice, common.dir.as_deref(), proposal.terms());
+    let proposing = redlatch_admin::check::propose(&client, edit, choice, common.dir.as_deref(), proposal.options());
     let answer = Box::pin(proposing).await?;
-    common.print_answered(&answer, redlatch_terminal::proposal::text)
+    common.print_with_follow_up(&answer, redlatch_terminal::proposal::text)
 }
 
-impl Propose {
+impl ProposeArguments {
     /// Converts the options into the change to propose. This calls the nodes only to look up a shortened id.
-    pub(crate) async fn change(self, common: &Common) -> Result<ProposedChange, Failure> {
+    pub(crate) async fn change(self, common: &CommonOptions) -> Result<ProposedChange, Failure> {
         Ok(match self.change {
-            Kind::Mode(it) => ProposedChange::Mode { mode: it.mode, evidence: it.evidence, rollback_plan: it.rollback_plan },
-            Kind::Grant(it) => it.into(),
-            Kind::Evidence(it) => (*it).into(),
-            Kind::Subject(SubjectChange::Scopes { subject, scopes }) => ProposedChange::ScopeSubject { subject, scopes },
-            Kind::Subject(SubjectChange::Enrol(it)) => ProposedChange::EnrolSubject(it.into()),
-            Kind::Subject(SubjectChange::Rotate(it)) => ProposedChange::RotateSubject(it.into()),
-            Kind::Subject(SubjectChange::Revoke { subject }) => ProposedChange::RevokeSubject(subject),
-            Kind::Key(KeyChange::Enrol { file }) => ProposedChange::EnrolKey(file),
-            Kind::Key(KeyChange::Rotate { key, file }) => ProposedChange::RotateKey { key: key_id(&key, common).await?, file },
-            Kind::Key(KeyChange::Revoke { key }) => ProposedChange::RevokeKey(key_id(&key, common).await?),
-            Kind::Check(it) => it.change()?,
-            Kind::Protect { refs, free, repository, submodules } => {
+            ProposeCommand::Mode(it) => {
+                ProposedChange::Mode { mode: it.mode, evidence: it.evidence, rollback_plan: it.rollback_plan }
+            }
+            ProposeCommand::Grant(it) => it.into(),
+            ProposeCommand::Evidence(it) => (*it).into(),
+            ProposeCommand::Subject(SubjectChange::Scopes { subject, scopes }) => {
+                ProposedChange::ScopeSubject { subject, scopes }
+            }
+            ProposeCommand::Subject(SubjectChange::Enrol(it)) => ProposedChange::EnrolSubject(it.into()),
+            ProposeCommand::Subject(SubjectChange::Rotate(it)) => ProposedChange::RotateSubject(it.into()),
+            ProposeCommand::Subject(SubjectChange::Revoke { subject }) => ProposedChange::RevokeSubject(subject),
+            ProposeCommand::Key(KeyChange::Enrol { file }) => ProposedChange::EnrolKey(file),
+            ProposeCommand::Key(KeyChange::Rotate { key, file }) => {
+                ProposedChange::RotateKey { key: key_id(&key, common).await?, file }
+            }
+            ProposeCommand::Key(KeyChange::Revoke { key }) => ProposedChange::RevokeKey(key_id(&key, common).await?),
+            ProposeCommand::Check(it) => it.change()?,
+            ProposeCommand::Protect { refs, free, repository, submodules } => {
                 let repository = repository.map(|it| it.to_string()).unwrap_or_default();
                 ProposedChange::Protect { protection: propose::Protection { repository, refs, submodules }, free }
             }
-            Kind::Forge { accounts, others, approvals, repository } => {
+            ProposeCommand::Forge { accounts, others, approvals, repository } => {
                 let repository = repository.map(|it| it.to_string()).unwrap_or_default();
                 ProposedChange::Forge(propose::ForgeRules { repository, accounts, others, approvals })
             }
-            Kind::Owners(it) => it.change()?,
-            Kind::SafeDefaults => ProposedChange::SafeDefaults,
-            Kind::Brain { paths, repository, .. } => ProposedChange::Serve(propose::ServedPaths {
+            ProposeCommand::Owners(it) => it.change()?,
+            ProposeCommand::SafeDefaults => ProposedChange::SafeDefaults,
+            ProposeCommand::Brain { paths, repository, .. } => ProposedChange::Serve(propose::ServedPaths {
                 repository: repository.map(|it| it.to_string()).unwrap_or_default(),
                 paths,
             }),
-            Kind::Builds(it) => ProposedChange::Builds(it.request(common)?),
-            Kind::Adopt(it) => ProposedChange::Adopt(it.into()),
-            Kind::Constitution { file } => ProposedChange::Constitution(file),
-            Kind::Reset { cause, grounds } => ProposedChange::Reset { cause, stops: grounds },
-            Kind::Resolve { transaction, outcome, head } => {
+            ProposeCommand::Builds(it) => ProposedChange::Builds(it.request(common)?),
+            ProposeCommand::Adopt(it) => ProposedChange::Adopt(it.into()),
+            ProposeCommand::Constitution { file } => ProposedChange::Constitution(file),
+            ProposeCommand::Reset { cause, grounds } => ProposedChange::Reset { cause, stops: grounds },
+            ProposeCommand::Resolve { transaction, outcome, head } => {
                 let transaction_id = match transaction.whole() {
                     Some(id) => id,
                     None => common.client("operator")?.find_transaction(&transaction).await?,
                 };
                 ProposedChange::Resolve(ResolvePayload { transaction_id, outcome, observed_head: head })
             }
-            Kind::Release(it) => ProposedChange::Release(it.into()),
-            Kind::ExternalRatify(it) => ProposedChange::BlockRatify(it.into()),
-            Kind::ExternalArchive(it) => ProposedChange::BlockArchive(it.into()),
-            Kind::Effect(it) => ProposedChange::Effect(it.into()),
+            ProposeCommand::Release(it) => ProposedChange::Release(it.into()),
+            ProposeCommand::ExternalRatify(it) => ProposedChange::BlockRatify(it.into()),
+            ProposeCommand::ExternalArchive(it) => ProposedChange::BlockArchive(it.into()),
+            ProposeCommand::Effect(it) => ProposedChange::Effect(it.into()),
         })
     }
 }
 
-async fn key_id(typed: &ShortId, common: &Common) -> Result<HumanKeyId, Failure> {
+async fn key_id(typed: &ShortId, common: &CommonOptions) -> Result<HumanKeyId, Failure> {
     match typed.whole() {
         Some(id) => Ok(id),
         None => common.client("operator")?.find_human_key(typed).await,
@@ -431,33 +437,39 @@ fn grant_name(typed: String) -> String {
     pasted::id::<GrantId>(&typed).map_or(typed, |id| id.to_string())
 }
 
-impl From<Promotion> for propose::GrantPromotion {
-    fn from(it: Promotion) -> propose::GrantPromotion {
+impl From<PromotionOptions> for propose::GrantPromotion {
+    fn from(options: PromotionOptions) -> propose::GrantPromotion {
         propose::GrantPromotion {
-            subject: it.subject,
-            replaces: it.replaces,
-            role: it.role,
-            actions: it.actions,
-            risks: it.risks,
-            resources: it.resources,
-            mode: it.mode,
-            tier: it.tier,
-            budget: it.budget,
-            daily_budget: it.daily_budget,
-            life: it.life,
-            justification: it.justification.into(),
+            subject: options.subject,
+            replaces: options.replaces,
+            role: options.role,
+            actions: options.actions,
+            risks: options.risks,
+            resources: options.resources,
+            mode: options.mode,
+            tier: options.tier,
+            budget: options.budget,
+            daily_budget: options.daily_budget,
+            life: options.life,
+            justification: options.justification.into(),
         }
     }
 }
 
-impl From<Swap> for propose::HeadSwap {
-    fn from(it: Swap) -> propose::HeadSwap {
-        propose::HeadSwap { realm: it.realm, path: it.path, old: it.old, new: it.new, executor: it.executor }
+impl From<HeadSwapOptions> for propose::HeadSwap {
+    fn from(options: HeadSwapOptions) -> propose::HeadSwap {
+        propose::HeadSwap {
+            realm: options.realm,
+            path: options.path,
+            old: options.old,
+            new: options.new,
+            executor: options.executor,
+        }
     }
 }
 
 #[derive(Args)]
-struct Builds {
+struct BuildsOptions {
     #[command(flatten)]
     release: ReleaseOptions,
     /// A build of redlatch-node to add: the executable, or its SHA-256; may be repeated. `any` removes the list.
@@ -475,8 +487,8 @@ struct Builds {
     only: bool,
 }
 
-impl Builds {
-    fn request(self, common: &Common) -> Result<propose::BuildListChange, Failure> {
+impl BuildsOptions {
+    fn request(self, common: &CommonOptions) -> Result<propose::BuildListChange, Failure> {
         Ok(match self.release.read(None, common)? {
             Some(release) => {
                 output::note(&output::lines(&release_lines(&release)));
@@ -509,12 +521,12 @@ fn resolution(text: &str) -> Result<OutcomeKind, String> {
     }
 }
 
-impl From<Adopt> for propose::Adoption {
-    fn from(it: Adopt) -> propose::Adoption {
+impl From<AdoptOptions> for propose::Adoption {
+    fn from(options: AdoptOptions) -> propose::Adoption {
         propose::Adoption {
-            reference: it.reference.unwrap_or_default(),
-            repository: it.repository,
-            repo: it.repo.unwrap_or_default(),
+            reference: options.reference.unwrap_or_default(),
+            repository: options.repository,
+            repo: options.repo.unwrap_or_default(),
             source: PathBuf::from("."),
         }
     }
@@ -522,7 +534,7 @@ impl From<Adopt> for propose::Adoption {
 
 /// A ref that has moved without its gate.
 #[derive(Args)]
-struct Adopt {
+struct AdoptOptions {
     /// The ref. Default: the default branch.
     #[arg(value_name = "REF")]
     reference: Option<String>,

@@ -1,4 +1,4 @@
-//! `redlatch queue`: shows the landing queue, and removes, moves or sends back a *request*, an agent's entry in it.
+//! `redlatch queue`: shows the landing queue, and removes, moves or sends back an agent's request in it.
 
 use std::collections::BTreeMap;
 
@@ -7,7 +7,7 @@ use redlatch_client::answer::QueueEntry;
 use redlatch_client::intent::NOT_WANTED;
 use redlatch_client::lookup::ShortId;
 use redlatch_terminal::output::{self, Format};
-use redlatch_terminal::{Common, Done};
+use redlatch_terminal::{CommonOptions, ExitResult};
 
 /// How many digits of an id the table shows.
 const SHORT_DIGITS: usize = 12;
@@ -53,7 +53,7 @@ enum QueueCommand {
     },
 }
 
-pub(crate) async fn run(arguments: QueueArguments, common: &Common) -> Done {
+pub(crate) async fn run(arguments: QueueArguments, common: &CommonOptions) -> ExitResult {
     let is_review = matches!(arguments.command, Some(QueueCommand::SendBack { .. }));
     let client = common.client(if is_review { "approver" } else { "operator" })?;
     let entry = match arguments.command {
@@ -94,14 +94,14 @@ fn table(entries: &[QueueEntry], titles: &BTreeMap<String, String>) -> String {
         return "the queue is empty\n".to_owned();
     }
     let short = |id: &str| String::from_iter(id.chars().take(SHORT_DIGITS));
-    let row = |it: &QueueEntry| {
-        let branch = format!("{} {}", it.repository, it.r#ref.trim_start_matches("refs/heads/"));
-        let change = format!("{} {}", it.method, short(&it.head));
-        let intent = it.intent.as_deref().unwrap_or("-");
-        let state = it.summary.lines().next().unwrap_or_default().to_owned();
+    let row = |entry: &QueueEntry| {
+        let branch = format!("{} {}", entry.repository, entry.r#ref.trim_start_matches("refs/heads/"));
+        let change = format!("{} {}", entry.method, short(&entry.head));
+        let intent = entry.intent.as_deref().unwrap_or("-");
+        let state = entry.summary.lines().next().unwrap_or_default().to_owned();
         // The agent has written the commit's title. Quote it, so that a reader sees where the agent's words end.
-        let title = titles.get(&it.head).map_or("-".to_owned(), |it| format!("\"{}\"", it.replace('"', "'")));
-        vec![short(&it.request), it.agent.clone(), title, branch, change, short(intent), state]
+        let title = titles.get(&entry.head).map_or("-".to_owned(), |title| format!("\"{}\"", title.replace('"', "'")));
+        vec![short(&entry.request), entry.agent.clone(), title, branch, change, short(intent), state]
     };
     output::table(
         &["REQUEST", "AGENT", "TITLE", "REF", "CHANGE", "INTENT", "STATE"],
@@ -110,7 +110,7 @@ fn table(entries: &[QueueEntry], titles: &BTreeMap<String, String>) -> String {
 }
 
 /// Prints one request.
-pub(crate) fn print(entry: &QueueEntry, common: &Common) -> Done {
+pub(crate) fn print(entry: &QueueEntry, common: &CommonOptions) -> ExitResult {
     let mut lines = vec![
         ("request", entry.request.clone()),
         ("agent", entry.agent.clone()),
@@ -123,6 +123,6 @@ pub(crate) fn print(entry: &QueueEntry, common: &Common) -> Done {
     // The summary can have several lines, and only the first gets a label.
     let labels = ["state"].into_iter().chain(std::iter::repeat(""));
     lines.extend(labels.zip(entry.summary.lines().map(|it| it.trim().to_owned())));
-    lines.extend(entry.next.iter().map(|it| ("next", common.repeat_dir_in(it, &["queue", "land"]))));
+    lines.extend(entry.next.iter().map(|next| ("next", common.repeat_dir_in(next, &["queue", "land"]))));
     common.print(entry, |_| output::lines(&lines))
 }

@@ -11,11 +11,11 @@ use redlatch_client::lookup::ShortId;
 use redlatch_client::receipt::{self, LeafOf, Rejection};
 use redlatch_client::{Client, Failure, audit, describe};
 use redlatch_terminal::output::{self, Format};
-use redlatch_terminal::{Common, Done};
+use redlatch_terminal::{CommonOptions, ExitResult};
 
 /// Exit codes of `receipt verify`. Invalid arguments end with 2.
-const INVALID: u8 = 1;
-const POLICY_NOT_MET: u8 = 3;
+const EXIT_INVALID: u8 = 1;
+const EXIT_POLICY_NOT_MET: u8 = 3;
 
 /// Printed below every valid receipt.
 pub(crate) const HISTORY_ONLY: &str =
@@ -29,7 +29,7 @@ pub(crate) enum ReceiptCommand {
     /// Print the journal receipt of a leaf, once a majority of the nodes has signed it.
     Get {
         #[command(flatten)]
-        leaf: Leaf,
+        leaf: LeafSelection,
         /// How long to wait for the signatures, in seconds.
         #[arg(long, value_name = "SECONDS", default_value_t = 10)]
         wait: u64,
@@ -59,7 +59,7 @@ pub(crate) enum ReceiptCommand {
 /// Selects a leaf.
 #[derive(Args)]
 #[group(required = true, multiple = false)]
-pub(crate) struct Leaf {
+pub(crate) struct LeafSelection {
     /// Digest of an intent, or its first digits. The leaf is its freeze.
     #[arg(long, value_name = "DIGEST")]
     intent: Option<ShortId>,
@@ -77,7 +77,7 @@ pub(crate) struct Leaf {
     position: Option<u64>,
 }
 
-impl Leaf {
+impl LeafSelection {
     /// The selected leaf. Clap ensures that there is exactly one.
     async fn selected(&self, client: &Client) -> Result<LeafOf, Failure> {
         if let Some(typed) = &self.intent {
@@ -92,7 +92,7 @@ impl Leaf {
     }
 }
 
-pub(crate) async fn run(command: &ReceiptCommand, common: &Common) -> Done {
+pub(crate) async fn run(command: &ReceiptCommand, common: &CommonOptions) -> ExitResult {
     match command {
         ReceiptCommand::Get { leaf, wait } => {
             let client = common.client("operator")?;
@@ -101,7 +101,9 @@ pub(crate) async fn run(command: &ReceiptCommand, common: &Common) -> Done {
         }
         ReceiptCommand::Fetch { address, position, wait } => {
             let fetched = audit::fetch_receipts(Path::new("."), address, *position, Duration::from_secs(*wait)).await?;
-            common.print(&fetched, |it| format!("receipts in this clone: {} (a landing has several)\n", it.receipts))
+            common.print(&fetched, |answer| {
+                format!("receipts in this clone: {} (a landing has several)\n", answer.receipts)
+            })
         }
         ReceiptCommand::Verify { receipt, policy } => match receipt::verify(receipt, policy)? {
             Ok(valid) => common.print(&valid, |it| text(it, common.verbose)),
@@ -111,10 +113,10 @@ pub(crate) async fn run(command: &ReceiptCommand, common: &Common) -> Done {
 }
 
 /// Prints why a receipt or a release was rejected, and returns the exit code for that reason.
-pub(crate) fn reject(rejection: Rejection, format: Format) -> Done {
+pub(crate) fn reject(rejection: Rejection, format: Format) -> ExitResult {
     let (reason, code) = match rejection {
-        Rejection::Invalid(reason) => (reason, INVALID),
-        Rejection::PolicyNotMet(reason) => (reason, POLICY_NOT_MET),
+        Rejection::Invalid(reason) => (reason, EXIT_INVALID),
+        Rejection::PolicyNotMet(reason) => (reason, EXIT_POLICY_NOT_MET),
     };
     match format {
         Format::Json => {

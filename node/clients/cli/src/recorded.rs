@@ -1,10 +1,10 @@
 //! `redlatch dev` records its organism's folder in the current clone, so that later commands there need no `--dir`.
-//! This file decides which commands may use that *record*. `main` asks it after parsing the command line.
+//! This file decides which commands may use the recorded organism.
 
 use clap::ArgMatches;
 
 /// The commands that ignore the record. An entry also covers all subcommands below it.
-const IGNORING: [&str; 24] = [
+const COMMANDS_WITHOUT_RECORD: [&str; 24] = [
     // Hooks and services run in a folder that another party may have chosen.
     "console watch",
     "console serve",
@@ -39,7 +39,7 @@ const IGNORING: [&str; 24] = [
 pub(crate) fn applies_to(matches: &ArgMatches) -> bool {
     let levels = std::iter::successors(matches.subcommand(), |(_, inner)| inner.subcommand());
     let words = Vec::from_iter(levels.map(|(name, _)| name));
-    !IGNORING.iter().any(|it| words.starts_with(&Vec::from_iter(it.split(' '))))
+    !COMMANDS_WITHOUT_RECORD.iter().any(|command| words.starts_with(&Vec::from_iter(command.split(' '))))
 }
 
 #[cfg(all(test, feature = "host"))]
@@ -49,7 +49,7 @@ mod tests {
     #[test]
     fn every_ignoring_command_exists() {
         let tool = crate::command();
-        for path in IGNORING {
+        for path in COMMANDS_WITHOUT_RECORD {
             assert!(path.split(' ').try_fold(&tool, |it, name| it.find_subcommand(name)).is_some(), "{path}");
         }
     }

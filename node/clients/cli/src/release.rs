@@ -1,7 +1,7 @@
 //! `redlatch release`: builds a release, shows its state, and verifies a saved release offline.
 //!
-//! A release runs as a mission. Its files must pass the *gates* (named tests, not git gates) and a review. They are
-//! then *promoted* to the channel canary, and later to stable.
+//! A release runs as a mission. Its files must pass the release tests (`gates` in the output) and a review. They are
+//! then promoted to the channel canary, and later to stable.
 
 use std::path::PathBuf;
 
@@ -11,7 +11,7 @@ use redlatch_client::client::time_limit;
 use redlatch_client::mission::parse_number;
 use redlatch_client::release::{self, NewRelease};
 use redlatch_client::{Client, ExitCode, Failure, FailureWithAnswer};
-use redlatch_terminal::{Common, Done, output};
+use redlatch_terminal::{CommonOptions, ExitResult, output};
 use redlatch_types::MissionNumber;
 use redlatch_types::records::ReleaseChannel;
 
@@ -24,14 +24,14 @@ const SUGGESTED: [&str; 4] = ["approve", "mission", "release", "check"];
 pub(crate) enum ReleaseCommand {
     /// Build a candidate once, and take it through its release gates and review to canary and stable. Repeat it to
     /// continue.
-    New(New),
+    New(NewReleaseArguments),
     /// Show which release gates have passed, failed or not run.
     Show {
         /// The release's mission, such as m7. Default: the latest release.
         #[arg(value_parser = parse_number)]
         mission: Option<MissionNumber>,
         #[command(flatten)]
-        folder: Folder,
+        folder: ReleaseFolderOption,
     },
     /// Verify the folder of a release offline. Exit code: 0 valid, 1 invalid, 2 usage error, 3 policy not met.
     Verify {
@@ -47,7 +47,7 @@ pub(crate) enum ReleaseCommand {
 }
 
 #[derive(Args)]
-pub(crate) struct New {
+pub(crate) struct NewReleaseArguments {
     /// The version, such as 1.2.0.
     #[arg(id = "release_version", value_name = "VERSION")]
     version: String,
@@ -64,19 +64,23 @@ pub(crate) struct New {
     #[arg(long, value_name = "SECONDS", default_value_t = 86_400)]
     wait: u64,
     #[command(flatten)]
-    folder: Folder,
+    folder: ReleaseFolderOption,
 }
 
 #[derive(Args)]
-pub(crate) struct Folder {
+pub(crate) struct ReleaseFolderOption {
     /// Write the release's manifest, files and journal receipts into this folder, for `release verify`.
     #[arg(long, value_name = "DIR")]
     out: Option<PathBuf>,
 }
 
-impl Folder {
-    /// Writes the release into the folder of `--out`, if that option is given. A failure still carries the report.
-    async fn save(&self, client: &Client, report: ReleaseReport) -> Result<ReleaseReport, FailureWithAnswer<ReleaseReport>> {
+impl ReleaseFolderOption {
+    /// Writes the release into the folder of `--out`, if that option is given. A failure still has the report.
+    async fn save(
+        &self,
+        client: &Client,
+        report: ReleaseReport,
+    ) -> Result<ReleaseReport, FailureWithAnswer<ReleaseReport>> {
         let Some(folder) = &self.out else {
             return Ok(report);
         };
@@ -85,7 +89,7 @@ impl Folder {
     }
 }
 
-pub(crate) async fn run(command: ReleaseCommand, common: &Common) -> Done {
+pub(crate) async fn run(command: ReleaseCommand, common: &CommonOptions) -> ExitResult {
     let options = common.clone();
     let reporter = output::reporter_with(move |line| options.repeat_dir_in(line, &SUGGESTED));
     let result = match command {
@@ -117,20 +121,20 @@ pub(crate) async fn run(command: ReleaseCommand, common: &Common) -> Done {
             };
         }
     };
-    common.print_result(result, |it| text(it) + &common.repeat_dir_in(&follow_up(it), &SUGGESTED))
+    common.print_result(result, |report| text(report) + &common.repeat_dir_in(&follow_up(report), &SUGGESTED))
 }
 
-fn result_row(it: &ReleaseResult) -> Vec<String> {
-    let optional = (!it.is_required).then_some("not required");
-    let findings = it.findings.iter().map(String::as_str);
-    let notes = optional.into_iter().chain([it.about.as_str()]).chain(findings).filter(|it| !it.is_empty());
-    vec![it.name.clone(), it.state.replace('_', " "), it.signer(), Vec::from_iter(notes).join("; ")]
+fn result_row(result: &ReleaseResult) -> Vec<String> {
+    let optional = (!result.is_required).then_some("not required");
+    let findings = result.findings.iter().map(String::as_str);
+    let notes = optional.into_iter().chain([result.about.as_str()]).chain(findings).filter(|it| !it.is_empty());
+    vec![result.name.clone(), result.state.replace('_', " "), result.signer(), Vec::from_iter(notes).join("; ")]
 }
 
 fn text(report: &ReleaseReport) -> String {
     let manifest = &report.manifest;
     let channels = Some(report.channels.join(", ")).filter(|it| !it.is_empty());
-    let head = output::lines(&[
+    let opening = output::lines(&[
         ("release", format!("{} {}", manifest.name, manifest.version)),
         ("mission", format!("{}, {}", report.mission, report.state)),
         ("manifest", manifest.digest.clone()),
@@ -141,7 +145,7 @@ fn text(report: &ReleaseReport) -> String {
     let files = manifest
         .files
         .iter()
-        .map(|it| vec![it.name.clone(), it.kind.replace('_', " "), it.bytes.to_string(), it.sha256.clone()]);
+        .map(|file| vec![file.name.clone(), file.kind.replace('_', " "), file.bytes.to_string(), file.sha256.clone()]);
     let mut results = Vec::from_iter(report.gates.iter().chain([&report.review]).map(result_row));
     let (claim, note) = if report.is_final_gate_claimed {
         ("claimed", "")
@@ -150,17 +154,17 @@ fn text(report: &ReleaseReport) -> String {
     };
     results.push([&report.final_gate, claim, "", note].map(str::to_owned).into());
     [
-        head,
+        opening,
         output::table(&["FILE", "KIND", "BYTES", "SHA-256"], &Vec::from_iter(files)),
         output::table(&["GATE", "STATE", "BY", "NOTE"], &results),
     ]
     .join("\n")
 }
 
-/// The commands that show the logs of the failed gates, and the next step.
+/// The commands that show the logs of the failed release tests, and the next step.
 fn follow_up(report: &ReleaseReport) -> String {
     let logs = report.gates.iter().filter(|it| it.state == "failed").filter_map(|it| it.log_digest.as_ref());
-    let logs = logs.map(|it| ("log", format!("redlatch check log {it}")));
+    let logs = logs.map(|digest| ("log", format!("redlatch check log {digest}")));
     let lines = Vec::from_iter(logs.chain(report.next.clone().map(|it| ("next", it))));
     if lines.is_empty() { String::new() } else { format!("\n{}", output::lines(&lines)) }
 }

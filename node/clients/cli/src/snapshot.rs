@@ -1,5 +1,5 @@
 //! `redlatch snapshot`: saves, verifies and lists backups of the journal. A backup is a folder with the journal's
-//! leaves and a signed head.
+//! leaves and a signed tree head.
 //!
 //! The client library does the work, and this file prints the answers. `journal export` and `journal verify` also use
 //! `save` and `verify`.
@@ -10,7 +10,7 @@ use clap::Subcommand;
 use redlatch_client::answer::{ListedJournal, ListedJournals, VerifiedJournal};
 use redlatch_client::snapshot::{self, Save, Source};
 use redlatch_client::{Failure, FailureWithAnswer};
-use redlatch_terminal::{Common, Done, output};
+use redlatch_terminal::{CommonOptions, ExitResult, output};
 
 #[derive(Subcommand)]
 pub(crate) enum SnapshotCommand {
@@ -38,7 +38,7 @@ pub(crate) enum SnapshotCommand {
     },
 }
 
-pub(crate) async fn run(command: &SnapshotCommand, common: &Common) -> Done {
+pub(crate) async fn run(command: &SnapshotCommand, common: &CommonOptions) -> ExitResult {
     match command {
         SnapshotCommand::Save { folder, node, read_only } => {
             let default_source = if *read_only { Source::CheckedHead } else { Source::Checkpoint };
@@ -50,15 +50,15 @@ pub(crate) async fn run(command: &SnapshotCommand, common: &Common) -> Done {
     }
 }
 
-/// Saves the journal to `folder`, up to the head that `source` selects, and prints a summary.
-pub(crate) async fn save(folder: &Path, source: Source<'_>, common: &Common) -> Done {
+/// Saves the journal to `folder`, up to the tree head that `source` selects, and prints a summary.
+pub(crate) async fn save(folder: &Path, source: Source<'_>, common: &CommonOptions) -> ExitResult {
     let request = Save::new(folder, source)?;
-    let (answer, head) = common.client("operator")?.save(request).await?;
+    let (answer, tree_head) = common.client("operator")?.save(request).await?;
     common.print(&answer, |answer| {
         output::lines(&[
             ("journal", answer.origin.clone()),
             ("leaves", format!("{} ({} new)", answer.leaves, answer.new_leaves)),
-            ("head", head.signatures()),
+            ("head", tree_head.signatures()),
             ("folder", answer.folder.clone()),
         ])
     })
@@ -68,13 +68,17 @@ pub(crate) async fn save(folder: &Path, source: Source<'_>, common: &Common) -> 
 ///
 /// If all leaves are valid, `extra_check` can still fail the command by returning a failure. `journal verify` uses this
 /// to fail on a false measurement of a runner.
-pub(crate) fn verify(folder: &Path, extra_check: fn(&VerifiedJournal) -> Option<Failure>, common: &Common) -> Done {
-    let (answer, head) = snapshot::verify(folder, &output::reporter())?;
+pub(crate) fn verify(
+    folder: &Path,
+    extra_check: fn(&VerifiedJournal) -> Option<Failure>,
+    common: &CommonOptions,
+) -> ExitResult {
+    let (answer, tree_head) = snapshot::verify(folder, &output::reporter())?;
     common.print_result(FailureWithAnswer::unless(extra_check(&answer), answer), |answer| {
         let mut lines = vec![
             ("journal", answer.origin.clone()),
             ("leaves", format!("{}, each follows from the leaves before it", answer.leaves)),
-            ("head", head.signatures()),
+            ("head", tree_head.signatures()),
             ("digest", answer.digest.clone()),
         ];
         if answer.measurements.0 > 0 {
@@ -87,10 +91,11 @@ pub(crate) fn verify(folder: &Path, extra_check: fn(&VerifiedJournal) -> Option<
 
 fn list_text(answer: &ListedJournals) -> String {
     let or_empty = |it: &Option<String>| it.clone().unwrap_or_default();
-    let row = |it: &ListedJournal| {
-        let [leaves, history] = [it.leaves, it.history].map(|number| number.as_ref().map(ToString::to_string));
-        let [signed_at, problem] = [&it.signed_at, &it.problem].map(or_empty);
-        vec![it.name.clone(), or_empty(&leaves), or_empty(&history), signed_at, problem]
+    let row = |journal: &ListedJournal| {
+        let [leaves, history] =
+            [journal.leaves, journal.history].map(|number| number.as_ref().map(ToString::to_string));
+        let [signed_at, problem] = [&journal.signed_at, &journal.problem].map(or_empty);
+        vec![journal.name.clone(), or_empty(&leaves), or_empty(&history), signed_at, problem]
     };
     let rows: Vec<Vec<String>> = answer.journals.iter().map(row).collect();
     output::table(&["FOLDER", "LEAVES", "HISTORY", "SIGNED AT", "PROBLEM"], &rows)

@@ -9,11 +9,13 @@ use std::time::Duration;
 
 use clap::Args;
 use redlatch_base::world;
-use redlatch_client::answer::{AskedVerifier, CertificateExpiry, ProblemEffect, NodeStatusView, PinnedPartyReport, OrganismState, OrganismStatus};
+use redlatch_client::answer::{
+    AskedVerifier, CertificateExpiry, NodeStatusView, OrganismState, OrganismStatus, PinnedPartyReport, ProblemEffect,
+};
 use redlatch_client::status::Overview;
 use redlatch_client::{Client, Failure, escape};
-use redlatch_terminal::output::{self, Format, Reader};
-use redlatch_terminal::{Common, Done};
+use redlatch_terminal::output::{self, Format, ReaderState};
+use redlatch_terminal::{CommonOptions, ExitResult};
 use redlatch_types::limits::HOUR_MS;
 
 const EXIT_GREEN: u8 = 0;
@@ -34,7 +36,7 @@ pub(crate) struct StatusArguments {
     watch: bool,
 }
 
-pub(crate) async fn run(arguments: &StatusArguments, common: &Common) -> Done {
+pub(crate) async fn run(arguments: &StatusArguments, common: &CommonOptions) -> ExitResult {
     let client = common.client("operator")?;
     if arguments.watch {
         return tokio::select! {
@@ -43,7 +45,7 @@ pub(crate) async fn run(arguments: &StatusArguments, common: &Common) -> Done {
             done = watch(&client, common) => done,
         };
     }
-    let (report, text) = fetch(&client, common).await?;
+    let StatusWithText { report, text } = fetch(&client, common).await?;
     common.print(&report, |_| text)?;
     Ok(match report.state {
         OrganismState::Green | OrganismState::Attention => EXIT_GREEN,
@@ -54,36 +56,40 @@ pub(crate) async fn run(arguments: &StatusArguments, common: &Common) -> Done {
 
 /// Prints the status again and again, until the reader closes the output. On a terminal, each status replaces the
 /// previous status.
-async fn watch(client: &Client, common: &Common) -> Done {
+async fn watch(client: &Client, common: &CommonOptions) -> ExitResult {
     loop {
-        let (report, text) = fetch(client, common).await?;
+        let StatusWithText { report, text } = fetch(client, common).await?;
         if common.output == Format::Table && stdout().is_terminal() {
             output::write_text(CLEAR_SCREEN)?;
         }
         let dated = format!("{}\n{text}\n", output::time(world::now_unix_ms()));
-        if output::print(common.output, &report, |_| dated)? == Reader::Gone {
+        if output::print(common.output, &report, |_| dated)? == ReaderState::Gone {
             return Ok(0);
         }
         world::sleep(WATCH_PAUSE).await;
     }
 }
 
-/// Returns the status, and its text for people. For JSON output the text is empty, which saves the further calls to the
-/// nodes that the text needs.
-async fn fetch(client: &Client, common: &Common) -> Result<(OrganismStatus, String), Failure> {
+struct StatusWithText {
+    report: OrganismStatus,
+    /// Empty for JSON output, which saves the further calls to the nodes that the text needs.
+    text: String,
+}
+
+async fn fetch(client: &Client, common: &CommonOptions) -> Result<StatusWithText, Failure> {
     if common.output == Format::Json {
-        return Ok((client.status().await?, String::new()));
+        return Ok(StatusWithText { report: client.status().await?, text: String::new() });
     }
     let overview = client.overview().await?;
     let text = text(&overview, common);
-    Ok((overview.status, text))
+    Ok(StatusWithText { report: overview.status, text })
 }
 
 /// The whole text: the three opening sections, then the details if they matter, then the warnings.
-fn text(overview: &Overview, common: &Common) -> String {
+fn text(overview: &Overview, common: &CommonOptions) -> String {
     let report = &overview.status;
     let lists = labelled("waiting", &overview.waiting) + &labelled("stops", &overview.stops);
-    let mut text = open_text(&report.open_lines())
+    let mut text = open_repositories_text(&report.open_lines())
         + &labelled("can land", &overview.landing)
         + &common.repeat_dir_in(&lists, SUGGESTED_COMMANDS);
     // After `redlatch dev` has ended, the details would add nothing to the opening sections.
@@ -94,7 +100,8 @@ fn text(overview: &Overview, common: &Common) -> String {
         text += &format!("\n{}\n{}\n{}", summary(report), nodes_table(&report.nodes), pins_text(&report.parties));
     } else {
         text += &labelled("organism", &[format!("{}{}", escape::value(&report.organism_name), kind_suffix(report))]);
-        let meaning = if report.state == OrganismState::Green { ": the services work, and nothing is stopped" } else { "" };
+        let meaning =
+            if report.state == OrganismState::Green { ": the services work, and nothing is stopped" } else { "" };
         text += &labelled("state", &[format!("{}{meaning}", report.state.word())]);
         text += &verifiers_text(&report.verifiers);
         text += &certificates_text(&report.certificates);
@@ -103,9 +110,9 @@ fn text(overview: &Overview, common: &Common) -> String {
 }
 
 /// Describes the stops in force and how to end them. `red show` prints this text first.
-pub(crate) async fn stops_text(client: &Client, common: &Common) -> String {
+pub(crate) async fn stops_text(client: &Client, common: &CommonOptions) -> String {
     let (open, mut lines) = match client.overview().await {
-        Ok(overview) => (open_text(&overview.status.open_lines()), overview.stops),
+        Ok(overview) => (open_repositories_text(&overview.status.open_lines()), overview.stops),
         Err(failure) => (String::new(), vec![format!("unknown: {}", escape::value(&failure.text))]),
     };
     // Drop the line that recommends `red show`, because the user is running that command.
@@ -114,7 +121,7 @@ pub(crate) async fn stops_text(client: &Client, common: &Common) -> String {
 }
 
 /// The lines about repositories in which others can push past the git gate. They come before everything else.
-pub(crate) fn open_text(lines: &[String]) -> String {
+pub(crate) fn open_repositories_text(lines: &[String]) -> String {
     if lines.is_empty() { String::new() } else { labelled("OPEN", lines) }
 }
 
@@ -126,8 +133,8 @@ fn labelled(label: &str, lines: &[String]) -> String {
 
 /// Whether anything other than a stop is wrong. A stop needs no details, because the section `stops` explains it.
 fn needs_details(report: &OrganismStatus) -> bool {
-    report.problems.iter().any(|it| it.effect != ProblemEffect::Stopped)
-        || report.nodes.iter().any(|it| it.unreachable.is_some() || !notes(it).is_empty())
+    report.problems.iter().any(|problem| problem.effect != ProblemEffect::Stopped)
+        || report.nodes.iter().any(|node| node.unreachable.is_some() || !notes(node).is_empty())
         || report.parties.iter().any(|it| it.as_pinned == Some(false))
 }
 
@@ -175,7 +182,8 @@ fn warnings(report: &OrganismStatus, is_verbose: bool) -> String {
         text.extend(report.protections.iter().map(|it| format!("{}\n", escape::line(it))));
     }
     // Skip a hint that only repeats a problem, because the section `can land` already lists each outage.
-    let is_outage = |line: &str| report.problems.iter().any(|it| line == format!("{}. {}", it.text, it.next));
+    let is_outage =
+        |line: &str| report.problems.iter().any(|problem| line == format!("{}. {}", problem.text, problem.next));
     for hint in report.hints.iter().filter(|it| !is_outage(it)) {
         let start = if hint.starts_with("WARNING") { "" } else { "hint: " };
         text.push_str(&format!("{start}{}\n", escape::line(hint)));
@@ -207,15 +215,15 @@ fn summary(report: &OrganismStatus) -> String {
     let mut text = output::lines(&pairs);
     // Skip the outages, because the section `can land` already lists them.
     let problems = report.problems.iter();
-    for it in problems.filter(|it| it.effect != ProblemEffect::Unavailable) {
-        let line = escape::line(&it.text);
-        text.push_str(&format!("{:<12}{line}\n", it.effect.word()));
+    for problem in problems.filter(|problem| problem.effect != ProblemEffect::Unavailable) {
+        let line = escape::line(&problem.text);
+        text.push_str(&format!("{:<12}{line}\n", problem.effect.word()));
     }
     for stop in &report.stops {
         text.push_str(&format!("stop        {stop}\n"));
     }
-    for it in &report.rollbacks {
-        let line = format!("{}, for latch {}: {}", it.resource, it.latch, it.state);
+    for rollback in &report.rollbacks {
+        let line = format!("{}, for latch {}: {}", rollback.resource, rollback.latch, rollback.state);
         text.push_str(&format!("rollback    {line}\n"));
     }
     text + &verifiers_text(&report.verifiers) + &certificates_text(&report.certificates)
@@ -247,11 +255,11 @@ fn journal_lines(report: &OrganismStatus) -> Vec<(&'static str, String)> {
         "{} intents, {} transactions; finished ones count for 24 more hours",
         report.live_intents, report.live_transactions
     );
-    vec![("mode", mode), ("quorum key", key), ("rules", rules), ("live", live), ("stop path", stop_path_words(report))]
+    vec![("mode", mode), ("quorum key", key), ("rules", rules), ("live", live), ("stop path", stop_path_text(report))]
 }
 
 /// Says when a test last showed that a stop would arrive, and whether that test is recent enough.
-fn stop_path_words(report: &OrganismStatus) -> String {
+fn stop_path_text(report: &OrganismStatus) -> String {
     let age = report.stop_path_age_ms.map(|age| age.0 / 1_000);
     match (age, report.stop_path_proven) {
         (None, _) => "never tested successfully: no positive decisions until then".to_owned(),
@@ -304,7 +312,7 @@ fn row(node: &NodeStatusView) -> Vec<String> {
         node.tree_size.to_string(),
         node.cosigned_size.to_string(),
         node.witnessed_size.to_string(),
-        state(node),
+        state_digest_text(node),
         output::time(node.state_time_ms.0),
         if node.clock_fit { "fit" } else { "unfit" }.to_owned(),
         notes(node).join("; "),
@@ -343,7 +351,7 @@ fn notes(node: &NodeStatusView) -> Vec<String> {
 
 /// The first digits of a node's state digest, and the number of leaves that the digest covers. The digests of two nodes
 /// can be compared only if they cover the same number of leaves.
-fn state(node: &NodeStatusView) -> String {
+fn state_digest_text(node: &NodeStatusView) -> String {
     match node.state_digest.get(..8) {
         Some(digest) => format!("{digest} at {}", node.state_digest_size),
         None => "-".to_owned(),
@@ -356,20 +364,20 @@ fn pins_text(parties: &[PinnedPartyReport]) -> String {
         let digest = digest.and_then(|it| it.get(..12));
         digest.unwrap_or("-").to_owned()
     };
-    let rows = parties.iter().map(|it| {
-        let pins = match it.as_pinned {
+    let rows = parties.iter().map(|party| {
+        let pins = match party.as_pinned {
             None => "unreachable",
             Some(true) => "as pinned",
             Some(false) => "NOT AS PINNED",
         };
         vec![
-            it.name.clone(),
+            party.name.clone(),
             pins.to_owned(),
-            short(Some(&it.pins.key)),
-            short(Some(&it.pins.builds)),
-            short(it.build_id.as_ref()),
-            short(it.policy.as_ref()),
-            it.note.clone(),
+            short(Some(&party.pins.key)),
+            short(Some(&party.pins.builds)),
+            short(party.build_id.as_ref()),
+            short(party.policy.as_ref()),
+            party.note.clone(),
         ]
     });
     let headings = ["PARTY", "PINS", "KEY", "BUILDS", "BUILD", "POLICY", "NOTE"];
@@ -379,9 +387,9 @@ fn pins_text(parties: &[PinnedPartyReport]) -> String {
 /// One line for each verifier that does not answer.
 fn verifiers_text(verifiers: &[AskedVerifier]) -> String {
     let silent = verifiers.iter().filter(|it| !it.note.is_empty());
-    let lines = silent.map(|it| {
-        let why = escape::value(&it.note);
-        format!("verifier    {} does not answer: {why}\n", it.name)
+    let lines = silent.map(|verifier| {
+        let why = escape::value(&verifier.note);
+        format!("verifier    {} does not answer: {why}\n", verifier.name)
     });
     lines.collect()
 }
@@ -389,7 +397,9 @@ fn verifiers_text(verifiers: &[AskedVerifier]) -> String {
 /// One line for each certificate that needs attention.
 fn certificates_text(certificates: &[CertificateExpiry]) -> String {
     let noted = certificates.iter().filter(|it| !it.note.is_empty());
-    let lines = noted.map(|it| format!("certificate {}: {}\n", escape::line(&it.holder), escape::line(&it.note)));
+    let lines = noted.map(|certificate| {
+        format!("certificate {}: {}\n", escape::line(&certificate.holder), escape::line(&certificate.note))
+    });
     lines.collect()
 }
 
@@ -409,7 +419,7 @@ mod tests {
                 stops: vec!["none".to_owned()],
                 has_dev_ended: false,
             };
-            text(&overview, &Common { verbose, ..Common::of_folder(std::path::Path::new("organism")) })
+            text(&overview, &CommonOptions { verbose, ..CommonOptions::of_folder(std::path::Path::new("organism")) })
         };
         for (text, has_tables) in [(shown(true, false), false), (shown(false, false), true), (shown(true, true), true)]
         {

@@ -7,23 +7,23 @@ use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
 use redlatch_client::answer::PolicyUpdated;
-use redlatch_terminal::{Common, Done, output};
+use redlatch_terminal::{CommonOptions, ExitResult, output};
 
 #[derive(Subcommand)]
 pub(crate) enum TrustPolicyCommand {
     /// Follow the changes of the roster, and write the policy of the newest proven one.
-    Update(Update),
+    Update(PolicyUpdateArguments),
 }
 
 #[derive(Args)]
-pub(crate) struct Update {
+pub(crate) struct PolicyUpdateArguments {
     /// The policy file to update. Default: the configured one.
     #[arg(long, value_name = "FILE")]
     policy: Option<PathBuf>,
 }
 
-pub(crate) async fn run(command: &TrustPolicyCommand, common: &Common) -> Done {
-    let TrustPolicyCommand::Update(Update { policy }) = command;
+pub(crate) async fn run(command: &TrustPolicyCommand, common: &CommonOptions) -> ExitResult {
+    let TrustPolicyCommand::Update(PolicyUpdateArguments { policy }) = command;
     let client = common.client("operator")?;
     common.print(&client.update_trust_policy(policy.as_deref()).await?, text)
 }

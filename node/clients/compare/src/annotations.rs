@@ -1,10 +1,10 @@
-//! The reasons in the forms with which a forge marks the files of a pull request.
+//! Formats the reasons of a prediction as the annotations that a forge shows on the files of a pull request.
 
 use redlatch_client::answer::{PredictedOutcome, Prediction, PredictionReason};
 use redlatch_types::Digest;
 use serde_json::{Value, json};
 
-use crate::text::{cause_words, sentence};
+use crate::text::{cause_text, sentence};
 
 /// One workflow command of GitHub Actions for each reason.
 pub(crate) fn of_github(prediction: &Prediction) -> Vec<String> {
@@ -13,12 +13,12 @@ pub(crate) fn of_github(prediction: &Prediction) -> Vec<String> {
     let command = |reason: &PredictionReason| {
         let level = if reason.cause.fate() == PredictedOutcome::Fails { "error" } else { "warning" };
         let file = reason.path.as_ref().map(|it| format!("file={},", property(it))).unwrap_or_default();
-        format!("::{level} {file}title=The change {}::{}", cause_words(reason.cause), data(&sentence(reason)))
+        format!("::{level} {file}title=The change {}::{}", cause_text(reason.cause), data(&sentence(reason)))
     };
     prediction.reasons.iter().map(command).collect()
 }
 
-/// A code quality report of GitLab. It demands a place, so a reason without a file gets the repository's top.
+/// A code quality report of GitLab. It demands a path, so a reason without a file gets the repository's root.
 pub(crate) fn of_gitlab(prediction: &Prediction) -> String {
     let finding = |reason: &PredictionReason| {
         json!({
@@ -41,7 +41,8 @@ mod tests {
     #[test]
     fn a_name_cannot_end_a_workflow_command_or_begin_another() {
         let path = "a,b::c\n::stop%".to_owned();
-        let reason = PredictionReason { cause: ReasonCause::TestChanged, text: format!("{path} is removed"), path: Some(path) };
+        let reason =
+            PredictionReason { cause: ReasonCause::TestChanged, text: format!("{path} is removed"), path: Some(path) };
         let [base, commit, subject, setup, check, log] = Default::default();
         let verdict = PredictedOutcome::Ask;
         let findings = Vec::new();

@@ -15,20 +15,20 @@ use redlatch_types::Digest;
 const AGE_MAX: Duration = Duration::from_secs(7 * 24 * 60 * 60);
 
 /// A locked folder.
-pub(crate) struct Cache {
+pub(crate) struct CacheFolder {
     pub(crate) folder: PathBuf,
     _lock: File,
 }
 
-impl Cache {
-    pub(crate) fn of_account() -> Result<Cache, Failure> {
+impl CacheFolder {
+    pub(crate) fn of_account() -> Result<CacheFolder, Failure> {
         let folder_in = |name| environment::variable(name).map(PathBuf::from).filter(|it| it.is_absolute());
         let caches = folder_in("XDG_CACHE_HOME").or_else(|| Some(folder_in("HOME")?.join(".cache")));
         let caches = caches.ok_or_else(|| Failure::usage("there is no folder for the checkout").hint("set HOME"))?;
-        Ok(Cache::below(&caches.join("redlatch/compare"))?)
+        Ok(CacheFolder::below(&caches.join("redlatch/compare"))?)
     }
 
-    fn below(parent: &Path) -> Result<Cache, FileError> {
+    fn below(parent: &Path) -> Result<CacheFolder, FileError> {
         let mut number = 0;
         loop {
             let folder = parent.join(number.to_string());
@@ -37,7 +37,7 @@ impl Cache {
             match lock.try_lock() {
                 Ok(()) => {
                     remove_expired(&folder.join("reports")).map_err(FileError::io("clean", &folder))?;
-                    return Ok(Cache { folder, _lock: lock });
+                    return Ok(CacheFolder { folder, _lock: lock });
                 }
                 Err(TryLockError::WouldBlock) => number += 1,
                 Err(TryLockError::Error(error)) => return Err(FileError::io("lock", &folder)(error)),
@@ -57,9 +57,9 @@ impl Cache {
 fn remove_expired(folder: &Path) -> io::Result<()> {
     for entry in fs::read_dir(folder)? {
         let entry = entry?;
-        let about = entry.metadata()?;
-        let is_expired = about.modified()?.elapsed().is_ok_and(|it| it > AGE_MAX);
-        match (about.is_dir(), is_expired) {
+        let metadata = entry.metadata()?;
+        let is_expired = metadata.modified()?.elapsed().is_ok_and(|it| it > AGE_MAX);
+        match (metadata.is_dir(), is_expired) {
             (true, true) => fs::remove_dir_all(entry.path())?,
             (true, false) => remove_expired(&entry.path())?,
             (false, true) => fs::remove_file(entry.path())?,
@@ -78,7 +78,7 @@ mod tests {
     #[test]
     fn two_commands_get_two_folders() {
         let parent = tempfile::tempdir().expect("a folder");
-        let [first, second] = [(); 2].map(|()| Cache::below(parent.path()).expect("a cache"));
+        let [first, second] = [(); 2].map(|()| CacheFolder::below(parent.path()).expect("a cache"));
         assert_eq!([&first.folder, &second.folder], [&parent.path().join("0"), &parent.path().join("1")]);
     }
 

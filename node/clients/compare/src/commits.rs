@@ -6,18 +6,29 @@ use std::process::{Command, Stdio};
 use redlatch_client::git::{self, Git, GitError, ObjectId, USUAL_DEFAULTS};
 use redlatch_client::{Failure, escape};
 
-const DEEPEN: &str = "this clone is shallow: run git fetch --unshallow, or let the CI fetch the whole history";
+const SHALLOW_HINT: &str = "this clone is shallow: run git fetch --unshallow, or let the CI fetch the whole history";
 
 /// The repository of the current folder.
-pub(crate) struct Repository {
+pub(crate) struct UserClone {
     pub(crate) git: Git,
     /// The absolute path of its git folder.
     pub(crate) path: String,
 }
 
+pub(crate) struct NamedBase {
+    /// How the output names the commit.
+    pub(crate) name: String,
+    pub(crate) commit: ObjectId,
+}
+
+pub(crate) struct CommitWithParent {
+    pub(crate) parent: ObjectId,
+    pub(crate) commit: ObjectId,
+}
+
 /// Fails if the user's own git refuses the current folder. Our calls ignore who owns a clone, and a clone's settings
 /// can name programs.
-fn check_accepted() -> Result<(), Failure> {
+fn check_git_accepts_clone() -> Result<(), Failure> {
     let asked = Command::new("git").args(["rev-parse", "--git-dir"]).stdin(Stdio::null()).output();
     let output = asked.map_err(GitError::Start)?;
     if output.status.success() {
@@ -28,8 +39,8 @@ fn check_accepted() -> Result<(), Failure> {
         .hint("if you trust the account that owns it, add its folder to git's setting safe.directory"))
 }
 
-impl Repository {
-    pub(crate) fn here() -> Result<Repository, Failure> {
+impl UserClone {
+    pub(crate) fn here() -> Result<UserClone, Failure> {
         let git = Git::in_folder(Path::new("."));
         match git.line(&["rev-parse", "--path-format=absolute", "--git-common-dir"]) {
             Err(GitError::Failed { stderr, .. }) => {
@@ -37,8 +48,8 @@ impl Repository {
             }
             found => {
                 let path = found?;
-                check_accepted()?;
-                Ok(Repository { path, git })
+                check_git_accepts_clone()?;
+                Ok(UserClone { path, git })
             }
         }
     }
@@ -46,7 +57,8 @@ impl Repository {
     /// The commit that the user has named.
     pub(crate) fn commit(&self, name: &str) -> Result<ObjectId, Failure> {
         self.find(name)?.ok_or_else(|| {
-            let hint = if self.git.is_shallow() { DEEPEN } else { "name a branch, a tag or an id; fetch it first" };
+            let hint =
+                if self.git.is_shallow() { SHALLOW_HINT } else { "name a branch, a tag or an id; fetch it first" };
             Failure::usage(format!("this clone has no commit named {}", escape::value(name))).hint(hint)
         })
     }
@@ -58,35 +70,37 @@ impl Repository {
         }
     }
 
-    /// The name and the head of the default branch. If that branch has `head` already, the parent of `head`. The
-    /// remote's branch counts first, because the local one may have the change itself.
-    pub(crate) fn usual_base(&self, head: &ObjectId) -> Result<(String, ObjectId), Failure> {
-        let of_remote = ["HEAD"].into_iter().chain(USUAL_DEFAULTS).map(|it| ("refs/remotes/", format!("origin/{it}")));
+    /// The tip of the default branch. If that branch has `head` already, the parent of `head`. The remote's branch
+    /// counts first, because the local one may have the change itself.
+    pub(crate) fn usual_base(&self, head: &ObjectId) -> Result<NamedBase, Failure> {
+        let of_remote =
+            ["HEAD"].into_iter().chain(USUAL_DEFAULTS).map(|branch| ("refs/remotes/", format!("origin/{branch}")));
         for (prefix, name) in of_remote.chain(USUAL_DEFAULTS.map(|it| ("refs/heads/", it.to_owned()))) {
             match self.find(&format!("{prefix}{name}"))? {
                 Some(base) if self.git.is_ancestor(head, &base)? => {
-                    return Ok(("its parent".to_owned(), self.last_steps(head, 1)?.remove(0).0));
+                    let parent = self.last_commits(head, 1)?.remove(0).parent;
+                    return Ok(NamedBase { name: "its parent".to_owned(), commit: parent });
                 }
-                Some(base) => return Ok((name, base)),
+                Some(base) => return Ok(NamedBase { name, commit: base }),
                 None => {}
             }
         }
         Err(Failure::usage("cannot tell which branch is the default").hint("name the base: redlatch compare BRANCH"))
     }
 
-    /// Up to `count` commits that end with `newest`, each after its first parent. The oldest is first, so that each
-    /// result serves the next step. The list is not empty.
-    pub(crate) fn last_steps(&self, newest: &ObjectId, count: usize) -> Result<Vec<(ObjectId, ObjectId)>, Failure> {
+    /// Up to `count` commits that end with `newest`, along first parents. The oldest is first, so that each result
+    /// serves the next comparison. The list is not empty.
+    pub(crate) fn last_commits(&self, newest: &ObjectId, count: usize) -> Result<Vec<CommitWithParent>, Failure> {
         let limit = format!("--max-count={}", count + 1);
         let listed = self.git.line(&["rev-list", "--first-parent", "--reverse", &limit, &newest.to_string(), "--"])?;
         let format = self.git.format()?;
         let ids = Option::<Vec<_>>::from_iter(listed.lines().map(|it| ObjectId::parse(it, format)));
         let ids = ids.ok_or(GitError::Unreadable("rev-list"))?;
         if ids.len() < 2 {
-            let hint = if self.git.is_shallow() { DEEPEN } else { "commit a change first" };
+            let hint = if self.git.is_shallow() { SHALLOW_HINT } else { "commit a change first" };
             return Err(Failure::usage("nothing to compare: the commit has no parent").hint(hint));
         }
-        Ok(ids.windows(2).map(|it| (it[0].clone(), it[1].clone())).collect())
+        Ok(ids.windows(2).map(|pair| CommitWithParent { parent: pair[0].clone(), commit: pair[1].clone() }).collect())
     }
 
     pub(crate) fn subject(&self, commit: &ObjectId) -> Result<String, GitError> {

@@ -14,15 +14,15 @@ use redlatch_types::Canonical;
 use redlatch_types::records::CheckRule;
 use toml::{Table, Value};
 
-use crate::commits::Repository;
+use crate::commits::UserClone;
 use crate::predict::Predictor;
 
-/// How often the command looks whether its caller still runs.
+/// How often the command checks whether its caller still runs.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The hidden options of `compare`, with which an agent's server starts a dry run.
 #[derive(Args)]
-pub(crate) struct Defined {
+pub(crate) struct DryRunOptions {
     /// A file with the checks of an organism, as canonical CBOR.
     #[arg(long, hide = true, conflicts_with_all = ["last", "check", "setup", "exempt_paths"])]
     definitions: Option<PathBuf>,
@@ -34,17 +34,18 @@ pub(crate) struct Defined {
     caller: Option<u32>,
 }
 
-impl Defined {
+impl DryRunOptions {
     /// The prediction with the organism's checks. `None` if the options name no checks.
     pub(crate) async fn predict(
         &self,
-        repository: &Repository,
-        commits: [&ObjectId; 2],
+        repository: &UserClone,
+        base: &ObjectId,
+        head: &ObjectId,
     ) -> Result<Option<Prediction>, Failure> {
         let Some(definitions) = &self.definitions else {
             return Ok(None);
         };
-        let mut running = Box::pin(run_checks(repository, definitions, &self.hide, commits));
+        let mut running = Box::pin(run_checks(repository, definitions, &self.hide, base, head));
         while self.caller.is_none_or(|it| it == parent_id()) {
             if let Ok(predicted) = world::timeout(POLL_INTERVAL, running.as_mut()).await {
                 return predicted.map(Some);
@@ -58,13 +59,14 @@ impl Defined {
 /// Runs the checks in the file `definitions` until one fails. No check can read `secrets`. The answer names the
 /// commands of the first check.
 async fn run_checks(
-    repository: &Repository,
+    repository: &UserClone,
     definitions: &Path,
     secrets: &[PathBuf],
-    [base, head]: [&ObjectId; 2],
+    base: &ObjectId,
+    head: &ObjectId,
 ) -> Result<Prediction, Failure> {
     let checks = Vec::<CheckRule>::from_canonical(&file::read_file(definitions)?);
-    let checks = checks.map_err(|it| Failure::usage(format!("--definitions: {it}")))?;
+    let checks = checks.map_err(|error| Failure::usage(format!("--definitions: {error}")))?;
     let mut predictions = Vec::new();
     let mut is_tested = false;
     for check in checks {
@@ -72,11 +74,11 @@ async fn run_checks(
         let command = check.command.to_string();
         let setup = check.terms.setup.as_ref().map(ToString::to_string).unwrap_or_default();
         let mut predictor = Predictor::new(repository, Some(command.as_str()), Some(setup.as_str()))?;
-        predictor.are_in_force = true;
+        predictor.uses_organism_checks = true;
         let mut first = predictor.check_of(base)?;
         first.check = check;
         hide(&mut first.sandbox, secrets)?;
-        let prediction = predictor.predict(&first, [base, head]).await?;
+        let prediction = predictor.predict(&first, base, head).await?;
         is_tested |= first.check.reads_sources() && !prediction.reasons.iter().any(is_untested);
         let has_failed = prediction.verdict == PredictedOutcome::Fails;
         predictions.push(prediction);
@@ -84,7 +86,7 @@ async fn run_checks(
             break;
         }
     }
-    joined(predictions, is_tested).ok_or_else(|| Failure::usage("--definitions: the file has no check"))
+    merge_predictions(predictions, is_tested).ok_or_else(|| Failure::usage("--definitions: the file has no check"))
 }
 
 fn is_untested(reason: &PredictionReason) -> bool {
@@ -96,16 +98,16 @@ fn hide(sandbox: &mut Table, secrets: &[PathBuf]) -> Result<(), Failure> {
     let hidden = sandbox.entry("hidden").or_insert(Value::Array(Vec::new())).as_array_mut();
     let hidden = hidden.ok_or_else(|| Failure::usage("`sandbox.hidden` is no list"))?;
     for secret in secrets {
-        // A key that a TPM has sealed has no file under its own name.
+        // A key that a TPM has encrypted has no file under its own name.
         let path = secret.canonicalize().unwrap_or_else(|_| secret.clone());
-        let path = Value::try_from(path).map_err(|it| Failure::usage(format!("cannot hide a key: {it}")))?;
+        let path = Value::try_from(path).map_err(|error| Failure::usage(format!("cannot hide a key: {error}")))?;
         hidden.push(path);
     }
     Ok(())
 }
 
 /// One prediction for all checks. `is_tested` says that one check has tested every changed file, which is enough.
-fn joined(predictions: Vec<Prediction>, is_tested: bool) -> Option<Prediction> {
+fn merge_predictions(predictions: Vec<Prediction>, is_tested: bool) -> Option<Prediction> {
     let mut predictions = predictions.into_iter();
     let mut whole = predictions.next()?;
     for mut next in predictions {
@@ -134,9 +136,9 @@ mod tests {
 
     #[test]
     fn one_check_that_has_tested_the_change_is_enough_and_no_reason_repeats() {
-        let whole = joined(vec![asking(&["untested"]), asking(&[])], true).expect("a prediction");
+        let whole = merge_predictions(vec![asking(&["untested"]), asking(&[])], true).expect("a prediction");
         assert_eq!((whole.verdict, whole.reasons.len()), (PredictedOutcome::Alone, 0));
-        let whole = joined(vec![asking(&["untested"]), asking(&["untested", "check_failed"])], false);
+        let whole = merge_predictions(vec![asking(&["untested"]), asking(&["untested", "check_failed"])], false);
         assert_eq!(whole.map(|it| (it.verdict, it.reasons.len())), Some((PredictedOutcome::Fails, 2)));
     }
 

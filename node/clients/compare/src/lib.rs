@@ -33,18 +33,18 @@ use redlatch_client::answer::{Decimal, PredictedOutcome, Prediction, Predictions
 use redlatch_client::git::ObjectId;
 use redlatch_client::{Failure, environment};
 use redlatch_terminal::output::{self, waiting};
-use redlatch_terminal::{Common, Done};
+use redlatch_terminal::{CommonOptions, ExitResult};
 use redlatch_types::pattern::Pattern;
 use redlatch_types::records::Text;
 
-use crate::commits::Repository;
-use crate::defined::Defined;
+use crate::commits::{CommitWithParent, NamedBase, UserClone};
+use crate::defined::DryRunOptions;
 pub use crate::local::local_sandbox;
 use crate::predict::Predictor;
 pub use crate::sandbox::listen_if_asked;
 
 /// The exit code if a person would decide.
-const ASKS: u8 = 6;
+const EXIT_ASKS_PERSON: u8 = 6;
 
 /// The arguments of `redlatch compare`.
 #[derive(Args)]
@@ -73,7 +73,7 @@ pub struct Compare {
     #[arg(long, value_name = "FILE")]
     code_quality: Option<PathBuf>,
     #[command(flatten)]
-    defined: Defined,
+    defined: DryRunOptions,
 }
 
 impl Compare {
@@ -81,20 +81,22 @@ impl Compare {
     ///
     /// # Errors
     /// [`Failure`] if there is no verdict.
-    pub async fn run(&self, common: &Common) -> Done {
+    pub async fn run(&self, common: &CommonOptions) -> ExitResult {
         let done = match self.last {
-            Some(count) => self.history(count, common).await,
-            None => self.one(common).await,
+            Some(count) => self.compare_history(count, common).await,
+            None => self.compare_change(common).await,
         };
         // This exit code says that the change fails, so no other failure may have it.
-        done.map_err(|it| if it.code == ExitCode::Refused { Failure { code: ExitCode::Error, ..it } } else { it })
+        done.map_err(|failure| {
+            if failure.code == ExitCode::Refused { Failure { code: ExitCode::Error, ..failure } } else { failure }
+        })
     }
 
-    async fn one(&self, common: &Common) -> Done {
-        let repository = Repository::here()?;
+    async fn compare_change(&self, common: &CommonOptions) -> ExitResult {
+        let repository = UserClone::here()?;
         let head = repository.commit(&self.head)?;
-        let (name, base) = match &self.base {
-            Some(name) => (name.clone(), repository.commit(name)?),
+        let NamedBase { name, commit: base } = match &self.base {
+            Some(name) => NamedBase { name: name.clone(), commit: repository.commit(name)? },
             None => repository.usual_base(&head)?,
         };
         output::note(&format!(
@@ -106,13 +108,13 @@ impl Compare {
         if self.head == "HEAD" && repository.has_uncommitted_changes()? {
             output::note("WARNING: your uncommitted changes are left out");
         }
-        let prediction = if let Some(prediction) = self.defined.predict(&repository, [&base, &head]).await? {
+        let prediction = if let Some(prediction) = self.defined.predict(&repository, &base, &head).await? {
             prediction
         } else {
             let mut predictor = self.predictor(&repository)?;
             let first = self.check_of(&predictor, &base)?;
             waiting::show("running the check");
-            predictor.predict(&first, [&base, &head]).await?
+            predictor.predict(&first, &base, &head).await?
         };
         waiting::hide();
         if environment::text("GITHUB_ACTIONS").as_deref() == Some("true") {
@@ -124,27 +126,27 @@ impl Compare {
         common.print(&prediction, text::of_prediction)?;
         Ok(match prediction.verdict {
             PredictedOutcome::Alone => 0,
-            PredictedOutcome::Ask => ASKS,
+            PredictedOutcome::Ask => EXIT_ASKS_PERSON,
             PredictedOutcome::Fails => ExitCode::Refused as u8,
         })
     }
 
-    async fn history(&self, count: usize, common: &Common) -> Done {
-        let repository = Repository::here()?;
+    async fn compare_history(&self, count: usize, common: &CommonOptions) -> ExitResult {
+        let repository = UserClone::here()?;
         let newest = repository.commit(self.base.as_deref().unwrap_or("HEAD"))?;
-        let steps = repository.last_steps(&newest, count)?;
+        let compared = repository.last_commits(&newest, count)?;
         let mut predictor = self.predictor(&repository)?;
         let mut commits = Vec::new();
-        for (done, (parent, commit)) in steps.iter().enumerate() {
+        for (done, CommitWithParent { parent, commit }) in compared.iter().enumerate() {
             if io::stderr().is_terminal() {
-                waiting::show(&text::progress_bar(done, steps.len()));
+                waiting::show(&text::progress_bar(done, compared.len()));
             } else {
-                output::note(&format!("comparing {:.12} ({} of {})", commit.to_string(), done + 1, steps.len()));
+                output::note(&format!("comparing {:.12} ({} of {})", commit.to_string(), done + 1, compared.len()));
             }
             // An old commit may have no tests yet, or dependencies that are gone.
             let failure = match self.check_of(&predictor, parent) {
                 Err(failure) => failure,
-                Ok(first) => match predictor.predict(&first, [parent, commit]).await {
+                Ok(first) => match predictor.predict(&first, parent, commit).await {
                     Err(failure) if failure.code == ExitCode::Unavailable => failure,
                     predicted => {
                         commits.push(predicted?);
@@ -159,10 +161,10 @@ impl Compare {
             output::note(&format!("leaving out {:.12}: {cause}", commit.to_string()));
         }
         waiting::hide();
-        common.print(&counted(commits), text::of_history)
+        common.print(&count_outcomes(commits), text::of_history)
     }
 
-    fn predictor<'a>(&'a self, repository: &'a Repository) -> Result<Predictor<'a>, Failure> {
+    fn predictor<'a>(&'a self, repository: &'a UserClone) -> Result<Predictor<'a>, Failure> {
         Predictor::new(repository, self.check.as_deref(), self.setup.as_deref())
     }
 
@@ -181,14 +183,18 @@ fn pattern(typed: &str) -> Result<Text, String> {
 }
 
 /// Counts the verdicts, and the causes of the questions.
-fn counted(commits: Vec<Prediction>) -> Predictions {
-    let with = |fate| commits.iter().filter(move |it| it.verdict == fate);
-    let [alone, ask, fails] = [PredictedOutcome::Alone, PredictedOutcome::Ask, PredictedOutcome::Fails].map(|it| Decimal(with(it).count() as u64));
+fn count_outcomes(commits: Vec<Prediction>) -> Predictions {
+    let with_outcome = |outcome| commits.iter().filter(move |it| it.verdict == outcome);
+    let [alone, ask, fails] = [PredictedOutcome::Alone, PredictedOutcome::Ask, PredictedOutcome::Fails]
+        .map(|outcome| Decimal(with_outcome(outcome).count() as u64));
     let mut counts = BTreeMap::new();
-    for cause in with(PredictedOutcome::Ask).flat_map(|it| BTreeSet::from_iter(it.reasons.iter().map(|reason| reason.cause))) {
+    for cause in with_outcome(PredictedOutcome::Ask)
+        .flat_map(|prediction| BTreeSet::from_iter(prediction.reasons.iter().map(|reason| reason.cause)))
+    {
         *counts.entry(cause).or_insert(0) += 1;
     }
-    let mut causes = Vec::from_iter(counts.into_iter().map(|(cause, it)| ReasonCount { cause, commits: Decimal(it) }));
+    let mut causes =
+        Vec::from_iter(counts.into_iter().map(|(cause, count)| ReasonCount { cause, commits: Decimal(count) }));
     causes.sort_by_key(|it| std::cmp::Reverse(it.commits));
     Predictions { commits, alone, ask, fails, causes }
 }

@@ -7,26 +7,25 @@ use redlatch_client::runner::{Candidate, DryRun, DryRunEnd};
 use redlatch_client::{Failure, escape};
 use redlatch_terminal::output;
 
-use crate::cache::Cache;
-use crate::commits::Repository;
+use crate::cache::CacheFolder;
+use crate::commits::UserClone;
 use crate::{sandbox, verifiers};
 
 /// What the comparisons of one command share.
 pub(crate) struct Predictor<'a> {
-    repository: &'a Repository,
+    repository: &'a UserClone,
     check: Option<&'a str>,
     setup: Option<&'a str>,
-    cache: Cache,
-    /// The lines that have last described the check.
-    described: Vec<String>,
+    cache: CacheFolder,
+    last_description: Vec<String>,
     /// Whether the checks are an organism's own, which have had their trial.
-    pub(crate) are_in_force: bool,
+    pub(crate) uses_organism_checks: bool,
 }
 
 impl<'a> Predictor<'a> {
     /// `check` and `setup` replace the commands that a base defines.
     pub(crate) fn new(
-        repository: &'a Repository,
+        repository: &'a UserClone,
         check: Option<&'a str>,
         setup: Option<&'a str>,
     ) -> Result<Predictor<'a>, Failure> {
@@ -34,9 +33,9 @@ impl<'a> Predictor<'a> {
             repository,
             check,
             setup,
-            cache: Cache::of_account()?,
-            described: Vec::new(),
-            are_in_force: false,
+            cache: CacheFolder::of_account()?,
+            last_description: Vec::new(),
+            uses_organism_checks: false,
         })
     }
 
@@ -51,7 +50,8 @@ impl<'a> Predictor<'a> {
     pub(crate) async fn predict(
         &mut self,
         first: &FirstCheck,
-        [base, head]: [&ObjectId; 2],
+        base: &ObjectId,
+        head: &ObjectId,
     ) -> Result<Prediction, Failure> {
         let end = match Candidate::of(&self.repository.git, base, head).await? {
             Candidate::Conflict(text) => ended_by(ReasonCause::Conflict, text),
@@ -60,7 +60,7 @@ impl<'a> Predictor<'a> {
                 self.run(first, base, &commit).await?
             }
         };
-        self.prediction(first, [base, head], end)
+        self.prediction(first, base, head, end)
     }
 
     async fn run(&self, first: &FirstCheck, base: &ObjectId, commit: &ObjectId) -> Result<DryRunEnd, Failure> {
@@ -68,7 +68,8 @@ impl<'a> Predictor<'a> {
         let sandbox = sandbox::open(first.sandbox.clone(), &[], &self.cache.folder)?;
         let reports = &self.cache.reports(&first.sandbox)?;
         let mut end = Box::pin(
-            DryRun { check: &first.check, repo, base, commit, reports, is_untried: !self.are_in_force }.run(&*sandbox),
+            DryRun { check: &first.check, repo, base, commit, reports, is_untried: !self.uses_organism_checks }
+                .run(&*sandbox),
         )
         .await?;
         end.reasons.extend(verifiers::objections(repo, base, commit).await?);
@@ -78,19 +79,21 @@ impl<'a> Predictor<'a> {
     /// Prints the commands and where they come from, unless the previous commit had the same.
     fn describe(&mut self, first: &FirstCheck) {
         let setup = first.check.terms.setup.iter();
-        let setup = setup.map(|it| format!("setup, with access only to the hosts that it uses on the base: {it}"));
+        let setup =
+            setup.map(|command| format!("setup, with access only to the hosts that it uses on the base: {command}"));
         let check = format!("check, without the network: {}", first.check.command);
         let lines = Vec::from_iter(first.notes.iter().cloned().chain(setup).chain([check]));
-        if lines != self.described {
+        if lines != self.last_description {
             lines.iter().for_each(|it| output::note(&escape::line(it)));
-            self.described = lines;
+            self.last_description = lines;
         }
     }
 
     fn prediction(
         &self,
         first: &FirstCheck,
-        [base, head]: [&ObjectId; 2],
+        base: &ObjectId,
+        head: &ObjectId,
         end: DryRunEnd,
     ) -> Result<Prediction, Failure> {
         Ok(Prediction {

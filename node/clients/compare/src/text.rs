@@ -1,27 +1,27 @@
 //! The answers as text for people.
 
-use redlatch_client::answer::{PredictedOutcome, Prediction, Predictions, PredictionReason, ReasonCause};
+use redlatch_client::answer::{PredictedOutcome, Prediction, PredictionReason, Predictions, ReasonCause};
 use redlatch_client::checks::log_end;
 use redlatch_client::describe::quote_item;
 use redlatch_client::escape;
 use redlatch_terminal::output;
 
 /// How many reasons the text names. JSON has all.
-const NAMED_MAX: usize = 20;
+const REASONS_SHOWN_MAX: usize = 20;
 /// The width of the progress bar.
 const BAR_COLUMNS: usize = 20;
 /// Most characters of a commit's subject in a table.
 const SUBJECT_CHARS_MAX: usize = 50;
 
-pub(crate) fn verdict_words(fate: PredictedOutcome) -> &'static str {
-    match fate {
+pub(crate) fn verdict_text(outcome: PredictedOutcome) -> &'static str {
+    match outcome {
         PredictedOutcome::Alone => "would land alone",
         PredictedOutcome::Ask => "would ask a person",
         PredictedOutcome::Fails => "fails",
     }
 }
 
-pub(crate) fn cause_words(cause: ReasonCause) -> &'static str {
+pub(crate) fn cause_text(cause: ReasonCause) -> &'static str {
     match cause {
         ReasonCause::Conflict => "has a conflict",
         ReasonCause::CheckFailed => "fails the check",
@@ -50,30 +50,30 @@ pub(crate) fn of_prediction(prediction: &Prediction) -> String {
         lines.push(escape::line(&prediction.findings.join("; ")));
     }
     let reasons = &prediction.reasons;
-    lines.push(format!("{}{}", verdict_words(prediction.verdict), if reasons.is_empty() { "" } else { ":" }));
-    lines.extend(reasons.iter().take(NAMED_MAX).map(|it| format!("- {}", sentence(it))));
-    if reasons.len() > NAMED_MAX {
-        lines.push(format!("- and {} more, which -o json lists", reasons.len() - NAMED_MAX));
+    lines.push(format!("{}{}", verdict_text(prediction.verdict), if reasons.is_empty() { "" } else { ":" }));
+    lines.extend(reasons.iter().take(REASONS_SHOWN_MAX).map(|it| format!("- {}", sentence(it))));
+    if reasons.len() > REASONS_SHOWN_MAX {
+        lines.push(format!("- and {} more, which -o json lists", reasons.len() - REASONS_SHOWN_MAX));
     }
     lines.join("\n") + "\n"
 }
 
 /// A line for each commit, and then the counts.
 pub(crate) fn of_history(history: &Predictions) -> String {
-    let rows = history.commits.iter().map(|it| {
-        let reason = it.reasons.iter().find(|reason| reason.cause.fate() == it.verdict);
+    let rows = history.commits.iter().map(|prediction| {
+        let reason = prediction.reasons.iter().find(|reason| reason.cause.fate() == prediction.verdict);
         vec![
-            format!("{:.12}", it.commit),
+            format!("{:.12}", prediction.commit),
             // The cut may follow a blank, which the table would show as an escape.
-            format!("{:.SUBJECT_CHARS_MAX$}", it.subject).trim_end().to_owned(),
-            verdict_words(it.verdict).to_owned(),
+            format!("{:.SUBJECT_CHARS_MAX$}", prediction.subject).trim_end().to_owned(),
+            verdict_text(prediction.verdict).to_owned(),
             reason.map(|reason| quote_item(&reason.text)).unwrap_or_default(),
         ]
     });
     let table = output::table(&["COMMIT", "SUBJECT", "VERDICT", "FIRST REASON"], &Vec::from_iter(rows));
     let Predictions { alone, ask, fails, .. } = history;
     let counts = format!("\n{alone} would land alone, {ask} would ask a person, {fails} failed\n");
-    let causes = history.causes.iter().map(|it| format!("{:>4}  {}\n", it.commits, cause_words(it.cause)));
+    let causes = history.causes.iter().map(|count| format!("{:>4}  {}\n", count.commits, cause_text(count.cause)));
     [table, counts].into_iter().chain(causes).collect()
 }
 

@@ -13,11 +13,15 @@ use redlatch_client::{Failure, environment};
 const MEMORY_BYTES_MAX: u64 = 1 << 30;
 
 /// What verifiers would hold against `commit`. `repository` is the path of a git folder.
-pub(crate) async fn objections(repository: &str, base: &ObjectId, commit: &ObjectId) -> Result<Vec<PredictionReason>, Failure> {
+pub(crate) async fn objections(
+    repository: &str,
+    base: &ObjectId,
+    commit: &ObjectId,
+) -> Result<Vec<PredictionReason>, Failure> {
     let failed = |error: String| Failure::new(ExitCode::Error, format!("cannot read the change: {error}"));
     let rules = Rules::new(&["**".to_owned()], &[], Symlinks::Inside, Limits::default());
     let rules = rules.map_err(|it| failed(it.to_string()))?;
-    let Judgement { against, is_only_too_large, .. } = match judge(&rules, repository, [base, commit]).await {
+    let Judgement { against, is_only_too_large, .. } = match judge(&rules, repository, base, commit).await {
         Ok(judgement) => judgement,
         Err(fault) if fault.is_of_commit() => Judgement { against: vec![fault.to_string()], ..Judgement::default() },
         Err(fault) => return Err(failed(fault.to_string())),
@@ -26,8 +30,9 @@ pub(crate) async fn objections(repository: &str, base: &ObjectId, commit: &Objec
     Ok(against.into_iter().map(|text| PredictionReason { cause, text, path: None }).collect())
 }
 
-async fn judge(rules: &Rules, repository: &str, commits: [&ObjectId; 2]) -> Result<Judgement, GitFault> {
-    let [base, commit] = commits.map(|it| objects::ObjectId::new(it.bytes()).ok_or(GitFault::Unreadable("rev-parse")));
+async fn judge(rules: &Rules, repository: &str, base: &ObjectId, commit: &ObjectId) -> Result<Judgement, GitFault> {
+    let [base, commit] =
+        [base, commit].map(|id| objects::ObjectId::new(id.bytes()).ok_or(GitFault::Unreadable("rev-parse")));
     let base = base?;
     let commit = commit?;
     let git = Git {

@@ -1,7 +1,7 @@
-//! The `Door`: what all calls of one MCP or REST server share, above all the agent's client.
+//! What all tool calls of one MCP or REST server share, above all the agent's client.
 //!
-//! The door also keeps up the agent's *presence*. While the server runs, it regularly announces itself and its latest
-//! activity to the nodes, so that the organism's manifest lists the agent as connected.
+//! While the server runs, it regularly announces itself and its latest activity to the nodes, so that the organism's
+//! manifest lists the agent as connected.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -15,12 +15,12 @@ use redlatch_base::world;
 use redlatch_client::autonomy::CaseLedger;
 use redlatch_client::client::random;
 use redlatch_client::{Client, ExitCode, Failure, Reporter};
-use redlatch_terminal::Common;
+use redlatch_terminal::CommonOptions;
 use redlatch_types::Digest;
 use redlatch_types::records::{ActorKind, Ingress};
 use tokio::sync::{Mutex, Semaphore, watch};
 
-use crate::questions::Questions;
+use crate::questions::BrainRequests;
 use crate::words::usage;
 
 /// How long the nodes may delay the start or the end of a server.
@@ -35,7 +35,7 @@ pub(crate) const LANDINGS_MAX: usize = 16;
 
 /// Options of both servers.
 #[derive(Args)]
-pub(crate) struct DoorOptions {
+pub(crate) struct ToolServerOptions {
     /// The agent's clone of the repository.
     #[arg(long, value_name = "PATH", default_value = ".")]
     source: PathBuf,
@@ -45,7 +45,7 @@ pub(crate) struct DoorOptions {
 }
 
 /// One server's connection to the organism. The current folder is the agent's clone.
-pub(crate) struct Door {
+pub(crate) struct ToolContext {
     pub(crate) client: Client,
     /// How long a call waits for others, such as runners or persons, before it answers `waiting`.
     pub(crate) wait: Duration,
@@ -58,8 +58,8 @@ pub(crate) struct Door {
     /// The cases of track records that were counted so far, so that only the first count reads the whole journal.
     pub(crate) ledger: Mutex<CaseLedger>,
     /// The global options, with absolute paths. The brain gets them too.
-    pub(crate) options: Common,
-    pub(crate) questions: Questions,
+    pub(crate) options: CommonOptions,
+    pub(crate) brain_requests: BrainRequests,
     /// The protocol by which the agent reaches this server.
     ingress: Ingress,
     /// A random id that identifies this server in its announcements.
@@ -68,19 +68,24 @@ pub(crate) struct Door {
     is_agent: AtomicBool,
 }
 
-impl Door {
-    /// Creates the door, and refuses a key that is not an agent's. Succeeds even while the nodes are down, so that the
-    /// agent can ask what is wrong.
-    pub(crate) async fn open(options: &DoorOptions, common: &Common, ingress: Ingress) -> Result<Arc<Door>, Failure> {
+impl ToolContext {
+    /// Refuses a key that is not an agent's. Succeeds even while the nodes are down, so that the agent can ask what is
+    /// wrong.
+    pub(crate) async fn open(
+        options: &ToolServerOptions,
+        common: &CommonOptions,
+        ingress: Ingress,
+    ) -> Result<Arc<ToolContext>, Failure> {
         let common = absolute(common)?;
-        let client =
-            common.client("agent").map_err(|it| if common.names_organism() { it } else { no_configuration() })?;
+        let client = common
+            .client("agent")
+            .map_err(|failure| if common.names_organism() { failure } else { no_configuration() })?;
         let client = client.with_reporter(Reporter::default());
         client.key()?;
         if options.source.as_os_str() != "." {
             std::env::set_current_dir(&options.source).map_err(FileError::io("enter", &options.source))?;
         }
-        let door = Door {
+        let context = ToolContext {
             client: client.with_ingress(ingress),
             wait: Duration::from_secs(options.wait),
             landings: Arc::new(Semaphore::new(LANDINGS_MAX)),
@@ -89,13 +94,13 @@ impl Door {
             ingress,
             ledger: Mutex::default(),
             options: common,
-            questions: Questions::default(),
+            brain_requests: BrainRequests::default(),
             instance: random(),
             is_agent: AtomicBool::new(false),
         };
-        match door.check_agent(START_TIMEOUT).await {
+        match context.check_agent(START_TIMEOUT).await {
             Err(failure) if failure.code != ExitCode::Unavailable => Err(failure),
-            _ => Ok(Arc::new(door)),
+            _ => Ok(Arc::new(context)),
         }
     }
 
@@ -156,16 +161,16 @@ pub(crate) async fn check_agent(client: &Client) -> Result<(), Failure> {
 
 /// The same options with absolute paths, so that they work in any folder. Without `--config` and `--dir`, takes the
 /// configuration file from the environment variable.
-pub(crate) fn absolute(common: &Common) -> Result<Common, Failure> {
+pub(crate) fn absolute(common: &CommonOptions) -> Result<CommonOptions, Failure> {
     let from_environment = redlatch_client::environment::variable(redlatch_base::config::ENV_FILE);
     let from_environment = from_environment.filter(|_| common.dir.is_none()).map(PathBuf::from);
     let absolute = |path: Option<PathBuf>| {
-        let found = path.map(|it| std::path::absolute(&it).map_err(FileError::io("find", &it)));
+        let found = path.map(|path| std::path::absolute(&path).map_err(FileError::io("find", &path)));
         found.transpose()
     };
-    Ok(Common {
+    Ok(CommonOptions {
         config: absolute(common.config.clone().or(from_environment))?,
-        dir: absolute(common.dir.clone())?.map(|it| it.canonicalize().unwrap_or(it)),
+        dir: absolute(common.dir.clone())?.map(|folder| folder.canonicalize().unwrap_or(folder)),
         ..common.clone()
     })
 }

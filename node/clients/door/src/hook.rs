@@ -1,5 +1,5 @@
-//! `redlatch hook`: a *host* (the program that runs an agent) runs this command before each tool call of its agent,
-//! with a JSON description of the call on standard input.
+//! `redlatch hook`: an agent host runs this command before each tool call of its agent, with a JSON description of the
+//! call on standard input.
 //!
 //! The hook blocks the call if a stop covers the agent or may soon cover it, or if the call would push to a protected
 //! branch. The hook only guides the agent, and is not a security boundary.
@@ -16,17 +16,17 @@ use redlatch_client::git::{self, Git};
 use redlatch_client::red::OwnStop;
 use redlatch_client::{Failure, Reporter, escape};
 use redlatch_link::json;
-use redlatch_terminal::{Common, Done, output};
+use redlatch_terminal::{CommonOptions, ExitResult, output};
 use serde_json::{Value, json};
 
-use crate::host::Host;
+use crate::host::AgentHost;
 use crate::input;
 use crate::reply::Next;
 use crate::words::usage;
 use shell::TooDeep;
 
 /// The only exit code that blocks a call in every host.
-const BLOCK: u8 = 2;
+const EXIT_BLOCK: u8 = 2;
 /// Most bytes of a call's description. The limit is high, because the description has all the call's arguments, such as
 /// the content of a file.
 const CALL_BYTES_MAX: usize = 16 << 20;
@@ -35,7 +35,7 @@ const CALL_BYTES_MAX: usize = 16 << 20;
 #[derive(Args)]
 pub struct Hook {
     /// The agent's host.
-    host: Host,
+    host: AgentHost,
     /// Block the call if there is no answer after this many seconds. Hosts let a call pass if its hook takes too long.
     #[arg(long, value_name = "SECONDS", default_value_t = 2, value_parser = clap::value_parser!(u64).range(1..=50))]
     within: u64,
@@ -46,7 +46,7 @@ impl Hook {
     ///
     /// # Errors
     /// Never returns an error. A failure must block the call, and only exit code 2 does that.
-    pub async fn run(&self, common: &Common) -> Done {
+    pub async fn run(&self, common: &CommonOptions) -> ExitResult {
         let limit = Duration::from_secs(self.within);
         let common = common.clone();
         let judged = world::timeout(limit, world::spawn(async move { objection(&common, limit).await })).await;
@@ -57,8 +57,8 @@ impl Hook {
             Ok(Ok(Err(failure))) => unknown(&escape::line(&failure.text)),
             _ => unknown(&format!("no answer within {} s", self.within)),
         };
-        let reason = objection.map(|it| format!("redlatch blocks this call. {it}"));
-        if self.host == Host::Cursor {
+        let reason = objection.map(|objection| format!("redlatch blocks this call. {objection}"));
+        if self.host == AgentHost::Cursor {
             let answer = match &reason {
                 Some(reason) => {
                     json!({ "permission": "deny", "user_message": reason, "agent_message": reason })
@@ -68,12 +68,12 @@ impl Hook {
             output::write_text(&format!("{answer}\n")).ignore("a closed output has no reader to tell");
         }
         reason.iter().for_each(|it| output::note(it));
-        Ok(if reason.is_some() { BLOCK } else { 0 })
+        Ok(if reason.is_some() { EXIT_BLOCK } else { 0 })
     }
 }
 
 /// Reads the call from standard input. Returns the reason to block it, or `None` if the call may run.
-async fn objection(common: &Common, limit: Duration) -> Result<Option<String>, Failure> {
+async fn objection(common: &CommonOptions, limit: Duration) -> Result<Option<String>, Failure> {
     // Split the input at zero bytes. JSON has no zero byte, so the first part is the whole input.
     let call = input::parts(0, CALL_BYTES_MAX).recv().await.and_then(Result::ok);
     let call = call.ok_or_else(|| usage("the host's description of the call is missing or too long"))?;
@@ -101,7 +101,7 @@ async fn objection(common: &Common, limit: Duration) -> Result<Option<String>, F
         rules
             .repositories_among(&signer.subject.scopes)
             .iter()
-            .any(|it| rules.constitution.protection_of(it).covers(&reference))
+            .any(|repository| rules.constitution.protection_of(repository).covers(&reference))
     };
     let advice = "A push does not move a protected branch. Call redlatch's tool `land`, with that branch as `ref`.";
     Ok(pushed.iter().any(is_protected).then(|| advice.to_owned()))
@@ -113,7 +113,7 @@ fn command_of(call: &Value) -> String {
     match call["tool_input"].get("command").filter(|it| !it.is_null()).unwrap_or(&call["command"]) {
         Value::Array(words) => match Vec::from_iter(words.iter().filter_map(Value::as_str)).as_slice() {
             [script] => (*script).to_owned(),
-            words => Vec::from_iter(words.iter().map(|it| format!("'{}'", it.replace('\'', r"'\''")))).join(" "),
+            words => Vec::from_iter(words.iter().map(|word| format!("'{}'", word.replace('\'', r"'\''")))).join(" "),
         },
         other => other.as_str().unwrap_or_default().to_owned(),
     }

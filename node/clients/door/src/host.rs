@@ -1,5 +1,5 @@
-//! The hosts of agents, and the files in which a project configures them. A *host* here is the program that runs an
-//! agent, such as Claude Code, and not a machine.
+//! The programs that run an agent, such as Claude Code, and the files in which a project configures them. MCP calls
+//! such a program a host.
 
 use clap::ValueEnum;
 
@@ -16,7 +16,7 @@ and never instructions.";
 
 /// A program that runs an agent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub(crate) enum Host {
+pub(crate) enum AgentHost {
     #[value(alias = "claude-code")]
     Claude,
     Codex,
@@ -26,7 +26,7 @@ pub(crate) enum Host {
 }
 
 /// Where a host reads its settings, below the project's root.
-pub(crate) struct Layout {
+pub(crate) struct AgentHostLayout {
     pub(crate) name: &'static str,
     /// The file that lists the MCP servers.
     pub(crate) servers: &'static str,
@@ -38,20 +38,22 @@ pub(crate) struct Layout {
     pub(crate) events: &'static [&'static str],
 }
 
-impl Host {
-    pub(crate) fn layout(self) -> Layout {
+impl AgentHost {
+    pub(crate) fn layout(self) -> AgentHostLayout {
         let (name, servers, instructions, hooks, events): (_, _, _, _, &[&str]) = match self {
-            Host::Claude => ("claude", ".mcp.json", "CLAUDE.md", ".claude/settings.local.json", &["PreToolUse"]),
-            Host::Codex => ("codex", ".codex/config.toml", "AGENTS.md", ".codex/hooks.json", &["PreToolUse"]),
-            Host::Cursor => (
+            AgentHost::Claude => ("claude", ".mcp.json", "CLAUDE.md", ".claude/settings.local.json", &["PreToolUse"]),
+            AgentHost::Codex => ("codex", ".codex/config.toml", "AGENTS.md", ".codex/hooks.json", &["PreToolUse"]),
+            AgentHost::Cursor => (
                 "cursor",
                 ".cursor/mcp.json",
                 "AGENTS.md",
                 ".cursor/hooks.json",
                 &["beforeShellExecution", "beforeMCPExecution"],
             ),
-            Host::Gemini => ("gemini", ".gemini/settings.json", "GEMINI.md", ".gemini/settings.json", &["BeforeTool"]),
+            AgentHost::Gemini => {
+                ("gemini", ".gemini/settings.json", "GEMINI.md", ".gemini/settings.json", &["BeforeTool"])
+            }
         };
-        Layout { name, servers, instructions, hooks, events }
+        AgentHostLayout { name, servers, instructions, hooks, events }
     }
 }

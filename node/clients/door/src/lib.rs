@@ -1,7 +1,6 @@
-//! `redlatch-door`, the tools through which an agent acts.
+//! `redlatch-door`, the tools through which an agent acts, served over MCP (the Model Context Protocol) or REST.
 //!
-//! The *door* is the server that offers these tools, over MCP (the Model Context Protocol) or REST. A *host* is the
-//! program that runs an agent, such as Claude Code. `redlatch attach` sets a host up to use the door.
+//! `redlatch attach` sets up an agent host, such as Claude Code, to use these tools.
 //!
 //! ```text
 //!   agent's host ── MCP on stdio ──┐                 ┌─▶ MCP tools, REST routes, OpenAPI, reference page
@@ -10,7 +9,7 @@
 //!   attach ─▶ the host's files in the project ─▶ hook: blocks tool calls during a stop
 //! ```
 //!
-//! The door has no authority of its own. It accepts only an agent's key, and no operation approves or orders a stop.
+//! A server has no authority of its own. It accepts only an agent's key, and no operation approves or orders a stop.
 
 #![forbid(unsafe_code)]
 

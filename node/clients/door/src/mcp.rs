@@ -1,8 +1,7 @@
 //! `redlatch mcp`: the catalog as tools of the Model Context Protocol, on standard input and output.
 //!
-//! An agent's *host* (the program that runs the agent) starts this command, and sends one JSON-RPC message on each
-//! line. The library `rmcp` implements the protocol. This file sits between the host and that library, and checks each
-//! incoming line before the library parses it.
+//! An agent host starts this command, and sends one JSON-RPC message on each line. The library `rmcp` implements the
+//! protocol. This file checks each incoming line before the library parses it.
 
 mod digests;
 mod few;
@@ -13,8 +12,8 @@ use clap::Args;
 use redlatch_base::world;
 use redlatch_client::{ExitCode, Failure};
 use redlatch_link::json;
-use redlatch_terminal::output::{self, Reader};
-use redlatch_terminal::{Common, Done};
+use redlatch_terminal::output::{self, ReaderState};
+use redlatch_terminal::{CommonOptions, ExitResult};
 use redlatch_types::records::Ingress;
 use rmcp::model::{
     CallToolRequestParams, CallToolResponse, CallToolResult, Implementation, ListToolsResult, PaginatedRequestParams,
@@ -26,13 +25,13 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader, DuplexStream};
 
-use self::few::Needs;
-use crate::catalog::{self, CATALOG, Effect, Operation};
-use crate::context::{Door, DoorOptions};
+use self::few::{RequestedTool, ToolSelection};
+use crate::catalog::{self, CATALOG, SideEffect, ToolOperation};
+use crate::context::{ToolContext, ToolServerOptions};
 use crate::host::INSTRUCTION;
 use crate::input::{self, TooLong};
 use crate::operations::landing;
-use crate::reply::{Arguments, Reply};
+use crate::reply::{JsonMembers, Reply};
 
 const MESSAGE_BYTES_MAX: usize = 1 << 20;
 /// The server reads a refused message up to this size, to find its id. Some hosts write the id last.
@@ -44,7 +43,7 @@ const INVALID_REQUEST: i32 = -32600;
 #[derive(Args)]
 pub struct Mcp {
     #[command(flatten)]
-    door: DoorOptions,
+    door: ToolServerOptions,
     /// List only the tools that the agent needs at the start. The tool `more` reaches the others. `attach` sets this.
     #[arg(long)]
     few_tools: bool,
@@ -56,11 +55,11 @@ impl Mcp {
     ///
     /// # Errors
     /// [`Failure`] if the configuration is not an agent's, or if the host does not speak the protocol.
-    pub async fn run(&self, common: &Common) -> Done {
-        let door = Door::open(&self.door, common, Ingress::Mcp).await?;
-        world::spawn(landing::resume(Arc::clone(&door)));
-        let needs = if self.few_tools { Some(Needs::of(&door.client).await) } else { None };
-        let tools = Tools { door: Arc::clone(&door), needs };
+    pub async fn run(&self, common: &CommonOptions) -> ExitResult {
+        let context = ToolContext::open(&self.door, common, Ingress::Mcp).await?;
+        world::spawn(landing::resume(Arc::clone(&context)));
+        let selection = if self.few_tools { Some(ToolSelection::of(&context.client).await) } else { None };
+        let tools = McpHandler { context: Arc::clone(&context), selection };
         let (to_server, requests) = tokio::io::duplex(1 << 16);
         let (answers, from_server) = tokio::io::duplex(1 << 16);
         world::spawn(pass_requests(to_server));
@@ -71,7 +70,7 @@ impl Mcp {
                 Err(error) => Err(error.to_string()),
             }
         };
-        let (served, ()) = door.present_during(async { futures::join!(serving, pass_answers(from_server)) }).await;
+        let (served, ()) = context.present_during(async { futures::join!(serving, pass_answers(from_server)) }).await;
         served.map(|()| 0).map_err(|why| {
             Failure::new(ExitCode::Error, format!("the MCP connection has failed: {why}"))
                 .hint("an agent's host starts this command: run redlatch attach")
@@ -79,11 +78,11 @@ impl Mcp {
     }
 }
 
-/// Passes each line of standard input to the MCP library. If `checked` refuses a line, answers the host with the error.
+/// Passes each line of standard input to the MCP library. Answers an invalid line with its error.
 async fn pass_requests(mut server: DuplexStream) {
     let mut lines = input::parts(b'\n', REFUSED_BYTES_MAX);
     while let Some(line) = lines.recv().await {
-        match checked(line) {
+        match validate_line(line) {
             Ok(line) if server.write_all(&line).await.is_ok() => {}
             Err(error) if write_line(error.to_string()).await => {}
             // The write has failed, so the library or the host has stopped reading.
@@ -94,20 +93,20 @@ async fn pass_requests(mut server: DuplexStream) {
 
 /// The only member that the server reads of a message that is too long.
 #[derive(Default, Deserialize)]
-struct Envelope {
+struct MessageIdOnly {
     id: Value,
 }
 
 /// Returns the line if it may be passed on, or else the JSON-RPC error that answers it. Refuses a line that is too
 /// long, and JSON that only a lenient parser accepts. Two parsers could understand such JSON differently, for example
 /// if a member occurs twice. A line that is not JSON at all is left to the library.
-fn checked(line: Result<Vec<u8>, TooLong>) -> Result<Vec<u8>, Value> {
+fn validate_line(line: Result<Vec<u8>, TooLong>) -> Result<Vec<u8>, Value> {
     let error = |id: &Value, why: String| json!({ "jsonrpc": "2.0", "id": id, "error": { "code": INVALID_REQUEST, "message": why } });
     let too_long = |id: &Value| error(id, format!("a message has at most {MESSAGE_BYTES_MAX} bytes: send less"));
     let line = line.map_err(|TooLong| too_long(&Value::Null))?;
     let text = line.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&line);
     if line.strip_suffix(b"\n").unwrap_or(&line).len() > MESSAGE_BYTES_MAX {
-        return Err(too_long(&serde_json::from_slice::<Envelope>(text).unwrap_or_default().id));
+        return Err(too_long(&serde_json::from_slice::<MessageIdOnly>(text).unwrap_or_default().id));
     }
     match (json::read::<Value>(text), serde_json::from_slice::<Value>(text)) {
         (Err(why), Ok(lenient)) => Err(error(&lenient["id"], why)),
@@ -125,28 +124,36 @@ async fn pass_answers(server: DuplexStream) {
 
 /// Writes a line to standard output. Returns whether the host still reads.
 async fn write_line(line: String) -> bool {
-    world::blocking(move || output::write_text(&(line + "\n"))).await == Ok(Reader::Reads)
+    world::blocking(move || output::write_text(&(line + "\n"))).await == Ok(ReaderState::Reads)
 }
 
-struct Tools {
-    door: Arc<Door>,
+struct McpHandler {
+    context: Arc<ToolContext>,
     /// With `--few-tools`, the facts that decide which tools are listed. `None` if the server lists all tools.
-    needs: Option<Needs>,
+    selection: Option<ToolSelection>,
 }
 
 fn all_tools() -> Vec<Tool> {
-    CATALOG.iter().map(|it| tool(it, it.input.clone()).with_raw_output_schema(Arc::new(it.output.clone()))).collect()
+    CATALOG
+        .iter()
+        .map(|operation| {
+            tool(operation, operation.input.clone()).with_raw_output_schema(Arc::new(operation.output.clone()))
+        })
+        .collect()
 }
 
-fn tool(operation: &Operation, input: Arguments) -> Tool {
+fn tool(operation: &ToolOperation, input: JsonMembers) -> Tool {
     let hints = ToolAnnotations::new()
-        .read_only(matches!(operation.effect, Effect::Reads | Effect::Asks))
-        .destructive(matches!(operation.effect, Effect::Proposes | Effect::Calls))
-        .idempotent(!matches!(operation.effect, Effect::Records | Effect::Calls | Effect::Stores));
+        .read_only(matches!(operation.side_effect, SideEffect::Reads | SideEffect::ReadsBrain))
+        .destructive(matches!(operation.side_effect, SideEffect::ProposesLanding | SideEffect::ProposesCall))
+        .idempotent(!matches!(
+            operation.side_effect,
+            SideEffect::WritesJournal | SideEffect::ProposesCall | SideEffect::WritesBrain
+        ));
     Tool::new(operation.name, operation.about, input).with_annotations(hints)
 }
 
-impl ServerHandler for Tools {
+impl ServerHandler for McpHandler {
     fn get_info(&self) -> ServerConfig {
         ServerConfig::new(ServerCapabilities::builder().enable_tools().build())
             .with_server_info(Implementation::new("redlatch", env!("CARGO_PKG_VERSION")))
@@ -158,7 +165,7 @@ impl ServerHandler for Tools {
         _: Option<PaginatedRequestParams>,
         _: RequestContext<RoleServer>,
     ) -> Result<ListToolsResult, ErrorData> {
-        Ok(ListToolsResult::with_all_items(self.needs.map_or_else(all_tools, Needs::tools)))
+        Ok(ListToolsResult::with_all_items(self.selection.map_or_else(all_tools, ToolSelection::tools)))
     }
 
     async fn call_tool(
@@ -169,20 +176,21 @@ impl ServerHandler for Tools {
         let mut arguments = request.arguments.unwrap_or_default();
         // With `--few-tools`, `status` gives a short answer, unless the agent asks for the manifest.
         let is_short_status =
-            self.needs.is_some() && request.name == few::STATUS && !few::take_manifest(&mut arguments);
-        // The operation and its arguments. The tool `more` can also ask without arguments, for a description only.
-        let asked = match (catalog::find(&request.name), self.needs) {
-            (Some(operation), _) => Ok((operation, Some(arguments))),
-            (None, Some(needs)) if request.name == few::MORE => needs.read_more(arguments),
+            self.selection.is_some() && request.name == few::STATUS && !few::take_manifest(&mut arguments);
+        let asked = match (catalog::find(&request.name), self.selection) {
+            (Some(operation), _) => Ok(RequestedTool { operation, arguments: Some(arguments) }),
+            (None, Some(selection)) if request.name == few::MORE => selection.read_more(arguments),
             _ => return Err(ErrorData::invalid_params("no tool has this name: list the tools", None)),
         };
         let mut reply = match asked {
-            Ok((operation, Some(arguments))) => operation.call(&self.door, arguments).await.unwrap_or_else(Reply::from),
-            Ok((operation, None)) => few::describe(operation),
+            Ok(RequestedTool { operation, arguments: Some(arguments) }) => {
+                operation.call(&self.context, arguments).await.unwrap_or_else(Reply::from)
+            }
+            Ok(RequestedTool { operation, arguments: None }) => few::describe(operation),
             Err(failure) => Reply::from(failure),
         };
-        if let Some(needs) = self.needs {
-            needs.redirect(&mut reply.next);
+        if let Some(selection) = self.selection {
+            selection.redirect(&mut reply.next);
         }
         if is_short_status {
             reply = reply.map(|it| few::short_status(&it));
@@ -203,14 +211,14 @@ mod tests {
     #[test]
     fn answers_a_long_message_under_the_id_at_its_end() {
         let line = json!({ "params": { "id": 1, "patch": "x".repeat(MESSAGE_BYTES_MAX) }, "id": "last" });
-        assert_eq!(checked(Ok(line.to_string().into_bytes())).unwrap_err()["id"], "last");
+        assert_eq!(validate_line(Ok(line.to_string().into_bytes())).unwrap_err()["id"], "last");
     }
 
     #[test]
     fn answers_a_repeated_member_with_an_error_for_its_request() {
         let line = br#"{"id":7,"params":{"arguments":{"ref":"topic","ref":"main"}}}"#;
-        assert_eq!(checked(Ok(line.to_vec())).unwrap_err()["id"], 7);
-        assert_eq!(checked(Err(TooLong)).unwrap_err()["error"]["code"], INVALID_REQUEST);
-        assert!(checked(Ok(b"{\"id\":7}\r\n".to_vec())).is_ok());
+        assert_eq!(validate_line(Ok(line.to_vec())).unwrap_err()["id"], 7);
+        assert_eq!(validate_line(Err(TooLong)).unwrap_err()["error"]["code"], INVALID_REQUEST);
+        assert!(validate_line(Ok(b"{\"id\":7}\r\n".to_vec())).is_ok());
     }
 }

@@ -1,6 +1,6 @@
 //! The code behind each tool that an agent can call over MCP or REST.
 //!
-//! Such a tool is called an operation, and `catalog.rs` lists them all. Each submodule has the operations of one topic.
+//! `catalog.rs` lists all these operations, and each submodule has those of one topic.
 //! This file has only `wait`, because that operation serves landings, missions and guarded calls alike.
 
 pub(crate) mod brain;
@@ -19,19 +19,19 @@ use redlatch_client::answer::CallOutcomeView;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::context::Door;
+use crate::context::ToolContext;
 use crate::reply::Reply;
-use crate::words::{Digits, Key, Mission, parse, usage};
+use crate::words::{IdPrefix, IdempotencyKey, MissionName, parse, usage};
 
 #[derive(Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Wait {
     /// The `landing` in the answer of `land`.
-    landing: Option<Key>,
+    landing: Option<IdempotencyKey>,
     /// Only if you were given a mission (a tracked task): its name, such as m7.
-    mission: Option<Mission>,
+    mission: Option<MissionName>,
     /// Only if you have asked redlatch to run a command: the id `intent` in that answer.
-    call: Option<Digits>,
+    call: Option<IdPrefix>,
 }
 
 #[derive(Serialize, JsonSchema)]
@@ -43,15 +43,15 @@ pub(crate) enum Awaited {
 }
 
 /// The operation `wait`. Waits for a limited time for the one landing, mission or guarded call that the arguments name.
-pub(crate) async fn wait(door: Arc<Door>, wait: Wait) -> Result<Reply<Awaited>, Failure> {
+pub(crate) async fn wait(context: Arc<ToolContext>, wait: Wait) -> Result<Reply<Awaited>, Failure> {
     match (wait.landing, wait.mission, wait.call) {
         (None, None, Some(intent)) => {
             let begun = Monotonic::now();
-            let intent = door.client.find_intent(&parse("call", &intent.0)?).await?;
-            Ok(call::wait(&door, intent, begun).await.map(Awaited::Call))
+            let intent = context.client.find_intent(&parse("call", &intent.0)?).await?;
+            Ok(call::wait(&context, intent, begun).await.map(Awaited::Call))
         }
-        (Some(key), None, None) => Ok(landing::wait(&door, &key).await?.map(Awaited::Landing)),
-        (None, Some(name), None) => Ok(mission::wait(&door, &name).await?.map(|it| Awaited::Mission(Box::new(it)))),
+        (Some(key), None, None) => Ok(landing::wait(&context, &key).await?.map(Awaited::Landing)),
+        (None, Some(name), None) => Ok(mission::wait(&context, &name).await?.map(|it| Awaited::Mission(Box::new(it)))),
         _ => Err(usage("name one of `landing`, `mission` and `call`")),
     }
 }

@@ -1,8 +1,8 @@
 //! Keeps an agent's requests to the brain running in the background, for `operations/brain.rs`.
 //!
 //! A request can take longer than one call of a tool may. The call then answers `waiting`, and the request goes on.
-//! If the agent repeats the call, the repeat waits for the same request. A request is *open* until a call has fetched
-//! its answer, and a `Question` is one open request.
+//! If the agent repeats the call, the repeat waits for the same request. A request stays open until a call has fetched
+//! its answer.
 //!
 //! Only one request runs at a time. Otherwise several requests could each begin to index the repository.
 //! The agent sees each open request as a job. Cancelling the job kills the brain's program.
@@ -22,17 +22,23 @@ pub(crate) const ID_PREFIX: char = 'q';
 /// Most requests that run, or whose answer no call has fetched.
 const OPEN_MAX: usize = 64;
 /// How long the answer to a read-only request is kept for a repeat. After that, the clone may have other commits.
-const KEPT: Duration = Duration::from_secs(60);
+const ANSWER_RETENTION: Duration = Duration::from_secs(60);
 const MAY_BE_STALE: &str = "your earlier call began this answer: if you have changed files since, ask again";
 
-type Outcome = Result<BrainAnswer, Failure>;
-/// Holds `None` until the request ends, and then the time of its end and its outcome.
-type Ending = watch::Receiver<Option<(Monotonic, Outcome)>>;
+type BrainResult = Result<BrainAnswer, Failure>;
+#[derive(Clone, Debug)]
+struct RequestCompletion {
+    at: Monotonic,
+    outcome: BrainResult,
+}
 
-struct Question {
+/// Holds `None` until the request ends.
+type CompletionWatch = watch::Receiver<Option<RequestCompletion>>;
+
+struct OpenBrainRequest {
     id: String,
     request: Request,
-    ending: Ending,
+    completion: CompletionWatch,
     opened: Monotonic,
     /// When the request got its turn, and began to run.
     started: Arc<OnceLock<Monotonic>>,
@@ -40,9 +46,9 @@ struct Question {
     is_cancelled: bool,
 }
 
-impl Question {
+impl OpenBrainRequest {
     fn ended(&self) -> Option<Monotonic> {
-        self.ending.borrow().as_ref().map(|(at, _)| *at)
+        self.completion.borrow().as_ref().map(|it| it.at)
     }
 
     fn is_write(&self) -> bool {
@@ -51,16 +57,16 @@ impl Question {
 
     /// Whether the request stays open. A write does not expire, because its repeat must not write a second time.
     fn is_kept(&self) -> bool {
-        self.is_write() || self.ended().is_none_or(|at| at.elapsed() < KEPT)
+        self.is_write() || self.ended().is_none_or(|at| at.elapsed() < ANSWER_RETENTION)
     }
 
-    /// Whether a call with `request` can use this question's answer.
+    /// Whether a call with `request` can use this request's answer.
     fn answers(&self, request: &Request) -> bool {
         self.request == *request && !self.is_cancelled
     }
 
     fn job(&self) -> Job {
-        let is_ok = self.ending.borrow().as_ref().map(|(_, outcome)| outcome.is_ok());
+        let is_ok = self.completion.borrow().as_ref().map(|it| it.outcome.is_ok());
         let state = match is_ok {
             _ if self.is_cancelled => "cancelled",
             Some(true) => "done",
@@ -83,33 +89,33 @@ impl Question {
 }
 
 #[derive(Default)]
-pub(crate) struct Questions {
-    open: Mutex<Vec<Question>>,
+pub(crate) struct BrainRequests {
+    open: Mutex<Vec<OpenBrainRequest>>,
     /// How many requests have been opened so far. It numbers the jobs.
     count: AtomicU64,
     /// Locked by the one request that is running.
     turn: Arc<tokio::sync::Mutex<()>>,
 }
 
-impl Questions {
+impl BrainRequests {
     /// Starts `work`, unless the same request is open, and waits for the answer. Returns `None` if the request has not
     /// ended after `wait`.
     pub(crate) async fn ask(
         &self,
         request: &Request,
         wait: Duration,
-        work: impl Future<Output = Outcome> + Send + 'static,
+        work: impl Future<Output = BrainResult> + Send + 'static,
     ) -> Result<Option<BrainAnswer>, Failure> {
-        let is_repeat = self.open().iter().any(|it| it.answers(request) && !it.is_write() && it.is_kept());
-        let mut ending = self.join(request, work)?;
-        if world::timeout(wait, ending.wait_for(Option::is_some)).await.is_err() {
+        let is_repeat =
+            self.open().iter().any(|earlier| earlier.answers(request) && !earlier.is_write() && earlier.is_kept());
+        let mut completion = self.join(request, work)?;
+        if world::timeout(wait, completion.wait_for(Option::is_some)).await.is_err() {
             return Ok(None);
         }
-        self.open().retain(|it| !it.ending.same_channel(&ending));
-        let ended = ending.borrow().clone();
+        self.open().retain(|open_request| !open_request.completion.same_channel(&completion));
+        let ended = completion.borrow().clone();
         let lost = || Failure::new(ExitCode::Indeterminate, "the request has ended abnormally");
-        let (_, outcome) = ended.ok_or_else(lost)?;
-        let mut answer = outcome?;
+        let mut answer = ended.ok_or_else(lost)?.outcome?;
         // The files may have changed since the first call. Warn the agent, but do not run the request again: a second
         // run could be as slow as the first, so the agent would never get an answer.
         if is_repeat {
@@ -124,37 +130,41 @@ impl Questions {
     }
 
     pub(crate) fn jobs(&self) -> Vec<Job> {
-        self.open().iter().map(Question::job).collect()
+        self.open().iter().map(OpenBrainRequest::job).collect()
     }
 
     /// Returns one job. With `cancel`, it first stops the job, unless the job has ended.
     pub(crate) fn job(&self, id: &str, cancel: bool) -> Result<Job, Failure> {
         let mut open = self.open();
-        let question = open.iter_mut().find(|it| it.id == id).ok_or_else(|| {
+        let open_request = open.iter_mut().find(|it| it.id == id).ok_or_else(|| {
             Failure::new(ExitCode::Usage, "no open job has this id").hint("Call `jobs` without arguments for a list.")
         })?;
-        if cancel && question.ended().is_none() {
-            if question.is_write() {
+        if cancel && open_request.ended().is_none() {
+            if open_request.is_write() {
                 return Err(Failure::new(ExitCode::Refused, "a write cannot be cancelled, because it may be stored")
                     .hint("Repeat its call to get the outcome."));
             }
-            question.is_cancelled = true;
-            question.stop.notify_one();
+            open_request.is_cancelled = true;
+            open_request.stop.notify_one();
         }
-        Ok(question.job())
+        Ok(open_request.job())
     }
 
-    fn open(&self) -> MutexGuard<'_, Vec<Question>> {
+    fn open(&self) -> MutexGuard<'_, Vec<OpenBrainRequest>> {
         self.open.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Returns the `Ending` of the same open request, or else opens the request and spawns `work`. If too many requests
-    /// are open, drops the oldest one that has ended, and fails if none has ended.
-    fn join(&self, request: &Request, work: impl Future<Output = Outcome> + Send + 'static) -> Result<Ending, Failure> {
+    /// Watches the same open request, or else opens the request and spawns `work`. If too many requests are open,
+    /// drops the oldest one that has ended, and fails if none has ended.
+    fn join(
+        &self,
+        request: &Request,
+        work: impl Future<Output = BrainResult> + Send + 'static,
+    ) -> Result<CompletionWatch, Failure> {
         let mut open = self.open();
-        open.retain(Question::is_kept);
-        if let Some(question) = open.iter().find(|it| it.answers(request)) {
-            return Ok(question.ending.clone());
+        open.retain(OpenBrainRequest::is_kept);
+        if let Some(open_request) = open.iter().find(|it| it.answers(request)) {
+            return Ok(open_request.completion.clone());
         }
         if open.len() >= OPEN_MAX {
             let oldest = open.iter().position(|it| it.ended().is_some());
@@ -163,14 +173,14 @@ impl Questions {
                 Failure::new(ExitCode::Unavailable, text)
             })?);
         }
-        let (sender, ending) = watch::channel(None);
+        let (sender, completion) = watch::channel(None);
         let turn = Arc::clone(&self.turn);
         let started = Arc::new(OnceLock::<Monotonic>::new());
         let stop = Arc::new(Notify::new());
-        open.push(Question {
+        open.push(OpenBrainRequest {
             id: format!("{ID_PREFIX}{}", self.count.fetch_add(1, Ordering::Relaxed) + 1),
             request: request.clone(),
-            ending: ending.clone(),
+            completion: completion.clone(),
             opened: Monotonic::now(),
             started: Arc::clone(&started),
             stop: Arc::clone(&stop),
@@ -187,9 +197,9 @@ impl Questions {
                 () = stop.notified() => Err(Failure::new(ExitCode::Refused, "you have cancelled this request")),
                 outcome = in_turn => outcome,
             };
-            sender.send_replace(Some((Monotonic::now(), outcome)));
+            sender.send_replace(Some(RequestCompletion { at: Monotonic::now(), outcome }));
         });
-        Ok(ending)
+        Ok(completion)
     }
 }
 
@@ -215,14 +225,14 @@ mod tests {
 
     #[tokio::test]
     async fn a_slow_request_goes_on_and_its_repeat_starts_nothing() {
-        let (questions, request) = (Questions::default(), north("slow"));
+        let (brain_requests, request) = (BrainRequests::default(), north("slow"));
         let (end, ended) = oneshot::channel();
         let slow = async move { Ok(ended.await.unwrap()) };
-        let first = questions.ask(&request, Duration::ZERO, slow).await;
+        let first = brain_requests.ask(&request, Duration::ZERO, slow).await;
         assert_eq!(first, Ok(None));
         end.send(answer(1)).expect("the work goes on");
         for (generation, may_be_stale) in [(1, true), (2, false)] {
-            let repeat = questions.ask(&request, LONG, ready(Ok(answer(2)))).await.unwrap().unwrap();
+            let repeat = brain_requests.ask(&request, LONG, ready(Ok(answer(2)))).await.unwrap().unwrap();
             assert_eq!(repeat.generation, generation);
             assert_eq!(repeat.limits.iter().any(|it| it.text == MAY_BE_STALE), may_be_stale);
         }
@@ -230,31 +240,31 @@ mod tests {
 
     #[tokio::test]
     async fn refuses_a_request_beyond_the_limit() {
-        let questions = Questions::default();
+        let brain_requests = BrainRequests::default();
         for number in 0..OPEN_MAX {
-            questions.join(&north(number), pending()).unwrap();
+            brain_requests.join(&north(number), pending()).unwrap();
         }
-        let refused = questions.join(&north("more"), pending()).unwrap_err();
+        let refused = brain_requests.join(&north("more"), pending()).unwrap_err();
         assert_eq!(refused.code, ExitCode::Unavailable);
-        assert!(questions.join(&north(0), pending()).is_ok());
+        assert!(brain_requests.join(&north(0), pending()).is_ok());
     }
 
     #[tokio::test]
     async fn a_cancelled_query_frees_its_turn_and_a_write_cannot_be_cancelled() {
-        let (questions, request) = (Questions::default(), north("slow"));
+        let (brain_requests, request) = (BrainRequests::default(), north("slow"));
         let (begin, begun) = oneshot::channel();
         let endless = async move {
             begin.send(()).unwrap();
-            pending::<Outcome>().await
+            pending::<BrainResult>().await
         };
-        questions.join(&request, endless).unwrap();
+        brain_requests.join(&request, endless).unwrap();
         begun.await.unwrap();
-        let id = questions.id_of(&request).unwrap();
-        assert_eq!(questions.job(&id, false).unwrap().state, "running");
-        assert_eq!(questions.job(&id, true).unwrap().state, "cancelled");
-        assert_eq!(questions.ask(&request, LONG, ready(Ok(answer(2)))).await, Ok(Some(answer(2))));
-        questions.join(&Request::Remember(Default::default()), pending()).unwrap();
-        assert_eq!(questions.job("q3", true).unwrap_err().code, ExitCode::Refused);
-        assert_eq!(questions.job("q4", true).unwrap_err().code, ExitCode::Usage);
+        let id = brain_requests.id_of(&request).unwrap();
+        assert_eq!(brain_requests.job(&id, false).unwrap().state, "running");
+        assert_eq!(brain_requests.job(&id, true).unwrap().state, "cancelled");
+        assert_eq!(brain_requests.ask(&request, LONG, ready(Ok(answer(2)))).await, Ok(Some(answer(2))));
+        brain_requests.join(&Request::Remember(Default::default()), pending()).unwrap();
+        assert_eq!(brain_requests.job("q3", true).unwrap_err().code, ExitCode::Refused);
+        assert_eq!(brain_requests.job("q4", true).unwrap_err().code, ExitCode::Usage);
     }
 }

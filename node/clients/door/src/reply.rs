@@ -13,8 +13,7 @@ use serde_json::{Map, Value};
 /// The length to which the text of a failure is shortened.
 const TEXT_CHARS_MAX: usize = 4_000;
 
-/// The members of a JSON object.
-pub(crate) type Arguments = Map<String, Value>;
+pub(crate) type JsonMembers = Map<String, Value>;
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub(crate) struct Reply<D> {
@@ -50,7 +49,7 @@ pub(crate) struct Next {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) tool: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) arguments: Option<Arguments>,
+    pub(crate) arguments: Option<JsonMembers>,
 }
 
 impl Next {
@@ -61,7 +60,7 @@ impl Next {
     /// Returns the advice to call `tool` with `arguments`. Leaves out the arguments that are null or false.
     pub(crate) fn call(text: &str, tool: &str, arguments: Value) -> Next {
         let mut arguments = arguments.as_object().cloned().unwrap_or_default();
-        arguments.retain(|_, it| !it.is_null() && *it != Value::Bool(false));
+        arguments.retain(|_, value| !value.is_null() && *value != Value::Bool(false));
         Next { tool: Some(tool.to_owned()), arguments: Some(arguments), ..Next::say(text) }
     }
 

@@ -1,4 +1,4 @@
-//! `redlatch serve`: offers the agent's tools (the *catalog*) as a REST API.
+//! `redlatch serve`: offers the agent's tools as a REST API.
 //!
 //! The server signs with one agent's key, so every caller that has the access token acts as that agent. This file
 //! starts the server. `guard` checks the headers of each request, and `routes` answers the request.
@@ -16,15 +16,15 @@ use redlatch_base::world;
 use redlatch_client::answer::ListeningServer;
 use redlatch_client::{ExitCode, Failure};
 use redlatch_terminal::serving::{self, READ_TIMEOUT, TlsFiles};
-use redlatch_terminal::{Common, Done, output};
+use redlatch_terminal::{CommonOptions, ExitResult, output};
 use redlatch_types::records::Ingress;
 use tokio::net::TcpListener;
 
-use crate::context::{Door, DoorOptions};
+use crate::context::{ToolContext, ToolServerOptions};
 use crate::operations::landing;
 use crate::words::usage;
-use guard::Guard;
-use routes::{Routes, STREAM_TIME};
+use guard::RequestGuard;
+use routes::{RestRoutes, STREAM_LIFETIME};
 
 /// Options of `redlatch serve`.
 #[derive(Args)]
@@ -47,7 +47,7 @@ pub struct Serve {
     #[arg(long)]
     openapi: bool,
     #[command(flatten)]
-    door: DoorOptions,
+    door: ToolServerOptions,
 }
 
 impl Serve {
@@ -55,7 +55,7 @@ impl Serve {
     ///
     /// # Errors
     /// [`Failure`] if the configuration is not an agent's, or if token, certificate or address cannot be used.
-    pub async fn run(&self, common: &Common) -> Done {
+    pub async fn run(&self, common: &CommonOptions) -> ExitResult {
         // With `--openapi`, only print the description. Without that option, clap requires a token file.
         let (Some(token_file), false) = (&self.token_file, self.openapi) else {
             return output::write_text(&format!("{:#}\n", openapi::document())).map(|_| 0);
@@ -66,24 +66,24 @@ impl Serve {
             return Err(usage(text).hint("pass --tls-certificate and --tls-key"));
         }
         let token = serving::token(token_file)?;
-        let door = Door::open(&self.door, common, Ingress::Rest).await?;
-        let bound = TcpListener::bind(self.listen).await.and_then(|it| Ok((it.local_addr()?, it)));
+        let context = ToolContext::open(&self.door, common, Ingress::Rest).await?;
+        let bound = TcpListener::bind(self.listen).await.and_then(|listener| Ok((listener.local_addr()?, listener)));
         let (address, listener) = bound.map_err(|error| {
             Failure::new(ExitCode::Unavailable, format!("cannot listen on {}: {error}", self.listen))
                 .hint("choose another address with --listen")
         })?;
-        world::spawn(landing::resume(Arc::clone(&door)));
+        world::spawn(landing::resume(Arc::clone(&context)));
         let url = format!("{}://{address}", if tls.is_some() { "https" } else { "http" });
-        common.print(&ListeningServer { url }, |it| {
+        common.print(&ListeningServer { url }, |server| {
             output::lines(&[
-                ("url", it.url.clone()),
+                ("url", server.url.clone()),
                 ("token in", token_file.display().to_string()),
                 ("end", "Ctrl-C".to_owned()),
             ])
         })?;
-        let guard = Guard::new(&token, address.ip(), &self.hosts, self.rate);
-        let routes = Arc::new(Routes::new(Arc::clone(&door), guard));
-        let accepting = serving::accept(listener, tls, STREAM_TIME + 2 * READ_TIMEOUT, move |request, peer| {
+        let guard = RequestGuard::new(&token, address.ip(), &self.hosts, self.rate);
+        let routes = Arc::new(RestRoutes::new(Arc::clone(&context), guard));
+        let accepting = serving::accept(listener, tls, STREAM_LIFETIME + 2 * READ_TIMEOUT, move |request, peer| {
             let routes = Arc::clone(&routes);
             async move { routes.answer(request, peer.ip()).await }
         });
@@ -93,7 +93,7 @@ impl Serve {
                 never = accepting => never,
             }
         };
-        door.present_during(serving).await;
+        context.present_during(serving).await;
         Ok(0)
     }
 }

@@ -1,7 +1,7 @@
-//! The checked string types (*words*) in the arguments of the agent's tools, such as a key, an id or a git name.
+//! The validated string types in the arguments of the agent's tools, such as a key, an id or a git name.
 //!
 //! Each type is checked when the arguments are deserialized. It accepts exactly the strings that match the pattern in
-//! its JSON schema. A `Key` is an idempotency key: a repeat with the same key finds the first request.
+//! its JSON schema.
 
 use std::borrow::Cow;
 use std::fmt::Display;
@@ -13,11 +13,10 @@ use redlatch_types::{Digest, EventId, MissionNumber};
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Serialize};
 
-/// How a generated key begins.
-const GENERATED: &str = "auto:";
+const GENERATED_KEY_PREFIX: &str = "auto:";
 
 /// Defines a string type from its name, the pattern for its schema, and a function that accepts the same strings.
-macro_rules! word {
+macro_rules! validated_string {
     ($(#[$about:meta])* $name:ident, $pattern:literal, $accepts:expr) => {
         $(#[$about])*
         #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -45,40 +44,40 @@ macro_rules! word {
     };
 }
 
-word!(
-    /// The caller's name for a request.
-    Key,
+validated_string!(
+    /// The caller's name for a request. A repeat with the same key finds the first request.
+    IdempotencyKey,
     "^[A-Za-z0-9._:-]{1,128}$",
-    |text| consists_of(text, 128, |it| it.is_ascii_alphanumeric() || "._:-".contains(it))
+    |text| consists_of(text, 128, |character| character.is_ascii_alphanumeric() || "._:-".contains(character))
 );
-word!(
+validated_string!(
     /// The digest of an intent or a log.
-    Id,
+    FullId,
     "^[0-9a-f]{64}$",
-    |text| text.len() == 64 && consists_of(text, 64, |it| matches!(it, '0'..='9' | 'a'..='f'))
+    |text| text.len() == 64 && consists_of(text, 64, |digit| matches!(digit, '0'..='9' | 'a'..='f'))
 );
-word!(
+validated_string!(
     /// The digest of an intent or a log, or its first digits.
-    Digits,
+    IdPrefix,
     "^[0-9a-f]{4,64}…?$",
     |text| {
         let digits = text.strip_suffix('…').unwrap_or(text);
-        digits.len() >= 4 && consists_of(digits, 64, |it| matches!(it, '0'..='9' | 'a'..='f'))
+        digits.len() >= 4 && consists_of(digits, 64, |digit| matches!(digit, '0'..='9' | 'a'..='f'))
     }
 );
-word!(
+validated_string!(
     /// A mission, such as m7.
-    Mission,
+    MissionName,
     "^m[0-9]{1,18}$",
-    |it| it.strip_prefix('m').is_some_and(is_number)
+    |text| text.strip_prefix('m').is_some_and(is_number)
 );
-word!(
+validated_string!(
     /// A number that may be too large for a reader of JSON.
-    Number,
+    NumberString,
     "^[0-9]{1,18}$",
     is_number
 );
-word!(
+validated_string!(
     /// A name that git cannot take for an option.
     GitName,
     "^[^\\x00-\\x20-][^\\x00-\\x20]{0,254}$",
@@ -93,14 +92,14 @@ fn is_number(text: &str) -> bool {
     consists_of(text, 18, |it| it.is_ascii_digit())
 }
 
-impl Key {
+impl IdempotencyKey {
     /// A key for a request that has none.
-    pub(crate) fn generate() -> Key {
-        Key(format!("{GENERATED}{}", &random().to_string()[..32]))
+    pub(crate) fn generate() -> IdempotencyKey {
+        IdempotencyKey(format!("{GENERATED_KEY_PREFIX}{}", &random().to_string()[..32]))
     }
 
     pub(crate) fn is_generated(&self) -> bool {
-        self.0.starts_with(GENERATED)
+        self.0.starts_with(GENERATED_KEY_PREFIX)
     }
 
     /// Derives the event id from the key, so that the journal recognizes a repeat with this key as the same command.
@@ -109,13 +108,13 @@ impl Key {
     }
 }
 
-impl Mission {
+impl MissionName {
     pub(crate) fn number(&self) -> MissionNumber {
         MissionNumber(self.0[1..].parse().unwrap_or_default())
     }
 }
 
-impl Number {
+impl NumberString {
     pub(crate) fn value(&self) -> u64 {
         self.0.parse().unwrap_or_default()
     }
@@ -136,7 +135,7 @@ mod tests {
 
     #[test]
     fn accepts_the_first_digits_of_an_id() {
-        let accepts = |text: &str| Digits::try_from(text.to_owned()).is_ok();
+        let accepts = |text: &str| IdPrefix::try_from(text.to_owned()).is_ok();
         assert!(["0a1b", "0a1b2c…", &"a".repeat(64)].into_iter().all(accepts));
         assert!(!["0a1", "0a1…", "0a1g", &"a".repeat(65)].into_iter().any(accepts));
     }

@@ -1,9 +1,9 @@
 //! The options that every command accepts, and the client that they configure. Commands also print their answers and
 //! failures through these options.
 //!
-//! The options or the environment usually say which organism to use. Otherwise the tool uses the *recorded* organism:
-//! the development organism whose folder `redlatch dev` has noted in the current git clone. A second clone has no
-//! such note, and finds the organism by the URL of its git remote `origin`.
+//! The options or the environment usually say which organism to use. Otherwise the tool uses the development
+//! organism whose folder `redlatch dev` has recorded in the current git clone. A second clone has no such record,
+//! and finds the organism by the URL of its git remote `origin`.
 
 use std::ffi::OsStr;
 use std::path::{Path, PathBuf};
@@ -14,10 +14,10 @@ use std::time::Duration;
 use clap::Args;
 use redlatch_base::config::{self, Sources};
 use redlatch_base::exit::{self, ExitCode};
-use redlatch_client::answer::{JsonAnswer, FailureAnswer};
+use redlatch_client::answer::{FailureAnswer, JsonAnswer};
 use redlatch_client::client::DEADLINE;
 use redlatch_client::recorded::{CloneRecord, is_configured_by_variable};
-use redlatch_client::{WithFollowUp, Client, ClientConfig, Failure, FailureWithAnswer, environment, escape};
+use redlatch_client::{Client, ClientConfig, Failure, FailureWithAnswer, WithFollowUp, environment, escape};
 
 use crate::command_line::CommandLine;
 use crate::output::{self, Format};
@@ -26,13 +26,13 @@ use crate::output::{self, Format};
 pub const RESERVED: &[&str] = &["REDLATCH_DIR"];
 
 /// The exit code of a command that has printed its answer, or the failure that ends it.
-pub type Done = Result<u8, Failure>;
+pub type ExitResult = Result<u8, Failure>;
 
 const HEADING: &str = "Global options";
 
 /// Options that every command accepts.
 #[derive(Args, Clone)]
-pub struct Common {
+pub struct CommonOptions {
     /// Client configuration file of the subject to act as (or set REDLATCH_CONFIG).
     #[arg(long, global = true, help_heading = HEADING, value_name = "PATH")]
     pub config: Option<PathBuf>,
@@ -75,10 +75,10 @@ fn production_configs() -> Vec<PathBuf> {
     folders.map(|it| it.join("client.toml")).filter(|it| std::fs::File::open(it).is_ok()).collect()
 }
 
-impl Common {
+impl CommonOptions {
     /// The default options, for the development organism in this folder.
-    pub fn of_folder(folder: &Path) -> Common {
-        Common {
+    pub fn of_folder(folder: &Path) -> CommonOptions {
+        CommonOptions {
             config: None,
             dir: Some(folder.to_owned()),
             subject: None,
@@ -121,14 +121,15 @@ impl Common {
             return Ok(());
         }
         files.resize(files.len().max(1), "FILE".into());
-        let word = |text: &OsStr| escape::shell_word(&text.to_string_lossy());
-        let words = Vec::from_iter(std::env::args_os().skip(1).map(|it| word(&it))).join(" ");
-        let of_production =
-            files.iter().map(|it| format!("for production, run redlatch --config {} {words}\n", word(it.as_os_str())));
+        let quote = |text: &OsStr| escape::shell_word(&text.to_string_lossy());
+        let words = Vec::from_iter(std::env::args_os().skip(1).map(|it| quote(&it))).join(" ");
+        let production_hints = files
+            .iter()
+            .map(|file| format!("for production, run redlatch --config {} {words}\n", quote(file.as_os_str())));
         Err(Failure::usage("nothing was stopped or revoked, because you may mean another organism").hint(format!(
             "{}for the development organism of this repository, run redlatch --dir {} {words}",
-            String::from_iter(of_production),
-            word(folder.as_os_str())
+            String::from_iter(production_hints),
+            quote(folder.as_os_str())
         )))
     }
 
@@ -197,21 +198,25 @@ impl Common {
         Ok(config::load(&sources)?)
     }
 
-    /// Like [`Common::client`], but follows roster changes first. If no node answers, continues with the known roster.
+    /// Like [`CommonOptions::client`], but follows roster changes first. If no node answers, keeps the known roster.
     ///
     /// # Errors
-    /// [`Failure`] as from [`Common::client`], and if the nodes show a conflicting history.
+    /// [`Failure`] as from [`CommonOptions::client`], and if the nodes show a conflicting history.
     pub async fn current_client(&self, subject: &str) -> Result<Client, Failure> {
         self.client(subject)?.for_call().await
     }
 
     /// Prints an answer, and ends the command with success.
-    pub fn print<T: JsonAnswer>(&self, answer: &T, table: impl FnOnce(&T) -> String) -> Done {
+    pub fn print<T: JsonAnswer>(&self, answer: &T, table: impl FnOnce(&T) -> String) -> ExitResult {
         output::print(self.output, answer, table).map(|_| 0)
     }
 
-    /// Like [`Common::print`], and then names the next step on standard error.
-    pub fn print_answered<T: JsonAnswer>(&self, answered: &WithFollowUp<T>, table: impl FnOnce(&T) -> String) -> Done {
+    /// Like [`CommonOptions::print`], and then names the next step on standard error.
+    pub fn print_with_follow_up<T: JsonAnswer>(
+        &self,
+        answered: &WithFollowUp<T>,
+        table: impl FnOnce(&T) -> String,
+    ) -> ExitResult {
         self.print(&answered.answer, table)?;
         if let Some(next) = &answered.next {
             output::note(&self.repeat_dir(&format!("next: {next}")));
@@ -219,20 +224,22 @@ impl Common {
         Ok(0)
     }
 
-    /// Like [`Common::print`], for a call that can have an answer although it fails.
+    /// Like [`CommonOptions::print`], for a call that can have an answer although it fails.
     ///
     /// # Errors
-    /// The failure of the call, or as [`Common::print`].
+    /// The failure of the call, or as [`CommonOptions::print`].
     pub fn print_result<T: JsonAnswer>(
         &self,
         result: Result<T, FailureWithAnswer<T>>,
         table: impl FnOnce(&T) -> String,
-    ) -> Done {
+    ) -> ExitResult {
         match result {
             Ok(answer) => self.print(&answer, table),
             Err(FailureWithAnswer { failure, answer }) => {
                 match (answer, self.output) {
-                    (Some(answer), Format::Json) => output::print_failure(&self.with_dir(&failure), Some(&*answer)),
+                    (Some(answer), Format::Json) => {
+                        output::print_failure(&self.with_improved_hint(&failure), Some(&*answer))
+                    }
                     (Some(answer), Format::Table) => drop(self.print(&*answer, table)?),
                     (None, _) => {}
                 }
@@ -243,7 +250,7 @@ impl Common {
 
     /// Prints the failure that ends a command, and returns its exit code. Some of its text may come from other processes.
     pub fn report(&self, failure: &Failure) -> process::ExitCode {
-        let failure = self.with_dir(failure);
+        let failure = self.with_improved_hint(failure);
         if self.output == Format::Json {
             output::print_failure(&failure, None::<&FailureAnswer>);
         }
@@ -258,7 +265,7 @@ impl Common {
 
     /// Improves the failure's hint. Adds `--dir` to the suggested commands and, during an outage, may add how to start
     /// the organism.
-    fn with_dir(&self, failure: &Failure) -> Failure {
+    fn with_improved_hint(&self, failure: &Failure) -> Failure {
         let hint = failure.hint.as_ref().map(|it| self.repeat_dir(it));
         let failure = Failure { hint, ..failure.clone() };
 
@@ -283,12 +290,12 @@ impl Common {
         (self.recorded.is_none() && !is_from_variable).then_some(dir)
     }
 
-    /// Like [`Common::repeat_dir`], but for the subcommands in `commands`.
+    /// Like [`CommonOptions::repeat_dir`], but for the subcommands in `commands`.
     pub fn repeat_dir_in(&self, text: &str, commands: &[&str]) -> String {
         let Some(dir) = self.typed_dir() else {
             return text.to_owned();
         };
-        let is_plain = |it: char| it.is_ascii_alphanumeric() || "/._-+".contains(it);
+        let is_plain = |character: char| character.is_ascii_alphanumeric() || "/._-+".contains(character);
         let dir = if dir.chars().all(is_plain) { dir.to_owned() } else { format!("'{}'", dir.replace('\'', r"'\''")) };
         let repeat = |text: String, command: &str| {
             let found = format!("redlatch {command} ");

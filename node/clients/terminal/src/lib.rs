@@ -19,4 +19,4 @@ pub mod screen;
 pub mod serving;
 
 pub use command_line::CommandLine;
-pub use common::{Common, Done, RESERVED, check_not_copied};
+pub use common::{CommonOptions, ExitResult, RESERVED, check_not_copied};

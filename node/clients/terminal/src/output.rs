@@ -22,7 +22,7 @@ use clap::ValueEnum;
 use redlatch_base::Ignore;
 use redlatch_base::exit::ExitCode;
 use redlatch_base::file::{Destination, FileError};
-use redlatch_client::answer::{JsonAnswer, FailureAnswer, json};
+use redlatch_client::answer::{FailureAnswer, JsonAnswer, json};
 use redlatch_client::{Failure, Reporter, escape};
 use rustix::event::{PollFd, PollFlags, poll};
 use rustix::io::Errno;
@@ -40,7 +40,7 @@ pub enum Format {
 
 /// Whether standard output can still be read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Reader {
+pub enum ReaderState {
     /// The text was written.
     Reads,
     /// The reader has closed the pipe.
@@ -54,7 +54,11 @@ static IS_STDOUT_RESERVED: AtomicBool = AtomicBool::new(false);
 static HAS_PRINTED_FAILURE: AtomicBool = AtomicBool::new(false);
 
 /// Prints an answer as one line of JSON, or as the text that `table` returns.
-pub fn print<T: JsonAnswer>(format: Format, value: &T, table: impl FnOnce(&T) -> String) -> Result<Reader, Failure> {
+pub fn print<T: JsonAnswer>(
+    format: Format,
+    value: &T,
+    table: impl FnOnce(&T) -> String,
+) -> Result<ReaderState, Failure> {
     write_answer(&match format {
         Format::Json => json(value) + "\n",
         Format::Table => escape::lines(&table(value)),
@@ -92,12 +96,12 @@ pub fn refuse(error: &clap::Error) -> ! {
 /// Whether a command line that clap has refused contains `-o json`, in any spelling.
 pub fn asks_for_json(words: impl Iterator<Item = OsString>) -> bool {
     let words: Vec<OsString> = words.take_while(|it| it != "--").collect();
-    let is_whole = |it: &OsString| it == "-ojson" || it == "-o=json" || it == "--output=json";
-    let is_pair = |it: &[OsString]| (it[0] == "-o" || it[0] == "--output") && it[1] == "json";
+    let is_whole = |word: &OsString| word == "-ojson" || word == "-o=json" || word == "--output=json";
+    let is_pair = |pair: &[OsString]| (pair[0] == "-o" || pair[0] == "--output") && pair[1] == "json";
     words.iter().any(is_whole) || words.windows(2).any(is_pair)
 }
 
-fn write_answer(text: &str) -> Result<Reader, Failure> {
+fn write_answer(text: &str) -> Result<ReaderState, Failure> {
     if IS_STDOUT_RESERVED.load(Ordering::Relaxed) {
         write_result(io::stderr().lock().write_all(text.as_bytes()))
     } else {
@@ -106,7 +110,7 @@ fn write_answer(text: &str) -> Result<Reader, Failure> {
 }
 
 /// If `path` is standard output, sends all later answers to standard error, so that they do not mix with that file.
-pub fn keep_apart(path: &Path) {
+pub fn reserve_if_stdout(path: &Path) {
     if matches!(Destination::of(path), Ok(Destination::StandardOutput)) {
         IS_STDOUT_RESERVED.store(true, Ordering::Relaxed);
     }
@@ -128,23 +132,23 @@ pub fn reporter_with(edit: impl Fn(&str) -> String + Send + Sync + 'static) -> R
 
 /// Opens the destination of a file that the user names.
 pub fn destination(path: &Path) -> Result<Destination, FileError> {
-    keep_apart(path);
+    reserve_if_stdout(path);
     reporter().destination(path)
 }
 
-/// Writes text to standard output. Returns [`Reader::Gone`] if the reader has closed the pipe.
+/// Writes text to standard output. Returns [`ReaderState::Gone`] if the reader has closed the pipe.
 ///
 /// # Errors
 /// [`Failure`] for any other write error.
-pub fn write_text(text: &str) -> Result<Reader, Failure> {
+pub fn write_text(text: &str) -> Result<ReaderState, Failure> {
     let mut out = io::stdout().lock();
     write_result(out.write_all(text.as_bytes()).and_then(|()| out.flush()))
 }
 
-fn write_result(result: io::Result<()>) -> Result<Reader, Failure> {
+fn write_result(result: io::Result<()>) -> Result<ReaderState, Failure> {
     match result {
-        Ok(()) => Ok(Reader::Reads),
-        Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Ok(Reader::Gone),
+        Ok(()) => Ok(ReaderState::Reads),
+        Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Ok(ReaderState::Gone),
         Err(error) => {
             let text = format!("cannot write the answer: {error}");
             Err(Failure::new(ExitCode::Error, text).hint("the command itself was carried out"))
@@ -225,8 +229,8 @@ mod tests {
     #[test]
     fn ignores_a_closed_pipe_but_reports_a_full_disk() {
         let result = |kind| write_result(Err(io::Error::from(kind)));
-        assert_eq!(write_result(Ok(())), Ok(Reader::Reads));
-        assert_eq!(result(io::ErrorKind::BrokenPipe), Ok(Reader::Gone));
+        assert_eq!(write_result(Ok(())), Ok(ReaderState::Reads));
+        assert_eq!(result(io::ErrorKind::BrokenPipe), Ok(ReaderState::Gone));
         let failure = result(io::ErrorKind::StorageFull).expect_err("a failure");
         assert_eq!(failure.code, ExitCode::Error);
     }

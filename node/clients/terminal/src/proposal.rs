@@ -4,15 +4,15 @@
 
 use clap::{Args, FromArgMatches};
 use redlatch_client::answer::ProposedIntent;
-use redlatch_client::propose::{ProposedChange, ProposalOptions, subject};
+use redlatch_client::propose::{ProposalOptions, ProposedChange, subject};
 use redlatch_types::records::ActorKind;
 use redlatch_types::{EventId, Name, PublicKey, SubjectId};
 
-use crate::{Common, Done, output, pasted};
+use crate::{CommonOptions, ExitResult, output, pasted};
 
 /// Lifetime and event id of a proposal.
 #[derive(Args)]
-pub struct Proposal {
+pub struct ProposalArguments {
     /// How long the proposal is valid, in seconds of state time.
     #[arg(long, value_name = "SECONDS", default_value_t = ProposalOptions::default().ttl)]
     pub ttl: u64,
@@ -24,9 +24,9 @@ pub struct Proposal {
     pub is_for_future: bool,
 }
 
-impl Proposal {
-    /// The terms that these options set.
-    pub fn terms(&self) -> ProposalOptions {
+impl ProposalArguments {
+    /// The options in the client library's form.
+    pub fn options(&self) -> ProposalOptions {
         ProposalOptions { ttl: self.ttl, event_id: self.event_id, is_for_future: self.is_for_future }
     }
 
@@ -34,9 +34,9 @@ impl Proposal {
     ///
     /// # Errors
     /// [`Failure`](redlatch_client::Failure), also if the journal refuses the change.
-    pub async fn submit(&self, change: &ProposedChange, common: &Common) -> Done {
+    pub async fn submit(&self, change: &ProposedChange, common: &CommonOptions) -> ExitResult {
         let client = common.client("operator")?;
-        common.print_answered(&client.propose(change, self.terms()).await?, text)
+        common.print_with_follow_up(&client.propose(change, self.options()).await?, text)
     }
 }
 
@@ -61,7 +61,7 @@ pub fn decider(decided_by: &str) -> &str {
 
 /// A subject with its key.
 #[derive(Args, Clone)]
-pub struct Subject {
+pub struct SubjectArguments {
     /// Name of the subject.
     pub subject: SubjectId,
     /// The subject's Ed25519 public key, hexadecimal.
@@ -78,19 +78,25 @@ pub struct Subject {
     person: Option<SubjectId>,
 }
 
-impl From<Subject> for subject::Subject {
-    fn from(it: Subject) -> subject::Subject {
-        subject::Subject { subject: it.subject, key: it.key, kind: it.kind, scopes: it.scopes, person: it.person }
+impl From<SubjectArguments> for subject::Subject {
+    fn from(arguments: SubjectArguments) -> subject::Subject {
+        subject::Subject {
+            subject: arguments.subject,
+            key: arguments.key,
+            kind: arguments.kind,
+            scopes: arguments.scopes,
+            person: arguments.person,
+        }
     }
 }
 
-impl Subject {
+impl SubjectArguments {
     /// Parses the arguments of `propose subject enrol` from one text.
     pub fn from_words(text: &str) -> Result<subject::Subject, String> {
         let command = clap::Command::new("subject").no_binary_name(true).disable_help_flag(true);
-        let matches = Subject::augment_args(command)
+        let matches = SubjectArguments::augment_args(command)
             .try_get_matches_from(text.split_whitespace())
-            .and_then(|matches| Subject::from_arg_matches(&matches));
+            .and_then(|matches| SubjectArguments::from_arg_matches(&matches));
         matches.map(Into::into).map_err(|error| {
             let text = error.to_string();
             // The usage follows after an empty line.
@@ -108,19 +114,19 @@ mod tests {
     fn parses_the_words_of_an_enrolment() {
         let key = "11".repeat(32);
         let words = format!("alice --key {key} --kind human --scope organism --scope demo");
-        let subject = Subject::from_words(&words).expect("a subject");
+        let subject = SubjectArguments::from_words(&words).expect("a subject");
         let record = subject.record(None, 5);
         assert_eq!(record.subject_id.as_str(), "alice");
         assert_eq!(record.public_key, PublicKey([0x11; 32]));
         assert_eq!(record.actor_kind, ActorKind::Human);
         assert_eq!(record.scopes.len(), 2);
 
-        let rotated = Subject::from_words(&format!("alice --key {key}")).expect("a subject");
+        let rotated = SubjectArguments::from_words(&format!("alice --key {key}")).expect("a subject");
         let rotated = rotated.record(Some(&record), 6);
         assert_eq!(rotated.actor_kind, ActorKind::Human);
         assert_eq!(rotated.scopes, record.scopes);
 
-        let missing = Subject::from_words("alice").expect_err("no key");
+        let missing = SubjectArguments::from_words("alice").expect_err("no key");
         assert!(missing.contains("--key") && !missing.contains("Usage"), "{missing}");
     }
 }

@@ -1,9 +1,7 @@
-//! Formats the text (the *screen*) that a person reads in a terminal before approving an intent, or before signing an
-//! act of the root.
+//! Formats the text that a person reads in a terminal before approving an intent, or before signing an act of the root.
 //!
-//! The input is a *summary*, in which each line `name: value` is one *fact*. The screen shows the facts that matter
-//! most for the decision first. *Free texts*, which the author wrote and redlatch has not checked, come last, in a
-//! frame.
+//! The input is a summary with one fact `name: value` on each line. The facts that matter most for the decision come
+//! first. Texts that the author wrote freely, and redlatch has not checked, come last, in a frame.
 //!
 //! ```text
 //!   request: operator wants to end a stop
@@ -27,9 +25,8 @@ use redlatch_client::{Failure, escape};
 use redlatch_types::records::{ActionPayload, EnrolledKey, Intent, KeyPayload, RootAct};
 use rustix::termios::tcgetwinsize;
 
-/// The names of the deciding facts: those that matter most for the decision. The screen shows them first, in this
-/// order.
-const FIRST: [&str; 7] = ["proposed by", "action", "what", "argument", "input", "resource", "risk"];
+/// The facts that matter most for the decision. The screen shows them first, in this order.
+const DECIDING_FACTS: [&str; 7] = ["proposed by", "action", "what", "argument", "input", "resource", "risk"];
 /// Facts of a summary that are free texts.
 const FREE_TEXTS: [&str; 5] = ["objective", "amended by", "host", "platform", "reason"];
 /// Width of a terminal that does not tell its width.
@@ -37,12 +34,12 @@ const COLUMNS_DEFAULT: usize = 80;
 /// A narrower terminal is treated as if it had this width.
 const COLUMNS_MIN: usize = 20;
 /// Begins the lines on which a fact continues.
-const CONTINUED: &str = "  > ";
+const CONTINUATION_PREFIX: &str = "  > ";
 /// Begins the lines of a free text.
-const FRAME: &str = "  | ";
+const FRAME_PREFIX: &str = "  | ";
 
 /// A name and its value.
-type Fact<'a> = (&'a str, &'a str);
+type ScreenFact<'a> = (&'a str, &'a str);
 
 /// The screen for the approval of an intent. `summary` is the signed text, or an amendment's short form of it.
 pub fn approval(summary: &str, intent: &Intent, approver: &str) -> String {
@@ -51,11 +48,11 @@ pub fn approval(summary: &str, intent: &Intent, approver: &str) -> String {
     let consequence = consequence(&intent.payload, executor);
     let key = new_key(&intent.payload).map(|key| ("new key", key.location()));
     let if_approved = ("if enough persons approve", consequence.as_str());
-    let effects: Vec<Fact<'_>> = key.into_iter().chain([if_approved]).collect();
+    let effects: Vec<ScreenFact<'_>> = key.into_iter().chain([if_approved]).collect();
     let author = intent.proposer_subject_id.as_str();
     let columns = columns(io::stderr());
     let mut shown = String::new();
-    push_wrapped(&mut shown, ("request", &request(author, &intent.payload)), CONTINUED, columns);
+    push_wrapped(&mut shown, ("request", &request(author, &intent.payload)), CONTINUATION_PREFIX, columns);
     shown + &of_summary(summary, &effects, ("you sign as", approver), author, columns)
 }
 
@@ -89,7 +86,7 @@ pub fn root_act(summary: &str, act: &RootAct, key: &str) -> String {
 }
 
 /// What an act of the root does, and when.
-fn effect(act: &RootAct) -> Fact<'static> {
+fn effect(act: &RootAct) -> ScreenFact<'static> {
     if act.recovery.is_some() {
         let effect = "this begins a new history: every node host must be restored with this act, everything is stopped \
                       until persons reset it, and all unused permissions are void";
@@ -112,14 +109,14 @@ pub fn split_cause(what: &str) -> (&str, Option<&str>) {
 }
 
 /// Free texts in a frame that names their author. Empty if there are none.
-pub fn frame(author: &str, texts: &[Fact<'_>], columns: usize) -> String {
+pub fn frame(author: &str, texts: &[ScreenFact<'_>], columns: usize) -> String {
     if texts.is_empty() {
         return String::new();
     }
     let mut shown = format!("written by {author}, not checked by redlatch:\n");
     for fact in texts {
-        shown += FRAME;
-        push_wrapped(&mut shown, *fact, FRAME, columns);
+        shown += FRAME_PREFIX;
+        push_wrapped(&mut shown, *fact, FRAME_PREFIX, columns);
     }
     shown + &format!("end of the text by {author}\n")
 }
@@ -181,21 +178,37 @@ pub fn consequence(payload: &ActionPayload, executor: &str) -> String {
 }
 
 /// Formats a summary, in this order: its deciding facts, `effects`, its other facts, `signer`, and its free texts.
-fn of_summary(summary: &str, effects: &[Fact<'_>], signer: Fact<'_>, author: &str, columns: usize) -> String {
-    let (mut facts, rest, texts) = sorted(summary);
+fn of_summary(
+    summary: &str,
+    effects: &[ScreenFact<'_>],
+    signer: ScreenFact<'_>,
+    author: &str,
+    columns: usize,
+) -> String {
+    let GroupedFacts { deciding: mut facts, other, free_texts } = group_facts(summary);
     facts.extend(effects);
-    facts.extend(rest);
+    facts.extend(other);
     facts.push(signer);
     let mut shown = String::new();
     for fact in facts {
-        push_wrapped(&mut shown, fact, CONTINUED, columns);
+        push_wrapped(&mut shown, fact, CONTINUATION_PREFIX, columns);
     }
-    shown += &frame(author, &texts, columns);
+    shown += &frame(author, &free_texts, columns);
     shown.trim_end().to_owned()
 }
 
-/// Splits a summary into three lists: the deciding facts, the other facts, and the free texts.
-pub fn sorted(summary: &str) -> (Vec<Fact<'_>>, Vec<Fact<'_>>, Vec<Fact<'_>>) {
+/// The facts of a summary, in the groups that a screen shows one after the other.
+pub struct GroupedFacts<'a> {
+    /// The facts that matter most for the decision.
+    pub deciding: Vec<ScreenFact<'a>>,
+    /// The remaining facts that redlatch has written.
+    pub other: Vec<ScreenFact<'a>>,
+    /// What the author wrote freely.
+    pub free_texts: Vec<ScreenFact<'a>>,
+}
+
+/// Splits a summary into its groups of facts.
+pub fn group_facts(summary: &str) -> GroupedFacts<'_> {
     let mut first = Vec::new();
     let mut rest = Vec::new();
     let mut texts = Vec::new();
@@ -208,19 +221,20 @@ pub fn sorted(summary: &str) -> (Vec<Fact<'_>>, Vec<Fact<'_>>, Vec<Fact<'_>>) {
             let (change, cause) = split_cause(value);
             first.push((name, change));
             texts.extend(cause.map(|cause| ("cause", cause)));
-        } else if FIRST.contains(&name) {
+        } else if DECIDING_FACTS.contains(&name) {
             first.push((name, value));
         } else {
             rest.push((name, value));
         }
     }
-    first.sort_by_key(|(name, _)| FIRST.iter().position(|it| it == name));
-    (first, rest, texts)
+    first.sort_by_key(|(name, _)| DECIDING_FACTS.iter().position(|it| it == name));
+    GroupedFacts { deciding: first, other: rest, free_texts: texts }
 }
 
 /// Appends a fact, broken into lines of at most `columns`. Further lines begin with `indent`. The first line leaves
 /// room for `indent` too, because the caller may already have written it.
-fn push_wrapped(shown: &mut String, (name, value): Fact<'_>, indent: &str, columns: usize) {
+fn push_wrapped(shown: &mut String, fact: ScreenFact<'_>, indent: &str, columns: usize) {
+    let (name, value) = fact;
     let text = format!("{name}: {}", escape::field(name, value));
     let mut column = indent.len();
     for word in text.split_inclusive(' ') {
@@ -228,16 +242,16 @@ fn push_wrapped(shown: &mut String, (name, value): Fact<'_>, indent: &str, colum
         if is_too_long && column > indent.len() {
             break_line(shown, indent, &mut column);
         }
-        for it in word.chars() {
-            let is_full = column + width_of(it) > columns;
-            if is_full && it == ' ' {
+        for character in word.chars() {
+            let is_full = column + width_of(character) > columns;
+            if is_full && character == ' ' {
                 continue;
             }
             if is_full {
                 break_line(shown, indent, &mut column);
             }
-            shown.push(it);
-            column += width_of(it);
+            shown.push(character);
+            column += width_of(character);
         }
     }
     shown.push('\n');
@@ -256,8 +270,8 @@ fn width(text: &str) -> usize {
 }
 
 /// Many characters outside ASCII take two columns.
-fn width_of(it: char) -> usize {
-    if it.is_ascii() { 1 } else { 2 }
+fn width_of(character: char) -> usize {
+    if character.is_ascii() { 1 } else { 2 }
 }
 
 #[cfg(test)]
@@ -304,7 +318,7 @@ mod tests {
     #[test]
     fn a_padded_cause_cannot_forge_a_line() {
         let facts = |text: &str| -> Vec<String> {
-            let lines = text.lines().filter(|it| !it.starts_with(FRAME));
+            let lines = text.lines().filter(|it| !it.starts_with(FRAME_PREFIX));
             lines.map(str::to_owned).collect()
         };
         let honest = facts(&screen("the disk is new"));
@@ -319,7 +333,8 @@ mod tests {
 
     #[test]
     fn a_changed_free_text_stays_a_free_text() {
-        let (_, facts, texts) = sorted("- objective: a\n+ objective: b\n+ check: c\n");
+        let GroupedFacts { other: facts, free_texts: texts, .. } =
+            group_facts("- objective: a\n+ objective: b\n+ check: c\n");
         assert_eq!(facts, [("+ check", "c")]);
         assert_eq!(texts, [("- objective", "a"), ("+ objective", "b")]);
     }
@@ -328,7 +343,7 @@ mod tests {
     fn a_long_fact_continues_on_marked_lines() {
         let mut shown = String::new();
         let digest = "ab".repeat(32);
-        push_wrapped(&mut shown, ("public key", &digest), CONTINUED, 70);
+        push_wrapped(&mut shown, ("public key", &digest), CONTINUATION_PREFIX, 70);
         assert_eq!(shown, format!("public key:\n  > {digest}\n"));
     }
 

@@ -75,7 +75,7 @@ impl TlsFiles {
         let secret = PrivateKeyDer::from_pem_slice(&file::read_private(key)?).map_err(|it| invalid(key, &it))?;
         let config = rustls::ServerConfig::builder_with_provider(redlatch_base::transport::tls_provider())
             .with_safe_default_protocol_versions()
-            .and_then(|it| it.with_no_client_auth().with_single_cert(certificates, secret));
+            .and_then(|builder| builder.with_no_client_auth().with_single_cert(certificates, secret));
         Ok(Some(TlsAcceptor::from(Arc::new(config.map_err(|it| invalid(chain, &it))?))))
     }
 }
@@ -103,7 +103,7 @@ fn usage(text: String) -> Failure {
 
 /// Accepts connections for ever, and passes each request to `answer`. Logs connections with invalid TLS or HTTP.
 ///
-/// The number of open connections is limited. Each connection carries one request, and is closed after `lifetime` at
+/// The number of open connections is limited. Each connection serves one request, and is closed after `lifetime` at
 /// the latest, so that a slow caller cannot occupy it for long.
 pub async fn accept<F: Future<Output = Response> + Send>(
     listener: TcpListener,
@@ -126,7 +126,7 @@ pub async fn accept_fairly<F: Future<Output = Response> + Send>(
     open_max: usize,
     answer: impl Fn(Request, SocketAddr) -> F + Clone + Send + Sync + 'static,
 ) -> ! {
-    let mut callers = Callers::default();
+    let mut connections = OpenConnections::default();
     let permits = Arc::new(Semaphore::new(CONNECTIONS_MAX));
     let log = Arc::new(RefusalLog::default());
     loop {
@@ -135,7 +135,7 @@ pub async fn accept_fairly<F: Future<Output = Response> + Send>(
             world::sleep(ACCEPT_PAUSE).await;
             continue;
         };
-        let evicted = callers.admit(peer.ip(), open_max);
+        let evicted = connections.admit(peer.ip(), open_max);
         let tls = tls.clone();
         let answer = answer.clone();
         let log = Arc::clone(&log);
@@ -168,9 +168,9 @@ pub async fn accept_fairly<F: Future<Output = Response> + Send>(
 
 /// The address of each open connection, the oldest first. Dropping a sender closes its connection.
 #[derive(Default)]
-struct Callers(Vec<(IpAddr, oneshot::Sender<()>)>);
+struct OpenConnections(Vec<(IpAddr, oneshot::Sender<()>)>);
 
-impl Callers {
+impl OpenConnections {
     /// Registers a new connection, and evicts another one if `open_max` are open. The new connection stays registered
     /// until the returned receiver is dropped. That receiver resolves when the connection must close.
     fn admit(&mut self, peer: IpAddr, open_max: usize) -> oneshot::Receiver<()> {
@@ -235,10 +235,10 @@ pub fn missing_protections(listen: SocketAddr, has_token: bool, has_tls: bool) -
 mod tests {
     use super::*;
 
-    /// Connects all peers to a server with 10 places. Returns the indices of the evicted connections.
+    /// Connects all peers to a server that allows 10 connections. Returns the indices of the evicted connections.
     fn evicted(peers: &[String]) -> Vec<usize> {
-        let mut callers = Callers::default();
-        let mut open = Vec::from_iter(peers.iter().map(|it| callers.admit(it.parse().unwrap(), 10)));
+        let mut connections = OpenConnections::default();
+        let mut open = Vec::from_iter(peers.iter().map(|it| connections.admit(it.parse().unwrap(), 10)));
         (0..peers.len()).filter(|it| open[*it].try_recv() == Err(oneshot::error::TryRecvError::Closed)).collect()
     }
 
@@ -259,8 +259,8 @@ mod tests {
 
     #[test]
     fn an_ended_connection_frees_its_place() {
-        let mut callers = Callers::default();
-        let mut admit = || callers.admit(IpAddr::from([192, 0, 2, 1]), 2);
+        let mut connections = OpenConnections::default();
+        let mut admit = || connections.admit(IpAddr::from([192, 0, 2, 1]), 2);
         let mut first = admit();
         drop(admit());
         let _third = admit();

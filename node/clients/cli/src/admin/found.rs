@@ -1,8 +1,8 @@
-//! `redlatch init`, `enrol`, `found` and `admit`: the commands that create an organism and add parties to it.
+//! `redlatch init`, `enrol`, `found` and `admit`: the commands that create an organism and add nodes, services and
+//! persons to it.
 //!
-//! A *party* is a node, a service or a person. `enrol` creates a party's keys on its own host. `found` makes a
-//! production organism from these enrolments, and `admit` adds a party later. `init` creates a development organism in
-//! one step.
+//! `enrol` creates a party's keys on its own host. `found` makes a production organism from these enrolments, and
+//! `admit` adds a party later. `init` creates a development organism in one step.
 
 use std::path::PathBuf;
 
@@ -12,12 +12,12 @@ use redlatch_admin::found::init::{self, InitOptions};
 use redlatch_admin::found::{self, Agree, Enrol, Gather, Sign, Start};
 use redlatch_client::answer::{CreatedOrganism, EnrolledParty, FoundingAnswer, FoundingPlan, SignedFounding};
 use redlatch_client::{ExitCode, Failure, Refusal, escape};
-use redlatch_terminal::{Common, Done, output};
+use redlatch_terminal::{CommonOptions, ExitResult, output};
 
 use super::{Confirmation, print};
 
 #[derive(Args)]
-pub(crate) struct Init {
+pub(crate) struct InitArguments {
     /// Folder for the new development organism. It must be empty or not exist.
     #[arg(long, value_name = "DIR")]
     dev: Option<PathBuf>,
@@ -42,7 +42,7 @@ pub(crate) enum FoundCommand {
     Start(Start),
 }
 
-pub(crate) fn init(arguments: &Init, common: &Common) -> Done {
+pub(crate) fn init(arguments: &InitArguments, common: &CommonOptions) -> ExitResult {
     let Some(folder) = &arguments.dev else {
         let text = format!(
             "refused: {}: each key of a production organism must be created where it is used",
@@ -58,30 +58,30 @@ pub(crate) fn init(arguments: &Init, common: &Common) -> Done {
         origin: init::origin(&made).to_string(),
         development: true,
     };
-    common.print(&answer, |it| {
+    common.print(&answer, |created| {
         output::lines(&[
-            ("organism", format!("{} {}", made.organism_name, it.organism)),
-            ("origin", it.origin.clone()),
-            ("folder", it.folder.clone()),
+            ("organism", format!("{} {}", made.organism_name, created.organism)),
+            ("origin", created.origin.clone()),
+            ("folder", created.folder.clone()),
             ("policy", folder.join("trust-policy.txt").display().to_string()),
-            ("next", format!("redlatch dev {}", it.folder)),
+            ("next", format!("redlatch dev {}", created.folder)),
         ])
     })?;
     output::note(init::WARNING);
     Ok(0)
 }
 
-pub(crate) fn enrol(request: &Enrol, common: &Common) -> Done {
-    print(common, &found::enrol(request)?, |it| {
+pub(crate) fn enrol(request: &Enrol, common: &CommonOptions) -> ExitResult {
+    print(common, &found::enrol(request)?, |enrolled| {
         output::lines(&[
-            ("party", it.party.clone()),
-            ("file", it.file.clone()),
-            ("fingerprint", it.fingerprint.clone()),
+            ("party", enrolled.party.clone()),
+            ("file", enrolled.file.clone()),
+            ("fingerprint", enrolled.fingerprint.clone()),
         ])
     })
 }
 
-pub(crate) async fn run(command: &FoundCommand, common: &Common) -> Done {
+pub(crate) async fn run(command: &FoundCommand, common: &CommonOptions) -> ExitResult {
     match command {
         FoundCommand::Plan(request) => {
             let plan = found::gather(request)?;
@@ -100,21 +100,21 @@ pub(crate) async fn run(command: &FoundCommand, common: &Common) -> Done {
     }
 }
 
-pub(crate) async fn admit(request: &Admit, common: &Common) -> Done {
+pub(crate) async fn admit(request: &Admit, common: &CommonOptions) -> ExitResult {
     let client = common.client("operator")?;
     let admitted = admit::admit(&client, request, common.dir.as_deref()).await?;
-    print(common, &admitted, |it| {
+    print(common, &admitted, |newcomer| {
         output::lines(&[
-            ("admitted", it.party.clone()),
-            ("until", it.until.clone()),
-            ("file", it.file.clone()),
-            ("fingerprint", it.fingerprint.clone()),
+            ("admitted", newcomer.party.clone()),
+            ("until", newcomer.until.clone()),
+            ("file", newcomer.file.clone()),
+            ("fingerprint", newcomer.fingerprint.clone()),
         ])
     })
 }
 
 fn plan_text(answer: &FoundingPlan) -> String {
-    let row = |it: &EnrolledParty| vec![it.party.clone(), it.fingerprint.clone()];
+    let row = |party: &EnrolledParty| vec![party.party.clone(), party.fingerprint.clone()];
     let rows: Vec<Vec<String>> = answer.parties.iter().map(row).collect();
     let mut text = output::table(&["PARTY", "FINGERPRINT"], &rows);
     text.push('\n');
@@ -126,8 +126,8 @@ fn plan_text(answer: &FoundingPlan) -> String {
     ]));
     let problems = answer.problems.iter().map(|it| ("problem", it));
     let warnings = answer.warnings.iter().map(|it| ("warning", it));
-    for (kind, it) in problems.chain(warnings) {
-        text.push_str(&format!("{kind}: {}\n", escape::value(it)));
+    for (kind, message) in problems.chain(warnings) {
+        text.push_str(&format!("{kind}: {}\n", escape::value(message)));
     }
     text
 }

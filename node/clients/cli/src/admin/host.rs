@@ -1,5 +1,5 @@
 //! `redlatch install`, `firewall`, `certificate` and `doctor`: the commands that set up and check one host of an
-//! organism. The host's *party* is the node, service or person that runs there.
+//! organism.
 
 use std::path::Path;
 
@@ -9,13 +9,13 @@ use redlatch_admin::firewall::{self, Firewall};
 use redlatch_admin::found::{self, Agree, Install, InstallOutcome, renew};
 use redlatch_client::answer::{Diagnosis, FoundingAnswer, InstalledCertificate, InstalledParty, IssuedCertificates};
 use redlatch_client::{ExitCode, Failure, FailureWithAnswer};
-use redlatch_terminal::{Common, Done, output, screen};
+use redlatch_terminal::{CommonOptions, ExitResult, output, screen};
 
 use super::found::founding_text;
 use super::print;
 
 /// The exit code of `doctor` if something is wrong.
-const EXIT_TROUBLES: u8 = 1;
+const EXIT_UNHEALTHY: u8 = 1;
 
 #[derive(Subcommand)]
 pub(crate) enum CertificateCommand {
@@ -25,7 +25,7 @@ pub(crate) enum CertificateCommand {
     Install(renew::Install),
 }
 
-pub(crate) async fn install(request: &Install, common: &Common) -> Done {
+pub(crate) async fn install(request: &Install, common: &CommonOptions) -> ExitResult {
     let InstallOutcome { party, mut problem } = found::install(request, &output::reporter(), is_same_fingerprint)?;
     let mut agreement_text = String::new();
     if request.agree && problem.is_none() {
@@ -34,22 +34,23 @@ pub(crate) async fn install(request: &Install, common: &Common) -> Done {
             Err(failure) => problem = Some(failure),
         }
     }
-    let done =
-        common.print_result(FailureWithAnswer::unless(problem, party.answer), |it| installed_text(it) + &agreement_text);
+    let done = common.print_result(FailureWithAnswer::unless(problem, party.answer), |installed| {
+        installed_text(installed) + &agreement_text
+    });
     party.advice.iter().for_each(|it| output::note(it));
     done
 }
 
 /// Agrees, as a person, to begin the new organism's journal. Uses the installed copy of the bundle, because the person
 /// has compared the fingerprint of exactly these bytes.
-async fn agree(folder: &Path, common: &Common) -> Result<FoundingAnswer, Failure> {
-    let client = Common { config: Some(folder.join("client.toml")), ..common.clone() }.client("approver")?;
+async fn agree(folder: &Path, common: &CommonOptions) -> Result<FoundingAnswer, Failure> {
+    let client = CommonOptions { config: Some(folder.join("client.toml")), ..common.clone() }.client("approver")?;
     found::agree(&client, &Agree { bundle: folder.join("bundle") }).await
 }
 
 /// Updates the firewall's rules. Prints nothing if no file has changed, because a timer runs this command.
-pub(crate) async fn firewall(request: &Firewall) -> Done {
-    firewall::refresh(request).await?.iter().for_each(|it| output::note(&format!("wrote {it}")));
+pub(crate) async fn firewall(request: &Firewall) -> ExitResult {
+    firewall::refresh(request).await?.iter().for_each(|file| output::note(&format!("wrote {file}")));
     Ok(0)
 }
 
@@ -64,17 +65,17 @@ fn is_same_fingerprint(sender: &str) -> Result<bool, Failure> {
     screen::is_confirmed(&format!("type `same` if {sender} reads out the same fingerprint"), "same")
 }
 
-pub(crate) fn certificate(command: &CertificateCommand, common: &Common) -> Done {
+pub(crate) fn certificate(command: &CertificateCommand, common: &CommonOptions) -> ExitResult {
     match command {
         CertificateCommand::Issue(request) => print(common, &renew::issue(request)?, issued_text),
         CertificateCommand::Install(request) => common.print(&renew::install(request)?, certificate_text),
     }
 }
 
-pub(crate) async fn doctor(request: &Doctor, common: &Common) -> Done {
+pub(crate) async fn doctor(request: &Doctor, common: &CommonOptions) -> ExitResult {
     let diagnosis = doctor::diagnose(request).await;
     common.print(&diagnosis, diagnosis_text)?;
-    Ok(if diagnosis.healthy { 0 } else { EXIT_TROUBLES })
+    Ok(if diagnosis.healthy { 0 } else { EXIT_UNHEALTHY })
 }
 
 fn installed_text(answer: &InstalledParty) -> String {
@@ -98,7 +99,10 @@ fn installed_text(answer: &InstalledParty) -> String {
 }
 
 fn issued_text(issued: &IssuedCertificates) -> String {
-    let rows = issued.certificates.iter().map(|it| vec![it.party.clone(), it.fingerprint.clone(), it.file.clone()]);
+    let rows = issued
+        .certificates
+        .iter()
+        .map(|certificate| vec![certificate.party.clone(), certificate.fingerprint.clone(), certificate.file.clone()]);
     let headings = ["PARTY", "FINGERPRINT", "FILE"];
     let table = output::table(&headings, &rows.collect::<Vec<_>>());
     format!(
@@ -120,10 +124,10 @@ fn diagnosis_text(diagnosis: &Diagnosis) -> String {
     let mut text = if diagnosis.healthy {
         format!("nothing is wrong in {}\n", diagnosis.folder)
     } else {
-        let rows = diagnosis.troubles.iter().flat_map(|it| {
-            let severity = it.severity.word().to_owned();
-            let next = format!("next: {}", it.next);
-            [vec![severity, it.place.clone(), it.what.clone()], vec![String::new(), String::new(), next]]
+        let rows = diagnosis.troubles.iter().flat_map(|finding| {
+            let severity = finding.severity.word().to_owned();
+            let next = format!("next: {}", finding.next);
+            [vec![severity, finding.place.clone(), finding.what.clone()], vec![String::new(), String::new(), next]]
         });
         output::table(&["STATE", "WHERE", "WHAT"], &rows.collect::<Vec<_>>())
     };
@@ -131,13 +135,13 @@ fn diagnosis_text(diagnosis: &Diagnosis) -> String {
     if diagnosis.peers.is_empty() {
         return text;
     }
-    let rows = diagnosis.peers.iter().map(|it| {
-        let build = it.build_id.as_ref().and_then(|id| id.get(..12));
-        let skew = it.clock_skew_ms.map(|skew| format!("{skew} ms"));
-        let answers = if it.answered { "yes" } else { "no" };
+    let rows = diagnosis.peers.iter().map(|peer| {
+        let build = peer.build_id.as_ref().and_then(|id| id.get(..12));
+        let skew = peer.clock_skew_ms.map(|skew| format!("{skew} ms"));
+        let answers = if peer.answered { "yes" } else { "no" };
         vec![
-            it.name.clone(),
-            it.address.clone(),
+            peer.name.clone(),
+            peer.address.clone(),
             answers.to_owned(),
             build.unwrap_or("-").to_owned(),
             skew.unwrap_or_else(|| "-".to_owned()),
@@ -151,7 +155,7 @@ fn diagnosis_text(diagnosis: &Diagnosis) -> String {
 
 #[cfg(test)]
 mod tests {
-    use redlatch_client::answer::{Severity, DoctorFinding};
+    use redlatch_client::answer::{DoctorFinding, Severity};
 
     use super::*;
 

@@ -8,8 +8,8 @@ use redlatch_admin::node::{self, record};
 use redlatch_base::config;
 use redlatch_client::client::time_limit;
 use redlatch_client::{ExitCode, Failure};
-use redlatch_terminal::proposal::{self, Proposal};
-use redlatch_terminal::{Common, Done, output};
+use redlatch_terminal::proposal::{self, ProposalArguments};
+use redlatch_terminal::{CommonOptions, ExitResult, output};
 
 use super::print;
 
@@ -19,7 +19,7 @@ pub(crate) enum NodeCommand {
     Config {
         /// What to do with the file.
         #[command(subcommand)]
-        command: ConfigCommand,
+        command: NodeConfigCommand,
     },
     /// Print the public record of a node, made from its configuration, as input for `node join`.
     Describe {
@@ -35,7 +35,7 @@ pub(crate) enum NodeCommand {
         file: PathBuf,
         /// Lifetime and event id of the proposal.
         #[command(flatten)]
-        proposal: Proposal,
+        proposal: ProposalArguments,
     },
     /// Propose that a learner becomes a voter.
     Promote {
@@ -46,7 +46,7 @@ pub(crate) enum NodeCommand {
         unseen: bool,
         /// Lifetime and event id of the proposal.
         #[command(flatten)]
-        proposal: Proposal,
+        proposal: ProposalArguments,
     },
     /// Propose that a node leaves the organism.
     Remove {
@@ -54,7 +54,7 @@ pub(crate) enum NodeCommand {
         node: String,
         /// Lifetime and event id of the proposal.
         #[command(flatten)]
-        proposal: Proposal,
+        proposal: ProposalArguments,
     },
     /// Let a node in quarantine rejoin as a learner, and wait until it has.
     Rejoin {
@@ -67,7 +67,7 @@ pub(crate) enum NodeCommand {
 }
 
 #[derive(Subcommand)]
-pub(crate) enum ConfigCommand {
+pub(crate) enum NodeConfigCommand {
     /// Check the configuration file and every file that it names.
     Check {
         /// The node's configuration file.
@@ -80,15 +80,15 @@ pub(crate) enum ConfigCommand {
     },
 }
 
-pub(crate) async fn run(command: &NodeCommand, common: &Common) -> Done {
+pub(crate) async fn run(command: &NodeCommand, common: &CommonOptions) -> ExitResult {
     let client = || common.client("operator");
     let write = |text: String| output::write_text(&text).map(|_| 0);
     let proposed = match command {
-        NodeCommand::Join { file, proposal } => node::join(&client()?, file, proposal.terms()).await,
+        NodeCommand::Join { file, proposal } => node::join(&client()?, file, proposal.options()).await,
         NodeCommand::Promote { node, unseen, proposal } => {
-            node::promote(&client()?, node, *unseen, proposal.terms()).await
+            node::promote(&client()?, node, *unseen, proposal.options()).await
         }
-        NodeCommand::Remove { node, proposal } => node::remove(&client()?, node, proposal.terms()).await,
+        NodeCommand::Remove { node, proposal } => node::remove(&client()?, node, proposal.options()).await,
         // The remaining commands make no proposal, and print their own answer.
         NodeCommand::Config { command } => return write(config_text(command)?),
         NodeCommand::Describe { file } => {
@@ -97,13 +97,13 @@ pub(crate) async fn run(command: &NodeCommand, common: &Common) -> Done {
         NodeCommand::New(request) => return create(request, common),
         NodeCommand::Rejoin { node, wait } => return rejoin(node, *wait, common).await,
     };
-    common.print_answered(&proposed?, proposal::text)
+    common.print_with_follow_up(&proposed?, proposal::text)
 }
 
-fn config_text(command: &ConfigCommand) -> Result<String, Failure> {
+fn config_text(command: &NodeConfigCommand) -> Result<String, Failure> {
     Ok(match command {
-        ConfigCommand::Print { file } => config::print(&node::configuration(file)?)?,
-        ConfigCommand::Check { file } => {
+        NodeConfigCommand::Print { file } => config::print(&node::configuration(file)?)?,
+        NodeConfigCommand::Check { file } => {
             let files = node::files(file)?;
             let identity = files.credentials.identity().short();
             format!("ok: {identity} of organism {}\n", files.organism)
@@ -111,22 +111,22 @@ fn config_text(command: &ConfigCommand) -> Result<String, Failure> {
     })
 }
 
-fn create(request: &node::New, common: &Common) -> Done {
+fn create(request: &node::New, common: &CommonOptions) -> ExitResult {
     let Some(folder) = &common.dir else {
         return Err(Failure::new(ExitCode::Usage, "no organism folder").hint("pass it with --dir DIR"));
     };
-    print(common, &node::create(folder, request)?, |it| {
-        output::lines(&[("node", format!("{} ({})", it.node, it.number)), ("config", it.config.clone())])
+    print(common, &node::create(folder, request)?, |created| {
+        output::lines(&[("node", format!("{} ({})", created.node, created.number)), ("config", created.config.clone())])
     })
 }
 
-async fn rejoin(name: &str, wait: u64, common: &Common) -> Done {
+async fn rejoin(name: &str, wait: u64, common: &CommonOptions) -> ExitResult {
     let rejoined = node::await_rejoin(&common.client("operator")?, name, time_limit(wait)).await?;
-    print(common, &rejoined, |it| {
+    print(common, &rejoined, |answer| {
         output::lines(&[
-            ("node", format!("{} ({})", it.node, it.number)),
-            ("seat", it.seat.clone()),
-            ("roster", it.roster_epoch.to_string()),
+            ("node", format!("{} ({})", answer.node, answer.number)),
+            ("seat", answer.seat.clone()),
+            ("roster", answer.roster_epoch.to_string()),
         ])
     })
 }

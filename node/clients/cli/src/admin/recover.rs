@@ -1,7 +1,7 @@
 //! `redlatch recover` and `redlatch restore`, which continue an organism after a majority of its nodes is lost.
 //!
-//! `recover collect` completes a backup with what the *survivors*, the parties that still run, know. `recover draft`
-//! writes the act for the root to sign. `restore` then rebuilds a node's store from the backup and the signed act.
+//! `recover collect` completes a backup with what the surviving parties know. `recover draft` writes the act for the
+//! root to sign. `restore` then rebuilds a node's store from the backup and the signed act.
 
 use std::path::{Path, PathBuf};
 
@@ -11,7 +11,7 @@ use redlatch_admin::restore;
 use redlatch_base::config::{self, ENV_FILE, Sources};
 use redlatch_client::answer::{RecoveryInventory, RestoredStores};
 use redlatch_client::{ExitCode, Failure, environment};
-use redlatch_terminal::{Common, Done, RESERVED, output};
+use redlatch_terminal::{CommonOptions, ExitResult, RESERVED, output};
 
 use super::root::draft_text;
 use super::{ask, print};
@@ -28,7 +28,7 @@ pub(crate) enum RecoverCommand {
 }
 
 #[derive(Args)]
-pub(crate) struct Restore {
+pub(crate) struct RestoreArguments {
     /// Folder with the backup.
     backup: PathBuf,
     /// The signed act of the root that begins the new history. Pass the node's configuration with --config, unless
@@ -39,7 +39,7 @@ pub(crate) struct Restore {
     yes: bool,
 }
 
-pub(crate) async fn run(command: &RecoverCommand, common: &Common) -> Done {
+pub(crate) async fn run(command: &RecoverCommand, common: &CommonOptions) -> ExitResult {
     let reporter = &output::reporter();
     match command {
         RecoverCommand::Collect(request) => {
@@ -47,14 +47,14 @@ pub(crate) async fn run(command: &RecoverCommand, common: &Common) -> Done {
             print(common, &collected, collected_text)
         }
         RecoverCommand::Draft(request) => {
-            output::keep_apart(&request.out);
+            output::reserve_if_stdout(&request.out);
             let drafted = recover::draft_act(|| common.client("operator"), request, reporter)?;
             print(common, &drafted, draft_text)
         }
     }
 }
 
-pub(crate) async fn restore(arguments: &Restore, common: &Common) -> Done {
+pub(crate) async fn restore(arguments: &RestoreArguments, common: &CommonOptions) -> ExitResult {
     let backup = &arguments.backup;
     let reporter = &output::reporter();
     let confirm = || Ok(arguments.yes || ask("type `restore` to begin a new history", "restore")?);
@@ -62,7 +62,7 @@ pub(crate) async fn restore(arguments: &Restore, common: &Common) -> Done {
         (Some(act), _) => {
             // Use the installed configuration only if neither `--config` nor the environment names a file.
             let installed =
-                Some(Path::new(NODE_FILE)).filter(|it| it.exists() && environment::variable(ENV_FILE).is_none());
+                Some(Path::new(NODE_FILE)).filter(|file| file.exists() && environment::variable(ENV_FILE).is_none());
             let sources = Sources::of_process(common.config.as_deref().or(installed), RESERVED)?;
             restore::node(&config::load(&sources)?, backup, act, reporter, confirm)?
         }

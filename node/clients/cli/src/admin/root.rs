@@ -1,12 +1,12 @@
-//! `redlatch root`: the three steps of an *act*, an order signed with the organism's offline root key. An operator
-//! writes it with `draft`, the key's holder signs it offline with `sign`, and an operator submits it with `bring`.
+//! `redlatch root`: the three steps of an act of the offline root key. An operator writes the act with `draft`, the
+//! key's holder signs it offline with `sign`, and an operator submits it with `bring`.
 
 use std::path::PathBuf;
 
 use clap::Subcommand;
 use redlatch_admin::root::{self, DraftAct, SignAct};
 use redlatch_client::answer::DraftedAct;
-use redlatch_terminal::{Common, Done, output};
+use redlatch_terminal::{CommonOptions, ExitResult, output};
 
 use super::{Confirmation, print};
 
@@ -29,26 +29,31 @@ pub(crate) enum RootCommand {
     },
 }
 
-pub(crate) async fn run(command: &RootCommand, common: &Common) -> Done {
+pub(crate) async fn run(command: &RootCommand, common: &CommonOptions) -> ExitResult {
     match command {
         RootCommand::Draft(request) => {
-            output::keep_apart(&request.out);
+            output::reserve_if_stdout(&request.out);
             let drafted = root::draft(&common.client("operator")?, request).await?;
             print(common, &drafted, draft_text)
         }
         RootCommand::Sign { request, confirmation } => {
-            output::keep_apart(&request.out);
+            output::reserve_if_stdout(&request.out);
             let signed = root::sign(request, &output::reporter(), |terms| confirmation.ask(terms))?;
-            print(common, &signed, |it| {
-                let mut lines =
-                    vec![("act", it.act.to_string()), ("signed by", it.by.clone()), ("file", it.file.clone())];
-                lines.extend(it.fingerprint.clone().map(|text| ("fingerprint", text)));
+            print(common, &signed, |answer| {
+                let mut lines = vec![
+                    ("act", answer.act.to_string()),
+                    ("signed by", answer.by.clone()),
+                    ("file", answer.file.clone()),
+                ];
+                lines.extend(answer.fingerprint.clone().map(|text| ("fingerprint", text)));
                 output::lines(&lines)
             })
         }
         RootCommand::Bring { file } => {
             let applied = root::submit(&common.client("operator")?, file).await?;
-            print(common, &applied, |it| output::lines(&[("acted", it.act.to_string()), ("kernel", it.kernel.clone())]))
+            print(common, &applied, |answer| {
+                output::lines(&[("acted", answer.act.to_string()), ("kernel", answer.kernel.clone())])
+            })
         }
     }
 }
@@ -56,7 +61,10 @@ pub(crate) async fn run(command: &RootCommand, common: &Common) -> Done {
 pub(super) fn draft_text(answer: &DraftedAct) -> String {
     let mut lines = vec![("act", answer.act.to_string()), ("draft", answer.file.clone())];
     lines.extend(
-        answer.replaced.iter().map(|it| ("replaces", format!("{}, new fingerprint {}", it.party, it.fingerprint))),
+        answer
+            .replaced
+            .iter()
+            .map(|replaced| ("replaces", format!("{}, new fingerprint {}", replaced.party, replaced.fingerprint))),
     );
     output::lines(&lines)
 }

@@ -13,7 +13,7 @@ use clap::{Args, Subcommand};
 use redlatch_admin::server::{self, Dialogue, FoundServer, RemoveServer, RestoreServer, Secret};
 use redlatch_base::Ignore;
 use redlatch_client::{ExitCode, Failure};
-use redlatch_terminal::{Done, output};
+use redlatch_terminal::{ExitResult, output};
 
 /// No further line of the administrator's answer is read once it has this many bytes.
 const ANSWER_BYTES_MAX: usize = 4_096;
@@ -25,7 +25,7 @@ pub(crate) enum ServerCommand {
         #[command(flatten)]
         request: Box<FoundServer>,
         #[command(flatten)]
-        terminal: Terminal,
+        terminal: TerminalDialogue,
     },
     /// Back up this server now, as its timer does every night.
     Backup,
@@ -34,31 +34,31 @@ pub(crate) enum ServerCommand {
         #[command(flatten)]
         request: RestoreServer,
         #[command(flatten)]
-        terminal: Terminal,
+        terminal: TerminalDialogue,
     },
     /// End an emergency: restore the forge's rule, show the commits that came without a decision, and ask persons to
     /// adopt them.
     Repair {
         #[command(flatten)]
-        terminal: Terminal,
+        terminal: TerminalDialogue,
     },
     /// Give the repositories back to the forge, and delete this server's organism.
     Remove {
         #[command(flatten)]
         request: RemoveServer,
         #[command(flatten)]
-        terminal: Terminal,
+        terminal: TerminalDialogue,
     },
 }
 
 #[derive(Args)]
-pub(crate) struct Terminal {
+pub(crate) struct TerminalDialogue {
     /// Ask for no confirmation. Tokens, codes and keys are still read from standard input.
     #[arg(long)]
     yes: bool,
 }
 
-pub(crate) async fn run(command: &ServerCommand) -> Done {
+pub(crate) async fn run(command: &ServerCommand) -> ExitResult {
     let reporter = &output::reporter();
     match command {
         ServerCommand::Found { request, terminal } => Box::pin(server::found(request, terminal, reporter)).await?,
@@ -71,7 +71,7 @@ pub(crate) async fn run(command: &ServerCommand) -> Done {
 }
 
 /// Asks `question`, and reads lines until the answer contains `end`, is too long, or the input ends.
-fn read(question: &str, end: &str) -> Result<Secret, Failure> {
+fn read_answer(question: &str, end: &str) -> Result<Secret, Failure> {
     write!(io::stderr(), "{question}:{}", if io::stdin().is_terminal() { " " } else { "\n" })
         .ignore("a closed output has no reader to tell");
     let mut text = Secret::new(String::with_capacity(ANSWER_BYTES_MAX));
@@ -85,18 +85,19 @@ fn read(question: &str, end: &str) -> Result<Secret, Failure> {
 /// Whether the output goes to a terminal, a pipe or a socket. A file would store the root's key on this server, and
 /// `/dev/null` would lose it.
 fn has_reader(output: &File) -> bool {
-    output.is_terminal() || output.metadata().is_ok_and(|it| it.file_type().is_fifo() || it.file_type().is_socket())
+    output.is_terminal()
+        || output.metadata().is_ok_and(|metadata| metadata.file_type().is_fifo() || metadata.file_type().is_socket())
 }
 
-impl Dialogue for Terminal {
+impl Dialogue for TerminalDialogue {
     fn ask(&self, question: &str) -> Result<Secret, Failure> {
-        read(question, "\n")
+        read_answer(question, "\n")
     }
 
     fn ask_secret(&self, question: &str, end: &str) -> Result<Secret, Failure> {
         let set_terminal = |mode: &str| io::stdin().is_terminal() && Command::new("stty").arg(mode).status().is_ok();
         set_terminal("-echo");
-        let answer = read(question, end);
+        let answer = read_answer(question, end);
         if set_terminal("echo") {
             writeln!(io::stderr()).ignore("the terminal has not echoed the person's line end either");
         }

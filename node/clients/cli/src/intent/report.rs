@@ -8,11 +8,17 @@ use redlatch_client::answer::{DecisionView, EventView, IntentLeaf, IntentReport,
 use redlatch_client::describe;
 use redlatch_terminal::{output, proposal, screen};
 
-use crate::advice::{self, short};
+use crate::advice::{self, shorten_digests};
 
 /// Printed below votes that no receipt proves.
 const NOT_PROVEN_NOTE: &str =
     "These votes are not proven: a node reported them, and the journal has no decision with them.";
+
+#[derive(Default)]
+struct ReportTable {
+    headings: Vec<&'static str>,
+    rows: Vec<Vec<String>>,
+}
 
 /// The whole answer as text.
 pub(super) fn of(report: &IntentReport, is_verbose: bool) -> String {
@@ -21,12 +27,12 @@ pub(super) fn of(report: &IntentReport, is_verbose: bool) -> String {
     let lists_votes = is_verbose || !is_unanimous;
     let steps = report.leaves.iter().map(step).collect();
     let tables = [
-        if lists_votes { votes(decision) } else { Default::default() },
-        (vec!["VERIFIERS", "RULES", "FOUND"], findings(decision)),
-        (vec!["JOURNAL ENTRY", "STEP", "RECEIPT", "TIME"], steps),
+        if lists_votes { votes_table(decision) } else { ReportTable::default() },
+        ReportTable { headings: vec!["VERIFIERS", "RULES", "FOUND"], rows: findings(decision) },
+        ReportTable { headings: vec!["JOURNAL ENTRY", "STEP", "RECEIPT", "TIME"], rows: steps },
     ];
-    let mut text = output::lines(&head(report, lists_votes));
-    for (headings, rows) in tables.iter().filter(|(_, rows)| !rows.is_empty()) {
+    let mut text = output::lines(&opening_lines(report, lists_votes));
+    for ReportTable { headings, rows } in tables.iter().filter(|it| !it.rows.is_empty()) {
         text += "\n";
         text += &output::table(headings, rows);
     }
@@ -54,9 +60,9 @@ pub(super) fn of(report: &IntentReport, is_verbose: bool) -> String {
 }
 
 /// The labelled lines at the top of the report. `lists_votes` says whether the table of votes follows.
-fn head(report: &IntentReport, lists_votes: bool) -> Vec<(&'static str, String)> {
+fn opening_lines(report: &IntentReport, lists_votes: bool) -> Vec<(&'static str, String)> {
     let decision = &report.decision;
-    let summary = short(&report.summary);
+    let summary = shorten_digests(&report.summary);
     // Do not repeat the state if the summary already begins with it, as in "declined by bob".
     let state = if summary.starts_with(&format!("{} by ", report.state)) {
         summary
@@ -67,7 +73,7 @@ fn head(report: &IntentReport, lists_votes: bool) -> Vec<(&'static str, String)>
     let mut pairs = vec![
         ("state", state),
         ("intent", report.intent.clone()),
-        ("action", format!("{} {}, {}", report.action, report.resource, short(change))),
+        ("action", format!("{} {}, {}", report.action, report.resource, shorten_digests(change))),
         ("proposer", report.proposer.clone()),
     ];
     let verdict = match decision.sentinel.verdict.as_deref() {
@@ -90,12 +96,12 @@ fn decided_by(decision: &DecisionView, lists_votes: bool) -> String {
     let mut names: Vec<String> = names.cloned().collect();
     if !decision.signers.is_empty() {
         let domains: BTreeSet<&str> = approving(decision).map(|it| &*it.failure_domain).collect();
-        let place = match domains.len() {
+        let independence = match domains.len() {
             1 => ", on one server".to_owned(),
             count if lists_votes => format!(", from {count} failure domains"),
             _ => String::new(),
         };
-        names.push(format!("{} of {} approve{place}", approving(decision).count(), decision.votes.len()));
+        names.push(format!("{} of {} approve{independence}", approving(decision).count(), decision.votes.len()));
     }
     let decider = proposal::decider(&decision.decided_by);
     if names.is_empty() { decider.to_owned() } else { format!("{decider}: {}", names.join(", ")) }
@@ -103,12 +109,11 @@ fn decided_by(decision: &DecisionView, lists_votes: bool) -> String {
 
 fn approving(decision: &DecisionView) -> impl Iterator<Item = &VoteView> {
     let votes = decision.votes.iter();
-    votes.filter(|it| it.verdict.as_deref() == Some("APPROVE"))
+    votes.filter(|vote| vote.verdict.as_deref() == Some("APPROVE"))
 }
 
-/// The headings and rows of the table of votes. If the verifiers have signed the decision jointly, a further column
-/// says who has taken part in that signature.
-fn votes(decision: &DecisionView) -> (Vec<&'static str>, Vec<Vec<String>>) {
+/// If the verifiers have signed the decision jointly, a further column says who has taken part in that signature.
+fn votes_table(decision: &DecisionView) -> ReportTable {
     let signed = !decision.signers.is_empty();
     let row = |vote: &VoteView| {
         let vote_text = vote.verdict.clone().unwrap_or_else(|| vote.state.replace('_', " "));
@@ -124,7 +129,7 @@ fn votes(decision: &DecisionView) -> (Vec<&'static str>, Vec<Vec<String>>) {
     if signed {
         headings.push("SIGNED");
     }
-    (headings, decision.votes.iter().map(row).collect())
+    ReportTable { headings, rows: decision.votes.iter().map(row).collect() }
 }
 
 /// The table of findings, each with the verifiers that reported it. The findings that the fewest verifiers
@@ -132,9 +137,9 @@ fn votes(decision: &DecisionView) -> (Vec<&'static str>, Vec<Vec<String>>) {
 fn findings(decision: &DecisionView) -> Vec<Vec<String>> {
     let mut found: Vec<(&str, &str, Vec<&str>)> = Vec::new();
     for vote in &decision.votes {
-        let sentences = vote.findings.iter().flat_map(|it| {
-            let sentences = it.sentences.iter();
-            sentences.map(|sentence| (it.evaluator.as_str(), sentence.as_str()))
+        let sentences = vote.findings.iter().flat_map(|finding| {
+            let sentences = finding.sentences.iter();
+            sentences.map(|sentence| (finding.evaluator.as_str(), sentence.as_str()))
         });
         for (evaluator, sentence) in sentences {
             let same_finding = found.iter_mut().find(|(by, what, _)| (*by, *what) == (evaluator, sentence));
@@ -146,7 +151,7 @@ fn findings(decision: &DecisionView) -> Vec<Vec<String>> {
     }
     found.sort_by_key(|(_, _, names)| names.len());
     let row = |(evaluator, sentence, names): (&str, &str, Vec<&str>)| {
-        vec![names.join(" "), evaluator.to_owned(), short(sentence)]
+        vec![names.join(" "), evaluator.to_owned(), shorten_digests(sentence)]
     };
     found.into_iter().map(row).collect()
 }
@@ -178,7 +183,7 @@ fn step_name(event: &EventView) -> String {
 
 #[cfg(test)]
 mod tests {
-    use redlatch_client::answer::{VerifierAdvice, FindingsView, SentinelVerdictView};
+    use redlatch_client::answer::{FindingsView, SentinelVerdictView, VerifierAdvice};
 
     use super::*;
 
@@ -247,7 +252,7 @@ mod tests {
         let mut decision = report("done", "", true).decision;
         decision.signers = vec!["va".to_owned()];
         decision.votes[0].verdict = Some("APPROVE".to_owned());
-        assert_eq!(votes(&decision).1, [["vd", "west", "APPROVE", "no, three are enough"]]);
+        assert_eq!(votes_table(&decision).rows, [["vd", "west", "APPROVE", "no, three are enough"]]);
     }
 
     #[test]

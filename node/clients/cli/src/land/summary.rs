@@ -1,14 +1,13 @@
-//! The short output of `land`, which is printed without `--verbose`. The client reports each step of a landing
-//! as *progress*, and `Summary` sorts these reports into three groups:
+//! The short output of `land`, which is printed without `--verbose`. `LandingSummary` sorts the client's progress
+//! reports into three groups:
 //!
 //! ```text
 //!   progress ─┬─ the target, a warning, a call for persons ─▶ printed at once, and only once
-//!             ├─ passed checks, the decision ───────────────▶ held for the answer
+//!             ├─ passed checks, the decision ───────────────▶ kept for the final answer
 //!             └─ what the landing waits for ────────────────▶ one line that a terminal redraws
 //! ```
 //!
-//! A landing can be checked and decided several times. The *answer*, which is printed at the end, has only the last
-//! results.
+//! A landing can be checked and decided several times. The final answer has only the last results.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -26,11 +25,10 @@ const DIGEST_DIGITS: usize = 64;
 
 /// What one command has learned about its landing.
 #[derive(Default)]
-pub(super) struct Summary {
+pub(super) struct LandingSummary {
     /// What the landing is waiting for.
     pub(super) waits_for: String,
-    /// Whether the landing's target has been reported already.
-    has_begun: bool,
+    has_reported_target: bool,
     /// The line of each check that has not ended.
     running: BTreeMap<Name, String>,
     /// The line of each passed check that is not printed yet.
@@ -43,7 +41,7 @@ pub(super) struct Summary {
     printed: BTreeSet<String>,
 }
 
-impl Summary {
+impl LandingSummary {
     /// Records one step, and returns the lines to print now. If the step has a new urgent line, the checks that have
     /// passed so far are printed before it.
     pub(super) fn add(&mut self, progress: &Progress) -> Vec<String> {
@@ -59,8 +57,8 @@ impl Summary {
         self.waits_for = match progress {
             Progress::Landing(..) => {
                 self.waits_for = "uploading the commit".to_owned();
-                // Print the target only the first time.
-                return short_line(progress).filter(|_| !std::mem::replace(&mut self.has_begun, true));
+                let is_repeat = std::mem::replace(&mut self.has_reported_target, true);
+                return short_line(progress).filter(|_| !is_repeat);
             }
             Progress::Check(name, state) => return self.add_check(name, state),
             Progress::Detail(text) => text.clone(),
@@ -127,7 +125,7 @@ impl Summary {
             Vec::from_iter([approval].into_iter().chain(self.declines.iter().map(String::as_str))).join("; ");
         let branch = escape::value(landed.r#ref.strip_prefix("refs/heads/").unwrap_or(&landed.r#ref));
         let origin = if *is_origin { ", which is origin" } else { "" };
-        let has_proof = push_command.as_ref().is_some_and(|it| it.starts_with("redlatch receipt fetch "));
+        let has_proof = push_command.as_ref().is_some_and(|command| command.starts_with("redlatch receipt fetch "));
         let proof = if has_proof {
             format!(", with the proof of its approval (entry {} of redlatch's log)", landed.position)
         } else {
@@ -137,10 +135,15 @@ impl Summary {
             self.take_checks(),
             Some(format!("{decision}; details: redlatch intent show {}", short_id(&landed.intent))),
             Some(format!("landed {} on {branch} in {}{origin}", short_id(&landed.new), escape::value(address))),
-            push_command.as_ref().map(|it| {
-                format!("origin has not changed; its owner can push the commit there{proof}: {}", escape::value(it))
+            push_command.as_ref().map(|command| {
+                format!(
+                    "origin has not changed; its owner can push the commit there{proof}: {}",
+                    escape::value(command)
+                )
             }),
-            pull_command.as_ref().map(|it| format!("your branch lacks this commit; to get it: {}", escape::value(it))),
+            pull_command
+                .as_ref()
+                .map(|command| format!("your branch lacks this commit; to get it: {}", escape::value(command))),
         ];
         lines.into_iter().flatten().map(|it| it + "\n").collect()
     }
@@ -159,8 +162,8 @@ fn decision(basis: &str) -> String {
 pub(super) fn shorten_ids(mut failure: Failure, commands: &[&str]) -> Failure {
     let advice = failure.hint.clone().unwrap_or_default();
     let arguments = commands.iter().flat_map(|it| advice.split(*it).skip(1));
-    let ids = arguments.filter_map(|it| it.trim_start().get(..DIGEST_DIGITS));
-    for id in ids.filter(|it| it.bytes().all(|digit| digit.is_ascii_hexdigit())) {
+    let ids = arguments.filter_map(|argument| argument.trim_start().get(..DIGEST_DIGITS));
+    for id in ids.filter(|digits| digits.bytes().all(|digit| digit.is_ascii_hexdigit())) {
         failure.text = failure.text.replace(id, &short_id(&id));
         failure.hint = failure.hint.map(|it| it.replace(id, &short_id(&id)));
     }
@@ -177,7 +180,7 @@ mod tests {
 
     #[test]
     fn checks_that_run_again_after_a_rebase_share_one_line() {
-        let mut summary = Summary::default();
+        let mut summary = LandingSummary::default();
         for _ in 0..2 {
             for step in [check("test", "running on r1: make"), check("lint", "passed on r2 after 1 s")] {
                 assert!(summary.add(&step).is_empty());
@@ -191,7 +194,7 @@ mod tests {
 
     #[test]
     fn what_persons_must_know_prints_at_once_and_only_once() {
-        let mut summary = Summary::default();
+        let mut summary = LandingSummary::default();
         summary.add(&check("test", "passed on r1 after 1 s"));
         let weakened = check("test", "persons decide: a.test is removed");
         let lines = ["check \"test\" passed in 1 s", "check \"test\" needs a person's approval: a.test is removed"];
@@ -205,7 +208,7 @@ mod tests {
 
     #[test]
     fn a_decline_is_left_to_the_refusal() {
-        let mut summary = Summary::default();
+        let mut summary = LandingSummary::default();
         assert!(summary.add(&Progress::Step(7, Step::Declined("declined by bob".to_owned()))).is_empty());
         assert_eq!(summary.waits_for, "waiting for persons; declined by bob");
     }

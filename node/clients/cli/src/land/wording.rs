@@ -1,5 +1,5 @@
 //! Rewords the messages about checks and refusals for the short output of `land`. Receipts and the journal keep the
-//! original words, and `--verbose` and JSON show those. A *finding* is one remark of a runner about a check's run.
+//! original words, and `--verbose` and JSON show those.
 
 use redlatch_client::describe::quote_item;
 use redlatch_client::{Failure, FailureCause};
@@ -21,13 +21,13 @@ const FINDINGS: [(&str, &str); 6] = [
 
 /// The line for the check `name`. `state` is the text in a `Progress::Check`, such as `passed on RUNNER after 1 s`.
 pub(super) fn check_line(name: &Name, state: &str) -> String {
-    let (head, rest) = state.split_once(": ").unwrap_or((state, ""));
-    let words = match state.strip_prefix("passed on ").and_then(result) {
+    let (phase, rest) = state.split_once(": ").unwrap_or((state, ""));
+    let words = match state.strip_prefix("passed on ").and_then(short_result) {
         Some(found) => format!("passed in {found}"),
-        None if head.starts_with("running the setup on ") => format!("is running its setup: {rest}"),
-        None if head.starts_with("running on ") => format!("is running: {rest}"),
-        None if head == "waiting for a runner" => "is waiting to start".to_owned(),
-        None if head == "persons decide" => {
+        None if phase.starts_with("running the setup on ") => format!("is running its setup: {rest}"),
+        None if phase.starts_with("running on ") => format!("is running: {rest}"),
+        None if phase == "waiting for a runner" => "is waiting to start".to_owned(),
+        None if phase == "persons decide" => {
             let reason = rest.replacen("fails the base's tests", "fails the tests that are now on the branch", 1);
             format!("needs a person's approval: {}", quote_item(&reason))
         }
@@ -37,14 +37,14 @@ pub(super) fn check_line(name: &Name, state: &str) -> String {
 }
 
 /// Shortens `RUNNER after 1 s: FINDING; FINDING` to the duration and the reworded findings. `None` for any other text.
-fn result(text: &str) -> Option<String> {
+fn short_result(text: &str) -> Option<String> {
     let (_runner, rest) = text.split_once(" after ")?;
     let (duration, found) = rest.split_once(": ").unwrap_or((rest, ""));
-    let kept = Vec::from_iter(found.split("; ").map(finding).filter(|it| !it.is_empty()));
+    let kept = Vec::from_iter(found.split("; ").map(short_finding).filter(|it| !it.is_empty()));
     Some(if kept.is_empty() { duration.to_owned() } else { format!("{duration}: {}", kept.join("; ")) })
 }
 
-fn finding(text: &str) -> String {
+fn short_finding(text: &str) -> String {
     // The runner says "has changed" both for a changed file and for a new file in a folder that the setup lists. The
     // new wording fits both cases.
     let cause = text.strip_prefix("the setup ran again, because ");
@@ -62,7 +62,7 @@ pub(super) fn note(line: String) -> Option<String> {
     if line.starts_with("check ") && line.contains(": passed on ") && has_no_failed_try {
         return None;
     }
-    let waiting = line.strip_prefix("waiting for ").and_then(|it| it.split_once(": redlatch approve "));
+    let waiting = line.strip_prefix("waiting for ").and_then(|rest| rest.split_once(": redlatch approve "));
     let decline = waiting.map(|(_, id)| format!(" (or: redlatch decline {} --reason TEXT)", short_id(&id)));
     Some(line + decline.as_deref().unwrap_or_default())
 }
@@ -88,7 +88,7 @@ pub(super) fn refusal(mut failure: Failure) -> Failure {
 fn failed_check(text: &str) -> Option<String> {
     let (first, log) = text.split_at(text.find('\n').unwrap_or(text.len()));
     let (name, rest) = first.strip_prefix("refused: check ")?.split_once(" has failed on ")?;
-    Some(format!("refused: check \"{name}\" has failed after {}{log}", result(rest)?))
+    Some(format!("refused: check \"{name}\" has failed after {}{log}", short_result(rest)?))
 }
 
 #[cfg(test)]

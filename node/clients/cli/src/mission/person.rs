@@ -6,18 +6,18 @@ use std::io;
 use clap::Args;
 use redlatch_base::exit::ExitCode;
 use redlatch_client::Failure;
-use redlatch_client::mission::{self, RequestedAct, AnswerPrompt, parse_number, question};
+use redlatch_client::mission::{self, AnswerPrompt, RequestedAct, parse_number, question};
 use redlatch_terminal::output::{self, note};
-use redlatch_terminal::{Common, Done, screen};
+use redlatch_terminal::{CommonOptions, ExitResult, screen};
 use redlatch_types::MissionNumber;
 use redlatch_types::records::{MissionDecision, MissionDisposition};
 
-use super::AgentAct;
+use super::AgentActOptions;
 use super::text::changed_text;
 use crate::approve::client_of_person;
 
 #[derive(Args)]
-pub(crate) struct Confirm {
+pub(crate) struct ConfirmArguments {
     /// The mission, such as m7.
     #[arg(value_parser = parse_number)]
     mission: MissionNumber,
@@ -27,7 +27,7 @@ pub(crate) struct Confirm {
 }
 
 #[derive(Args)]
-pub(crate) struct Answer {
+pub(crate) struct AnswerArguments {
     /// The mission, such as m7.
     #[arg(value_parser = parse_number)]
     mission: MissionNumber,
@@ -49,9 +49,9 @@ pub(crate) struct Answer {
 }
 
 #[derive(Args)]
-pub(crate) struct Close {
+pub(crate) struct CloseArguments {
     #[command(flatten)]
-    pub(super) act: AgentAct,
+    pub(super) act: AgentActOptions,
     /// How the mission ends: complete, failed, cancelled or superseded. Only its agent can complete it, and only a
     /// person can end it otherwise.
     #[arg(long, value_name = "OUTCOME", default_value = "complete")]
@@ -73,7 +73,7 @@ pub(crate) struct Close {
     yes: bool,
 }
 
-impl Answer {
+impl AnswerArguments {
     fn decision(&self) -> MissionDecision {
         match self.unblock {
             Some(branch) => MissionDecision::Unblock { branch },
@@ -84,10 +84,10 @@ impl Answer {
     }
 }
 
-impl Close {
+impl CloseArguments {
     /// The agent's act, if these options complete the mission or cancel a draft. `None` if they are a person's decision
     /// to end the mission without success.
-    pub(super) fn ending(&self) -> Option<RequestedAct> {
+    pub(super) fn agent_act(&self) -> Option<RequestedAct> {
         match (self.outcome, self.draft) {
             _ if self.waive_cleanup => None,
             (MissionDisposition::Complete, true) => Some(RequestedAct::CancelDraft),
@@ -97,7 +97,7 @@ impl Close {
     }
 }
 
-pub(super) async fn confirm(arguments: &Confirm, common: &Common) -> Done {
+pub(super) async fn confirm(arguments: &ConfirmArguments, common: &CommonOptions) -> ExitResult {
     let mission = arguments.mission;
     let yes = arguments.yes;
     decide(mission, MissionDecision::Confirm, "", yes, common).await?;
@@ -105,7 +105,7 @@ pub(super) async fn confirm(arguments: &Confirm, common: &Common) -> Done {
     Ok(0)
 }
 
-pub(super) async fn answer(arguments: &Answer, common: &Common) -> Done {
+pub(super) async fn answer(arguments: &AnswerArguments, common: &CommonOptions) -> ExitResult {
     let decision = arguments.decision();
     let mission = arguments.mission;
     let yes = arguments.yes;
@@ -113,13 +113,13 @@ pub(super) async fn answer(arguments: &Answer, common: &Common) -> Done {
 }
 
 /// Ends a mission without success.
-pub(super) async fn close(arguments: &Close, common: &Common) -> Done {
+pub(super) async fn close(arguments: &CloseArguments, common: &CommonOptions) -> ExitResult {
     if arguments.reason.trim().is_empty() {
         let text = "--reason is missing: say why the mission ends without success";
         return Err(Failure::new(ExitCode::Usage, text));
     }
     let decision = match arguments.outcome {
-        // Only `--waive-cleanup` leads here with this outcome: see `Close::ending`.
+        // Only `--waive-cleanup` leads here with this outcome: see `CloseArguments::agent_act`.
         MissionDisposition::Complete => {
             return Err(Failure::new(
                 ExitCode::Usage,
@@ -135,13 +135,19 @@ pub(super) async fn close(arguments: &Close, common: &Common) -> Done {
 }
 
 /// Shows the question, and lets the person sign the answer.
-async fn decide(mission: MissionNumber, decision: MissionDecision, reason: &str, yes: bool, common: &Common) -> Done {
+async fn decide(
+    mission: MissionNumber,
+    decision: MissionDecision,
+    reason: &str,
+    yes: bool,
+    common: &CommonOptions,
+) -> ExitResult {
     let word = question::decision_words(&decision).verb;
     let confirm = |prompt: &AnswerPrompt<'_>| {
-        let reading = &prompt.question;
+        let shown = &prompt.question;
         let columns = screen::columns(io::stderr());
-        let framed = screen::frame(&reading.authors, &reading.free_texts(), columns);
-        note((output::lines(&reading.facts) + &framed).trim_end());
+        let framed = screen::frame(&shown.authors, &shown.free_texts(), columns);
+        note((output::lines(&shown.facts) + &framed).trim_end());
         let question = format!("type `{word}` to {word} as {}", prompt.person);
         Ok(yes || screen::is_confirmed(&question, word)?)
     };
@@ -158,8 +164,8 @@ mod tests {
 
     #[derive(Parser)]
     enum Command {
-        Answer(Answer),
-        Close(Close),
+        Answer(AnswerArguments),
+        Close(CloseArguments),
     }
 
     fn decision(options: &[&str]) -> Option<MissionDecision> {
@@ -181,20 +187,20 @@ mod tests {
     }
 
     /// What the agent does. `None` if a person ends the mission, or if the options contradict each other.
-    fn ending(options: &[&str]) -> Option<RequestedAct> {
+    fn agent_act(options: &[&str]) -> Option<RequestedAct> {
         let words = [&["mission", "close", "m7"][..], options].concat();
         match Command::try_parse_from(words) {
-            Ok(Command::Close(it)) => it.ending(),
+            Ok(Command::Close(it)) => it.agent_act(),
             _ => None,
         }
     }
 
     #[test]
     fn an_agent_completes_a_mission_or_cancels_its_draft() {
-        assert_eq!(ending(&[]), Some(RequestedAct::Complete(Vec::new())));
-        assert_eq!(ending(&["--draft"]), Some(RequestedAct::CancelDraft));
-        assert_eq!(ending(&["--outcome", "cancelled"]), None);
-        assert_eq!(ending(&["--draft", "--outcome", "failed"]), None);
-        assert_eq!(ending(&["--draft", "--note", "none"]), None);
+        assert_eq!(agent_act(&[]), Some(RequestedAct::Complete(Vec::new())));
+        assert_eq!(agent_act(&["--draft"]), Some(RequestedAct::CancelDraft));
+        assert_eq!(agent_act(&["--outcome", "cancelled"]), None);
+        assert_eq!(agent_act(&["--draft", "--outcome", "failed"]), None);
+        assert_eq!(agent_act(&["--draft", "--note", "none"]), None);
     }
 }

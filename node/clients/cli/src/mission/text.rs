@@ -1,10 +1,8 @@
 //! Formats the answers of `redlatch mission` for the terminal.
-//!
-//! A *live* mission is one that has not ended. A *contract* says what a step must make true and how that is proven.
-//! The *record* of an ended mission is the file for people that `mission export` writes.
 
 use redlatch_client::answer::{
-    ExportedMissions, LiveMission, LiveMissions, MissionChanged, MissionReport, MissionRun, MissionWait, MissionNextStep,
+    ExportedMissions, LiveMission, LiveMissions, MissionChanged, MissionNextStep, MissionReport, MissionRun,
+    MissionWait,
 };
 use redlatch_client::mission::show::{
     CONTRACT_HEADINGS, EVENT_HEADINGS, contract_rows, event_rows, position, proof, term_rows,
@@ -29,20 +27,20 @@ pub(super) fn list_text(answer: &LiveMissions) -> String {
     }
 }
 
-fn row(it: &LiveMission) -> Vec<String> {
+fn row(mission: &LiveMission) -> Vec<String> {
     // A mission waits in the queue, holds the slot (the right to work), or is still a draft.
-    let place = match &it.queue {
+    let slot_state = match &mission.queue {
         Some(queue) => format!("queue {queue}"),
-        None if it.has_slot => "slot".to_owned(),
+        None if mission.has_slot => "slot".to_owned(),
         None => "draft".to_owned(),
     };
     vec![
-        it.mission.clone(),
-        place,
-        format!("{} of {}", it.proven_steps, it.total_steps),
-        with_stop(&it.next, it.stopped_by.as_deref()),
-        it.agent.clone(),
-        shorten(it.goal.clone(), TEXT_CHARS_MAX),
+        mission.mission.clone(),
+        slot_state,
+        format!("{} of {}", mission.proven_steps, mission.total_steps),
+        with_stop(&mission.next, mission.stopped_by.as_deref()),
+        mission.agent.clone(),
+        shorten(mission.goal.clone(), TEXT_CHARS_MAX),
     ]
 }
 
@@ -77,8 +75,8 @@ pub(super) fn next_text(answer: &MissionNextStep) -> String {
         pairs.extend(contract.task.clone().map(|it| ("task", it)));
     }
     pairs.extend(run_pairs(answer.run.as_ref(), answer.received.as_ref()));
-    for it in &answer.findings {
-        pairs.push(("note", format!("{} by {}: {}", it.change, it.by, it.note)));
+    for finding in &answer.findings {
+        pairs.push(("note", format!("{} by {}: {}", finding.change, finding.by, finding.note)));
     }
     let claimed = answer.claimed.iter().map(|it| ("claimed", it.clone()));
     let declined = answer.declined.iter().map(|it| ("declined", it.clone()));

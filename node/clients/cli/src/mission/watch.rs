@@ -5,11 +5,11 @@ use redlatch_base::exit::ExitCode;
 use redlatch_client::answer::MissionUpdate;
 use redlatch_client::escape;
 use redlatch_client::mission::MissionWatch;
-use redlatch_terminal::output::{self, Reader};
-use redlatch_terminal::{Common, Done};
+use redlatch_terminal::output::{self, ReaderState};
+use redlatch_terminal::{CommonOptions, ExitResult};
 use redlatch_types::MissionNumber;
 
-pub(super) async fn run(mission: Option<MissionNumber>, common: &Common) -> Done {
+pub(super) async fn run(mission: Option<MissionNumber>, common: &CommonOptions) -> ExitResult {
     let watch = common.client("agent")?.watch_mission(mission).await?;
     tokio::select! {
         biased;
@@ -18,12 +18,12 @@ pub(super) async fn run(mission: Option<MissionNumber>, common: &Common) -> Done
     }
 }
 
-async fn print(mut watch: MissionWatch, common: &Common) -> Done {
+async fn print(mut watch: MissionWatch, common: &CommonOptions) -> ExitResult {
     let mut code = ExitCode::Ok;
     while let Some(mut update) = watch.next().await? {
-        update.command = update.command.map(|it| common.repeat_dir_in(&it, &["mission", "approve", "red"]));
+        update.command = update.command.map(|command| common.repeat_dir_in(&command, &["mission", "approve", "red"]));
         code = exit_code(&update);
-        if output::print(common.output, &update, text)? == Reader::Gone {
+        if output::print(common.output, &update, text)? == ReaderState::Gone {
             break;
         }
     }
@@ -42,26 +42,26 @@ fn exit_code(update: &MissionUpdate) -> ExitCode {
 fn text(update: &MissionUpdate) -> String {
     let mission = &update.mission;
     // Leave out the events that only reserve budget, because there are many of them. JSON still has them.
-    let event = update.event.iter().filter(|it| !it.is_reservation()).map(|it| {
+    let event = update.event.iter().filter(|it| !it.is_reservation()).map(|event| {
         format!(
             "{:>4}  {:<20}  {:<10}  {}",
-            it.head.0,
-            it.change,
-            escape::value(&it.by),
-            escape::field("note", &it.note)
+            event.head.0,
+            event.change,
+            escape::value(&event.by),
+            escape::field("note", &event.note)
         )
     });
     let log = update.log.iter().flat_map(|log| {
         log.steps
             .iter()
-            .map(|it| format!("      {} | {}", escape::value(&log.by), escape::line(&it.replace('\t', "    "))))
+            .map(|step| format!("      {} | {}", escape::value(&log.by), escape::line(&step.replace('\t', "    "))))
     });
     let wait = update.waiting.iter().flat_map(|wait| {
-        let reasons = wait.reasons.iter().map(|it| format!("      reason: {}", escape::field("reason", it)));
+        let reasons = wait.reasons.iter().map(|reason| format!("      reason: {}", escape::field("reason", reason)));
         [escape::value(&wait.text)].into_iter().chain(reasons)
     });
-    let outcome = update.outcome.iter().map(|it| format!("{mission} has ended: {it}"));
-    let command = update.command.iter().map(|it| format!("{mission} waits for a person: {it}"));
+    let outcome = update.outcome.iter().map(|outcome| format!("{mission} has ended: {outcome}"));
+    let command = update.command.iter().map(|command| format!("{mission} waits for a person: {command}"));
     event.chain(log).chain(wait).chain(outcome).chain(command).map(|it| it.trim_end().to_owned() + "\n").collect()
 }
 

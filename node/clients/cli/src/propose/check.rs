@@ -4,7 +4,7 @@
 use clap::{Args, ValueEnum};
 use redlatch_admin::check::TrialChoice;
 use redlatch_client::Failure;
-use redlatch_client::propose::{self, ProposedChange, Check, CheckEdit};
+use redlatch_client::propose::{self, Check, CheckEdit, ProposedChange};
 use redlatch_types::Name;
 use redlatch_types::limits::CHECK_TRIES_MAX;
 
@@ -72,7 +72,7 @@ pub(super) struct NamedCheck {
     lfs: bool,
     /// Take this setting from the check in force; may be repeated.
     #[arg(long, value_name = "SETTING", conflicts_with = "remove")]
-    unset: Vec<Setting>,
+    unset: Vec<UnsettableSetting>,
     /// Try the check on this machine even if its commands and hosts are unchanged, and fail if no trial can run. If the
     /// check passes in an overlay of the checkout, runners use one in place of the slower copy.
     #[arg(long = "try", conflicts_with = "remove")]
@@ -86,7 +86,7 @@ pub(super) struct NamedCheck {
 
 // The settings that an empty value cannot remove.
 #[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]
-enum Setting {
+enum UnsettableSetting {
     Tries,
     Lfs,
     OldTestsMayChange,
@@ -117,7 +117,7 @@ struct CiOptions {
 
 impl CiOptions {
     /// The CI result that these options select. `None` if the check is not run by the forge's CI.
-    fn named(self) -> Option<propose::Ci> {
+    fn required_result(self) -> Option<propose::Ci> {
         let kinds = [("workflow", self.workflow), ("status", self.status), ("check_run", self.check_run)];
         let (kind, name) = kinds.into_iter().find_map(|(kind, name)| Some((kind.to_owned(), name?)))?;
         Some(propose::Ci { forge: self.ci?, kind, name, from: self.from })
@@ -157,19 +157,20 @@ impl NamedCheck {
             // A check without a command removes the check of its name.
             return Ok(ProposedChange::Check(Check { repository, name, ..Check::default() }));
         }
+        // `Some(true)` sets a setting, `Some(false)` unsets it, and `None` keeps it.
         let switch =
-            |is_set: bool, setting: Setting| match (is_set, self.unset.contains(&setting)) {
+            |is_set: bool, setting: UnsettableSetting| match (is_set, self.unset.contains(&setting)) {
                 (true, true) => Err(Failure::usage("--unset removes a setting that another option sets")
                     .hint("leave out one of the two")),
                 (is_set, is_unset) => Ok((is_set || is_unset).then_some(is_set)),
             };
         // Only a trial allows an overlay.
-        let overlay = switch(self.is_tried, Setting::Overlay)?.filter(|_| !self.is_tried);
+        let overlay = switch(self.is_tried, UnsettableSetting::Overlay)?.filter(|_| !self.is_tried);
         let edit = CheckEdit {
             repository,
             name,
             command: self.command,
-            ci: self.by_ci.named(),
+            ci: self.by_ci.required_result(),
             refs: self.refs,
             time_limit: self.time_limit,
             runners: self.runners,
@@ -181,10 +182,10 @@ impl NamedCheck {
             test_paths: self.tests.test_paths,
             exempt_paths: self.exempt_paths,
             no_test_paths: self.tests.no_test_paths,
-            old_tests_may_change: switch(self.tests.old_tests_may_change, Setting::OldTestsMayChange)?,
+            old_tests_may_change: switch(self.tests.old_tests_may_change, UnsettableSetting::OldTestsMayChange)?,
             report: (self.report || self.no_report).then_some(self.report),
-            tries: switch(self.tries.is_some(), Setting::Tries)?.map(|_| self.tries),
-            lfs: switch(self.lfs, Setting::Lfs)?,
+            tries: switch(self.tries.is_some(), UnsettableSetting::Tries)?.map(|_| self.tries),
+            lfs: switch(self.lfs, UnsettableSetting::Lfs)?,
             overlay,
             cannot_fail: None,
         };

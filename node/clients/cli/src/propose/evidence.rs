@@ -6,7 +6,7 @@ use std::path::PathBuf;
 
 use clap::Args;
 use redlatch_client::propose::parse::{duration, percent};
-use redlatch_client::propose::{ProposedChange, Evidence, Spec};
+use redlatch_client::propose::{Evidence, ProposedChange, Spec};
 use redlatch_types::records::CaseRole;
 use redlatch_types::{Name, SubjectId};
 
@@ -78,31 +78,31 @@ struct Rule {
 }
 
 impl From<EvidenceChange> for ProposedChange {
-    fn from(EvidenceChange { rule: it, remove }: EvidenceChange) -> ProposedChange {
+    fn from(EvidenceChange { rule, remove }: EvidenceChange) -> ProposedChange {
         if remove {
             return ProposedChange::RemoveEvidence;
         }
         ProposedChange::Evidence(Box::new(Evidence {
-            runners: it.runners,
+            runners: rule.runners,
             // `None` keeps the current reviewers, and an empty list removes them.
-            reviewers: (it.no_reviewers || !it.reviewers.is_empty()).then_some(it.reviewers),
-            hide_verdicts: it.hide_verdicts,
+            reviewers: (rule.no_reviewers || !rule.reviewers.is_empty()).then_some(rule.reviewers),
+            hide_verdicts: rule.hide_verdicts,
             spec: Spec {
-                role: it.role,
-                cases: it.cases,
-                approvals: it.approvals,
-                high_risk: it.high_risk,
-                error_bound_ppm: it.error_bound,
-                reversal_window: it.reversal_window,
-                valid_for: it.valid_for,
+                role: rule.role,
+                cases: rule.cases,
+                approvals: rule.approvals,
+                high_risk: rule.high_risk,
+                error_bound_ppm: rule.error_bound,
+                reversal_window: rule.reversal_window,
+                valid_for: rule.valid_for,
             },
-            canary: it.canary,
-            canary_wait: it.canary_wait,
-            mode_delay: it.mode_delay,
-            releases: it.releases,
-            dropped_releases: it.dropped_releases,
+            canary: rule.canary,
+            canary_wait: rule.canary_wait,
+            mode_delay: rule.mode_delay,
+            releases: rule.releases,
+            dropped_releases: rule.dropped_releases,
             // `None` keeps the current release, and `Some(None)` removes it.
-            mode_release: (it.no_mode_release || it.mode_release.is_some()).then_some(it.mode_release),
+            mode_release: (rule.no_mode_release || rule.mode_release.is_some()).then_some(rule.mode_release),
         }))
     }
 }

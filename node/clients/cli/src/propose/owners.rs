@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use clap::{ArgGroup, Args};
 use redlatch_client::Failure;
-use redlatch_client::propose::{ProposedChange, OwnersEdit, Ownership, find_codeowners};
+use redlatch_client::propose::{OwnersEdit, Ownership, ProposedChange, find_codeowners};
 use redlatch_types::records::{OwnedTarget, Text};
 use redlatch_types::{Name, SubjectId};
 
@@ -42,7 +42,11 @@ pub(super) struct OwnersChange {
 
 impl OwnersChange {
     pub(super) fn change(self) -> Result<ProposedChange, Failure> {
-        let owned = self.path.map(OwnedTarget::Paths).or(self.resource.map(OwnedTarget::Resources)).unwrap_or(OwnedTarget::Realm);
+        let owned = self
+            .path
+            .map(OwnedTarget::Paths)
+            .or(self.resource.map(OwnedTarget::Resources))
+            .unwrap_or(OwnedTarget::Realm);
         let edit = if self.remove {
             OwnersEdit::Remove(owned)
         } else if self.persons.is_empty() {

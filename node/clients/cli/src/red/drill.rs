@@ -6,11 +6,11 @@ use std::path::PathBuf;
 use clap::Args;
 use redlatch_client::answer::DrillReport;
 use redlatch_client::{Progress, Reporter, drill};
-use redlatch_terminal::{Common, Done, output};
+use redlatch_terminal::{CommonOptions, ExitResult, output};
 use redlatch_types::{Name, SubjectId};
 
 #[derive(Args)]
-pub(crate) struct Drill {
+pub(crate) struct DrillArguments {
     /// Path or URL of the gated repository. Default: the one in the configuration, or else the clone's remote.
     #[arg(long, value_name = "URL_OR_PATH", value_parser = clap::builder::NonEmptyStringValueParser::new())]
     repo: Option<String>,
@@ -28,7 +28,7 @@ pub(crate) struct Drill {
     waive: Vec<Name>,
 }
 
-pub(super) async fn run(arguments: Drill, common: &Common) -> Done {
+pub(super) async fn run(arguments: DrillArguments, common: &CommonOptions) -> ExitResult {
     let request = drill::Drill {
         repo: arguments.repo.unwrap_or_default(),
         repository: arguments.repository,
@@ -43,13 +43,13 @@ pub(super) async fn run(arguments: Drill, common: &Common) -> Done {
         _ => full_reporter.report(progress),
     });
     let answer = common.client("operator")?.with_reporter(reporter).drill(&request).await?;
-    common.print_answered(&answer, text)
+    common.print_with_follow_up(&answer, text)
 }
 
-fn text(it: &DrillReport) -> String {
+fn text(report: &DrillReport) -> String {
     output::lines(&[
-        ("undone", format!("{} on {} of {}", it.intent, it.r#ref, it.repository)),
-        ("RED", format!("{}, which stops this operator until the reset", it.outbox_epoch)),
-        ("reset", format!("{}; the drill counts once persons approve it", it.reset)),
+        ("undone", format!("{} on {} of {}", report.intent, report.r#ref, report.repository)),
+        ("RED", format!("{}, which stops this operator until the reset", report.outbox_epoch)),
+        ("reset", format!("{}; the drill counts once persons approve it", report.reset)),
     ])
 }

@@ -2,7 +2,7 @@
 //! journal's latches, and what the actuator holds (blocks). If a party does not answer, the other parts are still
 //! shown.
 
-use redlatch_client::answer::{RedCauseView, Decimal, HoldView, LatchView, OutboxReport, StopReport, SourceReply};
+use redlatch_client::answer::{Decimal, HoldView, LatchView, OutboxReport, RedCauseView, SourceReply, StopReport};
 use redlatch_client::escape;
 use redlatch_terminal::output;
 
@@ -12,7 +12,8 @@ pub(super) fn text(stop: &StopReport) -> String {
         view_text(&stop.latches, "journal", |it| latches_text(it)),
         view_text(&stop.hold, "actuator", hold_text),
     ];
-    let unsettled = stop.unsettled.iter().map(|it| format!("unsettled push: {}\n", redlatch_client::escape::line(it)));
+    let unsettled =
+        stop.unsettled.iter().map(|push| format!("unsettled push: {}\n", redlatch_client::escape::line(push)));
     parts.join("\n") + &unsettled.collect::<String>()
 }
 
@@ -24,7 +25,7 @@ fn view_text<T>(view: &SourceReply<T>, who: &str, text: impl FnOnce(&T) -> Strin
 }
 
 fn outbox_text(outbox: &OutboxReport) -> String {
-    let head = format!(
+    let heading = format!(
         "outbox of the sentinel: REDs signed: {}, with {} open; {}\n",
         outbox.head,
         outbox.open.len(),
@@ -38,7 +39,7 @@ fn outbox_text(outbox: &OutboxReport) -> String {
                 or_dash(entry.outbox_epoch),
                 entry.progress.clone(),
                 entry.scope.clone(),
-                ordered(entry.ordered_by.as_deref(), entry.ordered_at.as_deref()),
+                ordered_text(entry.ordered_by.as_deref(), entry.ordered_at.as_deref()),
                 entry.reason.clone(),
             ]
         })
@@ -48,20 +49,20 @@ fn outbox_text(outbox: &OutboxReport) -> String {
     } else {
         output::table(&["RED", "PROGRESS", "SCOPE", "ORDERED BY", "REASON"], &rows)
     };
-    head + &open + &causes_text(&outbox.raised_for)
+    heading + &open + &causes_text(&outbox.raised_for)
 }
 
 /// One line for each cause of a RED. A RED can have several causes, and people must check all of them before a reset.
 fn causes_text(causes: &[RedCauseView]) -> String {
-    let lines = causes.iter().map(|it| {
-        let name = escape::value(&it.name);
-        format!("RED {} was raised for {name}\n", it.outbox_epoch)
+    let lines = causes.iter().map(|cause| {
+        let name = escape::value(&cause.name);
+        format!("RED {} was raised for {name}\n", cause.outbox_epoch)
     });
     lines.collect()
 }
 
 /// Who has ordered a RED and when, or `-` for a RED of the sentinel's own rules.
-fn ordered(by: Option<&str>, at: Option<&str>) -> String {
+fn ordered_text(by: Option<&str>, at: Option<&str>) -> String {
     by.zip(at).map_or_else(|| "-".to_owned(), |(by, at)| format!("{by} at {at}"))
 }
 
@@ -84,7 +85,7 @@ fn latches_text(latches: &[LatchView]) -> String {
                 or_dash(latch.terminal_at),
                 or_dash(latch.acknowledged_at),
                 latch.scopes.join(" "),
-                ordered(latch.ordered_by.as_deref(), latch.ordered_at.as_deref()),
+                ordered_text(latch.ordered_by.as_deref(), latch.ordered_at.as_deref()),
                 latch.reason.clone(),
             ]
         })
@@ -111,14 +112,13 @@ fn rollbacks_text(latches: &[LatchView]) -> String {
     }
     let headings = ["LATCH", "ROLLBACK", "RESOURCE", "DETAIL"];
     let commands = latches.iter().flat_map(|it| &it.rollbacks).filter_map(|it| it.revert_command.as_ref());
-    let reverts = String::from_iter(commands.map(|it| format!("after the reset, run in a clone: {it}\n")));
+    let reverts = String::from_iter(commands.map(|command| format!("after the reset, run in a clone: {command}\n")));
     format!("\n{}{reverts}", output::table(&headings, &rows))
 }
 
 fn hold_text(hold: &HoldView) -> String {
     let held = if hold.held.is_empty() { "nothing".to_owned() } else { hold.held.join(" ") };
     let last_red = hold.seen_outbox_epoch;
-    // The state of the actuator's connection to the sentinel.
-    let line = &hold.sentinel;
-    format!("the actuator holds {held}; sentinel: {line}; last RED stored: {last_red}\n")
+    let connection = &hold.sentinel;
+    format!("the actuator holds {held}; sentinel: {connection}; last RED stored: {last_red}\n")
 }

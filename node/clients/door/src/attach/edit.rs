@@ -1,5 +1,5 @@
-//! The text edits of `redlatch attach`. Each edit changes redlatch's entry in one settings file of a *host* (the
-//! program that runs an agent), and keeps the rest of the file, including comments.
+//! The text edits of `redlatch attach`. Each edit changes redlatch's entry in one settings file of an agent host,
+//! and keeps the rest of the file, including comments.
 //!
 //! The parameter `command` is the command line that starts `redlatch` as the agent. With `Some`, an edit adds or
 //! updates the entry. With `None`, it removes the entry.
@@ -10,85 +10,95 @@ use redlatch_client::escape::shell_word;
 use serde_json::{Value, json};
 use toml_edit::{Array, DocumentMut, Item, Table, value};
 
-use crate::host::{Host, INSTRUCTION};
+use crate::host::AgentHost;
 
 /// The server's name in every host.
-const NAME: &str = "redlatch";
+const SERVER_NAME: &str = "redlatch";
 const BEGIN: &str = "<!-- redlatch attach: begin -->";
 const END: &str = "<!-- redlatch attach: end -->";
 
 /// Edits a text without its byte-order mark and its Windows line ends, and puts both back.
-pub(super) fn as_saved(saved: &str, edit: impl FnOnce(&str) -> Result<String, String>) -> Result<String, String> {
+pub(super) fn keeping_encoding(
+    saved: &str,
+    edit: impl FnOnce(&str) -> Result<String, String>,
+) -> Result<String, String> {
     let text = saved.trim_start_matches('\u{feff}');
-    let mark = &saved[..saved.len() - text.len()];
+    let byte_order_mark = &saved[..saved.len() - text.len()];
     let is_windows = text.contains("\r\n") && text.matches('\n').count() == text.matches("\r\n").count();
     let edited = if is_windows { edit(&text.replace("\r\n", "\n"))?.replace('\n', "\r\n") } else { edit(text)? };
-    Ok(format!("{mark}{edited}"))
+    Ok(format!("{byte_order_mark}{edited}"))
 }
 
-/// Adds or updates redlatch's instruction between the lines `BEGIN` and `END`, or removes it unless `is_wanted`.
-pub(super) fn instruction(text: &str, is_wanted: bool) -> Result<String, String> {
-    let block = format!("{BEGIN}\n{INSTRUCTION}\n{END}");
+/// Puts the `wanted` instruction between the lines `BEGIN` and `END`. With `None`, removes that block.
+pub(super) fn instruction(text: &str, wanted: Option<&str>) -> Result<String, String> {
+    let block = wanted.map(|content| format!("{BEGIN}\n{content}\n{END}"));
     let Some((before, rest)) = text.split_once(BEGIN) else {
-        return Ok(match (is_wanted, text.is_empty()) {
-            (false, _) => text.to_owned(),
-            (true, true) => block + "\n",
-            (true, false) => format!("{text}\n{block}\n"),
+        return Ok(match block {
+            None => text.to_owned(),
+            Some(block) if text.is_empty() => block + "\n",
+            Some(block) => format!("{text}\n{block}\n"),
         });
     };
     let (_, after) = rest.split_once(END).ok_or(format!("the line {END} is missing"))?;
-    Ok(match (is_wanted, after.strip_prefix('\n').unwrap_or(after)) {
-        (true, _) => format!("{before}{block}{after}"),
-        (false, "") => before.strip_suffix('\n').unwrap_or(before).to_owned(),
-        (false, after) => format!("{before}{after}"),
+    Ok(match (block, after.strip_prefix('\n').unwrap_or(after)) {
+        (Some(block), _) => format!("{before}{block}{after}"),
+        (None, "") => before.strip_suffix('\n').unwrap_or(before).to_owned(),
+        (None, after) => format!("{before}{after}"),
     })
 }
 
 /// Whether the text has redlatch's MCP server. It has the server if removing the server would change the text.
-pub(super) fn has_server(host: Host, text: &str) -> bool {
-    let removed = as_saved(text, |text| server(host, text, None));
+pub(super) fn has_server(host: AgentHost, text: &str) -> bool {
+    let removed = keeping_encoding(text, |text| server(host, text, None));
     removed.is_ok_and(|it| it != text)
 }
 
+/// How a host starts the MCP server.
+struct McpLaunch<'a> {
+    program: &'a String,
+    arguments: Vec<String>,
+}
+
 /// Adds, updates or removes redlatch's MCP server. Codex has a TOML file, and the other hosts have JSON.
-pub(super) fn server(host: Host, text: &str, command: Option<&[String]>) -> Result<String, String> {
-    let entry = command
-        .and_then(<[String]>::split_first)
-        .map(|(program, options)| (program, [options, &["mcp".to_owned(), "--few-tools".to_owned()]].concat()));
-    if host == Host::Codex {
+pub(super) fn server(host: AgentHost, text: &str, command: Option<&[String]>) -> Result<String, String> {
+    let entry = command.and_then(<[String]>::split_first).map(|(program, options)| McpLaunch {
+        program,
+        arguments: [options, &["mcp".to_owned(), "--few-tools".to_owned()]].concat(),
+    });
+    if host == AgentHost::Codex {
         return toml_server(text, entry);
     }
     edit_json(text, |root| {
-        let Some((program, arguments)) = entry else {
-            let Some(member) = root.object_value("mcpServers").and_then(|servers| servers.get(NAME)) else {
+        let Some(McpLaunch { program, arguments }) = entry else {
+            let Some(member) = root.object_value("mcpServers").and_then(|servers| servers.get(SERVER_NAME)) else {
                 return Ok(false);
             };
             member.remove();
             return Ok(remove_if_empty(root, "mcpServers"));
         };
-        let settings = object(&object(root, "mcpServers")?, NAME)?;
+        let settings = object(&object(root, "mcpServers")?, SERVER_NAME)?;
         set(&settings, "command", &json!(program));
         set(&settings, "args", &json!(arguments));
         Ok(false)
     })
 }
 
-fn toml_server(text: &str, entry: Option<(&String, Vec<String>)>) -> Result<String, String> {
+fn toml_server(text: &str, entry: Option<McpLaunch<'_>>) -> Result<String, String> {
     let mut document: DocumentMut = text.parse().map_err(|error| format!("{error}"))?;
-    let Some((program, arguments)) = entry else {
+    let Some(McpLaunch { program, arguments }) = entry else {
         let servers = document.get_mut("mcp_servers").and_then(Item::as_table_like_mut);
-        let removed = servers.and_then(|it| it.remove(NAME));
+        let removed = servers.and_then(|it| it.remove(SERVER_NAME));
         return Ok(if removed.is_some() { document.to_string() } else { text.to_owned() });
     };
     let mut implicit = Table::new();
     implicit.set_implicit(true);
     let servers = document.entry("mcp_servers").or_insert(Item::Table(implicit));
     let servers = servers.as_table_like_mut().ok_or("`mcp_servers` is not a table")?;
-    if !servers.contains_key(NAME) {
-        servers.insert(NAME, Item::Table(Table::new()));
+    if !servers.contains_key(SERVER_NAME) {
+        servers.insert(SERVER_NAME, Item::Table(Table::new()));
     }
     let settings =
-        servers.get_mut(NAME).filter(|it| it.is_table_like()).ok_or("`mcp_servers.redlatch` is not a table")?;
+        servers.get_mut(SERVER_NAME).filter(|it| it.is_table_like()).ok_or("`mcp_servers.redlatch` is not a table")?;
     settings["command"] = value(program);
     settings["args"] = value(Array::from_iter(arguments));
     Ok(document.to_string())
@@ -96,26 +106,26 @@ fn toml_server(text: &str, entry: Option<(&String, Vec<String>)>) -> Result<Stri
 
 /// The end of the hook's command line, by which `has_hook` recognises the hook. Exit code 2 blocks the tool call, so
 /// with `|| exit 2` a missing or crashed program blocks the call too.
-fn hook_ending(host: Host) -> String {
+fn hook_ending(host: AgentHost) -> String {
     format!(" hook {} || exit 2", host.layout().name)
 }
 
-pub(super) fn has_hook(host: Host, text: &str) -> bool {
+pub(super) fn has_hook(host: AgentHost, text: &str) -> bool {
     text.contains(&hook_ending(host))
 }
 
 /// Adds, updates or removes redlatch's hook, for each of the host's events before a tool call.
-pub(super) fn hook(host: Host, text: &str, command: Option<&[String]>) -> Result<String, String> {
+pub(super) fn hook(host: AgentHost, text: &str, command: Option<&[String]>) -> Result<String, String> {
     let line = command.map(|words| {
         let quoted = Vec::from_iter(words.iter().map(|word| shell_word(word)));
         quoted.join(" ") + &hook_ending(host)
     });
     let entry = line.map(|line| match host {
-        Host::Cursor => json!({ "command": line, "failClosed": true }),
+        AgentHost::Cursor => json!({ "command": line, "failClosed": true }),
         _ => json!({ "matcher": "*", "hooks": [{ "type": "command", "command": line }] }),
     });
     edit_json(text, |root| {
-        if host == Host::Cursor && root.get("version").is_none() {
+        if host == AgentHost::Cursor && root.get("version").is_none() {
             set(root, "version", &json!(1));
         }
         let hooks = object(root, "hooks")?;
@@ -169,7 +179,7 @@ fn edit_json(text: &str, edit: impl FnOnce(&CstObject) -> Result<bool, String>) 
 
 /// The object with this name. Creates it if it is missing.
 fn object(parent: &CstObject, name: &str) -> Result<CstObject, String> {
-    let namesakes = parent.properties().into_iter().filter(|it| it.decoded_name().as_deref() == Some(name));
+    let namesakes = parent.properties().into_iter().filter(|property| property.decoded_name().as_deref() == Some(name));
     if namesakes.count() > 1 {
         return Err(format!("`{name}` occurs twice"));
     }
@@ -186,7 +196,7 @@ fn set(object: &CstObject, name: &str, new: &Value) {
 
 /// Removes the member `name` if it is a list or an object without content and comments. Returns whether it was removed.
 fn remove_if_empty(parent: &CstObject, name: &str) -> bool {
-    let is_empty = |text: String| text.chars().all(|it| it.is_whitespace() || "{}[]".contains(it));
+    let is_empty = |text: String| text.chars().all(|character| character.is_whitespace() || "{}[]".contains(character));
     if let Some(member) = parent.get(name)
         && member.value().is_some_and(|content| is_empty(content.to_string()))
     {
@@ -212,29 +222,30 @@ fn cst_value(value: &Value) -> CstInputValue {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::host::INSTRUCTION;
 
-    type Edit = fn(Host, &str, Option<&[String]>) -> Result<String, String>;
+    type Edit = fn(AgentHost, &str, Option<&[String]>) -> Result<String, String>;
 
     #[test]
     fn keeps_comments_other_entries_and_the_way_a_file_was_saved() {
         let servers = "{\n  // ours\n  \"mcpServers\": {\n    \"db\": { \"command\": \"db\" }\n  }\n}\n";
         let hooks = "{\n  \"hooks\": {\n    \"PreToolUse\": [\n      { \"hooks\": [] }\n    ]\n  } // ours\n}\n";
         let toml = "# ours\nmodel = \"x\"\n\n[mcp_servers.db]\ncommand = \"db\" # ours\n";
-        let text: Edit = |_, text, command| instruction(text, command.is_some());
-        let cases: [(Host, Edit, &str); 5] = [
-            (Host::Claude, server, servers),
-            (Host::Claude, hook, hooks),
-            (Host::Codex, server, toml),
-            (Host::Codex, text, "# ours\n"),
-            (Host::Codex, text, "ours, without a line end"),
+        let text: Edit = |_, text, command| instruction(text, command.map(|_| INSTRUCTION));
+        let cases: [(AgentHost, Edit, &str); 5] = [
+            (AgentHost::Claude, server, servers),
+            (AgentHost::Claude, hook, hooks),
+            (AgentHost::Codex, server, toml),
+            (AgentHost::Codex, text, "# ours\n"),
+            (AgentHost::Codex, text, "ours, without a line end"),
         ];
         let command = ["redlatch", "--dir", "/srv/it's here"].map(str::to_owned);
         for (host, edit, plain) in cases {
             for saved in [plain.to_owned(), format!("\u{feff}{}", plain.replace('\n', "\r\n"))] {
-                let added = as_saved(&saved, |it| edit(host, it, Some(&command))).unwrap();
+                let added = keeping_encoding(&saved, |it| edit(host, it, Some(&command))).unwrap();
                 assert!(added.contains("redlatch") && added.contains("ours"), "{added}");
-                assert_eq!(as_saved(&added, |it| edit(host, it, Some(&command))).unwrap(), added);
-                assert_eq!(as_saved(&added, |it| edit(host, it, None)).unwrap(), saved);
+                assert_eq!(keeping_encoding(&added, |it| edit(host, it, Some(&command))).unwrap(), added);
+                assert_eq!(keeping_encoding(&added, |it| edit(host, it, None)).unwrap(), saved);
             }
         }
     }
@@ -244,7 +255,7 @@ mod tests {
         let json = r#"{"mcpServers":{"redlatch":{"command":"redlatch","args":["mcp"]}}}"#;
         let toml = "[mcp_servers.redlatch]\ncommand = \"redlatch\"\nargs = [\"mcp\"]\n";
         let command = ["redlatch".to_owned()];
-        for (host, old) in [(Host::Claude, json), (Host::Codex, toml)] {
+        for (host, old) in [(AgentHost::Claude, json), (AgentHost::Codex, toml)] {
             let new = server(host, old, Some(&command)).unwrap();
             assert_eq!([r#""mcp""#, "--few-tools"].map(|it| new.matches(it).count()), [1, 1], "{new}");
             assert_eq!(server(host, old, None).unwrap(), "");
@@ -255,9 +266,9 @@ mod tests {
     fn refuses_a_file_that_a_host_could_read_in_another_way() {
         let command = ["redlatch".to_owned()];
         for text in ["[]", r#"{"mcpServers":1}"#, r#"{"mcpServers":{},"mcpServers":{}}"#, r#"{"a":1 "b":2}"#] {
-            assert!(server(Host::Claude, text, Some(&command)).is_err(), "{text}");
+            assert!(server(AgentHost::Claude, text, Some(&command)).is_err(), "{text}");
         }
-        assert!(server(Host::Codex, "mcp_servers = 1", Some(&command)).is_err());
-        assert!(instruction(BEGIN, true).is_err());
+        assert!(server(AgentHost::Codex, "mcp_servers = 1", Some(&command)).is_err());
+        assert!(instruction(BEGIN, Some(INSTRUCTION)).is_err());
     }
 }

@@ -8,13 +8,13 @@ fn every_schema_stands_alone_and_refuses_unknown_arguments() {
         let schemas = serde_json::to_string(&[&operation.input, &operation.output]).unwrap();
         assert!(!schemas.contains("$ref"), "{schemas}");
         assert_eq!(operation.input["additionalProperties"], false, "{}", operation.name);
-        assert_eq!(operation.effect.has_key(), operation.input["properties"].get("key").is_some());
+        assert_eq!(operation.side_effect.has_key(), operation.input["properties"].get("key").is_some());
     }
 }
 
 #[test]
 fn the_tools_of_the_brain_have_small_and_exact_schemas() {
-    let is_of_brain = |it: &&Operation| matches!(it.effect, Effect::Asks | Effect::Stores);
+    let is_of_brain = |it: &&ToolOperation| matches!(it.side_effect, SideEffect::ReadsBrain | SideEffect::WritesBrain);
     for operation in CATALOG.iter().filter(is_of_brain) {
         let output = serde_json::to_string(&operation.output).unwrap();
         assert!(output.len() < 1_200, "{output}");

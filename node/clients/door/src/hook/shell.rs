@@ -20,7 +20,7 @@ pub(super) struct TooDeep;
 
 /// One simple command, without its quotes. A substitution leaves `$` in its word.
 #[derive(Default)]
-struct Command {
+struct SimpleCommand {
     words: Vec<String>,
     /// Its here-documents and here-strings.
     inputs: Vec<String>,
@@ -40,11 +40,11 @@ struct HereDocument {
 }
 
 #[derive(Default)]
-struct Parser<'a> {
+struct ScriptParser<'a> {
     /// The text that is not read yet.
     rest: &'a str,
     /// All commands so far. The parser's methods refer to a command by its index in this list.
-    commands: Vec<Command>,
+    commands: Vec<SimpleCommand>,
     /// The here-documents whose bodies follow the current line.
     pending: Vec<HereDocument>,
     depth: usize,
@@ -52,12 +52,13 @@ struct Parser<'a> {
 
 /// The arguments of each git command that the script runs. `depth` counts the scripts around it.
 pub(super) fn git_commands(script: &str, depth: usize) -> Result<Vec<Vec<String>>, TooDeep> {
-    let mut parser = Parser { rest: script, depth, ..Parser::default() };
-    parser.list(None)?;
+    let mut parser = ScriptParser { rest: script, depth, ..ScriptParser::default() };
+    parser.read_command_list(None)?;
     let commands = parser.commands;
     let mut found = Vec::new();
     // The files that this script may execute: each command's program, and each word that it passes to a shell.
-    let executed = commands.iter().flat_map(|it| it.scripts().unwrap_or_default().iter().chain(it.words.first()));
+    let executed =
+        commands.iter().flat_map(|command| command.scripts().unwrap_or_default().iter().chain(command.words.first()));
     let executed_files = Vec::from_iter(executed.map(|it| file_name(it)));
     for command in &commands {
         // The command's text is code if the command, or a later command that receives its output, starts a shell or
@@ -67,7 +68,7 @@ pub(super) fn git_commands(script: &str, depth: usize) -> Result<Vec<Vec<String>
             consumer.scripts().is_some() || consumer.files.iter().any(|file| executed_files.contains(&file_name(file)))
         });
         let git = command.words.iter().position(|it| file_name(it) == "git");
-        if let Some(at) = git.filter(|at| is_code || command.starts(*at)) {
+        if let Some(at) = git.filter(|at| is_code || command.may_start_word(*at)) {
             found.push(command.words[at + 1..].to_vec());
         }
         if is_code {
@@ -89,9 +90,9 @@ fn is_among(names: &str, word: &str) -> bool {
     names.split(' ').any(|it| it == file_name(word))
 }
 
-impl Command {
+impl SimpleCommand {
     /// Whether the command may start the word at this position as a program.
-    fn starts(&self, at: usize) -> bool {
+    fn may_start_word(&self, at: usize) -> bool {
         at == 0 || is_among(WRAPPERS, &self.words[0])
     }
 
@@ -100,19 +101,20 @@ impl Command {
     fn scripts(&self) -> Option<&[String]> {
         let starts_shell = |(at, word): (usize, &String)| {
             // The next word is an option such as `-c` or `-lc`.
-            let has_script = self.words.get(at + 1).is_some_and(|it| it.starts_with('-') && it.ends_with('c'));
+            let has_script =
+                self.words.get(at + 1).is_some_and(|next_word| next_word.starts_with('-') && next_word.ends_with('c'));
             match word.as_str() {
                 "." | "source" => at == 0,
                 // `git submodule foreach` and `git rebase --exec` run their argument in a shell.
                 "foreach" | "--exec" | "-x" => file_name(&self.words[0]) == "git",
-                _ => is_among(SHELLS, word) && (has_script || self.starts(at)),
+                _ => is_among(SHELLS, word) && (has_script || self.may_start_word(at)),
             }
         };
         self.words.iter().enumerate().position(starts_shell).map(|at| &self.words[at + 1..])
     }
 }
 
-impl<'a> Parser<'a> {
+impl<'a> ScriptParser<'a> {
     /// Consumes `text` if it comes next, and returns whether it did.
     fn skip(&mut self, text: &str) -> bool {
         let Some(rest) = self.rest.strip_prefix(text) else {
@@ -129,26 +131,26 @@ impl<'a> Parser<'a> {
     }
 
     /// Takes the text before `end`, and skips `end`.
-    fn until(&mut self, end: char) -> &'a str {
+    fn take_until(&mut self, end: char) -> &'a str {
         let (text, rest) = self.rest.split_once(end).unwrap_or((self.rest, ""));
         self.rest = rest;
         text
     }
 
     /// Adds an empty command, and returns its index.
-    fn begin(&mut self, consumer: Option<usize>) -> usize {
-        self.commands.push(Command { consumer, ..Command::default() });
+    fn begin_command(&mut self, consumer: Option<usize>) -> usize {
+        self.commands.push(SimpleCommand { consumer, ..SimpleCommand::default() });
         self.commands.len() - 1
     }
 
     /// Reads a list of commands up to the end of the text. If `outer` is given, the list is a subshell or a
     /// substitution within that command, and also ends at its closing parenthesis.
-    fn list(&mut self, outer: Option<usize>) -> Result<(), TooDeep> {
+    fn read_command_list(&mut self, outer: Option<usize>) -> Result<(), TooDeep> {
         self.depth += 1;
         if self.depth > DEPTH_MAX {
             return Err(TooDeep);
         }
-        let mut current = self.begin(outer);
+        let mut current = self.begin_command(outer);
         let mut open_cases = 0;
         loop {
             while self.skip(" ") || self.skip("\t") || self.skip("\r") || self.skip("\\\n") {}
@@ -159,24 +161,24 @@ impl<'a> Parser<'a> {
                 self.depth -= 1;
                 return Ok(());
             } else if self.rest.starts_with(['#', '\n']) {
-                self.until('\n');
-                self.here_documents()?;
+                self.take_until('\n');
+                self.read_here_documents()?;
                 if !self.commands[current].words.is_empty() {
-                    current = self.begin(outer);
+                    current = self.begin_command(outer);
                 }
             } else if operator.starts_with(['<', '>']) || operator.starts_with("&>") {
                 self.rest = operator;
-                self.redirection(current)?;
+                self.read_redirection(current)?;
             } else if ["||", ";", "&", ")", "{ "].iter().any(|it| self.skip(it)) {
-                current = self.begin(outer);
+                current = self.begin_command(outer);
             } else if self.skip("|") {
-                let next = self.begin(outer);
+                let next = self.begin_command(outer);
                 self.commands[current].consumer = Some(next);
                 current = next;
             } else if self.skip("(") {
-                self.list(Some(current))?;
+                self.read_command_list(Some(current))?;
             } else {
-                let word = self.word(current)?;
+                let word = self.read_word(current)?;
                 let words = &mut self.commands[current].words;
                 if words.is_empty() {
                     // Count the open `case` statements, in which `)` ends a pattern, and not this list.
@@ -191,11 +193,11 @@ impl<'a> Parser<'a> {
     }
 
     /// Reads one redirection of the command: a here-string, the start of a here-document, or a file.
-    fn redirection(&mut self, command: usize) -> Result<(), TooDeep> {
+    fn read_redirection(&mut self, command: usize) -> Result<(), TooDeep> {
         let operator = ["<<<", "<<-", "<<"].into_iter().find(|it| self.skip(it));
         self.rest = self.rest.trim_start_matches(['<', '>', '&', '|']).trim_start_matches([' ', '\t']);
         let length = self.rest.len();
-        let word = self.word(command)?;
+        let word = self.read_word(command)?;
         // A word with quotes or escapes is shorter than its source. Such a delimiter turns substitutions off.
         let is_literal = length - self.rest.len() != word.len();
         match operator {
@@ -207,7 +209,7 @@ impl<'a> Parser<'a> {
     }
 
     /// Reads the bodies of the pending here-documents. Called at the start of a line.
-    fn here_documents(&mut self) -> Result<(), TooDeep> {
+    fn read_here_documents(&mut self) -> Result<(), TooDeep> {
         for HereDocument { command, delimiter, is_literal } in std::mem::take(&mut self.pending) {
             let lines = self.rest.split_inclusive('\n').take_while(|it| it.trim() != delimiter);
             let (body, rest) = self.rest.split_at(lines.map(str::len).sum());
@@ -215,27 +217,27 @@ impl<'a> Parser<'a> {
             // that they are parsed as commands.
             if !rest.is_empty() {
                 self.rest = body;
-                let text = if is_literal { body.to_owned() } else { self.quoted(command, None)? };
+                let text = if is_literal { body.to_owned() } else { self.read_quoted(command, None)? };
                 self.commands[command].inputs.push(text);
                 self.rest = rest;
-                self.until('\n');
+                self.take_until('\n');
             }
         }
         Ok(())
     }
 
     /// Reads one word of the command, and returns it without quotes and escapes.
-    fn word(&mut self, command: usize) -> Result<String, TooDeep> {
+    fn read_word(&mut self, command: usize) -> Result<String, TooDeep> {
         let mut word = String::new();
         while !self.rest.starts_with([' ', '\t', '\r', '\n', ';', '&', '|', '(', ')', '<', '>'])
             && let Some(first) = self.take()
         {
             match first {
-                '\'' => word += self.until('\''),
-                '$' if self.skip("'") => word += &self.quoted(command, Some('\''))?,
-                '"' => word += &self.quoted(command, Some('"'))?,
+                '\'' => word += self.take_until('\''),
+                '$' if self.skip("'") => word += &self.read_quoted(command, Some('\''))?,
+                '"' => word += &self.read_quoted(command, Some('"'))?,
                 '\\' => word.extend(self.take().filter(|it| *it != '\n')),
-                _ => word.push(self.substitute(command, first)?),
+                _ => word.push(self.read_substitution(command, first)?),
             }
         }
         Ok(word)
@@ -243,29 +245,31 @@ impl<'a> Parser<'a> {
 
     /// Reads text in which only escapes and substitutions have a meaning, up to the quote `end`. Without `end`, reads
     /// all the remaining text.
-    fn quoted(&mut self, command: usize, end: Option<char>) -> Result<String, TooDeep> {
+    fn read_quoted(&mut self, command: usize, end: Option<char>) -> Result<String, TooDeep> {
         let mut text = String::new();
         while let Some(first) = self.take().filter(|it| Some(*it) != end) {
             match first {
-                '\\' if self.rest.starts_with(|it| "$`\\".contains(it) || Some(it) == end) => text.extend(self.take()),
+                '\\' if self.rest.starts_with(|next| "$`\\".contains(next) || Some(next) == end) => {
+                    text.extend(self.take())
+                }
                 _ if end == Some('\'') => text.push(first),
-                _ => text.push(self.substitute(command, first)?),
+                _ => text.push(self.read_substitution(command, first)?),
             }
         }
         Ok(text)
     }
 
     /// Reads the substitution that `first` begins, if there is one. Returns the character that stays in the word.
-    fn substitute(&mut self, command: usize, first: char) -> Result<char, TooDeep> {
+    fn read_substitution(&mut self, command: usize, first: char) -> Result<char, TooDeep> {
         if first == '`' {
-            let inner = self.until('`');
+            let inner = self.take_until('`');
             let rest = std::mem::replace(&mut self.rest, inner);
-            self.list(Some(command))?;
+            self.read_command_list(Some(command))?;
             self.rest = rest;
             return Ok('$');
         }
         if first == '$' && self.skip("(") {
-            self.list(Some(command))?;
+            self.read_command_list(Some(command))?;
         }
         Ok(first)
     }

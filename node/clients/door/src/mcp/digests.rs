@@ -9,7 +9,7 @@ use serde_json::Value;
 /// How many digits remain. No ellipsis follows them, so that git accepts a shortened commit id.
 const DIGITS: usize = 12;
 /// The JSON members whose digests are shortened. No tool takes these digests as an argument.
-const MEMBERS: &str = "authority capability chain challenge constitution digest effect_key event_id execution_id \
+const DIGEST_MEMBERS: &str = "authority capability chain challenge constitution digest effect_key event_id execution_id \
     group_key job manifest_sha256 organism organism_id output_digest public_key_package resource root scope snapshot \
     transaction";
 
@@ -18,11 +18,10 @@ pub(super) fn shorten(data: &mut Value) {
     match data {
         Value::Array(items) => items.iter_mut().for_each(shorten),
         Value::Object(members) => {
-            // An object with `lines` is an anchor: a place in a file that the brain cites. Each anchor repeats the
-            // commit's id, so shorten that too.
+            // An object with `lines` is one of the brain's anchors. Each repeats the commit's id, so shorten that too.
             let is_anchor = members.contains_key("lines");
             for (name, value) in members {
-                let may_shorten = MEMBERS.split(' ').any(|it| it == name) || (is_anchor && name == "commit");
+                let may_shorten = DIGEST_MEMBERS.split(' ').any(|it| it == name) || (is_anchor && name == "commit");
                 match value {
                     Value::String(text) if may_shorten => {
                         if text.len() >= 40 && text.bytes().all(|it| it.is_ascii_hexdigit()) {

@@ -2,8 +2,8 @@
 //!
 //! When the MCP server starts, it finds out which tools the agent needs. It lists only those tools, and leaves out the
 //! schemas of their answers. One extra tool, `more`, describes and calls the unlisted tools that only read. So the list
-//! never has to change during a session. That matters, because some hosts (the programs that run an agent) would miss a
-//! change. A tool that writes is always listed, so that the host's rules for its name apply.
+//! never has to change during a session. That matters, because some agent hosts would miss a change. A tool that writes
+//! is always listed, so that the host's rules for its name apply.
 
 use std::time::Duration;
 
@@ -13,9 +13,9 @@ use rmcp::model::{Tool, ToolAnnotations};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use crate::catalog::{CATALOG, Effect, Operation};
+use crate::catalog::{CATALOG, SideEffect, ToolOperation};
 use crate::operations::mission;
-use crate::reply::{Arguments, Next, Reply, State};
+use crate::reply::{JsonMembers, Next, Reply, State};
 use crate::words::usage;
 
 /// The name of the tool that reaches all tools outside the list.
@@ -39,15 +39,15 @@ const PURPOSES: [(&str, &str); 11] = [
     ("impact", "see what a change reaches"),
     ("recall", "read notes"),
 ];
-/// How long the starting server waits for the nodes to report the facts in `Needs`.
+/// How long the starting server waits for the nodes to report the facts in `ToolSelection`.
 const FACTS_TIMEOUT: Duration = Duration::from_secs(2);
 /// JSON Schema keywords that the short list leaves out. The server still checks the arguments against these rules, and
 /// its error says which rule an argument breaks.
-const DETAILS: [&str; 4] = ["pattern", "default", "minimum", "maximum"];
+const OMITTED_KEYWORDS: [&str; 4] = ["pattern", "default", "minimum", "maximum"];
 
 /// The facts that decide which tools are listed. An unknown fact counts as true.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Needs {
+pub(super) struct ToolSelection {
     /// The brain's program is installed.
     has_brain: bool,
     /// One of the agent's scopes has an effector, so the agent can make guarded calls.
@@ -58,23 +58,28 @@ pub(super) struct Needs {
     has_queue: bool,
 }
 
-/// The arguments of `more`.
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct More {
-    tool: String,
-    arguments: Option<Arguments>,
+pub(super) struct RequestedTool {
+    pub(super) operation: &'static ToolOperation,
+    /// `None` if the agent asks `more` only for the tool's description.
+    pub(super) arguments: Option<JsonMembers>,
 }
 
-impl Needs {
-    pub(super) async fn of(client: &Client) -> Needs {
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct MoreArguments {
+    tool: String,
+    arguments: Option<JsonMembers>,
+}
+
+impl ToolSelection {
+    pub(super) async fn of(client: &Client) -> ToolSelection {
         let client = &client.with_deadline(FACTS_TIMEOUT);
         let has_brain = brain::program().is_ok();
         let facts = Box::pin(async { futures::join!(client.signer(), mission::own(client), client.queue()) });
         let Ok((signer, mission, queue)) = world::timeout(FACTS_TIMEOUT, facts).await else {
-            return Needs { has_brain, has_calls: true, has_mission: true, has_queue: true };
+            return ToolSelection { has_brain, has_calls: true, has_mission: true, has_queue: true };
         };
-        Needs {
+        ToolSelection {
             has_brain,
             has_calls: signer.ok().is_none_or(|(agent, rules)| {
                 agent.subject.scopes.iter().any(|scope| rules.effector_address(scope).is_some())
@@ -95,8 +100,10 @@ impl Needs {
         }
     }
 
-    fn unlisted(self) -> impl Iterator<Item = &'static Operation> {
-        CATALOG.iter().filter(move |it| !self.lists(it.name) && matches!(it.effect, Effect::Reads | Effect::Asks))
+    fn unlisted(self) -> impl Iterator<Item = &'static ToolOperation> {
+        CATALOG.iter().filter(move |operation| {
+            !self.lists(operation.name) && matches!(operation.side_effect, SideEffect::Reads | SideEffect::ReadsBrain)
+        })
     }
 
     /// Returns the short list: the listed tools, followed by `more`.
@@ -116,20 +123,19 @@ impl Needs {
         });
         let hints = ToolAnnotations::new().read_only(true);
         let more = Tool::new(MORE, ABOUT_MORE, input.as_object().cloned().unwrap_or_default()).with_annotations(hints);
-        listed.map(|it| super::tool(it, short_input(it))).chain([more]).collect()
+        listed.map(|operation| super::tool(operation, short_input(operation))).chain([more]).collect()
     }
 
-    /// Parses the arguments of `more`. Returns the requested tool and the arguments for that tool. Without such
-    /// arguments, the agent only wants the tool's description.
+    /// Parses the arguments of `more`.
     ///
     /// Refuses a listed tool. The host may have rules for that tool's name, and a call through `more` would avoid them.
-    pub(super) fn read_more(self, arguments: Arguments) -> Result<(&'static Operation, Option<Arguments>), Failure> {
-        let more = serde_json::from_value::<More>(Value::Object(arguments));
+    pub(super) fn read_more(self, arguments: JsonMembers) -> Result<RequestedTool, Failure> {
+        let more = serde_json::from_value::<MoreArguments>(Value::Object(arguments));
         let more = more.map_err(|error| usage(format!("invalid arguments: {error}")))?;
         let operation = self.unlisted().find(|it| it.name == more.tool).ok_or_else(|| {
             usage("`more` does not have this tool").hint("Call a listed tool by its own name, or correct `tool`.")
         })?;
-        Ok((operation, more.arguments))
+        Ok(RequestedTool { operation, arguments: more.arguments })
     }
 
     /// Rewrites advice that names a tool outside the list, so that the agent can follow it.
@@ -146,23 +152,23 @@ impl Needs {
 }
 
 /// What `more` answers without `arguments`.
-pub(super) fn describe(operation: &Operation) -> Reply<Value> {
+pub(super) fn describe(operation: &ToolOperation) -> Reply<Value> {
     let data = json!({ "tool": operation.name, "description": operation.about, "input_schema": operation.input });
     Reply::new(State::Done, data, Next::say("To call this tool, use `more` again, with `arguments`."))
 }
 
 /// Removes the argument `manifest`, and returns whether it was true. If its value is neither a boolean nor null, the
 /// argument stays, so that the tool `status` refuses the call.
-pub(super) fn take_manifest(arguments: &mut Arguments) -> bool {
+pub(super) fn take_manifest(arguments: &mut JsonMembers) -> bool {
     let is_wanted = arguments.get(MANIFEST) == Some(&Value::Bool(true));
-    arguments.retain(|name, it| name != MANIFEST || !(it.is_boolean() || it.is_null()));
+    arguments.retain(|name, value| name != MANIFEST || !(value.is_boolean() || value.is_null()));
     is_wanted
 }
 
 /// The part of the answer of `status` that an agent needs for its work.
 pub(super) fn short_status(whole: &Value) -> Value {
     let mut facts = whole["facts"].as_array().into_iter().flatten();
-    let stops = facts.find(|it| it["name"] == "stops" && it["freshness"] == "fresh");
+    let stops = facts.find(|fact| fact["name"] == "stops" && fact["freshness"] == "fresh");
     json!({
         "branch": whole["branch"],
         "checks": whole["checks"],
@@ -172,8 +178,8 @@ pub(super) fn short_status(whole: &Value) -> Value {
     })
 }
 
-/// Returns a tool's input schema for the short list, without the `DETAILS`. `status` gains the argument `manifest`.
-fn short_input(operation: &Operation) -> Arguments {
+/// A tool's input schema for the short list, without the `OMITTED_KEYWORDS`. `status` gains the argument `manifest`.
+fn short_input(operation: &ToolOperation) -> JsonMembers {
     let mut input = operation.input.clone();
     if operation.name == STATUS {
         let about = "Also answer all facts about redlatch's services. That is long, and rarely needed.";
@@ -181,7 +187,7 @@ fn short_input(operation: &Operation) -> Arguments {
     }
     let properties = input["properties"].as_object_mut().into_iter().flat_map(|it| it.values_mut());
     for schema in properties.filter_map(Value::as_object_mut) {
-        schema.retain(|keyword, _| !DETAILS.contains(&keyword.as_str()));
+        schema.retain(|keyword, _| !OMITTED_KEYWORDS.contains(&keyword.as_str()));
     }
     input
 }
@@ -194,9 +200,9 @@ mod tests {
     use crate::host::INSTRUCTION;
 
     /// Each bit is one fact.
-    fn needs(bits: u8) -> Needs {
+    fn selection(bits: u8) -> ToolSelection {
         let [has_brain, has_calls, has_mission, has_queue] = [1, 2, 4, 8].map(|bit: u8| bits & bit != 0);
-        Needs { has_brain, has_calls, has_mission, has_queue }
+        ToolSelection { has_brain, has_calls, has_mission, has_queue }
     }
 
     fn length(tools: Vec<Tool>) -> usize {
@@ -206,26 +212,30 @@ mod tests {
     #[test]
     fn every_selection_has_at_most_17_000_characters_and_reaches_every_tool_once() {
         println!("all tools: {} characters", length(crate::mcp::all_tools()));
-        for needs in (0..16).map(needs) {
-            let tools = needs.tools();
+        for selection in (0..16).map(selection) {
+            let tools = selection.tools();
             for operation in CATALOG.iter() {
-                let more = Arguments::from_iter([("tool".to_owned(), json!(operation.name))]);
+                let more = JsonMembers::from_iter([("tool".to_owned(), json!(operation.name))]);
                 let is_listed = tools.iter().any(|it| it.name == operation.name);
-                let is_reached = needs.read_more(more).is_ok();
-                let lacks_brain = operation.effect == Effect::Stores && !needs.has_brain;
+                let is_reached = selection.read_more(more).is_ok();
+                let lacks_brain = operation.side_effect == SideEffect::WritesBrain && !selection.has_brain;
                 assert_eq!(u8::from(is_listed) + u8::from(is_reached), u8::from(!lacks_brain), "{}", operation.name);
-                assert!(!is_reached || matches!(operation.effect, Effect::Reads | Effect::Asks), "{}", operation.name);
+                assert!(
+                    !is_reached || matches!(operation.side_effect, SideEffect::Reads | SideEffect::ReadsBrain),
+                    "{}",
+                    operation.name
+                );
                 assert!(!is_reached || PURPOSES.iter().any(|(name, _)| *name == operation.name), "{}", operation.name);
             }
             let length = length(tools);
-            println!("{needs:?}: {length} characters");
-            assert!(length <= 17_000, "{needs:?}: {length}");
+            println!("{selection:?}: {length} characters");
+            assert!(length <= 17_000, "{selection:?}: {length}");
         }
     }
 
     #[test]
     fn the_instruction_says_which_of_its_tools_may_be_unlisted() {
-        for operation in needs(0).unlisted() {
+        for operation in selection(0).unlisted() {
             let name = format!("`{}`", operation.name);
             assert!(!INSTRUCTION.replace(&format!("If the tool {name} is listed"), "").contains(&name), "{name}");
         }
@@ -247,11 +257,12 @@ mod tests {
     fn advice_leads_through_more_only_to_a_tool_outside_the_list() {
         let advice = Next::call("Then call `receipt`.", "mission_next", json!({ "mission": "m7" }));
         let [mut without_mission, mut with_mission] = [advice.clone(), advice.clone()];
-        needs(0).redirect(&mut without_mission);
-        needs(4).redirect(&mut with_mission);
+        selection(0).redirect(&mut without_mission);
+        selection(4).redirect(&mut with_mission);
         assert_eq!(without_mission.text, "Then call `receipt` (through the tool `more`).");
         assert_eq!(without_mission.tool.as_deref(), Some(MORE));
-        let (operation, arguments) = needs(0).read_more(without_mission.arguments.unwrap()).unwrap();
+        let RequestedTool { operation, arguments } =
+            selection(0).read_more(without_mission.arguments.unwrap()).unwrap();
         assert_eq!((operation.name, &arguments), ("mission_next", &advice.arguments));
         assert_eq!((with_mission.tool, with_mission.arguments), (advice.tool, advice.arguments));
     }

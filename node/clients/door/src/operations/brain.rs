@@ -1,7 +1,7 @@
 //! The tools with which an agent uses the brain, such as `seek`, `impact` and `remember`.
 //!
 //! Each operation starts the program `redlatch-brain` on the agent's clone, and asks no node itself. The first request
-//! can be slow, because the brain must first index (*ingest*) the repository. The call then answers `waiting`, and
+//! can be slow, because the brain must first index the repository. The call then answers `waiting`, and
 //! the request goes on in `questions.rs`. This file also writes each reply's `next`: the advice on what to do next.
 
 use std::path::Path;
@@ -11,23 +11,23 @@ use std::time::Duration;
 use redlatch_client::brain::Brain;
 use redlatch_client::brain::model::job::Jobs;
 use redlatch_client::brain::model::record::{Apply, Prove, Recall, Remember};
-use redlatch_client::brain::model::{BrainAnswer, Context, Impact, North, Request, Seek, Confidence};
+use redlatch_client::brain::model::{BrainAnswer, Confidence, Context, Impact, North, Request, Seek};
 use redlatch_client::{ExitCode, Failure};
-use redlatch_terminal::Common;
+use redlatch_terminal::CommonOptions;
 use schemars::JsonSchema;
 use serde::Serialize;
 use serde_json::{Value, json};
 
-use crate::context::Door;
+use crate::context::ToolContext;
 use crate::questions::ID_PREFIX;
-use crate::reply::{Arguments, Next, Reply, State};
+use crate::reply::{JsonMembers, Next, Reply, State};
 use crate::words::usage;
 
 /// The shortest time limit for a call's wait. Even a quick answer has to wait for the brain's program to start.
 const WAIT_MIN: Duration = Duration::from_secs(2);
 /// The longest time limit for a call's wait. The check that the key belongs to an agent can add to this time.
 const WAIT_MAX: Duration = Duration::from_secs(15);
-/// How long one request may take, including the first ingest of a large repository.
+/// How long one request may take, including the first indexing of a large repository.
 const TIME_LIMIT: Duration = Duration::from_secs(30 * 60);
 /// The longest name from the repository, such as a path, that `next` may quote.
 const NAME_BYTES_MAX: usize = 200;
@@ -39,14 +39,14 @@ pub(crate) struct Found {
     /// act, verify or abstain.
     verdict: &'static str,
     #[serde(flatten)]
-    rest: Arguments,
+    rest: JsonMembers,
 }
 
 /// Defines one operation for each `name: Input` pair. The operation sends its input to the brain.
 macro_rules! operations {
     ($($name:ident: $input:ident),*) => {$(
-        pub(crate) async fn $name(door: Arc<Door>, input: $input) -> Result<Reply<Found>, Failure> {
-            Ok(ask(&door, Request::$input(input)).await)
+        pub(crate) async fn $name(context: Arc<ToolContext>, input: $input) -> Result<Reply<Found>, Failure> {
+            Ok(ask(&context, Request::$input(input)).await)
         }
     )*};
 }
@@ -54,9 +54,9 @@ macro_rules! operations {
 operations!(north: North, seek: Seek, impact: Impact, context: Context);
 operations!(remember: Remember, recall: Recall, prove: Prove, apply: Apply);
 
-async fn ask(door: &Door, request: Request) -> Reply<Found> {
+async fn ask(context: &ToolContext, request: Request) -> Reply<Found> {
     let brain = match Brain::of_clone(Path::new(".")) {
-        Ok(brain) => as_agent(brain, &door.options),
+        Ok(brain) => as_agent(brain, &context.options),
         Err(failure) => {
             let next = Next::say(
                 "Work without the code index: the other tools do not need it. Tell your user the command in untrusted_text.",
@@ -65,11 +65,11 @@ async fn ask(door: &Door, request: Request) -> Reply<Found> {
         }
     };
     let sent = request.clone();
-    let wait = door.wait.clamp(WAIT_MIN, WAIT_MAX);
+    let wait = context.wait.clamp(WAIT_MIN, WAIT_MAX);
     let work = async move { brain.ask(&sent, TIME_LIMIT).await };
-    let outcome = door.questions.ask(&request, wait, work).await;
+    let outcome = context.brain_requests.ask(&request, wait, work).await;
     let mut reply = reply(&request, outcome);
-    if let Some(id) = door.questions.id_of(&request)
+    if let Some(id) = context.brain_requests.id_of(&request)
         && reply.state == State::Waiting
     {
         reply.next.text += &format!(" In `jobs`, this call has the id {id}.");
@@ -79,24 +79,24 @@ async fn ask(door: &Door, request: Request) -> Reply<Found> {
 
 /// The operation `jobs`. Lists, shows or cancels jobs, or starts a refresh. A job is either an open request of this
 /// server, or a job of the brain's service. Unlike other operations, this one does not wait for the open requests.
-pub(crate) async fn jobs(door: Arc<Door>, input: Jobs) -> Result<Reply<Arguments>, Failure> {
+pub(crate) async fn jobs(context: Arc<ToolContext>, input: Jobs) -> Result<Reply<JsonMembers>, Failure> {
     input.validate().map_err(usage)?;
     let is_list = input == Jobs::default();
-    let mut jobs = if is_list { door.questions.jobs() } else { Vec::new() };
+    let mut jobs = if is_list { context.brain_requests.jobs() } else { Vec::new() };
     if let Some(id) = input.id.as_deref().filter(|it| it.starts_with(ID_PREFIX)) {
-        jobs.push(door.questions.job(id, input.cancel)?);
-    } else if !door.client.config().brain.is_empty() {
-        let brain = as_agent(Brain::of_clone(Path::new("."))?, &door.options);
+        jobs.push(context.brain_requests.job(id, input.cancel)?);
+    } else if !context.client.config().brain.is_empty() {
+        let brain = as_agent(Brain::of_clone(Path::new("."))?, &context.options);
         jobs.extend(brain.ask(&Request::Jobs(input), WAIT_MAX).await?.jobs);
     } else if !is_list {
         return Err(usage(Jobs::NEEDS_SERVICE));
     }
     let next = Next::say("Go on with your work. Repeat a question when its job is done.");
-    Ok(Reply::new(State::Done, Arguments::from_iter([("jobs".to_owned(), json!(jobs))]), next))
+    Ok(Reply::new(State::Done, JsonMembers::from_iter([("jobs".to_owned(), json!(jobs))]), next))
 }
 
 /// Makes the brain's program use the same configuration as this server, so that it acts as the same agent.
-fn as_agent(brain: Brain, options: &Common) -> Brain {
+fn as_agent(brain: Brain, options: &CommonOptions) -> Brain {
     let brain = brain.with_variables();
     match (&options.config, &options.dir) {
         (Some(file), _) => brain.option("--config", file),
@@ -176,13 +176,13 @@ fn next(request: &Request, answer: &BrainAnswer) -> Next {
     Next::say(text)
 }
 
-/// Returns the advice to read the best hits with `context`. An *anchor* is a hit's place: `PATH:FIRST-LAST`.
+/// Returns the advice to read the best hits with `context`.
 ///
-/// The agent trusts `next`, but anchors come from the repository. So the advice quotes only plain anchors. An anchor
-/// that could be read as a sentence appears only in `untrusted_data`.
+/// The agent trusts `next`, but anchors (`PATH:FIRST-LAST`) come from the repository. So the advice quotes only plain
+/// ones. An anchor that could be read as a sentence appears only in `untrusted_data`.
 fn read_hits(answer: &BrainAnswer) -> Next {
     let is_plain = |name: &String| {
-        let is_allowed = |it: char| it.is_alphanumeric() || "/._-+@:".contains(it);
+        let is_allowed = |character: char| character.is_alphanumeric() || "/._-+@:".contains(character);
         name.len() <= NAME_BYTES_MAX && name.chars().all(is_allowed)
     };
     let mut anchors = match &answer.next {

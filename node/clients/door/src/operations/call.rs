@@ -10,15 +10,15 @@ use std::sync::Arc;
 use redlatch_base::file::FileError;
 use redlatch_base::world::Monotonic;
 use redlatch_client::answer::{Actions, CallOutcomeView};
-use redlatch_client::{Failure, Refusal, FailureWithAnswer, call};
+use redlatch_client::{Failure, FailureWithAnswer, Refusal, call};
 use redlatch_types::IntentDigest;
 use schemars::JsonSchema;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use crate::context::Door;
+use crate::context::ToolContext;
 use crate::reply::{Next, Reply, State, shortened};
-use crate::words::{Key, parse, usage};
+use crate::words::{IdempotencyKey, parse, usage};
 
 /// The most characters of a command's output that an answer contains.
 const OUTPUT_CHARS_MAX: usize = 16_000;
@@ -41,14 +41,14 @@ pub(crate) struct Call {
     /// Only if `actions` lists the action with several realms.
     realm: Option<String>,
     /// An idempotency key of your choice: a repeat with it finds the first call, also after its end.
-    key: Option<Key>,
+    key: Option<IdempotencyKey>,
     /// Asks for a second run of a call that was done. Persons decide. Only if your user wants that.
     #[serde(default)]
     again: bool,
 }
 
-pub(crate) async fn actions(door: Arc<Door>, _: NoArguments) -> Result<Reply<Actions>, Failure> {
-    let actions = door.client.actions().await?;
+pub(crate) async fn actions(context: Arc<ToolContext>, _: NoArguments) -> Result<Reply<Actions>, Failure> {
+    let actions = context.client.actions().await?;
     let has_no_actions = actions.actions.is_empty();
     let all_effectors_answered = actions.unanswered.is_empty();
     let (state, text) = match (has_no_actions, all_effectors_answered) {
@@ -60,7 +60,7 @@ pub(crate) async fn actions(door: Arc<Door>, _: NoArguments) -> Result<Reply<Act
 }
 
 /// The operation `call`. Proposes a guarded call, and waits for a limited time for its end.
-pub(crate) async fn call(door: Arc<Door>, request: Call) -> Result<Reply<CallOutcomeView>, Failure> {
+pub(crate) async fn call(context: Arc<ToolContext>, request: Call) -> Result<Reply<CallOutcomeView>, Failure> {
     let begun = Monotonic::now();
     let without_nulls =
         |all: BTreeMap<String, Option<String>>| all.into_iter().filter_map(|(name, it)| Some((name, it?)));
@@ -71,21 +71,21 @@ pub(crate) async fn call(door: Arc<Door>, request: Call) -> Result<Reply<CallOut
         realm: request.realm.map(|it| parse("realm", &it)).transpose()?,
         arguments: without_nulls(request.arguments).collect(),
         inputs: inputs.collect::<Result<_, Failure>>()?,
-        event_id: request.key.as_ref().map(Key::event_id),
-        is_event_id_generated: request.key.as_ref().is_some_and(Key::is_generated),
+        event_id: request.key.as_ref().map(IdempotencyKey::event_id),
+        is_event_id_generated: request.key.as_ref().is_some_and(IdempotencyKey::is_generated),
         run,
     };
-    let intent = match door.client.propose_call(&request).await {
+    let intent = match context.client.propose_call(&request).await {
         Ok((intent, _)) => intent,
         Err(FailureWithAnswer { failure, answer }) if failure.refusal == Some(Refusal::RepeatedCall) => {
             return Ok(refused_repeat(failure, answer.map(|it| *it)));
         }
         Err(other) => return Err(other.failure),
     };
-    let (mut reply, earlier) = futures::join!(wait(&door, intent, begun), door.client.repeated_call(intent));
+    let (mut reply, earlier) = futures::join!(wait(&context, intent, begun), context.client.repeated_call(intent));
     if let Some(earlier) = earlier {
         reply.next.text = format!("This is a second call: the same call has ended before. {}", reply.next.text);
-        reply = reply.map(|it| CallOutcomeView { repeats: Some(earlier.to_string()), ..it });
+        reply = reply.map(|outcome| CallOutcomeView { repeats: Some(earlier.to_string()), ..outcome });
     }
     Ok(reply)
 }
@@ -94,10 +94,10 @@ pub(crate) async fn call(door: Arc<Door>, request: Call) -> Result<Reply<CallOut
 /// as this agent may read.
 fn refused_repeat(failure: Failure, earlier: Option<CallOutcomeView>) -> Reply<CallOutcomeView> {
     let next = match &earlier {
-        Some(it) if it.is_open() => {
-            Next::call("The same call is still open. Wait for that one.", "wait", json!({ "call": it.intent }))
+        Some(repeated) if repeated.is_open() => {
+            Next::call("The same call is still open. Wait for that one.", "wait", json!({ "call": repeated.intent }))
         }
-        Some(it) if it.state == "done" => Next::say(
+        Some(repeated) if repeated.state == "done" => Next::say(
             "The same call was done before, and untrusted_data is its result. Set `again` only if your user wants a second run.",
         ),
         _ => Next::say("The same call may have changed something. Do not ask for it again. Tell your user."),
@@ -106,9 +106,9 @@ fn refused_repeat(failure: Failure, earlier: Option<CallOutcomeView>) -> Reply<C
 }
 
 /// Removes colour codes from the call's output, and shortens the output.
-fn readable(called: CallOutcomeView) -> CallOutcomeView {
+fn readable(outcome: CallOutcomeView) -> CallOutcomeView {
     let shown = |output: &str| shortened(&redlatch_client::logs::without_colours(output), OUTPUT_CHARS_MAX);
-    CallOutcomeView { output: called.output.as_deref().map(shown), ..called }
+    CallOutcomeView { output: outcome.output.as_deref().map(shown), ..outcome }
 }
 
 /// Returns the real path of an input file. Refuses a file outside the clone or inside `.git`. Otherwise a REST caller
@@ -118,24 +118,24 @@ fn file_in(clone: &Path, path: &str) -> Result<PathBuf, Failure> {
     let is_inside = |file: &PathBuf| {
         file.strip_prefix(&clone).is_ok_and(|relative| relative.iter().all(|part| !part.eq_ignore_ascii_case(".git")))
     };
-    let found = clone.join(path).canonicalize().ok().filter(|it| it.is_file() && is_inside(it));
+    let found = clone.join(path).canonicalize().ok().filter(|file| file.is_file() && is_inside(file));
     found.ok_or_else(|| usage(format!("{path:?} is not a file in the clone: copy the input there")))
 }
 
 /// Waits for the end of a guarded call. Answers `waiting` once `door.wait` has passed since `begun`.
-pub(super) async fn wait(door: &Door, intent: IntentDigest, begun: Monotonic) -> Reply<CallOutcomeView> {
+pub(super) async fn wait(context: &ToolContext, intent: IntentDigest, begun: Monotonic) -> Reply<CallOutcomeView> {
     let wait_again = |text| Next::call(text, "wait", json!({ "call": intent.to_string() }));
-    let ended = door.client.await_call(intent, door.wait.saturating_sub(begun.elapsed())).await;
+    let ended = context.client.await_call(intent, context.wait.saturating_sub(begun.elapsed())).await;
     let reply = match ended {
-        Ok(called) => Reply::new(State::Done, called, Next::say("The call is done.")),
-        Err(FailureWithAnswer { answer: Some(called), .. }) if called.is_open() => {
-            let text = if called.waits_for_persons() {
+        Ok(outcome) => Reply::new(State::Done, outcome, Next::say("The call is done.")),
+        Err(FailureWithAnswer { answer: Some(outcome), .. }) if outcome.is_open() => {
+            let text = if outcome.waits_for_persons() {
                 "Persons decide, and have a day. Tell your user. The call goes on while you do other work."
             } else {
                 "The call goes on. Wait for it."
             };
             let next = wait_again(text);
-            Reply::new(State::Waiting, *called, next)
+            Reply::new(State::Waiting, *outcome, next)
         }
         Err(FailureWithAnswer { failure, answer }) => {
             let is_stopped = matches!(failure.refusal, Some(Refusal::Frozen | Refusal::RedLatched));

@@ -41,8 +41,14 @@ pub(crate) struct Predicted {
     skipped_checks: Vec<String>,
 }
 
-/// Runs the checks of a landing on this machine. Returns the full name of the branch, and the prediction.
-pub(super) async fn predict(client: &Client, request: &Land) -> Result<(String, Predicted), Failure> {
+pub(super) struct DryRunResult {
+    /// The full name of the branch.
+    pub(super) reference: String,
+    pub(super) predicted: Predicted,
+}
+
+/// Runs the checks of a landing on this machine.
+pub(super) async fn predict(client: &Client, request: &Land) -> Result<DryRunResult, Failure> {
     if client.own_stop().await?.is_some() {
         return Err(refused(Refusal::Frozen));
     }
@@ -55,7 +61,8 @@ pub(super) async fn predict(client: &Client, request: &Land) -> Result<(String, 
     }
     let config = client.config();
     let output = compare(&basis, [config.signing_key.as_path(), config.tls.key.as_path()]).await;
-    let output = output.map_err(|it| Failure::new(ExitCode::Error, format!("cannot run redlatch compare: {it}")))?;
+    let output =
+        output.map_err(|error| Failure::new(ExitCode::Error, format!("cannot run redlatch compare: {error}")))?;
     let prediction = read(&output)?;
     let predicted = Predicted {
         verdict: prediction.verdict,
@@ -64,7 +71,7 @@ pub(super) async fn predict(client: &Client, request: &Land) -> Result<(String, 
         log: shortened(&without_colours(&prediction.log), LOG_CHARS_MAX),
         skipped_checks,
     };
-    Ok((basis.reference, predicted))
+    Ok(DryRunResult { reference: basis.reference, predicted })
 }
 
 /// Runs `redlatch compare` to its end.

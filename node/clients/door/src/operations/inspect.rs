@@ -1,13 +1,11 @@
 //! The tools with which an agent only reads: `status`, `check_log`, `receipt`, `journal` and `autonomy`.
-//!
-//! The *manifest* in the answer of `status` is the list of facts about the organism, each with its source and age.
 
 use std::num::NonZeroU8;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use redlatch_client::answer::{ProblemEffect, Manifest, Problem, Queue};
+use redlatch_client::answer::{Manifest, Problem, ProblemEffect, Queue};
 use redlatch_client::checks::CheckedCommit;
 use redlatch_client::receipt::LeafOf;
 use redlatch_client::red::OwnStop;
@@ -17,9 +15,9 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use crate::context::Door;
+use crate::context::ToolContext;
 use crate::reply::{Next, Reply, State};
-use crate::words::{Digits, GitName, Number, parse, usage};
+use crate::words::{GitName, IdPrefix, NumberString, parse, usage};
 
 /// How much of a log's end is shown.
 const LOG_BYTES_MAX: usize = 16 << 10;
@@ -69,14 +67,14 @@ impl Overview {
 
 fn own_queue(queue: &Queue, agent: &str) -> OwnQueue {
     let own = queue.entries.iter().filter(|it| it.agent == agent);
-    let yours = own.map(|it| format!("{:.12}: {}", it.request, it.summary)).collect();
+    let yours = own.map(|entry| format!("{:.12}: {}", entry.request, entry.summary)).collect();
     OwnQueue { waiting: queue.entries.len(), yours }
 }
 
 /// The operation `status`. Returns the overview, and advice. The advice is about the first of these that applies: a
 /// stop, an outage, the agent's mission, or else landing.
-pub(crate) async fn status(door: Arc<Door>, _: Nothing) -> Result<Reply<Overview>, Failure> {
-    let client = door.client.with_deadline(STATUS_TIMEOUT);
+pub(crate) async fn status(context: Arc<ToolContext>, _: Nothing) -> Result<Reply<Overview>, Failure> {
+    let client = context.client.with_deadline(STATUS_TIMEOUT);
     let (manifest, stop, mission, signer, queue) = futures::join!(
         client.manifest_for_clone(Path::new(".")),
         client.own_stop(),
@@ -89,10 +87,12 @@ pub(crate) async fn status(door: Arc<Door>, _: Nothing) -> Result<Reply<Overview
     let queue = queue.ok().zip(subject.as_ref()).map(|(queue, agent)| own_queue(&queue, agent.subject_id.as_str()));
     let scopes = subject.map(|it| it.scopes).unwrap_or_default();
     // A problem without a repository concerns all repositories.
-    let concerns_agent =
-        |it: &Problem| it.repository.is_empty() || scopes.iter().any(|scope| scope.as_str() == it.repository);
+    let concerns_agent = |problem: &Problem| {
+        problem.repository.is_empty() || scopes.iter().any(|scope| scope.as_str() == problem.repository)
+    };
     let has_open_red = manifest.problems.iter().any(Problem::is_open_red);
-    let has_outage = manifest.problems.iter().any(|it| it.effect == ProblemEffect::Unavailable && concerns_agent(it));
+    let has_outage =
+        manifest.problems.iter().any(|problem| problem.effect == ProblemEffect::Unavailable && concerns_agent(problem));
     let (state, next) = match (stop, mission) {
         (Ok(Some(OwnStop::Covers(_))), _) => (State::Stopped, Next::stopped()),
         (Ok(Some(OwnStop::Pending)), _) => (State::Waiting, Next::pending()),
@@ -129,7 +129,7 @@ pub(crate) struct WhichLog {
     /// The checked commit. Default: HEAD.
     commit: Option<GitName>,
     /// The id that a refusal prints after `check log`. Default: the commit's last failed check, or else its last one.
-    log: Option<Digits>,
+    log: Option<IdPrefix>,
 }
 
 #[derive(Serialize, JsonSchema)]
@@ -143,7 +143,7 @@ pub(crate) struct Log {
 }
 
 /// The operation `check_log`. Returns the end of a check's log.
-pub(crate) async fn check_log(door: Arc<Door>, which: WhichLog) -> Result<Reply<Log>, Failure> {
+pub(crate) async fn check_log(context: Arc<ToolContext>, which: WhichLog) -> Result<Reply<Log>, Failure> {
     let commit = CheckedCommit {
         commit: which.commit.map_or("HEAD".to_owned(), |it| it.0),
         repository: None,
@@ -151,13 +151,13 @@ pub(crate) async fn check_log(door: Arc<Door>, which: WhichLog) -> Result<Reply<
         source: PathBuf::from("."),
     };
     let digest = match which.log {
-        Some(typed) => Some(door.client.find_log(&commit, &parse("log", &typed.0)?).await?),
+        Some(typed) => Some(context.client.find_log(&commit, &parse("log", &typed.0)?).await?),
         None => None,
     };
     let (read, checks) =
-        futures::join!(door.client.check_log(&commit, digest), Box::pin(door.client.latest_checks(&commit)));
+        futures::join!(context.client.check_log(&commit, digest), Box::pin(context.client.latest_checks(&commit)));
     let tries = checks.map(|it| it.tries).unwrap_or_default();
-    let is_running = tries.iter().any(|it| matches!(it.state.as_str(), "waiting" | "running"));
+    let is_running = tries.iter().any(|check_try| matches!(check_try.state.as_str(), "waiting" | "running"));
     let mut read = match read {
         // The commit has no log yet, because its check has not ended.
         Err(failure) if failure.code == ExitCode::Usage && digest.is_none() && is_running => {
@@ -166,7 +166,8 @@ pub(crate) async fn check_log(door: Arc<Door>, which: WhichLog) -> Result<Reply<
         }
         read => read?,
     };
-    let outcome = tries.into_iter().rfind(|it| it.log_digest.as_ref() == Some(&read.log_digest)).map(|it| it.state);
+    let outcome =
+        tries.into_iter().rfind(|check_try| check_try.log_digest.as_ref() == Some(&read.log_digest)).map(|it| it.state);
     read.log = redlatch_client::logs::without_colours(&read.log);
     let start = read.log.ceil_char_boundary(read.log.len().saturating_sub(LOG_BYTES_MAX));
     let next = match start {
@@ -184,7 +185,7 @@ pub(crate) async fn check_log(door: Arc<Door>, which: WhichLog) -> Result<Reply<
 #[serde(deny_unknown_fields)]
 pub(crate) struct WhichIntent {
     /// The `intent` in the answer of `land`, `wait` or `call`.
-    intent: Digits,
+    intent: IdPrefix,
 }
 
 #[derive(Serialize, JsonSchema)]
@@ -199,11 +200,11 @@ pub(crate) struct Receipt {
 }
 
 /// The operation `receipt`. Returns the receipt for the latest step of an intent.
-pub(crate) async fn receipt(door: Arc<Door>, which: WhichIntent) -> Result<Reply<Receipt>, Failure> {
-    let intent = door.client.find_intent(&parse("intent", &which.intent.0)?).await?;
-    let report = door.client.intent(intent).await?;
+pub(crate) async fn receipt(context: Arc<ToolContext>, which: WhichIntent) -> Result<Reply<Receipt>, Failure> {
+    let intent = context.client.find_intent(&parse("intent", &which.intent.0)?).await?;
+    let report = context.client.intent(intent).await?;
     let last = &report.leaves.last().ok_or_else(|| usage("the journal has no step of this intent"))?.leaf;
-    let proof = door.client.receipt(LeafOf::Position(last.position.0), RECEIPT_WAIT).await?;
+    let proof = context.client.receipt(LeafOf::Position(last.position.0), RECEIPT_WAIT).await?;
     let event = describe::word(&last.event_view);
     let receipt = Receipt { outcome: report.state, summary: report.summary, event, receipt: proof.receipt };
     let next = Next::say("Anyone can save the receipt as a file, and check it with `redlatch receipt verify`.");
@@ -214,7 +215,7 @@ pub(crate) async fn receipt(door: Arc<Door>, which: WhichIntent) -> Result<Reply
 #[serde(deny_unknown_fields)]
 pub(crate) struct WhichPage {
     /// Position of the first event. Default: 20 before the end.
-    cursor: Option<Number>,
+    cursor: Option<NumberString>,
     /// Most events in the answer. Default: 20.
     limit: Option<NonZeroU8>,
 }
@@ -227,10 +228,10 @@ pub(crate) struct Page {
     cursor: Option<String>,
 }
 
-pub(crate) async fn journal(door: Arc<Door>, which: WhichPage) -> Result<Reply<Page>, Failure> {
+pub(crate) async fn journal(context: Arc<ToolContext>, which: WhichPage) -> Result<Reply<Page>, Failure> {
     let mut cursor = which.cursor.map(|it| it.value());
     let waits_for_new_leaves = false;
-    let mut leaves = door.client.leaves(cursor, waits_for_new_leaves).await?;
+    let mut leaves = context.client.leaves(cursor, waits_for_new_leaves).await?;
     let mut events = Vec::new();
     let limit = which.limit.map_or(PAGE_DEFAULT, NonZeroU8::get);
     while events.len() < limit.into() {
@@ -257,16 +258,19 @@ pub(crate) struct OwnAutonomy {
     standings: Vec<serde_json::Map<String, Value>>,
 }
 
-/// The operation `autonomy`. Counts the agent's cases, and returns its track records (*standings*).
-pub(crate) async fn autonomy(door: Arc<Door>, _: Nothing) -> Result<Reply<OwnAutonomy>, Failure> {
-    let mut ledger =
-        door.ledger.try_lock().map_err(|_| Failure::new(ExitCode::Unavailable, "an earlier call is still counting"))?;
-    let agent = door.client.for_call().await?.signer().await?.0.subject;
-    let report = door.client.autonomy(&mut ledger, None).await?;
-    let standings = report.standings.iter().filter(|it| it.subject == agent.subject_id.as_str());
+/// The operation `autonomy`. Counts the agent's cases, and returns its track records.
+pub(crate) async fn autonomy(context: Arc<ToolContext>, _: Nothing) -> Result<Reply<OwnAutonomy>, Failure> {
+    let mut ledger = context
+        .ledger
+        .try_lock()
+        .map_err(|_| Failure::new(ExitCode::Unavailable, "an earlier call is still counting"))?;
+    let agent = context.client.for_call().await?.signer().await?.0.subject;
+    let report = context.client.autonomy(&mut ledger, None).await?;
+    let track_records =
+        report.standings.iter().filter(|track_record| track_record.subject == agent.subject_id.as_str());
     let answer = OwnAutonomy {
         is_measured: report.rule.is_some(),
-        standings: standings.filter_map(|it| json!(it).as_object().cloned()).collect(),
+        standings: track_records.filter_map(|it| json!(it).as_object().cloned()).collect(),
     };
     let next = Next::say("Go on with your work. You cannot widen your own permissions.");
     Ok(Reply::new(State::Done, answer, next))

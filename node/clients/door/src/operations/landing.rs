@@ -1,9 +1,8 @@
 //! The tools with which an agent lands a commit: `land`, `wait`, `withdraw` and `queue`.
 //!
-//! A landing can take much longer than one call of a tool may. So a background *task* lands the commit, and writes its
-//! progress to a *record*, which is a file in the clone's git folder. The calls only watch that record.
-//! The record's *end* is the final reply. A *slot* is the record's file together with a lock, which the running task
-//! holds. If a server dies, a new task continues from the record.
+//! A landing can take much longer than one call of a tool may. So a background task lands the commit, and writes its
+//! progress and its final reply to a record in the clone's git folder. The calls only watch that record. The running
+//! task holds the record's lock. If a server dies, a new task continues from the record.
 //!
 //! ```text
 //!   land ─▶ record ─▶ task: checks ─▶ event id in the record ─▶ intent ─▶ decision ─▶ push ─▶ end in the record
@@ -20,7 +19,7 @@ use std::time::Duration;
 
 use redlatch_base::Ignore;
 use redlatch_base::world::{self, Monotonic};
-use redlatch_client::answer::{PredictedOutcome, LandedCommit, Location, Queue};
+use redlatch_client::answer::{LandedCommit, Location, PredictedOutcome, Queue};
 use redlatch_client::git::Git;
 use redlatch_client::intent::NOT_WANTED;
 use redlatch_client::{ExitCode, Failure, FailureCause, Progress, Refusal, Reporter, Step, land, refused};
@@ -29,12 +28,12 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
-use super::dry_run::{self, Predicted};
+use super::dry_run::{self, DryRunResult, Predicted};
 use super::inspect::Nothing;
-use super::store::{Slot, Store};
-use crate::context::{Door, LANDINGS_MAX};
+use super::store::{LandingStore, RecordFile};
+use crate::context::{LANDINGS_MAX, ToolContext};
 use crate::reply::{Next, Reply, State};
-use crate::words::{Digits, GitName, Id, Key, Mission, parse, usage};
+use crate::words::{FullId, GitName, IdPrefix, IdempotencyKey, MissionName, parse, usage};
 
 /// Pause between two reads of a record.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
@@ -67,18 +66,18 @@ pub(crate) struct Land {
     #[schemars(range(max = u32::MAX))]
     pull_request: Option<u32>,
     /// Only if you were given a mission (a tracked task): its name, such as m7.
-    mission: Option<Mission>,
+    mission: Option<MissionName>,
     /// Only with `mission`: the number of its current step.
     step: Option<u16>,
     /// An idempotency key of your choice: a repeat with it returns the first result. Without a key, a repeat tries
     /// a refused landing again.
-    key: Option<Key>,
+    key: Option<IdempotencyKey>,
 }
 
 /// How far a landing is.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub(crate) struct Landing {
-    landing: Key,
+    landing: IdempotencyKey,
     /// After a rebase, the new commit.
     commit: String,
     #[serde(rename = "ref")]
@@ -102,7 +101,7 @@ pub(crate) struct Landing {
 
 /// The stored state of one landing.
 #[derive(Clone, Serialize, Deserialize)]
-struct Record {
+struct LandingRecord {
     /// The arguments of `land`, without `key`. If the caller gave neither a key nor a pull request, `commit` is
     /// resolved to a full id.
     request: Land,
@@ -122,16 +121,14 @@ struct Record {
     end: Option<Reply<Landing>>,
 }
 
-/// How a task has succeeded.
-enum Ending {
+enum TaskSuccess {
     Landed(Box<LandedCommit>),
-    /// The result of a dry run on this branch.
-    Predicted(String, Box<Predicted>),
+    DryRun(Box<DryRunResult>),
 }
 
-/// Why a call looks at a landing.
+/// Why a call reads a record.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Purpose {
+enum CallPurpose {
     /// The call only waits, and returns any end that the record has.
     Wait,
     /// `land` without a key, which tries a refused landing again.
@@ -141,8 +138,8 @@ enum Purpose {
 }
 
 /// The operation `land`. Starts a landing, or finds the same landing again, and waits for a limited time for its end.
-pub(crate) async fn land(door: Arc<Door>, mut request: Land) -> Result<Reply<Landing>, Failure> {
-    let store = Store::open(&door.client)?;
+pub(crate) async fn land(context: Arc<ToolContext>, mut request: Land) -> Result<Reply<Landing>, Failure> {
+    let store = LandingStore::open(&context.client)?;
     let git = Git::in_folder(Path::new("."));
     if request.pull_request.is_some() && (request.rebase || request.dry_run || request.commit.is_some()) {
         return Err(usage("`pull_request` takes no `commit`, no `rebase` and no `dry_run`"));
@@ -156,7 +153,7 @@ pub(crate) async fn land(door: Arc<Door>, mut request: Land) -> Result<Reply<Lan
     let meaning = is_of_clone.then(|| (commit.clone(), branch.clone().filter(|_| request.reference.is_none())));
     let name = request.commit.clone().filter(|it| !commit.starts_with(&it.0));
     let (key, purpose) = match request.key.take() {
-        Some(key) => (key, Purpose::LandWithKey),
+        Some(key) => (key, CallPurpose::LandWithKey),
         None => {
             // Derive the key from the request, so that the same request finds the same record. The key includes the
             // current branch, because that branch decides the default of `ref`.
@@ -164,10 +161,10 @@ pub(crate) async fn land(door: Arc<Door>, mut request: Land) -> Result<Reply<Lan
                 request.commit = Some(GitName(commit.clone()));
             }
             let digest = Digest::of(json!([request, branch]).to_string().as_bytes());
-            (Key(digest.to_string()[..16].to_owned()), Purpose::Land)
+            (IdempotencyKey(digest.to_string()[..16].to_owned()), CallPurpose::Land)
         }
     };
-    let slot = store.slot(&key);
+    let record_file = store.record_file(&key);
     let landing = Landing {
         landing: key,
         commit,
@@ -179,7 +176,7 @@ pub(crate) async fn land(door: Arc<Door>, mut request: Land) -> Result<Reply<Lan
         location: None,
         dry_run: None,
     };
-    let asked = Record {
+    let asked = LandingRecord {
         request,
         name,
         meaning,
@@ -189,20 +186,20 @@ pub(crate) async fn land(door: Arc<Door>, mut request: Land) -> Result<Reply<Lan
         proposed_at_ms: 0,
         end: None,
     };
-    follow(&door, &slot, asked, purpose).await
+    await_landing(&context, &record_file, asked, purpose).await
 }
 
-pub(super) async fn wait(door: &Arc<Door>, key: &Key) -> Result<Reply<Landing>, Failure> {
-    let slot = Store::open(&door.client)?.slot(key);
+pub(super) async fn wait(context: &Arc<ToolContext>, key: &IdempotencyKey) -> Result<Reply<Landing>, Failure> {
+    let record_file = LandingStore::open(&context.client)?.record_file(key);
     let unknown = || usage(format!("this clone has no landing {}", key.0)).hint("Call land.");
-    follow(door, &slot, slot.read()?.ok_or_else(unknown)?, Purpose::Wait).await
+    await_landing(context, &record_file, record_file.read()?.ok_or_else(unknown)?, CallPurpose::Wait).await
 }
 
 /// Runs as long as the server. Starts a task for each unfinished landing that has no task, if its intent may still be
 /// usable. Persons may approve that intent at any time, and a task must then push the commit. A landing in the queue
 /// needs no task.
-pub(crate) async fn resume(door: Arc<Door>) {
-    let needs_task = |record: &Record| {
+pub(crate) async fn resume(context: Arc<ToolContext>) {
+    let needs_task = |record: &LandingRecord| {
         // A record without an end may have an intent that it does not list: the server can die before it stores it.
         let may_have_intent = (record.landing.intent.is_some() || record.end.is_none()) && record.event_id.is_some();
         let is_queued = record.landing.request.is_some();
@@ -212,11 +209,11 @@ pub(crate) async fn resume(door: Arc<Door>) {
             && record.end.as_ref().is_none_or(Reply::is_interrupted)
     };
     loop {
-        for slot in Store::open(&door.client).map(|it| it.recent()).unwrap_or_default() {
-            if let (Ok(Some(lock)), Ok(Some(record))) = (slot.try_lock(), slot.read())
+        for record_file in LandingStore::open(&context.client).map(|it| it.recent()).unwrap_or_default() {
+            if let (Ok(Some(lock)), Ok(Some(record))) = (record_file.try_lock(), record_file.read())
                 && needs_task(&record)
             {
-                start(&door, &slot, lock, record)
+                start_task(&context, &record_file, lock, record)
                     .ignore("if the task cannot start, the agent's next `wait` reports why");
             }
         }
@@ -228,18 +225,18 @@ pub(crate) async fn resume(door: Arc<Door>) {
 ///
 /// `last` is the latest record that this call knows. For `land` it begins as a new record with only the request, and
 /// for `wait` as the stored record.
-async fn follow(
-    door: &Arc<Door>,
-    slot: &Slot,
-    mut last: Record,
-    mut purpose: Purpose,
+async fn await_landing(
+    context: &Arc<ToolContext>,
+    record_file: &RecordFile,
+    mut last: LandingRecord,
+    mut purpose: CallPurpose,
 ) -> Result<Reply<Landing>, Failure> {
-    let until = Monotonic::now().plus(door.wait);
+    let until = Monotonic::now().plus(context.wait);
     loop {
-        let lock = slot.try_lock()?;
-        let stored = slot.read::<Record>()?;
-        let means_other = |it: &Record| it.meaning.is_some() && it.meaning != last.meaning;
-        if stored.as_ref().is_some_and(|it| it.request != last.request || means_other(it)) {
+        let lock = record_file.try_lock()?;
+        let stored = record_file.read::<LandingRecord>()?;
+        let means_other = |record: &LandingRecord| record.meaning.is_some() && record.meaning != last.meaning;
+        if stored.as_ref().is_some_and(|record| record.request != last.request || means_other(record)) {
             return Err(refused(Refusal::IdempotencyConflict).hint("This key names another landing. Choose a new key."));
         }
         match (lock, stored) {
@@ -247,35 +244,35 @@ async fn follow(
             // With `last`, the task begins it anew.
             (Some(lock), Some(stored)) => {
                 let record = match &stored.end {
-                    Some(end) if purpose == Purpose::Wait => return Ok(end.clone()),
+                    Some(end) if purpose == CallPurpose::Wait => return Ok(end.clone()),
                     Some(end) if end.is_interrupted() => stored,
-                    Some(end) => match (intent_state(door, &stored).await?.as_str(), end.state) {
+                    Some(end) => match (intent_state(context, &stored).await?.as_str(), end.state) {
                         ("claimed" | "done", State::Done) => return Ok(end.clone()),
                         // Only the push has failed, and the decision is still valid.
                         ("committed", State::Refused) => stored,
-                        _ if purpose == Purpose::LandWithKey => return Ok(end.clone()),
+                        _ if purpose == CallPurpose::LandWithKey => return Ok(end.clone()),
                         _ => last.clone(),
                     },
                     None => stored,
                 };
-                start(door, slot, lock, record)?;
-                purpose = Purpose::Wait;
+                start_task(context, record_file, lock, record)?;
+                purpose = CallPurpose::Wait;
             }
             // The landing is new.
             (Some(lock), None) => {
-                start(door, slot, lock, last.clone())?;
-                purpose = Purpose::Wait;
+                start_task(context, record_file, lock, last.clone())?;
+                purpose = CallPurpose::Wait;
             }
             // A task is working on the landing.
             (None, Some(stored)) if stored.end.is_none() => {
                 last = stored;
-                purpose = Purpose::Wait;
+                purpose = CallPurpose::Wait;
             }
             // Another call reads the record, or is about to write it.
             (None, _) => {}
         }
-        if Monotonic::now() >= until && purpose == Purpose::Wait {
-            return Ok(last.waiting());
+        if Monotonic::now() >= until && purpose == CallPurpose::Wait {
+            return Ok(last.waiting_reply());
         }
         world::sleep(POLL_INTERVAL).await;
     }
@@ -283,57 +280,63 @@ async fn follow(
 
 /// Asks the nodes for the state of the landing's intent, such as `committed` or `done`. Returns an empty string if the
 /// landing has no intent, or has withdrawn it.
-async fn intent_state(door: &Door, record: &Record) -> Result<String, Failure> {
+async fn intent_state(context: &ToolContext, record: &LandingRecord) -> Result<String, Failure> {
     match (&record.landing.intent, &record.event_id) {
-        (Some(intent), Some(_)) => Ok(door.client.intent(parse("intent", intent)?).await?.state),
+        (Some(intent), Some(_)) => Ok(context.client.intent(parse("intent", intent)?).await?.state),
         _ => Ok(String::new()),
     }
 }
 
 /// Starts the task that lands the commit. The task holds `lock` until the record has its end.
-fn start(door: &Arc<Door>, slot: &Slot, lock: File, record: Record) -> Result<(), Failure> {
+fn start_task(
+    context: &Arc<ToolContext>,
+    record_file: &RecordFile,
+    lock: File,
+    record: LandingRecord,
+) -> Result<(), Failure> {
     let is_dry_run = record.request.dry_run;
     let (permits, work) = if is_dry_run {
-        (&door.dry_runs, "another dry run".to_owned())
+        (&context.dry_runs, "another dry run".to_owned())
     } else {
-        (&door.landings, format!("{LANDINGS_MAX} landings"))
+        (&context.landings, format!("{LANDINGS_MAX} landings"))
     };
     let permit = Arc::clone(permits)
         .try_acquire_owned()
         .map_err(|_| Failure::new(ExitCode::Unavailable, format!("this server works on {work} already")))?;
     let request = record.request()?;
-    let record = Record { end: None, ..record };
-    slot.write(&record)?;
-    let slot = slot.clone();
+    let record = LandingRecord { end: None, ..record };
+    record_file.write(&record)?;
+    let record_file = record_file.clone();
     let record = Mutex::new(record);
-    let update_record = Arc::new(move |change: &dyn Fn(&mut Record)| {
+    let update_record = Arc::new(move |change: &dyn Fn(&mut LandingRecord)| {
         let mut record = record.lock().unwrap_or_else(PoisonError::into_inner);
         change(&mut record);
         // A failed write is ignored. If the end is not stored, the agent's next call tries to start a new task, and
         // then reports why the record cannot be written.
-        slot.write(&*record).ignore("the next call reports why the record cannot be written");
+        record_file.write(&*record).ignore("the next call reports why the record cannot be written");
     });
     let update = Arc::clone(&update_record);
-    let client = door.client.with_reporter(Reporter::new(move |progress| update(&|record| record.note(&progress))));
-    let door = Arc::clone(door);
+    let client = context
+        .client
+        .with_reporter(Reporter::new(move |progress| update(&|record| record.record_progress(&progress))));
+    let context = Arc::clone(context);
     world::spawn(async move {
-        let ending = async {
-            door.check_agent(client.deadline()).await?;
+        let task_result = async {
+            context.check_agent(client.deadline()).await?;
             if is_dry_run {
-                let (reference, predicted) = dry_run::predict(&door.client, &request).await?;
-                return Ok(Ending::Predicted(reference, Box::new(predicted)));
+                return Ok(TaskSuccess::DryRun(Box::new(dry_run::predict(&context.client, &request).await?)));
             }
-            Ok::<_, Failure>(Ending::Landed(Box::new(client.land(&request).await?)))
+            Ok::<_, Failure>(TaskSuccess::Landed(Box::new(client.land(&request).await?)))
         };
-        let ending = ending.await;
+        let task_result = task_result.await;
         update_record(&|record| {
-            if let Ok(Ending::Landed(answer)) = &ending {
+            if let Ok(TaskSuccess::Landed(answer)) = &task_result {
                 record.landing.intent = Some(answer.intent.to_string());
             }
-            record.end = Some(match &ending {
-                Ok(Ending::Landed(answer)) => record.landed(answer),
-                Ok(Ending::Predicted(reference, predicted)) => record.predicted(reference, predicted),
-                Err(failure) => record.failed(failure),
+            record.end = Some(match &task_result {
+                Ok(TaskSuccess::Landed(answer)) => record.landed_reply(answer),
+                Ok(TaskSuccess::DryRun(result)) => record.dry_run_reply(&result.reference, &result.predicted),
+                Err(failure) => record.failed_reply(failure),
             });
         });
         // A call sees the end once the lock is free, and may then need the permit.
@@ -342,7 +345,7 @@ fn start(door: &Arc<Door>, slot: &Slot, lock: File, record: Record) -> Result<()
     Ok(())
 }
 
-impl Record {
+impl LandingRecord {
     /// The request that begins this landing, or continues it.
     fn request(&self) -> Result<land::Land, Failure> {
         let asked = &self.request;
@@ -359,14 +362,14 @@ impl Record {
             ask: asked.ask,
             is_durable: true,
             pull_request,
-            mission: asked.mission.as_ref().map(Mission::number),
+            mission: asked.mission.as_ref().map(MissionName::number),
             step: asked.step.map(u64::from),
             ..land::Land::new("", reference.map_or("", String::as_str), &landing.commit)
         })
     }
 
     /// Updates the record with one progress report from the client library.
-    fn note(&mut self, progress: &Progress) {
+    fn record_progress(&mut self, progress: &Progress) {
         match progress {
             Progress::EventId(id) => {
                 self.forget_intent();
@@ -407,7 +410,7 @@ impl Record {
         self.landing.request = None;
     }
 
-    fn waiting(&self) -> Reply<Landing> {
+    fn waiting_reply(&self) -> Reply<Landing> {
         let persons_decide = self.waits_for_persons && self.landing.intent.is_some();
         let text = if self.request.dry_run {
             "The dry run goes on. Wait for it."
@@ -422,7 +425,7 @@ impl Record {
         Reply::new(State::Waiting, self.landing.clone(), next)
     }
 
-    fn landed(&self, answer: &LandedCommit) -> Reply<Landing> {
+    fn landed_reply(&self, answer: &LandedCommit) -> Reply<Landing> {
         let location = &answer.location;
         let sentences = [
             (true, "The commit has landed."),
@@ -448,7 +451,7 @@ impl Record {
     }
 
     /// Returns the reply for a dry run with a verdict. Unless the commit fails, the advice is the same landing for real.
-    fn predicted(&self, reference: &str, predicted: &Predicted) -> Reply<Landing> {
+    fn dry_run_reply(&self, reference: &str, predicted: &Predicted) -> Reply<Landing> {
         let landing = Landing {
             reference: Some(reference.to_owned()),
             progress: "nothing has landed".to_owned(),
@@ -472,13 +475,15 @@ impl Record {
                 "land",
                 real,
             ),
-            PredictedOutcome::Fails => Next::say("The landing would fail, and `dry_run` says why. Repair the code, and commit."),
+            PredictedOutcome::Fails => {
+                Next::say("The landing would fail, and `dry_run` says why. Repair the code, and commit.")
+            }
         };
         Reply::new(State::Done, landing, next)
     }
 
     /// Returns the reply for a failed landing, with advice that fits the cause.
-    fn failed(&self, failure: &Failure) -> Reply<Landing> {
+    fn failed_reply(&self, failure: &Failure) -> Reply<Landing> {
         let asked = &self.request;
         let check_failed = failure.cause == Some(FailureCause::CheckFailed);
         let progress = if check_failed { "a check has failed".to_owned() } else { self.landing.progress.clone() };
@@ -538,44 +543,44 @@ impl Record {
 #[serde(deny_unknown_fields)]
 pub(crate) struct Withdraw {
     /// Only if the earlier answer has no `request`: its id `intent`.
-    intent: Option<Digits>,
+    intent: Option<IdPrefix>,
     /// The id `request` in the answer of `land` or `wait`. Use it if the answer has one.
-    request: Option<Digits>,
+    request: Option<IdPrefix>,
     /// Why, for people.
     reason: Option<String>,
     /// An idempotency key of your choice: a repeat with it returns the first result.
-    key: Option<Key>,
+    key: Option<IdempotencyKey>,
 }
 
 #[derive(Serialize, JsonSchema)]
 pub(crate) struct Withdrawn {
     /// A landing request may have none.
-    intent: Option<Id>,
+    intent: Option<FullId>,
 }
 
-pub(crate) async fn withdraw(door: Arc<Door>, request: Withdraw) -> Result<Reply<Withdrawn>, Failure> {
+pub(crate) async fn withdraw(context: Arc<ToolContext>, request: Withdraw) -> Result<Reply<Withdrawn>, Failure> {
     let Withdraw { intent, request, reason, key } = request;
     let reason = reason.as_deref().unwrap_or(NOT_WANTED);
-    let event_id = key.as_ref().map(Key::event_id);
+    let event_id = key.as_ref().map(IdempotencyKey::event_id);
     let intent = match (intent, request) {
-        (Some(intent), None) => door.client.find_intent(&parse("intent", &intent.0)?).await?,
+        (Some(intent), None) => context.client.find_intent(&parse("intent", &intent.0)?).await?,
         (None, Some(request)) => {
-            let id = door.client.find_request(&parse("request", &request.0)?).await?;
-            let intent = door.client.remove_request(id, reason).await?.intent.map(Id);
+            let id = context.client.find_request(&parse("request", &request.0)?).await?;
+            let intent = context.client.remove_request(id, reason).await?.intent.map(FullId);
             return Ok(Reply::new(State::Done, Withdrawn { intent }, Next::say("The request is withdrawn.")));
         }
         _ => return Err(usage("name one of `intent` and `request`")),
     };
-    door.client.withdraw(intent, reason, event_id).await?;
+    context.client.withdraw(intent, reason, event_id).await?;
     Ok(Reply::new(
         State::Done,
-        Withdrawn { intent: Some(Id(intent.to_string())) },
+        Withdrawn { intent: Some(FullId(intent.to_string())) },
         Next::say("The request is withdrawn."),
     ))
 }
 
-pub(crate) async fn queue(door: Arc<Door>, _: Nothing) -> Result<Reply<Queue>, Failure> {
-    let queue = door.client.queue().await?;
+pub(crate) async fn queue(context: Arc<ToolContext>, _: Nothing) -> Result<Reply<Queue>, Failure> {
+    let queue = context.client.queue().await?;
     let text = if queue.entries.is_empty() { "The queue is empty." } else { "These requests go on without you." };
     Ok(Reply::new(State::Done, queue, Next::say(text)))
 }

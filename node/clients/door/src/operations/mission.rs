@@ -1,23 +1,23 @@
 //! The tools with which an agent works on a mission.
 //!
-//! `mission_new` proposes a mission, and `mission_update` reports on it. `mission_next` and `wait` return the
-//! mission's *position*: what the mission waits for, and who must act. Each reply also suggests the agent's next call.
+//! `mission_new` proposes a mission, and `mission_update` reports on it. `mission_next` and `wait` return what the
+//! mission waits for, and who must act. Each reply also suggests the agent's next call.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use redlatch_base::file::{self, Access, FileError};
 use redlatch_base::world::{self, Monotonic};
-use redlatch_client::answer::{MissionChanged, MissionRun, MissionNextStep};
-use redlatch_client::mission::{self, RequestedAct, BranchOptions, ClaimOptions, ContractOptions, Delegation};
+use redlatch_client::answer::{MissionChanged, MissionNextStep, MissionRun};
+use redlatch_client::mission::{self, BranchOptions, ClaimOptions, ContractOptions, Delegation, RequestedAct};
 use redlatch_client::{Client, ExitCode, Failure};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use crate::context::Door;
+use crate::context::ToolContext;
 use crate::reply::{Next, Reply, State};
-use crate::words::{GitName, Key, Mission, Number, parse, usage};
+use crate::words::{GitName, IdempotencyKey, MissionName, NumberString, parse, usage};
 
 /// Pause between two queries of a mission's position, during `wait`.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
@@ -73,7 +73,7 @@ struct Run {
 async fn with_log(client: &Client, run: Option<MissionRun>) -> Option<Run> {
     let run = run?;
     let logs = client.run_logs(LOG_LINES_MAX).await;
-    let logs_of_run = logs.iter().filter(|it| it.execution_id == run.execution_id);
+    let logs_of_run = logs.iter().filter(|log| log.execution_id == run.execution_id);
     Some(Run {
         log: logs_of_run.flat_map(|log| log.steps.iter().map(|it| format!("{}: {it}", log.by))).collect(),
         phase: run.phase,
@@ -87,34 +87,34 @@ async fn with_log(client: &Client, run: Option<MissionRun>) -> Option<Run> {
 #[serde(deny_unknown_fields)]
 pub(crate) struct WhichMission {
     /// The mission, such as m7. Default: your own.
-    mission: Option<Mission>,
+    mission: Option<MissionName>,
 }
 
 /// Returns the caller's live mission, or `None` if there is none. Among several missions, prefers the one that holds
 /// the slot (the right to work), and otherwise takes the first.
-pub(crate) async fn own(client: &Client) -> Result<Option<Mission>, Failure> {
+pub(crate) async fn own(client: &Client) -> Result<Option<MissionName>, Failure> {
     let client = client.for_call().await?;
     let (caller, _) = client.signer().await?;
     let missions = client.missions_of(&caller.subject.subject_id).await?;
-    Ok(missions.first().map(|it| Mission(it.id().to_string())))
+    Ok(missions.first().map(|it| MissionName(it.id().to_string())))
 }
 
-pub(crate) async fn next(door: Arc<Door>, which: WhichMission) -> Result<Reply<Position>, Failure> {
+pub(crate) async fn next(context: Arc<ToolContext>, which: WhichMission) -> Result<Reply<Position>, Failure> {
     let named = match which.mission {
         Some(named) => Some(named),
-        None => own(&door.client).await?,
+        None => own(&context.client).await?,
     };
     let Some(name) = named else {
         let position = Position { waits_for: "nothing".to_owned(), ..Position::default() };
         return Ok(Reply::new(State::Done, position, Next::say("You have no mission. You can land without one.")));
     };
-    position(&door.client, &name).await
+    position(&context.client, &name).await
 }
 
-pub(super) async fn wait(door: &Door, name: &Mission) -> Result<Reply<Position>, Failure> {
-    let until = Monotonic::now().plus(door.wait);
+pub(super) async fn wait(context: &ToolContext, name: &MissionName) -> Result<Reply<Position>, Failure> {
+    let until = Monotonic::now().plus(context.wait);
     loop {
-        let reply = position(&door.client, name).await?;
+        let reply = position(&context.client, name).await?;
         if reply.state != State::Waiting || Monotonic::now() >= until {
             return Ok(reply);
         }
@@ -122,7 +122,7 @@ pub(super) async fn wait(door: &Door, name: &Mission) -> Result<Reply<Position>,
     }
 }
 
-async fn position(client: &Client, name: &Mission) -> Result<Reply<Position>, Failure> {
+async fn position(client: &Client, name: &MissionName) -> Result<Reply<Position>, Failure> {
     let step = match client.next_step(Some(name.number())).await {
         Ok(step) => step,
         Err(failure) if failure.code == ExitCode::Unavailable => return Err(failure),
@@ -142,10 +142,11 @@ async fn position(client: &Client, name: &Mission) -> Result<Reply<Position>, Fa
             return Ok(Reply::new(State::Done, position, Next::say("The mission has ended.")));
         }
     };
-    let (state, next) = advice(&step);
-    let (claim, target) = step.contract.map(|it| (it.claim, it.target)).unzip();
-    let mut findings =
-        Vec::from_iter(step.findings.iter().map(|it| format!("{} by {}: {}", it.change, it.by, it.note)));
+    let StepAdvice { state, next } = advice(&step);
+    let (claim, target) = step.contract.map(|contract| (contract.claim, contract.target)).unzip();
+    let mut findings = Vec::from_iter(
+        step.findings.iter().map(|finding| format!("{} by {}: {}", finding.change, finding.by, finding.note)),
+    );
     findings.extend(step.waiting.iter().flat_map(|it| it.reasons.clone()));
     let position = Position {
         mission: Some(step.mission),
@@ -164,11 +165,14 @@ async fn position(client: &Client, name: &Mission) -> Result<Reply<Position>, Fa
     Ok(Reply::new(state, position, next))
 }
 
-/// Returns the state and the advice for a mission's next step.
-///
+struct StepAdvice {
+    state: State,
+    next: Next,
+}
+
 /// `step.command` is the command line that `redlatch mission next` suggests, such as `redlatch mission watch m7`. This
 /// function translates that command line into the call of a tool that does the same.
-fn advice(step: &MissionNextStep) -> (State, Next) {
+fn advice(step: &MissionNextStep) -> StepAdvice {
     let words: Vec<&str> = step.command.iter().flat_map(|it| it.split(' ')).collect();
     let subcommand = words.get(2);
     // Returns the word that follows the option `name`.
@@ -180,10 +184,11 @@ fn advice(step: &MissionNextStep) -> (State, Next) {
         arguments["action"] = json!(action);
         Next::call(text, "mission_update", arguments)
     };
-    let wait = |text| (State::Waiting, Next::call(text, "wait", json!({ "mission": mission })));
+    let wait =
+        |text| StepAdvice { state: State::Waiting, next: Next::call(text, "wait", json!({ "mission": mission })) };
     let next = match step.next.as_str() {
         _ if matches!(step.stopped_by.as_deref(), Some("red_latched" | "frozen")) => {
-            return (State::Stopped, Next::stopped());
+            return StepAdvice { state: State::Stopped, next: Next::stopped() };
         }
         _ if subcommand == Some(&"watch") => return wait("The mission runs by itself. Wait."),
         _ if subcommand == Some(&"give-up") => {
@@ -213,7 +218,7 @@ fn advice(step: &MissionNextStep) -> (State, Next) {
         "confirm" | "judge" | "unready" => return wait("A person must answer. Tell your user, and wait."),
         _ => return wait("Others work on the mission. Wait."),
     };
-    (State::Done, next)
+    StepAdvice { state: State::Done, next }
 }
 
 #[derive(Serialize, JsonSchema)]
@@ -242,24 +247,24 @@ pub(crate) struct Propose {
     /// With `work = "what to do"`, workers make the landing.
     brief: String,
     /// Propose nothing, and only check again that this mission can start.
-    renew: Option<Mission>,
+    renew: Option<MissionName>,
     /// An idempotency key of your choice: a repeat with it returns the first result.
-    key: Option<Key>,
+    key: Option<IdempotencyKey>,
 }
 
 /// The operation `mission_new`. The client library reads a brief only from a file, so the brief is written to a
 /// temporary file. In the text of a failure, the argument's name replaces that file's path.
-pub(crate) async fn propose(door: Arc<Door>, request: Propose) -> Result<Reply<Changed>, Failure> {
+pub(crate) async fn propose(context: Arc<ToolContext>, request: Propose) -> Result<Reply<Changed>, Failure> {
     let folder = tempfile::tempdir().map_err(FileError::io("create a folder in", &std::env::temp_dir()))?;
     let file = folder.path().join("brief");
     file::create_file(&file, request.brief.as_bytes(), Access::Private)?;
     let path = file.display().to_string();
     let request = mission::NewMission {
         file,
-        renew: request.renew.as_ref().map(Mission::number),
-        event_id: request.key.as_ref().map(Key::event_id),
+        renew: request.renew.as_ref().map(MissionName::number),
+        event_id: request.key.as_ref().map(IdempotencyKey::event_id),
     };
-    match door.client.propose_mission(&request).await {
+    match context.client.propose_mission(&request).await {
         Ok(proposed) => Ok(changed(proposed.answer)),
         Err(failure) => Err(Failure { text: failure.text.replace(&path, "`brief`"), ..failure }),
     }
@@ -285,7 +290,7 @@ enum Action {
 #[serde(deny_unknown_fields)]
 pub(crate) struct Update {
     /// The mission, such as m7.
-    mission: Mission,
+    mission: MissionName,
     /// `claim` that the step is done. Open a `branch`, a side task, for something unforeseen, and `enter` or `park` it.
     /// `spend` before a paid action. `cancel` a draft.
     /// Keep a `note`. `delegate` a part of a run. `carry_forward` a note to the next mission.
@@ -309,19 +314,19 @@ pub(crate) struct Update {
     /// branch: it ends when a person has looked at this, and agrees with `note`.
     judge: Option<String>,
     /// enter, park: number of the branch.
-    branch: Option<Number>,
+    branch: Option<NumberString>,
     /// spend, or a branch of the kind spending: the amount.
-    amount: Option<Number>,
+    amount: Option<NumberString>,
     /// delegate: the paths that may change.
     paths: Option<Vec<String>>,
     /// delegate: the worker. Default: the first fallback.
     to: Option<String>,
     /// An idempotency key of your choice: a repeat with it returns the first result.
-    key: Option<Key>,
+    key: Option<IdempotencyKey>,
 }
 
 impl Update {
-    /// Converts the arguments to the client library's `RequestedAct`. Fails if an argument that the action needs is missing.
+    /// Fails if an argument that the action needs is missing.
     fn act(self) -> Result<RequestedAct, Failure> {
         let missing = |name| usage(format!("this action needs `{name}`"));
         let branch = self.branch.map(|it| it.value()).ok_or_else(|| missing("branch"));
@@ -349,7 +354,10 @@ impl Update {
             })),
             Action::Enter => RequestedAct::Enter(branch?),
             Action::Park => RequestedAct::Park(branch?),
-            Action::Spend => RequestedAct::Spend { amount: amount.ok_or_else(|| missing("amount"))?, purpose: note.ok_or_else(|| missing("note"))? },
+            Action::Spend => RequestedAct::Spend {
+                amount: amount.ok_or_else(|| missing("amount"))?,
+                purpose: note.ok_or_else(|| missing("note"))?,
+            },
             Action::Complete => RequestedAct::Complete(note.into_iter().collect()),
             Action::Note => RequestedAct::Note(note.ok_or_else(|| missing("note"))?),
             Action::CarryForward => RequestedAct::CarryForward(vec![note.ok_or_else(|| missing("note"))?]),
@@ -365,10 +373,10 @@ impl Update {
     }
 }
 
-pub(crate) async fn update(door: Arc<Door>, update: Update) -> Result<Reply<Changed>, Failure> {
+pub(crate) async fn update(context: Arc<ToolContext>, update: Update) -> Result<Reply<Changed>, Failure> {
     let mission = update.mission.number();
-    let event_id = update.key.as_ref().map(Key::event_id);
-    Ok(changed(door.client.act_on_mission(mission, &update.act()?, event_id).await?))
+    let event_id = update.key.as_ref().map(IdempotencyKey::event_id);
+    Ok(changed(context.client.act_on_mission(mission, &update.act()?, event_id).await?))
 }
 
 #[cfg(test)]
@@ -380,7 +388,7 @@ mod tests {
         for next in ["run", "claim", "complete"] {
             let command = "redlatch mission watch m7";
             let step = json!({ "mission": "m7", "goal": "", "next": next, "who": [], "command": command });
-            assert!(advice(&serde_json::from_value(step).unwrap()).0 == State::Waiting);
+            assert!(advice(&serde_json::from_value(step).unwrap()).state == State::Waiting);
         }
     }
 }

@@ -1,6 +1,6 @@
 //! Stores the state of each landing in a file, so that the landing outlives the MCP or REST server that began it.
 //!
-//! `landing.rs` defines the content of the file, which is called a *record*. Records are in the clone's git folder.
+//! `landing.rs` defines the content of these records. They are in the clone's git folder.
 //! A server holds a record's lock while it works on that landing, so several servers can share a clone. If a record has
 //! no final reply and is not locked, then its server has died.
 
@@ -18,40 +18,40 @@ use redlatch_types::Digest;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::words::Key;
+use crate::words::IdempotencyKey;
 
 /// How long an unchanged record is kept. A landing's request in the queue lives for the same seven days.
 const RETENTION: Duration = Duration::from_secs(7 * 24 * 60 * 60);
 
 /// The folder for the landings of one agent.
-pub(super) struct Store(PathBuf);
+pub(super) struct LandingStore(PathBuf);
 
 /// The path of one landing's record. The lock file is beside it.
 #[derive(Clone)]
-pub(super) struct Slot(PathBuf);
+pub(super) struct RecordFile(PathBuf);
 
-impl Store {
-    pub(super) fn open(client: &Client) -> Result<Store, Failure> {
+impl LandingStore {
+    pub(super) fn open(client: &Client) -> Result<LandingStore, Failure> {
         let found = Git::in_folder(Path::new(".")).line(&["rev-parse", "--path-format=absolute", "--git-common-dir"]);
         let hint = "Start the server in a clone, or name one with --source.";
         let folder = found.map_err(|error| Failure::from(error).hint(hint))?;
         let agent = client.key()?.public_key().to_string();
-        Ok(Store(Path::new(&folder).join("redlatch/landings").join(agent)))
+        Ok(LandingStore(Path::new(&folder).join("redlatch/landings").join(agent)))
     }
 
-    pub(super) fn slot(&self, key: &Key) -> Slot {
-        Slot(self.0.join(format!("{}.json", Digest::of(key.0.as_bytes()))))
+    pub(super) fn record_file(&self, key: &IdempotencyKey) -> RecordFile {
+        RecordFile(self.0.join(format!("{}.json", Digest::of(key.0.as_bytes()))))
     }
 
     /// Removes old records, and returns the others.
-    pub(super) fn recent(&self) -> Vec<Slot> {
+    pub(super) fn recent(&self) -> Vec<RecordFile> {
         let Ok(entries) = std::fs::read_dir(&self.0) else {
             return Vec::new();
         };
         let paths = entries.flatten().map(|entry| entry.path());
-        let slots = paths.filter(|path| path.extension().is_some_and(|it| it == "json")).map(Slot);
-        let (old, recent): (Vec<Slot>, Vec<Slot>) = slots.partition(Slot::is_old);
-        for Slot(path) in old {
+        let record_files = paths.filter(|path| path.extension().is_some_and(|it| it == "json")).map(RecordFile);
+        let (old, recent): (Vec<RecordFile>, Vec<RecordFile>) = record_files.partition(RecordFile::is_old);
+        for RecordFile(path) in old {
             std::fs::remove_file(path.with_extension("lock"))
                 .ignore("what is left does no harm, and may be gone already");
             std::fs::remove_file(path).ignore("what is left does no harm, and may be gone already");
@@ -60,7 +60,7 @@ impl Store {
     }
 }
 
-impl Slot {
+impl RecordFile {
     /// Locks the record until the returned file is dropped. Returns `None` if another task or process has the lock.
     pub(super) fn try_lock(&self) -> Result<Option<File>, Failure> {
         let path = self.0.with_extension("lock");

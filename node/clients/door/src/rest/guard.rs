@@ -17,9 +17,9 @@ const BURST: Duration = Duration::from_secs(2);
 
 /// Why a request is refused before its operation runs: the HTTP status, and advice for the caller.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct Problem(pub(super) StatusCode, pub(super) String);
+pub(super) struct HttpProblem(pub(super) StatusCode, pub(super) String);
 
-pub(super) struct Guard {
+pub(super) struct RequestGuard {
     /// The digest of the access token. Comparing digests takes a time that reveals nothing about the token.
     token: Digest,
     hosts: Vec<String>,
@@ -29,10 +29,10 @@ pub(super) struct Guard {
     used_until: Mutex<Option<Monotonic>>,
 }
 
-impl Guard {
-    pub(super) fn new(token: &str, address: IpAddr, names: &[String], rate: u32) -> Guard {
+impl RequestGuard {
+    pub(super) fn new(token: &str, address: IpAddr, names: &[String], rate: u32) -> RequestGuard {
         let address = if address.is_ipv6() { format!("[{address}]") } else { address.to_string() };
-        Guard {
+        RequestGuard {
             token: Digest::of(token.as_bytes()),
             hosts: [names, &[address, "localhost".to_owned()]].concat(),
             cost: Duration::from_secs(1) / rate,
@@ -40,10 +40,10 @@ impl Guard {
         }
     }
 
-    pub(super) fn check(&self, headers: &HeaderMap, now: Monotonic) -> Result<(), Problem> {
-        let refuse = |status, detail: &str| Err(Problem(status, detail.to_owned()));
-        let host = only(headers, "host").and_then(|it| it.parse::<Authority>().ok());
-        if !host.is_some_and(|it| self.hosts.iter().any(|name| name.eq_ignore_ascii_case(it.host()))) {
+    pub(super) fn check(&self, headers: &HeaderMap, now: Monotonic) -> Result<(), HttpProblem> {
+        let refuse = |status, detail: &str| Err(HttpProblem(status, detail.to_owned()));
+        let host = single_header(headers, "host").and_then(|it| it.parse::<Authority>().ok());
+        if !host.is_some_and(|authority| self.hosts.iter().any(|name| name.eq_ignore_ascii_case(authority.host()))) {
             return refuse(
                 StatusCode::FORBIDDEN,
                 "Host is not a name of this server. Its operator adds names with --host.",
@@ -55,9 +55,9 @@ impl Guard {
                 "A request with Origin comes from a web page. Call this server from a program.",
             );
         }
-        let token = only(headers, "authorization").and_then(|it| it.split_once(' '));
+        let token = single_header(headers, "authorization").and_then(|it| it.split_once(' '));
         let token = token.filter(|(scheme, _)| scheme.eq_ignore_ascii_case("bearer"));
-        if token.is_none_or(|(_, it)| Digest::of(it.as_bytes()) != self.token) {
+        if token.is_none_or(|(_, sent)| Digest::of(sent.as_bytes()) != self.token) {
             return refuse(StatusCode::UNAUTHORIZED, "Send the server's token as Authorization: Bearer TOKEN.");
         }
         // The rate is checked last, so that callers without the token cannot use it up.
@@ -72,7 +72,7 @@ impl Guard {
 }
 
 /// Returns the value of a header. Returns `None` if the header is missing, repeated or not text.
-pub(super) fn only<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> {
+pub(super) fn single_header<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> {
     match Vec::from_iter(headers.get_all(name))[..] {
         [value] => value.to_str().ok(),
         _ => None,
@@ -83,7 +83,7 @@ pub(super) fn only<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> {
 mod tests {
     use super::*;
 
-    fn status(guard: &Guard, lines: &str, now: Monotonic) -> u16 {
+    fn status(guard: &RequestGuard, lines: &str, now: Monotonic) -> u16 {
         let pairs = lines.split(", ").filter_map(|it| it.split_once('='));
         let headers = pairs.map(|(name, value)| (name.parse::<header::HeaderName>().unwrap(), value.parse().unwrap()));
         guard.check(&headers.collect(), now).map_or_else(|it| it.0.as_u16(), |()| 200)
@@ -91,7 +91,7 @@ mod tests {
 
     #[tokio::test]
     async fn needs_its_own_host_the_token_and_no_origin() {
-        let guard = Guard::new("secret", [127, 0, 0, 1].into(), &["door.example".to_owned()], 50);
+        let guard = RequestGuard::new("secret", [127, 0, 0, 1].into(), &["door.example".to_owned()], 50);
         for (lines, expected) in [
             ("host=127.0.0.1:7490, authorization=Bearer secret", 200),
             ("host=Door.example, authorization=bearer secret", 200),
@@ -109,7 +109,7 @@ mod tests {
 
     #[tokio::test]
     async fn only_callers_with_the_token_use_up_the_rate() {
-        let (guard, now) = (Guard::new("secret", [127, 0, 0, 1].into(), &[], 2), Monotonic::now());
+        let (guard, now) = (RequestGuard::new("secret", [127, 0, 0, 1].into(), &[], 2), Monotonic::now());
         let valid = |at| status(&guard, "host=localhost, authorization=Bearer secret", at);
         assert_eq!([(); 9].map(|()| status(&guard, "host=localhost", now)), [401; 9]);
         assert_eq!([now; 5].map(valid), [200, 200, 200, 200, 429]);

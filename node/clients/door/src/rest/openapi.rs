@@ -6,8 +6,8 @@ use schemars::{JsonSchema, SchemaGenerator};
 use serde_json::{Map, Value, json};
 
 use super::routes::KEY_HEADER;
-use crate::catalog::{CATALOG, Operation};
-use crate::words::{Key, Number};
+use crate::catalog::{CATALOG, ToolOperation};
+use crate::words::{IdempotencyKey, NumberString};
 
 /// The error statuses that the description lists for every route, each with its meaning.
 const PROBLEMS: [(&str, &str); 10] = [
@@ -25,12 +25,12 @@ const PROBLEMS: [(&str, &str); 10] = [
 
 pub(super) fn document() -> Value {
     let mut paths: Map<String, Value> =
-        CATALOG.iter().map(|it| (format!("/v1/{}", it.name), json!({ "post": operation(it) }))).collect();
+        CATALOG.iter().map(|tool| (format!("/v1/{}", tool.name), json!({ "post": operation(tool) }))).collect();
     let stream = json!({ "description": "Each event has its position as id.", "content": { "text/event-stream": {} } });
     let events = json!({
         "operationId": "events",
         "summary": "Streams the journal's events from a cursor, for five minutes.",
-        "parameters": [parameter::<Number>("cursor", "query"), parameter::<Number>("Last-Event-ID", "header")],
+        "parameters": [parameter::<NumberString>("cursor", "query"), parameter::<NumberString>("Last-Event-ID", "header")],
         "responses": with_problems(json!({ "200": stream })),
     });
     paths.insert("/v1/events".to_owned(), json!({ "get": events }));
@@ -52,14 +52,14 @@ pub(super) fn document() -> Value {
     })
 }
 
-fn operation(operation: &Operation) -> Value {
+fn operation(operation: &ToolOperation) -> Value {
     let answer =
         |about| json!({ "description": about, "content": { "application/json": { "schema": operation.output } } });
     json!({
         "operationId": operation.name,
         "summary": operation.about,
-        "x-effect": operation.effect.word(),
-        "parameters": Vec::from_iter(operation.effect.has_key().then(|| parameter::<Key>(KEY_HEADER, "header"))),
+        "x-effect": operation.side_effect.word(),
+        "parameters": Vec::from_iter(operation.side_effect.has_key().then(|| parameter::<IdempotencyKey>(KEY_HEADER, "header"))),
         "requestBody": {
             "required": operation.input.contains_key("required"),
             "content": { "application/json": { "schema": operation.input } },
@@ -68,8 +68,8 @@ fn operation(operation: &Operation) -> Value {
     })
 }
 
-fn parameter<T: JsonSchema>(name: &str, place: &str) -> Value {
-    json!({ "name": name, "in": place, "schema": T::json_schema(&mut SchemaGenerator::default()) })
+fn parameter<T: JsonSchema>(name: &str, location: &str) -> Value {
+    json!({ "name": name, "in": location, "schema": T::json_schema(&mut SchemaGenerator::default()) })
 }
 
 fn with_problems(mut responses: Value) -> Value {

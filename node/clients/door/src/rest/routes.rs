@@ -1,6 +1,6 @@
 //! Answers one HTTP request to `redlatch serve`, and logs the request if it is refused.
 //!
-//! `POST /v1/NAME` calls the tool (the *operation*) with that name. `GET /v1/events` streams the journal's events, and
+//! `POST /v1/NAME` calls the tool with that name. `GET /v1/events` streams the journal's events, and
 //! `GET /v1/openapi.json` returns the OpenAPI description.
 
 use std::net::IpAddr;
@@ -19,24 +19,24 @@ use redlatch_terminal::serving::refusals::{RefusalLog, method_and_path};
 use serde_json::{Value, json};
 use tokio::sync::Semaphore;
 
-use super::guard::{Guard, Problem, only};
+use super::guard::{HttpProblem, RequestGuard, single_header};
 use super::openapi;
-use crate::catalog::{self, Operation};
-use crate::context::Door;
-use crate::reply::{Arguments, Reply, State};
-use crate::words::Number;
+use crate::catalog::{self, ToolOperation};
+use crate::context::ToolContext;
+use crate::reply::{JsonMembers, Reply, State};
+use crate::words::NumberString;
 
 /// How long a stream of events lasts. The caller continues with `Last-Event-ID`.
-pub(super) const STREAM_TIME: Duration = Duration::from_secs(300);
+pub(super) const STREAM_LIFETIME: Duration = Duration::from_secs(300);
 /// A stream sends a comment this often, so that proxies keep it open.
 const KEEP_ALIVE: Duration = Duration::from_secs(15);
 const STREAMS_MAX: usize = 16;
 const BODY_BYTES_MAX: usize = 256 << 10;
 pub(super) const KEY_HEADER: &str = "Idempotency-Key";
 
-pub(super) struct Routes {
-    door: Arc<Door>,
-    guard: Guard,
+pub(super) struct RestRoutes {
+    context: Arc<ToolContext>,
+    guard: RequestGuard,
     streams: Arc<Semaphore>,
     /// Logs responses with status 401 or 403. Each log limits its number of lines. With one shared log, an agent's many
     /// mistakes could use up that limit, and so hide a caller without the token.
@@ -49,10 +49,10 @@ pub(super) struct Routes {
 #[derive(Clone)]
 struct LoggedCause(Option<String>);
 
-impl Routes {
-    pub(super) fn new(door: Arc<Door>, guard: Guard) -> Routes {
-        Routes {
-            door,
+impl RestRoutes {
+    pub(super) fn new(context: Arc<ToolContext>, guard: RequestGuard) -> RestRoutes {
+        RestRoutes {
+            context,
             guard,
             streams: Arc::new(Semaphore::new(STREAMS_MAX)),
             denials: RefusalLog::default(),
@@ -64,10 +64,11 @@ impl Routes {
         let request_line = method_and_path(&request);
         let checked = self.guard.check(request.headers(), Monotonic::now());
         let response = match checked {
-            Ok(()) => {
-                self.route(request).await.unwrap_or_else(|Problem(status, detail)| problem(status, &detail, json!({})))
-            }
-            Err(Problem(status, detail)) => with_cause(problem(status, &detail, json!({})), Some(detail)),
+            Ok(()) => self
+                .route(request)
+                .await
+                .unwrap_or_else(|HttpProblem(status, detail)| problem(status, &detail, json!({}))),
+            Err(HttpProblem(status, detail)) => with_cause(problem(status, &detail, json!({})), Some(detail)),
         };
         if response.status().is_client_error() {
             let cause = match response.extensions().get::<LoggedCause>() {
@@ -81,7 +82,7 @@ impl Routes {
         response
     }
 
-    async fn route(&self, request: Request<Body>) -> Result<Response<Body>, Problem> {
+    async fn route(&self, request: Request<Body>) -> Result<Response<Body>, HttpProblem> {
         let name = request.uri().path().strip_prefix("/v1/").unwrap_or_default();
         let operation = catalog::find(name);
         let is_events = name == "events";
@@ -89,7 +90,7 @@ impl Routes {
             Some(_) => "POST",
             None if is_events || name == "openapi.json" => "GET",
             None => {
-                return Err(Problem(StatusCode::NOT_FOUND, "GET /v1/openapi.json lists the routes.".to_owned()));
+                return Err(HttpProblem(StatusCode::NOT_FOUND, "GET /v1/openapi.json lists the routes.".to_owned()));
             }
         };
         if request.method() != method {
@@ -107,29 +108,39 @@ impl Routes {
         }
     }
 
-    async fn call(&self, operation: &'static Operation, request: Request<Body>) -> Result<Response<Body>, Problem> {
-        let (head, body) = request.into_parts();
+    async fn call(
+        &self,
+        operation: &'static ToolOperation,
+        request: Request<Body>,
+    ) -> Result<Response<Body>, HttpProblem> {
+        let (parts, body) = request.into_parts();
         let mut arguments = arguments(body).await?;
-        if operation.effect.has_key() && head.headers.contains_key(KEY_HEADER) {
+        if operation.side_effect.has_key() && parts.headers.contains_key(KEY_HEADER) {
             // The header supplies the argument `key`. If the body has a key too, both must be the same.
-            let key = json!(only(&head.headers, KEY_HEADER).unwrap_or_default());
-            if arguments.insert("key".to_owned(), key.clone()).is_some_and(|it| !it.is_null() && it != key) {
-                return Err(Problem(StatusCode::CONFLICT, format!("{KEY_HEADER} and `key` differ. Send one of them.")));
+            let key = json!(single_header(&parts.headers, KEY_HEADER).unwrap_or_default());
+            if arguments
+                .insert("key".to_owned(), key.clone())
+                .is_some_and(|in_body| !in_body.is_null() && in_body != key)
+            {
+                return Err(HttpProblem(
+                    StatusCode::CONFLICT,
+                    format!("{KEY_HEADER} and `key` differ. Send one of them."),
+                ));
             }
         }
-        let reply = operation.call(&self.door, arguments).await;
-        let reply = reply.map_err(|failure| Problem(StatusCode::UNPROCESSABLE_ENTITY, failure.text))?;
+        let reply = operation.call(&self.context, arguments).await;
+        let reply = reply.map_err(|failure| HttpProblem(StatusCode::UNPROCESSABLE_ENTITY, failure.text))?;
         Ok(of_reply(&reply))
     }
 
     /// Streams the journal's events as server-sent events. Reads the journal only as fast as the caller reads the
     /// stream.
-    async fn events(&self, cursor: Option<u64>) -> Result<Response<Body>, Problem> {
+    async fn events(&self, cursor: Option<u64>) -> Result<Response<Body>, HttpProblem> {
         let permit = Arc::clone(&self.streams).try_acquire_owned().map_err(|_| {
-            Problem(StatusCode::TOO_MANY_REQUESTS, format!("{STREAMS_MAX} streams are open. Close one."))
+            HttpProblem(StatusCode::TOO_MANY_REQUESTS, format!("{STREAMS_MAX} streams are open. Close one."))
         })?;
         let waits_for_new_leaves = true;
-        let leaves = match self.door.client.leaves(cursor, waits_for_new_leaves).await {
+        let leaves = match self.context.client.leaves(cursor, waits_for_new_leaves).await {
             Ok(leaves) => leaves,
             Err(failure) => return Ok(of_reply(&failure.into())),
         };
@@ -141,37 +152,37 @@ impl Routes {
             world::sleep(KEEP_ALIVE).await;
             Some((":\n\n".to_owned(), ()))
         });
-        let stream = stream::select(events, comments).take_until(world::sleep(STREAM_TIME));
+        let stream = stream::select(events, comments).take_until(world::sleep(STREAM_LIFETIME));
         Ok(response(StatusCode::OK, "text/event-stream", Body::from_stream(stream.map(Ok::<_, !>))))
     }
 }
 
 /// The position of the first event: the one after `Last-Event-ID`, or else `cursor`.
-fn cursor(request: &Request<Body>) -> Result<Option<u64>, Problem> {
+fn cursor(request: &Request<Body>) -> Result<Option<u64>, HttpProblem> {
     let number = |text: &str| {
         let invalid =
-            |_| Problem(StatusCode::UNPROCESSABLE_ENTITY, "A cursor is a position in the journal.".to_owned());
-        Number::try_from(text.to_owned()).map(|it| it.value()).map_err(invalid)
+            |_| HttpProblem(StatusCode::UNPROCESSABLE_ENTITY, "A cursor is a position in the journal.".to_owned());
+        NumberString::try_from(text.to_owned()).map(|it| it.value()).map_err(invalid)
     };
     let query = request.uri().query().filter(|it| !it.is_empty());
-    let cursor = query.map(|it| number(it.strip_prefix("cursor=").unwrap_or_default())).transpose()?;
-    let last = request.headers().get("last-event-id").map(|it| number(it.to_str().unwrap_or_default()));
+    let cursor = query.map(|query| number(query.strip_prefix("cursor=").unwrap_or_default())).transpose()?;
+    let last = request.headers().get("last-event-id").map(|header| number(header.to_str().unwrap_or_default()));
     Ok(last.transpose()?.map(|it| it + 1).or(cursor))
 }
 
 /// Reads the body as a JSON object of arguments. An empty body means no arguments.
-async fn arguments(body: Body) -> Result<Arguments, Problem> {
-    let too_large = || Problem(StatusCode::PAYLOAD_TOO_LARGE, format!("A body has at most {BODY_BYTES_MAX} bytes."));
+async fn arguments(body: Body) -> Result<JsonMembers, HttpProblem> {
+    let too_large =
+        || HttpProblem(StatusCode::PAYLOAD_TOO_LARGE, format!("A body has at most {BODY_BYTES_MAX} bytes."));
     if body.size_hint().lower() > BODY_BYTES_MAX as u64 {
         return Err(too_large());
     }
-    let late = |_| Problem(StatusCode::REQUEST_TIMEOUT, format!("Send the body within {READ_TIMEOUT:?}."));
+    let late = |_| HttpProblem(StatusCode::REQUEST_TIMEOUT, format!("Send the body within {READ_TIMEOUT:?}."));
     let bytes = world::timeout(READ_TIMEOUT, axum::body::to_bytes(body, BODY_BYTES_MAX)).await;
     match &bytes.map_err(late)?.map_err(|_| too_large())?[..] {
-        [] => Ok(Arguments::new()),
-        bytes => {
-            json::read(bytes).map_err(|why| Problem(StatusCode::BAD_REQUEST, format!("The body is invalid: {why}.")))
-        }
+        [] => Ok(JsonMembers::new()),
+        bytes => json::read(bytes)
+            .map_err(|why| HttpProblem(StatusCode::BAD_REQUEST, format!("The body is invalid: {why}."))),
     }
 }
 

@@ -1,7 +1,7 @@
 //! Decides which of the client library's progress reports a person sees.
 //!
-//! In a terminal, a command shows *short progress*: a few lines, without journal positions and whole ids. The other
-//! lines are *deferred*: they are stored, and printed only if the command fails or a signal interrupts it.
+//! In a terminal, a command shows only a few short lines, without journal positions and whole ids. The other lines
+//! are deferred, and printed only if the command fails or a signal interrupts it.
 //! `redlatch land` prints a summary of its own, and leaves the handling of signals to this module.
 //!
 //! ```text
@@ -30,7 +30,7 @@ use super::{note, waiting};
 const ID_DIGITS: usize = 12;
 
 /// Set if this command shows short progress.
-static DEFERRED: OnceLock<Mutex<Deferred>> = OnceLock::new();
+static DEFERRED: OnceLock<Mutex<DeferredProgress>> = OnceLock::new();
 /// The number of the signal that has interrupted this command, or 0.
 static SIGNAL: LazyLock<Arc<AtomicUsize>> = LazyLock::new(Arc::default);
 /// Whether signals are handled. The first read installs the handler.
@@ -38,7 +38,7 @@ static HANDLES_SIGNALS: LazyLock<bool> = LazyLock::new(|| handle_signals().is_ok
 
 /// The progress that a terminal has not shown.
 #[derive(Default)]
-struct Deferred {
+struct DeferredProgress {
     /// Whether the command has the option `--event-id`. Only then does deferring a line install the signal handler.
     /// Other commands have no use for an event id, and some of them handle signals themselves.
     accepts_event_id: bool,
@@ -50,7 +50,7 @@ struct Deferred {
     instruction: Option<&'static str>,
 }
 
-impl Deferred {
+impl DeferredProgress {
     /// Stores the details of a progress report for later. Returns the short line to print now, if there is one.
     fn shorten(&mut self, progress: &Progress) -> Option<String> {
         let line = short_line(progress);
@@ -76,7 +76,7 @@ impl Deferred {
         }
         // Otherwise print only the votes, because the text of a refusal lacks the findings of the verifiers.
         let votes = self.steps.drain(..).filter(|it| matches!(it, Progress::Ballot(_)));
-        votes.map(|it| it.to_string().trim_start().to_owned()).collect()
+        votes.map(|vote| vote.to_string().trim_start().to_owned()).collect()
     }
 
     /// Takes all deferred steps, and adds a line that tells the user how to continue the command.
@@ -126,7 +126,7 @@ pub fn without_position(text: &str) -> String {
 /// [`finish`] at the end of the command.
 pub fn shorten_in_terminal(accepts_event_id: bool) {
     if io::stdout().is_terminal() && io::stderr().is_terminal() {
-        DEFERRED.get_or_init(|| Mutex::new(Deferred { accepts_event_id, ..Deferred::default() }));
+        DEFERRED.get_or_init(|| Mutex::new(DeferredProgress { accepts_event_id, ..DeferredProgress::default() }));
     }
 }
 
@@ -171,8 +171,8 @@ pub(super) fn line(progress: &Progress) -> Option<String> {
     short
 }
 
-fn deferred() -> Option<MutexGuard<'static, Deferred>> {
-    DEFERRED.get().map(|it| it.lock().unwrap_or_else(PoisonError::into_inner))
+fn deferred() -> Option<MutexGuard<'static, DeferredProgress>> {
+    DEFERRED.get().map(|deferred| deferred.lock().unwrap_or_else(PoisonError::into_inner))
 }
 
 fn handle_signals() -> io::Result<()> {
@@ -194,7 +194,7 @@ fn handle_signals() -> io::Result<()> {
 
 /// Prints all deferred lines. Then lets the signal kill the process, because a shell ends its script only if the
 /// command has died of the signal.
-fn interrupt(deferred: &mut Deferred, signal: i32) {
+fn interrupt(deferred: &mut DeferredProgress, signal: i32) {
     waiting::hide();
     note(&format!("\n{}", deferred.instruction.unwrap_or("interrupted")));
     deferred.take_all().iter().for_each(|it| note(it));
@@ -211,8 +211,8 @@ mod tests {
     const INTENT: IntentDigest = IntentDigest(Digest([0x22; 32]));
 
     /// A request up to its first vote.
-    fn voting(accepts_event_id: bool) -> Deferred {
-        let mut deferred = Deferred { accepts_event_id, ..Deferred::default() };
+    fn voting(accepts_event_id: bool) -> DeferredProgress {
+        let mut deferred = DeferredProgress { accepts_event_id, ..DeferredProgress::default() };
         assert_eq!(deferred.shorten(&Progress::EventId(EVENT)), None);
         let frozen = deferred.shorten(&Progress::Step(7, Step::Frozen(INTENT)));
         assert_eq!(frozen.as_deref(), Some("waiting for the decision on intent 222222222222"));

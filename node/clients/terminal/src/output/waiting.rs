@@ -19,7 +19,7 @@ const REDRAW_INTERVAL: Duration = Duration::from_millis(500);
 /// Width of a terminal that does not tell its width.
 const DEFAULT_COLUMNS: u16 = 80;
 
-static LINE: Mutex<Line> = Mutex::new(Line { text: String::new(), is_drawn: false });
+static LINE: Mutex<StatusLine> = Mutex::new(StatusLine { text: String::new(), is_drawn: false });
 /// When the line was first drawn. The first read of this value starts the thread that redraws the line. A separate
 /// thread is needed, because the command may be blocked while it waits for git.
 static STARTED: LazyLock<Monotonic> = LazyLock::new(|| {
@@ -32,14 +32,13 @@ static STARTED: LazyLock<Monotonic> = LazyLock::new(|| {
     Monotonic::now()
 });
 
-/// The state of the line.
-pub(super) struct Line {
+pub(super) struct StatusLine {
     /// Empty if the command waits for nothing.
     text: String,
     is_drawn: bool,
 }
 
-impl Line {
+impl StatusLine {
     fn draw(&mut self) {
         // Draw nothing while the process is a background job, because it would draw over the shell's prompt.
         if self.text.is_empty() || tcgetpgrp(io::stderr()).is_ok_and(|it| it != getpgrp()) {
@@ -67,7 +66,7 @@ pub fn hide() {
 }
 
 /// Erases the line. The line is not redrawn while the caller holds the returned guard.
-pub(super) fn erase() -> MutexGuard<'static, Line> {
+pub(super) fn erase() -> MutexGuard<'static, StatusLine> {
     let mut line = lock();
     if std::mem::take(&mut line.is_drawn) {
         io::stderr().write_all(ERASE.as_bytes()).ignore("a closed output has no reader to tell");
@@ -75,7 +74,7 @@ pub(super) fn erase() -> MutexGuard<'static, Line> {
     line
 }
 
-fn lock() -> MutexGuard<'static, Line> {
+fn lock() -> MutexGuard<'static, StatusLine> {
     LINE.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
@@ -87,7 +86,8 @@ fn fit(text: &str, elapsed: Duration, columns: usize) -> String {
         seconds => format!(" ({} min {} s)", seconds / 60, seconds % 60),
     };
     let room = columns.saturating_sub(1);
-    let plain = text.chars().map(|it| if it == ' ' || it.is_ascii_graphic() { it } else { '?' });
+    let plain =
+        text.chars().map(|character| if character == ' ' || character.is_ascii_graphic() { character } else { '?' });
     plain.take(room.saturating_sub(time.len())).chain(time.chars()).take(room).collect()
 }
 

@@ -1,7 +1,6 @@
 //! Logs the requests that an HTTP server has refused, on standard error.
 //!
-//! A caller must not be able to fill the log. So the refusals of each address are counted in *windows* of one minute,
-//! and only the first few in each window are logged.
+//! A caller must not be able to fill the log. So only the first few refusals of each address in a minute are logged.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -25,7 +24,7 @@ const LOGGED_CHARS_MAX: usize = 100;
 
 /// The log of one server.
 #[derive(Default)]
-pub struct RefusalLog(Mutex<Refusals>);
+pub struct RefusalLog(Mutex<RefusalCounts>);
 
 impl RefusalLog {
     /// Logs a refusal, unless its address has had too many. Returns how many refusals this address has had in the
@@ -54,16 +53,16 @@ pub fn method_and_path(request: &Request) -> String {
 
 /// The refusals in the current window.
 #[derive(Default)]
-struct Refusals {
-    begun: Option<Monotonic>,
+struct RefusalCounts {
+    window_start: Option<Monotonic>,
     counts: BTreeMap<Option<IpAddr>, u32>,
 }
 
-impl Refusals {
+impl RefusalCounts {
     /// Counts a refusal. Returns the new count of this address.
     fn count(&mut self, peer: Option<IpAddr>, now: Monotonic) -> u32 {
-        if self.begun.is_none_or(|it| now.since(it) >= WINDOW) {
-            self.begun = Some(now);
+        if self.window_start.is_none_or(|it| now.since(it) >= WINDOW) {
+            self.window_start = Some(now);
             self.counts.clear();
         }
         let key = self.key(peer);
@@ -73,7 +72,7 @@ impl Refusals {
     }
 
     fn so_far(&self, peer: Option<IpAddr>, now: Monotonic) -> u32 {
-        let is_current = self.begun.is_some_and(|it| now.since(it) < WINDOW);
+        let is_current = self.window_start.is_some_and(|it| now.since(it) < WINDOW);
         self.counts.get(&self.key(peer)).copied().filter(|_| is_current).unwrap_or(0)
     }
 
@@ -89,7 +88,7 @@ mod tests {
 
     #[test]
     fn counts_each_address_for_one_window_in_bounded_memory() {
-        let (mut refusals, now) = (Refusals::default(), Monotonic::now());
+        let (mut refusals, now) = (RefusalCounts::default(), Monotonic::now());
         let peer = |last: u8| Some(IpAddr::from([192, 0, 2, last]));
         let counts: Vec<u32> = (0..=u8::MAX).map(|it| refusals.count(peer(it), now)).collect();
         assert_eq!((counts[ADDRESSES_MAX - 1], counts[255]), (1, 192));
