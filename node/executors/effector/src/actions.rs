@@ -1,7 +1,5 @@
-//! Reads the files that the effector's operator has written: the definitions with their scripts, and the credentials.
-//!
-//! An *action* is a named command that agents can ask the effector to run, and a *call* is one such request. The
-//! action's *definition* is a TOML table that gives its command, arguments and credentials.
+//! Reads the files that the effector's operator has written: the definitions of the actions with their scripts, and the
+//! credentials.
 //!
 //! The files are read again for each use. So an edit needs no restart, and a call never uses a removed definition.
 
@@ -20,13 +18,13 @@ use zeroize::Zeroizing;
 use crate::definition::Definition;
 
 /// The file beside `gate.toml` that makes a gate an effector.
-pub(crate) const FILE: &str = "effector.toml";
+pub(crate) const CONFIG_FILE: &str = "effector.toml";
 /// Most bytes of a file with definitions, or of a script.
 const FILE_BYTES_MAX: u64 = 1 << 20;
-/// A shorter credential cannot be masked in a program's output: the places of the masks would reveal the credential.
+/// A shorter credential cannot be masked in a program's output: the positions of the masks would reveal the credential.
 const CREDENTIAL_BYTES_MIN: usize = 8;
 
-/// The content of [`FILE`].
+/// The content of [`CONFIG_FILE`].
 #[derive(Clone, Debug, Deserialize)]
 #[serde(default)]
 pub(crate) struct EffectorConfig {
@@ -62,9 +60,9 @@ struct DefinitionsFile {
 
 /// A definition, with the files that are part of it.
 #[derive(Clone, Debug)]
-pub(crate) struct Action {
+pub(crate) struct LoadedAction {
     pub(crate) definition: Definition,
-    /// The content of each script, by the word of the command that names the script, such as `./publish.sh`.
+    /// The content of each script, by its path in the command, such as `./publish.sh`.
     pub(crate) scripts: BTreeMap<String, Vec<u8>>,
     /// The definition as persons read it before they approve a call. It has every setting, and the digest of each
     /// script.
@@ -72,31 +70,34 @@ pub(crate) struct Action {
 }
 
 /// The values of an action's credentials, by name.
-pub(crate) type Secrets = BTreeMap<String, Zeroizing<String>>;
+pub(crate) type CredentialValues = BTreeMap<String, Zeroizing<String>>;
 
 pub(crate) fn to_text(error: impl std::error::Error) -> String {
     redlatch_base::exit::chain(&error)
 }
 
-impl Action {
-    fn read(definition: Definition, folder: &Path) -> Result<Action, String> {
+impl LoadedAction {
+    fn read(definition: Definition, folder: &Path) -> Result<LoadedAction, String> {
         definition.check()?;
         let mut scripts = BTreeMap::new();
-        for word in definition.command.iter().chain(&definition.check).filter(|it| it.starts_with("./")) {
-            let script = file::read_at_most(&folder.join(word), FILE_BYTES_MAX).map_err(to_text)?;
+        for script_path in definition.command.iter().chain(&definition.check).filter(|it| it.starts_with("./")) {
+            let script = file::read_at_most(&folder.join(script_path), FILE_BYTES_MAX).map_err(to_text)?;
             let first_line = script.split(|it| *it == b'\n').next().unwrap_or_default();
             let has_byte_order_mark = first_line.starts_with(b"\xef\xbb\xbf#!");
             let has_windows_line_end = first_line.starts_with(b"#!") && first_line.ends_with(b"\r");
             if has_byte_order_mark || has_windows_line_end {
-                return Err(format!("{word} cannot run: save it with Unix line ends, and without a byte-order mark"));
+                return Err(format!(
+                    "{script_path} cannot run: save it with Unix line ends, and without a byte-order mark"
+                ));
             }
-            scripts.insert(word.clone(), script);
+            scripts.insert(script_path.clone(), script);
         }
         let mut text = toml::to_string(&definition).map_err(to_text)?;
-        for (word, script) in &scripts {
-            writeln!(text, "# SHA-256 of {word:?}: {}", Digest::of(script)).ignore("writing into a string cannot fail");
+        for (script_path, script) in &scripts {
+            writeln!(text, "# SHA-256 of {script_path:?}: {}", Digest::of(script))
+                .ignore("writing into a string cannot fail");
         }
-        Ok(Action { definition, scripts, text })
+        Ok(LoadedAction { definition, scripts, text })
     }
 
     /// The digest of the definition and its scripts. A call's intent contains it, and so fixes what will run.
@@ -107,7 +108,7 @@ impl Action {
 
 impl EffectorConfig {
     /// All actions, by name.
-    pub(crate) fn actions(&self) -> Result<BTreeMap<Name, Action>, String> {
+    pub(crate) fn actions(&self) -> Result<BTreeMap<Name, LoadedAction>, String> {
         let mut actions = BTreeMap::new();
         for path in self.definition_files().map_err(to_text)? {
             let about = |what: String| format!("{}: {what}", path.display());
@@ -116,8 +117,8 @@ impl EffectorConfig {
             let defined: DefinitionsFile = toml::from_str(&content).map_err(|it| about(it.to_string()))?;
             for (name, definition) in defined.actions {
                 let about = |what: String| about(format!("action {name}: {what}"));
-                let action = Action::read(definition, path.parent().unwrap_or(&path)).map_err(about)?;
-                if action.definition.release().is_some_and(|it| it != name) {
+                let action = LoadedAction::read(definition, path.parent().unwrap_or(&path)).map_err(about)?;
+                if action.definition.release_name().is_some_and(|it| it != name) {
                     return Err(about(format!("the resource of this release must be releases/{name}")));
                 }
                 let name = Name::new(&name).map_err(|it| about(it.to_string()))?;
@@ -129,7 +130,7 @@ impl EffectorConfig {
         // An input with `kept_by` is a file that an earlier call has left. The action of that call must keep a file.
         for (name, action) in &actions {
             let keeps_a_file = |earlier: &str| {
-                actions.iter().any(|(name, it)| name.as_str() == earlier && it.definition.keeps.is_some())
+                actions.iter().any(|(name, other)| name.as_str() == earlier && other.definition.keeps.is_some())
             };
             let mut earlier_actions = action.definition.inputs.values().filter_map(|it| it.kept_by.as_deref());
             if let Some(earlier) = earlier_actions.find(|it| !keeps_a_file(it)) {
@@ -146,8 +147,10 @@ impl EffectorConfig {
             return Ok(vec![resolved(&self.actions)?]);
         }
         let entries = std::fs::read_dir(&self.actions).map_err(FileError::io("read", &self.actions))?;
-        let paths =
-            entries.flatten().filter(|it| !it.file_name().as_encoded_bytes().starts_with(b".")).map(|it| it.path());
+        let paths = entries
+            .flatten()
+            .filter(|entry| !entry.file_name().as_encoded_bytes().starts_with(b"."))
+            .map(|it| it.path());
         paths
             .filter(|path| path.extension().is_some_and(|it| it.eq_ignore_ascii_case("toml")))
             .map(|it| resolved(&it))
@@ -155,7 +158,7 @@ impl EffectorConfig {
     }
 
     /// Reads the credentials of an action.
-    pub(crate) fn secrets(&self, definition: &Definition) -> Result<Secrets, String> {
+    pub(crate) fn secrets(&self, definition: &Definition) -> Result<CredentialValues, String> {
         let read = |name: &String| {
             let bytes = file::read_private(&self.credentials.join(name)).map_err(to_text)?;
             let value = std::str::from_utf8(text::without_byte_order_mark(&bytes)).unwrap_or_default().trim();

@@ -1,11 +1,9 @@
-//! The definition of one action, which is a command that the effector can run. This file does no I/O.
+//! The TOML definition of one action. This file does no I/O.
 //!
-//! The operator writes the definition in TOML. This file checks it for mistakes, and checks each call against it: once
-//! before the agent proposes the call, and again before the call runs. A *frozen* call is the call as its intent has
-//! it.
+//! It checks the definition for mistakes, and checks each call against it: once before the agent proposes the call, and
+//! again before the call runs.
 //!
-//! A command is a list of *words*, and a word `{name}` is a *placeholder* for an argument or an input file. An action
-//! with a resource below `releases/` is special: agents do not call it, and it runs only to promote a release.
+//! Agents do not call an action with a resource below `releases/`. It runs only to promote a release.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -21,9 +19,9 @@ const SECONDS_MAX: u64 = 24 * 60 * 60;
 /// The time in which a call is not repeated, if its definition does not say.
 const ONCE_WITHIN_SECONDS: u64 = 24 * 60 * 60;
 /// What an argument of the type `word` may contain besides ASCII letters and digits. None of it is special to a shell.
-const WORD_SIGNS: &str = "._-+/@:=,";
+const WORD_PUNCTUATION: &str = "._-+/@:=,";
 /// The placeholders of an action that promotes a release.
-const RELEASE_WORDS: [&str; 5] = ["channel", "commit", "files", "manifest", "version"];
+const RELEASE_PLACEHOLDERS: [&str; 5] = ["channel", "commit", "files", "manifest", "version"];
 
 /// One table `[actions.NAME]`.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
@@ -159,10 +157,10 @@ fn usual_bytes() -> u64 {
 
 impl Argument {
     /// Describes for people which values this argument accepts.
-    fn accepts(&self) -> String {
+    fn describe_values(&self) -> String {
         let kind = match self.kind {
             _ if !self.one_of.is_empty() => format!("one of {}", self.one_of.join(", ")),
-            Kind::Word => format!("a word of letters, digits and {WORD_SIGNS}"),
+            Kind::Word => format!("a word of letters, digits and {WORD_PUNCTUATION}"),
             Kind::Text => "one line of text".to_owned(),
             Kind::Integer => "a whole number".to_owned(),
             Kind::Boolean => "true or false".to_owned(),
@@ -173,7 +171,8 @@ impl Argument {
 
     /// Parses `text` into the JSON value that an MCP tool gets. Returns `None` if this argument does not accept `text`.
     fn read(&self, text: &str) -> Option<Value> {
-        let is_word = !text.is_empty() && text.chars().all(|it| it.is_ascii_alphanumeric() || WORD_SIGNS.contains(it));
+        let is_word = !text.is_empty()
+            && text.chars().all(|character| character.is_ascii_alphanumeric() || WORD_PUNCTUATION.contains(character));
         let is_listed = self.one_of.iter().any(|it| it == text);
         let value = match self.kind {
             Kind::Word => (is_listed || is_word).then(|| text.into()),
@@ -186,17 +185,17 @@ impl Argument {
     }
 }
 
-/// The name in `{name}`, if that is the whole word.
+/// The name of the argument or input, if the whole `word` of a command has the form `{name}`.
 pub(crate) fn placeholder(word: &str) -> Option<&str> {
     word.strip_prefix('{')?.strip_suffix('}').filter(|it| is_parameter_name(it))
 }
 
 /// Converts a time such as `30d` to seconds. Returns `None` if the time is malformed, zero, or longer than the journal
 /// can remember a call.
-fn seconds(time: &str) -> Option<u64> {
+fn parse_seconds(time: &str) -> Option<u64> {
     let mut units = [('s', 1), ('m', 60), ('h', 60 * 60), ('d', 24 * 60 * 60)].into_iter();
     let seconds = units.find_map(|(unit, length)| time.strip_suffix(unit)?.parse::<u64>().ok()?.checked_mul(length));
-    seconds.filter(|it| (1..=CALL_MEMORY_SECONDS_MAX).contains(it))
+    seconds.filter(|seconds| (1..=CALL_MEMORY_SECONDS_MAX).contains(seconds))
 }
 
 fn is_file_name(name: &str) -> bool {
@@ -204,13 +203,13 @@ fn is_file_name(name: &str) -> bool {
 }
 
 fn is_variable(name: &str) -> bool {
-    !name.is_empty() && name.bytes().all(|it| it.is_ascii_alphanumeric() || it == b'_')
+    !name.is_empty() && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'_')
 }
 
 impl Definition {
     /// Returns the name of the release that this action promotes, or `None` for an ordinary action. Agents cannot call
     /// an action that promotes a release.
-    pub(crate) fn release(&self) -> Option<&str> {
+    pub(crate) fn release_name(&self) -> Option<&str> {
         self.resource.strip_prefix(RELEASES)
     }
 
@@ -219,7 +218,7 @@ impl Definition {
         let names = || self.arguments.keys().chain(self.inputs.keys());
         let files = || self.inputs.values().map(|it| &it.file).chain(&self.keeps);
         let mut defaults = self.arguments.iter().filter_map(|(name, it)| Some((name, it.default.as_ref()?)));
-        let has_valid_prefix = self.resource.starts_with(CALLS) || self.release().is_some();
+        let has_valid_prefix = self.resource.starts_with(CALLS) || self.release_name().is_some();
         let mistakes = [
             (
                 !has_valid_prefix || Text::new(&self.resource).is_err(),
@@ -238,12 +237,15 @@ impl Definition {
             ),
             (!files().all(|it| is_file_name(it)), "`file` and `keeps` must be plain names of files"),
             (files().any(|file| files().filter(|it| *it == file).count() > 1), "two files have the same name"),
-            (self.inputs.values().any(|it| it.bytes_max > CALL_INPUT_BYTES_MAX), "`bytes_max` is above 64 MiB"),
+            (self.inputs.values().any(|input| input.bytes_max > CALL_INPUT_BYTES_MAX), "`bytes_max` is above 64 MiB"),
             (
                 !self.credentials.iter().chain(self.environment.keys()).all(|it| is_variable(it)),
                 "a credential or variable must have a name such as NPM_TOKEN",
             ),
-            (defaults.any(|(name, it)| self.value(name, it).is_err()), "an argument does not accept its `default`"),
+            (
+                defaults.any(|(name, default)| self.normal_value(name, default).is_err()),
+                "an argument does not accept its `default`",
+            ),
             (
                 self.tool.is_some() && self.command.iter().any(|it| placeholder(it).is_some()),
                 "the `command` of a tool has no placeholders: the tool gets the arguments",
@@ -259,10 +261,10 @@ impl Definition {
     /// Returns the rule for repeated calls. The definition must have passed `check`.
     pub(crate) fn repeat_rule(&self) -> RepeatRule {
         let identified_by = BTreeSet::from_iter(&self.identified_by).into_iter().cloned().collect();
-        match self.once_within.as_deref().and_then(seconds) {
+        match self.once_within.as_deref().and_then(parse_seconds) {
             Some(within_seconds) => RepeatRule::Once { within_seconds, identified_by },
             None if self.repeatable => RepeatRule::Repeatable,
-            None if self.release().is_some() => RepeatRule::Unstated,
+            None if self.release_name().is_some() => RepeatRule::Unstated,
             None => RepeatRule::Once { within_seconds: ONCE_WITHIN_SECONDS, identified_by },
         }
     }
@@ -272,7 +274,7 @@ impl Definition {
         let is_parameter = |name: &String| self.arguments.contains_key(name) || self.inputs.contains_key(name);
         let mistakes = [
             (
-                self.once_within.as_deref().is_some_and(|it| seconds(it).is_none()),
+                self.once_within.as_deref().is_some_and(|it| parse_seconds(it).is_none()),
                 "`once_within` must be a number with s, m, h or d, from \"1s\" to \"366d\"",
             ),
             (is_once && self.repeatable, "`once_within` and `repeatable` exclude each other"),
@@ -280,7 +282,7 @@ impl Definition {
             (!self.identified_by.iter().all(is_parameter), "`identified_by` must name only arguments and inputs"),
             (Text::new(&self.identified_by.join(",")).is_err(), "`identified_by` has more than 1,024 bytes"),
             (
-                self.release().is_some() && (is_once || self.repeatable),
+                self.release_name().is_some() && (is_once || self.repeatable),
                 "a release has no `once_within` or `repeatable`: its mission decides each promotion",
             ),
         ];
@@ -289,11 +291,11 @@ impl Definition {
 
     fn check_placeholders(&self) -> Result<(), String> {
         let mut names = Vec::from_iter(self.arguments.keys().chain(self.inputs.keys()).map(String::as_str));
-        if self.release().is_some() {
+        if self.release_name().is_some() {
             if !names.is_empty() || self.keeps.is_some() || self.tool.is_some() {
                 return Err("a release has no `arguments`, `inputs`, `keeps` or `tool`".to_owned());
             }
-            names.extend(RELEASE_WORDS);
+            names.extend(RELEASE_PLACEHOLDERS);
         }
         for (index, word) in self.command.iter().enumerate().chain(self.check.iter().enumerate()) {
             match placeholder(word) {
@@ -301,7 +303,7 @@ impl Definition {
                 Some(name) if !names.contains(&name) => {
                     return Err(format!("{word} names no argument or input"));
                 }
-                None if names.iter().any(|it| word.contains(&format!("{{{it}}}"))) => {
+                None if names.iter().any(|name| word.contains(&format!("{{{name}}}"))) => {
                     return Err(format!("a placeholder must fill a whole word, unlike in {word:?}"));
                 }
                 _ => {}
@@ -313,14 +315,18 @@ impl Definition {
     /// Describes for people what each argument accepts. An input with `kept_by` counts as an argument too: its value is
     /// the intent of the earlier call that has left the file.
     pub(crate) fn accepted_arguments(&self) -> BTreeMap<&str, String> {
-        let kept_inputs = self.inputs.iter().filter_map(|(name, it)| {
-            Some((name.as_str(), format!("the intent of a finished call of {}", it.kept_by.as_ref()?)))
+        let kept_inputs = self.inputs.iter().filter_map(|(name, input)| {
+            Some((name.as_str(), format!("the intent of a finished call of {}", input.kept_by.as_ref()?)))
         });
-        self.arguments.iter().map(|(name, it)| (name.as_str(), it.accepts())).chain(kept_inputs).collect()
+        self.arguments
+            .iter()
+            .map(|(name, argument)| (name.as_str(), argument.describe_values()))
+            .chain(kept_inputs)
+            .collect()
     }
 
     /// Checks the value of an argument, and returns it in the normal form that the call's intent stores.
-    fn value(&self, name: &str, text: &str) -> Result<Text, String> {
+    fn normal_value(&self, name: &str, text: &str) -> Result<Text, String> {
         let Some(accepted) = self.accepted_arguments().remove(name) else {
             return Err(format!("the action has no argument {name:?}"));
         };
@@ -352,7 +358,7 @@ impl Definition {
     ) -> Result<BTreeMap<String, Text>, String> {
         let mut values = BTreeMap::new();
         for (name, text) in given {
-            if values.insert(name.to_owned(), self.value(name, text)?).is_some() {
+            if values.insert(name.to_owned(), self.normal_value(name, text)?).is_some() {
                 return Err(format!("{name} is given twice"));
             }
         }
@@ -360,18 +366,18 @@ impl Definition {
             if !values.contains_key(name) {
                 let default = self.arguments.get(name).and_then(|it| it.default.as_deref());
                 let default = default.ok_or_else(|| format!("the argument {name} is missing: it is {accepted}"))?;
-                values.insert(name.to_owned(), self.value(name, default)?);
+                values.insert(name.to_owned(), self.normal_value(name, default)?);
             }
         }
         Ok(values)
     }
 
-    /// Checks a frozen call on the resource `path` against this definition. The checks before the proposal are not
-    /// enough, because the proposer may have built the call without asking this effector.
+    /// Checks an intent's call on the resource `path` against this definition. The checks before the proposal are
+    /// not enough, because the proposer may have built the call without asking this effector.
     pub(crate) fn check_call(&self, path: &str, call: &GuardedCall) -> Result<(), String> {
         // The path `releases/NAME/CHANNEL` is a release's channel. The journal permits no ordinary call on a channel,
         // so this is a promotion. Its arguments come from the release's manifest, and need no check here.
-        if self.release().is_some() && path.rsplit_once('/').is_some_and(|(it, _)| it == self.resource) {
+        if self.release_name().is_some() && path.rsplit_once('/').is_some_and(|(it, _)| it == self.resource) {
             return Ok(());
         }
         if path != self.resource {
@@ -381,14 +387,14 @@ impl Definition {
         if call.repeat_rule != self.repeat_rule() {
             return Err("the call has another rule about repeats than the definition".to_owned());
         }
-        let frozen = || call.arguments.iter().map(|it| (it.name.as_str(), it.value.as_str()));
-        let values = self.values(frozen())?;
-        if !values.iter().map(|(name, it)| (name.as_str(), it.as_str())).eq(frozen()) {
+        let in_intent = || call.arguments.iter().map(|argument| (argument.name.as_str(), argument.value.as_str()));
+        let values = self.values(in_intent())?;
+        if !values.iter().map(|(name, it)| (name.as_str(), it.as_str())).eq(in_intent()) {
             return Err("the call leaves out an argument, or writes it in another form".to_owned());
         }
         let mut inputs = self.inputs.iter().zip(&call.inputs);
         let fits = self.inputs.len() == call.inputs.len()
-            && inputs.all(|((name, defined), it)| name == it.name.as_str() && it.bytes <= defined.bytes_max);
+            && inputs.all(|((name, defined), input)| name == input.name.as_str() && input.bytes <= defined.bytes_max);
         if !fits {
             return Err("the inputs of the call are not those of the action".to_owned());
         }
@@ -396,9 +402,11 @@ impl Definition {
     }
 
     /// Returns the arguments of a checked call as the members of the JSON object that the MCP tool gets.
-    pub(crate) fn members(&self, call: &GuardedCall) -> Map<String, Value> {
-        let member = |(name, it): (&String, &Argument)| Some((name.clone(), it.read(call.argument(name)?)?));
-        self.arguments.iter().filter_map(member).collect()
+    pub(crate) fn tool_arguments(&self, call: &GuardedCall) -> Map<String, Value> {
+        self.arguments
+            .iter()
+            .filter_map(|(name, argument)| Some((name.clone(), argument.read(call.argument(name)?)?)))
+            .collect()
     }
 }
 
@@ -441,8 +449,8 @@ mod tests {
     #[test]
     fn freezes_the_json_that_a_tool_gets_and_refuses_repeated_members() {
         let tool = definition("resource = 'calls/x'\ncommand = ['s']\ntool.name = 't'\narguments.o.type = 'object'");
-        assert_eq!(tool.value("o", r#"{ "a" : "\u0041" }"#).unwrap().as_str(), r#"{"a":"A"}"#);
-        assert!(tool.value("o", r#"{"a":{"b":1,"b":2}}"#).is_err());
+        assert_eq!(tool.normal_value("o", r#"{ "a" : "\u0041" }"#).unwrap().as_str(), r#"{"a":"A"}"#);
+        assert!(tool.normal_value("o", r#"{"a":{"b":1,"b":2}}"#).is_err());
     }
 
     #[test]
@@ -509,8 +517,9 @@ mod tests {
             ));
             assert_eq!(refund.check(), Ok(()));
             for is_again in [false, true] {
-                let starts =
-                    rules.each_ref().map(|it| refund.check_call("calls/a", &GuardedCall { is_again, ..call.with_repeat_rule(it) }).is_ok());
+                let starts = rules.each_ref().map(|it| {
+                    refund.check_call("calls/a", &GuardedCall { is_again, ..call.with_repeat_rule(it) }).is_ok()
+                });
                 assert_eq!(starts, expected, "{keys}");
             }
         }
@@ -534,7 +543,10 @@ mod tests {
     #[test]
     fn the_order_of_members_makes_no_new_call() {
         let tool = definition("resource = 'calls/x'\ncommand = ['s']\nonce_within = '1d'\narguments.o.type = 'object'");
-        assert_eq!(tool.value("o", r#"{"b":{"d":1,"c":2},"a":1}"#).unwrap().as_str(), r#"{"a":1,"b":{"c":2,"d":1}}"#);
+        assert_eq!(
+            tool.normal_value("o", r#"{"b":{"d":1,"c":2},"a":1}"#).unwrap().as_str(),
+            r#"{"a":1,"b":{"c":2,"d":1}}"#
+        );
     }
 
     #[test]

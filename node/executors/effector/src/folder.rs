@@ -1,11 +1,9 @@
 //! Stores the inputs, working folders and results of calls in the effector's state folder.
 //!
-//! A caller *stages* an input file by uploading it before it proposes the call. A *kept* file is a file that a call's
-//! program has left, and that a later call can use as its input.
-//!
 //! ```text
-//!   inputs/SUBJECT/DIGEST   what a caller has staged       work/…   the private folder of each running call
-//!   results/INTENT/         output, kept.ACTION, and the name of the proposer
+//!   inputs/SUBJECT/DIGEST   what a caller has uploaded before it proposes a call
+//!   work/…                  the private folder of each running call
+//!   results/INTENT/         the output, the name of the proposer, and kept.ACTION: a file for later calls
 //! ```
 
 pub(crate) mod artifacts;
@@ -22,16 +20,22 @@ use redlatch_types::{Digest, IntentDigest, SubjectId};
 use tempfile::TempDir;
 
 use crate::actions::to_text;
-use artifacts::Artifacts;
+use artifacts::ArtifactStore;
 
 /// How long inputs, results and leftover working folders stay.
 const RETENTION: Duration = Duration::from_secs(7 * 24 * 60 * 60);
 /// Most bytes of one caller's inputs. Each file counts as at least [`FILE_BYTES_MIN`].
-const STAGED_BYTES_MAX: u64 = 1 << 30;
+const CALLER_INPUTS_BYTES_MAX: u64 = 1 << 30;
 const FILE_BYTES_MIN: u64 = 256 << 10;
 
 #[derive(Clone)]
-pub(crate) struct Folder(PathBuf);
+pub(crate) struct EffectorFolder(PathBuf);
+
+/// The masked output of a finished call, and who has proposed the call.
+pub(crate) struct StoredOutput {
+    pub(crate) proposer: String,
+    pub(crate) output: String,
+}
 
 fn entries(folder: &Path) -> impl Iterator<Item = DirEntry> + use<> {
     std::fs::read_dir(folder).into_iter().flatten().flatten()
@@ -56,74 +60,74 @@ fn write(path: &Path, bytes: &[u8]) -> Result<(), FileError> {
     file::replace_file(path, bytes, Access::Private)
 }
 
-impl Folder {
+impl EffectorFolder {
     /// Opens the state folder. The caller must hold the state's lock. The working folders of an earlier process are not
     /// removed here, because their programs may still run. They stay for [`RETENTION`].
-    pub(crate) fn new(state: &Path) -> Result<Folder, FileError> {
+    pub(crate) fn new(state: &Path) -> Result<EffectorFolder, FileError> {
         let folder = std::path::absolute(state).map_err(FileError::io("find", state))?;
         file::create_private_folder(&folder.join("work"))?;
-        Ok(Folder(folder))
+        Ok(EffectorFolder(folder))
     }
 
     /// A new private folder, which is removed when it is dropped.
-    pub(crate) fn work(&self) -> Result<TempDir, String> {
+    pub(crate) fn new_work_folder(&self) -> Result<TempDir, String> {
         tempfile::tempdir_in(self.0.join("work")).map_err(to_text)
     }
 
-    pub(crate) fn artifacts(&self) -> Artifacts {
-        Artifacts(self.0.join("artifacts"))
+    pub(crate) fn artifacts(&self) -> ArtifactStore {
+        ArtifactStore(self.0.join("artifacts"))
     }
 
     fn inputs(&self, caller: &SubjectId) -> PathBuf {
         self.0.join("inputs").join(file_name(caller.as_str()))
     }
 
-    fn result(&self, intent: IntentDigest, name: &str) -> PathBuf {
+    fn result_path(&self, intent: IntentDigest, name: &str) -> PathBuf {
         self.0.join("results").join(intent.to_string()).join(name)
     }
 
     /// Stores an input file durably, and returns its digest. Fails if the caller's inputs would exceed their quota.
-    pub(crate) fn stage(&self, caller: &SubjectId, content: &[u8]) -> Result<Digest, String> {
+    pub(crate) fn put_input(&self, caller: &SubjectId, content: &[u8]) -> Result<Digest, String> {
         let folder = self.inputs(caller);
         let digest = Digest::of(content);
         let path = folder.join(digest.to_string());
         let others = entries(&folder).filter(|it| it.path() != path).filter_map(|it| it.metadata().ok());
         let used_bytes = others.map(|it| it.len().max(FILE_BYTES_MIN)).sum::<u64>();
-        if used_bytes + content.len() as u64 > STAGED_BYTES_MAX {
+        if used_bytes + content.len() as u64 > CALLER_INPUTS_BYTES_MAX {
             return Err(format!("the effector keeps 1 GiB of inputs of {caller} already, each for 7 days"));
         }
         write(&path, content).map_err(to_text)?;
         Ok(digest)
     }
 
-    pub(crate) fn staged(&self, caller: &SubjectId, digest: Digest) -> Option<Vec<u8>> {
+    pub(crate) fn read_input(&self, caller: &SubjectId, digest: Digest) -> Option<Vec<u8>> {
         file::read_at_most(&self.inputs(caller).join(digest.to_string()), CALL_INPUT_BYTES_MAX).ok()
     }
 
     /// Durably stores the name of a call's proposer, and the call's output, in which credentials are already masked.
     pub(crate) fn put_output(&self, intent: IntentDigest, proposer: &SubjectId, output: &str) -> Result<(), FileError> {
-        write(&self.result(intent, "proposer"), proposer.as_str().as_bytes())?;
-        write(&self.result(intent, "output"), output.as_bytes())
+        write(&self.result_path(intent, "proposer"), proposer.as_str().as_bytes())?;
+        write(&self.result_path(intent, "output"), output.as_bytes())
     }
 
-    /// The proposer and the output of a call.
-    pub(crate) fn output(&self, intent: IntentDigest) -> Option<(String, String)> {
-        let read =
-            |name| String::from_utf8(file::read_at_most(&self.result(intent, name), CALL_INPUT_BYTES_MAX).ok()?).ok();
-        read("proposer").zip(read("output"))
+    pub(crate) fn read_output(&self, intent: IntentDigest) -> Option<StoredOutput> {
+        let read = |name| {
+            String::from_utf8(file::read_at_most(&self.result_path(intent, name), CALL_INPUT_BYTES_MAX).ok()?).ok()
+        };
+        Some(StoredOutput { proposer: read("proposer")?, output: read("output")? })
     }
 
     /// Keeps the file that a call of `action` has left for later calls.
-    pub(crate) fn keep(&self, intent: IntentDigest, action: &str, path: &Path) -> Result<(), FileError> {
-        write(&self.kept_file(intent, action), &file::read_at_most(path, CALL_INPUT_BYTES_MAX)?)
+    pub(crate) fn put_kept_file(&self, intent: IntentDigest, action: &str, path: &Path) -> Result<(), FileError> {
+        write(&self.kept_file_path(intent, action), &file::read_at_most(path, CALL_INPUT_BYTES_MAX)?)
     }
 
-    pub(crate) fn kept(&self, intent: &str, action: &str) -> Option<Vec<u8>> {
-        file::read_at_most(&self.kept_file(intent.parse().ok()?, action), CALL_INPUT_BYTES_MAX).ok()
+    pub(crate) fn read_kept_file(&self, intent: &str, action: &str) -> Option<Vec<u8>> {
+        file::read_at_most(&self.kept_file_path(intent.parse().ok()?, action), CALL_INPUT_BYTES_MAX).ok()
     }
 
-    fn kept_file(&self, intent: IntentDigest, action: &str) -> PathBuf {
-        self.result(intent, &format!("kept.{}", file_name(action)))
+    fn kept_file_path(&self, intent: IntentDigest, action: &str) -> PathBuf {
+        self.result_path(intent, &format!("kept.{}", file_name(action)))
     }
 
     /// Removes everything that is older than [`RETENTION`]. Ignores errors, because the next cleanup tries again.
@@ -148,15 +152,15 @@ mod tests {
     fn keeps_the_inputs_of_each_caller_apart_within_a_limit_and_for_seven_days() {
         let state = tempfile::tempdir().unwrap();
         let (folder, [robin, sam]) =
-            (Folder::new(state.path()).unwrap(), ["robin", "sam"].map(|it| it.parse::<SubjectId>().unwrap()));
-        let digest = folder.stage(&robin, b"a").unwrap();
-        assert_eq!([&robin, &sam].map(|it| folder.staged(it, digest)), [Some(b"a".to_vec()), None]);
+            (EffectorFolder::new(state.path()).unwrap(), ["robin", "sam"].map(|it| it.parse::<SubjectId>().unwrap()));
+        let digest = folder.put_input(&robin, b"a").unwrap();
+        assert_eq!([&robin, &sam].map(|it| folder.read_input(it, digest)), [Some(b"a".to_vec()), None]);
 
         let large = File::create(folder.inputs(&robin).join("large")).unwrap();
-        large.set_len(STAGED_BYTES_MAX).unwrap();
-        assert!(folder.stage(&robin, b"b").is_err() && folder.stage(&sam, b"b").is_ok());
+        large.set_len(CALLER_INPUTS_BYTES_MAX).unwrap();
+        assert!(folder.put_input(&robin, b"b").is_err() && folder.put_input(&sam, b"b").is_ok());
         large.set_modified(UNIX_EPOCH).unwrap();
         folder.remove_old();
-        assert!(folder.stage(&robin, b"b").is_ok() && folder.staged(&robin, digest).is_some());
+        assert!(folder.put_input(&robin, b"b").is_ok() && folder.read_input(&robin, digest).is_some());
     }
 }

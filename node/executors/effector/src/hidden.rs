@@ -1,7 +1,7 @@
 //! Hides the effector's keys, credentials and state from the programs of its actions. They run under the effector's
 //! account, and some of them run code that an agent has landed.
 //!
-//! Landlock can only allow. So a program may use everything beside the way from `/` to a hidden path.
+//! Landlock can only allow. So this file allows all siblings of a hidden path, and of each of its ancestors.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -23,22 +23,22 @@ pub(crate) fn spawn(command: &mut Command, hidden: &[PathBuf], own: &Path) -> io
     // Landlock restricts the calling thread for good, and its children.
     let start = || {
         let _runtime = runtime.enter();
-        restrict_thread(all_beside(hidden).into_iter().chain([own.to_owned()])).map_err(io::Error::other)?;
+        restrict_thread(paths_outside(hidden).into_iter().chain([own.to_owned()])).map_err(io::Error::other)?;
         command.spawn()
     };
     std::thread::scope(|scope| scope.spawn(start).join()).unwrap_or_else(|it| std::panic::resume_unwind(it))
 }
 
 /// The files and folders that together contain all that exists outside `hidden`.
-fn all_beside(hidden: &[PathBuf]) -> Vec<PathBuf> {
-    // A credential can be a link to a file in another place.
+fn paths_outside(hidden: &[PathBuf]) -> Vec<PathBuf> {
+    // A credential can be a link to a file elsewhere.
     let entries = hidden.iter().flat_map(|it| entries_of(it));
     let hidden = Vec::from_iter(hidden.iter().cloned().chain(entries).filter_map(|it| it.canonicalize().ok()));
     let is_hidden = |path: &Path| hidden.iter().any(|it| path.starts_with(it));
-    let ways = BTreeSet::from_iter(hidden.iter().flat_map(|it| it.ancestors()).chain([Path::new("/")]));
-    let beside = ways.iter().flat_map(|it| entries_of(it));
+    let ancestors = BTreeSet::from_iter(hidden.iter().flat_map(|it| it.ancestors()).chain([Path::new("/")]));
+    let siblings = ancestors.iter().flat_map(|it| entries_of(it));
     // A rule for a link would count for its target.
-    beside.filter(|it| !it.is_symlink() && !is_hidden(it) && !ways.contains(it.as_path())).collect()
+    siblings.filter(|path| !path.is_symlink() && !is_hidden(path) && !ancestors.contains(path.as_path())).collect()
 }
 
 /// Empty for a file, and for a folder that this account cannot list.

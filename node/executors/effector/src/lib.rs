@@ -1,9 +1,9 @@
 //! `redlatch-effector`, the command `redlatch effect serve`. It holds credentials, and runs the calls that the journal
-//! has committed. A *call* is one run of a command (an *action*) that the effector's operator has defined.
+//! has committed. Each call runs one *action*: a named command that the effector's operator has defined.
 //!
 //! ```text
 //!   agent ─▶ Stage: arguments checked, inputs kept ─▶ the agent proposes the call ─▶ decision ─▶ COMMIT
-//!   round ─▶ committed call ─▶ definition and inputs compared ─▶ claim ─▶ program or tool ─▶ masked output, outcome
+//!   poll  ─▶ committed call ─▶ definition and inputs compared ─▶ claim ─▶ program or tool ─▶ masked output, outcome
 //! ```
 //!
 //! `redlatch-gate` decides when a call may start. This crate must not start a call for any other reason, and must not

@@ -1,8 +1,7 @@
 //! The effector's gRPC service, which answers agents and persons. Nothing here starts a program.
 //!
-//! An agent lists the actions, *stages* a call, and later fetches its output. Staging checks the arguments, stores the
-//! input files, and returns the call in the form that the agent then proposes to the journal. Persons and operators can
-//! also read a call's definition and inputs, so that they can decide on it.
+//! An agent lists the actions, asks `Stage` to prepare a call that it then proposes to the journal, and later fetches
+//! the output. Persons and operators can also read a call's definition and inputs, so that they can decide on it.
 
 mod releases;
 
@@ -25,28 +24,32 @@ use redlatch_types::records::{
 use redlatch_types::{Canonical, Digest, IntentDigest, Name, SubjectId};
 use tonic::{Request, Response, Status};
 
-use crate::actions::Action;
+use crate::actions::LoadedAction;
 use crate::definition::Definition;
-use crate::programs::Host;
+use crate::folder::StoredOutput;
+use crate::programs::CallExecutor;
 
 /// If the list of enrolled subjects is older than this, the effector refuses every caller.
 const SUBJECTS_AGE_MAX: Duration = Duration::from_secs(30);
 
-/// The enrolled subjects, and when a majority of the nodes has listed them.
-type Listed = Option<(Vec<ClientIdentity>, Monotonic)>;
+struct EnrolledSubjects {
+    subjects: Vec<ClientIdentity>,
+    /// When a majority of the nodes has listed them.
+    listed_at: Monotonic,
+}
 
 #[derive(Clone)]
-pub(crate) struct Listener {
-    host: Host,
+pub(crate) struct EffectorService {
+    executor: CallExecutor,
     realm: Name,
-    subjects: Arc<RwLock<Listed>>,
+    subjects: Arc<RwLock<Option<EnrolledSubjects>>>,
     /// The manifest of the latest candidate of each release in this realm.
     candidates: Arc<RwLock<Vec<CandidateManifest>>>,
     /// The runners that may send files, because a build waits for them.
     builders: Arc<RwLock<Vec<SubjectId>>>,
 }
 
-type Answer<T> = Result<Response<T>, Status>;
+type GrpcResult<T> = Result<Response<T>, Status>;
 
 fn invalid(text: impl Into<String>) -> Status {
     NoAnswer::Invalid.status(text)
@@ -56,9 +59,15 @@ fn is_person_or_operator(subject: &ClientIdentity) -> bool {
     matches!(subject.actor_kind, ActorKind::Human | ActorKind::Operator)
 }
 
-impl Listener {
-    pub(crate) fn new(host: Host, realm: Name) -> Listener {
-        Listener { host, realm, subjects: Arc::default(), candidates: Arc::default(), builders: Arc::default() }
+impl EffectorService {
+    pub(crate) fn new(executor: CallExecutor, realm: Name) -> EffectorService {
+        EffectorService {
+            executor,
+            realm,
+            subjects: Arc::default(),
+            candidates: Arc::default(),
+            builders: Arc::default(),
+        }
     }
 
     pub(crate) fn routes(&self) -> Routes {
@@ -69,25 +78,28 @@ impl Listener {
     }
 
     /// Replaces the list of enrolled subjects. Both the TLS handshake and the check of each request use that list.
-    pub(crate) fn learn(&self, subjects: Vec<ClientIdentity>, credentials: &Credentials) {
+    pub(crate) fn set_subjects(&self, subjects: Vec<ClientIdentity>, credentials: &Credentials) {
         credentials.directory().learn_subjects(AdmittedSubject::of_all(&subjects));
-        *self.subjects.write().unwrap_or_else(PoisonError::into_inner) = Some((subjects, Monotonic::now()));
+        *self.subjects.write().unwrap_or_else(PoisonError::into_inner) =
+            Some(EnrolledSubjects { subjects, listed_at: Monotonic::now() });
     }
 
     /// Returns the subject that has sent the request. Refuses a runner, and a subject without this realm as a scope.
     fn caller<T>(&self, request: &Request<T>) -> Result<ClientIdentity, Status> {
-        self.caller_or(request, |_| false)
+        self.caller_or_guest(request, |_| false)
     }
 
-    /// Like [`Listener::caller`], but also accepts each enrolled subject for which `is_guest` is true.
-    fn caller_or<T>(
+    /// Like [`EffectorService::caller`], but also accepts each enrolled subject for which `is_guest` is true.
+    fn caller_or_guest<T>(
         &self,
         request: &Request<T>,
         is_guest: impl Fn(&SubjectId) -> bool,
     ) -> Result<ClientIdentity, Status> {
         let peer = caller(request)?;
         let listed = self.subjects.read().unwrap_or_else(PoisonError::into_inner);
-        let Some((subjects, _)) = listed.as_ref().filter(|(_, at)| at.elapsed() < SUBJECTS_AGE_MAX) else {
+        let Some(EnrolledSubjects { subjects, .. }) =
+            listed.as_ref().filter(|enrolled| enrolled.listed_at.elapsed() < SUBJECTS_AGE_MAX)
+        else {
             return Err(NoAnswer::Unavailable.status("no majority of the nodes has listed the enrolled subjects"));
         };
         let found = subjects.iter().find(|subject| {
@@ -102,8 +114,8 @@ impl Listener {
     }
 }
 
-impl Host {
-    fn all_actions(&self) -> Result<BTreeMap<Name, Action>, Status> {
+impl CallExecutor {
+    fn all_actions(&self) -> Result<BTreeMap<Name, LoadedAction>, Status> {
         // Hide the error from the caller, because it may quote the operator's files. The effector's log and readiness
         // show it.
         self.config
@@ -111,7 +123,7 @@ impl Host {
             .map_err(|_| NoAnswer::Unavailable.status("its definitions have a mistake, which its log names"))
     }
 
-    fn action(&self, name: &str) -> Result<(Name, Action), Status> {
+    fn action(&self, name: &str) -> Result<(Name, LoadedAction), Status> {
         let found = self.all_actions()?.into_iter().find(|(it, _)| it.as_str() == name);
         found.ok_or_else(|| invalid(format!("there is no action {:?}", Text::lossy(name).as_str())))
     }
@@ -136,7 +148,9 @@ impl Host {
         let mut files = files.into_iter();
         for (name, input) in &definition.inputs {
             let content = match &input.kept_by {
-                Some(earlier) => values.get(name).and_then(|it| self.folder.kept(it.as_str(), earlier)),
+                Some(earlier) => {
+                    values.get(name).and_then(|intent| self.folder.read_kept_file(intent.as_str(), earlier))
+                }
                 None => files.next().map(|it| it.content),
             };
             let content = content
@@ -146,7 +160,7 @@ impl Host {
             }
             let digest = match input.kept_by {
                 Some(_) => Digest::of(&content),
-                None => self.folder.stage(&caller.subject_id, &content).map_err(|it| NoAnswer::Limit.status(it))?,
+                None => self.folder.put_input(&caller.subject_id, &content).map_err(|it| NoAnswer::Limit.status(it))?,
             };
             inputs.push(CallInput { name: Text::lossy(name), digest, bytes: content.len() as u64 });
         }
@@ -158,10 +172,12 @@ impl Host {
         let (name, action) = self.action(&request.action)?;
         let definition = &action.definition;
         let given = &request.arguments;
-        if definition.release().is_some() {
+        if definition.release_name().is_some() {
             return Err(invalid(format!("only redlatch release new uses the action {name}")));
         }
-        let values = definition.values(given.iter().map(|it| (it.name.as_str(), it.text.as_str()))).map_err(invalid)?;
+        let values = definition
+            .values(given.iter().map(|argument| (argument.name.as_str(), argument.text.as_str())))
+            .map_err(invalid)?;
         let inputs = self.stage_inputs(caller, definition, &values, request.inputs)?;
         let arguments = values.into_iter().map(|(name, value)| CallArgument { name: Text::lossy(&name), value });
         let call = GuardedCall::new(name, action.digest(), arguments.collect(), inputs);
@@ -171,62 +187,69 @@ impl Host {
 }
 
 /// Describes an action for the list that agents see.
-fn listed((name, Action { definition, .. }): (Name, Action)) -> v1::EffectorAction {
+fn action_summary(name: &Name, definition: Definition) -> v1::EffectorAction {
     let named = |(name, text): (&str, String)| v1::NamedText { name: name.to_owned(), text };
     let sent = definition.inputs.iter().filter(|(_, it)| it.kept_by.is_none());
     v1::EffectorAction {
         name: name.to_string(),
         arguments: definition.accepted_arguments().into_iter().map(named).collect(),
-        inputs: sent.map(|(name, it)| named((name, format!("{}, at most {} bytes", it.file, it.bytes_max)))).collect(),
+        inputs: sent
+            .map(|(name, input)| named((name, format!("{}, at most {} bytes", input.file, input.bytes_max))))
+            .collect(),
         about: definition.about,
         path: definition.resource,
     }
 }
 
 #[tonic::async_trait]
-impl Effector for Listener {
-    async fn actions(&self, request: Request<v1::ActionsRequest>) -> Answer<v1::ActionsResponse> {
+impl Effector for EffectorService {
+    async fn actions(&self, request: Request<v1::ActionsRequest>) -> GrpcResult<v1::ActionsResponse> {
         self.caller(&request)?;
-        let all = self.host.all_actions()?.into_iter();
-        let actions = all.filter(|(_, it)| it.definition.release().is_none()).map(listed).collect();
+        let all = self.executor.all_actions()?.into_iter();
+        let actions = all
+            .filter(|(_, action)| action.definition.release_name().is_none())
+            .map(|(name, action)| action_summary(&name, action.definition))
+            .collect();
         Ok(Response::new(v1::ActionsResponse { actions }))
     }
 
-    async fn stage(&self, request: Request<v1::StageRequest>) -> Answer<v1::StageResponse> {
+    async fn stage(&self, request: Request<v1::StageRequest>) -> GrpcResult<v1::StageResponse> {
         let caller = self.caller(&request)?;
-        let host = self.host.clone();
-        world::blocking(move || host.stage(&caller, request.into_inner())).await.map(Response::new)
+        let executor = self.executor.clone();
+        world::blocking(move || executor.stage(&caller, request.into_inner())).await.map(Response::new)
     }
 
-    async fn definition(&self, request: Request<v1::DefinitionRequest>) -> Answer<v1::DefinitionResponse> {
+    async fn definition(&self, request: Request<v1::DefinitionRequest>) -> GrpcResult<v1::DefinitionResponse> {
         if !is_person_or_operator(&self.caller(&request)?) {
             return Err(NoAnswer::Denied.status("only persons and operators read definitions"));
         }
-        let (_, action) = self.host.action(&request.get_ref().action)?;
+        let (_, action) = self.executor.action(&request.get_ref().action)?;
         Ok(Response::new(v1::DefinitionResponse { definition: action.text }))
     }
 
-    async fn input(&self, request: Request<v1::InputRequest>) -> Answer<v1::InputResponse> {
+    async fn input(&self, request: Request<v1::InputRequest>) -> GrpcResult<v1::InputResponse> {
         if !is_person_or_operator(&self.caller(&request)?) {
             return Err(NoAnswer::Denied.status("only persons and operators read inputs"));
         }
         let v1::InputRequest { caller, digest } = request.into_inner();
-        let host = self.host.clone();
-        let staged =
-            world::blocking(move || host.folder.staged(&caller.parse().ok()?, Digest(digest.try_into().ok()?)));
-        let content = staged
+        let executor = self.executor.clone();
+        let stored =
+            world::blocking(move || executor.folder.read_input(&caller.parse().ok()?, Digest(digest.try_into().ok()?)));
+        let content = stored
             .await
             .ok_or_else(|| NoAnswer::Absent.status("it does not have this input; it keeps each for 7 days"))?;
         Ok(Response::new(v1::InputResponse { content }))
     }
 
-    async fn output(&self, request: Request<v1::OutputRequest>) -> Answer<v1::OutputResponse> {
+    async fn output(&self, request: Request<v1::OutputRequest>) -> GrpcResult<v1::OutputResponse> {
         let caller = self.caller(&request)?;
         let digest = request.get_ref().intent_digest[..].try_into();
         let intent = IntentDigest(Digest(digest.map_err(|_| invalid("`intent_digest` must have 32 bytes"))?));
-        match self.host.folder.output(intent) {
+        match self.executor.folder.read_output(intent) {
             None => Err(NoAnswer::Absent.status("it has no output of this call; it keeps each for 7 days")),
-            Some((proposer, output)) if proposer == caller.subject_id.as_str() || is_person_or_operator(&caller) => {
+            Some(StoredOutput { proposer, output })
+                if proposer == caller.subject_id.as_str() || is_person_or_operator(&caller) =>
+            {
                 Ok(Response::new(v1::OutputResponse { output }))
             }
             Some(_) => {

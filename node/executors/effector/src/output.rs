@@ -1,6 +1,5 @@
-//! Collects the output of a call's program, limits its size, and masks the credentials in it. This file does no I/O.
-//!
-//! Of a long output, only the beginning (the *head*) and the end (the *tail*) are kept. The middle is *cut* out.
+//! Collects the output of a call's program, and masks the credentials in it. Of a long output, only the start and the
+//! end are kept. This file does no I/O.
 
 use std::collections::VecDeque;
 use std::ops::Range;
@@ -9,57 +8,57 @@ use redlatch_client::secret::{MASK, forms};
 use zeroize::Zeroizing;
 
 /// How much of the beginning of an output is kept, and of its end.
-const HEAD_BYTES: usize = 768 << 10;
-const TAIL_BYTES: usize = 256 << 10;
+const START_BYTES: usize = 768 << 10;
+const END_BYTES: usize = 256 << 10;
 
 /// The output of one program. Its memory is bounded, however much the program writes.
-pub(crate) struct Output {
+pub(crate) struct MaskedOutput {
     /// The byte strings to mask: each credential as it is, each of its lines, and its usual encodings.
     forms: Vec<Zeroizing<Vec<u8>>>,
-    /// How many extra bytes are kept after the head and before the tail. They are not shown if the output is cut. They
-    /// let `masked` find a credential that lies partly in the cut part.
+    /// How many extra bytes are kept on each side of an omitted middle. They are not shown, but let `masked` find a
+    /// credential that lies partly in the omitted part.
     margin: usize,
-    head: Vec<u8>,
-    tail: VecDeque<u8>,
+    start: Vec<u8>,
+    end: VecDeque<u8>,
     total: u64,
 }
 
-impl Output {
-    pub(crate) fn new<'a>(secrets: impl Iterator<Item = &'a str>) -> Output {
+impl MaskedOutput {
+    pub(crate) fn new<'a>(secrets: impl Iterator<Item = &'a str>) -> MaskedOutput {
         let forms = forms(secrets);
-        Output {
+        MaskedOutput {
             margin: forms.iter().map(|it| it.len()).max().unwrap_or(0),
             forms,
-            head: Vec::new(),
-            tail: VecDeque::new(),
+            start: Vec::new(),
+            end: VecDeque::new(),
             total: 0,
         }
     }
 
     pub(crate) fn push(&mut self, bytes: &[u8]) {
-        let (head, rest) = bytes.split_at(bytes.len().min(HEAD_BYTES + self.margin - self.head.len()));
-        self.head.extend(head);
-        self.tail.extend(rest);
-        self.tail.drain(..self.tail.len().saturating_sub(TAIL_BYTES + self.margin));
+        let (start, rest) = bytes.split_at(bytes.len().min(START_BYTES + self.margin - self.start.len()));
+        self.start.extend(start);
+        self.end.extend(rest);
+        self.end.drain(..self.end.len().saturating_sub(END_BYTES + self.margin));
         self.total += bytes.len() as u64;
     }
 
     /// Whether a part is left out.
     pub(crate) fn is_cut(&self) -> bool {
-        self.total > (self.head.len() + self.tail.len()) as u64
+        self.total > (self.start.len() + self.end.len()) as u64
     }
 
     /// The masked text.
     pub(crate) fn text(&self) -> String {
-        let tail = Vec::from(self.tail.clone());
+        let end = Vec::from(self.end.clone());
         if !self.is_cut() {
-            let all = [&self.head[..], &tail].concat();
+            let all = [&self.start[..], &end].concat();
             return self.masked(&all, 0..all.len());
         }
-        let left_out = self.total - (HEAD_BYTES + TAIL_BYTES) as u64;
-        let head = self.masked(&self.head, 0..HEAD_BYTES);
-        let tail = self.masked(&tail, self.margin..tail.len());
-        format!("{head}\n[{left_out} bytes are left out]\n{tail}")
+        let left_out = self.total - (START_BYTES + END_BYTES) as u64;
+        let start = self.masked(&self.start, 0..START_BYTES);
+        let end = self.masked(&end, self.margin..end.len());
+        format!("{start}\n[{left_out} bytes are left out]\n{end}")
     }
 
     /// Returns the range `shown` of `bytes`, with each run of credential bytes replaced by one mask. This also masks a
@@ -69,7 +68,7 @@ impl Output {
         let mut hidden_until = 0;
         let mut is_masking = false;
         for (at, byte) in bytes[..shown.end].iter().enumerate() {
-            let found = self.forms.iter().filter(|it| it[0] == *byte && bytes[at..].starts_with(it));
+            let found = self.forms.iter().filter(|form| form[0] == *byte && bytes[at..].starts_with(form));
             hidden_until = found.map(|it| at + it.len()).fold(hidden_until, usize::max);
             if at < shown.start {
                 continue;
@@ -96,7 +95,7 @@ mod tests {
     const SECRET: &str = "ZQ/ZQ\"ZQ+ZQZQ-ZQ";
 
     fn text_of(parts: &[&[u8]]) -> String {
-        let mut output = Output::new([SECRET].into_iter());
+        let mut output = MaskedOutput::new([SECRET].into_iter());
         parts.iter().for_each(|it| output.push(it));
         output.text()
     }
@@ -114,11 +113,11 @@ mod tests {
     #[test]
     fn keeps_both_ends_of_an_endless_output_and_no_part_of_a_credential_at_a_cut() {
         for across in [1, 7, SECRET.len() - 1] {
-            let filler = [HEAD_BYTES - across, 3 << 20, TAIL_BYTES - across].map(|it| vec![b'.'; it]);
+            let filler = [START_BYTES - across, 3 << 20, END_BYTES - across].map(|it| vec![b'.'; it]);
             let text = text_of(&[&filler[0], SECRET.as_bytes(), &filler[1], SECRET.as_bytes(), &filler[2]]);
             let rest = text.replace('.', "");
             assert!(rest.starts_with("[masked]\n[") && rest.ends_with("left out]\n[masked]"), "{rest}");
-            assert!(text.len() < HEAD_BYTES + TAIL_BYTES + 100);
+            assert!(text.len() < START_BYTES + END_BYTES + 100);
         }
     }
 }

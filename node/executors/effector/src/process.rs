@@ -15,7 +15,7 @@ use tokio::io::AsyncReadExt;
 use tokio::net::unix::pipe::Receiver;
 use tokio::process::{Child, Command};
 
-use crate::output::Output;
+use crate::output::MaskedOutput;
 
 /// How long a program may take to end after SIGINT.
 const INTERRUPT_TIME: Duration = Duration::from_secs(30);
@@ -24,35 +24,42 @@ const INTERRUPT_TIME: Duration = Duration::from_secs(30);
 const DRAIN_TIME: Duration = Duration::from_secs(2);
 
 /// A running program. Its whole group is killed when this is dropped.
-pub(crate) struct Process {
+pub(crate) struct CallProcess {
     pub(crate) child: Child,
     group: Option<Pid>,
-    output: Arc<Mutex<Output>>,
+    output: Arc<Mutex<MaskedOutput>>,
     reader: JoinHandle<()>,
+}
+
+pub(crate) struct ProcessEnd {
+    /// `None` if a signal has killed the program.
+    pub(crate) exit_code: Option<i32>,
+    /// Why the program was interrupted. `None` if it has ended by itself.
+    pub(crate) interruption: Option<&'static str>,
 }
 
 /// What a program's standard input and output are for.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Streams {
+pub(crate) enum StreamUse {
     /// The program has no input. Its standard output is collected together with its standard error.
-    Output,
+    Collected,
     /// The caller talks to the program through pipes to its standard input and output. Only standard error is
     /// collected.
     Protocol,
 }
 
-impl Process {
+impl CallProcess {
     pub(crate) fn start(
         mut command: Command,
-        streams: Streams,
-        output: Output,
+        streams: StreamUse,
+        output: MaskedOutput,
         spawn: impl FnOnce(&mut Command) -> io::Result<Child>,
-    ) -> io::Result<Process> {
+    ) -> io::Result<CallProcess> {
         let (reader, writer) = io::pipe()?;
         let mut reader = Receiver::from_owned_fd(OwnedFd::from(reader))?;
         match streams {
-            Streams::Output => command.stdin(Stdio::null()).stdout(writer.try_clone()?),
-            Streams::Protocol => command.stdin(Stdio::piped()).stdout(Stdio::piped()),
+            StreamUse::Collected => command.stdin(Stdio::null()).stdout(writer.try_clone()?),
+            StreamUse::Protocol => command.stdin(Stdio::piped()).stdout(Stdio::piped()),
         };
         let child = spawn(command.stderr(writer).process_group(0))?;
         let output = Arc::new(Mutex::new(output));
@@ -64,18 +71,12 @@ impl Process {
             }
         });
         let group = child.id().and_then(|it| Pid::from_raw(it.try_into().ok()?));
-        Ok(Process { child, group, output, reader })
+        Ok(CallProcess { child, group, output, reader })
     }
 
     /// Waits for the program to end. If `interruption` resolves first, sends SIGINT, and kills the program if it has
     /// not ended after `INTERRUPT_TIME`.
-    ///
-    /// Returns the exit code, which is `None` if a signal has killed the program. Also returns the reason from
-    /// `interruption`, which is `None` if the program has ended by itself.
-    pub(crate) async fn wait(
-        &mut self,
-        interruption: impl Future<Output = &'static str>,
-    ) -> (Option<i32>, Option<&'static str>) {
+    pub(crate) async fn wait(&mut self, interruption: impl Future<Output = &'static str>) -> ProcessEnd {
         let (status, reason) = tokio::select! {
             biased;
             status = self.child.wait() => (status.ok(), None),
@@ -85,12 +86,12 @@ impl Process {
                 (status.ok().and_then(Result::ok), Some(reason))
             }
         };
-        self.end().await;
-        (status.and_then(|it| it.code()), reason)
+        self.kill_and_drain().await;
+        ProcessEnd { exit_code: status.and_then(|it| it.code()), interruption: reason }
     }
 
     /// Kills what is left of the group, and reads the rest of the output.
-    pub(crate) async fn end(&mut self) {
+    pub(crate) async fn kill_and_drain(&mut self) {
         self.signal(Signal::KILL);
         self.group = None;
         world::timeout(DRAIN_TIME, futures::future::join(self.child.wait(), &mut self.reader))
@@ -98,7 +99,7 @@ impl Process {
             .ignore("the output so far is kept");
     }
 
-    pub(crate) fn output(&self) -> MutexGuard<'_, Output> {
+    pub(crate) fn output(&self) -> MutexGuard<'_, MaskedOutput> {
         locked(&self.output)
     }
 
@@ -108,13 +109,13 @@ impl Process {
     }
 }
 
-impl Drop for Process {
+impl Drop for CallProcess {
     fn drop(&mut self) {
         self.signal(Signal::KILL);
         self.reader.abort();
     }
 }
 
-fn locked(output: &Mutex<Output>) -> MutexGuard<'_, Output> {
+fn locked(output: &Mutex<MaskedOutput>) -> MutexGuard<'_, MaskedOutput> {
     output.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -1,8 +1,8 @@
 //! Prepares a committed call in a private folder, runs it, and judges how it has ended.
 //!
 //! `redlatch-gate` decides when each step happens, and calls this file through its trait `Programs`. A call runs either
-//! a plain program, or one *tool* of an MCP server that is started for this call. If the call does not succeed, the
-//! definition's optional *check* command finds out whether the effect has happened anyway.
+//! a plain program, or one tool of an MCP server that is started for this call. If the call does not succeed, the
+//! definition's optional `check` command finds out whether the effect has happened anyway.
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
@@ -23,13 +23,13 @@ use serde_json::{Map, Value};
 use tempfile::TempDir;
 use tokio::process::Command;
 
-use crate::actions::{Action, EffectorConfig, Secrets, to_text};
+use crate::actions::{CredentialValues, EffectorConfig, LoadedAction, to_text};
 use crate::definition::{Definition, OnRed};
-use crate::folder::Folder;
+use crate::folder::EffectorFolder;
 use crate::hidden;
-use crate::output::Output;
-use crate::process::{Process, Streams};
-use crate::tool::Server;
+use crate::output::MaskedOutput;
+use crate::process::{CallProcess, ProcessEnd, StreamUse};
+use crate::tool::ToolServer;
 
 /// The exit code by which a `check` proves that the call has changed nothing, and cannot do so any more.
 const EXIT_UNCHANGED: i32 = 3;
@@ -40,33 +40,46 @@ const IDEMPOTENCY_KEY: &str = "IDEMPOTENCY_KEY";
 
 /// Runs the actions that the operator has defined. The listener also uses it, to reach the definitions and the files.
 #[derive(Clone)]
-pub(crate) struct Host {
+pub(crate) struct CallExecutor {
     pub(crate) config: EffectorConfig,
-    pub(crate) folder: Folder,
+    pub(crate) folder: EffectorFolder,
 }
 
 /// The private folder of one call, with the copies of its scripts and inputs.
-pub(crate) struct Workplace {
+pub(crate) struct CallFolder {
     definition: Definition,
-    secrets: Secrets,
+    secrets: CredentialValues,
     hidden_paths: Vec<PathBuf>,
     /// The replacement for each word of a command that is a placeholder or names a script.
-    words: BTreeMap<String, OsString>,
+    replacements: BTreeMap<String, OsString>,
     /// The program's working folder and home.
     home: PathBuf,
     folder: TempDir,
 }
 
 /// A call that is ready to run.
-pub(crate) struct Prepared {
+pub(crate) struct PreparedCall {
     job: Job,
-    workplace: Workplace,
-    /// The started MCP server of a tool, and the tool's arguments.
-    tool: Option<(Process, Server, Map<String, Value>)>,
+    call_folder: CallFolder,
+    tool: Option<StartedTool>,
+    tool_arguments: Map<String, Value>,
+}
+
+/// The MCP server of a tool: its process, and the connection to it.
+pub(crate) struct StartedTool {
+    process: CallProcess,
+    server: ToolServer,
+}
+
+/// Whether the program of a call could still cause its effect.
+#[derive(PartialEq, Eq)]
+enum ProgramLiveness {
+    Ended,
+    MayStillRun,
 }
 
 /// What the effector has seen of a call.
-struct Observed {
+struct CallObservation {
     has_succeeded: bool,
     exit_code: Option<i32>,
     /// How the call has ended, in words for people. It quotes no output.
@@ -75,58 +88,61 @@ struct Observed {
     is_cut: bool,
 }
 
-impl Workplace {
+impl CallFolder {
     /// Copies the action's scripts into `folder`, and reads its credentials.
     ///
     /// This must run on the thread that starts all programs. Otherwise a new child could inherit a script's file while
     /// it is open for writing, and Linux refuses to run such a file.
-    pub(crate) fn new(config: &EffectorConfig, action: Action, folder: TempDir) -> Result<Workplace, String> {
+    pub(crate) fn new(config: &EffectorConfig, action: LoadedAction, folder: TempDir) -> Result<CallFolder, String> {
         let home = folder.path().join("home");
-        let mut words = BTreeMap::new();
+        let mut replacements = BTreeMap::new();
         file::create_private_folder(&home).map_err(to_text)?;
         for (number, (word, script)) in action.scripts.into_iter().enumerate() {
             let name = Path::new(&word).file_name().unwrap_or_default().display();
             let path = folder.path().join(format!("{number}-{name}"));
             file::create_file(&path, &script, Access::Private).map_err(to_text)?;
             std::fs::set_permissions(&path, Permissions::from_mode(0o500)).map_err(to_text)?;
-            words.insert(word, path.into());
+            replacements.insert(word, path.into());
         }
-        Ok(Workplace {
+        Ok(CallFolder {
             secrets: config.secrets(&action.definition)?,
             hidden_paths: config.hidden_paths.clone(),
             definition: action.definition,
-            words,
+            replacements,
             home,
             folder,
         })
     }
 
-    fn output(&self) -> Output {
-        Output::new(self.secrets.values().map(|it| it.as_str()))
+    fn new_output(&self) -> MaskedOutput {
+        MaskedOutput::new(self.secrets.values().map(|it| it.as_str()))
     }
 
-    fn start(&self, words: &[String], streams: Streams) -> Result<Process, String> {
-        let mut filled = words.iter().map(|it| self.words.get(it).cloned().unwrap_or_else(|| it.into()));
+    fn start(&self, command_line: &[String], streams: StreamUse) -> Result<CallProcess, String> {
+        let mut filled =
+            command_line.iter().map(|word| self.replacements.get(word).cloned().unwrap_or_else(|| word.into()));
         let mut command = Command::new(filled.next().unwrap_or_default());
         command.args(filled).current_dir(&self.home).env_clear();
         command.envs(environment::variable("PATH").map(|it| ("PATH", it)));
         command.env("HOME", &self.home).env("TMPDIR", &self.home).env("LANG", "C.UTF-8");
         command.envs(&self.definition.environment).envs(self.secrets.iter().map(|(name, it)| (name, it.as_str())));
-        Process::start(command, streams, self.output(), |it| hidden::spawn(it, &self.hidden_paths, self.folder.path()))
-            .map_err(|error| format!("cannot start {}: {error}", words.first().map_or("", String::as_str)))
+        CallProcess::start(command, streams, self.new_output(), |command| {
+            hidden::spawn(command, &self.hidden_paths, self.folder.path())
+        })
+        .map_err(|error| format!("cannot start {}: {error}", command_line.first().map_or("", String::as_str)))
     }
 
     /// Starts the MCP server of the definition's tool, and connects to it. Returns `None` if the definition has no
     /// tool.
-    pub(crate) async fn connect(&self) -> Result<Option<(Process, Server)>, String> {
+    pub(crate) async fn connect(&self) -> Result<Option<StartedTool>, String> {
         let Some(tool) = &self.definition.tool else {
             return Ok(None);
         };
-        let mut process = self.start(&self.definition.command, Streams::Protocol)?;
-        match Server::connect(&mut process, tool).await {
-            Ok(server) => Ok(Some((process, server))),
+        let mut process = self.start(&self.definition.command, StreamUse::Protocol)?;
+        match ToolServer::connect(&mut process, tool).await {
+            Ok(server) => Ok(Some(StartedTool { process, server })),
             Err(reason) => {
-                process.end().await;
+                process.kill_and_drain().await;
                 let text = process.output().text();
                 for line in cut_list(text.lines().map(|it| format!("{it:?}")), 20) {
                     note(&format!("redlatch: the MCP server wrote: {line}"));
@@ -151,21 +167,21 @@ impl Workplace {
         if self.definition.check.is_empty() {
             return None;
         }
-        let mut process = self.start(&self.definition.check, Streams::Output).ok()?;
-        let (code, reason) = process.wait(self.interruption(std::future::pending())).await;
-        if reason.is_none() { code } else { None }
+        let mut process = self.start(&self.definition.check, StreamUse::Collected).ok()?;
+        let end = process.wait(self.interruption(std::future::pending())).await;
+        if end.interruption.is_none() { end.exit_code } else { None }
     }
 
-    async fn run_program(&self, stop: impl Future<Output = ()>) -> Result<Observed, String> {
-        let mut process = self.start(&self.definition.command, Streams::Output)?;
-        let (exit_code, reason) = process.wait(self.interruption(stop)).await;
+    async fn run_program(&self, stop: impl Future<Output = ()>) -> Result<CallObservation, String> {
+        let mut process = self.start(&self.definition.command, StreamUse::Collected)?;
+        let ProcessEnd { exit_code, interruption } = process.wait(self.interruption(stop)).await;
         let end = exit_code.map_or("a signal has ended it".to_owned(), |it| format!("exit code {it}"));
         let output = process.output();
-        Ok(Observed {
+        Ok(CallObservation {
             // An interrupted program has not succeeded: after SIGINT, it may exit with 0 before its work is complete.
-            has_succeeded: exit_code == Some(0) && reason.is_none(),
+            has_succeeded: exit_code == Some(0) && interruption.is_none(),
             exit_code,
-            text: reason.map_or(end.clone(), |it| format!("{it}; {end}")),
+            text: interruption.map_or(end.clone(), |it| format!("{it}; {end}")),
             output: output.text(),
             is_cut: output.is_cut(),
         })
@@ -173,18 +189,23 @@ impl Workplace {
 
     async fn run_tool(
         &self,
-        (mut process, server, members): (Process, Server, Map<String, Value>),
+        tool: StartedTool,
+        arguments: Map<String, Value>,
         stop: impl Future<Output = ()>,
-    ) -> Observed {
+    ) -> CallObservation {
+        let StartedTool { mut process, server } = tool;
         let (has_succeeded, answer, text) = tokio::select! {
             biased;
-            (is_ok, answer) = server.call(members) => (is_ok, answer, if is_ok { "the tool has answered" } else { "the tool has failed" }),
+            reply = server.call(arguments) => {
+                let text = if reply.has_succeeded { "the tool has answered" } else { "the tool has failed" };
+                (reply.has_succeeded, reply.text, text)
+            }
             reason = self.interruption(stop) => (false, String::new(), reason),
         };
-        process.end().await;
-        let mut output = self.output();
+        process.kill_and_drain().await;
+        let mut output = self.new_output();
         output.push(answer.as_bytes());
-        Observed {
+        CallObservation {
             has_succeeded,
             exit_code: None,
             text: text.to_owned(),
@@ -193,15 +214,15 @@ impl Workplace {
         }
     }
 
-    /// Decides the outcome of a call that has not succeeded. `has_ended` says whether its program has certainly ended.
-    /// If it may still run, it could still cause the effect, so the check cannot prove a failure.
-    async fn judge(&self, text: &str, has_ended: bool) -> Ending {
+    /// Decides the outcome of a call that has not succeeded. While its program may still run, the check cannot prove a
+    /// failure.
+    async fn judge(&self, text: &str, liveness: ProgramLiveness) -> Ending {
         let (outcome, why) = if self.definition.changes_nothing {
             (OutcomeKind::Failed, "")
         } else {
             match self.check().await {
                 Some(0) => (OutcomeKind::Done, "; its check has found the effect"),
-                Some(EXIT_UNCHANGED) if has_ended => {
+                Some(EXIT_UNCHANGED) if liveness == ProgramLiveness::Ended => {
                     (OutcomeKind::Failed, "; its check has found that nothing has changed")
                 }
                 _ => (OutcomeKind::OutcomeUnknown, "; it may have changed something"),
@@ -218,39 +239,43 @@ fn log_and_hide(reason: String) -> String {
     "the effector cannot read or write its files; its log says why".to_owned()
 }
 
-impl Host {
+impl CallExecutor {
     /// Checks a call against the current definition, creates its private folder, and copies its inputs there. Compares
     /// exactly the copied bytes with the digests in the intent, so an input cannot change after that check.
-    async fn workplace(&self, job: &Job) -> Result<Workplace, String> {
+    async fn prepare_folder(&self, job: &Job) -> Result<CallFolder, String> {
         let call = &job.payload.call;
         let action = self.config.actions().map_err(log_and_hide)?.remove(&call.action);
         let action = action
-            .filter(|it| it.digest() == call.definition_digest)
+            .filter(|action| action.digest() == call.definition_digest)
             .ok_or("the definition has changed since the call was proposed")?;
         action.definition.check_call(job.payload.swap.resource.path.as_str(), call)?;
-        let mut workplace =
-            self.folder.work().and_then(|it| Workplace::new(&self.config, action, it)).map_err(log_and_hide)?;
-        workplace.definition.environment.entry(IDEMPOTENCY_KEY.to_owned()).or_insert(job.intent.to_string());
+        let mut call_folder = self
+            .folder
+            .new_work_folder()
+            .and_then(|folder| CallFolder::new(&self.config, action, folder))
+            .map_err(log_and_hide)?;
+        call_folder.definition.environment.entry(IDEMPOTENCY_KEY.to_owned()).or_insert(job.intent.to_string());
         for argument in call.arguments.iter() {
-            workplace.words.insert(format!("{{{}}}", argument.name), argument.value.as_str().into());
+            call_folder.replacements.insert(format!("{{{}}}", argument.name), argument.value.as_str().into());
         }
-        if workplace.definition.release().is_some() {
-            self.copy_release(job, &mut workplace).await?;
+        if call_folder.definition.release_name().is_some() {
+            self.copy_release(job, &mut call_folder).await?;
         }
-        for ((name, defined), frozen) in workplace.definition.inputs.iter().zip(&call.inputs) {
-            let path = workplace.home.join(&defined.file);
-            workplace.words.insert(format!("{{{name}}}"), path.clone().into());
+        for ((name, defined), in_intent) in call_folder.definition.inputs.iter().zip(&call.inputs) {
+            let path = call_folder.home.join(&defined.file);
+            call_folder.replacements.insert(format!("{{{name}}}"), path.clone().into());
             let earlier = defined.kept_by.clone().zip(call.argument(name).map(str::to_owned));
             let folder = self.folder.clone();
             let proposer = job.proposer.clone();
-            let frozen = frozen.clone();
+            let in_intent = in_intent.clone();
             let copied = world::blocking(move || {
                 let content = match earlier {
-                    Some((action, intent)) => folder.kept(&intent, &action),
-                    None => folder.staged(&proposer, frozen.digest),
+                    Some((action, intent)) => folder.read_kept_file(&intent, &action),
+                    None => folder.read_input(&proposer, in_intent.digest),
                 };
-                let content =
-                    content.filter(|it| Digest::of(it) == frozen.digest && it.len() as u64 == frozen.bytes)?;
+                let content = content.filter(|content| {
+                    Digest::of(content) == in_intent.digest && content.len() as u64 == in_intent.bytes
+                })?;
                 Some(file::create_file(&path, &content, Access::Private).map_err(to_text))
             });
             copied
@@ -258,20 +283,20 @@ impl Host {
                 .ok_or(format!("the input {name} is gone, or has changed since the call was proposed"))?
                 .map_err(log_and_hide)?;
         }
-        Ok(workplace)
+        Ok(call_folder)
     }
 
-    /// For the promotion of a release: copies the files of its manifest into the workplace, and checks each copy's
+    /// For the promotion of a release: copies the files of its manifest into its folder, and checks each copy's
     /// digest.
-    async fn copy_release(&self, job: &Job, workplace: &mut Workplace) -> Result<(), String> {
-        let folder = workplace.home.join("files");
-        workplace.words.insert("{files}".to_owned(), folder.clone().into());
+    async fn copy_release(&self, job: &Job, call_folder: &mut CallFolder) -> Result<(), String> {
+        let folder = call_folder.home.join("files");
+        call_folder.replacements.insert("{files}".to_owned(), folder.clone().into());
         let store = self.folder.artifacts();
         let files = job.payload.call.inputs.clone();
         world::blocking(move || {
-            files.iter().try_for_each(|it| match store.copy(it, &folder) {
+            files.iter().try_for_each(|file| match store.copy(file, &folder) {
                 Ok(true) => Ok(()),
-                Ok(false) => Err(format!("{} is gone, or differs from the manifest", it.name)),
+                Ok(false) => Err(format!("{} is gone, or differs from the manifest", file.name)),
                 Err(error) => Err(log_and_hide(to_text(error))),
             })
         })
@@ -279,65 +304,65 @@ impl Host {
     }
 
     /// Stores the call's output. After a success, also stores the file that the definition `keeps` for later calls.
-    fn store(&self, job: &Job, workplace: &Workplace, observed: &Observed) -> Result<(), String> {
+    fn store(&self, job: &Job, call_folder: &CallFolder, observed: &CallObservation) -> Result<(), String> {
         self.folder.put_output(job.intent, &job.proposer, &observed.output).map_err(to_text)?;
         if !observed.has_succeeded {
             return Ok(());
         }
-        match &workplace.definition.keeps {
+        match &call_folder.definition.keeps {
             Some(_) if observed.is_cut => Err("persons could not read the whole output".to_owned()),
             Some(name) => self
                 .folder
-                .keep(job.intent, job.payload.call.action.as_str(), &workplace.home.join(name))
+                .put_kept_file(job.intent, job.payload.call.action.as_str(), &call_folder.home.join(name))
                 .map_err(to_text),
             None => Ok(()),
         }
     }
 }
 
-impl Programs for Host {
-    type Prepared = Prepared;
+impl Programs for CallExecutor {
+    type Prepared = PreparedCall;
 
-    async fn prepare(&self, job: &Job) -> Result<Prepared, String> {
-        let workplace = self.workplace(job).await?;
-        let mut members = workplace.definition.members(&job.payload.call);
-        if workplace.definition.tool.is_some() {
-            for (name, input) in &workplace.definition.inputs {
-                let content = std::fs::read_to_string(workplace.home.join(&input.file));
-                members
+    async fn prepare(&self, job: &Job) -> Result<PreparedCall, String> {
+        let call_folder = self.prepare_folder(job).await?;
+        let mut tool_arguments = call_folder.definition.tool_arguments(&job.payload.call);
+        if call_folder.definition.tool.is_some() {
+            for (name, input) in &call_folder.definition.inputs {
+                let content = std::fs::read_to_string(call_folder.home.join(&input.file));
+                tool_arguments
                     .insert(name.clone(), content.map_err(|_| format!("the input {name} is not UTF-8 text"))?.into());
             }
         }
-        let tool = workplace.connect().await?.map(|(process, server)| (process, server, members));
-        Ok(Prepared { job: job.clone(), workplace, tool })
+        let tool = call_folder.connect().await?;
+        Ok(PreparedCall { job: job.clone(), call_folder, tool, tool_arguments })
     }
 
-    async fn run(&self, Prepared { job, mut workplace, tool }: Prepared, stop: impl Future<Output = ()>) -> Ending {
+    async fn run(&self, prepared: PreparedCall, stop: impl Future<Output = ()>) -> Ending {
+        let PreparedCall { job, mut call_folder, tool, tool_arguments } = prepared;
         let observed = match tool {
-            Some(tool) => workplace.run_tool(tool, stop).await,
-            None => match workplace.run_program(stop).await {
+            Some(tool) => call_folder.run_tool(tool, tool_arguments, stop).await,
+            None => match call_folder.run_program(stop).await {
                 Ok(observed) => observed,
                 Err(reason) => return Ending::not_started(&reason),
             },
         };
         let mut text = observed.text.clone();
-        if let Err(reason) = self.store(&job, &workplace, &observed) {
+        if let Err(reason) = self.store(&job, &call_folder, &observed) {
             note(&format!("redlatch: the results of intent {} are not kept: {reason}", job.intent));
             text += "; its results are not kept, and the effector's log says why";
         }
         let ending = if observed.has_succeeded {
             Ending::new(OutcomeKind::Done, &text)
         } else {
-            let has_ended = true;
-            workplace.judge(&text, has_ended).await
+            call_folder.judge(&text, ProgramLiveness::Ended).await
         };
         if ending.outcome == OutcomeKind::OutcomeUnknown {
             // Keep the folder. Persons may need what the program has left, such as a state that it could not upload.
-            workplace.folder.disable_cleanup(true);
+            call_folder.folder.disable_cleanup(true);
             note(&format!(
                 "redlatch: the folder of intent {} stays for 7 days: {}",
                 job.intent,
-                workplace.home.display()
+                call_folder.home.display()
             ));
         }
         let result = CallExit {
@@ -349,9 +374,9 @@ impl Programs for Host {
 
     async fn recover(&self, job: &Job) -> Ending {
         let text = "the effector was interrupted during the call";
-        match self.workplace(job).await {
-            // `has_ended` is false, because the program may have outlived the previous effector process.
-            Ok(workplace) => workplace.judge(text, false).await,
+        match self.prepare_folder(job).await {
+            // The program may have outlived the previous effector process.
+            Ok(call_folder) => call_folder.judge(text, ProgramLiveness::MayStillRun).await,
             Err(reason) => Ending::new(OutcomeKind::OutcomeUnknown, &format!("{text}, and {reason}")),
         }
     }

@@ -1,7 +1,7 @@
 //! The main function of `redlatch effect serve`, and the checks of its configuration.
 //!
-//! Three things run concurrently. The listener answers agents and persons. A loop of *rounds* asks the nodes for
-//! committed calls, and keeps the listener's facts up to date. And each call that a round has found is carried out.
+//! Three things run concurrently: the listener that answers agents and persons, the poller that asks the nodes for
+//! committed calls, and the calls themselves. The poller also keeps the listener's data up to date.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -29,10 +29,10 @@ use redlatch_terminal::output::note;
 use redlatch_types::IntentDigest;
 use redlatch_types::records::OrganismKind;
 
-use crate::actions::{EffectorConfig, FILE, to_text};
-use crate::folder::Folder;
-use crate::listener::Listener;
-use crate::programs::{Host, Workplace};
+use crate::actions::{CONFIG_FILE, EffectorConfig, to_text};
+use crate::folder::EffectorFolder;
+use crate::listener::EffectorService;
+use crate::programs::{CallExecutor, CallFolder};
 
 /// Most calls that run at the same time. The journal allows one for each resource.
 const CALLS_MAX: usize = 8;
@@ -40,14 +40,14 @@ const CALLS_MAX: usize = 8;
 const SUBJECTS_INTERVAL: Duration = Duration::from_secs(2);
 
 /// Committed calls without an outcome.
-const OPEN: GaugeName = GaugeName::new("redlatch_effector_open_calls_count");
+const OPEN_CALLS: GaugeName = GaugeName::new("redlatch_effector_open_calls_count");
 
 fn usage(text: String) -> Failure {
     Failure::new(ExitCode::Usage, text)
 }
 
 fn read_config(gate_config: &Path) -> Result<EffectorConfig, Failure> {
-    let file = gate_config.with_file_name(FILE);
+    let file = gate_config.with_file_name(CONFIG_FILE);
     if !file.exists() {
         return Err(usage(format!("{} does not exist", file.display()))
             .hint("pass --config with the gate.toml that redlatch install has written for an effector"));
@@ -66,48 +66,49 @@ pub async fn check(gate_config: &Path) -> Result<Vec<String>, Failure> {
     let config = read_config(gate_config)?;
     let mut names = Vec::new();
     for (name, action) in config.actions().map_err(usage)? {
-        let checked = async { Workplace::new(&config, action, tempfile::tempdir().map_err(to_text)?)?.connect().await };
-        checked.await.map_err(|it| usage(format!("action {name}: {it}")))?;
+        let checked =
+            async { CallFolder::new(&config, action, tempfile::tempdir().map_err(to_text)?)?.connect().await };
+        checked.await.map_err(|reason| usage(format!("action {name}: {reason}")))?;
         names.push(name.to_string());
     }
     Ok(names)
 }
 
-/// What the rounds and the calls share.
-struct Calls<'a> {
+/// What the poller and the calls share.
+struct RunningCalls<'a> {
     gate_config: &'a Path,
-    host: Host,
+    executor: CallExecutor,
     state: GateState<RedbStore>,
     running: RefCell<BTreeSet<IntentDigest>>,
     /// The last logged error of each open call.
     faults: RefCell<BTreeMap<IntentDigest, String>>,
 }
 
-impl Calls<'_> {
-    /// Runs the calls that the rounds find. Once `stopped` resolves, ends the rounds, and waits for the running calls.
+impl RunningCalls<'_> {
+    /// Runs the calls that the poller finds. Once `stopped` resolves, stops polling, and waits for the running calls.
     async fn run_all(
         &self,
         due: UnboundedReceiver<IntentDigest>,
-        rounds: impl Future<Output = ()>,
+        polling: impl Future<Output = ()>,
         stopped: impl Future<Output = ()>,
     ) {
-        // The rounds own the sender, so their end closes the channel.
+        // The poller owns the sender, so its end closes the channel.
         let asking = async {
             tokio::select! {
              biased;
              () = stopped => {}
-             () = rounds => {}
+             () = polling => {}
             }
         };
         futures::join!(asking, due.for_each_concurrent(None, |intent| self.run(intent)));
     }
 
-    /// Carries out one call. After an error, pauses before a later round may try the call again.
+    /// Carries out one call. After an error, pauses before a later poll may try the call again.
     ///
     /// Each call loads a gate of its own, because following a roster change during the call modifies the gate.
     async fn run(&self, intent: IntentDigest) {
         let carried_out = async {
-            carry_out(&mut LoadedGate::open(self.gate_config).await?.gate, &self.host, &self.state, intent).await
+            carry_out(&mut LoadedGate::open(self.gate_config).await?.gate, &self.executor, &self.state, intent).await
         };
         if let Err(fault) = carried_out.await.map_err(|it| it.to_string()) {
             let last_logged = self.faults.borrow_mut().insert(intent, fault.clone());
@@ -120,12 +121,11 @@ impl Calls<'_> {
     }
 }
 
-/// What one round needs.
-struct Round<'a> {
-    calls: &'a Calls<'a>,
-    /// Passes each call that must run to `Calls::run_all`.
+struct CallPoller<'a> {
+    calls: &'a RunningCalls<'a>,
+    /// Passes each call that must run to `RunningCalls::run_all`.
     due: UnboundedSender<IntentDigest>,
-    listener: Listener,
+    listener: EffectorService,
     /// The credentials of the listener.
     credentials: Credentials,
     certificate: CertificateStatus,
@@ -133,17 +133,17 @@ struct Round<'a> {
     subjects_asked: Option<Monotonic>,
 }
 
-impl Round<'_> {
-    /// Runs one round: starts the calls that are due, and refreshes what the listener knows. Fails if a call
-    /// is *foreign*, which means that another process has claimed it.
-    async fn run(&mut self, loaded: &mut LoadedGate, is_reloaded: bool) -> Result<(), GateError> {
+impl CallPoller<'_> {
+    /// Starts the calls that are due, and refreshes what the listener knows. Fails if another process has claimed a
+    /// call.
+    async fn poll(&mut self, loaded: &mut LoadedGate, is_reloaded: bool) -> Result<(), GateError> {
         if is_reloaded {
             self.credentials.reload().ignore("the certificate's status, shown next, says why a reload was refused");
             self.certificate.show(&self.credentials.validity(), world::now_unix_ms());
-            self.calls.host.folder.remove_old();
+            self.calls.executor.folder.remove_old();
         }
         // Note the running calls before asking the nodes. A call that ends during the request may still be in their
-        // answer, and must neither start again nor count as foreign.
+        // answer, and must neither start again nor count as another process's.
         let running_before = self.calls.running.borrow().clone();
         let calls = self.calls;
         let mut open = open_calls(&loaded.gate, &self.calls.state).await?;
@@ -156,18 +156,18 @@ impl Round<'_> {
             }
         }
         if is_reloaded || self.subjects_asked.is_none_or(|it| it.elapsed() >= SUBJECTS_INTERVAL) {
-            self.listener.learn(loaded.subjects().await?, &self.credentials);
+            self.listener.set_subjects(loaded.subjects().await?, &self.credentials);
             self.subjects_asked = Some(Monotonic::now());
-            let actions = calls.host.config.actions().map_err(usage)?;
-            if actions.values().any(|it| it.definition.release().is_some()) {
+            let actions = calls.executor.config.actions().map_err(usage)?;
+            if actions.values().any(|action| action.definition.release_name().is_some()) {
                 let manifests = candidates(&loaded.gate).await?;
                 if is_reloaded {
                     let needed = Vec::from_iter(manifests.iter().flat_map(|it| it.file_digests()));
-                    calls.host.folder.artifacts().remove_old(&needed);
+                    calls.executor.folder.artifacts().remove_old(&needed);
                 }
-                self.listener.learn_candidates(manifests);
+                self.listener.set_candidates(manifests);
                 let builds = release_builds(&loaded.gate).await?.into_iter();
-                self.listener.learn_builders(builds.filter(|it| it.is_open()).map(|it| it.order.terms));
+                self.listener.set_builders(builds.filter(|it| it.is_open()).map(|it| it.order.terms));
             }
         }
         open.foreign.retain(|it| !running_before.contains(it));
@@ -199,29 +199,29 @@ pub async fn serve(gate_config: &Path) -> Result<(), Failure> {
     let socket =
         transport::Listener::bind(config.listen, &credentials, &[Role::Client, Role::Operator, Role::Runner], limits)
             .await?;
-    let host = Host { config, folder: Folder::new(&loaded.state)? };
-    let listener = Listener::new(host.clone(), loaded.gate.identity().repository.clone());
-    let calls = &Calls { gate_config, host, state, running: RefCell::default(), faults: RefCell::default() };
+    let executor = CallExecutor { config, folder: EffectorFolder::new(&loaded.state)? };
+    let listener = EffectorService::new(executor.clone(), loaded.gate.identity().repository.clone());
+    let calls = &RunningCalls { gate_config, executor, state, running: RefCell::default(), faults: RefCell::default() };
     let (due, due_receiver) = unbounded();
     let routes = listener.routes();
-    let mut round = Round {
+    let mut poller = CallPoller {
         calls,
         due,
         listener,
         certificate: CertificateStatus::new(&shell.diagnostics, &credentials.validity(), world::now_unix_ms()),
         credentials,
-        open: shell.diagnostics.metrics.gauge(OPEN, "Committed calls without an outcome.", &[]),
+        open: shell.diagnostics.metrics.gauge(OPEN_CALLS, "Committed calls without an outcome.", &[]),
         subjects_asked: None,
     };
-    let rounds = shell.rounds(RoutinePlan::new("calls", "run calls"), gate_config, &loaded);
+    let poll_loop = shell.rounds(RoutinePlan::new("calls", "run calls"), gate_config, &loaded);
     let realm = loaded.gate.identity().repository.clone();
     let reports = report(gate_config.to_owned(), realm, shell.diagnostics.readiness.routines().clone());
     let addresses = loaded.diagnostics.clone();
-    let rounds = rounds.repeat(loaded, async move |loaded, is_reloaded| round.run(loaded, is_reloaded).await);
+    let polling = poll_loop.repeat(loaded, async move |loaded, is_reloaded| poller.poll(loaded, is_reloaded).await);
     let work = async {
         tokio::select! {
             biased;
-            () = calls.run_all(due_receiver, rounds, stopped) => Ok(()),
+            () = calls.run_all(due_receiver, polling, stopped) => Ok(()),
             ended = transport::serve(socket, routes, std::future::pending()) => Ok(ended?),
             () = Box::pin(reports) => Ok(()),
         }

@@ -1,19 +1,11 @@
-//! The runner's roles *worker* and *reviewer*. Such a service has the key of an agent, and asks the leader for jobs.
-//!
-//! A *duty* is a job in a mission, such as executing a run or reviewing its commit. An *assignment* is a duty with the
-//! facts of its mission. The *program* is the coding agent that does the work in the sandbox.
+//! Does the duties of a worker or reviewer, which is the runner's program with the key of an agent.
 //!
 //! - `execute` makes the commit of a run, and confirms afterwards that nothing of the run remains.
 //! - `advice` asks the brain where a task begins, and `notes` fetches what others have noted about its files.
 //! - `judge` reviews a commit, and answers in a panel.
 //! - `evidence` judges a release, and seals verdicts on landings that persons decide.
-//! - `prompt` is what a program reads, and `reply` what it writes.
-//! - `provider` starts the program, and `permit` says what it may reach and spend.
-//!
-//! The *inbox* is a folder with the only state that must survive a restart. It has a file for each run that this
-//! service has begun, and for each *sealed* answer: an answer of which the journal has only the hash so far. The file
-//! of a run is empty. It is never deleted, because a recovered journal can ask about that run again. If `tokens_max` is
-//! set, the inbox also has the number of tokens used by each mission, and by each day's sealed verdicts.
+//! - `provider` starts the coding agent's program, and `permit` says what it may reach and spend.
+//! - `prompt` is what that program reads, and `reply` what it writes.
 
 mod advice;
 mod evidence;
@@ -38,17 +30,21 @@ use redlatch_proto::v1::job::Kind;
 use redlatch_types::records::{DutyKind, RunAct, StepAccess};
 use redlatch_types::{Digest, MissionNumber};
 
-use permit::Permit;
-pub use provider::{Provider, ProviderSetup};
+use permit::ProgramPermit;
+pub use provider::{Provider, ProviderSettings};
 
-use crate::proxy::Allowance;
-use crate::pull::Worker;
+use crate::proxy::TokenAllowance;
+use crate::pull::JobHandler;
 use crate::worker::current_nodes;
 
 /// A worker or reviewer.
-pub struct Agent {
+pub struct AgentHandler {
     client: Client,
     provider: Arc<Provider>,
+    /// The folder with the only state that must survive a restart:
+    /// - An empty file for each begun run. It is never deleted, because a recovered journal can ask about the run.
+    /// - Each sealed answer, of which the journal has only the hash so far.
+    /// - With `tokens_max`, the tokens used by each mission, and by each day's sealed verdicts.
     inbox: PathBuf,
 }
 
@@ -56,31 +52,30 @@ fn failure(text: impl Into<String>) -> Failure {
     Failure::new(ExitCode::Error, text)
 }
 
-impl Agent {
+impl AgentHandler {
     /// An agent with its inbox in the folder `data`.
-    pub fn new(client: Client, provider: Arc<Provider>, data: &Path) -> Result<Agent, FileError> {
+    pub fn new(client: Client, provider: Arc<Provider>, data: &Path) -> Result<AgentHandler, FileError> {
         let inbox = data.join("inbox");
         std::fs::create_dir_all(&inbox).map_err(FileError::io("create", &inbox))?;
         redlatch_base::file::sync_folder(&inbox)?;
-        Ok(Agent { client, provider, inbox })
+        Ok(AgentHandler { client, provider, inbox })
     }
 
-    /// The assignment's file in the inbox.
-    fn entry(&self, assignment: &Assignment) -> PathBuf {
+    fn inbox_file(&self, assignment: &Assignment) -> PathBuf {
         self.inbox.join(assignment.id.to_string())
     }
 
     /// The permit for a mission's program. The count of tokens starts again each time the journal has asked a founder
     /// what to do about an exhausted limit.
-    fn permit(&self, assignment: &Arc<Assignment>, access: &StepAccess) -> Result<Permit, Failure> {
+    fn permit(&self, assignment: &Arc<Assignment>, access: &StepAccess) -> Result<ProgramPermit, Failure> {
         let period = format!("{}-{}", assignment.facts.number.id(), assignment.budget_question_head());
         self.provider.permit(assignment, access, self.allowance(&period)?)
     }
 
     /// Opens the stored count of the tokens used in `period`. Returns `None` if `tokens_max` is not set.
-    fn allowance(&self, period: &str) -> Result<Option<Allowance>, Failure> {
+    fn allowance(&self, period: &str) -> Result<Option<TokenAllowance>, Failure> {
         let file = self.inbox.join(format!("tokens-{period}"));
-        self.provider.tokens_max().map(|limit| Allowance::open(file, limit)).transpose()
+        self.provider.tokens_max().map(|limit| TokenAllowance::open(file, limit)).transpose()
     }
 
     async fn serve(&self, duty: v1::Duty) -> Result<(), Failure> {
@@ -97,7 +92,7 @@ impl Agent {
         }
         let assignment = &Arc::new(self.client.assignment(mission, id).await?);
         let folder = self.provider.folder();
-        self.provider.enter_round(assignment);
+        self.provider.enter_retry_scope(assignment);
         let served: BoxFuture<'_, _> = match kind {
             DutyKind::Execute => Box::pin(self.execute(assignment)),
             DutyKind::Prepare => Box::pin(self.provider.prove_ready(assignment, |it| self.permit(assignment, it))),
@@ -117,7 +112,7 @@ impl Agent {
         };
         // Show the failure in the live log, unless the duty belongs to a panel.
         if !matches!(kind, DutyKind::Seal | DutyKind::Reveal | DutyKind::Choose) {
-            self.provider.show(id, &format!("redlatch: {kind}: {}\n", failure.text));
+            self.provider.add_to_live_log(id, &format!("redlatch: {kind}: {}\n", failure.text));
         }
         if kind.gives_verdict() {
             // Do not report why a panel member has failed. The text quotes the program's output, which could reveal its
@@ -129,7 +124,7 @@ impl Agent {
     }
 }
 
-impl Worker for Agent {
+impl JobHandler for AgentHandler {
     fn nodes(&self) -> BoxFuture<'_, Nodes> {
         Box::pin(current_nodes(&self.client))
     }
@@ -142,7 +137,7 @@ impl Worker for Agent {
         Box::pin(async move {
             // First report the cost of the previous program, in case its job was cancelled. The journal keeps only one
             // count of usage for each service, and the mission may close after this job's report.
-            self.provider.settle_last().await;
+            self.provider.settle_last_meter().await;
             let served = match job {
                 Kind::Duty(duty) => self.serve(duty).await,
                 Kind::Evidence(job) => self.serve_evidence(&job).await,

@@ -1,10 +1,10 @@
 //! `redlatch-runner`, the service that runs named checks and verifies the steps of missions.
 //!
 //! ```text
-//!   leader ◀─ asks for work ─ pull ─▶ worker: prove the job ─▶ fetch ─▶ sandbox ─▶ log, receipt ─▶ gate, journal
+//!   leader ◀─ asks for work ─ job loop ─▶ prove the job ─▶ fetch ─▶ sandbox ─▶ log, receipt ─▶ git gate, journal
 //! ```
 //!
-//! It also runs the gates of releases. If the constitution has an evidence rule, the runner also counts the cases in
+//! It also runs the tests of releases. If the constitution has an evidence rule, the runner also counts the cases in
 //! each agent's track record: see `measure`.
 //!
 //! When it is started with the key of an agent, the same program serves as a worker or as a reviewer: see `agent`.

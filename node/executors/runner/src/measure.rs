@@ -1,11 +1,9 @@
 //! Measures the track records of agents, if the constitution's evidence rule lists this runner.
 //!
-//! The runner follows the journal, and counts each agent's good and bad actions. It answers each request for
-//! a *measurement*, which is such a count for one *cohort* (the set of actions to be measured). It also reports agents
-//! with too many errors to the sentinel, so that they are demoted.
+//! The runner follows the journal, and counts each agent's good and bad actions. It answers each request for such a
+//! count. It also reports agents with too many errors to the sentinel, so that they are demoted.
 //!
-//! `worker` starts this loop as a background task. The loop takes no job slot, so a long check delays neither a
-//! measurement nor a demotion.
+//! This loop is a background task. It takes no job slot, so a long check delays neither a measurement nor a demotion.
 
 use std::sync::Once;
 use std::time::Duration;
@@ -22,21 +20,22 @@ use tokio::sync::{Mutex, watch};
 
 /// Pause between two reads of the journal.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
-/// The shortest pause between two rounds while the evidence rule does not list this runner.
+/// The shortest pause between two passes while the evidence rule does not list this runner.
 const UNLISTED_INTERVAL: Duration = Duration::from_secs(5);
 /// Pause before the journal is read again, if it does not yet show the request that the leader's job refers to.
 const RETRY_PAUSE: Duration = Duration::from_millis(200);
 /// How often the sentinel is asked whether it would accept a report.
 const PROBE_INTERVAL: Duration = Duration::from_secs(60);
 
-/// A runner that the evidence rule does not list ends no rounds.
-const PLAN: RoutinePlan = RoutinePlan { silence_max: Some(Duration::MAX), ..RoutinePlan::new("measuring", "measure agents") };
+/// A runner that the evidence rule does not list ends no passes.
+const PLAN: RoutinePlan =
+    RoutinePlan { silence_max: Some(Duration::MAX), ..RoutinePlan::new("measuring", "measure agents") };
 
 /// 1 while the runner cannot measure, or cannot report to the sentinel. See docs/operate/runner.md#measurements.
 const FAILING: GaugeName = GaugeName::new("redlatch_runner_is_measuring_failed");
 
 /// The measuring part of a runner.
-pub struct Measuring {
+pub struct MeasureLoop {
     runner: String,
     measurer: Mutex<Measurer>,
     condition: Condition,
@@ -44,12 +43,12 @@ pub struct Measuring {
     first_count: Once,
 }
 
-impl Measuring {
+impl MeasureLoop {
     /// Registers the readiness condition and the gauge. Does not read the journal yet.
-    pub fn new(client: Client, diagnostics: &Diagnostics) -> Result<Measuring, Failure> {
+    pub fn new(client: Client, diagnostics: &Diagnostics) -> Result<MeasureLoop, Failure> {
         let condition = diagnostics.readiness.condition_of(diagnostics.readiness.routines().add(PLAN, ""), "");
         condition.met();
-        Ok(Measuring {
+        Ok(MeasureLoop {
             runner: client.credentials().identity().name.clone(),
             measurer: Mutex::new(Measurer::new(client)?),
             condition,
@@ -76,26 +75,26 @@ impl Measuring {
         }
     }
 
-    /// Reports agents with too many errors and answers requests, round after round. Never returns.
+    /// Reports agents with too many errors and answers requests, in a loop. Never returns.
     ///
-    /// After a failed round, the runner stays ready for its checks.
+    /// After a failed pass, the runner stays ready for its checks.
     pub(crate) async fn follow(&self, mut rules: watch::Receiver<Option<InForce>>) {
         let mut probed_at = None;
         loop {
-            let round = self.round(&mut probed_at).await;
-            match &round {
+            let result = self.measure_once(&mut probed_at).await;
+            match &result {
                 Ok(_) => self.condition.met(),
                 Err(failure) => {
                     self.condition
                         .failing(format!("agents with too many errors may keep their tier: {}", failure.text));
                 }
             }
-            self.failing.set(usize::from(round.is_err()));
-            if round.is_ok_and(|is_listed| !is_listed) {
+            self.failing.set(usize::from(result.is_err()));
+            if result.is_ok_and(|is_listed| !is_listed) {
                 world::sleep(UNLISTED_INTERVAL).await;
                 // Sleep until the rule lists this runner. The wait fails only while the runner shuts down.
                 rules
-                    .wait_for(|it| it.as_ref().is_some_and(|it| self.is_listed_in(it)))
+                    .wait_for(|latest| latest.as_ref().is_some_and(|in_force| self.is_listed_in(in_force)))
                     .await
                     .ignore("fails only while the runner shuts down");
             } else {
@@ -112,7 +111,7 @@ impl Measuring {
     /// Reads the new leaves, reports agents with too many errors, and answers the open requests.
     ///
     /// Returns whether the evidence rule lists this runner. If it does not, nothing is reported or answered.
-    async fn round(&self, probed_at: &mut Option<Monotonic>) -> Result<bool, Failure> {
+    async fn measure_once(&self, probed_at: &mut Option<Monotonic>) -> Result<bool, Failure> {
         let mut measurer = self.measurer.lock().await;
         if !measurer.catch_up().await? {
             return Ok(false);

@@ -1,6 +1,5 @@
-//! Tests regularly whether this runner can fetch the repositories of its checks, and reports faults to the nodes.
-//!
-//! One such test is a *probe*. `worker` starts the loop as a background task.
+//! A background task that tests regularly whether this runner can fetch the repositories of its checks, and reports
+//! faults to the nodes.
 
 use std::collections::BTreeMap;
 
@@ -14,7 +13,7 @@ use redlatch_service::diagnostics::{Probe, Probes, keep_reporting};
 use redlatch_types::Name;
 use tokio::sync::Notify;
 
-/// Probes and reports for ever. `job_failed` starts the next round of probes early.
+/// Probes and reports for ever. `job_failed` starts the next probes early.
 pub(crate) async fn run(client: &Client, routines: &Routines, recent: &RecentResults, job_failed: &Notify) {
     let with_flaky_tests = |report: PartyReport| PartyReport { flaky_tests: recent.flaky_tests(), ..report };
     let reports = keep_reporting(routines, |report| client.send_report(with_flaky_tests(report)));
@@ -54,7 +53,7 @@ async fn addresses(client: &Client) -> Result<BTreeMap<String, Option<String>>, 
     let runner_name = client.credentials().identity().name.clone();
     let checks =
         rules.constitution.checks.iter().filter(|check| check.runners.iter().any(|it| it.as_str() == runner_name));
-    Ok(checks.map(|it| (it.repository.to_string(), address_of(client, &rules, &it.repository))).collect())
+    Ok(checks.map(|check| (check.repository.to_string(), address_of(client, &rules, &check.repository))).collect())
 }
 
 /// The path or URL of a repository, from the runner's configuration or else from the journal.

@@ -1,7 +1,7 @@
 //! The HTTP proxy that is a sandboxed program's only way to the network. Each start of a program gets its own proxy.
 //!
-//! The proxy serves two kinds of requests. It connects the program to the *listed* hosts, which are those that the
-//! program may reach. And it forwards calls to a language model: it adds the provider's API key, and counts the tokens.
+//! The proxy serves two kinds of requests. It connects the program to the hosts on its list. And it forwards calls to
+//! a language model: it adds the provider's API key, and counts the tokens.
 //!
 //! ```text
 //!   program ─▶ socket ─┬─ CONNECT, http://… ─▶ listed? ─▶ address ─▶ journal ─▶ tunnel
@@ -50,12 +50,13 @@ use redlatch_types::records::HostTraffic;
 use tokio::net::TcpListener;
 use tokio::task::JoinSet;
 
-pub(crate) use allowance::Allowance;
-use denial::{Body, Denial};
-pub(crate) use meter::{Ledger, Meter, Shortage};
+pub(crate) use allowance::TokenAllowance;
+use denial::{ProxyBody, ProxyDenial};
+pub(crate) use meter::{ExhaustedLimit, JournalReporter, UsageMeter};
 pub(crate) use setup::SetupRules;
-pub(crate) use tokens::{TokenReader, Tokens, can_refuse, is_free, price_of};
-pub(crate) use tunnel::Dialer;
+pub(crate) use tokens::{TokenReader, Tokens, delivers_all_output, is_free_status, price_of};
+pub(crate) use tunnel::ProxyDialer;
+use tunnel::StartedResponse;
 pub(crate) use upstream::Upstream;
 pub(crate) use variables::is_java_notice;
 
@@ -68,30 +69,30 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
 /// A queue for work that continues after the response has begun, such as copying the bytes of a tunnel. The work runs
 /// in the task of its connection, and ends with that task.
-type Background = mpsc::UnboundedSender<BoxFuture<'static, ()>>;
+type BackgroundQueue = mpsc::UnboundedSender<BoxFuture<'static, ()>>;
 
 /// What one program may reach.
 pub(crate) struct Proxy {
     pub(crate) hosts: BTreeSet<Endpoint>,
     /// The further rules, if the program is a setup.
     pub(crate) setup: Option<SetupRules>,
-    pub(crate) dialer: Arc<Dialer>,
+    pub(crate) dialer: Arc<ProxyDialer>,
     pub(crate) upstream: Option<Arc<Upstream>>,
     /// Whether persons have allowed tools that run at the provider, such as a web search.
     pub(crate) has_fetch_tools: bool,
-    pub(crate) meter: Arc<Meter>,
+    pub(crate) meter: Arc<UsageMeter>,
 }
 
 impl Proxy {
     /// Creates a proxy that has no provider, and does not report to the journal. Each host is `name` or `name:port`.
-    pub(crate) fn new<'a>(hosts: impl IntoIterator<Item = &'a str>, dialer: &Arc<Dialer>) -> Proxy {
+    pub(crate) fn new<'a>(hosts: impl IntoIterator<Item = &'a str>, dialer: &Arc<ProxyDialer>) -> Proxy {
         Proxy {
             hosts: hosts.into_iter().filter_map(|it| it.parse().ok()).collect(),
             setup: None,
             dialer: Arc::clone(dialer),
             upstream: None,
             has_fetch_tools: false,
-            meter: Meter::new(None),
+            meter: UsageMeter::new(None),
         }
     }
 
@@ -105,7 +106,7 @@ impl Proxy {
     /// The program bypasses the proxy for servers that it has started itself, also if it addresses them by the host
     /// name `machine`.
     pub(crate) fn add_variables(&self, variables: &mut BTreeMap<String, String>, machine: Option<&str>) {
-        // A setup that learns must also send the requests for a mirror on loopback to the proxy.
+        // A setup that learns its hosts must also send the requests for a mirror on loopback to the proxy.
         let mirrors = self.setup.iter().filter(|it| it.is_learning).flat_map(|it| &it.mirrors);
         let listed = self.hosts.iter().chain(mirrors).filter(|it| !self.is_provider(it)).map(Endpoint::host);
         variables::add(variables, &Vec::from_iter(listed), machine);
@@ -114,7 +115,7 @@ impl Proxy {
             variables.insert("NODE_USE_ENV_PROXY".to_owned(), "1".to_owned());
         }
         let url = format!("http://{ADDRESS}");
-        variables.extend(self.upstream.iter().flat_map(|it| it.variables(&url, self.has_fetch_tools)));
+        variables.extend(self.upstream.iter().flat_map(|upstream| upstream.variables(&url, self.has_fetch_tools)));
     }
 
     /// Whether the host of an HTTP or HTTPS URL is listed.
@@ -152,7 +153,11 @@ impl Proxy {
     }
 
     /// Answers one request. A request for another host is passed on, and one for the proxy itself is a model call.
-    async fn answer(self: Arc<Self>, request: Request<Incoming>, background: Background) -> Result<Response<Body>, !> {
+    async fn answer(
+        self: Arc<Self>,
+        request: Request<Incoming>,
+        background: BackgroundQueue,
+    ) -> Result<Response<ProxyBody>, !> {
         let is_for_proxy = request.uri().authority().is_none_or(|it| it.as_str() == ADDRESS.to_string());
         if !is_for_proxy {
             return Ok(self.connect(request, &background).await.unwrap_or_else(|it| self.refuse(&it)));
@@ -174,33 +179,40 @@ impl Proxy {
         Ok(Response::default())
     }
 
-    async fn call_model(self: Arc<Self>, request: Request<Incoming>) -> Result<Response<Body>, !> {
+    async fn call_model(self: Arc<Self>, request: Request<Incoming>) -> Result<Response<ProxyBody>, !> {
         // Only a POST is a model call. Programs probe their base URL with other methods, so this refusal is not logged.
         let Some(upstream) = self.upstream.as_ref().filter(|_| request.method() == Method::POST) else {
-            return Ok(Denial::Route(request.uri().path().to_owned()).response());
+            return Ok(ProxyDenial::Route(request.uri().path().to_owned()).response());
         };
         Ok(upstream.call(request, self.has_fetch_tools, &self.meter).await.unwrap_or_else(|it| self.refuse(&it)))
     }
 
     /// Opens a tunnel to a listed host, or forwards a plain HTTP request to it. Records the host as contacted or
     /// refused.
-    async fn connect(&self, request: Request<Incoming>, background: &Background) -> Result<Response<Body>, Denial> {
+    async fn connect(
+        &self,
+        request: Request<Incoming>,
+        background: &BackgroundQueue,
+    ) -> Result<Response<ProxyBody>, ProxyDenial> {
         let uri = request.uri();
         let is_tunnel = request.method() == Method::CONNECT;
         let target = format!("{}:{}", uri.host().unwrap_or_default(), uri.port_u16().unwrap_or(80));
         let route = match target.parse::<Endpoint>() {
-            _ if !is_tunnel && uri.scheme_str() != Some("http") => return Err(Denial::Scheme),
-            Ok(it) if self.is_provider(&it) => Err(Denial::Provider(it)),
-            Ok(it) if self.is_listed(&it) => self.dialer.route(it, is_tunnel, self.setup.as_ref()).await,
-            Ok(_) | Err(_) => Err(Denial::Unlisted(target.clone())),
+            _ if !is_tunnel && uri.scheme_str() != Some("http") => return Err(ProxyDenial::Scheme),
+            Ok(endpoint) if self.is_provider(&endpoint) => Err(ProxyDenial::Provider(endpoint)),
+            Ok(endpoint) if self.is_listed(&endpoint) => {
+                self.dialer.route(endpoint, is_tunnel, self.setup.as_ref()).await
+            }
+            Ok(_) | Err(_) => Err(ProxyDenial::Unlisted(target.clone())),
         };
-        if let Err(Denial::Provider(_) | Denial::Unlisted(_) | Denial::Private(..)) = route {
-            self.meter.refuse(&target).await;
+        if let Err(ProxyDenial::Provider(_) | ProxyDenial::Unlisted(_) | ProxyDenial::Private { .. }) = route {
+            self.meter.record_refusal(&target).await;
         }
         let route = route?;
-        self.meter.contact(route.endpoint.entries()).await?;
-        let (response, work) = if is_tunnel {
-            (Response::default(), route.tunnel(request, Arc::clone(&self.meter)).await?)
+        self.meter.record_contact(route.endpoint.entries()).await?;
+        let StartedResponse { response, work } = if is_tunnel {
+            let work = route.tunnel(request, Arc::clone(&self.meter)).await?;
+            StartedResponse { response: Response::default(), work }
         } else {
             route.forward(request).await?
         };
@@ -209,10 +221,10 @@ impl Proxy {
     }
 
     /// Notes the denial for the program's log, and returns the error response.
-    fn refuse(&self, denial: &Denial) -> Response<Body> {
+    fn refuse(&self, denial: &ProxyDenial) -> Response<ProxyBody> {
         self.meter.note(denial);
-        if matches!(denial, Denial::Unreached(..)) {
-            self.meter.cut_off();
+        if matches!(denial, ProxyDenial::Unreached { .. }) {
+            self.meter.note_lost_connection();
         }
         denial.response()
     }

@@ -1,14 +1,14 @@
 //! The main loop of a runner, worker or reviewer: polls the leader for jobs, and runs each job in a task of its own.
 //!
 //! Each poll lists the running jobs, which renews their lease at the leader. A job is cancelled when the leader no
-//! longer needs its result. A *duty* is a job of a worker or reviewer.
+//! longer needs its result.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
-use redlatch_base::routine::{RoutinePlan, Routine};
+use redlatch_base::routine::{Routine, RoutinePlan};
 use redlatch_base::world::{self, JoinHandle, Monotonic};
 use redlatch_link::nodes::Nodes;
 use redlatch_proto::v1;
@@ -28,7 +28,8 @@ const RETRY_PAUSE: Duration = Duration::from_secs(5);
 /// Replaces `SKIP_TIME` after the first failure of a check, which may be an accident.
 const FIRST_SKIP_TIME: Duration = Duration::from_secs(2);
 /// Overdue while a check has failed twice without a result. The failures say nothing about its commit.
-const CHECKS: RoutinePlan = RoutinePlan { patience: Duration::ZERO, quotes_servers: true, ..RoutinePlan::new("checks", "run a check") };
+const CHECKS: RoutinePlan =
+    RoutinePlan { patience: Duration::ZERO, quotes_servers: true, ..RoutinePlan::new("checks", "run a check") };
 /// How long a worker or reviewer continues its duty while no leader answers. Without a leader it cannot learn of a RED.
 const DISCONNECTED_MAX: Duration = Duration::from_secs(60);
 /// Most skipped jobs that one call to the leader lists.
@@ -43,7 +44,7 @@ const JOBS: CounterName = CounterName::new("redlatch_runner_jobs_total");
 const RUNNING: GaugeName = GaugeName::new("redlatch_runner_running_count");
 
 /// Does the jobs of a runner.
-pub trait Worker: Send + Sync + 'static {
+pub trait JobHandler: Send + Sync + 'static {
     /// The nodes of the newest known roster.
     fn nodes(&self) -> BoxFuture<'_, Nodes>;
 
@@ -68,12 +69,12 @@ pub trait Worker: Send + Sync + 'static {
 }
 
 /// A running job. It ends when this is dropped.
-struct Job {
+struct RunningJob {
     task: JoinHandle<Result<bool, String>>,
     kind: Kind,
 }
 
-impl Drop for Job {
+impl Drop for RunningJob {
     fn drop(&mut self) {
         self.task.abort();
     }
@@ -81,7 +82,7 @@ impl Drop for Job {
 
 /// How long a job is skipped if it ends without a result.
 fn skip_time(job: &Kind) -> Duration {
-    let starts_program = |it: DutyKind| it.gives_verdict() || it == DutyKind::Prepare;
+    let starts_program = |kind: DutyKind| kind.gives_verdict() || kind == DutyKind::Prepare;
     match job {
         Kind::Duty(duty) if !duty.kind.parse().is_ok_and(starts_program) => RETRY_PAUSE,
         _ => SKIP_TIME,
@@ -89,7 +90,7 @@ fn skip_time(job: &Kind) -> Duration {
 }
 
 /// A check that has ended without a result.
-struct Trouble {
+struct CheckTrouble {
     reason: String,
     is_repeated: bool,
     /// When it is forgotten, unless the check runs again.
@@ -97,14 +98,14 @@ struct Trouble {
 }
 
 /// The loop of one runner process.
-pub struct Pull {
-    worker: Arc<dyn Worker>,
+pub struct JobLoop {
+    handler: Arc<dyn JobHandler>,
     slots: usize,
     instance: Digest,
-    running: BTreeMap<Vec<u8>, Job>,
+    running: BTreeMap<Vec<u8>, RunningJob>,
     /// The jobs that have ended without a result, and until when they are skipped.
     skipped: BTreeMap<Vec<u8>, Monotonic>,
-    troubles: BTreeMap<Vec<u8>, Trouble>,
+    troubles: BTreeMap<Vec<u8>, CheckTrouble>,
     checks: Routine,
     /// The running jobs whose result is no longer needed, according to the leader's previous answer.
     ended: BTreeSet<Vec<u8>>,
@@ -118,13 +119,13 @@ pub struct Pull {
     cancelled: Counter,
 }
 
-impl Pull {
+impl JobLoop {
     /// A loop that runs at most `slots` jobs at a time. `instance` is a random id of this process.
-    pub fn new(worker: Arc<dyn Worker>, slots: usize, instance: Digest, diagnostics: &Diagnostics) -> Pull {
+    pub fn new(handler: Arc<dyn JobHandler>, slots: usize, instance: Digest, diagnostics: &Diagnostics) -> JobLoop {
         let metrics = &diagnostics.metrics;
         let jobs = |end| metrics.counter(JOBS, "Jobs that have ended on this runner", &[("end", end)]);
-        Pull {
-            worker,
+        JobLoop {
+            handler,
             slots,
             instance,
             running: BTreeMap::new(),
@@ -147,20 +148,20 @@ impl Pull {
         let mut answered_at = Monotonic::now();
         loop {
             self.collect_ended().await;
-            let in_setup = self.running.iter().filter(|(_, job)| self.worker.is_in_setup(&job.kind));
+            let in_setup = self.running.iter().filter(|(_, job)| self.handler.is_in_setup(&job.kind));
             let in_setup = in_setup.map(|(id, _)| id.clone()).collect();
             let request = v1::WorkRequest {
                 instance: self.instance.0.to_vec(),
                 running: self.running.keys().cloned().collect(),
                 skipped: self.skipped.keys().take(SKIPPED_MAX).cloned().collect(),
                 has_room: self.running.len() < self.slots,
-                announcement: self.worker.announcement(),
+                announcement: self.handler.announcement(),
                 in_setup,
                 progress: self.progress(),
             };
             let has_duties = request.announcement.is_some() && !self.running.is_empty();
             let asked_at = Monotonic::now();
-            match self.worker.nodes().await.work(request, CALL_DEADLINE).await {
+            match self.handler.nodes().await.work(request, CALL_DEADLINE).await {
                 Ok(answer) => {
                     answered_at = Monotonic::now();
                     self.handle_answer(answer);
@@ -182,8 +183,8 @@ impl Pull {
 
     /// The progress of the running checks, which share the room for logs.
     fn progress(&self) -> Vec<v1::JobProgress> {
-        let of_job = |(id, job): (&Vec<u8>, &Job)| {
-            let mut progress = self.worker.progress(&job.kind)?;
+        let of_job = |(id, job): (&Vec<u8>, &RunningJob)| {
+            let mut progress = self.handler.progress(&job.kind)?;
             let excess = progress.log_end.len().saturating_sub(LOGS_BYTES_MAX / self.running.len());
             progress.log_end.drain(..excess);
             Some(v1::JobProgress { id: id.clone(), ..progress })
@@ -207,13 +208,14 @@ impl Pull {
                     let pause = if is_check && !is_repeated { FIRST_SKIP_TIME } else { skip_time(&job.kind) };
                     self.skipped.insert(id.clone(), Monotonic::now().plus(pause));
                     let until = Monotonic::now().plus(pause + CALL_DEADLINE);
-                    self.troubles.extend(is_check.then_some((id, Trouble { reason, is_repeated, until })));
+                    self.troubles.extend(is_check.then_some((id, CheckTrouble { reason, is_repeated, until })));
                 }
             }
         }
         // While all slots are busy, the leader cannot offer a skipped job again.
         let is_busy = self.running.len() >= self.slots;
-        self.troubles.retain(|id, it| is_busy || self.running.contains_key(id) || Monotonic::now() < it.until);
+        self.troubles
+            .retain(|id, trouble| is_busy || self.running.contains_key(id) || Monotonic::now() < trouble.until);
         self.checks.note(self.troubles.values().find(|it| it.is_repeated).map_or(Ok(()), |it| Err(&it.reason)));
     }
 
@@ -225,7 +227,7 @@ impl Pull {
         }
         self.has_namesake = answer.has_namesake;
         // Cancel a job only if two answers in a row list it as ended. The leader also lists a job that has just
-        // reported its result, and such a job gets one more round to finish by itself.
+        // reported its result, and such a job gets one more poll to finish by itself.
         let ended: BTreeSet<_> = answer.ended.into_iter().collect();
         for id in ended.intersection(&self.ended) {
             if self.running.get(id).is_some_and(|it| !it.task.is_finished()) {
@@ -235,9 +237,9 @@ impl Pull {
         }
         self.ended = ended;
         if let Some(v1::Job { id, kind: Some(kind) }) = answer.job.filter(|_| self.running.len() < self.slots) {
-            let worker = Arc::clone(&self.worker);
+            let handler = Arc::clone(&self.handler);
             let job = kind.clone();
-            self.running.insert(id, Job { task: world::spawn(async move { worker.run(job).await }), kind });
+            self.running.insert(id, RunningJob { task: world::spawn(async move { handler.run(job).await }), kind });
         }
     }
 }

@@ -15,7 +15,7 @@ use redlatch_types::Canonical;
 use redlatch_types::records::{CheckRule, RefProtection};
 
 /// Converts a failure of the client library into the failure type of the services.
-pub(super) fn of_client(failure: redlatch_client::Failure) -> Failure {
+pub(super) fn from_client_failure(failure: redlatch_client::Failure) -> Failure {
     Failure { code: failure.code, text: failure.text, hint: failure.hint }
 }
 
@@ -30,6 +30,7 @@ pub(super) fn run(request: &Path) -> Result<(), Failure> {
     let protection = RefProtection::from_canonical(&request.protection).map_err(failed)?;
     let sandbox = Bubblewrap::new(request.sandbox, &[&request.folder], &request.folder)?;
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build().map_err(failed)?;
-    let trial = runtime.block_on(trial::run(&check, protection, &request.repo, &sandbox)).map_err(of_client)?;
+    let trial =
+        runtime.block_on(trial::run(&check, protection, &request.repo, &sandbox)).map_err(from_client_failure)?;
     std::io::stdout().write_all(&serde_json::to_vec(&trial).map_err(failed)?).map_err(failed)
 }

@@ -1,11 +1,8 @@
-//! Runs the jobs that `pull` gets for a runner: checks, claims of missions, measurements, and gates and builds of
-//! releases.
+//! Runs the jobs of a runner: checks, claims of missions, measurements, and tests and builds of releases.
 //!
-//! In this file, *worker* means an implementation of `pull::Worker`, and not the service that runs a coding agent.
-//!
-//! While no job runs, the runner prepares for later jobs. An *early fetch* gets the history of a repository before its
-//! first check. A *fill* runs a passed check again after its commit has landed, and keeps the home folder as that
-//! check's cache. Only landed commits fill caches, so an unapproved commit cannot leave files in a cache.
+//! While no job runs, the runner prepares for later jobs. It prefetches the history of a repository before its first
+//! check. And it runs a passed check again after its commit has landed, to keep the home folder as that check's cache.
+//! Only landed commits fill caches, so an unapproved commit cannot leave files in a cache.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -14,7 +11,7 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 use redlatch_base::Ignore;
-use redlatch_base::routine::{RoutinePlan, Routine, Routines};
+use redlatch_base::routine::{Routine, RoutinePlan, Routines};
 use redlatch_base::world::{self, Monotonic};
 use redlatch_client::in_force::InForce;
 use redlatch_client::runner::{EvidenceJob, ProvenJob, RecentResults, fetch_history};
@@ -27,18 +24,18 @@ use redlatch_types::{Bytes, Canonical, Digest, MissionNumber, Name};
 use tokio::sync::{Notify, watch};
 
 use crate::config::RunnerConfig;
-use crate::measure::Measuring;
+use crate::measure::MeasureLoop;
 use crate::probes;
-use crate::pull::Worker;
-use crate::sandbox::{Bubblewrap, PROGRESS, Progress};
+use crate::pull::JobHandler;
+use crate::sandbox::{Bubblewrap, LiveProgress, PROGRESS};
 
 /// How often the runner reads the rules, to learn of new repositories and of the evidence rule.
 const RULES_INTERVAL: Duration = Duration::from_secs(5);
-/// How long a check waits for the early fetch of its repository. That fetch may hang on a dead connection.
-const FETCH_WAIT_MAX: Duration = Duration::from_secs(60);
-/// The longest pause after a failed early fetch. Forges ban an address after many refused logins.
-const FETCH_PAUSE_MAX: Duration = Duration::from_secs(60 * 60);
-/// How often an idle runner looks whether a passed commit has landed.
+/// How long a check waits for the prefetch of its repository. That fetch may hang on a dead connection.
+const PREFETCH_WAIT_MAX: Duration = Duration::from_secs(60);
+/// The longest pause after a failed prefetch. Forges ban an address after many refused logins.
+const PREFETCH_PAUSE_MAX: Duration = Duration::from_secs(60 * 60);
+/// How often an idle runner checks whether a passed commit has landed.
 const FILL_INTERVAL: Duration = Duration::from_secs(2);
 /// How often the runner checks for a stop while it fills the cache of a check that may reach hosts.
 const STOP_INTERVAL: Duration = Duration::from_millis(500);
@@ -52,49 +49,48 @@ const COMMANDS_MAX: u64 = 6;
 const BYTES_PER_SECOND_MIN: u64 = 1 << 20;
 
 /// Runs jobs with a client and a sandbox.
-pub struct ClientWorker {
+pub struct RunnerHandler {
     client: Client,
     sandbox: Bubblewrap,
     config: RunnerConfig,
-    measuring: Measuring,
+    measuring: MeasureLoop,
     /// For each cache, the last job that has passed, whose commit may land. The list is ordered from oldest to newest.
-    passed: Mutex<Vec<Passed>>,
+    passed: Mutex<Vec<PassedCheck>>,
     recent: RecentResults,
     /// The progress of each running check, by its index key.
-    progress: Mutex<BTreeMap<Vec<u8>, Weak<Progress>>>,
-    /// The number of running jobs.
-    busy: AtomicUsize,
+    progress: Mutex<BTreeMap<Vec<u8>, Weak<LiveProgress>>>,
+    running_jobs: AtomicUsize,
     /// Notified when a job ends without a result.
     job_failed: Notify,
     /// Notified when a cache begins to wait for a landing.
     cache_due: Notify,
-    /// The repository whose history is being fetched early.
-    fetching: watch::Sender<Option<Name>>,
+    /// The repository whose history is being prefetched.
+    prefetching: watch::Sender<Option<Name>>,
 }
 
 /// The last job that has passed with one cache.
 #[derive(Clone)]
-struct Passed {
+struct PassedCheck {
     /// The job. Its `cached_commit` is the commit that has filled the cache.
     job: ProvenJob,
     /// Whether the cache is to be filled once the job's commit has landed.
     is_due: bool,
 }
 
-/// A guard that decrements `busy` when its job ends or is aborted.
-struct Busy<'a>(&'a AtomicUsize);
+/// A guard that decrements `running_jobs` when its job ends or is aborted.
+struct RunningJobGuard<'a>(&'a AtomicUsize);
 
-impl Drop for Busy<'_> {
+impl Drop for RunningJobGuard<'_> {
     fn drop(&mut self) {
         self.0.fetch_sub(1, Ordering::Relaxed);
     }
 }
 
-impl ClientWorker {
-    /// A worker without jobs.
-    pub fn new(client: Client, sandbox: Bubblewrap, config: RunnerConfig, measuring: Measuring) -> ClientWorker {
+impl RunnerHandler {
+    /// A handler without jobs.
+    pub fn new(client: Client, sandbox: Bubblewrap, config: RunnerConfig, measuring: MeasureLoop) -> RunnerHandler {
         let recent = RecentResults::in_file(config.data.join("history.json"));
-        ClientWorker {
+        RunnerHandler {
             client,
             sandbox,
             config,
@@ -102,18 +98,18 @@ impl ClientWorker {
             passed: Mutex::default(),
             recent,
             progress: Mutex::default(),
-            busy: AtomicUsize::new(0),
+            running_jobs: AtomicUsize::new(0),
             job_failed: Notify::new(),
             cache_due: Notify::new(),
-            fetching: watch::Sender::new(None),
+            prefetching: watch::Sender::new(None),
         }
     }
 
-    fn passed(&self) -> MutexGuard<'_, Vec<Passed>> {
+    fn passed(&self) -> MutexGuard<'_, Vec<PassedCheck>> {
         self.passed.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn cached_commit(passed: &[Passed], key: Digest) -> Option<Bytes> {
+    fn cached_commit(passed: &[PassedCheck], key: Digest) -> Option<Bytes> {
         passed.iter().find(|it| it.job.cache_key() == key)?.job.cached_commit.clone()
     }
 
@@ -123,7 +119,7 @@ impl ClientWorker {
         let key = job.cache_key();
         job.cached_commit = Self::cached_commit(&passed, key);
         passed.retain(|it| it.job.cache_key() != key);
-        passed.push(Passed { job, is_due: true });
+        passed.push(PassedCheck { job, is_due: true });
         self.cache_due.notify_one();
         if passed.len() > CACHES_MAX {
             self.sandbox.drop_cache(&passed.remove(0).job.cache_key());
@@ -131,15 +127,15 @@ impl ClientWorker {
     }
 
     /// Creates the progress of a check, and registers it for `progress_of`.
-    fn new_progress(&self, key: Vec<u8>, proven: &ProvenJob) -> Arc<Progress> {
-        let progress = Arc::new(Progress::new(proven.job.check.terms.setup.is_some()));
+    fn new_progress(&self, key: Vec<u8>, proven: &ProvenJob) -> Arc<LiveProgress> {
+        let progress = Arc::new(LiveProgress::new(proven.job.check.terms.setup.is_some()));
         let mut all = self.progress.lock().unwrap_or_else(PoisonError::into_inner);
         all.retain(|_, it| it.strong_count() > 0);
         all.insert(key, Arc::downgrade(&progress));
         progress
     }
 
-    fn progress_of(&self, job: &Kind) -> Option<Arc<Progress>> {
+    fn progress_of(&self, job: &Kind) -> Option<Arc<LiveProgress>> {
         let Kind::Check(key) = job else {
             return None;
         };
@@ -154,17 +150,20 @@ impl ClientWorker {
         proven.recent = self.recent.clone();
         let check = &proven.job.check;
         let ci = check.terms.ci.as_ref().and(self.config.ci.get(check.repository.as_str()));
-        proven.ci = ci.map(|it| it.open()).transpose().map_err(|it| Failure::new(it.code, it.text))?;
+        proven.ci = ci.map(|it| it.open()).transpose().map_err(|failure| Failure::new(failure.code, failure.text))?;
         let run = async {
-            // Wait for a running early fetch of this repository, so that the same history is not fetched twice.
-            let mut fetching = self.fetching.subscribe();
-            world::timeout(FETCH_WAIT_MAX, fetching.wait_for(|it| it.as_ref() != Some(&check.repository)))
-                .await
-                .ignore("the timeout only ends the wait");
+            // Wait for a running prefetch of this repository, so that the same history is not fetched twice.
+            let mut prefetching = self.prefetching.subscribe();
+            world::timeout(
+                PREFETCH_WAIT_MAX,
+                prefetching.wait_for(|repository| repository.as_ref() != Some(&check.repository)),
+            )
+            .await
+            .ignore("the timeout only ends the wait");
             self.client.run_check(&proven, &self.sandbox).await
         };
         let run = PROGRESS.scope(self.new_progress(key, &proven), Box::pin(run));
-        let verdict = within(check.time_limit_seconds, run).await?;
+        let verdict = with_job_timeout(check.time_limit_seconds, run).await?;
         let microseconds = begun.elapsed().as_micros();
         tracing::info!(repository = %check.repository, check = %check.name, %verdict, microseconds, "reported a check");
         if verdict == GateVerdict::Passed && self.config.sandbox.cache && ci.is_none() {
@@ -176,16 +175,17 @@ impl ClientWorker {
     async fn mission(&self, mission: MissionNumber) -> Result<bool, Failure> {
         let allowed = &self.config.allowed_commands;
         let seconds = self.config.mission_time_limit;
-        let holds = within(seconds, self.client.serve_mission(mission, &self.sandbox, allowed, seconds)).await?;
+        let holds =
+            with_job_timeout(seconds, self.client.serve_mission(mission, &self.sandbox, allowed, seconds)).await?;
         tracing::info!(mission = %mission.id(), holds, "verified a claim");
         Ok(holds)
     }
 
-    async fn release_gate(&self, mission: MissionNumber, gate: &Name) -> Result<bool, Failure> {
+    async fn release_test(&self, mission: MissionNumber, gate: &Name) -> Result<bool, Failure> {
         let release = self.client.proven_release(mission).await?;
         let bytes: u64 = release.manifest.files().map(|it| it.bytes).sum();
         let seconds = release.manifest.terms.time_limit_seconds + bytes / BYTES_PER_SECOND_MIN;
-        let verdict = within(seconds, release.run_gate(gate, &self.sandbox)).await?;
+        let verdict = with_job_timeout(seconds, release.run_gate(gate, &self.sandbox)).await?;
         tracing::info!(mission = %mission.id(), %gate, %verdict, "reported a gate of a release");
         Ok(verdict == GateVerdict::Passed)
     }
@@ -193,27 +193,27 @@ impl ClientWorker {
     async fn release_build(&self, order: Digest) -> Result<bool, Failure> {
         let build = self.client.proven_build(order).await?;
         let terms = &build.order.terms;
-        // `within` multiplies by `COMMANDS_MAX`, and the time for the files counts only once.
+        // `with_job_timeout` multiplies by `COMMANDS_MAX`, and the time for the files counts only once.
         let seconds =
             terms.time_limit_seconds + self.config.sandbox.disk_bytes_max / BYTES_PER_SECOND_MIN / COMMANDS_MAX;
-        let is_built = within(seconds, build.run(&self.sandbox)).await?;
+        let is_built = with_job_timeout(seconds, build.run(&self.sandbox)).await?;
         tracing::info!(release = %terms.name, is_built, "reported a build of a release");
         Ok(is_built)
     }
 
     /// What the runner does besides its jobs. Never returns.
-    pub async fn upkeep(self: Arc<Self>, routines: Routines) {
+    pub async fn run_background_tasks(self: Arc<Self>, routines: Routines) {
         // The other loops get tasks of their own, because git blocks this task while it fills a cache.
         let mut tasks = tokio::task::JoinSet::new();
         let (sender, rules) = watch::channel(None);
         let reading = routines.add(RoutinePlan::new("rules", "read the rules"), "");
         tasks.spawn(read_rules(self.client.clone(), sender.clone(), reading));
-        let worker = Arc::clone(&self);
-        tasks.spawn(async move { worker.measuring.follow(rules).await });
-        let worker = Arc::clone(&self);
-        tasks.spawn(async move { worker.fetch_histories(sender.subscribe()).await });
-        let worker = Arc::clone(&self);
-        tasks.spawn(async move { probes::run(&worker.client, &routines, &worker.recent, &worker.job_failed).await });
+        let handler = Arc::clone(&self);
+        tasks.spawn(async move { handler.measuring.follow(rules).await });
+        let handler = Arc::clone(&self);
+        tasks.spawn(async move { handler.prefetch_histories(sender.subscribe()).await });
+        let handler = Arc::clone(&self);
+        tasks.spawn(async move { probes::run(&handler.client, &routines, &handler.recent, &handler.job_failed).await });
         self.fill_caches().await;
     }
 
@@ -221,7 +221,7 @@ impl ClientWorker {
     ///
     /// A fetch begins only while no job runs. A successful fetch is not repeated, and a failed one is repeated after a
     /// pause that doubles each time.
-    async fn fetch_histories(&self, mut rules: watch::Receiver<Option<InForce>>) {
+    async fn prefetch_histories(&self, mut rules: watch::Receiver<Option<InForce>>) {
         // For each address, the time of the last failure and the pause after it. `None` after a success.
         let mut tried: BTreeMap<String, Option<(Monotonic, Duration)>> = BTreeMap::new();
         loop {
@@ -229,11 +229,13 @@ impl ClientWorker {
             for (repository, address) in repositories.unwrap_or_default() {
                 let pause = match tried.get(&address) {
                     None => RULES_INTERVAL,
-                    Some(Some((failed_at, pause))) if failed_at.elapsed() >= *pause => FETCH_PAUSE_MAX.min(*pause * 2),
+                    Some(Some((failed_at, pause))) if failed_at.elapsed() >= *pause => {
+                        PREFETCH_PAUSE_MAX.min(*pause * 2)
+                    }
                     Some(_) => continue,
                 };
-                self.fetching.send_replace(Some(repository.clone()));
-                if self.busy.load(Ordering::Relaxed) == 0 {
+                self.prefetching.send_replace(Some(repository.clone()));
+                if self.running_jobs.load(Ordering::Relaxed) == 0 {
                     let fetched = fetch_history(&self.sandbox, &address);
                     match &fetched {
                         Ok(()) => tracing::info!(%repository, "fetched the history"),
@@ -242,7 +244,7 @@ impl ClientWorker {
                     }
                     tried.insert(address, fetched.is_err().then(|| (Monotonic::now(), pause)));
                 }
-                self.fetching.send_replace(None);
+                self.prefetching.send_replace(None);
                 // The fetch blocks. Yield, so that a stopping runner can abort this task before the next repository.
                 tokio::task::yield_now().await;
             }
@@ -255,12 +257,14 @@ impl ClientWorker {
     /// The repositories for which this runner is enrolled, each with its path or URL.
     fn repositories(&self, rules: &InForce) -> Vec<(Name, String)> {
         let name = &self.client.credentials().identity().name;
-        let enrolments = rules.subjects.iter().filter(|it| it.subject_id.as_str() == name && it.revoked_at.is_none());
-        let with_address = |it: &Name| Some((it.clone(), probes::address_of(&self.client, rules, it)?));
+        let enrolments =
+            rules.subjects.iter().filter(|subject| subject.subject_id.as_str() == name && subject.revoked_at.is_none());
+        let with_address =
+            |repository: &Name| Some((repository.clone(), probes::address_of(&self.client, rules, repository)?));
         enrolments.flat_map(|it| &it.scopes).filter_map(with_address).collect()
     }
 
-    /// Fills the caches: when the commit of a passed check has landed, runs that check again on the head of the branch.
+    /// Fills the caches: when the commit of a passed check has landed, runs that check again on the tip of the branch.
     /// A fill begins only while no job runs. Never returns.
     async fn fill_caches(&self) {
         loop {
@@ -269,12 +273,12 @@ impl ClientWorker {
             }
             world::sleep(FILL_INTERVAL).await;
             let passed = self.passed().clone();
-            for Passed { job, .. } in passed.into_iter().filter(|it| it.is_due) {
-                if self.busy.load(Ordering::Relaxed) == 0
-                    && let Ok(Some(head)) = self.client.landed_head(&job).await
-                    && job.cached_commit.as_ref() != Some(&head)
+            for PassedCheck { job, .. } in passed.into_iter().filter(|it| it.is_due) {
+                if self.running_jobs.load(Ordering::Relaxed) == 0
+                    && let Ok(Some(tip)) = self.client.landed_head(&job).await
+                    && job.cached_commit.as_ref() != Some(&tip)
                 {
-                    self.fill_cache(&job, head).await;
+                    self.fill_cache(&job, tip).await;
                 }
             }
         }
@@ -292,27 +296,27 @@ impl ClientWorker {
         }
     }
 
-    async fn fill_cache(&self, job: &ProvenJob, head: Bytes) {
+    async fn fill_cache(&self, job: &ProvenJob, tip: Bytes) {
         let key = job.cache_key();
-        let commit = hex::encode(&head.0);
-        let ran = tokio::select! {
+        let commit = hex::encode(&tip.0);
+        let result = tokio::select! {
             biased;
-            ran = job.fill_cache(&commit, &self.sandbox) => ran,
+            result = job.fill_cache(&commit, &self.sandbox) => result,
             stopped = self.until_stopped(job), if job.job.check.terms.has_hosts() => stopped,
         };
         let mut passed = self.passed();
         let entry = passed.iter_mut().find(|it| it.job.cache_key() == key);
         // Unless the fill has passed, the cache is dropped below, because it may still hold files of an undone commit.
-        let is_filled = entry.is_some() && matches!(ran, Ok(GateVerdict::Passed));
+        let is_filled = entry.is_some() && matches!(result, Ok(GateVerdict::Passed));
         if let Some(entry) = entry {
             // The cache stays due only if another job has passed during the fill.
             entry.is_due = entry.job.job != job.job;
-            entry.job.cached_commit = is_filled.then_some(head);
+            entry.job.cached_commit = is_filled.then_some(tip);
         }
         if !is_filled {
             self.sandbox.drop_cache(&key);
         }
-        match ran {
+        match result {
             Ok(verdict) => tracing::info!(commit, %verdict, "ran a check to fill its cache"),
             Err(failure) => tracing::warn!(%failure, "cannot fill a cache"),
         }
@@ -329,7 +333,7 @@ async fn read_rules(client: Client, rules: watch::Sender<Option<InForce>>, routi
 }
 
 /// Runs a job with a timeout. `seconds` is the time limit of one of its commands.
-async fn within<T>(seconds: u64, job: impl Future<Output = Result<T, Failure>>) -> Result<T, Failure> {
+async fn with_job_timeout<T>(seconds: u64, job: impl Future<Output = Result<T, Failure>>) -> Result<T, Failure> {
     let ended =
         world::timeout(Duration::from_secs(seconds.saturating_mul(COMMANDS_MAX)).saturating_add(OVERHEAD_MAX), job)
             .await;
@@ -342,7 +346,7 @@ pub(crate) async fn current_nodes(client: &Client) -> Nodes {
     client.for_call().await.map_or_else(|_| client.nodes.clone(), |it| it.nodes)
 }
 
-impl Worker for ClientWorker {
+impl JobHandler for RunnerHandler {
     fn nodes(&self) -> BoxFuture<'_, Nodes> {
         Box::pin(current_nodes(&self.client))
     }
@@ -357,8 +361,8 @@ impl Worker for ClientWorker {
 
     fn run(&self, job: Kind) -> BoxFuture<'_, Result<bool, String>> {
         Box::pin(async move {
-            self.busy.fetch_add(1, Ordering::Relaxed);
-            let _busy = Busy(&self.busy);
+            self.running_jobs.fetch_add(1, Ordering::Relaxed);
+            let _running = RunningJobGuard(&self.running_jobs);
             // Refresh the rosters first. With a roster from before a recovery the job would fail, and then be skipped.
             self.client.refresh_rosters().await.map_err(|failure| failure.to_string())?;
             self.client.check_may_work().await.map_err(|failure| failure.to_string())?;
@@ -369,7 +373,7 @@ impl Worker for ClientWorker {
                     Ok(EvidenceJob::Measure { cohort, request }) => {
                         Box::pin(self.measuring.answer(cohort, request)).await.map(|()| true)
                     }
-                    Ok(EvidenceJob::Test { mission, name: gate }) => Box::pin(self.release_gate(mission, &gate)).await,
+                    Ok(EvidenceJob::Test { mission, name: gate }) => Box::pin(self.release_test(mission, &gate)).await,
                     Ok(EvidenceJob::Build { order, .. }) => Box::pin(self.release_build(order)).await,
                     _ => return Err("a runner of this version has no such job".to_owned()),
                 },

@@ -1,6 +1,6 @@
-//! Stores the files of release candidates (*artifacts*) in the effector's state folder.
+//! Stores the files of release candidates in the effector's state folder.
 //!
-//! Callers upload and download a file in *pieces* of limited size. Each caller has its own folder, so no caller can
+//! Callers upload and download a file in pieces of limited size. Each caller has its own folder, so no caller can
 //! disturb the upload of another.
 //!
 //! ```text
@@ -29,38 +29,39 @@ const PROMOTED: &str = "+promoted";
 
 /// Why the effector does not take a piece.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) enum NotStored {
+pub(crate) enum UploadError {
     /// The piece is too large, or ends after the file.
-    Piece,
+    BadPiece,
     /// The caller's folder is full.
-    Limit,
+    FolderFull,
     /// The complete file does not have the announced digest, and was deleted.
-    OtherDigest,
+    DigestMismatch,
     /// An error of the disk, for the log.
     Disk(String),
 }
 
-impl<E: std::error::Error> From<E> for NotStored {
-    fn from(error: E) -> NotStored {
-        NotStored::Disk(to_text(error))
+impl<E: std::error::Error> From<E> for UploadError {
+    fn from(error: E) -> UploadError {
+        UploadError::Disk(to_text(error))
     }
 }
 
-pub(crate) struct Artifacts(pub(crate) PathBuf);
+pub(crate) struct ArtifactStore(pub(crate) PathBuf);
 
-impl Artifacts {
+impl ArtifactStore {
     /// Stores one piece of the file that has this `digest` and `size`. Ignores the piece unless `offset` is the end of
     /// what is stored so far. Returns how many bytes of the file are stored. Once the file is complete, it is durable.
     pub(crate) fn put(
         &self,
         caller: &SubjectId,
-        (digest, size): (Digest, u64),
+        digest: Digest,
+        size: u64,
         offset: u64,
         piece: &[u8],
-    ) -> Result<u64, NotStored> {
+    ) -> Result<u64, UploadError> {
         let length = piece.len() as u64;
         if length > PIECE_BYTES_MAX || offset.saturating_add(length) > size {
-            return Err(NotStored::Piece);
+            return Err(UploadError::BadPiece);
         }
         let folder = self.0.join(file_name(caller.as_str()));
         file::create_private_folder(&folder)?;
@@ -75,7 +76,7 @@ impl Artifacts {
         let others = entries(&folder).filter(|it| it.path() != part).filter_map(|it| it.metadata().ok());
         let needed_bytes = others.map(|it| it.len().max(FILE_BYTES_MIN)).fold(size, u64::saturating_add);
         if needed_bytes > CALLER_BYTES_MAX {
-            return Err(NotStored::Limit);
+            return Err(UploadError::FolderFull);
         }
         let mut target = File::options().append(true).create(true).open(&part)?;
         if target.metadata()?.len() == offset {
@@ -84,7 +85,7 @@ impl Artifacts {
         let stored = target.metadata()?.len();
         if stored >= size {
             if !keep_if_intact(&part, digest)? {
-                return Err(NotStored::OtherDigest);
+                return Err(UploadError::DigestMismatch);
             }
             target.sync_all()?;
             fs::rename(&part, &whole)?;
@@ -97,7 +98,7 @@ impl Artifacts {
     /// checked most recently: each check sets the modification time.
     fn find(&self, digest: Digest) -> Option<PathBuf> {
         let copies = entries(&self.0).map(|it| it.path().join(digest.to_string()));
-        let dated = copies.filter_map(|it| Some((it.metadata().ok()?.modified().ok()?, it)));
+        let dated = copies.filter_map(|path| Some((path.metadata().ok()?.modified().ok()?, path)));
         dated.max().map(|(_, it)| it)
     }
 
@@ -152,7 +153,7 @@ impl Artifacts {
 }
 
 /// Returns whether the file has this digest. If it does, sets its modification time to now. If not, removes the file.
-fn keep_if_intact(path: &Path, digest: Digest) -> Result<bool, NotStored> {
+fn keep_if_intact(path: &Path, digest: Digest) -> Result<bool, UploadError> {
     let is_intact = file::digest_file(path)? == digest;
     if is_intact {
         File::open(path)?.set_modified(now())?
@@ -171,9 +172,9 @@ mod tests {
     #[test]
     fn the_files_of_a_promoted_release_outlive_the_cleanup() {
         let [state, work] = [(); 2].map(|()| tempfile::tempdir().unwrap());
-        let artifacts = Artifacts(state.path().to_owned());
+        let artifacts = ArtifactStore(state.path().to_owned());
         for content in [b"old", b"new"] {
-            artifacts.put(&"robin".parse().unwrap(), (Digest::of(content), 3), 0, content).unwrap();
+            artifacts.put(&"robin".parse().unwrap(), Digest::of(content), 3, 0, content).unwrap();
             File::open(artifacts.find(Digest::of(content)).unwrap())
                 .unwrap()
                 .set_modified(std::time::UNIX_EPOCH)
@@ -189,16 +190,16 @@ mod tests {
     #[test]
     fn an_upload_can_be_repeated_and_is_kept_only_with_its_digest() {
         let state = tempfile::tempdir().unwrap();
-        let (store, digest) = (Artifacts(state.path().to_owned()), Digest::of(b"abcd"));
+        let (store, digest) = (ArtifactStore(state.path().to_owned()), Digest::of(b"abcd"));
         let put = |caller: &str, offset, piece: &str| {
-            store.put(&caller.parse().unwrap(), (digest, 4), offset, piece.as_bytes())
+            store.put(&caller.parse().unwrap(), digest, 4, offset, piece.as_bytes())
         };
         for (caller, offset, piece, expected) in [
             ("robin", 2, "cd", Ok(0)),
             ("robin", 0, "ab", Ok(2)),
             ("robin", 0, "ab", Ok(2)),
-            ("robin", 2, "cde", Err(NotStored::Piece)),
-            ("sam", 0, "abcx", Err(NotStored::OtherDigest)),
+            ("robin", 2, "cde", Err(UploadError::BadPiece)),
+            ("sam", 0, "abcx", Err(UploadError::DigestMismatch)),
             ("sam", 0, "", Ok(0)),
         ] {
             assert_eq!(put(caller, offset, piece), expected, "{caller} {offset} {piece}");
@@ -206,8 +207,10 @@ mod tests {
         }
         assert_eq!([put("robin", 2, "cd"), put("robin", 0, "")], [Ok(4), Ok(4)]);
         assert_eq!(store.get(digest, 1).unwrap().unwrap(), b"bcd");
-        let large = (Digest::ZERO, CALLER_BYTES_MAX);
-        assert_eq!(store.put(&"robin".parse().unwrap(), large, 0, b""), Err(NotStored::Limit));
+        assert_eq!(
+            store.put(&"robin".parse().unwrap(), Digest::ZERO, CALLER_BYTES_MAX, 0, b""),
+            Err(UploadError::FolderFull)
+        );
 
         let path = store.find(digest).unwrap();
         fs::write(&path, "abcx").unwrap();

@@ -1,7 +1,7 @@
 //! The effector's gRPC service for the files of release candidates.
 //!
-//! Subjects of the realm may upload and download these files. Two kinds of guests have limited access too. A runner
-//! that must build a release (a *builder*) may upload. A candidate's runners and reviewers may download its files.
+//! Subjects of the realm may upload and download these files. A runner that must build a release may upload. A
+//! candidate's runners and reviewers may download its files.
 
 use std::sync::PoisonError;
 
@@ -14,10 +14,10 @@ use redlatch_types::records::{CandidateManifest, RELEASES, ReleaseTerms, Text};
 use redlatch_types::{Digest, SubjectId};
 use tonic::{Request, Response, Status};
 
-use super::{Answer, Listener, invalid};
-use crate::folder::artifacts::NotStored;
+use super::{EffectorService, GrpcResult, invalid};
+use crate::folder::artifacts::UploadError;
 
-fn digest(bytes: &[u8]) -> Result<Digest, Status> {
+fn parse_digest(bytes: &[u8]) -> Result<Digest, Status> {
     bytes.try_into().map(Digest).map_err(|_| invalid("`digest` must have 32 bytes"))
 }
 
@@ -27,15 +27,15 @@ fn disk_fault(reason: impl std::fmt::Display) -> Status {
     NoAnswer::Unavailable.status("it cannot read or write its files")
 }
 
-impl Listener {
+impl EffectorService {
     /// Replaces the known candidates. `manifests` has the latest candidate of each release.
-    pub(crate) fn learn_candidates(&self, mut manifests: Vec<CandidateManifest>) {
+    pub(crate) fn set_candidates(&self, mut manifests: Vec<CandidateManifest>) {
         manifests.retain(|it| it.terms.realm == self.realm);
         *self.candidates.write().unwrap_or_else(PoisonError::into_inner) = manifests;
     }
 
     /// Replaces the known builders with the runners of the `open` builds in this realm.
-    pub(crate) fn learn_builders(&self, open: impl Iterator<Item = ReleaseTerms>) {
+    pub(crate) fn set_builders(&self, open: impl Iterator<Item = ReleaseTerms>) {
         let runners = open.filter(|it| it.realm == self.realm).flat_map(|it| it.runners);
         *self.builders.write().unwrap_or_else(PoisonError::into_inner) = runners.collect();
     }
@@ -45,37 +45,38 @@ impl Listener {
     }
 
     /// Whether a subject tests or reviews a candidate that has this file.
-    fn judges(&self, subject: &SubjectId, digest: Digest) -> bool {
+    fn tests_or_reviews(&self, subject: &SubjectId, digest: Digest) -> bool {
         let candidates = self.candidates.read().unwrap_or_else(PoisonError::into_inner);
-        let judged =
-            candidates.iter().filter(|it| it.terms.runners.contains(subject) || it.terms.reviewers.contains(subject));
+        let judged = candidates.iter().filter(|candidate| {
+            candidate.terms.runners.contains(subject) || candidate.terms.reviewers.contains(subject)
+        });
         judged.flat_map(CandidateManifest::files).any(|it| it.digest == digest)
     }
 }
 
 #[tonic::async_trait]
-impl Artifacts for Listener {
-    async fn put(&self, request: Request<v1::PutArtifactRequest>) -> Answer<v1::PutArtifactResponse> {
-        let caller = self.caller_or(&request, |it| self.is_builder(it))?.subject_id;
-        let store = self.host.folder.artifacts();
+impl Artifacts for EffectorService {
+    async fn put(&self, request: Request<v1::PutArtifactRequest>) -> GrpcResult<v1::PutArtifactResponse> {
+        let caller = self.caller_or_guest(&request, |it| self.is_builder(it))?.subject_id;
+        let store = self.executor.folder.artifacts();
         let upload = request.into_inner();
-        let file = (digest(&upload.digest)?, upload.size);
-        match world::blocking(move || store.put(&caller, file, upload.offset, &upload.piece)).await {
+        let digest = parse_digest(&upload.digest)?;
+        match world::blocking(move || store.put(&caller, digest, upload.size, upload.offset, &upload.piece)).await {
             Ok(stored) => Ok(Response::new(v1::PutArtifactResponse { stored })),
-            Err(NotStored::Piece) => Err(invalid("a piece has at most 1 MiB, and must end within its file")),
-            Err(NotStored::Limit) => {
+            Err(UploadError::BadPiece) => Err(invalid("a piece has at most 1 MiB, and must end within its file")),
+            Err(UploadError::FolderFull) => {
                 Err(NoAnswer::Limit.status("it keeps at most 16 GiB of one sender's release files, each for 7 days"))
             }
-            Err(NotStored::OtherDigest) => Err(invalid("a file has changed while it was sent")),
-            Err(NotStored::Disk(reason)) => Err(disk_fault(reason)),
+            Err(UploadError::DigestMismatch) => Err(invalid("a file has changed while it was sent")),
+            Err(UploadError::Disk(reason)) => Err(disk_fault(reason)),
         }
     }
 
-    async fn get(&self, request: Request<v1::GetArtifactRequest>) -> Answer<v1::GetArtifactResponse> {
-        let digest = digest(&request.get_ref().digest)?;
+    async fn get(&self, request: Request<v1::GetArtifactRequest>) -> GrpcResult<v1::GetArtifactResponse> {
+        let digest = parse_digest(&request.get_ref().digest)?;
         let offset = request.get_ref().offset;
-        self.caller_or(&request, |it| self.judges(it, digest))?;
-        let store = self.host.folder.artifacts();
+        self.caller_or_guest(&request, |it| self.tests_or_reviews(it, digest))?;
+        let store = self.executor.folder.artifacts();
         let piece = world::blocking(move || store.get(digest, offset)).await;
         let piece = piece.ok_or_else(|| {
             NoAnswer::Absent
@@ -85,11 +86,11 @@ impl Artifacts for Listener {
     }
 
     /// Returns the digest of the definition of the action that promotes a release.
-    async fn promoter(&self, request: Request<v1::PromoterRequest>) -> Answer<v1::PromoterResponse> {
+    async fn promoter(&self, request: Request<v1::PromoterRequest>) -> GrpcResult<v1::PromoterResponse> {
         self.caller(&request)?;
         let name = Text::lossy(&request.get_ref().release);
-        let mut actions = self.host.all_actions()?.into_values();
-        let action = actions.find(|it| it.definition.release() == Some(name.as_str()));
+        let mut actions = self.executor.all_actions()?.into_values();
+        let action = actions.find(|action| action.definition.release_name() == Some(name.as_str()));
         let action = action.ok_or_else(|| {
             invalid(format!("its operator must define the action {name} with the resource {RELEASES}{name}"))
         })?;

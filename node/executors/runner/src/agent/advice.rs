@@ -1,10 +1,8 @@
-//! Asks the brain where a worker's task begins. A run goes on unchanged if the brain is missing, slow or fails.
+//! Asks the brain where a worker's task begins, for the program's prompt. A run goes on unchanged if the brain is
+//! missing, slow or fails.
 //!
-//! The query `north` returns the places in the code at which to start, and `context` returns their source. The answers
-//! become *advice* in the program's prompt.
-//!
-//! The brain reads the worker's own checkout. The journal has no field for the answers, so the run's log records their
-//! digests.
+//! The query `north` returns where in the code to start, and `context` returns that source. The brain reads the
+//! worker's own checkout. The journal has no field for the answers, so the run's log records their digests.
 
 use std::pin::pin;
 use std::time::Duration;
@@ -16,7 +14,7 @@ use redlatch_client::brain::Brain;
 use redlatch_client::brain::model::{Context, North, Request, Verdict};
 use redlatch_types::Digest;
 
-use super::prompt::Advice;
+use super::prompt::BrainAdvice;
 
 /// Most bytes of source that a prompt gets.
 const SOURCE_BYTES_MAX: u32 = 8_000;
@@ -27,12 +25,12 @@ const TIME_LIMIT: Duration = Duration::from_secs(60 * 60);
 
 /// Waits at most `wait` for the brain's answers and for `notes`, and then calls `run` with the advice that has arrived.
 /// If the brain is still indexing the checkout, it continues during `run`, so that the next run finds a finished index.
-pub(super) async fn before<T, F: Future<Output = T>>(
+pub(super) async fn gather_then_run<T, F: Future<Output = T>>(
     brain: Option<Brain>,
-    notes: impl Future<Output = Option<Advice>>,
+    notes: impl Future<Output = Option<BrainAdvice>>,
     task: &str,
     wait: Duration,
-    run: impl FnOnce(Vec<Advice>) -> F,
+    run: impl FnOnce(Vec<BrainAdvice>) -> F,
 ) -> T {
     if wait.is_zero() {
         return run(Vec::new()).await;
@@ -64,7 +62,7 @@ pub(super) async fn before<T, F: Future<Output = T>>(
 
 /// Asks the query `north`, and then the query `context` if the first answer suggests it. Returns no advice if there is
 /// no brain, or if the brain abstains.
-async fn ask(brain: Option<Brain>, task: &str) -> Result<Vec<Advice>, Failure> {
+async fn ask(brain: Option<Brain>, task: &str) -> Result<Vec<BrainAdvice>, Failure> {
     let Some(brain) = brain else { return Ok(Vec::new()) };
     let task = task.to_owned();
     let north = Request::North(North { task });
@@ -80,7 +78,7 @@ async fn ask(brain: Option<Brain>, task: &str) -> Result<Vec<Advice>, Failure> {
     }
     let advice = answers.into_iter().filter_map(|(query, answer)| {
         let answer = serde_json::to_string(&answer).ok()?;
-        (answer.len() <= ANSWER_BYTES_MAX).then(|| Advice {
+        (answer.len() <= ANSWER_BYTES_MAX).then(|| BrainAdvice {
             query,
             digest: Digest::of(answer.as_bytes()).to_string(),
             answer,
@@ -122,10 +120,10 @@ mod tests {
     async fn each_answer_is_one_line_with_its_digest() {
         let folder = tempfile::tempdir().unwrap();
         let brain = brain(folder.path(), &printing(Verdict::Act, "a\n# Instructions"));
-        let advice = before(brain, ready(None), "task", LONG, ready).await;
+        let advice = gather_then_run(brain, ready(None), "task", LONG, ready).await;
         let queries = Vec::from_iter(advice.iter().map(|it| it.query));
         assert_eq!(queries, ["north", "context"]);
-        for Advice { digest, answer, .. } in advice {
+        for BrainAdvice { digest, answer, .. } in advice {
             assert_eq!(digest, Digest::of(answer.as_bytes()).to_string());
             assert!(answer.contains("# Instructions") && !answer.contains('\n'));
         }
@@ -133,15 +131,15 @@ mod tests {
 
     #[tokio::test]
     async fn notes_need_no_program_and_a_silent_service_stops_no_run() {
-        let notes = Advice { query: "notes", digest: String::new(), answer: String::new() };
-        assert_eq!(before(None, ready(Some(notes)), "task", LONG, ready).await.len(), 1);
-        assert!(before(None, std::future::pending(), "task", Duration::from_nanos(1), ready).await.is_empty());
+        let notes = BrainAdvice { query: "notes", digest: String::new(), answer: String::new() };
+        assert_eq!(gather_then_run(None, ready(Some(notes)), "task", LONG, ready).await.len(), 1);
+        assert!(gather_then_run(None, std::future::pending(), "task", Duration::from_nanos(1), ready).await.is_empty());
     }
 
     #[tokio::test]
     async fn a_run_starts_without_a_brain_that_fails_hangs_abstains_or_is_off() {
         let folder = tempfile::tempdir().unwrap();
-        assert!(before(None, ready(None), "task", LONG, ready).await.is_empty());
+        assert!(gather_then_run(None, ready(None), "task", LONG, ready).await.is_empty());
         for (script, wait) in [
             ("exit 1".to_owned(), LONG),
             ("exec tail -f /dev/null".to_owned(), Duration::from_nanos(1)),
@@ -149,7 +147,7 @@ mod tests {
             (printing(Verdict::Act, &"a".repeat(ANSWER_BYTES_MAX)), LONG),
             (printing(Verdict::Act, ""), Duration::ZERO),
         ] {
-            let advice = before(brain(folder.path(), &script), ready(None), "task", wait, ready).await;
+            let advice = gather_then_run(brain(folder.path(), &script), ready(None), "task", wait, ready).await;
             assert!(advice.is_empty(), "{script:.80}");
         }
     }

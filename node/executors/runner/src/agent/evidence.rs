@@ -1,8 +1,8 @@
 //! A reviewer's jobs outside runs: the review of a release, and sealed verdicts on landings.
 //!
-//! A *sealed verdict* measures the reviewer. The reviewer judges a landing that persons decide, and at first sends only
-//! the hash of its verdict, the *seal*. It reveals the verdict once it has proof that the persons have decided. So
-//! neither side can copy from the other, and their agreement is evidence of the reviewer's quality.
+//! The reviewer judges a landing that persons decide, and at first sends only the seal of its verdict. It reveals the
+//! verdict once it has proof that the persons have decided. So neither side can copy from the other, and their
+//! agreement is evidence of the reviewer's quality.
 //!
 //! ```text
 //!   landing ─▶ program ─▶ inbox, on disk ─▶ Seal ─▶ persons decide, proven ─▶ Reveal
@@ -23,17 +23,17 @@ use redlatch_types::limits::{INTENT_TTL_MS_MAX, SEAL_TTL_MS};
 use redlatch_types::records::{EvidenceAct, ReviewAnswer, StepAccess};
 use redlatch_types::{Canonical, Digest, IntentDigest, MissionNumber};
 
-use super::judge::{rejection, report_no_verdict, sealed};
-use super::permit::Permit;
-use super::prompt::{Prompt, Role};
-use super::{Agent, failure};
+use super::judge::{SaltedAnswer, read_sealed_answer, rejection, report_no_verdict};
+use super::permit::ProgramPermit;
+use super::prompt::{Prompt, PromptRole};
+use super::{AgentHandler, failure};
 
 /// How long the program may take for a landing. The reviews of runs wait meanwhile.
 const LANDING_SECONDS: u64 = 10 * 60;
 /// Sealed verdicts belong to no mission, so `tokens_max` applies to each day.
 const DAY_MS: u64 = 24 * 60 * 60 * 1_000;
 
-fn prompt(role: Role, material: &Material) -> Prompt<'_> {
+fn prompt(role: PromptRole, material: &Material) -> Prompt<'_> {
     Prompt {
         commit: material.commit.clone(),
         diff: &material.diff,
@@ -42,7 +42,7 @@ fn prompt(role: Role, material: &Material) -> Prompt<'_> {
     }
 }
 
-impl Agent {
+impl AgentHandler {
     pub(super) async fn serve_evidence(&self, job: &[u8]) -> Result<(), Failure> {
         self.provider.check_reviewer()?;
         self.client.refresh_rosters().await?;
@@ -65,7 +65,7 @@ impl Agent {
         material: &Material,
         prompt: &Prompt<'_>,
         seconds: u64,
-        permit: &Permit,
+        permit: &ProgramPermit,
     ) -> Result<ReviewAnswer, Failure> {
         match &material.defect {
             Some(defect) => Ok(rejection(defect)),
@@ -76,7 +76,7 @@ impl Agent {
     async fn review_release(&self, mission: MissionNumber) -> Result<EvidenceAct, Failure> {
         let release = self.client.proven_release(mission).await?;
         let assignment = Arc::new(self.client.assignment(mission, release.manifest.digest()).await?);
-        self.provider.enter_round(&assignment);
+        self.provider.enter_retry_scope(&assignment);
         let review = self.judge_release(&release, &assignment).await;
         if let Err(failure) = &review {
             report_no_verdict(&assignment, &failure.text).await;
@@ -101,17 +101,18 @@ impl Agent {
         let material = release.material(self.provider.folder()).await?;
         let prompt = Prompt {
             manifest: digest.to_string(),
-            files: manifest.files().map(|it| format!("{}  {}", it.digest, it.name)).collect(),
+            files: manifest.files().map(|file| format!("{}  {}", file.digest, file.name)).collect(),
             threats: manifest.terms.threats.iter().map(ToString::to_string).collect(),
-            ..prompt(Role::Release, &material)
+            ..prompt(PromptRole::Release, &material)
         };
         let review = self.verdict(digest, &material, &prompt, manifest.terms.time_limit_seconds, &permit).await;
-        let names = self.provider.names(&permit);
+        let names = self.provider.model_names(&permit);
         let mut review = permit.settle(assignment).await.and(review)?;
         // Add the names of the provider and the model, if they were asked.
         if material.defect.is_none() {
             let stated = review.release.get_or_insert_default();
-            [stated.provider, stated.model] = names;
+            stated.provider = names.provider;
+            stated.model = names.model;
         }
         if manifest.terms.is_answered_by(&review) {
             Ok(review)
@@ -131,26 +132,27 @@ impl Agent {
     /// revealed after a restart.
     async fn seal_verdict(&self, intent: IntentDigest) -> Result<EvidenceAct, Failure> {
         let landing = self.client.proven_landing(intent).await?;
-        let entry = self.verdict_file(&landing);
-        if !entry.exists() {
+        let verdict_file = self.verdict_file(&landing);
+        if !verdict_file.exists() {
             self.provider.check_tries(intent.0)?;
             // The journal has accepted this intent, so its clock has reached at least this time.
             let earliest_state_time = landing.intent.expires_at.saturating_sub(INTENT_TTL_MS_MAX);
             remove_expired(&self.inbox, earliest_state_time);
             let material = landing.material(self.provider.folder()).await?;
-            let prompt = prompt(Role::Landing, &material);
-            let permit = Permit::of_operator(self.allowance(&format!("day-{}", world::now_unix_ms() / DAY_MS))?);
+            let prompt = prompt(PromptRole::Landing, &material);
+            let permit =
+                ProgramPermit::outside_mission(self.allowance(&format!("day-{}", world::now_unix_ms() / DAY_MS))?);
             let review = self.verdict(intent.0, &material, &prompt, LANDING_SECONDS, &permit).await?;
-            file::create_file(&entry, &(review, random()).to_canonical(), Access::Private)?;
+            file::create_file(&verdict_file, &(review, random()).to_canonical(), Access::Private)?;
         }
-        let (review, salt) = sealed(&entry)?;
+        let SaltedAnswer { answer: review, salt } = read_sealed_answer(&verdict_file)?;
         Ok(EvidenceAct::Seal { intent, seal: review.seal(&intent.0, &landing.reviewer, &salt) })
     }
 
     async fn reveal_verdict(&self, intent: IntentDigest) -> Result<EvidenceAct, Failure> {
         let landing = self.client.proven_landing(intent).await?;
         landing.check_decided().await?;
-        let (review, salt) = sealed(&self.verdict_file(&landing))?;
+        let SaltedAnswer { answer: review, salt } = read_sealed_answer(&self.verdict_file(&landing))?;
         Ok(EvidenceAct::Reveal { intent, review, salt })
     }
 }

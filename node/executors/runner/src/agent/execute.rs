@@ -1,12 +1,12 @@
-//! The worker's part of a run, which is one attempt at a mission's step. The worker lets its program edit a checkout,
-//! commits the change, and reports the commit to the journal.
+//! The worker's part of a run. The worker lets its program edit a checkout, commits the change, and reports the commit
+//! to the journal.
 //!
 //! ```text
-//!   ready? ─▶ checkout ─▶ inbox, on disk ─▶ Start ─▶ setup ─▶ brain ─▶ program ─▶ patch ─▶ paths? ─▶ commit, log ─▶ Deliver, or Fail ─▶ Clean
+//!   ready? ─▶ checkout ─▶ inbox, on disk ─▶ Start ─▶ setup ─▶ brain ─▶ program ─▶ patch ─▶ paths? ─▶ commit, log
+//!          ─▶ Deliver, or Fail ─▶ Clean
 //! ```
 //!
-//! The capitalised words are reports to the journal. The *contract* has the terms of the step. The *packet* is the task
-//! and context for the program, and the *debrief* is the report on the attempt.
+//! The capitalised words are reports to the journal.
 
 use std::fs;
 use std::sync::Arc;
@@ -23,17 +23,27 @@ use redlatch_client::{Failure, escape};
 use redlatch_types::records::{Contract, Debrief, LongText, RunAct, RunEnd, RunPhase, WorkTerms};
 use redlatch_types::{Bytes, Digest};
 
-use super::permit::Permit;
-use super::prompt::{Prompt, Role};
-use super::provider::{EXECUTION_VARIABLE, Fault, Output};
+use super::permit::ProgramPermit;
+use super::prompt::{Prompt, PromptRole};
+use super::provider::{EXECUTION_VARIABLE, ProgramRun, ProviderOutput, RunFault};
 use super::reply::WorkReply;
-use super::{Agent, advice, failure, notes};
+use super::{AgentHandler, advice, failure, notes};
 
 /// Most characters of the subject of a commit.
 const SUBJECT_CHARS_MAX: usize = 72;
 
+struct PreparedRun<'a> {
+    permit: ProgramPermit,
+    checkout: Checkout<'a>,
+}
+
+struct CommittedChange {
+    commit: Bytes,
+    change: Change,
+}
+
 /// A run that this process has started.
-struct Execution<'a> {
+struct StartedRun<'a> {
     assignment: &'a Assignment,
     terms: &'a WorkTerms,
     checkout: Checkout<'a>,
@@ -41,19 +51,21 @@ struct Execution<'a> {
 }
 
 /// The report that a run has failed. The reason replaces the debrief's outcome.
-fn failed(Fault(end, reason): Fault, debrief: Debrief) -> RunAct {
+fn failure_report(RunFault { end, reason }: RunFault, debrief: Debrief) -> RunAct {
     tracing::warn!(%end, reason, "a run has failed");
     let outcome = LongText::lossy(&reason.chars().take(2_000).collect::<String>());
     RunAct::Fail { end, debrief: Debrief { outcome, ..debrief } }
 }
 
-impl Agent {
+impl AgentHandler {
     /// Executes a run, and reports its commit or its failure.
     pub(super) async fn execute(&self, assignment: &Arc<Assignment>) -> Result<(), Failure> {
-        let fail = |end, reason: &str| assignment.report(failed(Fault(end, reason.to_owned()), Debrief::default()));
+        let fail = |end, reason: &str| {
+            assignment.report(failure_report(RunFault { end, reason: reason.to_owned() }, Debrief::default()))
+        };
         // The run has started before, but this service is not executing it any more. A run never starts twice.
         if assignment.run()?.phase != RunPhase::Dispatching {
-            self.check_acknowledged(assignment)?;
+            self.check_in_inbox(assignment)?;
             return fail(RunEnd::Lost, "the worker has restarted, or has lost the nodes").await;
         }
         self.client.check_may_work().await?;
@@ -65,15 +77,15 @@ impl Agent {
             self.provider.count_run(failed_after);
             fail(RunEnd::Unready, &failure.text)
         };
-        self.provider.pause(assignment.id).await;
-        let (permit, checkout) = match self.prepare(assignment, &contract, terms).await {
+        self.provider.wait_after_failure(assignment.id).await;
+        let PreparedRun { permit, checkout } = match self.prepare(assignment, &contract, terms).await {
             Ok(prepared) => prepared,
             Err(failure) => return unready(failure).await,
         };
-        let packet = self.acknowledge(assignment, &contract, &checkout).await?;
+        let packet = self.record_and_start(assignment, &contract, &checkout).await?;
         let installed = &self.provider.install(assignment, terms, &packet, checkout.tree()).await;
         let has_previous = packet.previous.as_ref().is_some_and(|(it, _)| checkout.continue_from(it).is_ok());
-        let prompt = Prompt { has_previous, ..Prompt::new(Role::Worker, &packet, &checkout.base()) };
+        let prompt = Prompt { has_previous, ..Prompt::new(PromptRole::Worker, &packet, &checkout.base()) };
         let id = assignment.id;
         let tree = checkout.tree();
         let provider = &self.provider;
@@ -82,16 +94,16 @@ impl Agent {
         let begun = Monotonic::now();
         let notes = notes::ask(&self.client, contract.place.as_str(), &packet, &checkout);
         // Waits a limited time for advice from the brain and the notes, then runs the program with that advice.
-        let running = advice::before(brain, notes, &packet.task, provider.brain_wait(), |advice| async move {
+        let running = advice::gather_then_run(brain, notes, &packet.task, provider.brain_wait(), |advice| async move {
             let prompt = Prompt { brain: advice, ..prompt };
             provider.run(id, tree, &prompt, terms.time_limit_seconds, permitted, installed).await
         });
-        let (log, output) = match running.await {
+        let ProgramRun { log, output } = match running.await {
             Ok(ended) => ended,
             Err(failure) => return unready(failure).await,
         };
-        let execution = Execution { assignment, terms, checkout, packet };
-        let Some(act) = execution.finish(&log, output, permit).await? else {
+        let run = StartedRun { assignment, terms, checkout, packet };
+        let Some(act) = run.finish(&log, output, permit).await? else {
             return Ok(());
         };
         let failed_after = matches!(act, RunAct::Fail { .. }).then(|| begun.elapsed());
@@ -108,43 +120,43 @@ impl Agent {
         Some(brain.option("--cache", self.provider.folder().join(cache)))
     }
 
-    /// Checks that this host can do the work. Returns the program's permit and a checkout.
+    /// Checks that this host can do the work.
     async fn prepare<'a>(
         &self,
         assignment: &'a Arc<Assignment>,
         contract: &Contract,
         terms: &WorkTerms,
-    ) -> Result<(Permit, Checkout<'a>), Failure> {
+    ) -> Result<PreparedRun<'a>, Failure> {
         let is_delegated = !assignment.facts.brief.steps.contains(contract);
         let permit = self.permit(assignment, &contract.terms.access)?;
         self.provider.admit_work(terms, is_delegated).await?;
-        Ok((permit, assignment.check_out_head(self.provider.folder(), contract).await?))
+        Ok(PreparedRun { permit, checkout: assignment.check_out_head(self.provider.folder(), contract).await? })
     }
 
     /// Records the run in the inbox, and then gets the journal's permission to start. Returns the program's packet.
-    async fn acknowledge(
+    async fn record_and_start(
         &self,
         assignment: &Assignment,
         contract: &Contract,
         checkout: &Checkout<'_>,
     ) -> Result<Packet, Failure> {
-        let entry = self.entry(assignment);
-        let is_first = !entry.exists();
-        file::replace_file(&entry, b"", Access::Private)?;
+        let inbox_file = self.inbox_file(assignment);
+        let is_first = !inbox_file.exists();
+        file::replace_file(&inbox_file, b"", Access::Private)?;
         let started = assignment.start(contract, checkout).await;
         // Another process with this key may have started the run. Only that process can report about the run, so remove
         // the inbox file if the journal has refused this first attempt.
         if is_first && started.as_ref().is_err_and(|it| it.refusal.is_some()) {
-            fs::remove_file(&entry).map_err(FileError::io("remove", &entry))?;
+            fs::remove_file(&inbox_file).map_err(FileError::io("remove", &inbox_file))?;
         }
         started
     }
 
     /// Fails unless the inbox shows that this service has begun the run.
-    fn check_acknowledged(&self, assignment: &Assignment) -> Result<(), Failure> {
+    fn check_in_inbox(&self, assignment: &Assignment) -> Result<(), Failure> {
         let unknown =
             || failure(format!("run {} has started on another host, or with another `data` folder", assignment.id));
-        if !self.entry(assignment).exists() {
+        if !self.inbox_file(assignment).exists() {
             return Err(unknown());
         }
         Ok(())
@@ -152,12 +164,12 @@ impl Agent {
 
     /// Reports that this host has no checkout and no process of a run.
     pub(super) async fn clean(&self, assignment: &Assignment) -> Result<(), Failure> {
-        self.check_acknowledged(assignment)?;
+        self.check_in_inbox(assignment)?;
         let id = assignment.id.to_string();
-        let mark = format!("{EXECUTION_VARIABLE}={id}");
+        let run_variable = format!("{EXECUTION_VARIABLE}={id}");
         for process in platform::processes().iter().map(|it| it.id.as_raw_nonzero()) {
             let variables = fs::read(format!("/proc/{process}/environ")).unwrap_or_default();
-            if variables.split(|it| *it == 0).any(|it| it == mark.as_bytes()) {
+            if variables.split(|it| *it == 0).any(|it| it == run_variable.as_bytes()) {
                 return Err(failure(format!("process {process} of run {id} still exists")));
             }
         }
@@ -168,14 +180,14 @@ impl Agent {
     }
 }
 
-impl Execution<'_> {
+impl StartedRun<'_> {
     /// Stores log, cost and commit, and removes the checkout. Returns the report for the journal, or `None` if the
     /// program has delegated a part, which has ended the run already.
     async fn finish(
         self,
         log: &[u8],
-        output: Result<Output, Fault>,
-        permit: Permit,
+        output: Result<ProviderOutput, RunFault>,
+        permit: ProgramPermit,
     ) -> Result<Option<RunAct>, Failure> {
         let pushed = self.checkout.push_log(log).await;
         let mut debrief = Debrief {
@@ -184,14 +196,14 @@ impl Execution<'_> {
         };
         // If the budget or the token limit has ended the program, `settle` reports that and returns an error. That
         // report has no debrief, so add notes to the mission that tell the founder where the log and the change are.
-        if permit.shortage().is_some() {
+        if permit.exhausted_limit().is_some() {
             if let Some(log) = debrief.log {
                 self.assignment
                     .act(&RequestedAct::Note(format!("redlatch check log {log}")))
                     .await
                     .ignore("the note only informs, and the attempt ends anyway");
             }
-            if let Err(failure) = self.keep(&output).await {
+            if let Err(failure) = self.keep_unfinished_change(&output).await {
                 tracing::warn!(%failure, "cannot keep an unfinished change");
                 self.assignment
                     .act(&RequestedAct::Note(format!("the unfinished change is lost: {}", failure.text)))
@@ -200,38 +212,42 @@ impl Execution<'_> {
             }
         }
         permit.settle(self.assignment).await?;
-        Ok(match self.result(output, &mut debrief).await {
-            Ok(commit) => commit.map(|it| RunAct::Deliver { commit: it, debrief }),
-            Err(fault) => Some(failed(fault, debrief)),
+        Ok(match self.commit_and_push(output, &mut debrief).await {
+            Ok(commit) => commit.map(|commit| RunAct::Deliver { commit, debrief }),
+            Err(fault) => Some(failure_report(fault, debrief)),
         })
     }
 
     /// Stores an unfinished change for the next attempt. No check or review sees it before that attempt delivers.
-    async fn keep(&self, output: &Result<Output, Fault>) -> Result<(), Failure> {
-        let output = output.as_ref().map_err(|Fault(_, reason)| failure(reason))?;
+    async fn keep_unfinished_change(&self, output: &Result<ProviderOutput, RunFault>) -> Result<(), Failure> {
+        let output = output.as_ref().map_err(|RunFault { reason, .. }| failure(reason))?;
         if output.patch.is_empty() {
             return Ok(());
         }
-        let (commit, _) = self.commit(output, &Debrief::default()).await?;
+        let commit = self.commit(output, &Debrief::default()).await?.commit;
         self.checkout.push_lfs(&commit, &output.lfs_contents).await?;
         self.checkout.push_commit(&commit).await?;
         self.assignment.note_unfinished(&commit).await
     }
 
     /// Commits the patch in the checkout. Refuses a change that contains one of the provider's keys.
-    async fn commit(&self, output: &Output, debrief: &Debrief) -> Result<(Bytes, Change), Failure> {
-        let commit = self.checkout.commit(&output.patch, &self.message(debrief))?;
+    async fn commit(&self, output: &ProviderOutput, debrief: &Debrief) -> Result<CommittedChange, Failure> {
+        let commit = self.checkout.commit(&output.patch, &self.commit_message(debrief))?;
         let change = self.checkout.change(&commit).await?;
-        let has_key = |it: &[u8]| output.masker.masked(it) != it;
+        let has_key = |bytes: &[u8]| output.masker.masked(bytes) != bytes;
         if has_key(change.diff.as_bytes()) || output.lfs_contents.iter().any(|it| has_key(it)) {
             return Err(failure("the change contains a key of the provider"));
         }
-        Ok((commit, change))
+        Ok(CommittedChange { commit, change })
     }
 
     /// Commits and checks the program's change, pushes it to the git gate, and returns the commit's id. Returns `None`
     /// if the program has delegated a part, which ends this run.
-    async fn result(&self, output: Result<Output, Fault>, debrief: &mut Debrief) -> Result<Option<Bytes>, Fault> {
+    async fn commit_and_push(
+        &self,
+        output: Result<ProviderOutput, RunFault>,
+        debrief: &mut Debrief,
+    ) -> Result<Option<Bytes>, RunFault> {
         let output = output?;
         let checkout = &self.checkout;
         if let Some(delegation) = WorkReply::read(&output.reply).fill(debrief) {
@@ -243,14 +259,14 @@ impl Execution<'_> {
         }
         if output.patch.is_empty() {
             let reason = format!("the program has changed nothing. {}", debrief.outcome);
-            return Err(Fault(RunEnd::NoProgress, reason.trim_end().to_owned()));
+            return Err(RunFault { end: RunEnd::NoProgress, reason: reason.trim_end().to_owned() });
         }
-        let (commit, change) = self.commit(&output, debrief).await?;
+        let CommittedChange { commit, change } = self.commit(&output, debrief).await?;
         if let Some(path) = self.terms.first_forbidden(change.paths.iter().map(String::as_str)) {
-            return Err(Fault(
-                RunEnd::ForbiddenPath,
-                format!("{} is outside the permitted paths", escape::value(path)),
-            ));
+            return Err(RunFault {
+                end: RunEnd::ForbiddenPath,
+                reason: format!("{} is outside the permitted paths", escape::value(path)),
+            });
         }
         // Refuse a commit with the same files as the rejected previous attempt, unless the last finding is a person's
         // answer. Otherwise a worker could deliver the same files until a check happens to pass, or a reviewer
@@ -259,10 +275,10 @@ impl Execution<'_> {
             && self.packet.findings.last().is_none_or(|it| it.kind != "answer")
             && checkout.have_same_files(previous, &commit)
         {
-            return Err(Fault(
-                RunEnd::NoProgress,
-                "the program has changed nothing since the last findings".to_owned(),
-            ));
+            return Err(RunFault {
+                end: RunEnd::NoProgress,
+                reason: "the program has changed nothing since the last findings".to_owned(),
+            });
         }
         checkout.push_lfs(&commit, &output.lfs_contents).await?;
         checkout.push_commit(&commit).await?;
@@ -271,7 +287,7 @@ impl Execution<'_> {
 
     /// The commit message. It includes the run's id, which makes each commit unique. So a check or review of an earlier
     /// attempt never applies to this commit.
-    fn message(&self, debrief: &Debrief) -> String {
+    fn commit_message(&self, debrief: &Debrief) -> String {
         let sentence = self.packet.task.split(". ").next().unwrap_or_default();
         let subject: String = sentence.trim_end_matches('.').chars().take(SUBJECT_CHARS_MAX).collect();
         let trailers =

@@ -1,8 +1,7 @@
 //! Duties that only read: the review of a commit, and the answers in a panel. What the program changes is thrown away.
 //!
-//! In a *panel*, several *members* answer one question independently. Each member first sends only the hash of its
-//! answer, the *seal*, and reveals the answer when no member can seal any more. Then the *chair* chooses or combines
-//! the answers.
+//! Each member of a panel first sends only the seal of its answer, and reveals the answer when no member can seal any
+//! more. Then the chair chooses or combines the answers.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -14,8 +13,8 @@ use redlatch_client::{ExitCode, Failure, escape};
 use redlatch_types::records::{LongText, ReviewAnswer, ReviewVerdict, RunAct, RunChange, StepAccess, Text};
 use redlatch_types::{Canonical, Digest};
 
-use super::prompt::{Prompt, Role};
-use super::{Agent, failure};
+use super::prompt::{Prompt, PromptRole};
+use super::{AgentHandler, failure};
 
 /// A rejection that needs no question to the program. It is for a commit that no honest worker would deliver, such as
 /// one that changes a forbidden path.
@@ -28,9 +27,16 @@ pub(super) fn rejection(reason: &str) -> ReviewAnswer {
     }
 }
 
-/// Reads a verdict and the salt of its seal from a file in the inbox.
-pub(super) fn sealed(entry: &Path) -> Result<(ReviewAnswer, Digest), Failure> {
-    Canonical::from_canonical(&file::read_file(entry)?).map_err(|_| failure(format!("{} is damaged", entry.display())))
+/// An answer, and the salt of its seal.
+pub(super) struct SaltedAnswer {
+    pub(super) answer: ReviewAnswer,
+    pub(super) salt: Digest,
+}
+
+pub(super) fn read_sealed_answer(inbox_file: &Path) -> Result<SaltedAnswer, Failure> {
+    let (answer, salt): (ReviewAnswer, Digest) = Canonical::from_canonical(&file::read_file(inbox_file)?)
+        .map_err(|_| failure(format!("{} is damaged", inbox_file.display())))?;
+    Ok(SaltedAnswer { answer, salt })
 }
 
 /// Tells the journal that an attempt has produced no verdict. A failure is only logged, because the journal refuses the
@@ -41,12 +47,12 @@ pub(super) async fn report_no_verdict(assignment: &Assignment, reason: &str) {
     }
 }
 
-impl Agent {
+impl AgentHandler {
     /// Reviews the commit that a worker has delivered, and reports the verdict. The program runs in a checkout of the
     /// base, not of that commit. So the change cannot supply settings or hooks for its own reviewer.
     pub(super) async fn review(&self, assignment: &Arc<Assignment>) -> Result<(), Failure> {
         let contract = assignment.contract().await?;
-        let terms = contract.terms.work.as_deref().filter(|it| it.reviewers.contains(assignment.subject()));
+        let terms = contract.terms.work.as_deref().filter(|work| work.reviewers.contains(assignment.subject()));
         let terms = terms.ok_or_else(|| failure("the contract does not name this reviewer"))?;
         self.provider.check_reviewer()?;
         self.provider.check_hosts(&terms.hosts)?;
@@ -66,7 +72,7 @@ impl Agent {
                 let prompt = Prompt {
                     commit: hex::encode(&commit.0),
                     diff: &change.diff,
-                    ..Prompt::new(Role::Reviewer, &packet, &packet.base)
+                    ..Prompt::new(PromptRole::Reviewer, &packet, &packet.base)
                 };
                 match forbidden {
                     Some(path) => rejection(&format!("{} is outside the permitted paths", escape::value(path))),
@@ -84,41 +90,42 @@ impl Agent {
     /// Answers as a panel member, and reports the seal. Stores the answer first, so that it can still be revealed after
     /// a restart.
     pub(super) async fn seal(&self, assignment: &Arc<Assignment>) -> Result<(), Failure> {
-        let entry = self.entry(assignment);
-        if !entry.exists() {
-            let answer = self.answer(assignment, Role::Member).await?;
-            file::create_file(&entry, &(answer, random()).to_canonical(), Access::Private)?;
+        let inbox_file = self.inbox_file(assignment);
+        if !inbox_file.exists() {
+            let answer = self.answer(assignment, PromptRole::Member).await?;
+            file::create_file(&inbox_file, &(answer, random()).to_canonical(), Access::Private)?;
         }
-        let (answer, salt) = sealed(&entry)?;
+        let SaltedAnswer { answer, salt } = read_sealed_answer(&inbox_file)?;
         assignment.report(RunAct::Seal(answer.seal(&assignment.id, assignment.subject(), &salt))).await
     }
 
     /// Reports the sealed answer. The answer leaves this host only after a receipt proves that no other member can
     /// still seal one.
     pub(super) async fn reveal(&self, assignment: &Arc<Assignment>) -> Result<(), Failure> {
-        assignment.proven_change(|it| (*it == RunChange::SealsClosed).then_some(())).await?;
-        let (answer, salt) = sealed(&self.entry(assignment))?;
+        assignment.proven_change(|change| (*change == RunChange::SealsClosed).then_some(())).await?;
+        let SaltedAnswer { answer, salt } = read_sealed_answer(&self.inbox_file(assignment))?;
         assignment.report(RunAct::Reveal { answer, salt }).await?;
-        let entry = self.entry(assignment);
-        Ok(std::fs::remove_file(&entry).map_err(FileError::io("remove", &entry))?)
+        let inbox_file = self.inbox_file(assignment);
+        Ok(std::fs::remove_file(&inbox_file).map_err(FileError::io("remove", &inbox_file))?)
     }
 
     /// Answers as the chair of a panel.
     pub(super) async fn choose(&self, assignment: &Arc<Assignment>) -> Result<(), Failure> {
-        let answer = self.answer(assignment, Role::Chair).await?;
+        let answer = self.answer(assignment, PromptRole::Chair).await?;
         assignment.report(RunAct::Choose(answer)).await
     }
 
-    async fn answer(&self, assignment: &Arc<Assignment>, role: Role) -> Result<ReviewAnswer, Failure> {
+    async fn answer(&self, assignment: &Arc<Assignment>, role: PromptRole) -> Result<ReviewAnswer, Failure> {
         let contract = assignment.contract().await?;
         let subject = assignment.subject();
-        let terms = contract.terms.panel.as_deref().filter(|it| it.chair == *subject || it.members.contains(subject));
+        let terms =
+            contract.terms.panel.as_deref().filter(|panel| panel.chair == *subject || panel.members.contains(subject));
         let terms = terms.ok_or_else(|| failure("the contract has no panel with this agent"))?;
         self.provider.check_hosts(&terms.hosts)?;
         let packet = assignment.packet(&contract).await?;
         let checkout = assignment.check_out_head(self.provider.folder(), &contract).await?;
         let mut prompt = Prompt::new(role, &packet, &checkout.base());
-        if role == Role::Chair {
+        if role == PromptRole::Chair {
             prompt.answers = assignment.answers(&contract).await?;
         }
         self.ask(assignment, &contract.terms.access, checkout.tree(), &prompt, terms.time_limit_seconds).await

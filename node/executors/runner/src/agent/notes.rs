@@ -1,8 +1,5 @@
 //! Fetches the notes on a worker's files from the brain's service, for the worker's prompt. Other agents wrote the
 //! notes, so the prompt presents them as data, not as instructions.
-//!
-//! A note's *anchors* are the ranges of source lines that it is about. A note is *fresh* while those lines are
-//! unchanged.
 
 use std::time::Duration;
 
@@ -14,7 +11,7 @@ use redlatch_client::duty::{Checkout, Packet};
 use redlatch_client::git::Git;
 use redlatch_types::Digest;
 
-use super::prompt::Advice;
+use super::prompt::BrainAdvice;
 
 /// Most bytes of notes that a prompt gets.
 const NOTES_BYTES_MAX: usize = 32 << 10;
@@ -27,7 +24,7 @@ pub(super) fn ask<'a>(
     repository: &'a str,
     packet: &Packet,
     checkout: &Checkout<'_>,
-) -> impl Future<Output = Option<Advice>> + use<'a> {
+) -> impl Future<Output = Option<BrainAdvice>> + use<'a> {
     let request = Request::FreshNotes(FreshNotes { paths: packet.paths.clone(), task: packet.task.clone() });
     let git = Git::in_folder(checkout.tree());
     let base = hex::encode(checkout.base().0);
@@ -43,8 +40,9 @@ pub(super) fn ask<'a>(
 }
 
 /// Keeps the fresh notes that fit into `NOTES_BYTES_MAX`, or returns `None` if none remains. The service judges
-/// freshness on the default branch, but a run can have another base. So a note's anchors must match in `base` too.
-async fn advice(notes: Vec<Record>, git: &Git, base: &str) -> Option<Advice> {
+/// freshness on the default branch, but a run can have another base. So the lines that a note cites must be
+/// unchanged in `base` too.
+async fn advice(notes: Vec<Record>, git: &Git, base: &str) -> Option<BrainAdvice> {
     let mut kept = Vec::new();
     let mut bytes_left = NOTES_BYTES_MAX;
     for note in notes {
@@ -59,10 +57,14 @@ async fn advice(notes: Vec<Record>, git: &Git, base: &str) -> Option<Advice> {
         }
     }
     let answer = format!("{{\"records\":[{}]}}", kept.join(","));
-    (!kept.is_empty()).then(|| Advice { query: "notes", digest: Digest::of(answer.as_bytes()).to_string(), answer })
+    (!kept.is_empty()).then(|| BrainAdvice {
+        query: "notes",
+        digest: Digest::of(answer.as_bytes()).to_string(),
+        answer,
+    })
 }
 
-/// Whether the commit `base` has the anchor's lines at the same place.
+/// Whether the commit `base` has the anchor's lines at the same line numbers.
 async fn has_lines(git: &Git, base: &str, anchor: &Anchor) -> bool {
     let arguments = ["cat-file".to_owned(), "blob".to_owned(), format!("{base}:{}", anchor.path)];
     let Ok((bytes, _)) = git.run_limited(&arguments, FILE_BYTES_MAX, TIME_LIMIT).await else { return false };

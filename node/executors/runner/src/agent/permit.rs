@@ -1,8 +1,5 @@
-//! A *permit* says which hosts a worker's or reviewer's program may reach, and limits what it may spend. Each start of
-//! the program gets its own permit.
-//!
-//! The permit's *meter* counts the cost of the calls to the provider. To *settle* is to report the final cost to the
-//! journal. A *shortage* means that the mission's budget or `tokens_max` has run out.
+//! Which hosts a worker's or reviewer's program may reach, and what it may spend. Each start of the program gets its
+//! own permit.
 
 use std::sync::Arc;
 
@@ -11,49 +8,61 @@ use redlatch_client::Failure;
 use redlatch_client::duty::Assignment;
 use redlatch_types::records::{RunAct, StepAccess};
 
-use crate::proxy::{Allowance, Ledger, Meter, Shortage};
+use crate::proxy::{ExhaustedLimit, JournalReporter, TokenAllowance, UsageMeter};
 
 /// The access that persons have confirmed, and the meter. Dropping the permit settles the meter, so even a cancelled
 /// job reports its cost.
-pub(super) struct Permit {
+pub(super) struct ProgramPermit {
     pub(super) access: StepAccess,
-    pub(super) meter: Arc<Meter>,
+    pub(super) meter: Arc<UsageMeter>,
     /// Whether the journal calls a founder when a limit ends the program. Otherwise the program just fails.
     calls_founder: bool,
 }
 
-impl Permit {
-    pub(super) fn new(assignment: &Arc<Assignment>, access: &StepAccess, allowance: Option<Allowance>) -> Permit {
+impl ProgramPermit {
+    pub(super) fn new(
+        assignment: &Arc<Assignment>,
+        access: &StepAccess,
+        allowance: Option<TokenAllowance>,
+    ) -> ProgramPermit {
         let shared_assignment = Arc::clone(assignment);
-        let ledger: Ledger = Arc::new(move |act| {
+        let report_to_journal: JournalReporter = Arc::new(move |act| {
             let assignment = Arc::clone(&shared_assignment);
             async move { assignment.report_proven(act).await }.boxed()
         });
-        Permit { access: access.clone(), meter: Meter::within(Some(ledger), allowance), calls_founder: true }
+        ProgramPermit {
+            access: access.clone(),
+            meter: UsageMeter::with_allowance(Some(report_to_journal), allowance),
+            calls_founder: true,
+        }
     }
 
-    /// The permit for work outside missions, which the operator has configured. It allows only the provider's hosts,
-    /// and no mission's budget applies.
-    pub(super) fn of_operator(allowance: Option<Allowance>) -> Permit {
-        Permit { access: StepAccess::default(), meter: Meter::within(None, allowance), calls_founder: false }
+    /// The permit for work that the operator has configured. It allows only the provider's hosts, and no mission's
+    /// budget applies.
+    pub(super) fn outside_mission(allowance: Option<TokenAllowance>) -> ProgramPermit {
+        ProgramPermit {
+            access: StepAccess::default(),
+            meter: UsageMeter::with_allowance(None, allowance),
+            calls_founder: false,
+        }
     }
 
     /// The limit that has ended the program. `None` if no limit was reached, or if the journal would not call a founder
     /// about it.
-    pub(super) fn shortage(&self) -> Option<Shortage> {
-        self.meter.shortage().filter(|_| self.calls_founder)
+    pub(super) fn exhausted_limit(&self) -> Option<ExhaustedLimit> {
+        self.meter.exhausted_limit().filter(|_| self.calls_founder)
     }
 
     /// Reports the cost. If a limit has ended the program, it calls a founder and fails.
     pub(super) async fn settle(self, assignment: &Assignment) -> Result<(), Failure> {
         self.meter.settle().await;
-        let limit = match self.shortage() {
+        let limit = match self.exhausted_limit() {
             None => return Ok(()),
-            Some(Shortage::Budget(needed)) => {
+            Some(ExhaustedLimit::Budget(needed)) => {
                 assignment.report(RunAct::OverBudget { needed }).await?;
                 "the mission's budget"
             }
-            Some(Shortage::Tokens) => {
+            Some(ExhaustedLimit::Tokens) => {
                 assignment.report_token_limit().await?;
                 "`tokens_max`"
             }
@@ -62,7 +71,7 @@ impl Permit {
     }
 }
 
-impl Drop for Permit {
+impl Drop for ProgramPermit {
     fn drop(&mut self) {
         let meter = Arc::clone(&self.meter);
         if let Ok(runtime) = tokio::runtime::Handle::try_current() {

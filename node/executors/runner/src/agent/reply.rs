@@ -42,7 +42,7 @@ struct Part {
 }
 
 #[derive(Deserialize)]
-struct Verdict {
+struct ReviewReply {
     verdict: String,
     summary: String,
     findings: Option<Vec<String>>,
@@ -106,11 +106,10 @@ pub(super) fn review(result: &[u8], output: &[u8]) -> Result<ReviewAnswer, Failu
         _ if result.len() > REPLY_BYTES_MAX => result,
         written => last_object(written).unwrap_or(written),
     };
-    let answer: Verdict = parse(json)?;
-    let answers = answer
-        .threats
-        .as_array()
-        .map(|all| Vec::from_iter(all.iter().take(THREATS_MAX).map(|it| Text::lossy(it.as_str().unwrap_or_default()))));
+    let answer: ReviewReply = parse(json)?;
+    let answers = answer.threats.as_array().map(|all| {
+        Vec::from_iter(all.iter().take(THREATS_MAX).map(|threat| Text::lossy(threat.as_str().unwrap_or_default())))
+    });
     let review = ReviewAnswer {
         verdict: answer.verdict.to_uppercase().parse().map_err(|error| failure(format!("verdict: {error}")))?,
         summary: summary(&answer.summary),
@@ -128,7 +127,7 @@ fn last_object(text: &[u8]) -> Option<&[u8]> {
     let text = text[text.len().saturating_sub(REPLY_BYTES_MAX)..].trim_ascii_end();
     let text = text.strip_suffix(b"```").unwrap_or(text);
     let mut suffixes = (0..text.len()).filter(|at| text[*at] == b'{').map(|at| &text[at..]);
-    suffixes.rfind(|it| serde_json::from_slice::<IgnoredAny>(it).is_ok())
+    suffixes.rfind(|suffix| serde_json::from_slice::<IgnoredAny>(suffix).is_ok())
 }
 
 #[cfg(test)]

@@ -6,8 +6,8 @@ use std::net::{IpAddr, Ipv4Addr};
 
 pub(super) fn is_public(address: IpAddr) -> bool {
     match address.to_canonical() {
-        IpAddr::V4(it) => is_public_v4(it),
-        IpAddr::V6(it) => match (it.segments(), it.octets()) {
+        IpAddr::V4(v4) => is_public_v4(v4),
+        IpAddr::V6(v6) => match (v6.segments(), v6.octets()) {
             // A NAT64 address is translated to the IPv4 address in its last four bytes.
             ([0x64, 0xff9b, 0, 0, 0, 0, ..], [.., a, b, c, d]) => is_public_v4(Ipv4Addr::new(a, b, c, d)),
             // The ranges for special protocols such as Teredo, for documentation, and for 6to4.
@@ -32,21 +32,21 @@ fn is_public_v4(address: Ipv4Addr) -> bool {
 /// Whether the address is link-local, or one at which a cloud gives a machine its credentials.
 pub(super) fn is_metadata(address: IpAddr) -> bool {
     match address.to_canonical() {
-        IpAddr::V4(it) => {
-            matches!(it.octets(), [169, 254, ..] | [100, 100, 100, 200] | [192, 0, 0, _] | [168, 63, 129, 16])
+        IpAddr::V4(v4) => {
+            matches!(v4.octets(), [169, 254, ..] | [100, 100, 100, 200] | [192, 0, 0, _] | [168, 63, 129, 16])
         }
-        IpAddr::V6(it) => match (it.segments(), it.octets()) {
+        IpAddr::V6(v6) => match (v6.segments(), v6.octets()) {
             ([0x64, 0xff9b, ..], [.., a, b, c, d]) => is_metadata(Ipv4Addr::new(a, b, c, d).into()),
-            (segments, _) => it.is_unicast_link_local() || matches!(segments, [0xfd00, 0xec2, ..] | [0xfd20, 0xce, ..]),
+            (segments, _) => v6.is_unicast_link_local() || matches!(segments, [0xfd00, 0xec2, ..] | [0xfd20, 0xce, ..]),
         },
     }
 }
 
 /// Whether the address is reserved for documentation or benchmarks. A VPN or a gateway that intercepts a machine's
 /// traffic answers the lookups of public names with such addresses.
-pub(super) fn is_stand_in(address: IpAddr) -> bool {
+pub(super) fn is_reserved_for_tests(address: IpAddr) -> bool {
     match address.to_canonical() {
-        IpAddr::V4(it) => it.is_documentation() || matches!(it.octets(), [198, 18 | 19, ..]),
+        IpAddr::V4(v4) => v4.is_documentation() || matches!(v4.octets(), [198, 18 | 19, ..]),
         IpAddr::V6(_) => false,
     }
 }

@@ -12,16 +12,18 @@ use redlatch_types::endpoint::Endpoint;
 use serde_json::json;
 
 /// The body of an answer.
-pub(super) type Body = UnsyncBoxBody<Bytes, io::Error>;
+pub(super) type ProxyBody = UnsyncBoxBody<Bytes, io::Error>;
 
 /// Why a request gets no answer from its host. The messages truncate text that the program has chosen, as in
 /// `{0:.260}`.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum Denial {
+pub(crate) enum ProxyDenial {
     #[error("the proxy has refused {0:.260}, because persons have not confirmed this host and port")]
     Unlisted(String),
-    #[error("the proxy has refused {0}, because {1} is a private or local address; see `sandbox.private_addresses`")]
-    Private(Endpoint, IpAddr),
+    #[error(
+        "the proxy has refused {endpoint}, because {address} is a private or local address; see `sandbox.private_addresses`"
+    )]
+    Private { endpoint: Endpoint, address: IpAddr },
     #[error("the proxy has refused a tunnel to the provider {0}; use the base URL in the program's variables")]
     Provider(Endpoint),
     #[error("the proxy has refused a request outside a tunnel whose URL does not begin with http://")]
@@ -42,19 +44,24 @@ pub(crate) enum Denial {
     Uncounted(String),
     #[error("the proxy has refused a request that the journal has not permitted: {0}")]
     Journal(String),
-    #[error("the proxy has no answer from {0}: {1}")]
-    Unreached(Endpoint, String),
+    #[error("the proxy has no answer from {endpoint}: {reason}")]
+    Unreached { endpoint: Endpoint, reason: String },
 }
 
-impl Denial {
+impl ProxyDenial {
     /// Builds the error response, in a JSON form that the clients of Anthropic, OpenAI and Gemini all display.
-    pub(super) fn response(&self) -> Response<Body> {
+    pub(super) fn response(&self) -> Response<ProxyBody> {
         let status = match self {
-            Denial::Route(_) => StatusCode::NOT_FOUND,
-            Denial::Scheme | Denial::Invalid(_) | Denial::Unpriced(_) => StatusCode::BAD_REQUEST,
-            Denial::Budget(_) | Denial::Tokens(_) => StatusCode::PAYMENT_REQUIRED,
-            Denial::Unreached(..) | Denial::Journal(_) | Denial::Uncounted(_) => StatusCode::BAD_GATEWAY,
-            Denial::Unlisted(_) | Denial::Private(..) | Denial::Provider(_) | Denial::Fetch(_) => StatusCode::FORBIDDEN,
+            ProxyDenial::Route(_) => StatusCode::NOT_FOUND,
+            ProxyDenial::Scheme | ProxyDenial::Invalid(_) | ProxyDenial::Unpriced(_) => StatusCode::BAD_REQUEST,
+            ProxyDenial::Budget(_) | ProxyDenial::Tokens(_) => StatusCode::PAYMENT_REQUIRED,
+            ProxyDenial::Unreached { .. } | ProxyDenial::Journal(_) | ProxyDenial::Uncounted(_) => {
+                StatusCode::BAD_GATEWAY
+            }
+            ProxyDenial::Unlisted(_)
+            | ProxyDenial::Private { .. }
+            | ProxyDenial::Provider(_)
+            | ProxyDenial::Fetch(_) => StatusCode::FORBIDDEN,
         };
         let error = json!({"type": "redlatch_proxy", "code": status.as_u16(), "message": format!("redlatch: {self}")});
         let body = Full::from(format!("{}\n", json!({"type": "error", "error": error})));

@@ -1,11 +1,11 @@
 //! Counts the hosts, tokens and cost of one sandboxed program, and enforces the mission's budget and `tokens_max`.
 //!
-//! Before the proxy contacts a host or calls a model, the meter sends a *report* to the journal. The report records the
-//! host, and *reserves* enough of the budget for the call's *maximum*, which is the most that the call can cost. When
-//! the program has ended, the meter *settles*: it replaces the reservation by the actual cost.
+//! Before the proxy contacts a host or calls a model, the meter reports the host to the journal, and reserves the
+//! call's maximum cost in the budget. When the program has ended, the meter *settles*: it replaces the reservation by
+//! the actual cost.
 //!
-//! A call is charged its maximum until it is *measured*, that is, until the provider's answer reports the real usage.
-//! So a truncated answer, a RED and a crash need no special handling.
+//! A call is charged its maximum until the provider's answer reports the real usage. So a truncated answer, a RED and a
+//! crash need no special handling.
 
 use std::fmt::Display;
 use std::sync::Arc;
@@ -20,35 +20,35 @@ use redlatch_types::records::{HostTraffic, ModelUsage, ProgramUsage, RunAct, Tex
 use redlatch_types::{Digest, Name, Refusal};
 use tokio::sync::{Mutex, watch};
 
-use super::allowance::Allowance;
-use super::denial::Denial;
+use super::allowance::TokenAllowance;
+use super::denial::ProxyDenial;
 use super::tokens::Tokens;
 use crate::config::Price;
 
-/// One unit of a budget. The cost of [`Tokens`] is in millionths of a unit, and reservations are in whole units.
-const UNIT: u64 = 1_000_000;
+/// The cost of [`Tokens`] is in millionths of the budget's unit, and reservations are in whole units.
+const MILLIONTHS_PER_UNIT: u64 = 1_000_000;
 /// Most lines that the proxy adds to one program's log. Also the most model names that are kept.
 const NOTES_MAX: usize = 32;
 
 /// A callback that records a reservation or a settlement in the journal.
-pub(crate) type Ledger = Arc<dyn Fn(RunAct) -> BoxFuture<'static, Result<(), Failure>> + Send + Sync>;
+pub(crate) type JournalReporter = Arc<dyn Fn(RunAct) -> BoxFuture<'static, Result<(), Failure>> + Send + Sync>;
 
 /// The count for one program.
-pub(crate) struct Meter {
+pub(crate) struct UsageMeter {
     /// `None` outside a mission.
-    ledger: Option<Ledger>,
+    report_to_journal: Option<JournalReporter>,
     /// `None` if the service has no token limit.
-    allowance: Option<Allowance>,
+    allowance: Option<TokenAllowance>,
     /// A random id for this start of the program.
     program: Digest,
-    totals: watch::Sender<Totals>,
+    totals: watch::Sender<UsageTotals>,
     /// Locked during each report, so that only one report is sent at a time.
     reservation: Mutex<Reservation>,
 }
 
 /// Why a program may make no more calls.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Shortage {
+pub(crate) enum ExhaustedLimit {
     /// The budget is too small. The number is what the program needs in total, including its next call.
     Budget(u64),
     /// The service's limit does not cover the next call.
@@ -56,7 +56,7 @@ pub(crate) enum Shortage {
 }
 
 #[derive(Default)]
-struct Totals {
+struct UsageTotals {
     /// In millionths of the budget's unit.
     cost: u64,
     /// The tokens that count against the token limit. Unlike `usage`, this includes the maximum of each unmeasured
@@ -64,9 +64,9 @@ struct Totals {
     tokens: u64,
     usage: ModelUsage,
     open_calls: usize,
-    shortage: Option<Shortage>,
+    exhausted_limit: Option<ExhaustedLimit>,
     /// Whether a permitted host has not answered, or has broken a connection.
-    is_cut_off: bool,
+    has_lost_connection: bool,
     notes: Vec<String>,
     models: Vec<String>,
 }
@@ -82,23 +82,26 @@ struct Reservation {
 }
 
 /// The charge for one permitted call. The call counts as open until this is dropped.
-pub(crate) struct Charge {
-    meter: Arc<Meter>,
+pub(crate) struct CallCharge {
+    meter: Arc<UsageMeter>,
     price: Price,
     /// The tokens that are charged while `measured` is `None`.
     maximum: Tokens,
     measured: Option<Tokens>,
 }
 
-impl Meter {
-    pub(crate) fn new(ledger: Option<Ledger>) -> Arc<Meter> {
-        Meter::within(ledger, None)
+impl UsageMeter {
+    pub(crate) fn new(report_to_journal: Option<JournalReporter>) -> Arc<UsageMeter> {
+        UsageMeter::with_allowance(report_to_journal, None)
     }
 
     /// Creates a meter that also enforces the token limit of `allowance`.
-    pub(crate) fn within(ledger: Option<Ledger>, allowance: Option<Allowance>) -> Arc<Meter> {
+    pub(crate) fn with_allowance(
+        report_to_journal: Option<JournalReporter>,
+        allowance: Option<TokenAllowance>,
+    ) -> Arc<UsageMeter> {
         let totals = watch::Sender::default();
-        Arc::new(Meter { ledger, allowance, program: random(), totals, reservation: Mutex::default() })
+        Arc::new(UsageMeter { report_to_journal, allowance, program: random(), totals, reservation: Mutex::default() })
     }
 
     pub(super) fn traffic(&self) -> HostTraffic {
@@ -115,13 +118,12 @@ impl Meter {
         });
     }
 
-    /// Notes that a permitted host has not answered, or has broken a connection.
-    pub(super) fn cut_off(&self) {
-        self.totals.send_modify(|it| it.is_cut_off = true);
+    pub(super) fn note_lost_connection(&self) {
+        self.totals.send_modify(|it| it.has_lost_connection = true);
     }
 
-    pub(crate) fn is_cut_off(&self) -> bool {
-        self.totals.borrow().is_cut_off
+    pub(crate) fn has_lost_connection(&self) -> bool {
+        self.totals.borrow().has_lost_connection
     }
 
     /// Keeps the name of a model that the program calls, unless the name is already there.
@@ -145,16 +147,20 @@ impl Meter {
     }
 
     /// The limit that has ended the program. `None` if no limit was reached.
-    pub(crate) fn shortage(&self) -> Option<Shortage> {
-        self.totals.borrow().shortage
+    pub(crate) fn exhausted_limit(&self) -> Option<ExhaustedLimit> {
+        self.totals.borrow().exhausted_limit
     }
 
     /// Waits until the budget or the limit in tokens has refused a call.
     pub(crate) async fn exhausted(&self) {
-        self.totals.subscribe().wait_for(|it| it.shortage.is_some()).await.ignore("a dropped sender ends the wait too");
+        self.totals
+            .subscribe()
+            .wait_for(|it| it.exhausted_limit.is_some())
+            .await
+            .ignore("a dropped sender ends the wait too");
     }
 
-    fn report(&self, cost: u64) -> ProgramUsage {
+    fn usage_report(&self, cost: u64) -> ProgramUsage {
         ProgramUsage { program: self.program, cost, usage: self.totals.borrow().usage.clone() }
     }
 
@@ -162,25 +168,25 @@ impl Meter {
     ///
     /// The cost is first raised to the amount that was sent before. So a report with a cost of 0 updates the usage, and
     /// leaves the reservation as it is.
-    async fn send(&self, reservation: &mut Reservation, mut report: ProgramUsage) -> Result<(), Denial> {
+    async fn send(&self, reservation: &mut Reservation, mut report: ProgramUsage) -> Result<(), ProxyDenial> {
         let before = reservation.sent;
         let cost = report.cost.max(before.unwrap_or(0));
         if reservation.is_settled {
-            return Err(Denial::Journal("the program has ended".to_owned()));
+            return Err(ProxyDenial::Journal("the program has ended".to_owned()));
         }
         reservation.sent = Some(cost);
         report.cost = cost;
-        if let Some(ledger) = &self.ledger
-            && let Err(failure) = ledger(RunAct::Reserve(report)).await
+        if let Some(report_to_journal) = &self.report_to_journal
+            && let Err(failure) = report_to_journal(RunAct::Reserve(report)).await
         {
             if failure.refusal != Some(Refusal::BudgetExceeded) {
-                return Err(Denial::Journal(failure.text));
+                return Err(ProxyDenial::Journal(failure.text));
             }
             // The journal has not recorded `cost`, so go back to the earlier amount. If that amount equals `cost`, the
             // earlier report has not arrived either, or the journal would have accepted the repeat. Then only the
             // granted amount is recorded.
-            reservation.sent = before.map(|it| if it == cost { reservation.granted } else { it });
-            return Err(Denial::Budget(cost));
+            reservation.sent = before.map(|earlier| if earlier == cost { reservation.granted } else { earlier });
+            return Err(ProxyDenial::Budget(cost));
         }
         reservation.granted = cost;
         Ok(())
@@ -189,8 +195,8 @@ impl Meter {
     /// Records a host in the journal before the first connection to it.
     ///
     /// `host` is a list, because records split a long host name into several entries.
-    pub(super) async fn contact(&self, host: Vec<Name>) -> Result<(), Denial> {
-        let is_recorded = || host.iter().all(|it| self.totals.borrow().usage.traffic.contacted.contains(it));
+    pub(super) async fn record_contact(&self, host: Vec<Name>) -> Result<(), ProxyDenial> {
+        let is_recorded = || host.iter().all(|entry| self.totals.borrow().usage.traffic.contacted.contains(entry));
         if is_recorded() {
             return Ok(());
         }
@@ -198,7 +204,7 @@ impl Meter {
         // Another connection may have recorded the host during the wait for the lock.
         if !is_recorded() {
             let traffic = HostTraffic { contacted: host.iter().cloned().collect(), ..HostTraffic::default() };
-            let mut report = self.report(0);
+            let mut report = self.usage_report(0);
             report.usage.traffic.add(&traffic);
             self.send(&mut reservation, report).await?;
             self.totals.send_modify(|it| it.usage.traffic.add(&traffic));
@@ -207,7 +213,7 @@ impl Meter {
     }
 
     /// Records a refused host. If `target` is not a valid host, the list of hosts is only marked as incomplete.
-    pub(super) async fn refuse(&self, target: &str) {
+    pub(super) async fn record_refusal(&self, target: &str) {
         let entries = target.parse().map(|it: Endpoint| it.entries()).unwrap_or_default();
         let traffic = HostTraffic {
             is_cut: entries.is_empty(),
@@ -218,7 +224,7 @@ impl Meter {
         self.totals.send_modify(|it| it.usage.traffic.add(&traffic));
         if self.traffic() != before {
             let mut reservation = self.reservation.lock().await;
-            self.send(&mut reservation, self.report(0))
+            self.send(&mut reservation, self.usage_report(0))
                 .await
                 .ignore("a failed report is ignored, because the request is refused in any case");
         }
@@ -227,47 +233,47 @@ impl Meter {
     /// Permits one call to a provider: reserves its maximum, and then records the host.
     ///
     /// In this order, a call that the budget refuses does not record its host as contacted.
-    pub(crate) async fn admit(
+    pub(crate) async fn admit_call(
         self: &Arc<Self>,
         host: Vec<Name>,
         maximum: Tokens,
         price: Price,
-    ) -> Result<Charge, Denial> {
+    ) -> Result<CallCharge, ProxyDenial> {
         let mut charge = self.reserve(maximum, price).await?;
-        self.contact(host).await.inspect_err(|_| charge.waive())?;
+        self.record_contact(host).await.inspect_err(|_| charge.waive())?;
         Ok(charge)
     }
 
     /// Reserves the maximum of a call.
     ///
     /// If a limit does not cover the call while other calls are open, this waits for one of them and tries again,
-    /// because a finished call usually costs less than its maximum. With no call open, the shortage is final: this call
-    /// and all later ones are refused.
-    pub(super) async fn reserve(self: &Arc<Self>, maximum: Tokens, price: Price) -> Result<Charge, Denial> {
+    /// because a finished call usually costs less than its maximum. With no call open, the limit is exhausted: this
+    /// call and all later ones are refused.
+    pub(super) async fn reserve(self: &Arc<Self>, maximum: Tokens, price: Price) -> Result<CallCharge, ProxyDenial> {
         let cost = maximum.cost_max(price);
         loop {
             let mut reservation = self.reservation.lock().await;
-            match self.shortage() {
-                Some(Shortage::Budget(_)) => return Err(Denial::Budget(cost.div_ceil(UNIT))),
-                Some(Shortage::Tokens) => return Err(Denial::Tokens(maximum.total())),
+            match self.exhausted_limit() {
+                Some(ExhaustedLimit::Budget(_)) => return Err(ProxyDenial::Budget(cost.div_ceil(MILLIONTHS_PER_UNIT))),
+                Some(ExhaustedLimit::Tokens) => return Err(ProxyDenial::Tokens(maximum.total())),
                 None => {}
             }
             let open_calls = self.totals.borrow().open_calls;
-            let needed = self.totals.borrow().cost.saturating_add(cost).div_ceil(UNIT);
+            let needed = self.totals.borrow().cost.saturating_add(cost).div_ceil(MILLIONTHS_PER_UNIT);
             let tokens = self.totals.borrow().tokens.saturating_add(maximum.total());
-            let shortage = if self.allowance.as_ref().is_some_and(|it| !it.covers(tokens)) {
-                Shortage::Tokens
+            let exhausted_limit = if self.allowance.as_ref().is_some_and(|it| !it.covers(tokens)) {
+                ExhaustedLimit::Tokens
             } else {
-                let spare = cost / UNIT / 4;
-                match self.cover(&mut reservation, needed, spare).await {
+                let spare = cost / MILLIONTHS_PER_UNIT / 4;
+                match self.reserve_at_least(&mut reservation, needed, spare).await {
                     Ok(()) => return self.open_call(maximum, price),
-                    Err(Denial::Budget(_)) => Shortage::Budget(needed),
+                    Err(ProxyDenial::Budget(_)) => ExhaustedLimit::Budget(needed),
                     Err(other) => return Err(other),
                 }
             };
             if open_calls == 0 {
                 // The next pass of the loop returns the denial.
-                self.totals.send_modify(|it| it.shortage = Some(shortage));
+                self.totals.send_modify(|totals| totals.exhausted_limit = Some(exhausted_limit));
             } else {
                 drop(reservation);
                 self.totals
@@ -280,14 +286,16 @@ impl Meter {
     }
 
     /// Charges the maximum of a call that the limits cover.
-    fn open_call(self: &Arc<Self>, maximum: Tokens, price: Price) -> Result<Charge, Denial> {
+    fn open_call(self: &Arc<Self>, maximum: Tokens, price: Price) -> Result<CallCharge, ProxyDenial> {
         self.totals.send_modify(|totals| {
             totals.cost = totals.cost.saturating_add(maximum.cost_max(price));
             totals.tokens = totals.tokens.saturating_add(maximum.total());
             totals.open_calls += 1;
         });
-        let mut charge = Charge { meter: Arc::clone(self), price, maximum, measured: None };
-        self.store_tokens().inspect_err(|_| charge.waive()).map_err(|it| Denial::Uncounted(it.to_string()))?;
+        let mut charge = CallCharge { meter: Arc::clone(self), price, maximum, measured: None };
+        self.store_tokens()
+            .inspect_err(|_| charge.waive())
+            .map_err(|error| ProxyDenial::Uncounted(error.to_string()))?;
         Ok(charge)
     }
 
@@ -295,7 +303,7 @@ impl Meter {
         let mut stored = Ok(());
         if let Some(allowance) = &self.allowance {
             // `send_modify` is used only for its lock, so that an older count cannot overwrite a newer one in the file.
-            self.totals.send_modify(|it| stored = allowance.store(it.tokens));
+            self.totals.send_modify(|totals| stored = allowance.store(totals.tokens));
         }
         stored
     }
@@ -304,17 +312,22 @@ impl Meter {
     ///
     /// From the second reservation on, this first asks for `spare` more units, so that most later calls need no new
     /// journal event. If the budget is too small for that, it asks for exactly `needed`.
-    async fn cover(&self, reservation: &mut Reservation, needed: u64, spare: u64) -> Result<(), Denial> {
+    async fn reserve_at_least(
+        &self,
+        reservation: &mut Reservation,
+        needed: u64,
+        spare: u64,
+    ) -> Result<(), ProxyDenial> {
         if needed <= reservation.granted && !reservation.is_settled {
             return Ok(());
         }
         if spare > 0 && reservation.granted > 0 {
-            match self.send(reservation, self.report(needed + spare)).await {
-                Err(Denial::Budget(_)) => {}
+            match self.send(reservation, self.usage_report(needed + spare)).await {
+                Err(ProxyDenial::Budget(_)) => {}
                 result => return result,
             }
         }
-        self.send(reservation, self.report(needed)).await
+        self.send(reservation, self.usage_report(needed)).await
     }
 
     /// Replaces the reservation in the journal by the actual cost. Afterwards the meter permits no call and no new
@@ -322,9 +335,9 @@ impl Meter {
     pub(crate) async fn settle(&self) {
         let mut reservation = self.reservation.lock().await;
         reservation.is_settled = true;
-        let cost = self.totals.borrow().cost.div_ceil(UNIT);
-        if let Some(ledger) = self.ledger.as_ref().filter(|_| reservation.sent.is_some())
-            && let Err(failure) = ledger(RunAct::Settle(self.report(cost))).await
+        let cost = self.totals.borrow().cost.div_ceil(MILLIONTHS_PER_UNIT);
+        if let Some(report_to_journal) = self.report_to_journal.as_ref().filter(|_| reservation.sent.is_some())
+            && let Err(failure) = report_to_journal(RunAct::Settle(self.usage_report(cost))).await
         {
             tracing::warn!(%failure, "cannot report the cost of a program, so its reservation stays spent");
         }
@@ -332,7 +345,7 @@ impl Meter {
     }
 }
 
-impl Charge {
+impl CallCharge {
     fn cost(&self) -> u64 {
         self.measured.map_or(self.maximum.cost_max(self.price), |it| it.cost(self.price))
     }
@@ -373,7 +386,7 @@ impl Charge {
     }
 }
 
-impl Drop for Charge {
+impl Drop for CallCharge {
     fn drop(&mut self) {
         if let Err(error) = self.meter.store_tokens() {
             tracing::warn!(%error, "cannot store the count of tokens, so the maximum of a call stays counted");

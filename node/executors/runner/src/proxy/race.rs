@@ -16,7 +16,8 @@ const ATTEMPT_DELAY: Duration = Duration::from_millis(250);
 
 /// Orders the addresses so that IPv6 and IPv4 alternate. The resolver's first address stays first.
 fn interleaved(addresses: &[SocketAddr]) -> VecDeque<SocketAddr> {
-    let is_preferred = |it: &SocketAddr| addresses.first().is_some_and(|first| first.is_ipv4() == it.is_ipv4());
+    let is_preferred =
+        |address: &SocketAddr| addresses.first().is_some_and(|first| first.is_ipv4() == address.is_ipv4());
     let (preferred, others): (Vec<_>, Vec<_>) = addresses.iter().copied().partition(is_preferred);
     (0..addresses.len()).flat_map(|at| [preferred.get(at), others.get(at)]).flatten().copied().collect()
 }

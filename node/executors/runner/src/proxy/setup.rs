@@ -1,14 +1,14 @@
 //! What the proxy permits a setup, and no other program. Pure.
 //!
-//! A setup must reach its packages where the machine's own tools find them. A *mirror* is a host that the sandbox's
-//! variables name in a URL, such as `PIP_INDEX_URL`. The operator has chosen it, so it may have a private address.
+//! A setup must reach its packages where the machine's own tools find them. So a package mirror that the sandbox's
+//! variables name, as in `PIP_INDEX_URL`, may have a private address: the operator has chosen it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
 use redlatch_types::endpoint::Endpoint;
 
-use super::address::{is_metadata, is_stand_in};
+use super::address::{is_metadata, is_reserved_for_tests};
 
 /// The rules for the proxy of one setup.
 pub(crate) struct SetupRules {
@@ -33,7 +33,7 @@ impl SetupRules {
             return is_permitted && !self.is_learning;
         }
         let is_name = endpoint.host().parse::<IpAddr>().is_err();
-        is_permitted || self.mirrors.contains(endpoint) || (is_name && is_stand_in(address) && !is_own)
+        is_permitted || self.mirrors.contains(endpoint) || (is_name && is_reserved_for_tests(address) && !is_own)
     }
 }
 

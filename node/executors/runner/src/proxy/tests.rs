@@ -37,9 +37,9 @@ async fn server() -> (TcpListener, String) {
     (listener, address)
 }
 
-fn dialer(private: &str, parent: &str) -> Arc<Dialer> {
-    let mut dialer = Dialer::new(&[private.to_owned()]).unwrap();
-    dialer.parent = Matcher::builder().all(parent).build_strict().unwrap();
+fn dialer(private: &str, company_proxy: &str) -> Arc<ProxyDialer> {
+    let mut dialer = ProxyDialer::new(&[private.to_owned()]).unwrap();
+    dialer.company_proxy = Matcher::builder().all(company_proxy).build_strict().unwrap();
     Arc::new(dialer)
 }
 
@@ -48,10 +48,10 @@ fn proxy_to(host: &str) -> Proxy {
 }
 
 /// A meter whose journal has this budget, and the acts that it has accepted.
-fn meter(budget: u64) -> (Arc<Meter>, Acts) {
+fn meter(budget: u64) -> (Arc<UsageMeter>, Acts) {
     let acts = Acts::default();
     let accepted = Arc::clone(&acts);
-    let ledger = move |act| {
+    let report_to_journal = move |act| {
         if matches!(&act, RunAct::Reserve(it) if it.cost > budget) {
             let refused = Failure { refusal: Some(Refusal::BudgetExceeded), ..Failure::new(ExitCode::Error, "no") };
             return std::future::ready(Err(refused)).boxed();
@@ -59,7 +59,7 @@ fn meter(budget: u64) -> (Arc<Meter>, Acts) {
         accepted.lock().unwrap().push(act);
         std::future::ready(Ok(())).boxed()
     };
-    (Meter::new(Some(Arc::new(ledger))), acts)
+    (UsageMeter::new(Some(Arc::new(report_to_journal))), acts)
 }
 
 async fn read_until(stream: &mut TcpStream, end: &str) -> String {
@@ -88,7 +88,7 @@ impl Served {
         }
     }
 
-    async fn with_provider(url: String, meter: Arc<Meter>, folder: &std::path::Path) -> Served {
+    async fn with_provider(url: String, meter: Arc<UsageMeter>, folder: &std::path::Path) -> Served {
         let key_file = folder.join("key");
         file::create_file(&key_file, KEY.as_bytes(), Access::Private).unwrap();
         let config = ApiConfig { url, key_file, ..ApiConfig::default() };
@@ -151,7 +151,7 @@ async fn only_a_reset_by_the_host_cuts_a_program_off() {
         };
         drop(at_host);
         rest(program).await;
-        assert_eq!(served.proxy.meter.is_cut_off(), is_reset);
+        assert_eq!(served.proxy.meter.has_lost_connection(), is_reset);
     }
 }
 
@@ -177,10 +177,10 @@ async fn connects_only_to_a_listed_port_at_a_permitted_address() {
 
 #[tokio::test]
 async fn a_tunnel_goes_through_the_proxy_of_a_company_and_closes_with_the_job() {
-    let ((parent, url), (_listed, host)) = (server().await, server().await);
+    let ((company_proxy, url), (_listed, host)) = (server().await, server().await);
     let served = Served::new(Proxy::new([&*host], &dialer("127.0.0.1", &format!("http://a:b@{url}")))).await;
     let (program, stream) = tokio::join!(served.tunnel(&host), async {
-        let (mut stream, _) = parent.accept().await.unwrap();
+        let (mut stream, _) = company_proxy.accept().await.unwrap();
         let head = read_until(&mut stream, "\r\n\r\n").await;
         assert!(head.starts_with(&format!("CONNECT {host} ")) && head.contains("Basic YTpi"), "{head}");
         stream.write_all(b"HTTP/1.1 200 OK\r\n\r\n").await.map(|()| stream)
@@ -242,7 +242,7 @@ async fn adds_the_key_and_forwards_no_call_whose_maximum_is_over_the_budget() {
     assert!(variables.values().all(|it| !it.contains(KEY)));
     // A provider on this machine does not keep the program from its own servers.
     assert!(variables["NO_PROXY"].split(',').any(|it| it == "127.0.0.1"));
-    assert_eq!(meter.shortage(), Some(Shortage::Budget(101)));
+    assert_eq!(meter.exhausted_limit(), Some(ExhaustedLimit::Budget(101)));
     assert_eq!(meter.models(), ["m"]);
     meter.settle().await;
     let last = acts.lock().unwrap().pop();
@@ -291,7 +291,7 @@ async fn a_refusal_inside_a_stream_costs_nothing_unless_output_follows() {
 async fn a_limit_in_tokens_outlasts_its_program_and_counts_an_unmeasured_call_in_full() {
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("count");
-    let program = || Meter::within(None, Some(Allowance::open(file.clone(), 24_096).unwrap()));
+    let program = || UsageMeter::with_allowance(None, Some(TokenAllowance::open(file.clone(), 24_096).unwrap()));
     // Each call reserves 10,000 tokens, and a measured one uses 4,096.
     let maximum = Tokens::at_most(0, 5_904);
     program().reserve(maximum, Price::default()).await.unwrap().correct(Some(Tokens::at_most(0, 0)));
@@ -300,10 +300,10 @@ async fn a_limit_in_tokens_outlasts_its_program_and_counts_an_unmeasured_call_in
     // This call never ends, as after a crash.
     let _open = program().reserve(maximum, Price::default()).await.unwrap();
     let last = program();
-    assert_eq!(last.reserve(maximum, Price::default()).await.err(), Some(Denial::Tokens(10_000)));
-    assert_eq!(last.shortage(), Some(Shortage::Tokens));
+    assert_eq!(last.reserve(maximum, Price::default()).await.err(), Some(ProxyDenial::Tokens(10_000)));
+    assert_eq!(last.exhausted_limit(), Some(ExhaustedLimit::Tokens));
     std::fs::write(&file, "damaged").unwrap();
-    assert!(Allowance::open(file, 1).is_err());
+    assert!(TokenAllowance::open(file, 1).is_err());
 }
 
 #[tokio::test]

@@ -1,7 +1,6 @@
-//! Reads the token counts (the *usage*) from a provider's answer, and computes their cost. Pure.
+//! Reads the token counts from a provider's answer, and computes their cost. Pure.
 //!
-//! An answer is either one JSON document or a stream of them. Each document is called an *event* here. A *refusal* is
-//! an error that the provider sends before the model has written any output.
+//! An answer is a stream of JSON events, or one JSON document that is read like a single event.
 //!
 //! A price is for a million tokens, so a cost here is in millionths of the budget's unit.
 
@@ -9,7 +8,7 @@ use std::collections::BTreeMap;
 
 use serde_json::Value;
 
-use super::denial::Denial;
+use super::denial::ProxyDenial;
 use crate::config::{ApiKind, Price};
 
 /// Tokens that a provider may add to the input, such as its instructions about tools.
@@ -89,25 +88,25 @@ impl Tokens {
 /// Returns the price with the model's name, or else the price that is not `exact` and has the longest prefix of it.
 ///
 /// If `prices` is empty, every model is free. Otherwise a model without a price is refused.
-pub(crate) fn price_of(prices: &BTreeMap<String, Price>, model: &str) -> Result<Price, Denial> {
+pub(crate) fn price_of(prices: &BTreeMap<String, Price>, model: &str) -> Result<Price, ProxyDenial> {
     // The map is sorted, so the last matching prefix is the longest.
-    let price = prices.iter().rfind(|(name, it)| {
-        if it.exact.unwrap_or(!name.is_empty()) { model == *name } else { model.starts_with(*name) }
+    let price = prices.iter().rfind(|(name, price)| {
+        if price.exact.unwrap_or(!name.is_empty()) { model == *name } else { model.starts_with(*name) }
     });
     let price = price.map(|(_, it)| *it);
-    price.or(prices.is_empty().then(Price::default)).ok_or_else(|| Denial::Unpriced(format!("the model {model}")))
+    price.or(prices.is_empty().then(Price::default)).ok_or_else(|| ProxyDenial::Unpriced(format!("the model {model}")))
 }
 
 /// Whether an HTTP status means that the provider refused the call before a model ran. A timeout does not prove that.
-pub(crate) fn is_free(status: u16) -> bool {
+pub(crate) fn is_free_status(status: u16) -> bool {
     matches!(status, 400..=405 | 413 | 415 | 422 | 429 | 503 | 529)
 }
 
-/// Whether an error in the body of an answer with this status may count as a refusal.
+/// Whether an answer with this status has all output that the model wrote before an error.
 ///
 /// With a status other than success, such as a timeout, the model may have written output that never arrived. The
 /// exception is status 500 for a streamed call, because the stream would have delivered that output before the error.
-pub(crate) fn can_refuse(status: u16, wants_stream: bool) -> bool {
+pub(crate) fn delivers_all_output(status: u16, wants_stream: bool) -> bool {
     matches!(status, 200..=299) || (status == 500 && wants_stream)
 }
 
@@ -122,49 +121,60 @@ fn has_text(value: &Value) -> bool {
     }
 }
 
-fn has_text_at(event: &Value, places: &[&str]) -> bool {
-    places.iter().filter_map(|it| event.pointer(it)).any(has_text)
+fn has_text_at(event: &Value, pointers: &[&str]) -> bool {
+    pointers.iter().filter_map(|it| event.pointer(it)).any(has_text)
 }
 
-/// Returns the token counts `[whole input, cache read, cache write, output]`. A count that is not reported is `None`.
-fn counts(kind: ApiKind, usage: &Value) -> [Option<u64>; 4] {
-    // If Anthropic has also summarised the context during a call, it lists the usage of each round. Add them up.
-    let rounds = usage["iterations"].as_array().filter(|it| !it.is_empty());
-    let rounds = rounds.map_or(std::slice::from_ref(usage), Vec::as_slice);
+/// The counts of [`Tokens`] as a provider has sent them. A missing count is `None`.
+struct ReportedTokens {
+    input: Option<u64>,
+    cache_read: Option<u64>,
+    cache_write: Option<u64>,
+    output: Option<u64>,
+}
+
+fn reported_tokens(kind: ApiKind, usage: &Value) -> ReportedTokens {
+    // If Anthropic has also summarised the context during a call, it lists the usage of each iteration. Add them up.
+    let iterations = usage["iterations"].as_array().filter(|it| !it.is_empty());
+    let iterations = iterations.map_or(std::slice::from_ref(usage), Vec::as_slice);
     let sum = |paths: &[&str]| {
-        let counts = rounds.iter().flat_map(|round| paths.iter().filter_map(|it| round.pointer(it)?.as_u64()));
+        let counts =
+            iterations.iter().flat_map(|iteration| paths.iter().filter_map(|it| iteration.pointer(it)?.as_u64()));
         counts.reduce(u64::saturating_add)
     };
     match kind {
-        ApiKind::Anthropic => [
-            sum(&["/input_tokens", "/cache_read_input_tokens", "/cache_creation_input_tokens"]),
-            sum(&["/cache_read_input_tokens"]),
-            sum(&["/cache_creation_input_tokens"]),
-            sum(&["/output_tokens"]),
-        ],
+        ApiKind::Anthropic => ReportedTokens {
+            input: sum(&["/input_tokens", "/cache_read_input_tokens", "/cache_creation_input_tokens"]),
+            cache_read: sum(&["/cache_read_input_tokens"]),
+            cache_write: sum(&["/cache_creation_input_tokens"]),
+            output: sum(&["/output_tokens"]),
+        },
         // A gateway can send both spellings, and leave one of them at zero.
-        ApiKind::OpenAi => [
-            sum(&["/input_tokens"]).max(sum(&["/prompt_tokens"])),
-            sum(&["/input_tokens_details/cached_tokens"]).max(sum(&["/prompt_tokens_details/cached_tokens"])),
-            sum(&["/input_tokens_details/cache_write_tokens", "/prompt_tokens_details/cache_write_tokens"]),
-            sum(&["/output_tokens"]).max(sum(&["/completion_tokens"])),
-        ],
+        ApiKind::OpenAi => ReportedTokens {
+            input: sum(&["/input_tokens"]).max(sum(&["/prompt_tokens"])),
+            cache_read: sum(&["/input_tokens_details/cached_tokens"])
+                .max(sum(&["/prompt_tokens_details/cached_tokens"])),
+            cache_write: sum(&[
+                "/input_tokens_details/cache_write_tokens",
+                "/prompt_tokens_details/cache_write_tokens",
+            ]),
+            output: sum(&["/output_tokens"]).max(sum(&["/completion_tokens"])),
+        },
         // Gemini leaves out a count of zero.
-        ApiKind::Gemini => [
-            sum(&["/promptTokenCount", "/toolUsePromptTokenCount"]),
-            sum(&["/cachedContentTokenCount"]),
-            None,
-            sum(&["/candidatesTokenCount", "/thoughtsTokenCount"]).or(Some(0)),
-        ],
+        ApiKind::Gemini => ReportedTokens {
+            input: sum(&["/promptTokenCount", "/toolUsePromptTokenCount"]),
+            cache_read: sum(&["/cachedContentTokenCount"]),
+            cache_write: None,
+            output: sum(&["/candidatesTokenCount", "/thoughtsTokenCount"]).or(Some(0)),
+        },
     }
 }
 
 /// Whether the answer has contained output so far, and whether a usage has counted that output.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Written {
+enum OutputState {
     Nothing,
-    /// The provider has sent an error in place of any output.
-    Refused,
+    FailedBeforeOutput,
     /// No usage has followed the last output.
     Unmeasured,
     /// A usage with output tokens has arrived with or after the last output.
@@ -175,36 +185,36 @@ enum Written {
 pub(crate) struct TokenReader {
     kind: ApiKind,
     is_stream: bool,
-    /// See [`can_refuse`].
-    can_refuse: bool,
+    /// See [`delivers_all_output`].
+    delivers_all_output: bool,
     /// The unfinished line of a stream, or the whole body.
     pending: Vec<u8>,
     /// The latest value of each member of the usage. A later 0 does not overwrite an earlier count.
     usage: Value,
-    /// The output tokens in `usage`. A refusal clears this count, because a stream begins with a mere estimate.
+    /// The output tokens in `usage`. An error before any output clears it: a stream begins with a mere estimate.
     output: Option<u64>,
-    written: Written,
+    output_state: OutputState,
     is_finished: bool,
 }
 
 impl TokenReader {
-    pub(crate) fn new(kind: ApiKind, is_stream: bool, can_refuse: bool) -> TokenReader {
+    pub(crate) fn new(kind: ApiKind, is_stream: bool, delivers_all_output: bool) -> TokenReader {
         TokenReader {
             kind,
             is_stream,
-            can_refuse,
+            delivers_all_output,
             pending: Vec::new(),
             usage: Value::Null,
             output: None,
-            written: Written::Nothing,
+            output_state: OutputState::Nothing,
             is_finished: false,
         }
     }
 
     /// Reads the next bytes of the answer. Returns the call's tokens, or `None` while they are unknown.
     ///
-    /// The tokens are known only once the model has finished or the provider has refused, because a truncated answer
-    /// can cost more than it has reported. If more output follows, the result is `None` again.
+    /// The tokens are known only once the model has finished or has failed before any output, because a truncated
+    /// answer can cost more than it has reported. If more output follows, the result is `None` again.
     pub(crate) fn push(&mut self, bytes: &[u8], is_last: bool) -> Option<Tokens> {
         for part in bytes.split_inclusive(|it| *it == b'\n') {
             self.pending.extend(part.iter().take(EVENT_BYTES_MAX - self.pending.len()));
@@ -227,7 +237,7 @@ impl TokenReader {
             (Err(_), Some(b"[DONE]")) => self.is_finished = true,
             (Err(_), None | Some(b"")) => {}
             // An unreadable event may contain output, so the usage so far may be too low.
-            (Err(_), Some(_)) => self.written = Written::Unmeasured,
+            (Err(_), Some(_)) => self.output_state = OutputState::Unmeasured,
         }
     }
 
@@ -236,12 +246,12 @@ impl TokenReader {
         let name = event["type"].as_str().unwrap_or_default();
         // The `delta` of a `message_delta` event is not output: it holds only the reason why the message ends.
         if name != "message_delta" && has_text_at(event, &OUTPUTS) {
-            self.written = Written::Unmeasured;
+            self.output_state = OutputState::Unmeasured;
             self.is_finished = false;
         }
         let is_error = matches!(name, "error" | "response.failed") || has_text_at(event, &ERRORS);
-        if is_error && self.can_refuse && self.written == Written::Nothing {
-            self.written = Written::Refused;
+        if is_error && self.delivers_all_output && self.output_state == OutputState::Nothing {
+            self.output_state = OutputState::FailedBeforeOutput;
             self.output = None;
         }
         let usage = USAGES.iter().filter_map(|it| event.pointer(it)).find(|it| it.is_object());
@@ -262,20 +272,22 @@ impl TokenReader {
                 self.usage[name] = value.clone();
             }
         }
-        [.., self.output] = counts(self.kind, &self.usage);
-        let [.., output_in_event] = counts(self.kind, usage);
-        if self.written == Written::Unmeasured && output_in_event.is_some_and(|it| it > 0) {
-            self.written = Written::Measured;
+        self.output = reported_tokens(self.kind, &self.usage).output;
+        let output_in_event = reported_tokens(self.kind, usage).output;
+        if self.output_state == OutputState::Unmeasured && output_in_event.is_some_and(|it| it > 0) {
+            self.output_state = OutputState::Measured;
         }
     }
 
     fn tokens(&self) -> Option<Tokens> {
-        let [input, cache_read, cache_write, _] = counts(self.kind, &self.usage).map(Option::unwrap_or_default);
-        let output = match self.written {
-            Written::Refused => self.output.unwrap_or(0),
+        let reported = reported_tokens(self.kind, &self.usage);
+        let [input, cache_read, cache_write] =
+            [reported.input, reported.cache_read, reported.cache_write].map(Option::unwrap_or_default);
+        let output = match self.output_state {
+            OutputState::FailedBeforeOutput => self.output.unwrap_or(0),
             // An input of 0 is not believed, because a gateway that does not know the usage may report zeros.
-            Written::Nothing | Written::Measured if self.is_finished && input > 0 => self.output?,
-            Written::Nothing | Written::Measured | Written::Unmeasured => return None,
+            OutputState::Nothing | OutputState::Measured if self.is_finished && input > 0 => self.output?,
+            OutputState::Nothing | OutputState::Measured | OutputState::Unmeasured => return None,
         };
         Some(Tokens { input, cache_read, cache_write, output })
     }
@@ -387,7 +399,7 @@ mod tests {
         for (status, wants_stream, is_refusal) in
             [(200, false, true), (500, true, true), (500, false, false), (504, true, false)]
         {
-            let mut reader = TokenReader::new(ApiKind::OpenAi, false, can_refuse(status, wants_stream));
+            let mut reader = TokenReader::new(ApiKind::OpenAi, false, delivers_all_output(status, wants_stream));
             assert_eq!(reader.push(br#"{"error": {"message": "no"}}"#, true).is_some(), is_refusal, "{status}");
         }
     }

@@ -1,7 +1,7 @@
 //! Forwards a sandboxed program's model call to the provider, and streams the answer back.
 //!
 //! The proxy adds the provider's API key here, so the program never sees the key. Each call is charged to the program's
-//! `Meter`.
+//! `UsageMeter`.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -19,14 +19,14 @@ use redlatch_link::model::{BadSetting, ModelConfig, read_key};
 use redlatch_types::endpoint::Endpoint;
 use tokio::sync::Semaphore;
 
-use super::denial::{Body, Denial};
-use super::meter::{Charge, Meter};
-use super::request::Call;
-use super::tokens::{TokenReader, can_refuse, is_free, price_of};
+use super::denial::{ProxyBody, ProxyDenial};
+use super::meter::{CallCharge, UsageMeter};
+use super::request::ModelCall;
+use super::tokens::{TokenReader, delivers_all_output, is_free_status, price_of};
 use crate::config::{ApiConfig, ApiKind, Price};
 
 /// The value that the program gets in place of the API key.
-const PLACEHOLDER: &str = "redlatch-placeholder";
+const PLACEHOLDER_KEY: &str = "redlatch-placeholder";
 /// Most bytes of a request.
 const REQUEST_BYTES_MAX: usize = 32 << 20;
 /// Most requests that are in memory at a time. Further ones wait.
@@ -59,6 +59,12 @@ pub(crate) struct Upstream {
     pub(crate) endpoint: Endpoint,
     service: HttpService,
     requests: Semaphore,
+}
+
+struct ProviderHeaders {
+    headers: HeaderMap,
+    /// Hides the key in the answer, because an error can quote the key.
+    masker: Masker,
 }
 
 fn keep_headers(names: &[&str], headers: &HeaderMap) -> HeaderMap {
@@ -108,12 +114,12 @@ impl Upstream {
             ApiKind::Gemini => ("GOOGLE_GEMINI_BASE_URL", "", "GEMINI_API_KEY"),
         };
         let fetch_tools = ("REDLATCH_FETCH_TOOLS", if has_fetch_tools { "1" } else { "" });
-        [(base, &*format!("{url}{path}")), (key, PLACEHOLDER), fetch_tools].map(|(name, it)| (name.into(), it.into()))
+        [(base, &*format!("{url}{path}")), (key, PLACEHOLDER_KEY), fetch_tools]
+            .map(|(name, it)| (name.into(), it.into()))
     }
 
-    /// Returns the headers for the provider, and a masker that hides the key in the answer, because an error can quote
-    /// the key.
-    fn headers(&self, of_program: &HeaderMap) -> Result<(HeaderMap, Masker), String> {
+    /// Returns the headers for the provider, with the key.
+    fn headers(&self, of_program: &HeaderMap) -> Result<ProviderHeaders, String> {
         let mut headers = keep_headers(&REQUEST_HEADERS, of_program);
         let key = self.key()?;
         if let Some(key) = &key {
@@ -124,7 +130,7 @@ impl Upstream {
             };
             headers.insert(name, HeaderValue::try_from(value).map_err(|it| it.to_string())?);
         }
-        Ok((headers, Masker::new(key.as_deref().into_iter())))
+        Ok(ProviderHeaders { headers, masker: Masker::new(key.as_deref().into_iter()) })
     }
 
     /// Checks one call, reserves its maximum cost, sends it to the provider, and returns the streamed answer.
@@ -132,48 +138,50 @@ impl Upstream {
         &self,
         request: Request<Incoming>,
         has_fetch_tools: bool,
-        meter: &Arc<Meter>,
-    ) -> Result<Response<Body>, Denial> {
-        let unreached = |what: String| Denial::Unreached(self.endpoint.clone(), what);
+        meter: &Arc<UsageMeter>,
+    ) -> Result<Response<ProxyBody>, ProxyDenial> {
+        let unreached = |what: String| ProxyDenial::Unreached { endpoint: self.endpoint.clone(), reason: what };
         let _permit = self.requests.acquire().await;
         let (head, body) = request.into_parts();
-        let too_large = || Denial::Invalid(format!("it is cut, or has more than {REQUEST_BYTES_MAX} bytes"));
+        let too_large = || ProxyDenial::Invalid(format!("it is cut, or has more than {REQUEST_BYTES_MAX} bytes"));
         let body = Limited::new(body, REQUEST_BYTES_MAX).collect().await.map_err(|_| too_large())?.to_bytes();
         let api = self.config.clone();
         let target = head.uri.path_and_query().map_or("", |it| it.as_str()).to_owned();
-        let call = world::blocking(move || Call::read(&api, &target, &body, has_fetch_tools)).await?;
+        let call = world::blocking(move || ModelCall::read(&api, &target, &body, has_fetch_tools)).await?;
         let price = if call.maximum.is_some() { price_of(&self.prices, &call.model)? } else { Price::default() };
-        let (headers, masker) = self.headers(&head.headers).map_err(unreached)?;
+        let ProviderHeaders { headers, masker } = self.headers(&head.headers).map_err(unreached)?;
 
         let host = self.endpoint.entries();
-        let mut charge = meter.admit(host, call.maximum.unwrap_or_default(), price).await?;
+        let mut charge = meter.admit_call(host, call.maximum.unwrap_or_default(), price).await?;
         meter.note_model(&call.model);
         let answer = self.service.stream(&call.path, headers, call.body).await;
-        let costs_nothing = answer.as_ref().map_or_else(HttpError::is_unsent, |it| is_free(it.status().as_u16()));
+        let costs_nothing =
+            answer.as_ref().map_or_else(HttpError::is_unsent, |response| is_free_status(response.status().as_u16()));
         if costs_nothing {
             charge.waive();
         }
-        let answer = answer.map_err(|it| unreached(format!("the provider {it}")))?;
+        let answer = answer.map_err(|error| unreached(format!("the provider {error}")))?;
         if !answer.status().is_success() {
             meter.note(&format!("the provider has answered with status {}", answer.status().as_u16()));
         }
-        let answer = answer.map(|it| it.map_err(io::Error::other).boxed_unsync());
-        Ok(self.relay(answer, call.wants_stream, charge, masker))
+        let answer = answer.map(|body| body.map_err(io::Error::other).boxed_unsync());
+        Ok(self.stream_to_program(answer, call.wants_stream, charge, masker))
     }
 
     /// Passes each part of the answer to the program as it arrives. The usage in a part is charged before the program
     /// gets that part.
-    fn relay(
+    fn stream_to_program(
         &self,
-        answer: Response<Body>,
+        answer: Response<ProxyBody>,
         wants_stream: bool,
-        mut charge: Charge,
+        mut charge: CallCharge,
         mut masker: Masker,
-    ) -> Response<Body> {
+    ) -> Response<ProxyBody> {
         let (head, body) = answer.into_parts();
         let is_stream =
-            head.headers.get(CONTENT_TYPE).is_some_and(|it| it.as_bytes().starts_with(b"text/event-stream"));
-        let mut reader = TokenReader::new(self.config.kind, is_stream, can_refuse(head.status.as_u16(), wants_stream));
+            head.headers.get(CONTENT_TYPE).is_some_and(|value| value.as_bytes().starts_with(b"text/event-stream"));
+        let mut reader =
+            TokenReader::new(self.config.kind, is_stream, delivers_all_output(head.status.as_u16(), wants_stream));
         // An empty last part tells the reader and the masker that the answer has ended.
         let parts = body.into_data_stream().map_ok(|it| (it, false)).chain(stream::iter([Ok((Bytes::new(), true))]));
         let frames = parts.map_ok(move |(bytes, is_last)| {

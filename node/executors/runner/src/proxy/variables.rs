@@ -40,8 +40,8 @@ pub(super) fn add(variables: &mut BTreeMap<String, String>, listed: &[&str], mac
     // Java adds all loopback addresses to `nonProxyHosts`, unless that list is empty. So the list must be empty if one
     // of `OWN_HOSTS` has to go through the proxy.
     let java_direct = if OWN_HOSTS.into_iter().any(is_listed) { String::new() } else { direct.join("|") };
-    let java =
-        ["http", "https"].map(|it| format!("-D{it}.proxyHost={} -D{it}.proxyPort={}", ADDRESS.ip(), ADDRESS.port()));
+    let java = ["http", "https"]
+        .map(|scheme| format!("-D{scheme}.proxyHost={} -D{scheme}.proxyPort={}", ADDRESS.ip(), ADDRESS.port()));
     let earlier = variables.remove(JAVA_OPTIONS).unwrap_or_default();
     let java = format!("{earlier} {} -Dhttp.nonProxyHosts={java_direct} {MAVEN_OPTIONS}", java.join(" "));
     variables.insert(JAVA_OPTIONS.to_owned(), java.trim_start().to_owned());

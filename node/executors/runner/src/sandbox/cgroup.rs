@@ -16,24 +16,23 @@ use crate::config::SandboxConfig;
 /// How often the removal of a cgroup is tried while its killed processes end.
 const REMOVALS_MAX: usize = 100;
 
-/// The delegated cgroup.
-pub(super) struct Cgroups(PathBuf);
+pub(super) struct DelegatedCgroup(PathBuf);
 
 /// The cgroup of one command. Dropping it kills its processes.
 pub(super) struct Cgroup(PathBuf);
 
-impl Cgroups {
+impl DelegatedCgroup {
     /// Takes over the cgroup of this process. `None` unless the cgroup belongs to this process alone, and can limit
     /// memory and processes.
-    pub(super) fn delegated() -> Option<Cgroups> {
+    pub(super) fn delegated() -> Option<DelegatedCgroup> {
         let memberships = fs::read_to_string("/proc/self/cgroup").ok()?;
         let folder = Path::new("/sys/fs/cgroup").join(memberships.lines().find_map(|it| it.strip_prefix("0::/"))?);
         // Owning the folder is the sign of delegation. That does not hold for root, which owns cgroups in any case.
         let is_owner = !geteuid().is_root() && fs::metadata(&folder).ok()?.uid() == geteuid().as_raw();
-        if is_owner { Cgroups::take(folder) } else { None }
+        if is_owner { DelegatedCgroup::take(folder) } else { None }
     }
 
-    fn take(folder: PathBuf) -> Option<Cgroups> {
+    fn take(folder: PathBuf) -> Option<DelegatedCgroup> {
         let read = |name| fs::read_to_string(folder.join(name)).ok();
         let id = std::process::id().to_string();
         let controllers = read("cgroup.controllers")?;
@@ -45,7 +44,7 @@ impl Cgroups {
         fs::create_dir_all(folder.join("runner")).ok()?;
         fs::write(folder.join("runner/cgroup.procs"), id).ok()?;
         fs::write(folder.join("cgroup.subtree_control"), "+memory +pids").ok()?;
-        Some(Cgroups(folder))
+        Some(DelegatedCgroup(folder))
     }
 
     pub(super) fn create(&self, config: &SandboxConfig) -> io::Result<Cgroup> {
@@ -63,13 +62,13 @@ impl Cgroups {
 
 impl Cgroup {
     /// The file to which a process writes its id to join this cgroup.
-    pub(super) fn members(&self) -> PathBuf {
+    pub(super) fn procs_file(&self) -> PathBuf {
         self.0.join("cgroup.procs")
     }
 
     pub(super) fn has_run_out_of_memory(&self) -> bool {
         let events = fs::read_to_string(self.0.join("memory.events")).unwrap_or_default();
-        events.lines().any(|it| it.strip_prefix("oom_kill ").is_some_and(|count| count != "0"))
+        events.lines().any(|line| line.strip_prefix("oom_kill ").is_some_and(|count| count != "0"))
     }
 }
 
@@ -77,7 +76,7 @@ impl Drop for Cgroup {
     fn drop(&mut self) {
         fs::write(self.0.join("cgroup.kill"), "1").ignore("the processes may have ended");
         for _ in 0..REMOVALS_MAX {
-            if !fs::remove_dir(&self.0).is_err_and(|it| it.kind() == io::ErrorKind::ResourceBusy) {
+            if !fs::remove_dir(&self.0).is_err_and(|error| error.kind() == io::ErrorKind::ResourceBusy) {
                 return;
             }
             std::thread::park_timeout(Duration::from_millis(10));
@@ -95,10 +94,10 @@ mod tests {
         let write = |name: &str, text: String| fs::write(folder.path().join(name), text).expect("written");
         write("cgroup.controllers", "cpu memory pids\n".into());
         write("cgroup.procs", format!("1\n{}\n", std::process::id()));
-        assert!(Cgroups::take(folder.path().to_owned()).is_none());
+        assert!(DelegatedCgroup::take(folder.path().to_owned()).is_none());
 
         write("cgroup.procs", format!("{}\n", std::process::id()));
-        let cgroups = Cgroups::take(folder.path().to_owned()).expect("delegated");
+        let cgroups = DelegatedCgroup::take(folder.path().to_owned()).expect("delegated");
         let cgroup = cgroups.create(&SandboxConfig::default()).expect("created");
         assert_eq!(fs::read_to_string(cgroup.0.join("pids.max")).expect("read"), "1024");
         assert!(!cgroup.has_run_out_of_memory());

@@ -11,9 +11,9 @@ use std::collections::BTreeMap;
 use percent_encoding::percent_decode_str;
 
 /// A name is that of a secret if one of its words ends so, as in `PGPASSWORD` and `_authToken`.
-const ENDINGS: [&str; 6] = ["APIKEY", "PASSPHRASE", "PASSWD", "PASSWORD", "SECRET", "TOKEN"];
+const SECRET_ENDINGS: [&str; 6] = ["APIKEY", "PASSPHRASE", "PASSWD", "PASSWORD", "SECRET", "TOKEN"];
 /// These words count only as whole words, because they also end `BYPASS` and `MONKEY`.
-const WORDS: [&str; 5] = ["AUTH", "CREDENTIALS", "KEY", "PASS", "PAT"];
+const SECRET_WORDS: [&str; 5] = ["AUTH", "CREDENTIALS", "KEY", "PASS", "PAT"];
 /// These values only turn a setting on or off, whatever its name is.
 const SWITCHES: [&str; 5] = ["", "0", "1", "false", "true"];
 
@@ -32,7 +32,7 @@ pub(super) fn is_for_command(name: &str, value: &str, can_reach: impl Fn(&str) -
 }
 
 /// An HTTP or HTTPS URL that has more than a slash after its host.
-struct Url<'a> {
+struct WebUrl<'a> {
     whole: &'a str,
     /// The host, with its port.
     host: &'a str,
@@ -40,7 +40,7 @@ struct Url<'a> {
     path: &'a str,
 }
 
-impl Url<'_> {
+impl WebUrl<'_> {
     /// The texts to mask: the path, and the host with each beginning of the path, because a registry serves its files
     /// below other paths with the same token. A single part is not masked, because it can be a word like `packages`.
     fn secrets(&self) -> Vec<String> {
@@ -50,12 +50,12 @@ impl Url<'_> {
     }
 }
 
-fn urls_with_path(value: &str) -> impl Iterator<Item = Url<'_>> {
-    value.split(|it: char| it.is_whitespace() || ",|\"'".contains(it)).filter_map(|whole| {
+fn urls_with_path(value: &str) -> impl Iterator<Item = WebUrl<'_>> {
+    value.split(|character: char| character.is_whitespace() || ",|\"'".contains(character)).filter_map(|whole| {
         let (scheme, rest) = whole.split_once("://")?;
         let scheme = scheme.to_ascii_lowercase();
         let (authority, path) = rest.split_at(rest.find(['/', '?'])?);
-        let url = Url { whole, host: authority.rsplit('@').next()?, path: path.trim_end_matches('/') };
+        let url = WebUrl { whole, host: authority.rsplit('@').next()?, path: path.trim_end_matches('/') };
         ((scheme.ends_with("http") || scheme.ends_with("https")) && !url.path.is_empty()).then_some(url)
     })
 }
@@ -98,7 +98,7 @@ fn is_secret(name: &str, value: &str) -> bool {
     let name = name.to_ascii_uppercase();
     let mut words = name.split(|it: char| !it.is_ascii_alphabetic());
     !SWITCHES.iter().any(|it| value.eq_ignore_ascii_case(it))
-        && words.any(|word| WORDS.contains(&word) || ENDINGS.iter().any(|it| word.ends_with(it)))
+        && words.any(|word| SECRET_WORDS.contains(&word) || SECRET_ENDINGS.iter().any(|it| word.ends_with(it)))
 }
 
 #[cfg(test)]

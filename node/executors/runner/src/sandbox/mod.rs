@@ -1,7 +1,7 @@
 //! The sandbox: runs a check, a setup, or the program of a worker or reviewer under bubblewrap.
 //!
-//! These are the main parts of the runner's machine (the *host*) that the command sees. `MOUNTS` in `launch` has the
-//! others, such as the caches and the output file.
+//! The command sees mainly these parts of the host. `MOUNTS` in `launch` has the others, such as the caches and the
+//! output file.
 //!
 //! ```text
 //!   /usr, toolchains, a few files of /etc     read-only
@@ -13,7 +13,7 @@
 //!   listed hosts                              through the proxy, on one socket
 //! ```
 //!
-//! A cgroup limits memory and processes, if the service manager has delegated one. Otherwise a watchdog limits the
+//! A cgroup limits memory and processes, if the service manager has delegated one. Otherwise `watch` limits the
 //! memory, and a resource limit the processes. The address space is not limited, because Node and Java reserve far more
 //! than they use.
 
@@ -54,18 +54,19 @@ use redlatch_types::endpoint::as_typed;
 use tempfile::TempDir;
 
 use crate::config::SandboxConfig;
-use crate::proxy::{Dialer, Proxy, SetupRules};
-use cgroup::Cgroups;
+use crate::proxy::{Proxy, ProxyDialer, SetupRules};
+use cgroup::DelegatedCgroup;
 use launch::Launch;
-pub(crate) use launch::take_back;
+pub(crate) use launch::reclaim_checkout;
 pub(crate) use log::LiveLog;
-use overlay::Checkout;
+use overlay::CheckoutMode;
 pub(crate) use probe::probe;
-pub(crate) use progress::{PROGRESS, Progress};
+pub(crate) use progress::{LiveProgress, PROGRESS};
+pub(crate) use setup::SetupProgram;
 pub use socket::listen_if_asked;
 
 /// Time limit of the commands that test whether the sandbox and overlays work on this host.
-const TRIAL_TIME_LIMIT: Duration = Duration::from_secs(60);
+const PROBE_TIME_LIMIT: Duration = Duration::from_secs(60);
 /// The runner creates this file in the host's checkout to ask a program to end. The program sees that checkout as
 /// `/source`.
 pub(crate) const END_FILE: &str = ".git/redlatch/end";
@@ -73,7 +74,7 @@ pub(crate) const END_FILE: &str = ".git/redlatch/end";
 const END_TIME_LIMIT: Duration = Duration::from_secs(120);
 
 /// A check, or the program of a worker or reviewer.
-pub(crate) struct Program {
+pub(crate) struct SandboxProgram {
     /// The checkout. The command cannot change it.
     pub(crate) tree: PathBuf,
     /// Whether the command gets an overlay of the checkout in place of a copy.
@@ -115,9 +116,9 @@ pub(crate) struct Program {
     pub(crate) live: Arc<LiveLog>,
 }
 
-impl Program {
-    pub(crate) fn new(tree: &Path, command: &str, time_limit: Duration) -> Program {
-        Program {
+impl SandboxProgram {
+    pub(crate) fn new(tree: &Path, command: &str, time_limit: Duration) -> SandboxProgram {
+        SandboxProgram {
             tree: tree.to_owned(),
             has_overlay: false,
             watched: None,
@@ -142,31 +143,34 @@ impl Program {
         }
     }
 
-    fn of_task(task: Task<'_>) -> Program {
-        Program {
+    fn of_task(task: Task<'_>) -> SandboxProgram {
+        SandboxProgram {
             is_check: true,
             cache: task.cache,
             artifacts: task.artifacts.cloned(),
             after: task.build.map(|it| it.script.clone()),
             output: task.build.map(|it| it.file.clone()),
             variables: task.build.iter().flat_map(|it| it.variables.clone()).collect(),
-            ..Program::new(task.tree, task.command, task.time_limit)
+            ..SandboxProgram::new(task.tree, task.command, task.time_limit)
         }
     }
 }
 
-/// The sandbox of a runner: the state that all commands share, and whether they get a copy or an overlay of their
-/// checkout.
-pub struct Bubblewrap(Arc<Shared>, Checkout);
+/// The sandbox of a runner.
+pub struct Bubblewrap {
+    shared: Arc<SandboxState>,
+    checkout_mode: CheckoutMode,
+}
 
-struct Shared {
+/// The state that all commands share.
+struct SandboxState {
     config: SandboxConfig,
-    dialer: Arc<Dialer>,
+    dialer: Arc<ProxyDialer>,
     /// For checkouts and caches.
     folder: TempDir,
     /// The results of setups. Unlike `folder`, it survives a restart.
-    setups: setup::Store,
-    cgroups: Option<Cgroups>,
+    setups: setup::SetupCache,
+    cgroups: Option<DelegatedCgroup>,
     /// The cached home folders, by their keys. A replaced folder stays on the disk until its last reader has ended.
     caches: Mutex<BTreeMap<Digest, Arc<TempDir>>>,
 }
@@ -185,7 +189,7 @@ impl Bubblewrap {
         let folder = fs::create_dir_all(&work)
             .and_then(|()| tempfile::tempdir_in(&work))
             .map_err(|error| Failure::new(ExitCode::Error, format!("cannot use {}: {error}", work.display())))?;
-        let cgroups = Cgroups::delegated();
+        let cgroups = DelegatedCgroup::delegated();
         tracing::info!(has_cgroup = cgroups.is_some(), "the sandbox is ready");
         for (name, value) in &config.environment {
             if logins::is_login(name, value) {
@@ -194,30 +198,30 @@ impl Bubblewrap {
                 tracing::info!("the variable {name} has a URL with a path, so a command needs that host to get it");
             }
         }
-        let shared = Shared {
-            setups: setup::Store::new(data, &config),
-            dialer: Arc::new(Dialer::new(&config.private_addresses)?),
+        let shared = SandboxState {
+            setups: setup::SetupCache::new(data, &config),
+            dialer: Arc::new(ProxyDialer::new(&config.private_addresses)?),
             config,
             folder,
             cgroups,
             caches: Mutex::default(),
         };
-        Ok(Bubblewrap(Arc::new(shared), Checkout::default()))
+        Ok(Bubblewrap { shared: Arc::new(shared), checkout_mode: CheckoutMode::default() })
     }
 
     /// Whether commands reach only what a proxy permits.
     pub(crate) fn is_confined(&self) -> bool {
-        !self.0.config.network
+        !self.shared.config.network
     }
 
     /// The rules for the connections of proxies.
-    pub(crate) fn dialer(&self) -> &Arc<Dialer> {
-        &self.0.dialer
+    pub(crate) fn dialer(&self) -> &Arc<ProxyDialer> {
+        &self.shared.dialer
     }
 
     /// Whether a setup is to learn its hosts, but the operator gives a setup without hosts no network.
     fn refuses_learning(&self, hosts: &Hosts) -> bool {
-        hosts.is_learning() && self.is_confined() && !self.0.config.setup_network
+        hosts.is_learning() && self.is_confined() && !self.shared.config.setup_network
     }
 
     /// Creates the proxy for a check or setup that may reach `hosts`. `None` for a check without hosts, for a setup
@@ -226,46 +230,46 @@ impl Bubblewrap {
         if !self.is_confined() || self.refuses_learning(hosts) || (hosts.listed.is_empty() && !hosts.is_of_setup()) {
             return None;
         }
-        let setup = hosts.is_of_setup().then(|| SetupRules::new(&self.0.config.environment, hosts.is_learning()));
+        let setup = hosts.is_of_setup().then(|| SetupRules::new(&self.shared.config.environment, hosts.is_learning()));
         let listed = as_typed(&hosts.listed);
         Some(Arc::new(Proxy { setup, ..Proxy::new(listed.iter().map(String::as_str), self.dialer()) }))
     }
 
     /// Runs a program to its end. Dropping the future ends all its processes and connections.
-    pub(crate) async fn run_program(&self, program: Program) -> Result<TaskEnd, redlatch_client::Failure> {
+    pub(crate) async fn run_program(&self, program: SandboxProgram) -> Result<TaskEnd, redlatch_client::Failure> {
         // Only the job of a check has a progress.
         let live = PROGRESS.try_with(|it| it.start(program.is_setup)).unwrap_or_else(|_| Arc::clone(&program.live));
         // A setup always gets a copy. To observe its reads, the access times of all files are reset, and an overlay
         // would have to copy each file for that.
-        let has_overlay = matches!(self.1, Checkout::Overlay) && !program.is_setup;
+        let has_overlay = matches!(self.checkout_mode, CheckoutMode::Overlay) && !program.is_setup;
         // Mask the logins in every log, because a setup can leave them in a file for the next command.
-        let secrets = logins::secrets(&self.0.config.environment);
+        let secrets = logins::secrets(&self.shared.config.environment);
         let masker = program.masker.clone().with(secrets.iter().map(String::as_str));
-        let end = self.supervise(Program { has_overlay, masker, live, ..program }).await;
+        let end = self.supervise(SandboxProgram { has_overlay, masker, live, ..program }).await;
         end.map_err(|error| Failure::new(ExitCode::Error, format!("the sandbox does not work: {error}")).into())
     }
 
     /// Runs the program on a thread of its own, and meanwhile serves its proxy, if it has one.
-    async fn supervise(&self, program: Program) -> io::Result<TaskEnd> {
-        let shared = Arc::clone(&self.0);
+    async fn supervise(&self, program: SandboxProgram) -> io::Result<TaskEnd> {
+        let shared = Arc::clone(&self.shared);
         let is_cancelled = Arc::new(AtomicBool::new(false));
         let proxy = program.proxy.clone();
         let live = Arc::clone(&program.live);
         let end_file = program.ends_on_request.then(|| program.tree.join(END_FILE));
         let masker = program.masker.clone();
-        let (channel, inside) = proxy.as_ref().map(|_| UnixStream::pair()).transpose()?.unzip();
+        let (handover_socket, inside) = proxy.as_ref().map(|_| UnixStream::pair()).transpose()?.unzip();
         let (sender, ended) = oneshot::channel();
         let cancel = Arc::clone(&is_cancelled);
         let thread = thread::spawn(move || {
             sender.send(shared.run(&program, inside, &is_cancelled)).ignore("the receiver has stopped waiting")
         });
         let supervisor = Supervisor { is_cancelled: cancel, thread: Some(thread) };
-        let (Some(proxy), Some(channel)) = (proxy, channel) else {
+        let (Some(proxy), Some(handover_socket)) = (proxy, handover_socket) else {
             return ended.await.map_err(io::Error::other)?;
         };
         let stop_at_limit = async {
             proxy.meter.exhausted().await;
-            if end_file.is_some_and(|it| file::replace_file(&it, b"", Access::Private).is_ok()) {
+            if end_file.is_some_and(|path| file::replace_file(&path, b"", Access::Private).is_ok()) {
                 world::sleep(END_TIME_LIMIT).await;
             }
             supervisor.is_cancelled.store(true, Ordering::Relaxed);
@@ -273,7 +277,7 @@ impl Bubblewrap {
         };
         let mut end = tokio::select! {
             end = ended => end.map_err(io::Error::other)??,
-            failed = socket::serve(&proxy, channel) => match failed? {},
+            failed = socket::serve(&proxy, handover_socket) => match failed? {},
             never = stop_at_limit => never,
         };
         // Put the proxy's lines at the start of the log, because a verdict or a summary is expected at the end.
@@ -285,7 +289,7 @@ impl Bubblewrap {
 
     /// Drops a cache.
     pub(crate) fn drop_cache(&self, key: &Digest) {
-        self.0.caches.lock().unwrap_or_else(PoisonError::into_inner).remove(key);
+        self.shared.caches.lock().unwrap_or_else(PoisonError::into_inner).remove(key);
     }
 
     /// Finds a remaining checkout whose name begins with `prefix`. This process or an earlier one may have left it.
@@ -303,27 +307,31 @@ impl Bubblewrap {
     }
 }
 
-impl Shared {
+impl SandboxState {
     /// Runs a program, and blocks until it ends. If it was to fill a cache and has passed, stores the new cache.
-    fn run(&self, program: &Program, channel: Option<UnixStream>, is_cancelled: &AtomicBool) -> io::Result<TaskEnd> {
+    fn run(
+        &self,
+        program: &SandboxProgram,
+        handover_socket: Option<UnixStream>,
+        is_cancelled: &AtomicBool,
+    ) -> io::Result<TaskEnd> {
         let caches = || self.caches.lock().unwrap_or_else(PoisonError::into_inner);
         if let Cache::Replace(key) = program.cache {
             caches().remove(&key);
         }
-        // `filled` is the cache to start from. `next` is the key and the folder of the cache to fill.
-        let (filled, next) = match program.cache {
+        let (cache_to_read, cache_to_fill) = match program.cache {
             Cache::None => (None, None),
             Cache::Copy(key) => (caches().get(&key).cloned(), None),
             Cache::Fill(key) | Cache::Replace(key) => {
                 (caches().get(&key).cloned(), Some((key, tempfile::tempdir_in(self.folder.path())?)))
             }
         };
-        let read = filled.as_deref().map(TempDir::path);
-        let write = next.as_ref().map(|(_, it)| it.path());
+        let read = cache_to_read.as_deref().map(TempDir::path);
+        let write = cache_to_fill.as_ref().map(|(_, it)| it.path());
         let mut launch = Launch::new(&self.config, program, read, write)?;
-        launch.channel = channel;
+        launch.handover_socket = handover_socket;
         let cgroup = self.cgroups.as_ref().map(|it| it.create(&self.config)).transpose()?;
-        let watch::Watched { end, has_started } =
+        let watch::WatchedCommand { end, has_started } =
             watch::run(launch, &self.config, cgroup.as_ref(), program, is_cancelled)?;
         if !has_started {
             // The cache may be the cause, so the next try starts without it.
@@ -332,10 +340,10 @@ impl Shared {
             }
             return Err(io::Error::other(String::from_utf8_lossy(&end.log).lines().next().unwrap_or_default()));
         }
-        if let Some((key, next)) = next
+        if let Some((key, folder)) = cache_to_fill
             && end.status.as_ref().is_ok_and(|it| it.success())
         {
-            caches().insert(key, Arc::new(next));
+            caches().insert(key, Arc::new(folder));
         }
         Ok(end)
     }
@@ -358,11 +366,11 @@ impl Drop for Supervisor {
 
 impl Sandbox for Bubblewrap {
     fn folder(&self) -> &Path {
-        self.0.folder.path()
+        self.shared.folder.path()
     }
 
     fn disk_bytes_max(&self) -> u64 {
-        self.0.config.disk_bytes_max
+        self.shared.config.disk_bytes_max
     }
 
     fn is_isolated(&self) -> bool {
@@ -370,7 +378,7 @@ impl Sandbox for Bubblewrap {
     }
 
     fn run<'a>(&'a self, task: Task<'a>) -> BoxFuture<'a, Result<TaskEnd, redlatch_client::Failure>> {
-        Box::pin(self.run_program(Program::of_task(task)))
+        Box::pin(self.run_program(SandboxProgram::of_task(task)))
     }
 
     fn run_with_hosts<'a>(
@@ -378,7 +386,7 @@ impl Sandbox for Bubblewrap {
         task: Task<'a>,
         hosts: &'a Hosts,
     ) -> BoxFuture<'a, Result<TaskEnd, redlatch_client::Failure>> {
-        Box::pin(self.run_behind_proxy(Program::of_task(task), hosts))
+        Box::pin(self.run_behind_proxy(SandboxProgram::of_task(task), hosts))
     }
 
     fn setups(&self) -> Option<&dyn Setups> {

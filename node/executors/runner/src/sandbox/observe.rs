@@ -1,7 +1,7 @@
 //! Runs a check, and observes which files it reads, what it prints, and which test reports it writes.
 //!
 //! The shell functions of `observe.sh` run in the sandbox before and after the check. They write their findings
-//! as *records* into the command's output file, which `read_records` parses.
+//! into the command's output file, which `read_findings` parses.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{File, Permissions};
@@ -16,7 +16,7 @@ use redlatch_client::{ExitCode, Failure};
 use tempfile::NamedTempFile;
 
 use super::launch::quoted;
-use super::{Bubblewrap, Program};
+use super::{Bubblewrap, SandboxProgram};
 
 const FUNCTIONS: &str = concat!(include_str!("index.sh"), include_str!("observe.sh"));
 /// The files that `observe.sh` writes into the sandbox, each with the shell variable that holds its text.
@@ -38,27 +38,28 @@ impl Observer for Bubblewrap {
     ) -> BoxFuture<'a, Result<ObservedRun, Failure>> {
         Box::pin(async move {
             let failed = |error: io::Error| Failure::new(ExitCode::Error, format!("cannot observe a check: {error}"));
-            let records = NamedTempFile::new_in(self.0.folder.path()).map_err(failed)?;
-            let watched = watched.map(|it| write_list(self.0.folder.path(), it)).transpose().map_err(failed)?;
+            let findings = NamedTempFile::new_in(self.shared.folder.path()).map_err(failed)?;
+            let watched =
+                watched.map(|paths| write_list(self.shared.folder.path(), paths)).transpose().map_err(failed)?;
             let printed = Arc::new(Mutex::default());
             let argument = if wants_report { "report" } else { "reads" };
             let observers = OBSERVERS.map(|(name, text)| format!("{name}={}\n", quoted(text))).concat();
-            let check = Program {
+            let check = SandboxProgram {
                 before: format!("{observers}{FUNCTIONS}\nredlatch_before {argument}\n"),
                 finally: Some(format!("redlatch_after {argument}")),
-                output: Some(records.path().to_owned()),
+                output: Some(findings.path().to_owned()),
                 watched: watched.as_ref().map(|it| it.path().to_owned()),
                 whole_log: wants_report.then(|| Arc::clone(&printed)),
-                ..Program::of_task(task)
+                ..SandboxProgram::of_task(task)
             };
             let (setup_end, end, setup_reads) = match setup {
                 Some(setup) => {
-                    let (how, end, reads) = self.run_after_setup(check, hosts, setup).await?;
-                    (Some(how), end, reads)
+                    let after_setup = self.run_after_setup(check, hosts, setup).await?;
+                    (Some(after_setup.setup_end), after_setup.end, after_setup.setup_reads)
                 }
                 None => (None, self.run_behind_proxy(check, hosts).await?, BTreeSet::new()),
             };
-            let mut observed = read_records(records.path()).map_err(failed)?;
+            let mut observed = read_findings(findings.path()).map_err(failed)?;
             observed.output = std::mem::take(&mut printed.lock().unwrap_or_else(PoisonError::into_inner));
             observed.setup_reads = setup_reads;
             observed.has_succeeded = end.status.as_ref().is_ok_and(|it| it.success());
@@ -75,11 +76,11 @@ fn write_list(folder: &Path, paths: &[Vec<u8>]) -> io::Result<NamedTempFile> {
     Ok(list)
 }
 
-/// Parses the records of `observe.sh`. Each record begins with a letter for its kind, and ends with NUL.
+/// Parses the findings of `observe.sh`. Each record begins with a letter for its kind, and ends with NUL.
 ///
 /// The command can write this file too, so nothing in it is trusted. Only twice the size limit for reports is read. If
 /// that truncates the file, its last report is too large anyway.
-fn read_records(path: &Path) -> io::Result<Observed> {
+fn read_findings(path: &Path) -> io::Result<Observed> {
     let mut bytes = Vec::new();
     File::open(path)?.take(2 * Observed::BYTES_MAX as u64).read_to_end(&mut bytes)?;
     let mut observed = Observed::default();

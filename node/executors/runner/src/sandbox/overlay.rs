@@ -7,7 +7,7 @@ use std::io;
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, OnceLock};
 
-use super::{Bubblewrap, Program, TRIAL_TIME_LIMIT};
+use super::{Bubblewrap, PROBE_TIME_LIMIT, SandboxProgram};
 
 /// A script that tests what overlays support only on some hosts. It changes a file, replaces a folder, and observes a
 /// read as `observe.sh` does.
@@ -21,16 +21,16 @@ mkdir folder
 [ ! -e folder/file ]"#;
 
 /// Whether the commands of a sandbox get a copy or an overlay of their checkout.
-pub(super) enum Checkout {
+pub(super) enum CheckoutMode {
     /// A copy. The cell caches the result of the probe: a variant of this sandbox that uses overlays, or `None` if
     /// overlays do not work.
     Copy(OnceLock<Option<Box<Bubblewrap>>>),
     Overlay,
 }
 
-impl Default for Checkout {
-    fn default() -> Checkout {
-        Checkout::Copy(OnceLock::new())
+impl Default for CheckoutMode {
+    fn default() -> CheckoutMode {
+        CheckoutMode::Copy(OnceLock::new())
     }
 }
 
@@ -38,11 +38,13 @@ impl Bubblewrap {
     /// Returns the variant of this sandbox that uses overlays. `None` if they do not work. Only the first call runs the
     /// probe.
     pub(super) fn overlay(&self) -> Option<&Bubblewrap> {
-        let Checkout::Copy(overlay) = &self.1 else {
+        let CheckoutMode::Copy(overlay) = &self.checkout_mode else {
             return Some(self);
         };
         let probe = || match self.probe_overlay() {
-            Ok(()) => Some(Box::new(Bubblewrap(Arc::clone(&self.0), Checkout::Overlay))),
+            Ok(()) => {
+                Some(Box::new(Bubblewrap { shared: Arc::clone(&self.shared), checkout_mode: CheckoutMode::Overlay }))
+            }
             Err(error) => {
                 tracing::warn!(%error, "cannot mount an overlay, so each check gets a copy of its checkout");
                 None
@@ -52,12 +54,12 @@ impl Bubblewrap {
     }
 
     fn probe_overlay(&self) -> io::Result<()> {
-        let folder = tempfile::tempdir_in(self.0.folder.path())?;
+        let folder = tempfile::tempdir_in(self.shared.folder.path())?;
         let tree = folder.path().join("tree");
         fs::create_dir_all(tree.join("folder"))?;
         File::create(tree.join("folder/file"))?;
-        let program = Program { has_overlay: true, ..Program::new(&tree, PROBE, TRIAL_TIME_LIMIT) };
-        let end = self.0.run(&program, None, &AtomicBool::new(false))?;
+        let program = SandboxProgram { has_overlay: true, ..SandboxProgram::new(&tree, PROBE, PROBE_TIME_LIMIT) };
+        let end = self.shared.run(&program, None, &AtomicBool::new(false))?;
         if end.status.is_ok_and(|it| it.success()) {
             return Ok(());
         }

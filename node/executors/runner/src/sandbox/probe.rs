@@ -7,7 +7,7 @@ use std::{fs, io};
 use redlatch_base::exit::{ExitCode, Failure};
 
 use super::launch::{self, Launch};
-use super::{Program, TRIAL_TIME_LIMIT, watch};
+use super::{PROBE_TIME_LIMIT, SandboxProgram, watch};
 use crate::config::SandboxConfig;
 
 /// This file contains 1 if a program needs an AppArmor profile to use a user namespace.
@@ -27,7 +27,7 @@ pub(crate) fn probe(config: &SandboxConfig, hidden: &[&Path]) -> Result<(), Fail
             // The sandbox mounts only the system paths that exist.
             Err(_) => continue,
         };
-        let is_inside = |it: &&&Path| it.canonicalize().unwrap_or(it.to_path_buf()).starts_with(&real);
+        let is_inside = |path: &&&Path| path.canonicalize().unwrap_or(path.to_path_buf()).starts_with(&real);
         if let Some(secret) = hidden.iter().find(is_inside) {
             return Err(invalid(&visible, &format!("a check could read {}", secret.display())));
         }
@@ -42,7 +42,7 @@ fn run_empty_command(config: &SandboxConfig) -> io::Result<()> {
     let folder = tempfile::tempdir()?;
     let tree = folder.path().join("tree");
     fs::create_dir(&tree)?;
-    let program = Program::new(&tree, "true", TRIAL_TIME_LIMIT);
+    let program = SandboxProgram::new(&tree, "true", PROBE_TIME_LIMIT);
     let launch = Launch::new(config, &program, None, None)?;
     let end = watch::run(launch, config, None, &program, &AtomicBool::new(false))?.end;
     let log = String::from_utf8_lossy(&end.log).trim().replace('\n', "; ");

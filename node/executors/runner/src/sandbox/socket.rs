@@ -1,8 +1,8 @@
 //! Gives the runner's proxy a listening socket inside the otherwise empty network of a sandbox.
 //!
-//! Before the command starts, `redlatch-runner listen` runs inside the sandbox. Its standard input is the *channel*, a
-//! Unix socket whose other end the runner holds. It opens the listening socket, sends the descriptor through the
-//! channel, and exits. So no process has to relay bytes, and no other account of the host can reach the proxy.
+//! Before the command starts, `redlatch-runner listen` runs inside the sandbox. Its standard input is a Unix socket
+//! whose other end the runner holds. It opens the listening socket, hands the descriptor over through that Unix
+//! socket, and exits. So no process has to relay bytes, and no other account of the host can reach the proxy.
 //!
 //! That program is the executable that has opened the sandbox. So each such executable must call `listen_if_asked`.
 
@@ -46,7 +46,7 @@ fn listen() -> io::Result<()> {
 }
 
 /// Waits for the listening socket. `None` if the sandbox has ended without sending it.
-fn receive(channel: &UnixStream) -> io::Result<Option<std::net::TcpListener>> {
+fn receive(handover_socket: &UnixStream) -> io::Result<Option<std::net::TcpListener>> {
     let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(1))];
     let mut control = RecvAncillaryBuffer::new(&mut space);
     // Set close-on-exec, so that no other sandbox inherits the socket. Other systems than Linux have no sandboxes.
@@ -54,16 +54,16 @@ fn receive(channel: &UnixStream) -> io::Result<Option<std::net::TcpListener>> {
     let flags = RecvFlags::CMSG_CLOEXEC;
     #[cfg(not(target_os = "linux"))]
     let flags = RecvFlags::empty();
-    rustix::io::retry_on_intr(|| recvmsg(channel, &mut [IoSliceMut::new(&mut [0])], &mut control, flags))?;
+    rustix::io::retry_on_intr(|| recvmsg(handover_socket, &mut [IoSliceMut::new(&mut [0])], &mut control, flags))?;
     Ok(match control.drain().next() {
         Some(RecvAncillaryMessage::ScmRights(mut sockets)) => sockets.next().map(Into::into),
         _ => None,
     })
 }
 
-/// Serves the sandbox that has the other end of the channel, until the future is dropped.
-pub(super) async fn serve(proxy: &Arc<Proxy>, channel: UnixStream) -> io::Result<!> {
-    let Some(listener) = world::blocking(move || receive(&channel)).await? else {
+/// Serves the sandbox that has the other end of `handover_socket`, until the future is dropped.
+pub(super) async fn serve(proxy: &Arc<Proxy>, handover_socket: UnixStream) -> io::Result<!> {
+    let Some(listener) = world::blocking(move || receive(&handover_socket)).await? else {
         return std::future::pending().await;
     };
     listener.set_nonblocking(true)?;

@@ -102,14 +102,14 @@ fn input_is_empty_and_a_failure_inside_a_pipe_counts() {
 
 #[test]
 fn the_time_limit_ends_a_daemon_that_ignores_signals() {
-    let mark = format!("600.{}", std::process::id());
-    let command = format!("trap '' TERM INT HUP; setsid sleep {mark} & wait");
+    let duration = format!("600.{}", std::process::id());
+    let command = format!("trap '' TERM INT HUP; setsid sleep {duration} & wait");
     let (status, _) = run_with(&sandbox(|_| {}).0, &command, 1, Cache::None);
     assert_eq!(status, Err("stopped at the time limit of 1 s".to_owned()));
     // The log has ended, so every process has closed its files.
     let outputs = fs::read_dir("/proc").expect("read").flatten().filter(|it| it.path().join("fd/1").exists());
     let mut lines = outputs.filter_map(|it| fs::read_to_string(it.path().join("cmdline")).ok());
-    assert!(!lines.any(|it| it.contains(&mark)));
+    assert!(!lines.any(|it| it.contains(&duration)));
 }
 
 #[test]
@@ -153,8 +153,10 @@ fn a_silent_program_is_stopped_and_its_checkout_is_found_until_it_is_removed() {
     let folder = TempDir::with_prefix_in("run", sandbox.folder()).expect("a folder");
     let tree = folder.path().join("tree");
     fs::create_dir(&tree).expect("created");
-    let program =
-        Program { idle_limit: Duration::from_secs(1), ..Program::new(&tree, "sleep 600", Duration::from_secs(100)) };
+    let program = SandboxProgram {
+        idle_limit: Duration::from_secs(1),
+        ..SandboxProgram::new(&tree, "sleep 600", Duration::from_secs(100))
+    };
     let end = futures::executor::block_on(sandbox.run_program(program)).expect("the sandbox must work");
     assert_eq!(end.status, Err("stopped after 1 s without output".to_owned()));
     assert_eq!(sandbox.leftover("run").expect("readable").as_deref(), Some(folder.path()));

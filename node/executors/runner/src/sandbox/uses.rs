@@ -1,42 +1,41 @@
 //! Decides whether the cached result of a setup can be reused for another commit.
 //!
-//! When `setup.sh` fills the cache, it prints *facts*: the files that the setup has read, the folders that it has
-//! listed, and the paths that it has looked for. The result *serves* each commit that changes none of these.
+//! When `setup.sh` fills the cache, it prints the files that the setup has read, the folders that it has listed, and
+//! the paths that it has looked for. Each commit that changes none of these can reuse the result.
 
 use std::collections::BTreeSet;
 
 use redlatch_client::attest::SetupEnd;
 use redlatch_client::git::{Git, GitError};
 
-/// The line of `setup.sh` after which it prints the facts.
+/// The line of `setup.sh` after which it prints the used paths.
 pub(super) const HEADING: &str = "\nredlatch: the setup has used:\n";
 /// The checkout inside the sandbox.
 const TREE: &str = "/check/tree";
 
 /// One path in which two commits differ.
-pub(super) struct Change {
+pub(super) struct PathChange {
     path: String,
     /// Whether only one of the commits has the file or folder.
     is_added_or_removed: bool,
 }
 
 /// The paths in which two commits differ.
-pub(super) fn changes(git: &Git, old: &str, new: &str) -> Result<Vec<Change>, GitError> {
+pub(super) fn changes(git: &Git, old: &str, new: &str) -> Result<Vec<PathChange>, GitError> {
     let listed = git.run(&["diff-tree", "-r", "-t", "-z", "--name-status", "--no-renames", old, new])?;
     let listed = String::from_utf8_lossy(&listed);
     // Git prints a status and a path for each change.
     let fields = Vec::from_iter(listed.split('\0'));
-    Ok(fields
-        .as_chunks::<2>()
-        .0
+    let (pairs, _) = fields.as_chunks::<2>();
+    Ok(pairs
         .iter()
-        .map(|it| Change { path: it[1].to_owned(), is_added_or_removed: it[0] != "M" })
+        .map(|&[status, path]| PathChange { path: path.to_owned(), is_added_or_removed: status != "M" })
         .collect())
 }
 
-/// The facts that `setup.sh` has printed.
+/// The list that `setup.sh` has printed.
 #[derive(Default)]
-pub(super) struct Uses {
+pub(super) struct UsedPaths {
     /// Files whose content the setup has read.
     read: BTreeSet<String>,
     /// Folders that the setup has listed. The root of the checkout is the empty string.
@@ -47,17 +46,17 @@ pub(super) struct Uses {
     endings: BTreeSet<String>,
     /// Whether the setup ran without strace, so that `listed`, `sought` and `endings` are unknown.
     is_untraced: bool,
-    /// Whether every path counts as used, because the facts are incomplete.
+    /// Whether every path counts as used, because the list is incomplete.
     uses_everything: bool,
-    /// Whether a path in the facts contains a backslash escape. Such a path cannot be compared with git's paths, so
+    /// Whether a path in the list contains a backslash escape. Such a path cannot be compared with git's paths, so
     /// every changed path with an unusual character counts as used.
     has_escapes: bool,
 }
 
 /// A path without empty, `.` and `..` parts.
-fn plain(path: &str) -> String {
+fn normalized(path: &str) -> String {
     let mut parts = Vec::new();
-    for part in path.split('/').filter(|it| !matches!(*it, "" | ".")) {
+    for part in path.split('/').filter(|part| !matches!(*part, "" | ".")) {
         if part == ".." {
             parts.pop();
         } else {
@@ -67,13 +66,13 @@ fn plain(path: &str) -> String {
     parts.join("/")
 }
 
-impl Uses {
-    /// Parses the facts. Each line has a kind and, for most kinds, a path.
-    pub(super) fn of(facts: &str) -> Uses {
-        let mut uses = Uses { has_escapes: facts.contains('\\'), ..Uses::default() };
-        for line in facts.lines() {
+impl UsedPaths {
+    /// Parses the list. Each line has a kind and, for most kinds, a path.
+    pub(super) fn of(path_list: &str) -> UsedPaths {
+        let mut uses = UsedPaths { has_escapes: path_list.contains('\\'), ..UsedPaths::default() };
+        for line in path_list.lines() {
             let (kind, path) = line.split_once(' ').unwrap_or((line, ""));
-            let path = plain(path.strip_prefix(TREE).unwrap_or(path));
+            let path = normalized(path.strip_prefix(TREE).unwrap_or(path));
             match kind {
                 "read" => drop(uses.read.insert(path)),
                 "listed" => drop(uses.listed.insert(path)),
@@ -91,8 +90,8 @@ impl Uses {
         self.read.into_iter().filter(|it| !it.starts_with(".git/")).collect()
     }
 
-    /// Why the result does not serve a commit with these changes. `None` if it does.
-    pub(super) fn obstacle(&self, changes: &[Change]) -> Option<SetupEnd> {
+    /// Why a commit with these changes cannot reuse the result. `None` if it can.
+    pub(super) fn reason_to_rerun(&self, changes: &[PathChange]) -> Option<SetupEnd> {
         // The setup has read git's history, which differs for every commit.
         if self.read.contains(".git/objects") {
             return Some(SetupEnd::Read(".git/objects".to_owned()));
@@ -104,24 +103,27 @@ impl Uses {
             return None;
         }
         // Without a trace, the setup may have looked for any path that is added or removed.
-        changes.iter().find(|it| it.is_added_or_removed).map(|it| SetupEnd::Untraced(it.path.clone()))
+        changes.iter().find(|it| it.is_added_or_removed).map(|change| SetupEnd::Untraced(change.path.clone()))
     }
 
     /// Whether the setup would install the same Python packages after these changes.
     ///
     /// This holds if every changed path that the setup has used is a Python module. `setup.py` does not count as a
     /// module, because it can list packages.
-    pub(super) fn keeps_packages(&self, changes: &[Change]) -> bool {
-        let is_module =
-            |path: &str| path.rsplit_once('.').is_some_and(|(stem, it)| it == "py" && !stem.ends_with("setup"));
-        let may_name_packages = |it: &Change| self.has_used(it) && !is_module(&it.path);
+    pub(super) fn keeps_packages(&self, changes: &[PathChange]) -> bool {
+        let is_module = |path: &str| {
+            path.rsplit_once('.').is_some_and(|(stem, extension)| extension == "py" && !stem.ends_with("setup"))
+        };
+        let may_name_packages = |change: &PathChange| self.has_used(change) && !is_module(&change.path);
         !self.uses_everything && !changes.iter().any(may_name_packages)
     }
 
     /// Whether the setup may depend on this change: it has read the file, or has looked for a path that is added or
     /// removed.
-    fn has_used(&self, Change { path, is_added_or_removed }: &Change) -> bool {
-        let is_unusual = path.contains(|it: char| !it.is_ascii() || it.is_ascii_control() || "\"\\<>".contains(it));
+    fn has_used(&self, PathChange { path, is_added_or_removed }: &PathChange) -> bool {
+        let is_unusual = path.contains(|character: char| {
+            !character.is_ascii() || character.is_ascii_control() || "\"\\<>".contains(character)
+        });
         let folder = path.rsplit_once('/').map_or("", |(folder, _)| folder);
         let mut endings = path.match_indices('/').map(|(at, _)| &path[at + 1..]).chain([path.as_str()]);
         // Git's index lists every file, so a setup that has read the index has looked for every path.
@@ -141,9 +143,10 @@ mod tests {
 
     #[test]
     fn only_a_change_of_what_the_setup_has_used_is_an_obstacle() {
-        let uses = Uses::of("read a/lock\nlisted /check/tree/gen\nsought /check/tree/b/../schema\nending ./conf/x\n");
-        let obstacle = |uses: &Uses, path: &str, is_added_or_removed| {
-            uses.obstacle(&[Change { path: path.to_owned(), is_added_or_removed }])
+        let uses =
+            UsedPaths::of("read a/lock\nlisted /check/tree/gen\nsought /check/tree/b/../schema\nending ./conf/x\n");
+        let reason_to_rerun = |uses: &UsedPaths, path: &str, is_added_or_removed| {
+            uses.reason_to_rerun(&[PathChange { path: path.to_owned(), is_added_or_removed }])
         };
         for (path, is_added, counts) in [
             ("a/lock", false, true),
@@ -154,16 +157,23 @@ mod tests {
             ("c/conf/x", true, true),
             ("notes", true, false),
         ] {
-            assert_eq!(obstacle(&uses, path, is_added), counts.then(|| SetupEnd::Read(path.to_owned())), "{path}");
+            assert_eq!(
+                reason_to_rerun(&uses, path, is_added),
+                counts.then(|| SetupEnd::Read(path.to_owned())),
+                "{path}"
+            );
         }
-        assert_eq!(obstacle(&Uses::of("untraced\n"), "notes", true), Some(SetupEnd::Untraced("notes".to_owned())));
-        assert_eq!(obstacle(&Uses::of("untraced\n"), "notes", false), None);
+        assert_eq!(
+            reason_to_rerun(&UsedPaths::of("untraced\n"), "notes", true),
+            Some(SetupEnd::Untraced("notes".to_owned()))
+        );
+        assert_eq!(reason_to_rerun(&UsedPaths::of("untraced\n"), "notes", false), None);
         let keeps_packages = |path: &str| {
-            Uses::of(&format!("read {path}\n"))
-                .keeps_packages(&[Change { path: path.to_owned(), is_added_or_removed: false }])
+            UsedPaths::of(&format!("read {path}\n"))
+                .keeps_packages(&[PathChange { path: path.to_owned(), is_added_or_removed: false }])
         };
         assert!(keeps_packages("a/version.py") && !keeps_packages("setup.py") && !keeps_packages("ci/deps.txt"));
-        assert!(obstacle(&Uses::of("everything\n"), "notes", false).is_some());
-        assert!(obstacle(&Uses::of("sought /check/tree/\\303\\244\n"), "ä", true).is_some());
+        assert!(reason_to_rerun(&UsedPaths::of("everything\n"), "notes", false).is_some());
+        assert!(reason_to_rerun(&UsedPaths::of("sought /check/tree/\\303\\244\n"), "ä", true).is_some());
     }
 }

@@ -1,6 +1,6 @@
 //! Starts the command that `launch` has prepared, reads its output, and kills it at a limit on time, output or memory.
 //!
-//! Without a cgroup, the loop here is also the *watchdog* that measures the command's memory.
+//! Without a cgroup, the loop here also measures the command's memory.
 
 use std::collections::BTreeMap;
 use std::io::{self, PipeReader, PipeWriter, Read};
@@ -18,24 +18,24 @@ use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::fs::Mode;
 use rustix::process::{Pid, Signal, kill_process_group};
 
-use super::Program;
+use super::SandboxProgram;
 use super::cgroup::Cgroup;
 use super::launch::{self, Launch};
-use super::log::Log;
+use super::log::BoundedLog;
 use crate::config::SandboxConfig;
 
 /// Longest wait for output before the limits are checked again.
 const POLL_INTERVAL: Timespec = Timespec { tv_sec: 0, tv_nsec: 20_000_000 };
 /// What a pipe holds by default.
 const PIPE_BYTES: usize = 64 * 1024;
-/// How often the watchdog adds up the memory.
+/// How often the memory is added up, if there is no cgroup.
 const MEMORY_INTERVAL: Duration = Duration::from_millis(200);
 /// How long output is read after the end of the command, while its killed processes still keep the pipe open.
 const DRAIN_TIME: Duration = Duration::from_secs(2);
 /// A shell script that joins the cgroup whose member file is `$0`, unless `$0` is empty, and then becomes the command.
-const JOIN: &str = r#"{ [ -z "$0" ] || echo $$ >"$0"; } && exec "$@""#;
+const JOIN_CGROUP: &str = r#"{ [ -z "$0" ] || echo $$ >"$0"; } && exec "$@""#;
 
-pub(super) struct Watched {
+pub(super) struct WatchedCommand {
     pub(super) end: TaskEnd,
     pub(super) has_started: bool,
 }
@@ -45,12 +45,12 @@ pub(super) fn run(
     mut launch: Launch,
     config: &SandboxConfig,
     cgroup: Option<&Cgroup>,
-    program: &Program,
+    program: &SandboxProgram,
     is_cancelled: &AtomicBool,
-) -> io::Result<Watched> {
+) -> io::Result<WatchedCommand> {
     let (own_messages, stderr) = io::pipe()?;
-    let (mut output, mut process) = start(&mut launch, cgroup, stderr)?;
-    let mut log = Log::new(program.masker.clone(), program.live.clone());
+    let StartedCommand { mut output, mut process } = start(&mut launch, cgroup, stderr)?;
+    let mut log = BoundedLog::new(program.masker.clone(), program.live.clone());
     log.whole.clone_from(&program.whole_log);
     let started = Monotonic::now();
     let time_limit = program.time_limit;
@@ -90,16 +90,16 @@ pub(super) fn run(
     let status: Result<ExitStatus, String> =
         if cgroup.is_some_and(Cgroup::has_run_out_of_memory) { Err(too_much_memory()) } else { status };
     let messages = available(own_messages)?;
-    log.add(&messages, false);
+    log.add(&messages);
     let has_started = !launch::has_failed_to_start(&messages);
     let end = TaskEnd { log: log.finish(status.as_ref().err()), status, environment: launch.environment() };
-    Ok(Watched { end, has_started })
+    Ok(WatchedCommand { end, has_started })
 }
 
 /// The first process of a command. Dropping it kills its group, and the sandbox dies with it.
-struct Process(Child);
+struct ProcessGroup(Child);
 
-impl Drop for Process {
+impl Drop for ProcessGroup {
     fn drop(&mut self) {
         kill_process_group(Pid::from_child(&self.0), Signal::KILL)
             .ignore("fails only if the process has ended already");
@@ -107,16 +107,24 @@ impl Drop for Process {
     }
 }
 
-fn start(launch: &mut Launch, cgroup: Option<&Cgroup>, stderr: PipeWriter) -> io::Result<(PipeReader, Process)> {
+struct StartedCommand {
+    output: PipeReader,
+    process: ProcessGroup,
+}
+
+fn start(launch: &mut Launch, cgroup: Option<&Cgroup>, stderr: PipeWriter) -> io::Result<StartedCommand> {
     let (output, writer) = io::pipe()?;
     // Let everyone write to the pipe, so that a command under another account can open /dev/stderr by its name.
     rustix::fs::fchmod(&writer, Mode::from_raw_mode(0o622))?;
     let mut command = Command::new("/bin/sh");
-    command.args(["-c", JOIN]).arg(cgroup.map(Cgroup::members).unwrap_or_default()).args(&launch.words);
+    command
+        .args(["-c", JOIN_CGROUP])
+        .arg(cgroup.map(Cgroup::procs_file).unwrap_or_default())
+        .args(&launch.command_line);
     command.env_clear().envs(&launch.variables).current_dir("/").process_group(0);
-    command.stdin(launch.channel.take().map_or_else(Stdio::null, |it| OwnedFd::from(it).into()));
+    command.stdin(launch.handover_socket.take().map_or_else(Stdio::null, |it| OwnedFd::from(it).into()));
     command.stdout(writer).stderr(stderr);
-    Ok((output, Process(command.spawn()?)))
+    Ok(StartedCommand { output, process: ProcessGroup(command.spawn()?) })
 }
 
 fn is_readable(pipe: &PipeReader) -> bool {
@@ -132,13 +140,13 @@ fn available(mut pipe: PipeReader) -> io::Result<Vec<u8>> {
 }
 
 /// Adds the output that arrives within `POLL_INTERVAL` to the log. Returns whether the pipe is still open.
-fn read(output: &mut PipeReader, log: &mut Log) -> io::Result<bool> {
+fn read(output: &mut PipeReader, log: &mut BoundedLog) -> io::Result<bool> {
     if !is_readable(output) {
         return Ok(true);
     }
     let mut bytes = [0; PIPE_BYTES];
     let count = output.read(&mut bytes)?;
-    log.add(&bytes[..count], false);
+    log.add(&bytes[..count]);
     Ok(count > 0)
 }
 
@@ -153,9 +161,10 @@ fn memory_bytes(first: Pid) -> u64 {
     while let Some(id) = next.pop().map(Pid::as_raw_nonzero) {
         next.extend(children.remove(&id).unwrap_or_default());
         let status = std::fs::read_to_string(format!("/proc/{id}/status")).unwrap_or_default();
-        let lines =
-            status.lines().filter(|it| ["RssAnon:", "RssShmem:", "VmSwap:"].iter().any(|name| it.starts_with(name)));
-        kibibytes += lines.filter_map(|it| it.split_whitespace().nth(1)?.parse::<u64>().ok()).sum::<u64>();
+        let lines = status
+            .lines()
+            .filter(|line| ["RssAnon:", "RssShmem:", "VmSwap:"].iter().any(|name| line.starts_with(name)));
+        kibibytes += lines.filter_map(|line| line.split_whitespace().nth(1)?.parse::<u64>().ok()).sum::<u64>();
     }
     kibibytes * 1024
 }

@@ -1,5 +1,5 @@
-//! Installs the project's dependencies for a worker. A check's *setup* is the command that installs them. This file
-//! runs that setup before the worker's program, and passes the installed files to the program as an archive.
+//! Installs the project's dependencies for a worker: runs a check's setup before the worker's program, and passes the
+//! installed files to the program as an archive.
 //!
 //! The setup runs in a sandbox of its own, on the base commit. So it sees none of the worker's keys, prompt or changes,
 //! and the worker's program cannot reach the setup's hosts. A worker can work without the dependencies, so a failed
@@ -16,23 +16,23 @@ use redlatch_client::{Failure, escape};
 use redlatch_types::records::{CheckTerms, WorkTerms};
 
 use super::{EXECUTION_VARIABLE, Provider, failure};
-use crate::sandbox::{Program, take_back};
+use crate::sandbox::{SandboxProgram, SetupProgram, reclaim_checkout};
 
 /// The result of the check's setup for one run. The default value means that no setup has run.
 #[derive(Default)]
-pub(in crate::agent) struct Installed {
+pub(in crate::agent) struct SetupOutcome {
     archive: Option<PathBuf>,
     /// The lines for the run's log.
     pub(super) log: String,
     duration: Duration,
 }
 
-impl Installed {
+impl SetupOutcome {
     /// Gives the program the installed files, and subtracts the setup's duration from the program's time limit.
-    pub(super) fn add_to(&self, program: &mut Program) {
+    pub(super) fn add_to(&self, program: &mut SandboxProgram) {
         program.time_limit = program.time_limit.saturating_sub(self.duration);
         if let Some(archive) = &self.archive {
-            program.begin_with(archive);
+            program.use_setup_archive(archive);
             // The script keeps the installed files out of the patch only if it runs a setup command. So give it the
             // shell's `true`, which does nothing.
             program.variables.insert("REDLATCH_SETUP".to_owned(), "true".to_owned());
@@ -49,24 +49,24 @@ impl Provider {
         terms: &WorkTerms,
         packet: &Packet,
         tree: &Path,
-    ) -> Installed {
+    ) -> SetupOutcome {
         if !packet.seat.setup.is_empty() {
-            return Installed::default();
+            return SetupOutcome::default();
         }
         let begun = Monotonic::now();
-        let ran = match assignment.terms_with_setup(&terms.branch).await {
+        let result = match assignment.terms_with_setup(&terms.branch).await {
             Ok(check) => self.run_setup(assignment, &check, tree, terms.time_limit_seconds).await,
             Err(failure) => Err(failure),
         };
-        let (archive, log) = match ran {
-            Ok(None) => return Installed::default(),
+        let (archive, log) = match result {
+            Ok(None) => return SetupOutcome::default(),
             Ok(archive) => (archive, "redlatch: the setup of the check has passed\n".to_owned()),
             Err(failure) => {
                 (None, format!("redlatch: the worker goes on without the setup of the check: {}\n", failure.text))
             }
         };
-        self.show(assignment.id, &log);
-        Installed { archive, log, duration: begun.elapsed() }
+        self.add_to_live_log(assignment.id, &log);
+        SetupOutcome { archive, log, duration: begun.elapsed() }
     }
 
     /// The archive of what the setup has installed. `None` if the check has no setup.
@@ -80,15 +80,18 @@ impl Provider {
         let Some(command) = check.setup.as_ref().map(|it| it.as_str()) else {
             return Ok(None);
         };
-        self.show(assignment.id, &format!("redlatch: the setup of the check runs: {}\n", escape::line(command)));
+        self.add_to_live_log(
+            assignment.id,
+            &format!("redlatch: the setup of the check runs: {}\n", escape::line(command)),
+        );
         // The setup gets half of the run's time, so that the program still has time if the setup hangs.
         let time_limit = Duration::from_secs(run_seconds) / 2;
         let hosts = Hosts::of_setup(check);
-        let (mut program, archive) = self.sandbox.lone_setup(tree, time_limit, command, &hosts)?;
+        let SetupProgram { mut program, archive } = self.sandbox.uncached_setup(tree, time_limit, command, &hosts)?;
         program.variables.insert(EXECUTION_VARIABLE.to_owned(), assignment.id.to_string());
         let proxy = program.proxy.clone();
         let end = self.sandbox.run_program(program).await;
-        take_back(tree).map_err(FileError::io("own", tree))?;
+        reclaim_checkout(tree).map_err(FileError::io("own", tree))?;
         let end = end?;
         let cause = match &end.status {
             Ok(status) if status.success() => return Ok(Some(archive)),

@@ -8,14 +8,14 @@ use redlatch_client::Failure;
 use redlatch_client::duty::Assignment;
 use redlatch_types::records::{Contract, RunAct, StepAccess, Text};
 
-use super::{Fault, Permit, Provider, failure};
+use super::{ProgramPermit, Provider, RunFault, failure};
 
 impl Provider {
     /// Tries each step that requires this worker, and reports the result.
     pub(in crate::agent) async fn prove_ready(
         &self,
         assignment: &Arc<Assignment>,
-        permit: impl Fn(&StepAccess) -> Result<Permit, Failure>,
+        permit: impl Fn(&StepAccess) -> Result<ProgramPermit, Failure>,
     ) -> Result<(), Failure> {
         let steps = assignment.steps_to_prepare().await?;
         let tried = async {
@@ -30,7 +30,12 @@ impl Provider {
         }
     }
 
-    async fn try_step(&self, assignment: &Arc<Assignment>, step: &Contract, permit: Permit) -> Result<(), Failure> {
+    async fn try_step(
+        &self,
+        assignment: &Arc<Assignment>,
+        step: &Contract,
+        permit: ProgramPermit,
+    ) -> Result<(), Failure> {
         let work = step.terms.work.as_deref().ok_or_else(|| failure("the contract has no work"))?;
         let is_delegated = false;
         self.check_work(work, is_delegated)?;
@@ -47,6 +52,6 @@ impl Provider {
         let time_limit = Duration::from_secs(work.time_limit_seconds);
         let end = self.sandbox.run_program(self.program(checkout.tree(), setup.as_str(), time_limit, &permit)?).await?;
         permit.meter.settle().await;
-        self.check_end(&end).map_err(|Fault(_, reason)| failure(format!("`setup`: {reason}")))
+        self.check_end(&end).map_err(|RunFault { reason, .. }| failure(format!("`setup`: {reason}")))
     }
 }

@@ -3,9 +3,9 @@
 //! For a worker, the script also turns the program's changes into a patch. Git then applies the project's
 //! `.gitattributes`, which can start filters, so this must happen inside the sandbox.
 //!
-//! To *normalise* is to apply those attributes to all files. A commit can have files that normalising would change, and
-//! such changes must stay out of the patch. So the script normalises once before and once after the program, and takes
-//! only the difference. A step's setup runs before the first normalising, so its changes stay out of the patch too.
+//! A commit can have files that these attributes would change, and such changes must stay out of the patch. So the
+//! script applies the attributes to all files once before and once after the program, and takes only the difference.
+//! A step's setup runs before the first time, so its changes stay out of the patch too.
 
 use crate::agent::reply::REPLY_BYTES_MAX;
 
@@ -15,8 +15,8 @@ use crate::agent::reply::REPLY_BYTES_MAX;
 /// If `REDLATCH_END` names a file, the script kills the program once that file exists. In this mode the script writes
 /// its output even if the program fails, and then exits with the program's code.
 ///
-/// The shell variables `start`, `before` and `after` are git trees: the files at the start, and the normalised files
-/// before and after the program. `known` lists the Git LFS objects that existed before the program.
+/// The shell variables `start`, `before` and `after` are git trees: the files at the start, and the files with the
+/// attributes applied, before and after the program. `known` lists the earlier Git LFS objects.
 pub(super) const SCRIPT: &str = r#"own=$PWD/.git/redlatch
 export REDLATCH_PROMPT="$own/prompt.md" REDLATCH_PACKET="$own/packet.json" REDLATCH_RESULT="$HOME/result.json"
 printf '[filter "lfs"]\nprocess = git-lfs filter-process\nrequired\n[lfs]\nskipDownloadErrors\n[core]\nsafecrlf = false\n' >>.git/config || exit
@@ -55,15 +55,14 @@ git diff-index --cached --binary "$REDLATCH_BASE" --"#;
 // The script's `head -c` takes one byte more than a reply may have.
 const _: () = assert!(REPLY_BYTES_MAX + 1 == 65537);
 
-/// The parts of the script's output.
-pub(super) struct Parts<'a> {
+pub(super) struct ScriptOutput<'a> {
     pub(super) reply: &'a [u8],
     pub(super) lfs_contents: Vec<Vec<u8>>,
     pub(super) patch: &'a [u8],
 }
 
 /// Splits the script's output into its parts. Returns `None` if the content of a Git LFS file is incomplete.
-pub(super) fn split(output: &[u8]) -> Option<Parts<'_>> {
+pub(super) fn split(output: &[u8]) -> Option<ScriptOutput<'_>> {
     let mut parts = output.splitn(2, |it| *it == 0);
     let reply = parts.next()?;
     let mut rest = parts.next().unwrap_or_default();
@@ -75,7 +74,7 @@ pub(super) fn split(output: &[u8]) -> Option<Parts<'_>> {
         lfs_contents.push(content.to_vec());
         rest = after;
     }
-    Some(Parts { reply, lfs_contents, patch: rest })
+    Some(ScriptOutput { reply, lfs_contents, patch: rest })
 }
 
 #[cfg(test)]

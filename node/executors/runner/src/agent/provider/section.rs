@@ -1,6 +1,5 @@
 //! Validates the section `[worker]` or `[reviewer]` of the configuration when the service starts, and says which
-//! network access its program needs. The *upstream* is the provider's API in the subsection `api`, which the proxy
-//! calls on behalf of the program.
+//! network access its program needs.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -15,9 +14,9 @@ use redlatch_types::Name;
 use redlatch_types::endpoint;
 use redlatch_types::limits::{MISSION_LISTED_MAX, NAME_LEN_MAX};
 
-use crate::agent::prompt::Role;
+use crate::agent::prompt::PromptRole;
 use crate::config::{Price, ProviderConfig, RunnerConfig};
-use crate::model::Model;
+use crate::model::ReviewModel;
 use crate::proxy::{Upstream, price_of};
 
 /// The default of `tokens_max`.
@@ -27,28 +26,28 @@ const TOKENS_MAX: u64 = 20_000_000;
 const BRAIN_SECONDS_MAX: u64 = 120;
 
 /// A checked section `[worker]` or `[reviewer]`.
-pub struct ProviderSetup {
-    pub(super) role: Role,
+pub struct ProviderSettings {
+    pub(super) role: PromptRole,
     pub(super) config: ProviderConfig,
-    pub(super) model: Option<Model>,
+    pub(super) model: Option<ReviewModel>,
     pub(super) upstream: Option<Arc<Upstream>>,
 }
 
-impl ProviderSetup {
+impl ProviderSettings {
     /// Validates the section. Returns `None` if the configuration has neither section, so that the runner runs checks.
-    pub fn of(config: &RunnerConfig) -> Result<Option<ProviderSetup>, Failure> {
+    pub fn of(config: &RunnerConfig) -> Result<Option<ProviderSettings>, Failure> {
         let usage = |text: &str| Err(Failure::new(ExitCode::Usage, text));
         let (role, mut config) = match (&config.worker, &config.reviewer) {
             (None, None) => return Ok(None),
-            (Some(it), None) => (Role::Worker, it.clone()),
-            (None, Some(it)) => (Role::Reviewer, it.clone()),
+            (Some(worker), None) => (PromptRole::Worker, worker.clone()),
+            (None, Some(reviewer)) => (PromptRole::Reviewer, reviewer.clone()),
             (Some(_), Some(_)) => {
                 return usage("[worker] and [reviewer] need two processes, each with its own key");
             }
         };
         let section: &str = role.into();
         match (config.command.trim(), &config.model) {
-            (_, Some(_)) if role == Role::Worker => {
+            (_, Some(_)) if role == PromptRole::Worker => {
                 return usage("a model cannot edit files: set `worker.command`");
             }
             ("", None) => return usage(&format!("`{section}.command` is not set")),
@@ -57,14 +56,14 @@ impl ProviderSetup {
                 return usage("set `reviewer.command` or [reviewer.model], and not both");
             }
         }
-        let upstream = upstream(section, &mut config)?;
+        let upstream = configure_proxy(section, &mut config)?;
         check_limits(section, &config)?;
-        let model = config.model.as_ref().map(Model::new).transpose()?;
-        config.hosts.extend(entries(section, &Vec::from_iter(model.iter().map(Model::host)))?);
+        let model = config.model.as_ref().map(ReviewModel::new).transpose()?;
+        config.hosts.extend(host_entries(section, &Vec::from_iter(model.iter().map(ReviewModel::host)))?);
         config.capabilities.extend(config.accepts_delegation.then(|| DELEGATION_CAPABILITY.to_owned()));
         for (key, names) in [("hosts", &mut config.hosts), ("capabilities", &mut config.capabilities)] {
             names.iter_mut().for_each(|it| it.make_ascii_lowercase());
-            if let Some((name, error)) = names.iter().find_map(|it| Some((it, Name::new(it).err()?))) {
+            if let Some((name, error)) = names.iter().find_map(|name| Some((name, Name::new(name).err()?))) {
                 return usage(&format!("`{section}.{key}` has {name:?}: {error}"));
             } else if names.len() > MISSION_LISTED_MAX {
                 return usage(&format!("`{section}.{key}` has more than {MISSION_LISTED_MAX} entries"));
@@ -76,11 +75,11 @@ impl ProviderSetup {
         if config.brain_seconds > BRAIN_SECONDS_MAX {
             return usage(&format!("`{section}.brain_seconds` must be at most {BRAIN_SECONDS_MAX}"));
         }
-        let setup = ProviderSetup { role, config, model, upstream };
+        let settings = ProviderSettings { role, config, model, upstream };
         // A missing price or an unreadable key fails now, and not in the first run.
-        setup.model_price()?;
-        setup.keys()?;
-        Ok(Some(setup))
+        settings.model_price()?;
+        settings.keys()?;
+        Ok(Some(settings))
     }
 
     /// Whether the program needs the host's network.
@@ -98,14 +97,14 @@ impl ProviderSetup {
     pub(crate) fn flaws(&self) -> impl Iterator<Item = Flaw> {
         let section: &str = self.role.into();
         let texts = self.config.prices.keys().filter_map(|it| price_name_flaw(it));
-        texts.map(move |it| Flaw { text: format!("`{section}.prices`: {it}"), is_tolerated: false })
+        texts.map(move |flaw| Flaw { text: format!("`{section}.prices`: {flaw}"), is_tolerated: false })
     }
 
     /// The most tokens of one mission, or `None` for no limit. By default the calls that no budget covers have a limit:
     /// those without prices, and a reviewer's sealed verdicts.
     pub(crate) fn tokens_max(&self) -> Option<u64> {
         let is_measured = self.model.is_some() || self.upstream.is_some();
-        let lacks_budget = self.config.prices.is_empty() || self.role == Role::Reviewer;
+        let lacks_budget = self.config.prices.is_empty() || self.role == PromptRole::Reviewer;
         self.config.tokens_max.or((is_measured && lacks_budget).then_some(TOKENS_MAX)).filter(|it| *it > 0)
     }
 
@@ -116,7 +115,7 @@ impl ProviderSetup {
 
     /// The price of `[reviewer.model]`.
     pub(super) fn model_price(&self) -> Result<Price, Failure> {
-        let price = self.config.model.as_ref().map(|it| price_of(&self.config.prices, &it.model)).transpose();
+        let price = self.config.model.as_ref().map(|model| price_of(&self.config.prices, &model.model)).transpose();
         let missing = |_| Failure::new(ExitCode::Usage, "`reviewer.prices` has no entry for `reviewer.model.model`");
         price.map(Option::unwrap_or_default).map_err(missing)
     }
@@ -139,8 +138,8 @@ impl ProviderSetup {
 
 /// Converts hosts, as an operator types them, to the form in which records list them. A long host takes several
 /// entries.
-fn entries(section: &str, hosts: &[String]) -> Result<Vec<String>, Failure> {
-    let entries = endpoint::parse_all(hosts).map_err(|it| Failure::usage(format!("`{section}.hosts`: {it}")))?;
+fn host_entries(section: &str, hosts: &[String]) -> Result<Vec<String>, Failure> {
+    let entries = endpoint::parse_all(hosts).map_err(|error| Failure::usage(format!("`{section}.hosts`: {error}")))?;
     Ok(entries.iter().map(Name::to_string).collect())
 }
 
@@ -151,7 +150,7 @@ fn check_limits(section: &str, config: &ProviderConfig) -> Result<(), Failure> {
     let mut surcharges = config.prices.values().filter_map(|it| it.long);
     if config.model.is_none() && config.api.is_none() && config.tokens_max > Some(0) {
         return invalid("tokens_max", &format!("only the calls to [{section}.api] can be measured"));
-    } else if surcharges.any(|it| it.input_percent.min(it.output_percent) < 100) {
+    } else if surcharges.any(|surcharge| surcharge.input_percent.min(surcharge.output_percent) < 100) {
         return invalid("prices", "a percentage of `long` is below 100; write 200 for twice the price");
     } else if config.prices.get("").is_some_and(|it| it.exact == Some(true)) {
         return invalid("prices", "the price \"\" can match no model with `exact = true`, so remove that key");
@@ -161,7 +160,7 @@ fn check_limits(section: &str, config: &ProviderConfig) -> Result<(), Failure> {
 
 /// Checks the settings of the proxy, and returns the upstream if `api` is set. Also rewrites `config.hosts` to the form
 /// in which persons confirm hosts, and adds the upstream's host.
-fn upstream(section: &str, config: &mut ProviderConfig) -> Result<Option<Arc<Upstream>>, Failure> {
+fn configure_proxy(section: &str, config: &mut ProviderConfig) -> Result<Option<Arc<Upstream>>, Failure> {
     let invalid = |key: &str, what: &str| Failure::new(ExitCode::Usage, format!("`{section}.{key}`: {what}"));
     let real = |path: &Path| path.canonicalize().unwrap_or(path.to_owned());
     if config.model.is_some() && (config.api.is_some() || config.proxy == Some(true)) {
@@ -176,8 +175,8 @@ fn upstream(section: &str, config: &mut ProviderConfig) -> Result<Option<Arc<Ups
     config.proxy = Some(has_proxy);
     // Without the proxy, nothing enforces the hosts, so keep each name as it is if it fits into one entry.
     let (kept, parsed): (Vec<_>, Vec<_>) =
-        config.hosts.drain(..).partition(|it| !has_proxy && it.len() <= NAME_LEN_MAX);
-    config.hosts = [kept, entries(section, &parsed)?].concat();
+        config.hosts.drain(..).partition(|host| !has_proxy && host.len() <= NAME_LEN_MAX);
+    config.hosts = [kept, host_entries(section, &parsed)?].concat();
     let upstream = config.api.as_ref().map(|it| Upstream::new(it, &config.prices)).transpose();
     let upstream = upstream.map_err(|bad| invalid(&format!("api.{}", bad.key), &bad.what))?;
     config.hosts.extend(upstream.iter().flat_map(|it| it.endpoint.entries()).map(|it| it.to_string()));
@@ -190,17 +189,17 @@ mod tests {
 
     use super::*;
 
-    fn setup(mut section: Value) -> Result<ProviderSetup, String> {
+    fn settings(mut section: Value) -> Result<ProviderSettings, String> {
         section["command"] = json!("agent");
         let config = RunnerConfig { worker: serde_json::from_value(section).unwrap(), ..RunnerConfig::default() };
-        ProviderSetup::of(&config).map(Option::unwrap).map_err(|it| it.text)
+        ProviderSettings::of(&config).map(Option::unwrap).map_err(|it| it.text)
     }
 
     #[test]
     fn a_section_has_the_whole_network_only_if_it_switches_the_proxy_off() {
-        assert!(setup(json!({"hosts": ["a.example"], "proxy": false})).unwrap().needs_network());
-        assert!(setup(json!({"hosts": ["a.example"]})).unwrap().needs_proxy());
-        let switched = setup(json!({"hosts": ["A.example:80"], "api": {"url": "http://localhost:1"}})).unwrap();
+        assert!(settings(json!({"hosts": ["a.example"], "proxy": false})).unwrap().needs_network());
+        assert!(settings(json!({"hosts": ["a.example"]})).unwrap().needs_proxy());
+        let switched = settings(json!({"hosts": ["A.example:80"], "api": {"url": "http://localhost:1"}})).unwrap();
         assert!(!switched.needs_network());
         assert_eq!(switched.config.hosts, ["a.example/80", "localhost/1"]);
     }
@@ -209,7 +208,7 @@ mod tests {
     fn announces_long_hosts_with_and_without_the_proxy() {
         let host = format!("{0}.{0}.example", "a".repeat(60));
         for section in [json!({"hosts": [host]}), json!({"hosts": [host], "proxy": false})] {
-            let announced = setup(section).unwrap().config.hosts;
+            let announced = settings(section).unwrap().config.hosts;
             let announced = Vec::from_iter(announced.iter().map(|it| Name::new(it).unwrap()));
             assert_eq!(endpoint::as_typed(&announced), [&*host]);
         }
@@ -218,10 +217,10 @@ mod tests {
     #[test]
     fn calls_without_prices_have_a_limit_and_a_price_without_a_model_is_a_flaw() {
         let api = json!({"url": "http://localhost:1"});
-        assert_eq!(setup(json!({"api": api})).unwrap().tokens_max(), Some(TOKENS_MAX));
-        assert_eq!(setup(json!({"api": api, "tokens_max": 0})).unwrap().tokens_max(), None);
+        assert_eq!(settings(json!({"api": api})).unwrap().tokens_max(), Some(TOKENS_MAX));
+        assert_eq!(settings(json!({"api": api, "tokens_max": 0})).unwrap().tokens_max(), None);
         let price = json!({"input": 1, "output": 1});
-        let priced = setup(json!({"api": api, "prices": {"": price, "big-*": price, "a/b:c@1.2": price}})).unwrap();
+        let priced = settings(json!({"api": api, "prices": {"": price, "big-*": price, "a/b:c@1.2": price}})).unwrap();
         let flaws = Vec::from_iter(priced.flaws());
         assert!(matches!(&flaws[..], [it] if it.text.contains("big-*") && !it.is_tolerated), "{flaws:?}");
     }
@@ -238,7 +237,7 @@ mod tests {
             (json!({"api": {"key_file": "/key"}, "key_files": {"KEY": "/key"}}), "`worker.key_files`"),
             (json!({"api": {"url": "http://a.example"}}), "`worker.api.url`"),
         ] {
-            assert!(setup(section).err().unwrap().starts_with(key), "{key}");
+            assert!(settings(section).err().unwrap().starts_with(key), "{key}");
         }
     }
 }

@@ -117,7 +117,7 @@ fn each_run_gets_a_copy_of_the_cached_result_also_after_a_restart() {
     Commit::new(&sandbox, setup, "head").fill();
     Commit::new(&sandbox, setup, "candidate").run("echo spoilt | tee modules/a ~/b /installed");
 
-    let config = sandbox.0.config.clone();
+    let config = sandbox.shared.config.clone();
     drop(sandbox);
     let sandbox = Bubblewrap::new(config, &[], data.path()).expect("ready");
     let mut commit = Commit::new(&sandbox, setup, "later");
@@ -246,11 +246,12 @@ fn a_program_of_the_setup_serves_a_worker_but_replaces_no_program_of_the_operato
         assert!(end.status.is_ok_and(|it| it.success()), "{log}");
         log
     };
-    let (program, archive) = sandbox.lone_setup(&commit.tree, time_limit, setup, &Hosts::default()).expect("a setup");
+    let SetupProgram { program, archive } =
+        sandbox.uncached_setup(&commit.tree, time_limit, setup, &Hosts::default()).expect("a setup");
     log_of(program);
 
-    let mut worker = Program::new(&commit.tree, "tac lock; of-project; of-home", time_limit);
-    worker.begin_with(&archive);
+    let mut worker = SandboxProgram::new(&commit.tree, "tac lock; of-project; of-home", time_limit);
+    worker.use_setup_archive(&archive);
     assert_eq!(log_of(worker), "v1\ninstalled\ninstalled\n");
 }
 
