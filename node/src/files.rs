@@ -6,7 +6,7 @@ use redlatch_base::{PeerIdentity, Role};
 use redlatch_model::config::NodeConfig;
 use redlatch_model::settings::NodeSigningKeys;
 use redlatch_raft::config::openraft_config;
-use redlatch_raft::links::check_peers;
+use redlatch_raft::connections::check_peers;
 use redlatch_raft::node::StartError;
 use redlatch_service::store::is_new;
 use redlatch_types::records::Roster;

@@ -8,7 +8,7 @@ use openraft::EntryPayload;
 use redlatch_raft::config::{Entry, Membership};
 use redlatch_raft::membership::MembershipStep;
 use redlatch_raft::node::StartError;
-use redlatch_raft::standing::RosterStatus;
+use redlatch_raft::roster_status::RosterStatus;
 use redlatch_types::NodeId;
 use redlatch_types::chain::TrustedRoster;
 use redlatch_types::policy::RequiredSigners;

@@ -31,7 +31,7 @@ use futures::future::try_join;
 use redlatch_base::exit::{ExitCode, ProcessError};
 use redlatch_base::world;
 use redlatch_gate::GateError;
-use redlatch_gate::survey::Refs;
+use redlatch_gate::comparison::Refs;
 use redlatch_link::rebuild::Objects;
 use redlatch_types::Digest;
 use sha1_checked::{Digest as _, Sha1};

@@ -73,7 +73,7 @@ mod landed;
 mod limits;
 pub mod logs;
 pub mod lookup;
-pub mod meant;
+pub mod lost_changes;
 mod node_status;
 mod progress;
 mod push;
@@ -96,5 +96,5 @@ pub use inspect::{audit, block, health, manifest, observe, status, trust_policy}
 pub use progress::{Progress, Reporter, Step};
 pub use redlatch_base::exit::ExitCode;
 pub use redlatch_types::Refusal;
-pub use services::{access, attest, carrier, duty, effect, runner, trial, verification};
+pub use services::{access, attest, queue_driver, duty, effect, runner, trial, verification};
 pub use work::{brain, call, land, mission, queue, release};

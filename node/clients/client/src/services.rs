@@ -2,7 +2,7 @@
 
 pub mod access;
 pub mod attest;
-pub mod carrier;
+pub mod queue_driver;
 pub mod duty;
 pub mod effect;
 pub mod runner;

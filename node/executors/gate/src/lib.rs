@@ -33,7 +33,7 @@ pub mod rollbacks;
 pub mod rules;
 pub mod state;
 pub mod subjects;
-pub mod survey;
+pub mod comparison;
 mod undo;
 mod voters;
 

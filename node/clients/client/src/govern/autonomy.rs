@@ -8,7 +8,7 @@
 //! The client trusts no number from a node or a runner. It replays the journal's leaves into a `CaseLedger` with the cases
 //! and errors of each subject, and checks the ledger's hash against a tree head that the nodes have signed.
 
-mod mark;
+mod wrong;
 mod report;
 mod stored;
 #[cfg(test)]
@@ -31,7 +31,7 @@ use crate::snapshot::LeafProgress;
 use crate::tail::Tail;
 use stored::StoredLedger;
 
-pub use mark::NamedLandings;
+pub use wrong::NamedLandings;
 pub use report::report;
 
 impl Client {

@@ -31,7 +31,7 @@ use crate::client::Client;
 use crate::config::read_policy;
 use crate::failure::Failure;
 use crate::git::{Git, GitError, listed_refs};
-use crate::services::carrier::{ForgeRemote, GatedRepository};
+use crate::services::queue_driver::{ForgeRemote, GatedRepository};
 use crate::tail::{TailPoll, Tail};
 
 /// The file of the [`JournalScan`] in the gate's state.

@@ -14,7 +14,7 @@ use redlatch_types::Refusal;
 use crate::failure::Failure;
 use crate::git::{FETCH_OBJECTS, Git, GitError, ObjectFormat, ObjectId};
 use crate::intent::request_end::conflict_hint;
-use crate::meant::BuildCommits;
+use crate::lost_changes::BuildCommits;
 use crate::progress::{Progress, Reporter};
 use crate::{clone, escape, push};
 

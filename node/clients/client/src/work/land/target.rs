@@ -18,7 +18,7 @@ use crate::clone::{self, GatedRemote};
 use crate::environment::together;
 use crate::failure::Failure;
 use crate::git::{Git, GitError, ObjectFormat, ObjectId};
-use crate::meant;
+use crate::lost_changes;
 use crate::push;
 use crate::work::mission;
 
@@ -75,7 +75,7 @@ impl<'a> LandingTarget<'a> {
         };
         let lands_head = arguments.commit == "HEAD" && arguments.pull_request.is_none() && arguments.intent.is_none();
         let inspect_clone = || {
-            let finished = if lands_head { meant::check_finished(&git) } else { Ok(()) };
+            let finished = if lands_head { lost_changes::check_finished(&git) } else { Ok(()) };
             (git.named_commit(&arguments.commit), git.is_shallow(), finished)
         };
         let (found_branch, (named_commit, was_shallow, finished)) = together(find_branch, inspect_clone);

@@ -125,10 +125,10 @@ impl<'a> CommandSender<'a> {
         let signer = &self.signer;
         // The state time is not known yet, so check the limits with the largest value.
         let act = build(u64::MAX);
-        limits::check_command(&MissionCommand { mission, event_number: event_number, act })?;
+        limits::check_command(&MissionCommand { mission, event_number, act })?;
         let command = |stamp: &Stamp| {
             let act = build(stamp.state_time);
-            signer.mission(stamp, request, &MissionCommand { mission, event_number: event_number, act })
+            signer.mission(stamp, request, &MissionCommand { mission, event_number, act })
         };
         let submitted = client.submit_stamped(signer, request, COMMAND_TTL_MS, command);
         submitted.await

@@ -678,7 +678,7 @@ pub fn event_rows(answer: &MissionReport, chars_max: usize) -> Vec<Vec<String>> 
             .iter()
             .any(|start| event.change.starts_with(start));
         let note = shorten(event.note.clone(), if is_whole { usize::MAX } else { chars_max });
-        vec![event.event_number.to_string(), event.change.clone(), event.by.clone(), note]
+        vec![event.head.to_string(), event.change.clone(), event.by.clone(), note]
     };
     answer.events.iter().filter(|it| !it.is_reservation()).map(row).collect()
 }

@@ -44,7 +44,7 @@ use crate::git::{Git, GitError, ObjectId, listed_refs};
 use crate::in_force::InForce;
 use crate::intent::cause::{RefusalCause, CommitProspect};
 use crate::intent::watch::IntentWatch;
-use crate::meant::BuildCommits;
+use crate::lost_changes::BuildCommits;
 use crate::push;
 use crate::work::queue::QueueListing;
 
@@ -343,7 +343,7 @@ async fn send_heartbeats(client: Client, repository: Name, is_asking: Arc<Atomic
                 .clone()
                 .listing_as_service(repository.as_str())
                 .await
-                .ignore("`Carrier::run` notices an outage itself, and reports it");
+                .ignore("`QueueDriver::run` notices an outage itself, and reports it");
         }
     }
 }
