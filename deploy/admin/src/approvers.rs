@@ -11,7 +11,7 @@ use futures::future::try_join_all;
 use redlatch_client::approve::{Approve, fetch_intent};
 use redlatch_client::in_force::InForce;
 use redlatch_client::{Client, Failure, Reporter, authenticator};
-use redlatch_terminal::Common;
+use redlatch_terminal::CommonOptions;
 use redlatch_types::records::{ActorKind, ORGANISM_REALM, Owners};
 use redlatch_types::{IntentDigest, SubjectId};
 
@@ -60,7 +60,7 @@ pub(crate) async fn approve(
         return Ok(());
     };
     let client_of = |person: &SubjectId| {
-        let client = Common::of_folder(organism).client(person.as_str());
+        let client = CommonOptions::of_folder(organism).client(person.as_str());
         client.map(|client| client.with_deadline(caller.deadline()).with_reporter(Reporter::default()))
     };
     // Each group is a set of persons, and the number of approvals that the intent needs from them.

@@ -39,7 +39,7 @@ use redlatch_client::answer::{self, RunningOrganism};
 use redlatch_client::propose::{Check, key_record};
 use redlatch_client::recorded::is_configured_by_variable;
 use redlatch_client::{Failure, environment};
-use redlatch_terminal::{Common, Done, output};
+use redlatch_terminal::{CommonOptions, ExitResult, output};
 use tokio::signal::unix::{SignalKind, signal};
 
 use crate::found::configs::EFFECTOR_FILE;
@@ -92,14 +92,14 @@ const RESTARTS_MAX: usize = 3;
 const EFFECTOR_REALM: &str = "ops";
 
 /// Runs `redlatch dev`.
-pub async fn run(arguments: &DevArguments, common: &Common) -> Done {
+pub async fn run(arguments: &DevArguments, common: &CommonOptions) -> ExitResult {
     let folder = &arguments.folder;
     let actions = arguments
         .actions
         .as_deref()
         .map(|path| path.canonicalize().map_err(FileError::io("read", path)))
         .transpose()?;
-    let operator = &Common { config: None, dir: Some(folder.to_owned()), subject: None, ..common.clone() };
+    let operator = &CommonOptions { config: None, dir: Some(folder.to_owned()), subject: None, ..common.clone() };
     let agent_services = arguments.agent_services.services(folder, &environment::text)?;
     let mut passkeys =
         arguments.init_options.person_keys.iter().map(|it| key_record(it)).collect::<Result<Vec<_>, _>>()?;
@@ -169,13 +169,13 @@ impl DevArguments {
     /// Creates the organism as `redlatch dev` does, but starts nothing. [`Processes`] can then run it.
     pub fn create(&self) -> Result<(), Failure> {
         let agent_services = self.agent_services.services(&self.folder, &environment::text)?;
-        self.create_or_check(&agent_services, &Common::of_folder(&self.folder))?;
+        self.create_or_check(&agent_services, &CommonOptions::of_folder(&self.folder))?;
         crew::configure(&self.folder, &agent_services)
     }
 
     /// Creates the organism if the folder is empty. Otherwise refuses the options that cannot be applied to the
     /// existing organism. Returns whether the organism is new.
-    fn create_or_check(&self, agent_services: &[crew::AgentService], operator: &Common) -> Result<bool, Failure> {
+    fn create_or_check(&self, agent_services: &[crew::AgentService], operator: &CommonOptions) -> Result<bool, Failure> {
         let folder = &self.folder;
         if self.brain {
             // Fail early if the brain's executable is missing.
@@ -200,7 +200,7 @@ impl DevArguments {
 
     /// Records the organism's folder in the clone of `--repo`, and in the account's list of organisms, where other
     /// clones find it. Returns whether commands in the user's clone find the organism without `--dir`.
-    fn record_in_clone(&self, operator: &Common) -> bool {
+    fn record_in_clone(&self, operator: &CommonOptions) -> bool {
         let repo = self.project.repo.as_deref();
         if let Some(note) = repo.and_then(|it| record::write(it, &self.folder)) {
             output::note(&note);
@@ -219,7 +219,7 @@ impl DevArguments {
         &self,
         actions: Option<&Path>,
         processes: &mut Processes,
-        operator: &Common,
+        operator: &CommonOptions,
     ) -> Result<(), Failure> {
         let folder = &self.folder;
         if let Some(actions) = actions {
@@ -247,7 +247,7 @@ impl DevArguments {
         is_new: bool,
         agent_services: &[crew::AgentService],
         processes: &mut Processes,
-        operator: &Common,
+        operator: &CommonOptions,
     ) -> Result<(), Failure> {
         let folder = &self.folder;
         let ready_within = Duration::from_secs(self.ready_within);
@@ -327,7 +327,7 @@ pub(crate) fn lock(folder: &Path) -> Result<File, Failure> {
 async fn supervise_until_ready(
     processes: &mut [DevProcess],
     folder: &Path,
-    operator: &Common,
+    operator: &CommonOptions,
     within: Duration,
 ) -> Result<(), Failure> {
     let started = Monotonic::now();
@@ -350,7 +350,7 @@ async fn supervise_until_ready(
 
 /// Waits until every process is ready, except nodes that the roster does not name yet. Fails as soon as a verifier, the
 /// sentinel or the actuator ends, because the others may wait for it.
-async fn until_ready(processes: &mut [DevProcess], operator: &Common, within: Duration) -> Result<(), Failure> {
+async fn until_ready(processes: &mut [DevProcess], operator: &CommonOptions, within: Duration) -> Result<(), Failure> {
     let has_admitted_party = processes.iter().any(|it| it.is_admitted);
     let started = Monotonic::now();
     for index in 0..processes.len() {
@@ -379,7 +379,7 @@ async fn until_ready(processes: &mut [DevProcess], operator: &Common, within: Du
 }
 
 /// Waits until the nodes prove that a party has left the roster. Such a party never becomes ready.
-async fn until_removed(operator: &Common, name: &str) {
+async fn until_removed(operator: &CommonOptions, name: &str) {
     loop {
         if let Ok(client) = operator.current_client("operator").await
             && client.rosters().has_removed(name)
@@ -402,7 +402,7 @@ async fn first_failure_except_nodes(mut processes: Vec<&mut DevProcess>) -> Fail
 }
 
 /// Checks that the running nodes are from the same build as the executable that was started.
-async fn check_builds(common: &Common, binary: &Path) -> Result<(), Failure> {
+async fn check_builds(common: &CommonOptions, binary: &Path) -> Result<(), Failure> {
     let expected_build = build_id_of(binary)
         .map_err(|error| Failure::new(ExitCode::Error, format!("cannot read {}: {error}", binary.display())))?;
     let client = common.client("operator")?;
@@ -423,7 +423,7 @@ fn print_running(
     folder: &Path,
     needs_dir: bool,
     processes: &[DevProcess],
-    common: &Common,
+    common: &CommonOptions,
 ) -> Result<output::Reader, Failure> {
     let process_answer = |process: &DevProcess| answer::StartedProcess {
         name: process.name.clone(),

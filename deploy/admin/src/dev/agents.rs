@@ -11,7 +11,7 @@ use redlatch_client::in_force::InForce;
 use redlatch_client::propose::propose_once;
 use redlatch_client::recorded::{ATTACHED, attached_agents};
 use redlatch_client::{Client, ExitCode, Failure, Reporter};
-use redlatch_terminal::{Common, output};
+use redlatch_terminal::{CommonOptions, output};
 use redlatch_types::records::{
     ActionPayload, AutonomyGrant, ClientIdentity, GrantPayload, OrganismKind, PromotionPayload, Tier,
 };
@@ -31,14 +31,14 @@ const DEFAULT_AGENT: &str = "agent";
 ///
 /// # Errors
 /// [`Failure`] if the admission fails. A repeated call continues the unfinished setup.
-pub async fn own_agent(common: &Common, default_name: &str) -> Result<Common, Failure> {
+pub async fn own_agent(common: &CommonOptions, default_name: &str) -> Result<CommonOptions, Failure> {
     let Some(folder) =
         common.dir.as_deref().filter(|folder| common.config.is_none() && folder.join("DEVELOPMENT").exists())
     else {
         return Ok(common.clone());
     };
     let name = common.subject.as_deref().unwrap_or(default_name);
-    let named = Common { subject: Some(name.to_owned()), ..common.clone() };
+    let named = CommonOptions { subject: Some(name.to_owned()), ..common.clone() };
     // This file stays empty until the agent's setup is complete.
     let setup_file = folder.join(ATTACHED).join(name);
     let is_unfinished = setup_file.metadata().is_ok_and(|it| it.len() == 0);
@@ -82,7 +82,7 @@ pub(super) async fn attached(folder: &Path) -> Result<Vec<String>, Failure> {
     if names.is_empty() {
         return Ok(names);
     }
-    let rules = Common::of_folder(folder).current_client("operator").await?.in_force().await?;
+    let rules = CommonOptions::of_folder(folder).current_client("operator").await?.in_force().await?;
     names.retain(|name| active_subject(&rules, name).is_some());
     Ok(names)
 }
@@ -98,7 +98,7 @@ struct ReadyOperator {
 
 /// Fails unless the keys in the folder can admit an agent now.
 async fn ready_operator(folder: &Path) -> Result<ReadyOperator, Failure> {
-    let client = Common::of_folder(folder).current_client("operator").await?.with_reporter(Reporter::default());
+    let client = CommonOptions::of_folder(folder).current_client("operator").await?.with_reporter(Reporter::default());
     let rules = client.in_force().await?;
     rules.check_admission_level("an admission")?;
     let can_approve = approvers::suffice(folder, &client, &rules);

@@ -10,7 +10,7 @@ use redlatch_base::file::{self, Access};
 use redlatch_client::Failure;
 use redlatch_client::propose::{ProposedChange, ServedPaths};
 
-use redlatch_terminal::{Common, output};
+use redlatch_terminal::{CommonOptions, output};
 use redlatch_types::records::ActorKind;
 
 use super::grow;
@@ -20,7 +20,7 @@ use crate::found::provider::WORKER;
 use crate::kinds::{BRAIN, ProcessKind, RUNNER, configurations};
 
 /// Admits a brain, unless the organism has one. Lets it serve all paths of each repository that has no served paths.
-pub(super) async fn add(folder: &Path, operator: &Common) -> Result<(), Failure> {
+pub(super) async fn add(folder: &Path, operator: &CommonOptions) -> Result<(), Failure> {
     let client = operator.client("operator")?.for_call().await?;
     let rules = client.in_force().await?;
     let gates =

@@ -12,7 +12,7 @@ use redlatch_base::exit::ExitCode;
 use redlatch_base::file::{self, Access};
 use redlatch_client::answer::ProposedIntent;
 use redlatch_client::{ClientConfig, Failure};
-use redlatch_terminal::{Common, output};
+use redlatch_terminal::{CommonOptions, output};
 use redlatch_types::limits::RUN_PARTIES_MAX;
 use redlatch_types::records::Tier;
 use toml::{Table, Value};
@@ -181,7 +181,7 @@ pub(super) fn configure(organism: &Path, services: &[AgentService]) -> Result<()
 pub(super) async fn admit_new(
     organism: &Path,
     services: &[AgentService],
-    operator: &Common,
+    operator: &CommonOptions,
 ) -> Result<Vec<PathBuf>, Failure> {
     let mut files = Vec::new();
     for service in services.iter().filter(|it| !is_service(organism, &it.name)) {
@@ -206,7 +206,7 @@ pub(super) async fn admit_new(
 impl AgentService {
     /// Admits this service as an agent. A worker is then promoted to A3, the tier that it would have in a new organism.
     /// If an evidence rule is in force, the worker must earn that tier instead.
-    async fn admit(&self, organism: &Path, operator: &Common) -> Result<(), Failure> {
+    async fn admit(&self, organism: &Path, operator: &CommonOptions) -> Result<(), Failure> {
         let OperatorView { client, rules, .. } = OperatorView::fetch(operator).await?;
         let mut arguments = vec!["admit", &self.name, "--new", "agent", "--repository", grow::repository(&client)];
         let is_worker = self.provider.role == WORKER;

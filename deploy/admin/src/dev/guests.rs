@@ -5,7 +5,7 @@ use std::path::Path;
 
 use redlatch_client::Failure;
 use redlatch_client::propose::{ProposedChange, ForgeRules};
-use redlatch_terminal::{Common, output};
+use redlatch_terminal::{CommonOptions, output};
 
 use super::grow;
 use super::process::run_tool;
@@ -15,7 +15,7 @@ const GUEST: &str = "guest";
 
 /// Admits the guest, and maps all accounts of the forge to it. Does nothing without a relay, during a stop, in a held
 /// organism, or if the guest or any forge rules already exist.
-pub(super) async fn allow(folder: &Path, operator: &Common) -> Result<(), Failure> {
+pub(super) async fn allow(folder: &Path, operator: &CommonOptions) -> Result<(), Failure> {
     let client = operator.current_client("operator").await?;
     let rules = client.in_force().await?;
     let repository = grow::repository(&client);

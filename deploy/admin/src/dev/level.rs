@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use redlatch_base::world;
 use redlatch_client::{Failure, Reporter};
-use redlatch_terminal::{Common, output};
+use redlatch_terminal::{CommonOptions, output};
 use redlatch_types::records::OrganismKind;
 
 /// Pause between two tries at the raise.
@@ -15,7 +15,7 @@ const RETRY_PAUSE: Duration = Duration::from_secs(2);
 
 /// Raises the level of a held organism. If that is not possible yet, prints a warning, and returns its cause for
 /// [`raise_later`].
-pub(super) async fn raise_at_start(operator: &Common) -> Option<String> {
+pub(super) async fn raise_at_start(operator: &CommonOptions) -> Option<String> {
     let cause = try_raise(operator).await.err()?.text;
     warn(&cause);
     Some(cause)
@@ -23,7 +23,7 @@ pub(super) async fn raise_at_start(operator: &Common) -> Option<String> {
 
 /// Tries the raise until it succeeds, for example after persons have ended a stop. `warned` is the cause of the last
 /// warning, or `None` if the organism is not held.
-pub(super) async fn raise_later(operator: &Common, warned: Option<String>) {
+pub(super) async fn raise_later(operator: &CommonOptions, warned: Option<String>) {
     let Some(mut warned) = warned else { return };
     loop {
         world::sleep(RETRY_PAUSE).await;
@@ -40,7 +40,7 @@ fn warn(cause: &str) {
 }
 
 /// Does nothing unless the organism is a held development organism.
-async fn try_raise(operator: &Common) -> Result<(), Failure> {
+async fn try_raise(operator: &CommonOptions) -> Result<(), Failure> {
     let client = operator.current_client("operator").await?.with_reporter(Reporter::default());
     if client.genesis.kind != OrganismKind::Development || !client.in_force().await?.is_held() {
         return Ok(());

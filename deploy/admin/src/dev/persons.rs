@@ -12,7 +12,7 @@ use redlatch_base::world::Monotonic;
 use redlatch_client::client::time_limit;
 use redlatch_client::propose::{await_change, propose_once};
 use redlatch_client::{Client, Failure, Reporter};
-use redlatch_terminal::{Common, output};
+use redlatch_terminal::{CommonOptions, output};
 use redlatch_types::records::{ActionPayload, ActorKind, EnrolledKey, KeyPayload};
 
 use super::grow;
@@ -28,7 +28,7 @@ const WAIT_SECONDS: u64 = 3_600;
 ///
 /// # Errors
 /// [`Failure`] as from [`add`].
-pub(super) async fn add_at_start(folder: &Path, keys: &mut Vec<EnrolledKey>, operator: &Common) -> Result<(), Failure> {
+pub(super) async fn add_at_start(folder: &Path, keys: &mut Vec<EnrolledKey>, operator: &CommonOptions) -> Result<(), Failure> {
     if keys.is_empty() {
         return Ok(());
     }
@@ -44,7 +44,7 @@ pub(super) async fn add_at_start(folder: &Path, keys: &mut Vec<EnrolledKey>, ope
 ///
 /// # Errors
 /// [`Failure`] if the journal or a person refuses a change. A repeated call adds what is still missing.
-pub(super) async fn add(folder: &Path, keys: &[EnrolledKey], operator: &Common) -> Result<(), Failure> {
+pub(super) async fn add(folder: &Path, keys: &[EnrolledKey], operator: &CommonOptions) -> Result<(), Failure> {
     for name in BTreeSet::from_iter(keys.iter().map(|it| it.subject_id.as_str())) {
         let person_keys = Vec::from_iter(keys.iter().filter(|it| it.subject_id.as_str() == name).cloned());
         admit_person(folder, &quiet_client(operator).await?, name, &person_keys).await?;
@@ -56,7 +56,7 @@ pub(super) async fn add(folder: &Path, keys: &[EnrolledKey], operator: &Common) 
 }
 
 /// A client with a deadline of its own, which prints no progress.
-async fn quiet_client(operator: &Common) -> Result<Client, Failure> {
+async fn quiet_client(operator: &CommonOptions) -> Result<Client, Failure> {
     Ok(operator.current_client("operator").await?.with_reporter(Reporter::default()))
 }
 
@@ -98,7 +98,7 @@ async fn admit_person(folder: &Path, client: &Client, name: &str, keys: &[Enroll
 
 /// Adds a passkey to an existing person, and waits for the decision. Does nothing if the organism has or had this
 /// passkey.
-async fn enrol_key(folder: &Path, operator: &Common, key: EnrolledKey) -> Result<(), Failure> {
+async fn enrol_key(folder: &Path, operator: &CommonOptions, key: EnrolledKey) -> Result<(), Failure> {
     let client = quiet_client(operator).await?;
     let shown = format!("the passkey {} of {}", key.fingerprint(), key.subject_id);
     let rules = client.in_force().await?;

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use redlatch_base::world::{self, Monotonic};
 use redlatch_client::Failure;
-use redlatch_terminal::{Common, check_not_copied};
+use redlatch_terminal::{CommonOptions, check_not_copied};
 
 use super::child;
 use super::process::{DevProcess, POLL_INTERVAL};
@@ -35,7 +35,7 @@ impl Processes {
 
     /// Starts the service of each git gate that has its repository in the organism's folder. Waits at most `within`
     /// until each service has begun to process the landing queue. Until then, agents land without the queue.
-    pub async fn start_gates(&mut self, operator: &Common, within: Duration) -> Result<(), Failure> {
+    pub async fn start_gates(&mut self, operator: &CommonOptions, within: Duration) -> Result<(), Failure> {
         for (name, file) in configurations(&self.folder, &GATE)? {
             if repository(&file, &self.folder).is_none() {
                 continue;

@@ -13,7 +13,7 @@ use redlatch_client::in_force::InForce;
 use redlatch_client::propose::{ProposedChange, Check, lacks_setup_hosts};
 use redlatch_client::trial::{FILE, Trial, TrialVerdict};
 use redlatch_client::{Client, Failure, escape};
-use redlatch_terminal::{Common, output};
+use redlatch_terminal::{CommonOptions, output};
 use redlatch_types::records::CheckRule;
 
 use super::Processes;
@@ -64,7 +64,7 @@ impl DueTrial {
     pub(super) async fn prepare(
         folder: &Path,
         processes: &mut Processes,
-        operator: &Common,
+        operator: &CommonOptions,
     ) -> Result<Option<DueTrial>, Failure> {
         if !folder.join(RUNNER_FILE).exists() {
             return Ok(None);
@@ -79,7 +79,7 @@ impl DueTrial {
         self,
         folder: &Path,
         processes: &mut Processes,
-        operator: &Common,
+        operator: &CommonOptions,
         ready_within: Duration,
     ) -> Result<TrialVerdict, Failure> {
         let OperatorView { client, rules, .. } = OperatorView::fetch(operator).await?;
@@ -103,7 +103,7 @@ fn is_due(folder: &Path, check: &CheckRule) -> bool {
 /// Tries the check, adds to it what the trial has found, and stores the result for `redlatch status`.
 async fn try_check(
     folder: &Path,
-    operator: &Common,
+    operator: &CommonOptions,
     client: &Client,
     rules: &InForce,
     check: &CheckRule,
@@ -134,7 +134,7 @@ async fn try_check(
 }
 
 /// Replaces the check `tried`, unless persons have changed it during its trial.
-async fn replace(folder: &Path, operator: &Common, tried: &CheckRule, learned: Check) -> Result<(), Failure> {
+async fn replace(folder: &Path, operator: &CommonOptions, tried: &CheckRule, learned: Check) -> Result<(), Failure> {
     let current = OperatorView::fetch(operator).await?.dev_check;
     if current.as_ref() != Some(tried) {
         return Err(Failure::usage("the check has changed during its trial"));
@@ -145,7 +145,7 @@ async fn replace(folder: &Path, operator: &Common, tried: &CheckRule, learned: C
 /// As long as the default branch's tip fails the check, tries again after each move of that branch. Never returns.
 pub(super) async fn repeat_while_tip_fails<T>(
     folder: &Path,
-    operator: &Common,
+    operator: &CommonOptions,
     mut verdict: Option<TrialVerdict>,
 ) -> T {
     let tip = || {

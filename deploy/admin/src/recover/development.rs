@@ -8,7 +8,7 @@ use redlatch_base::exit::ExitCode;
 use redlatch_base::keys;
 use redlatch_client::{Failure, Reporter};
 use redlatch_model::config::NodeConfig;
-use redlatch_terminal::Common;
+use redlatch_terminal::CommonOptions;
 use redlatch_tiles::TileFolder;
 use redlatch_types::records::RootAct;
 use redlatch_types::{Envelope, Signed};
@@ -37,7 +37,7 @@ pub(crate) async fn sign_act(
     confirm: impl FnOnce() -> Result<(), Failure>,
 ) -> Result<Signed<RootAct>, Failure> {
     let LockedBackup { _lock, tree_head } = lock_backup(backup, reporter)?;
-    let client = Common::of_folder(folder).client("operator")?;
+    let client = CommonOptions::of_folder(folder).client("operator")?;
     let client = client.with_reporter(reporter.clone());
     check_organism(backup, &tree_head, &client)?;
     let root = keys::load_key(&folder.join("authority").join("root.key"))?;

@@ -40,7 +40,7 @@ pub struct ActChanges {
     pub person_keys: Vec<PersonKey>,
     /// New client key of a person or operator, or a new person; may be repeated. One value has all arguments of
     /// `redlatch propose subject enrol`: "NAME --key HEX", and for a new person also --kind human and --scope.
-    #[arg(long = "person-subject", value_name = "SUBJECT", value_parser = proposal::Subject::from_words)]
+    #[arg(long = "person-subject", value_name = "SUBJECT", value_parser = proposal::SubjectArguments::from_words)]
     pub person_subjects: Vec<SubjectDefinition>,
     /// Whether a party with an unlisted build only raises an alarm, or refuses to permit effects.
     #[arg(long, value_name = "alarm|refuse", value_parser = boot_policy, conflicts_with = "verified_boot")]
@@ -508,7 +508,7 @@ mod tests {
 
         let words = format!("approver --key {}", "11".repeat(32));
         let mut lost_client = changes();
-        lost_client.person_subjects = vec![proposal::Subject::from_words(&words).expect("a subject")];
+        lost_client.person_subjects = vec![proposal::SubjectArguments::from_words(&words).expect("a subject")];
         let refused = lost_client.act(&rules, &[], 5).expect_err("no approval key");
         assert!(refused.to_string().contains("--person-key FILE"));
         lost_client.person_keys = vec![PersonKey::Record(record.clone())];
@@ -523,7 +523,7 @@ mod tests {
         let refused = lost_client.act(&rules, &[], 5).expect_err("a known key");
         assert!(refused.to_string().contains("is a known key"), "{refused}");
         let words = format!("agent --key {}", "11".repeat(32));
-        lost_client.person_subjects = vec![proposal::Subject::from_words(&words).expect("a subject")];
+        lost_client.person_subjects = vec![proposal::SubjectArguments::from_words(&words).expect("a subject")];
         lost_client.person_keys.clear();
         let refused = lost_client.act(&rules, &[], 5).expect_err("an agent");
         assert!(refused.to_string().contains("is of kind agent"), "{refused}");

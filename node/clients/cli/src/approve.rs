@@ -148,7 +148,7 @@ async fn show_call(client: &Client, intent: &Intent) {
 
 /// Describes each stop that a reset would end. The facts come from a node's report, and no receipt proves them.
 async fn describe_stops(client: &Client, reset: &ResetPayload) -> Vec<String> {
-    let in_force = client.in_force().await.map(|it| it.grounds).unwrap_or_default();
+    let in_force = client.in_force().await.map(|it| it.stops).unwrap_or_default();
     let latches = world::timeout(REASONS_TIMEOUT, latches(client)).await;
     let latches = latches.ok().and_then(Result::ok).unwrap_or_default();
     let texts = reset.grounds.iter().map(|number| match in_force.iter().find(|it| it.number == *number) {

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use clap::Args;
 use redlatch_client::answer::{AuditedBranch, AuditedCheck, AuditedCommit, AuditedMove};
-use redlatch_client::audit::Audit;
+use redlatch_client::audit::BranchAudit;
 use redlatch_terminal::{CommonOptions, ExitResult, output};
 use redlatch_types::Name;
 use redlatch_types::checkpoint::{DeploymentStage, Origin};
@@ -30,7 +30,7 @@ pub(crate) struct AuditArguments {
 
 pub(crate) async fn run(arguments: AuditArguments, common: &CommonOptions) -> ExitResult {
     let AuditArguments { branch, policy, since, repository, source } = arguments;
-    common.print_result(Audit { source, branch, policy, since, repository }.run().await, text)
+    common.print_result(BranchAudit { source, branch, policy, since, repository }.run().await, text)
 }
 
 fn text(answer: &AuditedBranch) -> String {

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use clap::parser::ValueSource;
 use clap::{ArgMatches, FromArgMatches};
-use redlatch_client::intent::Freeze;
+use redlatch_client::intent::LandingFreeze;
 use redlatch_client::mission::{NewMission, parse_number};
 use redlatch_types::Digest;
 
@@ -93,7 +93,7 @@ fn digest_of_given(mut command: &clap::Command, mut matches: &ArgMatches) -> Dig
 
 async fn typed_digest(Arguments { common, command }: Arguments) -> Digest {
     let content = match command {
-        Command::Intent { command: IntentCommand::Freeze(it) } => Freeze::from(it).content(),
+        Command::Intent { command: IntentCommand::Freeze(it) } => LandingFreeze::from(it).content(),
         Command::Mission { command: MissionSubcommand::New(it) } => NewMission::from(it).content(),
         Command::Mission { command } => {
             let act = command.into_agent_command().expect("an act of the agent").act;

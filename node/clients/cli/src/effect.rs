@@ -8,9 +8,9 @@ use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
 use redlatch_client::answer::{Actions, CallOutcomeView, EffectClaimView, EffectReportView};
-use redlatch_client::call::{Call, Run};
+use redlatch_client::call::{CallRequest, CallRun};
 use redlatch_client::client::time_limit;
-use redlatch_client::effect::Report;
+use redlatch_client::effect::OutcomeReport;
 use redlatch_client::lookup::ShortId;
 use redlatch_client::{Client, Failure, escape};
 use redlatch_terminal::{CommonOptions, ExitResult, output};
@@ -116,8 +116,8 @@ pub(crate) async fn run(command: EffectCommand, common: &CommonOptions) -> ExitR
     match command {
         EffectCommand::Actions => common.print(&agent_client(common)?.actions().await?, actions_text),
         EffectCommand::Call { action, arguments, inputs, realm, patience, event_id, again } => {
-            let run = if again { Run::Again } else { Run::First };
-            let call = Call { action, realm, arguments, inputs, event_id, is_event_id_generated: false, run };
+            let run = if again { CallRun::Again } else { CallRun::First };
+            let call = CallRequest { action, realm, arguments, inputs, event_id, is_event_id_generated: false, run };
             common.print_result(agent_client(common)?.call(&call, time_limit(patience.wait)).await, call_outcome_text)
         }
         EffectCommand::Wait { intent, patience } => {
@@ -144,7 +144,7 @@ pub(crate) async fn run(command: EffectCommand, common: &CommonOptions) -> ExitR
         EffectCommand::Report { intent, outcome, head, detail, rollback, effect_key } => {
             let client = gate()?;
             let intent = client.find_intent(&intent).await?;
-            let request = Report { intent, outcome, head, detail, rollback, effect_key };
+            let request = OutcomeReport { intent, outcome, head, detail, rollback, effect_key };
             common.print(&client.report_effect(&request).await?, reported_text)
         }
     }

@@ -62,9 +62,9 @@ pub(crate) struct FreezeArguments {
     event_id: Option<EventId>,
 }
 
-impl From<FreezeArguments> for intent::Freeze {
-    fn from(arguments: FreezeArguments) -> intent::Freeze {
-        intent::Freeze {
+impl From<FreezeArguments> for intent::LandingFreeze {
+    fn from(arguments: FreezeArguments) -> intent::LandingFreeze {
+        intent::LandingFreeze {
             repo: arguments.repo,
             reference: arguments.reference,
             old: arguments.old,

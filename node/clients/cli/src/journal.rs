@@ -6,8 +6,8 @@ use std::path::PathBuf;
 use clap::Subcommand;
 use redlatch_client::answer::{LeafView, VerifiedJournal};
 use redlatch_client::describe;
-use redlatch_client::journal::Leaves;
-use redlatch_client::snapshot::{Source, replay};
+use redlatch_client::journal::LeafReader;
+use redlatch_client::snapshot::{SaveSource, replay};
 use redlatch_terminal::output::{self, Format, ReaderState};
 use redlatch_terminal::{CommonOptions, ExitResult};
 
@@ -56,7 +56,7 @@ pub(crate) async fn run(command: &JournalCommand, common: &CommonOptions) -> Exi
                 printed = print(leaves, common.output) => printed,
             }
         }
-        JournalCommand::Export { folder } => snapshot::save(folder, Source::LastHead, common).await,
+        JournalCommand::Export { folder } => snapshot::save(folder, SaveSource::Export, common).await,
         JournalCommand::Verify { folder } => snapshot::verify(folder, VerifiedJournal::audit_failure, common),
         JournalCommand::Replay { folder, to } => common.print(&replay(folder, *to, &output::reporter())?, |answer| {
             output::lines(&[("leaves", answer.leaves.to_string()), ("digest", answer.digest.clone())])
@@ -65,7 +65,7 @@ pub(crate) async fn run(command: &JournalCommand, common: &CommonOptions) -> Exi
 }
 
 /// Prints leaves until they end, or until the program that reads standard output has closed it.
-async fn print(mut leaves: Leaves, format: Format) -> ExitResult {
+async fn print(mut leaves: LeafReader, format: Format) -> ExitResult {
     let line = |leaf: &LeafView| {
         let position = leaf.position.0;
         let event = &leaf.event_view;

@@ -28,9 +28,9 @@ pub(crate) enum KeyCommand {
     /// The old keys and the old store are moved aside.
     Reset(reset::ResetParty),
     /// Seal the signing keys of this host's party to its TPM, and delete their plain files. A changed boot cannot open them.
-    Seal(seal::Seal),
+    Seal(seal::SealKeys),
     /// Store sealed keys as plain files again.
-    Unseal(seal::Place),
+    Unseal(seal::PartyPaths),
     /// Show the quorum's key and the four verifiers that hold it.
     Status,
     /// Propose that the four verifiers create a new key. The shares of the old key become void.
@@ -76,7 +76,7 @@ pub(crate) async fn run(command: KeyCommand, common: &CommonOptions) -> ExitResu
         KeyCommand::Status => status(common).await,
         KeyCommand::Dkg { proposal } => proposal.submit(&ProposedChange::NewQuorumKey, common).await,
         KeyCommand::Replace(arguments) => {
-            let change = ProposedChange::ReplaceVerifier(verifiers::Replace {
+            let change = ProposedChange::ReplaceVerifier(verifiers::VerifierReplacement {
                 verifier: arguments.verifier,
                 vote_key: arguments.vote_key,
                 witness_key: arguments.witness_key,

@@ -416,7 +416,7 @@ impl From<GrantChange> for ProposedChange {
             GrantChange::Promote(it) => ProposedChange::PromoteGrant(Box::new((*it).into())),
             GrantChange::Demote { grant, tier } => ProposedChange::DemoteGrant { grant: grant_name(grant), tier },
             GrantChange::Renew { grant, budget, daily_budget, life, justification } => {
-                ProposedChange::RenewGrant(grants::Renewal {
+                ProposedChange::RenewGrant(grants::GrantRenewal {
                     grant,
                     budget,
                     daily_budget,
@@ -425,7 +425,7 @@ impl From<GrantChange> for ProposedChange {
                 })
             }
             GrantChange::Restore { grants, tier, justification } => {
-                ProposedChange::RestoreGrants(grants::Restoration { grants, tier, justification: justification.into() })
+                ProposedChange::RestoreGrants(grants::GrantRestoration { grants, tier, justification: justification.into() })
             }
             GrantChange::Revoke { grant } => ProposedChange::RevokeGrant(grant_name(grant)),
         }

@@ -7,7 +7,7 @@ mod show;
 use clap::{Args, Subcommand};
 use redlatch_client::FailureWithAnswer;
 use redlatch_client::answer::{RedConfirmation, SignalReds};
-use redlatch_client::red::{self, Reading};
+use redlatch_client::red::{self, SignalRange};
 use redlatch_terminal::output::{self, Format};
 use redlatch_terminal::{CommonOptions, ExitResult};
 use redlatch_types::Digest;
@@ -48,7 +48,7 @@ pub(crate) struct RaiseArguments {
 pub(crate) struct SignalReportArguments {
     /// A reading: NAME=VALUE, or NAME=LOWEST..HIGHEST for all values since the last report. Whole numbers only.
     #[arg(required = true, value_name = "NAME=VALUE")]
-    readings: Vec<Reading>,
+    readings: Vec<SignalRange>,
 }
 
 fn verb(text: &str) -> Result<NegativeVerb, String> {
@@ -85,7 +85,7 @@ async fn show_stops(common: &CommonOptions) -> ExitResult {
 async fn raise(arguments: RaiseArguments, common: &CommonOptions) -> ExitResult {
     let RaiseArguments { scope: name, reason, verbs, order_id } = arguments;
     let client = common.client("operator")?;
-    let stopped = client.stop(&red::Order { name, reason, verbs, order_id }).await?;
+    let stopped = client.stop(&red::StopOrder { name, reason, verbs, order_id }).await?;
     // Print the RED before the wait for a rollback, so that the person sees it at once.
     if common.output == Format::Table {
         output::write_text(&text(&stopped.answer, common))?;

@@ -8,7 +8,8 @@ use std::path::{Path, PathBuf};
 
 use clap::Subcommand;
 use redlatch_client::answer::{ListedJournal, ListedJournals, VerifiedJournal};
-use redlatch_client::snapshot::{self, Save, Source};
+use redlatch_client::snapshot::folder::WithTreeHead;
+use redlatch_client::snapshot::{self, Save, SaveSource};
 use redlatch_client::{Failure, FailureWithAnswer};
 use redlatch_terminal::{CommonOptions, ExitResult, output};
 
@@ -41,8 +42,8 @@ pub(crate) enum SnapshotCommand {
 pub(crate) async fn run(command: &SnapshotCommand, common: &CommonOptions) -> ExitResult {
     match command {
         SnapshotCommand::Save { folder, node, read_only } => {
-            let default_source = if *read_only { Source::CheckedHead } else { Source::Checkpoint };
-            let source = node.as_deref().map_or(default_source, Source::Node);
+            let default_source = if *read_only { SaveSource::ReadOnlyBackup } else { SaveSource::Checkpoint };
+            let source = node.as_deref().map_or(default_source, SaveSource::Node);
             save(folder, source, common).await
         }
         SnapshotCommand::Verify { folder } => verify(folder, |_| None, common),
@@ -51,9 +52,9 @@ pub(crate) async fn run(command: &SnapshotCommand, common: &CommonOptions) -> Ex
 }
 
 /// Saves the journal to `folder`, up to the tree head that `source` selects, and prints a summary.
-pub(crate) async fn save(folder: &Path, source: Source<'_>, common: &CommonOptions) -> ExitResult {
+pub(crate) async fn save(folder: &Path, source: SaveSource<'_>, common: &CommonOptions) -> ExitResult {
     let request = Save::new(folder, source)?;
-    let (answer, tree_head) = common.client("operator")?.save(request).await?;
+    let WithTreeHead { answer, tree_head } = common.client("operator")?.save(request).await?;
     common.print(&answer, |answer| {
         output::lines(&[
             ("journal", answer.origin.clone()),
@@ -73,7 +74,7 @@ pub(crate) fn verify(
     extra_check: fn(&VerifiedJournal) -> Option<Failure>,
     common: &CommonOptions,
 ) -> ExitResult {
-    let (answer, tree_head) = snapshot::verify(folder, &output::reporter())?;
+    let WithTreeHead { answer, tree_head } = snapshot::verify(folder, &output::reporter())?;
     common.print_result(FailureWithAnswer::unless(extra_check(&answer), answer), |answer| {
         let mut lines = vec![
             ("journal", answer.origin.clone()),

@@ -3,7 +3,7 @@
 use redlatch_admin::dev::FirstCheck;
 use redlatch_client::answer::{PredictedOutcome, Prediction, PredictionReason, ReasonCause};
 use redlatch_client::git::ObjectId;
-use redlatch_client::runner::{Candidate, DryRun, DryRunEnd};
+use redlatch_client::runner::{LocalCandidate, DryRun, DryRunEnd};
 use redlatch_client::{Failure, escape};
 use redlatch_terminal::output;
 
@@ -53,9 +53,9 @@ impl<'a> Predictor<'a> {
         base: &ObjectId,
         head: &ObjectId,
     ) -> Result<Prediction, Failure> {
-        let end = match Candidate::of(&self.repository.git, base, head).await? {
-            Candidate::Conflict(text) => ended_by(ReasonCause::Conflict, text),
-            Candidate::Commit(commit) => {
+        let end = match LocalCandidate::of(&self.repository.git, base, head).await? {
+            LocalCandidate::Conflict(text) => ended_by(ReasonCause::Conflict, text),
+            LocalCandidate::Commit(commit) => {
                 self.describe(first);
                 self.run(first, base, &commit).await?
             }

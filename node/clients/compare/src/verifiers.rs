@@ -2,9 +2,9 @@
 
 use redlatch_base::exit::ExitCode;
 use redlatch_change::command::{Git, GitFault};
-use redlatch_change::limits::Limits;
+use redlatch_change::limits::ChangeLimits;
 use redlatch_change::objects::{self, FolderId, Objects};
-use redlatch_change::rules::{Judgement, Rules, Symlinks};
+use redlatch_change::rules::{ChangeJudgement, ChangeRules, Symlinks};
 use redlatch_client::answer::{PredictionReason, ReasonCause};
 use redlatch_client::git::ObjectId;
 use redlatch_client::{Failure, environment};
@@ -19,18 +19,18 @@ pub(crate) async fn objections(
     commit: &ObjectId,
 ) -> Result<Vec<PredictionReason>, Failure> {
     let failed = |error: String| Failure::new(ExitCode::Error, format!("cannot read the change: {error}"));
-    let rules = Rules::new(&["**".to_owned()], &[], Symlinks::Inside, Limits::default());
+    let rules = ChangeRules::new(&["**".to_owned()], &[], Symlinks::Inside, ChangeLimits::default());
     let rules = rules.map_err(|it| failed(it.to_string()))?;
-    let Judgement { against, is_only_too_large, .. } = match judge(&rules, repository, base, commit).await {
+    let ChangeJudgement { objections, is_only_too_large, .. } = match judge(&rules, repository, base, commit).await {
         Ok(judgement) => judgement,
-        Err(fault) if fault.is_of_commit() => Judgement { against: vec![fault.to_string()], ..Judgement::default() },
+        Err(fault) if fault.is_caused_by_commit() => ChangeJudgement { objections: vec![fault.to_string()], ..ChangeJudgement::default() },
         Err(fault) => return Err(failed(fault.to_string())),
     };
     let cause = if is_only_too_large { ReasonCause::TooLarge } else { ReasonCause::Rejected };
-    Ok(against.into_iter().map(|text| PredictionReason { cause, text, path: None }).collect())
+    Ok(objections.into_iter().map(|text| PredictionReason { cause, text, path: None }).collect())
 }
 
-async fn judge(rules: &Rules, repository: &str, base: &ObjectId, commit: &ObjectId) -> Result<Judgement, GitFault> {
+async fn judge(rules: &ChangeRules, repository: &str, base: &ObjectId, commit: &ObjectId) -> Result<ChangeJudgement, GitFault> {
     let [base, commit] =
         [base, commit].map(|id| objects::ObjectId::new(id.bytes()).ok_or(GitFault::Unreadable("rev-parse")));
     let base = base?;

@@ -78,9 +78,9 @@ pub struct SubjectArguments {
     person: Option<SubjectId>,
 }
 
-impl From<SubjectArguments> for subject::Subject {
-    fn from(arguments: SubjectArguments) -> subject::Subject {
-        subject::Subject {
+impl From<SubjectArguments> for subject::SubjectDefinition {
+    fn from(arguments: SubjectArguments) -> subject::SubjectDefinition {
+        subject::SubjectDefinition {
             subject: arguments.subject,
             key: arguments.key,
             kind: arguments.kind,
@@ -92,7 +92,7 @@ impl From<SubjectArguments> for subject::Subject {
 
 impl SubjectArguments {
     /// Parses the arguments of `propose subject enrol` from one text.
-    pub fn from_words(text: &str) -> Result<subject::Subject, String> {
+    pub fn from_words(text: &str) -> Result<subject::SubjectDefinition, String> {
         let command = clap::Command::new("subject").no_binary_name(true).disable_help_flag(true);
         let matches = SubjectArguments::augment_args(command)
             .try_get_matches_from(text.split_whitespace())

@@ -4,7 +4,7 @@
 use std::collections::VecDeque;
 use std::ops::Range;
 
-use redlatch_client::secret::{MASK, forms};
+use redlatch_client::secret::{MASK, spellings};
 use zeroize::Zeroizing;
 
 /// How much of the beginning of an output is kept, and of its end.
@@ -25,7 +25,7 @@ pub(crate) struct MaskedOutput {
 
 impl MaskedOutput {
     pub(crate) fn new<'a>(secrets: impl Iterator<Item = &'a str>) -> MaskedOutput {
-        let forms = forms(secrets);
+        let forms = spellings(secrets);
         MaskedOutput {
             margin: forms.iter().map(|it| it.len()).max().unwrap_or(0),
             forms,

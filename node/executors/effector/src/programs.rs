@@ -1,6 +1,6 @@
 //! Prepares a committed call in a private folder, runs it, and judges how it has ended.
 //!
-//! `redlatch-gate` decides when each step happens, and calls this file through its trait `Programs`. A call runs either
+//! `redlatch-gate` decides when each step happens, and calls this file through its trait `CallPrograms`. A call runs either
 //! a plain program, or one tool of an MCP server that is started for this call. If the call does not succeed, the
 //! definition's optional `check` command finds out whether the effect has happened anyway.
 
@@ -15,7 +15,7 @@ use redlatch_base::file::{self, Access};
 use redlatch_base::text::cut_list;
 use redlatch_base::world;
 use redlatch_client::environment;
-use redlatch_gate::effector::{Ending, Job, Programs};
+use redlatch_gate::effector::{CallEnding, CommittedCall, CallPrograms};
 use redlatch_terminal::output::note;
 use redlatch_types::Digest;
 use redlatch_types::records::{CallExit, OutcomeKind};
@@ -59,7 +59,7 @@ pub(crate) struct CallFolder {
 
 /// A call that is ready to run.
 pub(crate) struct PreparedCall {
-    job: Job,
+    job: CommittedCall,
     call_folder: CallFolder,
     tool: Option<StartedTool>,
     tool_arguments: Map<String, Value>,
@@ -216,7 +216,7 @@ impl CallFolder {
 
     /// Decides the outcome of a call that has not succeeded. While its program may still run, the check cannot prove a
     /// failure.
-    async fn judge(&self, text: &str, liveness: ProgramLiveness) -> Ending {
+    async fn judge(&self, text: &str, liveness: ProgramLiveness) -> CallEnding {
         let (outcome, why) = if self.definition.changes_nothing {
             (OutcomeKind::Failed, "")
         } else {
@@ -228,7 +228,7 @@ impl CallFolder {
                 _ => (OutcomeKind::OutcomeUnknown, "; it may have changed something"),
             }
         };
-        Ending::new(outcome, &format!("{text}{why}"))
+        CallEnding::new(outcome, &format!("{text}{why}"))
     }
 }
 
@@ -242,7 +242,7 @@ fn log_and_hide(reason: String) -> String {
 impl CallExecutor {
     /// Checks a call against the current definition, creates its private folder, and copies its inputs there. Compares
     /// exactly the copied bytes with the digests in the intent, so an input cannot change after that check.
-    async fn prepare_folder(&self, job: &Job) -> Result<CallFolder, String> {
+    async fn prepare_folder(&self, job: &CommittedCall) -> Result<CallFolder, String> {
         let call = &job.payload.call;
         let action = self.config.actions().map_err(log_and_hide)?.remove(&call.action);
         let action = action
@@ -288,7 +288,7 @@ impl CallExecutor {
 
     /// For the promotion of a release: copies the files of its manifest into its folder, and checks each copy's
     /// digest.
-    async fn copy_release(&self, job: &Job, call_folder: &mut CallFolder) -> Result<(), String> {
+    async fn copy_release(&self, job: &CommittedCall, call_folder: &mut CallFolder) -> Result<(), String> {
         let folder = call_folder.home.join("files");
         call_folder.replacements.insert("{files}".to_owned(), folder.clone().into());
         let store = self.folder.artifacts();
@@ -304,7 +304,7 @@ impl CallExecutor {
     }
 
     /// Stores the call's output. After a success, also stores the file that the definition `keeps` for later calls.
-    fn store(&self, job: &Job, call_folder: &CallFolder, observed: &CallObservation) -> Result<(), String> {
+    fn store(&self, job: &CommittedCall, call_folder: &CallFolder, observed: &CallObservation) -> Result<(), String> {
         self.folder.put_output(job.intent, &job.proposer, &observed.output).map_err(to_text)?;
         if !observed.has_succeeded {
             return Ok(());
@@ -320,10 +320,10 @@ impl CallExecutor {
     }
 }
 
-impl Programs for CallExecutor {
+impl CallPrograms for CallExecutor {
     type Prepared = PreparedCall;
 
-    async fn prepare(&self, job: &Job) -> Result<PreparedCall, String> {
+    async fn prepare(&self, job: &CommittedCall) -> Result<PreparedCall, String> {
         let call_folder = self.prepare_folder(job).await?;
         let mut tool_arguments = call_folder.definition.tool_arguments(&job.payload.call);
         if call_folder.definition.tool.is_some() {
@@ -337,13 +337,13 @@ impl Programs for CallExecutor {
         Ok(PreparedCall { job: job.clone(), call_folder, tool, tool_arguments })
     }
 
-    async fn run(&self, prepared: PreparedCall, stop: impl Future<Output = ()>) -> Ending {
+    async fn run(&self, prepared: PreparedCall, stop: impl Future<Output = ()>) -> CallEnding {
         let PreparedCall { job, mut call_folder, tool, tool_arguments } = prepared;
         let observed = match tool {
             Some(tool) => call_folder.run_tool(tool, tool_arguments, stop).await,
             None => match call_folder.run_program(stop).await {
                 Ok(observed) => observed,
-                Err(reason) => return Ending::not_started(&reason),
+                Err(reason) => return CallEnding::not_started(&reason),
             },
         };
         let mut text = observed.text.clone();
@@ -352,7 +352,7 @@ impl Programs for CallExecutor {
             text += "; its results are not kept, and the effector's log says why";
         }
         let ending = if observed.has_succeeded {
-            Ending::new(OutcomeKind::Done, &text)
+            CallEnding::new(OutcomeKind::Done, &text)
         } else {
             call_folder.judge(&text, ProgramLiveness::Ended).await
         };
@@ -369,15 +369,15 @@ impl Programs for CallExecutor {
             exit_code: observed.exit_code.and_then(|it| it.try_into().ok()),
             output_digest: Digest::of(observed.output.as_bytes()),
         };
-        Ending { result: Some(result), ..ending }
+        CallEnding { result: Some(result), ..ending }
     }
 
-    async fn recover(&self, job: &Job) -> Ending {
+    async fn recover(&self, job: &CommittedCall) -> CallEnding {
         let text = "the effector was interrupted during the call";
         match self.prepare_folder(job).await {
             // The program may have outlived the previous effector process.
             Ok(call_folder) => call_folder.judge(text, ProgramLiveness::MayStillRun).await,
-            Err(reason) => Ending::new(OutcomeKind::OutcomeUnknown, &format!("{text}, and {reason}")),
+            Err(reason) => CallEnding::new(OutcomeKind::OutcomeUnknown, &format!("{text}, and {reason}")),
         }
     }
 }

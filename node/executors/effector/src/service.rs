@@ -19,8 +19,8 @@ use redlatch_base::world::{self, Monotonic};
 use redlatch_base::{Role, private_memory, setup};
 use redlatch_executor::config::LoadedGate;
 use redlatch_executor::queue::report;
-use redlatch_executor::service::{RETRY_PAUSE, Shell};
-use redlatch_gate::effector::{candidates, carry_out, open_calls, release_builds};
+use redlatch_executor::service::{RETRY_PAUSE, ExecutorProcess};
+use redlatch_gate::effector::{candidates, execute_call, open_calls, release_builds};
 use redlatch_gate::state::GateState;
 use redlatch_gate::{GateError, gate_config_error};
 use redlatch_service::diagnostics::{CertificateStatus, Gauge, GaugeName};
@@ -108,7 +108,7 @@ impl RunningCalls<'_> {
     /// Each call loads a gate of its own, because following a roster change during the call modifies the gate.
     async fn run(&self, intent: IntentDigest) {
         let carried_out = async {
-            carry_out(&mut LoadedGate::open(self.gate_config).await?.gate, &self.executor, &self.state, intent).await
+            execute_call(&mut LoadedGate::open(self.gate_config).await?.gate, &self.executor, &self.state, intent).await
         };
         if let Err(fault) = carried_out.await.map_err(|it| it.to_string()) {
             let last_logged = self.faults.borrow_mut().insert(intent, fault.clone());
@@ -186,7 +186,7 @@ impl CallPoller<'_> {
 /// [`Failure`] if the configuration cannot be used, or if another effector has the same folder.
 pub async fn serve(gate_config: &Path) -> Result<(), Failure> {
     private_memory::protect()?;
-    let shell = Shell::new()?;
+    let shell = ExecutorProcess::new()?;
     let stopped = world::stop_signal();
     let config = read_config(gate_config)?;
     let loaded = LoadedGate::open(gate_config).await?;
@@ -213,7 +213,7 @@ pub async fn serve(gate_config: &Path) -> Result<(), Failure> {
         open: shell.diagnostics.metrics.gauge(OPEN_CALLS, "Committed calls without an outcome.", &[]),
         subjects_asked: None,
     };
-    let poll_loop = shell.rounds(RoutinePlan::new("calls", "run calls"), gate_config, &loaded);
+    let poll_loop = shell.poll_loop(RoutinePlan::new("calls", "run calls"), gate_config, &loaded);
     let realm = loaded.gate.identity().repository.clone();
     let reports = report(gate_config.to_owned(), realm, shell.diagnostics.readiness.routines().clone());
     let addresses = loaded.diagnostics.clone();

@@ -68,7 +68,7 @@ impl AgentHandler {
     /// The permit for a mission's program. The count of tokens starts again each time the journal has asked a founder
     /// what to do about an exhausted limit.
     fn permit(&self, assignment: &Arc<Assignment>, access: &StepAccess) -> Result<ProgramPermit, Failure> {
-        let period = format!("{}-{}", assignment.facts.number.id(), assignment.budget_question_head());
+        let period = format!("{}-{}", assignment.facts.number.id(), assignment.budget_question_number());
         self.provider.permit(assignment, access, self.allowance(&period)?)
     }
 

@@ -10,7 +10,7 @@ use crate::config::SandboxConfig;
 use crate::sandbox::Bubblewrap;
 use redlatch_base::exit::{ExitCode, Failure};
 use redlatch_base::file;
-use redlatch_client::trial::{self, Request};
+use redlatch_client::trial::{self, TrialRequest};
 use redlatch_types::Canonical;
 use redlatch_types::records::{CheckRule, RefProtection};
 
@@ -25,7 +25,7 @@ fn failed(error: impl ToString) -> Failure {
 
 /// Runs the trial that a file asks for, and prints its result as JSON.
 pub(super) fn run(request: &Path) -> Result<(), Failure> {
-    let request: Request<SandboxConfig> = serde_json::from_slice(&file::read_file(request)?).map_err(failed)?;
+    let request: TrialRequest<SandboxConfig> = serde_json::from_slice(&file::read_file(request)?).map_err(failed)?;
     let check = CheckRule::from_canonical(&request.check).map_err(failed)?;
     let protection = RefProtection::from_canonical(&request.protection).map_err(failed)?;
     let sandbox = Bubblewrap::new(request.sandbox, &[&request.folder], &request.folder)?;

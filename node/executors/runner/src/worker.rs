@@ -185,7 +185,7 @@ impl RunnerHandler {
         let release = self.client.proven_release(mission).await?;
         let bytes: u64 = release.manifest.files().map(|it| it.bytes).sum();
         let seconds = release.manifest.terms.time_limit_seconds + bytes / BYTES_PER_SECOND_MIN;
-        let verdict = with_job_timeout(seconds, release.run_gate(gate, &self.sandbox)).await?;
+        let verdict = with_job_timeout(seconds, release.run_test(gate, &self.sandbox)).await?;
         tracing::info!(mission = %mission.id(), %gate, %verdict, "reported a gate of a release");
         Ok(verdict == GateVerdict::Passed)
     }
@@ -275,7 +275,7 @@ impl RunnerHandler {
             let passed = self.passed().clone();
             for PassedCheck { job, .. } in passed.into_iter().filter(|it| it.is_due) {
                 if self.running_jobs.load(Ordering::Relaxed) == 0
-                    && let Ok(Some(tip)) = self.client.landed_head(&job).await
+                    && let Ok(Some(tip)) = self.client.landed_tip(&job).await
                     && job.cached_commit.as_ref() != Some(&tip)
                 {
                     self.fill_cache(&job, tip).await;

@@ -9,7 +9,7 @@ use std::path::PathBuf;
 use clap::{Args, Subcommand};
 use redlatch_admin::admit::{self, Admit};
 use redlatch_admin::found::init::{self, InitOptions};
-use redlatch_admin::found::{self, Agree, Enrol, Gather, Sign, Start};
+use redlatch_admin::found::{self, AgreeToFounding, Enrol, Gather, SignFounding, StartFounding};
 use redlatch_client::answer::{CreatedOrganism, EnrolledParty, FoundingAnswer, FoundingPlan, SignedFounding};
 use redlatch_client::{ExitCode, Failure, Refusal, escape};
 use redlatch_terminal::{CommonOptions, ExitResult, output};
@@ -32,14 +32,14 @@ pub(crate) enum FoundCommand {
     /// Show every term of a founding plan, and sign the organism with the root's key. Needs no network.
     Sign {
         #[command(flatten)]
-        request: Box<Sign>,
+        request: Box<SignFounding>,
         #[command(flatten)]
         confirmation: Confirmation,
     },
     /// Agree to the beginning of the journal, as a person of the new organism.
-    Agree(Agree),
+    Agree(AgreeToFounding),
     /// Begin the journal of a new organism, once every process and every person has agreed.
-    Start(Start),
+    Start(StartFounding),
 }
 
 pub(crate) fn init(arguments: &InitArguments, common: &CommonOptions) -> ExitResult {

@@ -6,7 +6,7 @@ use std::path::Path;
 use clap::Subcommand;
 use redlatch_admin::doctor::{self, Doctor};
 use redlatch_admin::firewall::{self, Firewall};
-use redlatch_admin::found::{self, Agree, Install, InstallOutcome, renew};
+use redlatch_admin::found::{self, AgreeToFounding, Install, InstallOutcome, renew};
 use redlatch_client::answer::{Diagnosis, FoundingAnswer, InstalledCertificate, InstalledParty, IssuedCertificates};
 use redlatch_client::{ExitCode, Failure, FailureWithAnswer};
 use redlatch_terminal::{CommonOptions, ExitResult, output, screen};
@@ -20,9 +20,9 @@ const EXIT_UNHEALTHY: u8 = 1;
 #[derive(Subcommand)]
 pub(crate) enum CertificateCommand {
     /// Issue new certificates for enrolled parties, on the machine that has the authority's key.
-    Issue(renew::Issue),
+    Issue(renew::IssueCertificates),
     /// Replace the certificate of this host with a newer one.
-    Install(renew::Install),
+    Install(renew::InstallCertificate),
 }
 
 pub(crate) async fn install(request: &Install, common: &CommonOptions) -> ExitResult {
@@ -45,7 +45,7 @@ pub(crate) async fn install(request: &Install, common: &CommonOptions) -> ExitRe
 /// has compared the fingerprint of exactly these bytes.
 async fn agree(folder: &Path, common: &CommonOptions) -> Result<FoundingAnswer, Failure> {
     let client = CommonOptions { config: Some(folder.join("client.toml")), ..common.clone() }.client("approver")?;
-    found::agree(&client, &Agree { bundle: folder.join("bundle") }).await
+    found::agree(&client, &AgreeToFounding { bundle: folder.join("bundle") }).await
 }
 
 /// Updates the firewall's rules. Prints nothing if no file has changed, because a timer runs this command.

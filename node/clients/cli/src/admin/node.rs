@@ -27,7 +27,7 @@ pub(crate) enum NodeCommand {
         file: PathBuf,
     },
     /// Create the keys, certificate and configuration of a new node (development organisms only).
-    New(node::New),
+    New(node::CreateNode),
     /// Propose a node that you have configured by hand, as a learner without a vote. `admit` also writes its
     /// configuration.
     Join {
@@ -111,7 +111,7 @@ fn config_text(command: &NodeConfigCommand) -> Result<String, Failure> {
     })
 }
 
-fn create(request: &node::New, common: &CommonOptions) -> ExitResult {
+fn create(request: &node::CreateNode, common: &CommonOptions) -> ExitResult {
     let Some(folder) = &common.dir else {
         return Err(Failure::new(ExitCode::Usage, "no organism folder").hint("pass it with --dir DIR"));
     };

@@ -6,7 +6,7 @@
 use std::path::{Path, PathBuf};
 
 use clap::{Args, Subcommand};
-use redlatch_admin::recover::{self, Collect, DraftRecovery};
+use redlatch_admin::recover::{self, CollectRecovery, DraftRecovery};
 use redlatch_admin::restore;
 use redlatch_base::config::{self, ENV_FILE, Sources};
 use redlatch_client::answer::{RecoveryInventory, RestoredStores};
@@ -22,7 +22,7 @@ const NODE_FILE: &str = "/etc/redlatch/node.toml";
 #[derive(Subcommand)]
 pub(crate) enum RecoverCommand {
     /// Ask every survivor what a backup lacks, and store it in the backup. Repeat it when you learn more.
-    Collect(Collect),
+    Collect(CollectRecovery),
     /// Draft the act of the root that begins a new history after a backup.
     Draft(Box<DraftRecovery>),
 }

@@ -55,33 +55,33 @@ impl LandingSummary {
     /// the new text of `waits_for`, or returns early.
     fn urgent_line(&mut self, progress: &Progress) -> Option<String> {
         self.waits_for = match progress {
-            Progress::Landing(..) => {
+            Progress::Landing { .. } => {
                 self.waits_for = "uploading the commit".to_owned();
                 let is_repeat = std::mem::replace(&mut self.has_reported_target, true);
                 return short_line(progress).filter(|_| !is_repeat);
             }
-            Progress::Check(name, state) => return self.add_check(name, state),
+            Progress::Check { name, state } => return self.add_check(name, state),
             Progress::Detail(text) => text.clone(),
             Progress::Queued(_) => "waiting in the queue".to_owned(),
             Progress::WaitingForPersons(_) => WAITS_FOR_PERSONS.to_owned(),
-            Progress::Step(_, Step::Frozen(_)) if self.waits_for != WAITS_FOR_PERSONS => WAITS_FOR_DECISION.to_owned(),
-            Progress::Step(_, Step::Declined(text)) => {
+            Progress::Step { step: Step::Frozen(_), .. } if self.waits_for != WAITS_FOR_PERSONS => WAITS_FOR_DECISION.to_owned(),
+            Progress::Step { step: Step::Declined(text), .. } => {
                 self.declines.insert(escape::line(text));
                 format!("{WAITS_FOR_PERSONS}; {text}")
             }
-            Progress::Step(_, Step::Authorized(basis)) => {
+            Progress::Step { step: Step::Authorized(basis), .. } => {
                 self.decision = Some(decision(basis));
                 "approved; waiting for the branch to move".to_owned()
             }
             Progress::WaitingForNodes if self.waits_for.is_empty() => progress.to_string(),
             Progress::Ballot(line) if line.ends_with(" received for the policy") => return None,
             Progress::Ballot(_) => return short_line(progress).and_then(wording::note),
-            Progress::Step(_, Step::Frozen(_))
+            Progress::Step { step: Step::Frozen(_), .. }
             | Progress::WaitingForNodes
-            | Progress::CommitNamed(..)
+            | Progress::CommitNamed { .. }
             | Progress::LfsUploaded(_)
-            | Progress::Rebased(..)
-            | Progress::Built(..)
+            | Progress::Rebased { .. }
+            | Progress::Built { .. }
             | Progress::SentBefore(_)
             | Progress::Withdrawn(_) => return None,
             other => return short_line(other),
@@ -175,7 +175,7 @@ mod tests {
     use super::*;
 
     fn check(name: &str, state: &str) -> Progress {
-        Progress::Check(name.parse().unwrap(), state.to_owned())
+        Progress::Check { name: name.parse().unwrap(), state: state.to_owned() }
     }
 
     #[test]
@@ -187,7 +187,7 @@ mod tests {
             }
             assert_eq!(summary.waits_for, "check \"test\" is running: make");
             assert!(summary.add(&check("test", "passed on r1 after 9 s")).is_empty());
-            assert!(summary.add(&Progress::Rebased("a".to_owned(), "b".to_owned())).is_empty());
+            assert!(summary.add(&Progress::Rebased { onto: "a".to_owned(), commit: "b".to_owned() }).is_empty());
         }
         assert_eq!(summary.take_checks().unwrap(), "checks \"lint\", \"test\" passed");
     }
@@ -209,7 +209,7 @@ mod tests {
     #[test]
     fn a_decline_is_left_to_the_refusal() {
         let mut summary = LandingSummary::default();
-        assert!(summary.add(&Progress::Step(7, Step::Declined("declined by bob".to_owned()))).is_empty());
+        assert!(summary.add(&Progress::Step { position: 7, step: Step::Declined("declined by bob".to_owned()) }).is_empty());
         assert_eq!(summary.waits_for, "waiting for persons; declined by bob");
     }
 

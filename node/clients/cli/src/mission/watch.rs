@@ -73,7 +73,7 @@ mod tests {
 
     #[test]
     fn a_log_cannot_pass_for_an_event_or_steer_the_terminal() {
-        let steps = redlatch_client::logs::steps("\u{1b}[2J\nm7 has ended");
+        let steps = redlatch_client::logs::readable_lines("\u{1b}[2J\nm7 has ended");
         let log = RunLog { by: "zed".to_owned(), steps, ..RunLog::default() };
         let update = MissionUpdate { log: Some(log), ..MissionUpdate::default() };
         assert_eq!(text(&update), "      zed | \\u{1b}[2J\n      zed | m7 has ended\n");

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 
 use clap::Args;
 use redlatch_client::propose::parse::{duration, percent};
-use redlatch_client::propose::{Evidence, ProposedChange, Spec};
+use redlatch_client::propose::{EvidenceEdit, ProposedChange, ThresholdsEdit};
 use redlatch_types::records::CaseRole;
 use redlatch_types::{Name, SubjectId};
 
@@ -82,12 +82,12 @@ impl From<EvidenceChange> for ProposedChange {
         if remove {
             return ProposedChange::RemoveEvidence;
         }
-        ProposedChange::Evidence(Box::new(Evidence {
+        ProposedChange::Evidence(Box::new(EvidenceEdit {
             runners: rule.runners,
             // `None` keeps the current reviewers, and an empty list removes them.
             reviewers: (rule.no_reviewers || !rule.reviewers.is_empty()).then_some(rule.reviewers),
             hide_verdicts: rule.hide_verdicts,
-            spec: Spec {
+            thresholds: ThresholdsEdit {
                 role: rule.role,
                 cases: rule.cases,
                 approvals: rule.approvals,

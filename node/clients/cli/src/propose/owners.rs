@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use clap::{ArgGroup, Args};
 use redlatch_client::Failure;
-use redlatch_client::propose::{OwnersEdit, Ownership, ProposedChange, find_codeowners};
+use redlatch_client::propose::{OwnersEdit, OwnersProposal, ProposedChange, find_codeowners};
 use redlatch_types::records::{OwnedTarget, Text};
 use redlatch_types::{Name, SubjectId};
 
@@ -50,11 +50,11 @@ impl OwnersChange {
         let edit = if self.remove {
             OwnersEdit::Remove(owned)
         } else if self.persons.is_empty() {
-            OwnersEdit::Import(self.file.map_or_else(|| find_codeowners(Path::new(".")), Ok)?, self.mappings)
+            OwnersEdit::Import { path: self.file.map_or_else(|| find_codeowners(Path::new(".")), Ok)?, mappings: self.mappings }
         } else {
-            OwnersEdit::Set(owned, self.persons)
+            OwnersEdit::Set { owned, persons: self.persons }
         };
-        let mut ownership = Ownership::new(edit);
+        let mut ownership = OwnersProposal::new(edit);
         ownership.realm = self.repository;
         ownership.approvals = self.approvals;
         Ok(ProposedChange::Owners(ownership))

@@ -65,8 +65,8 @@ pub(crate) async fn call(context: Arc<ToolContext>, request: Call) -> Result<Rep
     let without_nulls =
         |all: BTreeMap<String, Option<String>>| all.into_iter().filter_map(|(name, it)| Some((name, it?)));
     let inputs = without_nulls(request.inputs).map(|(name, path)| Ok((name, file_in(Path::new("."), &path)?)));
-    let run = if request.again { call::Run::Again } else { call::Run::First };
-    let request = call::Call {
+    let run = if request.again { call::CallRun::Again } else { call::CallRun::First };
+    let request = call::CallRequest {
         action: request.action,
         realm: request.realm.map(|it| parse("realm", &it)).transpose()?,
         arguments: without_nulls(request.arguments).collect(),
@@ -76,7 +76,7 @@ pub(crate) async fn call(context: Arc<ToolContext>, request: Call) -> Result<Rep
         run,
     };
     let intent = match context.client.propose_call(&request).await {
-        Ok((intent, _)) => intent,
+        Ok(proposed) => proposed.intent,
         Err(FailureWithAnswer { failure, answer }) if failure.refusal == Some(Refusal::RepeatedCall) => {
             return Ok(refused_repeat(failure, answer.map(|it| *it)));
         }

@@ -9,7 +9,7 @@ use std::process::{Output, Stdio};
 
 use redlatch_base::platform::running_executable;
 use redlatch_client::answer::{FailureAnswer, PredictedOutcome, Prediction};
-use redlatch_client::land::{Basis, Land};
+use redlatch_client::land::{LandingBasis, Land};
 use redlatch_client::logs::without_colours;
 use redlatch_client::{Client, ExitCode, Failure, Refusal, refused};
 use redlatch_types::Canonical;
@@ -75,7 +75,7 @@ pub(super) async fn predict(client: &Client, request: &Land) -> Result<DryRunRes
 }
 
 /// Runs `redlatch compare` to its end.
-async fn compare(basis: &Basis, keys: [&Path; 2]) -> io::Result<Output> {
+async fn compare(basis: &LandingBasis, keys: [&Path; 2]) -> io::Result<Output> {
     let mut definitions = tempfile::NamedTempFile::new()?;
     definitions.write_all(&basis.checks.to_canonical())?;
     let mut command = Command::new(running_executable()?);

@@ -147,7 +147,7 @@ pub(crate) async fn land(context: Arc<ToolContext>, mut request: Land) -> Result
     let commit = git.named_commit(request.commit.as_ref().map_or("HEAD", |it| &it.0))?.0.to_string();
     let is_of_clone = request.pull_request.is_none();
     if is_of_clone && request.commit.as_ref().is_none_or(|it| it.0 == "HEAD") {
-        redlatch_client::meant::check_finished(&git)?;
+        redlatch_client::lost_changes::check_finished(&git)?;
     }
     let branch = is_of_clone.then(|| git.line(&["branch", "--show-current"])).transpose()?;
     let meaning = is_of_clone.then(|| (commit.clone(), branch.clone().filter(|_| request.reference.is_none())));
@@ -377,17 +377,17 @@ impl LandingRecord {
                 self.proposed_at_ms = world::now_unix_ms();
                 return;
             }
-            Progress::Landing(commit, branch) => {
+            Progress::Landing { commit, branch } => {
                 if *commit != self.landing.commit {
                     self.forget_intent();
                 }
                 self.landing.commit.clone_from(commit);
                 self.landing.reference = Some(branch.reference.to_string());
             }
-            Progress::Step(_, Step::Frozen(intent)) => self.landing.intent = Some(intent.to_string()),
+            Progress::Step { step: Step::Frozen(intent), .. } => self.landing.intent = Some(intent.to_string()),
             Progress::Queued(id) => self.landing.request = Some(id.to_string()),
             Progress::WaitingForPersons(_) => self.waits_for_persons = true,
-            Progress::Step(_, Step::Authorized(_)) => self.waits_for_persons = false,
+            Progress::Step { step: Step::Authorized(_), .. } => self.waits_for_persons = false,
             Progress::Withdrawn(_) => {
                 self.event_id = None;
                 return;
@@ -397,7 +397,7 @@ impl LandingRecord {
         }
         let line = match progress {
             // Leave out the step's position in the journal, because an agent would mistake it for a percentage.
-            Progress::Step(_, step) => step.to_string(),
+            Progress::Step { step, .. } => step.to_string(),
             other => other.to_string(),
         };
         self.landing.progress = Vec::from_iter(line.split_whitespace()).join(" ");

@@ -60,8 +60,8 @@ impl DeferredProgress {
                 self.steps.clear();
             }
             Progress::Withdrawn(_) => self.event_id = None,
-            Progress::Step(_, Step::Frozen(_)) => self.steps = vec![progress.clone()],
-            Progress::Step(..) => self.steps.push(progress.clone()),
+            Progress::Step { step: Step::Frozen(_), .. } => self.steps = vec![progress.clone()],
+            Progress::Step { .. } => self.steps.push(progress.clone()),
             Progress::Ballot(_) if line.is_none() => self.steps.push(progress.clone()),
             _ => {}
         }
@@ -95,21 +95,21 @@ pub fn short_id(id: &impl ToString) -> String {
 /// only `--verbose` shows.
 pub fn short_line(progress: &Progress) -> Option<String> {
     Some(match progress {
-        Progress::Landing(commit, branch) => {
+        Progress::Landing { commit, branch } => {
             let reference = branch.reference.as_str();
             let name = reference.strip_prefix("refs/heads/").unwrap_or(reference);
             format!("landing commit {} on {name}", short_id(commit))
         }
-        Progress::Step(_, Step::Frozen(intent)) => format!("waiting for the decision on intent {}", short_id(intent)),
-        Progress::Step(_, Step::Declined(text)) => text.clone(),
-        Progress::Step(_, Step::Authorized(basis)) => format!("decided: yes ({basis})"),
+        Progress::Step { step: Step::Frozen(intent), .. } => format!("waiting for the decision on intent {}", short_id(intent)),
+        Progress::Step { step: Step::Declined(text), .. } => text.clone(),
+        Progress::Step { step: Step::Authorized(basis), .. } => format!("decided: yes ({basis})"),
         Progress::Withdrawn(intent) => format!("intent {} was withdrawn", short_id(intent)),
         Progress::Queued(id) => format!("queued as request {}", short_id(id)),
         Progress::SentBefore(_) => "sent before: this is the first outcome".to_owned(),
         // Of a ballot's lines, show only a node's notes. Such a note warns of a fault, or says how many persons must
         // approve and with which command.
         Progress::Ballot(line) => line.strip_prefix("note ")?.trim_start().to_owned(),
-        Progress::EventId(_) | Progress::CandidatePushed(_) | Progress::Step(..) | Progress::Pushed => return None,
+        Progress::EventId(_) | Progress::CandidatePushed(_) | Progress::Step { .. } | Progress::Pushed => return None,
         other => other.to_string(),
     })
 }
@@ -162,7 +162,7 @@ pub(super) fn line(progress: &Progress) -> Option<String> {
         return Some(progress.to_string());
     };
     let short = deferred.shorten(progress);
-    let is_deferred = matches!(progress, Progress::EventId(_) | Progress::Step(..));
+    let is_deferred = matches!(progress, Progress::EventId(_) | Progress::Step { .. });
     // Reading `HANDLES_SIGNALS` installs the handler. If that fails, print the whole line now, because a signal would
     // end the process before the deferred lines are printed.
     if is_deferred && deferred.accepts_event_id && !*HANDLES_SIGNALS {
@@ -214,7 +214,7 @@ mod tests {
     fn voting(accepts_event_id: bool) -> DeferredProgress {
         let mut deferred = DeferredProgress { accepts_event_id, ..DeferredProgress::default() };
         assert_eq!(deferred.shorten(&Progress::EventId(EVENT)), None);
-        let frozen = deferred.shorten(&Progress::Step(7, Step::Frozen(INTENT)));
+        let frozen = deferred.shorten(&Progress::Step { position: 7, step: Step::Frozen(INTENT) });
         assert_eq!(frozen.as_deref(), Some("waiting for the decision on intent 222222222222"));
         assert_eq!(deferred.shorten(&Progress::Ballot("vote v1 REJECT".to_owned())), None);
         deferred
@@ -222,7 +222,7 @@ mod tests {
 
     #[test]
     fn shows_warnings_and_decisions_without_positions() {
-        let step = |step| short_line(&Progress::Step(7, step));
+        let step = |step| short_line(&Progress::Step { position: 7, step });
         assert_eq!(step(Step::Authorized("approved by bob".to_owned())).unwrap(), "decided: yes (approved by bob)");
         assert_eq!(step(Step::Declined("declined by bob".to_owned())).unwrap(), "declined by bob");
         assert_eq!(step(Step::Committed(MarkerNumber(1))), None);
@@ -245,7 +245,7 @@ mod tests {
     fn an_outage_gets_the_positions_and_the_event_id() {
         for code in [ExitCode::Unavailable, ExitCode::Indeterminate] {
             let lines = voting(true).take_for(code);
-            assert_eq!(lines[0], Progress::Step(7, Step::Frozen(INTENT)).to_string());
+            assert_eq!(lines[0], Progress::Step { position: 7, step: Step::Frozen(INTENT) }.to_string());
             assert!(lines[2].ends_with(&format!("--event-id {EVENT}")), "{lines:?}");
         }
     }

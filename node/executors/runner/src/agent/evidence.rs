@@ -18,7 +18,7 @@ use redlatch_base::world;
 use redlatch_client::Failure;
 use redlatch_client::client::random;
 use redlatch_client::duty::Assignment;
-use redlatch_client::runner::{EvidenceJob, Material, ProvenLanding, ProvenRelease};
+use redlatch_client::runner::{EvidenceJob, ReviewMaterial, ProvenLanding, ProvenRelease};
 use redlatch_types::limits::{INTENT_TTL_MS_MAX, SEAL_TTL_MS};
 use redlatch_types::records::{EvidenceAct, ReviewAnswer, StepAccess};
 use redlatch_types::{Canonical, Digest, IntentDigest, MissionNumber};
@@ -33,7 +33,7 @@ const LANDING_SECONDS: u64 = 10 * 60;
 /// Sealed verdicts belong to no mission, so `tokens_max` applies to each day.
 const DAY_MS: u64 = 24 * 60 * 60 * 1_000;
 
-fn prompt(role: PromptRole, material: &Material) -> Prompt<'_> {
+fn prompt(role: PromptRole, material: &ReviewMaterial) -> Prompt<'_> {
     Prompt {
         commit: material.commit.clone(),
         diff: &material.diff,
@@ -62,7 +62,7 @@ impl AgentHandler {
     async fn verdict(
         &self,
         id: Digest,
-        material: &Material,
+        material: &ReviewMaterial,
         prompt: &Prompt<'_>,
         seconds: u64,
         permit: &ProgramPermit,

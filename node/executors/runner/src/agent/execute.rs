@@ -17,7 +17,7 @@ use redlatch_base::file::{self, Access, FileError};
 use redlatch_base::platform;
 use redlatch_base::world::Monotonic;
 use redlatch_client::brain::Brain;
-use redlatch_client::duty::{Assignment, Change, Checkout, Packet};
+use redlatch_client::duty::{Assignment, CommitDiff, DutyCheckout, Packet, PreviousAttempt};
 use redlatch_client::mission::RequestedAct;
 use redlatch_client::{Failure, escape};
 use redlatch_types::records::{Contract, Debrief, LongText, RunAct, RunEnd, RunPhase, WorkTerms};
@@ -34,19 +34,19 @@ const SUBJECT_CHARS_MAX: usize = 72;
 
 struct PreparedRun<'a> {
     permit: ProgramPermit,
-    checkout: Checkout<'a>,
+    checkout: DutyCheckout<'a>,
 }
 
 struct CommittedChange {
     commit: Bytes,
-    change: Change,
+    change: CommitDiff,
 }
 
 /// A run that this process has started.
 struct StartedRun<'a> {
     assignment: &'a Assignment,
     terms: &'a WorkTerms,
-    checkout: Checkout<'a>,
+    checkout: DutyCheckout<'a>,
     packet: Packet,
 }
 
@@ -84,7 +84,7 @@ impl AgentHandler {
         };
         let packet = self.record_and_start(assignment, &contract, &checkout).await?;
         let installed = &self.provider.install(assignment, terms, &packet, checkout.tree()).await;
-        let has_previous = packet.previous.as_ref().is_some_and(|(it, _)| checkout.continue_from(it).is_ok());
+        let has_previous = packet.previous.as_ref().is_some_and(|it| checkout.continue_from(&it.commit).is_ok());
         let prompt = Prompt { has_previous, ..Prompt::new(PromptRole::Worker, &packet, &checkout.base()) };
         let id = assignment.id;
         let tree = checkout.tree();
@@ -113,7 +113,7 @@ impl AgentHandler {
 
     /// The brain for the base commit, or `None` if the brain's executable is not installed. Its snapshots are stored
     /// outside the checkout, so that later runs can reuse them.
-    fn brain(&self, contract: &Contract, checkout: &Checkout<'_>) -> Option<Brain> {
+    fn brain(&self, contract: &Contract, checkout: &DutyCheckout<'_>) -> Option<Brain> {
         let cache = format!("brain-{}", Digest::of(contract.place.as_str().as_bytes()));
         let brain = Brain::of_clone(checkout.tree()).ok()?;
         let brain = brain.option("--at", hex::encode(checkout.base().0));
@@ -130,7 +130,7 @@ impl AgentHandler {
         let is_delegated = !assignment.facts.brief.steps.contains(contract);
         let permit = self.permit(assignment, &contract.terms.access)?;
         self.provider.admit_work(terms, is_delegated).await?;
-        Ok(PreparedRun { permit, checkout: assignment.check_out_head(self.provider.folder(), contract).await? })
+        Ok(PreparedRun { permit, checkout: assignment.check_out_tip(self.provider.folder(), contract).await? })
     }
 
     /// Records the run in the inbox, and then gets the journal's permission to start. Returns the program's packet.
@@ -138,7 +138,7 @@ impl AgentHandler {
         &self,
         assignment: &Assignment,
         contract: &Contract,
-        checkout: &Checkout<'_>,
+        checkout: &DutyCheckout<'_>,
     ) -> Result<Packet, Failure> {
         let inbox_file = self.inbox_file(assignment);
         let is_first = !inbox_file.exists();
@@ -271,7 +271,7 @@ impl StartedRun<'_> {
         // Refuse a commit with the same files as the rejected previous attempt, unless the last finding is a person's
         // answer. Otherwise a worker could deliver the same files until a check happens to pass, or a reviewer
         // approves.
-        if let Some((previous, RunEnd::ChangeRequested | RunEnd::CheckFailed)) = &self.packet.previous
+        if let Some(PreviousAttempt { commit: previous, end: RunEnd::ChangeRequested | RunEnd::CheckFailed }) = &self.packet.previous
             && self.packet.findings.last().is_none_or(|it| it.kind != "answer")
             && checkout.have_same_files(previous, &commit)
         {

@@ -123,7 +123,7 @@ impl AgentHandler {
         let terms = terms.ok_or_else(|| failure("the contract has no panel with this agent"))?;
         self.provider.check_hosts(&terms.hosts)?;
         let packet = assignment.packet(&contract).await?;
-        let checkout = assignment.check_out_head(self.provider.folder(), &contract).await?;
+        let checkout = assignment.check_out_tip(self.provider.folder(), &contract).await?;
         let mut prompt = Prompt::new(role, &packet, &checkout.base());
         if role == PromptRole::Chair {
             prompt.answers = assignment.answers(&contract).await?;

@@ -7,7 +7,7 @@ use redlatch_client::Client;
 use redlatch_client::brain::model::garden::FreshNotes;
 use redlatch_client::brain::model::record::{Record, State};
 use redlatch_client::brain::model::{Anchor, FILE_BYTES_MAX, Request};
-use redlatch_client::duty::{Checkout, Packet};
+use redlatch_client::duty::{DutyCheckout, Packet};
 use redlatch_client::git::Git;
 use redlatch_types::Digest;
 
@@ -23,7 +23,7 @@ pub(super) fn ask<'a>(
     client: &'a Client,
     repository: &'a str,
     packet: &Packet,
-    checkout: &Checkout<'_>,
+    checkout: &DutyCheckout<'_>,
 ) -> impl Future<Output = Option<BrainAdvice>> + use<'a> {
     let request = Request::FreshNotes(FreshNotes { paths: packet.paths.clone(), task: packet.task.clone() });
     let git = Git::in_folder(checkout.tree());

@@ -482,9 +482,9 @@ impl Provider {
         if status.success() {
             return Ok(());
         }
-        // `logs::steps` turns the program's JSON events into sentences, and joins messages that came in parts. That can
+        // `logs::readable_lines` turns the program's JSON events into sentences, and joins messages that came in parts. That can
         // reassemble a key, so mask the keys again.
-        let steps = logs::steps(&String::from_utf8_lossy(&end.log)).join("\n");
+        let steps = logs::readable_lines(&String::from_utf8_lossy(&end.log)).join("\n");
         let steps = Masker::new(self.settings.keys()?.values().map(String::as_str)).masked(steps.as_bytes());
         let last = String::from_utf8_lossy(&steps[steps.len().saturating_sub(REASON_BYTES)..]);
         let reason = format!("the program has ended with {status}. {last}").trim_end().to_owned();

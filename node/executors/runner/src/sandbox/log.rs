@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, PoisonError};
 
-use redlatch_client::attest::Observed;
+use redlatch_client::attest::RawObservations;
 use redlatch_client::secret::Masker;
 use redlatch_gate::push::LOG_BYTES_MAX;
 use redlatch_types::limits::RUN_LIVE_LOG_BYTES_MAX;
@@ -67,7 +67,7 @@ impl BoundedLog {
         if let Some(whole) = &self.whole {
             let mut whole = whole.lock().unwrap_or_else(PoisonError::into_inner);
             // One byte beyond the limit shows that the output is too long.
-            let room = Observed::BYTES_MAX + 1 - whole.len();
+            let room = RawObservations::BYTES_MAX + 1 - whole.len();
             whole.extend(&bytes[..bytes.len().min(room)]);
         }
         let (beginning, tail) = bytes.split_at(bytes.len().min(BEGINNING_BYTES - self.beginning.len()));

@@ -47,7 +47,7 @@ use redlatch_base::Ignore;
 use redlatch_base::exit::{ExitCode, Failure};
 use redlatch_base::file::{self, Access, FileError};
 use redlatch_base::world;
-use redlatch_client::attest::{Artifacts, Cache, Hosts, Observer, Sandbox, Setups, Task, TaskEnd};
+use redlatch_client::attest::{Artifacts, CacheUse, HostAccess, CheckObserver, Sandbox, SetupRunner, SandboxTask, TaskEnd};
 use redlatch_client::secret::Masker;
 use redlatch_types::Digest;
 use redlatch_types::endpoint::as_typed;
@@ -90,7 +90,7 @@ pub(crate) struct SandboxProgram {
     pub(crate) finally: Option<String>,
     /// Whether the command is a check. A check fails if any command inside one of its pipes fails.
     pub(crate) is_check: bool,
-    pub(crate) cache: Cache,
+    pub(crate) cache: CacheUse,
     pub(crate) time_limit: Duration,
     /// The command is stopped if it prints nothing for this long.
     pub(crate) idle_limit: Duration,
@@ -127,7 +127,7 @@ impl SandboxProgram {
             after: None,
             finally: None,
             is_check: false,
-            cache: Cache::None,
+            cache: CacheUse::None,
             time_limit,
             idle_limit: Duration::MAX,
             variables: BTreeMap::new(),
@@ -143,7 +143,7 @@ impl SandboxProgram {
         }
     }
 
-    fn of_task(task: Task<'_>) -> SandboxProgram {
+    fn of_task(task: SandboxTask<'_>) -> SandboxProgram {
         SandboxProgram {
             is_check: true,
             cache: task.cache,
@@ -220,13 +220,13 @@ impl Bubblewrap {
     }
 
     /// Whether a setup is to learn its hosts, but the operator gives a setup without hosts no network.
-    fn refuses_learning(&self, hosts: &Hosts) -> bool {
+    fn refuses_learning(&self, hosts: &HostAccess) -> bool {
         hosts.is_learning() && self.is_confined() && !self.shared.config.setup_network
     }
 
     /// Creates the proxy for a check or setup that may reach `hosts`. `None` for a check without hosts, for a setup
     /// that may not learn, and if commands can use the host's network anyway.
-    fn proxy_for(&self, hosts: &Hosts) -> Option<Arc<Proxy>> {
+    fn proxy_for(&self, hosts: &HostAccess) -> Option<Arc<Proxy>> {
         if !self.is_confined() || self.refuses_learning(hosts) || (hosts.listed.is_empty() && !hosts.is_of_setup()) {
             return None;
         }
@@ -316,13 +316,13 @@ impl SandboxState {
         is_cancelled: &AtomicBool,
     ) -> io::Result<TaskEnd> {
         let caches = || self.caches.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Cache::Replace(key) = program.cache {
+        if let CacheUse::Replace(key) = program.cache {
             caches().remove(&key);
         }
         let (cache_to_read, cache_to_fill) = match program.cache {
-            Cache::None => (None, None),
-            Cache::Copy(key) => (caches().get(&key).cloned(), None),
-            Cache::Fill(key) | Cache::Replace(key) => {
+            CacheUse::None => (None, None),
+            CacheUse::Copy(key) => (caches().get(&key).cloned(), None),
+            CacheUse::Fill(key) | CacheUse::Replace(key) => {
                 (caches().get(&key).cloned(), Some((key, tempfile::tempdir_in(self.folder.path())?)))
             }
         };
@@ -335,7 +335,7 @@ impl SandboxState {
             watch::run(launch, &self.config, cgroup.as_ref(), program, is_cancelled)?;
         if !has_started {
             // The cache may be the cause, so the next try starts without it.
-            if let Cache::Copy(key) | Cache::Fill(key) = program.cache {
+            if let CacheUse::Copy(key) | CacheUse::Fill(key) = program.cache {
                 caches().remove(&key);
             }
             return Err(io::Error::other(String::from_utf8_lossy(&end.log).lines().next().unwrap_or_default()));
@@ -377,23 +377,23 @@ impl Sandbox for Bubblewrap {
         true
     }
 
-    fn run<'a>(&'a self, task: Task<'a>) -> BoxFuture<'a, Result<TaskEnd, redlatch_client::Failure>> {
+    fn run<'a>(&'a self, task: SandboxTask<'a>) -> BoxFuture<'a, Result<TaskEnd, redlatch_client::Failure>> {
         Box::pin(self.run_program(SandboxProgram::of_task(task)))
     }
 
     fn run_with_hosts<'a>(
         &'a self,
-        task: Task<'a>,
-        hosts: &'a Hosts,
+        task: SandboxTask<'a>,
+        hosts: &'a HostAccess,
     ) -> BoxFuture<'a, Result<TaskEnd, redlatch_client::Failure>> {
         Box::pin(self.run_behind_proxy(SandboxProgram::of_task(task), hosts))
     }
 
-    fn setups(&self) -> Option<&dyn Setups> {
+    fn setups(&self) -> Option<&dyn SetupRunner> {
         Some(self)
     }
 
-    fn observer(&self) -> Option<&dyn Observer> {
+    fn observer(&self) -> Option<&dyn CheckObserver> {
         Some(self)
     }
 

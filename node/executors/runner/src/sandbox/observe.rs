@@ -11,7 +11,7 @@ use std::path::Path;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use futures::future::BoxFuture;
-use redlatch_client::attest::{Hosts, Observed, ObservedRun, Observer, Setup, Task};
+use redlatch_client::attest::{HostAccess, RawObservations, ObservedRun, CheckObserver, Setup, SandboxTask};
 use redlatch_client::{ExitCode, Failure};
 use tempfile::NamedTempFile;
 
@@ -27,11 +27,11 @@ const OBSERVERS: [(&str, &str); 4] = [
     ("redlatch_ruby", include_str!("reports.rb")),
 ];
 
-impl Observer for Bubblewrap {
+impl CheckObserver for Bubblewrap {
     fn run_observed<'a>(
         &'a self,
-        task: Task<'a>,
-        hosts: &'a Hosts,
+        task: SandboxTask<'a>,
+        hosts: &'a HostAccess,
         setup: Option<&'a Setup>,
         wants_report: bool,
         watched: Option<&'a [Vec<u8>]>,
@@ -63,7 +63,7 @@ impl Observer for Bubblewrap {
             observed.output = std::mem::take(&mut printed.lock().unwrap_or_else(PoisonError::into_inner));
             observed.setup_reads = setup_reads;
             observed.has_succeeded = end.status.as_ref().is_ok_and(|it| it.success());
-            Ok((setup_end, end, observed))
+            Ok(ObservedRun { setup_end, end, observed })
         })
     }
 }
@@ -80,10 +80,10 @@ fn write_list(folder: &Path, paths: &[Vec<u8>]) -> io::Result<NamedTempFile> {
 ///
 /// The command can write this file too, so nothing in it is trusted. Only twice the size limit for reports is read. If
 /// that truncates the file, its last report is too large anyway.
-fn read_findings(path: &Path) -> io::Result<Observed> {
+fn read_findings(path: &Path) -> io::Result<RawObservations> {
     let mut bytes = Vec::new();
-    File::open(path)?.take(2 * Observed::BYTES_MAX as u64).read_to_end(&mut bytes)?;
-    let mut observed = Observed::default();
+    File::open(path)?.take(2 * RawObservations::BYTES_MAX as u64).read_to_end(&mut bytes)?;
+    let mut observed = RawObservations::default();
     for record in bytes.split(|it| *it == 0) {
         match (record, &mut observed.reads) {
             // The probe has shown that the file system records reads.

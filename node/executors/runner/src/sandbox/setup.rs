@@ -17,7 +17,7 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 use redlatch_base::Ignore;
-use redlatch_client::attest::{Hosts, Setup, SetupEnd, Setups, Task, TaskEnd, self_checking};
+use redlatch_client::attest::{HostAccess, Setup, SetupEnd, SetupRunner, SandboxTask, TaskAfterSetup, TaskEnd, self_checking};
 use redlatch_client::git::{Git, ObjectId};
 use redlatch_client::secret::MASK;
 use redlatch_client::{ExitCode, Failure};
@@ -232,7 +232,7 @@ impl SandboxProgram {
 
 impl Bubblewrap {
     /// Runs a check or a setup behind a proxy for its hosts, if it needs one.
-    pub(super) async fn run_behind_proxy(&self, program: SandboxProgram, hosts: &Hosts) -> Result<TaskEnd, Failure> {
+    pub(super) async fn run_behind_proxy(&self, program: SandboxProgram, hosts: &HostAccess) -> Result<TaskEnd, Failure> {
         let Some(proxy) = self.proxy_for(hosts) else {
             let mut end = self.run_program(program).await?;
             if self.refuses_learning(hosts) && !has_passed(&end) {
@@ -289,7 +289,7 @@ impl Bubblewrap {
         tree: &Path,
         time_limit: Duration,
         command: &str,
-        hosts: &Hosts,
+        hosts: &HostAccess,
     ) -> Result<SetupProgram, Failure> {
         let folder = tree.parent().ok_or_else(|| failed("its checkout is in no folder"))?;
         let SetupProgram { program, archive } =
@@ -298,7 +298,7 @@ impl Bubblewrap {
     }
 
     /// Runs the setup on `tip`, and caches its result if it passes.
-    async fn fill_setup(&self, task: Task<'_>, setup: &Setup, tip: &Bytes) -> Result<(), Failure> {
+    async fn fill_setup(&self, task: SandboxTask<'_>, setup: &Setup, tip: &Bytes) -> Result<(), Failure> {
         let folder = tempfile::tempdir_in(self.shared.folder.path()).map_err(failed)?;
         let SetupProgram { program, archive } =
             self.setup_program(task.tree, task.time_limit, &setup.command, folder.path(), SetupPurpose::FillCache)?;
@@ -315,7 +315,7 @@ impl Bubblewrap {
     pub(super) async fn run_after_setup(
         &self,
         mut check: SandboxProgram,
-        hosts: &Hosts,
+        hosts: &HostAccess,
         setup: &Setup,
     ) -> Result<CheckAfterSetup, Failure> {
         check.before.insert_str(0, &format!("{SET_PATH}\n"));
@@ -369,7 +369,7 @@ impl Bubblewrap {
     }
 }
 
-impl Setups for Bubblewrap {
+impl SetupRunner for Bubblewrap {
     fn cached_commit(&self, key: &Digest) -> Option<Bytes> {
         self.shared.setups.find(key).map(|it| it.commit)
     }
@@ -382,7 +382,7 @@ impl Setups for Bubblewrap {
         !is_reusable_from(&hex::encode(&cached.commit.0)) && is_reusable_from(&tip.to_string())
     }
 
-    fn fill<'a>(&'a self, task: Task<'a>, setup: &'a Setup, tip: &'a Bytes) -> BoxFuture<'a, ()> {
+    fn fill<'a>(&'a self, task: SandboxTask<'a>, setup: &'a Setup, tip: &'a Bytes) -> BoxFuture<'a, ()> {
         let fill = async move {
             if let Err(failure) = self.fill_setup(task, setup, tip).await {
                 tracing::warn!(%failure, "cannot cache a setup");
@@ -393,14 +393,14 @@ impl Setups for Bubblewrap {
 
     fn run_after<'a>(
         &'a self,
-        task: Task<'a>,
-        hosts: &'a Hosts,
+        task: SandboxTask<'a>,
+        hosts: &'a HostAccess,
         setup: &'a Setup,
-    ) -> BoxFuture<'a, Result<(SetupEnd, TaskEnd), Failure>> {
+    ) -> BoxFuture<'a, Result<TaskAfterSetup, Failure>> {
         Box::pin(async move {
             let CheckAfterSetup { setup_end: how, end, .. } =
                 self.run_after_setup(SandboxProgram::of_task(task), hosts, setup).await?;
-            Ok((how, end))
+            Ok(TaskAfterSetup { setup_end: how, end })
         })
     }
 }

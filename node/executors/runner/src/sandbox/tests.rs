@@ -21,18 +21,18 @@ fn sandbox(change: impl FnOnce(&mut SandboxConfig)) -> (Bubblewrap, TempDir) {
 }
 
 /// Runs a command beside the file `a`. Returns its exit code or the reason for its stop, and its log.
-fn run_with(sandbox: &Bubblewrap, command: &str, seconds: u64, cache: Cache) -> (Result<i32, String>, String) {
+fn run_with(sandbox: &Bubblewrap, command: &str, seconds: u64, cache: CacheUse) -> (Result<i32, String>, String) {
     let folder = tempfile::tempdir_in(sandbox.folder()).expect("a folder");
     let tree = folder.path().join("tree");
     fs::create_dir(&tree).and_then(|()| fs::write(tree.join("a"), "content\n")).expect("written");
     let task =
-        Task { tree: &tree, command, time_limit: Duration::from_secs(seconds), cache, artifacts: None, build: None };
+        SandboxTask { tree: &tree, command, time_limit: Duration::from_secs(seconds), cache, artifacts: None, build: None };
     let end = futures::executor::block_on(sandbox.run(task)).expect("the sandbox must work");
     (end.status.map(|it| it.code().unwrap_or(-1)), String::from_utf8_lossy(&end.log).into_owned())
 }
 
 fn run(command: &str) -> (Result<i32, String>, String) {
-    run_with(&sandbox(|_| {}).0, command, 600, Cache::None)
+    run_with(&sandbox(|_| {}).0, command, 600, CacheUse::None)
 }
 
 #[test]
@@ -42,18 +42,18 @@ fn a_command_sees_its_checkout_and_no_key_root_or_network_of_the_host() {
         "cat a >/dev/stderr; [ $(id -u) != 0 ] && [ ! -e {} ] && [ ! -e /etc/shadow ] && ! touch /usr/x /x /dev/x /source/x  2>&- && [ ! -e /source/x ]",
         data.path().join("key").display()
     );
-    assert_eq!(run_with(&sandbox, &command, 600, Cache::None), (Ok(0), "content\n".to_owned()));
+    assert_eq!(run_with(&sandbox, &command, 600, CacheUse::None), (Ok(0), "content\n".to_owned()));
 
     let host = std::net::TcpListener::bind("127.0.0.1:0").expect("a port");
     let connect = format!("bash -c ': </dev/tcp/127.0.0.1/{}'", host.local_addr().expect("an address").port());
     assert!(run(&connect).1.contains("refused"));
-    assert_eq!(run_with(&self::sandbox(|it| it.network = true).0, &connect, 600, Cache::None).0, Ok(0));
+    assert_eq!(run_with(&self::sandbox(|it| it.network = true).0, &connect, 600, CacheUse::None).0, Ok(0));
 }
 
 #[test]
 fn the_name_of_the_machine_leads_to_loopback_without_an_entry_on_the_host() {
     let (sandbox, _data) = sandbox(|it| it.hidden = vec!["/etc/hosts".into()]);
-    let (status, log) = run_with(&sandbox, "getent ahosts $(uname -n) && wc -l </etc/hosts", 600, Cache::None);
+    let (status, log) = run_with(&sandbox, "getent ahosts $(uname -n) && wc -l </etc/hosts", 600, CacheUse::None);
     assert!(status == Ok(0) && log.starts_with("127.0.0.1 ") && log.ends_with("\n2\n"), "{status:?} {log}");
 }
 
@@ -83,11 +83,11 @@ fn a_command_cannot_pass_its_failure_off_as_the_sandboxs() {
 fn a_checkout_that_cannot_be_prepared_is_no_result() {
     let (sandbox, _data) = sandbox(|_| {});
     let folder = tempfile::tempdir_in(sandbox.folder()).expect("a folder");
-    let task = Task {
+    let task = SandboxTask {
         tree: &folder.path().join("absent"),
         command: "true",
         time_limit: Duration::from_secs(600),
-        cache: Cache::None,
+        cache: CacheUse::None,
         artifacts: None,
         build: None,
     };
@@ -104,7 +104,7 @@ fn input_is_empty_and_a_failure_inside_a_pipe_counts() {
 fn the_time_limit_ends_a_daemon_that_ignores_signals() {
     let duration = format!("600.{}", std::process::id());
     let command = format!("trap '' TERM INT HUP; setsid sleep {duration} & wait");
-    let (status, _) = run_with(&sandbox(|_| {}).0, &command, 1, Cache::None);
+    let (status, _) = run_with(&sandbox(|_| {}).0, &command, 1, CacheUse::None);
     assert_eq!(status, Err("stopped at the time limit of 1 s".to_owned()));
     // The log has ended, so every process has closed its files.
     let outputs = fs::read_dir("/proc").expect("read").flatten().filter(|it| it.path().join("fd/1").exists());
@@ -117,12 +117,12 @@ fn only_a_passed_run_that_fills_the_cache_changes_it() {
     let (sandbox, _data) = sandbox(|_| {});
     let key = Digest::ZERO;
     let run = |command, cache| run_with(&sandbox, command, 600, cache).1;
-    run("umask 077; echo landed >~/kept", Cache::Fill(key));
-    run("echo candidate >~/kept", Cache::Copy(key));
-    run("echo failed >~/kept; false", Cache::Fill(key));
-    assert_eq!(run("cat ~/kept", Cache::Copy(key)), "landed\n");
-    assert_eq!(run("ls ~", Cache::Copy(Digest::of(b"another check"))), "");
-    assert_eq!(run("ls ~", Cache::Replace(key)), "");
+    run("umask 077; echo landed >~/kept", CacheUse::Fill(key));
+    run("echo candidate >~/kept", CacheUse::Copy(key));
+    run("echo failed >~/kept; false", CacheUse::Fill(key));
+    assert_eq!(run("cat ~/kept", CacheUse::Copy(key)), "landed\n");
+    assert_eq!(run("ls ~", CacheUse::Copy(Digest::of(b"another check"))), "");
+    assert_eq!(run("ls ~", CacheUse::Replace(key)), "");
 }
 
 #[test]
@@ -142,7 +142,7 @@ npm test"#;
     for (command, says) in
         [("cargo init -q --lib --vcs none && cargo test --offline", "1 passed"), (pytest, "1 passed"), (npm, "pass 1")]
     {
-        let (status, log) = run_with(&sandbox, command, 600, Cache::None);
+        let (status, log) = run_with(&sandbox, command, 600, CacheUse::None);
         assert!(status == Ok(0) && log.contains(says), "{status:?}: {log}");
     }
 }
@@ -171,11 +171,11 @@ fn a_gate_reads_the_files_of_its_release_and_cannot_change_them() {
     let [tree, folder] = ["tree", "artifacts"].map(|it| own.path().join(it));
     fs::create_dir(&tree).and_then(|()| fs::create_dir(&folder)).expect("made");
     fs::write(folder.join("app"), "tested\n").expect("written");
-    let task = Task {
+    let task = SandboxTask {
         tree: &tree,
         command: "cd $REDLATCH_ARTIFACTS; { echo other >app; rm -f app; touch more; } 2>/dev/null; echo $REDLATCH_VERSION *; cat app",
         time_limit: Duration::from_secs(600),
-        cache: Cache::None,
+        cache: CacheUse::None,
         artifacts: Some(&Artifacts { folder, version: "1.0".to_owned() }),
         build: None,
     };
@@ -202,5 +202,5 @@ fn a_command_has_its_group_and_var_tmp_and_no_hidden_path() {
         "id -gn && touch /var/tmp/a && cat $OWN; cd {}; cat tool copy.py project/.env project/.venv/pytest 2>&-",
         tools.path().display()
     );
-    assert_eq!(run_with(&sandbox, &command, 600, Cache::None).1, "check\ncontent\ntool\nproject/.venv/pytest\n");
+    assert_eq!(run_with(&sandbox, &command, 600, CacheUse::None).1, "check\ncontent\ntool\nproject/.venv/pytest\n");
 }

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use redlatch_base::file::FileError;
 use redlatch_base::world::Monotonic;
-use redlatch_client::attest::Hosts;
+use redlatch_client::attest::HostAccess;
 use redlatch_client::duty::{Assignment, Packet};
 use redlatch_client::{Failure, escape};
 use redlatch_types::records::{CheckTerms, WorkTerms};
@@ -86,7 +86,7 @@ impl Provider {
         );
         // The setup gets half of the run's time, so that the program still has time if the setup hangs.
         let time_limit = Duration::from_secs(run_seconds) / 2;
-        let hosts = Hosts::of_setup(check);
+        let hosts = HostAccess::of_setup(check);
         let SetupProgram { mut program, archive } = self.sandbox.uncached_setup(tree, time_limit, command, &hosts)?;
         program.variables.insert(EXECUTION_VARIABLE.to_owned(), assignment.id.to_string());
         let proxy = program.proxy.clone();
@@ -103,7 +103,7 @@ impl Provider {
         if let Some(proxy) = proxy {
             hosts.record(&proxy.traffic());
             advice.extend(proxy.meter.notes().into_iter().find(|it| !last.contains(it.as_str())));
-            advice += &hosts.log_lines(None, true);
+            advice += &hosts.failure_log_lines();
         }
         Err(failure(format!("{cause}\n{}\n{advice}", last.trim_end()).trim_end()))
     }

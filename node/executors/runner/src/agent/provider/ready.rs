@@ -45,7 +45,7 @@ impl Provider {
         if earlier.any(|it| it.landing() == step.landing()) {
             return Ok(());
         }
-        let checkout = assignment.check_out_head(self.folder(), step).await?;
+        let checkout = assignment.check_out_tip(self.folder(), step).await?;
         let Some(setup) = &step.terms.setup else {
             return Ok(());
         };

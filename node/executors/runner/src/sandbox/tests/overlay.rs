@@ -23,11 +23,11 @@ fn checkout(sandbox: &Bubblewrap) -> (TempDir, PathBuf) {
     (folder, tree)
 }
 
-fn task<'a>(tree: &'a Path, command: &'a str, cache: Cache) -> Task<'a> {
-    Task { tree, command, time_limit: Duration::from_secs(600), cache, artifacts: None, build: None }
+fn task<'a>(tree: &'a Path, command: &'a str, cache: CacheUse) -> SandboxTask<'a> {
+    SandboxTask { tree, command, time_limit: Duration::from_secs(600), cache, artifacts: None, build: None }
 }
 
-fn log_of(sandbox: &Bubblewrap, task: Task<'_>) -> String {
+fn log_of(sandbox: &Bubblewrap, task: SandboxTask<'_>) -> String {
     String::from_utf8_lossy(&block_on(sandbox.run(task)).expect("the sandbox must work").log).into_owned()
 }
 
@@ -61,7 +61,7 @@ fn a_command_changes_only_its_own_overlay_and_within_the_limit() {
     let (sandbox, _data) = sandbox(|_| {});
     let overlay = overlay_of(&sandbox);
     let (_folder, tree) = checkout(overlay);
-    let run = |command| log_of(overlay, task(&tree, command, Cache::None));
+    let run = |command| log_of(overlay, task(&tree, command, CacheUse::None));
     assert_eq!(run("stat -f -c %T . && echo new >a && rm -r folder && touch c && ls"), "overlayfs\na\nc\n");
     assert_eq!(run("cat a folder/b && git status --short && ! touch /source/a 2>/dev/null"), "old\nold\n");
     let log = run("head -c 3000000 /dev/zero >c && head -c 3000000 /dev/zero >~/c");
@@ -75,8 +75,8 @@ fn a_kept_file_is_newer_than_the_cache() {
     let (_folder, tree) = checkout(overlay);
     let kept = fs::File::open(tree.join("a")).expect("opened");
     kept.set_modified(std::time::UNIX_EPOCH).expect("a time");
-    log_of(overlay, task(&tree, "touch -d @1000 ~/built", Cache::Fill(Digest::ZERO)));
-    assert_eq!(log_of(overlay, task(&tree, "find a -newer ~/built", Cache::Copy(Digest::ZERO))), "a\n");
+    log_of(overlay, task(&tree, "touch -d @1000 ~/built", CacheUse::Fill(Digest::ZERO)));
+    assert_eq!(log_of(overlay, task(&tree, "find a -newer ~/built", CacheUse::Copy(Digest::ZERO))), "a\n");
 }
 
 #[test]
@@ -84,7 +84,7 @@ fn a_file_of_an_earlier_job_is_as_old_as_a_new_one() {
     let (sandbox, _data) = sandbox(|_| {});
     let overlay = overlay_of(&sandbox);
     let (_folder, tree) = checkout(overlay);
-    let times = || log_of(overlay, task(&tree, "stat -c %Y a folder folder/b | uniq", Cache::None));
+    let times = || log_of(overlay, task(&tree, "stat -c %Y a folder folder/b | uniq", CacheUse::None));
     assert_eq!(times(), "1000000000\n");
     fs::write(tree.join("a"), "new").expect("written");
     assert_eq!(times(), "1000000000\n");
@@ -95,12 +95,12 @@ fn an_overlay_shows_the_reads_of_its_watched_files() {
     let (sandbox, _data) = sandbox(|_| {});
     let overlay = overlay_of(&sandbox);
     let (_folder, tree) = checkout(overlay);
-    let hosts = Hosts::default();
+    let hosts = HostAccess::default();
     fs::write(tree.join(OsStr::from_bytes(b"caf\xe9")), "").expect("a name in Latin-1");
     let reads = |command, watched: &[&[u8]]| {
         let watched = Vec::from_iter(watched.iter().map(|it| it.to_vec()));
-        let run = overlay.run_observed(task(&tree, command, Cache::None), &hosts, None, false, Some(&watched));
-        let (_, _, observed) = block_on(run).expect("the sandbox must work");
+        let run = overlay.run_observed(task(&tree, command, CacheUse::None), &hosts, None, false, Some(&watched));
+        let observed = block_on(run).expect("the sandbox must work").observed;
         Vec::from_iter(observed.reads.expect("the reads").into_keys())
     };
     assert_eq!(reads("cat folder/b", &[b"a", b"caf\xe9", b"folder/b"]), ["folder/b"]);

@@ -3,7 +3,7 @@
 mod reports;
 
 use futures::executor::block_on;
-use redlatch_client::attest::{Setup, SetupEnd};
+use redlatch_client::attest::{Setup, SetupEnd, TaskAfterSetup};
 use redlatch_client::git::{Git, ObjectId};
 use redlatch_types::records::CheckTerms;
 use redlatch_types::{Bytes, Name};
@@ -52,19 +52,19 @@ impl Commit<'_> {
         let setup = Setup {
             command: setup.to_owned(),
             dependency_files: vec!["lock".to_owned()],
-            hosts: Hosts::default(),
+            hosts: HostAccess::default(),
             key,
             cached_commit: sandbox.cached_commit(&key),
         };
         Commit { sandbox, _folder: folder, tree, setup }
     }
 
-    fn task<'a>(&'a self, command: &'a str) -> Task<'a> {
-        Task {
+    fn task<'a>(&'a self, command: &'a str) -> SandboxTask<'a> {
+        SandboxTask {
             tree: &self.tree,
             command,
             time_limit: Duration::from_secs(600),
-            cache: Cache::None,
+            cache: CacheUse::None,
             artifacts: None,
             build: None,
         }
@@ -79,7 +79,7 @@ impl Commit<'_> {
     }
 
     fn run(&self, command: &str) -> (SetupEnd, String) {
-        let (how, end) = block_on(self.sandbox.run_after(self.task(command), &Hosts::default(), &self.setup))
+        let TaskAfterSetup { setup_end: how, end } = block_on(self.sandbox.run_after(self.task(command), &HostAccess::default(), &self.setup))
             .expect("the sandbox must work");
         (how, String::from_utf8_lossy(&end.log).into_owned())
     }
@@ -96,13 +96,13 @@ fn a_setup_has_the_network_only_if_every_command_has_it() {
 
 #[test]
 fn a_setup_learns_no_hosts_if_the_operator_has_denied_it_the_network() {
-    assert!(sandbox(|_| {}).0.proxy_for(&Hosts::learning()).is_some());
+    assert!(sandbox(|_| {}).0.proxy_for(&HostAccess::learning()).is_some());
     let (sandbox, _data) = sandbox(|it| it.setup_network = false);
     let mut commit = Commit::new(&sandbox, "echo proxy=$HTTPS_PROXY.; false", "");
-    commit.setup.hosts = Hosts::learning();
+    commit.setup.hosts = HostAccess::learning();
     let (_, log) = commit.run("true");
     assert!(log.contains("proxy=.") && log.contains("`sandbox.setup_network = false`"), "{log}");
-    let mut listed = Hosts::of_setup(&CheckTerms::default());
+    let mut listed = HostAccess::of_setup(&CheckTerms::default());
     listed.listed = vec![Name::new("a.example").expect("a name")];
     let proxy = sandbox.proxy_for(&listed).expect("a proxy");
     assert!(proxy.lists_host_of("https://a.example/simple") && !proxy.lists_host_of("https://b.example/simple"));
@@ -195,7 +195,7 @@ fn only_the_setup_gets_the_logins_and_every_log_masks_them() {
         sandbox(|it| it.environment = variables.map(|(name, value)| (name.to_owned(), value.to_owned())).into());
     let print = "echo $INDEX,$NPM_TOKEN,$PLAIN";
     let masked = "https://[masked]@a.example,[masked],plain\n";
-    assert_eq!(run_with(&sandbox, print, 600, Cache::None).1, ",,plain\n");
+    assert_eq!(run_with(&sandbox, print, 600, CacheUse::None).1, ",,plain\n");
     let (how, log) = Commit::new(&sandbox, &format!("{print}; false"), "").run("true");
     assert!(how == SetupEnd::Failed && log.contains(masked), "{how:?} {log}");
     let (_, log) = Commit::new(&sandbox, &format!("{print} >~/left"), "").run(&format!("{print}; cat ~/left"));
@@ -209,7 +209,7 @@ fn a_command_without_network_gets_no_path_of_a_mirror_and_every_log_masks_it() {
         it.environment.clone_from(&environment);
         it.network = true;
     });
-    assert_eq!(run_with(&online, "echo $INDEX", 600, Cache::None).1, "https://[masked]/\n");
+    assert_eq!(run_with(&online, "echo $INDEX", 600, CacheUse::None).1, "https://[masked]/\n");
     let (sandbox, _data) = sandbox(|it| it.environment = environment);
     let setup = "echo ${INDEX}six ${INDEX%simple/}files/six.whl ${INDEX#*example}six >~/left";
     let (_, log) = Commit::new(&sandbox, setup, "").run("echo $INDEX.; cat ~/left");
@@ -247,7 +247,7 @@ fn a_program_of_the_setup_serves_a_worker_but_replaces_no_program_of_the_operato
         log
     };
     let SetupProgram { program, archive } =
-        sandbox.uncached_setup(&commit.tree, time_limit, setup, &Hosts::default()).expect("a setup");
+        sandbox.uncached_setup(&commit.tree, time_limit, setup, &HostAccess::default()).expect("a setup");
     log_of(program);
 
     let mut worker = SandboxProgram::new(&commit.tree, "tac lock; of-project; of-home", time_limit);
