@@ -10,9 +10,9 @@ mod agents;
 mod brain;
 mod child;
 mod copy;
-mod crew;
+mod agent_services;
 mod first_check;
-mod grow;
+mod reconfigure;
 mod guests;
 mod level;
 mod local;
@@ -20,8 +20,8 @@ mod persons;
 mod process;
 mod processes;
 mod project;
-mod record;
-mod tether;
+mod clone_link;
+mod orphan_guard;
 mod trial;
 
 use std::fs::File;
@@ -47,7 +47,7 @@ use crate::found::init;
 use crate::found::provider::WORKER;
 use crate::kinds::{BRAIN, EFFECTOR, RELAY, RUNNER, configurations};
 use crate::services::binary;
-use grow::OperatorView;
+use reconfigure::OperatorView;
 use process::{POLL_INTERVAL, run_tool};
 
 pub use crate::kinds::nodes;
@@ -73,7 +73,7 @@ pub struct DevArguments {
     #[command(flatten)]
     project: project::ProjectOptions,
     #[command(flatten)]
-    agent_services: crew::AgentServiceOptions,
+    agent_services: agent_services::AgentServiceOptions,
     /// Also run an effector with the definitions in this file or folder. Its realm is `ops`.
     #[arg(long, value_name = "PATH")]
     actions: Option<PathBuf>,
@@ -109,7 +109,7 @@ pub async fn run(arguments: &DevArguments, common: &CommonOptions) -> ExitResult
     let is_new = arguments.create_or_check(&agent_services, operator)?;
     output::note(init::WARNING);
     let _lock = lock(folder)?;
-    crew::configure(folder, &agent_services)?;
+    agent_services::configure(folder, &agent_services)?;
     if !is_new {
         copy::renew_hooks(folder)?;
     }
@@ -124,7 +124,7 @@ pub async fn run(arguments: &DevArguments, common: &CommonOptions) -> ExitResult
         check_builds(operator, &binary).await?;
         raise_obstacle = level::raise_at_start(operator).await;
         arguments.project.connect(folder).await?;
-        if crew::is_service(folder, RUNNER.role) {
+        if agent_services::is_service(folder, RUNNER.role) {
             arguments.apply_options(is_new, &agent_services, &mut processes, operator).await?;
         }
         let due_trial = trial::DueTrial::prepare(folder, &mut processes, operator).await?;
@@ -170,12 +170,12 @@ impl DevArguments {
     pub fn create(&self) -> Result<(), Failure> {
         let agent_services = self.agent_services.services(&self.folder, &environment::text)?;
         self.create_or_check(&agent_services, &CommonOptions::of_folder(&self.folder))?;
-        crew::configure(&self.folder, &agent_services)
+        agent_services::configure(&self.folder, &agent_services)
     }
 
     /// Creates the organism if the folder is empty. Otherwise refuses the options that cannot be applied to the
     /// existing organism. Returns whether the organism is new.
-    fn create_or_check(&self, agent_services: &[crew::AgentService], operator: &CommonOptions) -> Result<bool, Failure> {
+    fn create_or_check(&self, agent_services: &[agent_services::AgentService], operator: &CommonOptions) -> Result<bool, Failure> {
         let folder = &self.folder;
         if self.brain {
             // Fail early if the brain's executable is missing.
@@ -184,7 +184,7 @@ impl DevArguments {
         let is_new = init::is_empty(folder)?;
         if is_new {
             let mut options = self.init_options.clone();
-            options.agent_services = crew::names_and_roles(agent_services);
+            options.agent_services = agent_services::names_and_roles(agent_services);
             self.project.make(folder, &options)?;
             output::note(&format!(
                 "created an organism, which is one installation of redlatch, in {}",
@@ -193,7 +193,7 @@ impl DevArguments {
         } else {
             self.project.check_existing(folder, !agent_services.is_empty())?;
             nodes(folder)?;
-            grow::check_init_options(folder, &self.init_options, operator)?;
+            reconfigure::check_init_options(folder, &self.init_options, operator)?;
         }
         Ok(is_new)
     }
@@ -202,15 +202,15 @@ impl DevArguments {
     /// clones find it. Returns whether commands in the user's clone find the organism without `--dir`.
     fn record_in_clone(&self, operator: &CommonOptions) -> bool {
         let repo = self.project.repo.as_deref();
-        if let Some(note) = repo.and_then(|it| record::write(it, &self.folder)) {
+        if let Some(note) = repo.and_then(|it| clone_link::write(it, &self.folder)) {
             output::note(&note);
         }
         if let Ok(client) = operator.client("operator")
-            && let Some(warning) = record::add_to_known_organisms(&self.folder, grow::repository(&client))
+            && let Some(warning) = clone_link::add_to_known_organisms(&self.folder, reconfigure::repository(&client))
         {
             output::note(&warning);
         }
-        record::is_recorded(repo, &self.folder) && !is_configured_by_variable()
+        clone_link::is_recorded(repo, &self.folder) && !is_configured_by_variable()
     }
 
     /// Admits the effector and the brain that the options ask for. Then starts these two, the relay and the services of
@@ -245,24 +245,24 @@ impl DevArguments {
     async fn apply_options(
         &self,
         is_new: bool,
-        agent_services: &[crew::AgentService],
+        agent_services: &[agent_services::AgentService],
         processes: &mut Processes,
         operator: &CommonOptions,
     ) -> Result<(), Failure> {
         let folder = &self.folder;
         let ready_within = Duration::from_secs(self.ready_within);
         if !is_new {
-            grow::change_rules(folder, &self.project, operator).await?;
+            reconfigure::change_rules(folder, &self.project, operator).await?;
         }
         let OperatorView { client, rules, dev_check } = OperatorView::fetch(operator).await?;
         let check = dev_check.as_ref().map(Check::of);
         let mut changed_files =
-            if is_new { Vec::new() } else { grow::change_sandboxes(folder, &self.project, check.as_ref())? };
-        changed_files.extend(crew::admit_new(folder, agent_services, operator).await?);
+            if is_new { Vec::new() } else { reconfigure::change_sandboxes(folder, &self.project, check.as_ref())? };
+        changed_files.extend(agent_services::admit_new(folder, agent_services, operator).await?);
         processes.restart_runners(&changed_files, ready_within).await?;
         let Some(check) = check.filter(|it| it.ci.is_none()) else { return Ok(()) };
         match client.default_branch(&rules, Some(&check.repository)) {
-            Ok(branch) => crew::write_brief(folder, branch.trim_start_matches("refs/heads/"), &check.command)?,
+            Ok(branch) => agent_services::write_brief(folder, branch.trim_start_matches("refs/heads/"), &check.command)?,
             Err(failure) => output::note(&format!("no sample brief was written: {}", failure.text)),
         }
         trial::describe(folder, &check)
@@ -458,7 +458,7 @@ fn print_running(
         let table = if common.verbose { output::table(&headings, &rows) + "\n" } else { String::new() };
         let absolute = folder.canonicalize().unwrap_or(folder.to_owned());
         if processes.iter().any(|it| it.role == WORKER) {
-            let next = crew::next_commands(&absolute, needs_dir);
+            let next = agent_services::next_commands(&absolute, needs_dir);
             return format!("{table}ready; Ctrl-C stops all processes. In another terminal, in your clone:\n{next}");
         }
         let next = if processes.iter().all(|it| it.role != RUNNER.role) {

@@ -17,7 +17,7 @@ use redlatch_types::records::{
 };
 use redlatch_types::{Digest, SubjectId};
 
-use super::grow;
+use super::reconfigure;
 use super::process::run_tool;
 use crate::approvers;
 use crate::found::enrolment::check_name;
@@ -134,7 +134,7 @@ async fn copy_grant(folder: &Path, operator: &Client, name: &str) -> Result<(), 
             return Ok(());
         };
         let payload = ActionPayload::GrantChange(Box::new(GrantPayload::Promote(promotion)));
-        grow::approve_and_await(folder, &client, propose_once(&client, payload).await?).await?;
+        reconfigure::approve_and_await(folder, &client, propose_once(&client, payload).await?).await?;
     }
 }
 

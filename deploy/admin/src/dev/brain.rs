@@ -13,7 +13,7 @@ use redlatch_client::propose::{ProposedChange, ServedPaths};
 use redlatch_terminal::{CommonOptions, output};
 use redlatch_types::records::ActorKind;
 
-use super::grow;
+use super::reconfigure;
 use super::process::{DevProcess, run_tool};
 use super::processes::Processes;
 use crate::found::provider::WORKER;
@@ -36,7 +36,7 @@ pub(super) async fn add(folder: &Path, operator: &CommonOptions) -> Result<(), F
 
     for repository in repositories.iter().filter(|repository| rules.constitution.served_in(repository).is_none()) {
         let change = ProposedChange::Serve(ServedPaths { repository: repository.to_string(), paths: vec!["**".to_owned()] });
-        grow::propose_and_approve(folder, operator, &change).await?;
+        reconfigure::propose_and_approve(folder, operator, &change).await?;
         output::note(&format!(
             "agents may ask the brain about every file of {repository}; redlatch propose brain limits that"
         ));

@@ -22,7 +22,7 @@ use tokio::runtime::Handle;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::task;
 
-use super::tether::OrphanGuard;
+use super::orphan_guard::OrphanGuard;
 
 /// How long a process may take to stop before it is killed.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(15);

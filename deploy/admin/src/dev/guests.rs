@@ -7,7 +7,7 @@ use redlatch_client::Failure;
 use redlatch_client::propose::{ProposedChange, ForgeRules};
 use redlatch_terminal::{CommonOptions, output};
 
-use super::grow;
+use super::reconfigure;
 use super::process::run_tool;
 
 /// The subject in whose name these accounts ask.
@@ -18,14 +18,14 @@ const GUEST: &str = "guest";
 pub(super) async fn allow(folder: &Path, operator: &CommonOptions) -> Result<(), Failure> {
     let client = operator.current_client("operator").await?;
     let rules = client.in_force().await?;
-    let repository = grow::repository(&client);
+    let repository = reconfigure::repository(&client);
     let is_unconfigured =
         rules.constitution.forges.is_empty() && rules.subjects.iter().all(|it| it.subject_id.as_str() != GUEST);
     if is_unconfigured && rules.relayed.contains(repository) && rules.stops.is_empty() && !rules.is_held() {
         run_tool(folder, &["admit", GUEST, "--new", "agent", "--repository", repository]).await?;
         let others =
             ForgeRules { repository: repository.to_owned(), others: Some(GUEST.to_owned()), ..ForgeRules::default() };
-        grow::propose_and_approve(folder, operator, &ProposedChange::Forge(others)).await?;
+        reconfigure::propose_and_approve(folder, operator, &ProposedChange::Forge(others)).await?;
         output::note(
             "comment /land on a pull request to land it after a person has approved; see redlatch propose forge --help",
         );

@@ -15,7 +15,7 @@ use redlatch_client::{Client, Failure, Reporter};
 use redlatch_terminal::{CommonOptions, output};
 use redlatch_types::records::{ActionPayload, ActorKind, EnrolledKey, KeyPayload};
 
-use super::grow;
+use super::reconfigure;
 use crate::admit::{Admit, AdmitOptions, admit};
 use crate::approvers;
 use crate::found::enrolment::PartyRole;
@@ -111,7 +111,7 @@ async fn enrol_key(folder: &Path, operator: &CommonOptions, key: EnrolledKey) ->
     output::note(&format!("adding {shown}"));
     let intent = propose_once(&client, ActionPayload::KeyChange(Box::new(KeyPayload::Enrol(key)))).await?;
     if approvers::suffice(folder, &client, &rules) {
-        return grow::approve_and_await(folder, &client, intent).await;
+        return reconfigure::approve_and_await(folder, &client, intent).await;
     }
     output::note(&format!("a person must approve this passkey in their console: {intent}"));
     await_change(&client, intent, Monotonic::now().plus(time_limit(WAIT_SECONDS))).await

@@ -20,7 +20,7 @@ use redlatch_types::limits::RUN_PARTIES_MAX;
 use redlatch_types::records::{CheckOptions, TestProtection};
 
 use super::copy::copy;
-use super::record::{REPO_FILE, identity, is_made_for};
+use super::clone_link::{REPO_FILE, identity, is_made_for};
 use crate::check::survey::{CheckCommands, ProjectSurvey};
 use crate::found::configs::FORGE_FILE;
 use crate::found::configs::verifiers::GitHost;

@@ -17,7 +17,7 @@ use redlatch_terminal::{CommonOptions, output};
 use redlatch_types::records::CheckRule;
 
 use super::Processes;
-use super::grow::{OperatorView, propose_and_approve};
+use super::reconfigure::{OperatorView, propose_and_approve};
 use crate::check::trial::{self, RUNNER_FILE, read_sandbox};
 use crate::kinds::RUNNER;
 
@@ -150,7 +150,7 @@ pub(super) async fn repeat_while_tip_fails<T>(
 ) -> T {
     let tip = || {
         let client = operator.client("operator").ok()?;
-        let address = client.config().address_of(super::grow::repository(&client))?;
+        let address = client.config().address_of(super::reconfigure::repository(&client))?;
         // This reads only the organism's local copy of the repository. A forge is not polled, because it limits
         // requests.
         Git::of_directory(Path::new(address)).line(&["rev-parse", "HEAD"]).ok()

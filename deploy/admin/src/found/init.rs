@@ -21,7 +21,7 @@ pub mod certificates;
 pub mod configs;
 mod keys;
 pub(crate) mod party;
-mod shape;
+mod options;
 
 use std::path::Path;
 
@@ -41,8 +41,8 @@ pub(crate) use super::system::is_empty;
 use certificates::CertificateAuthority;
 use keys::PartyKeys;
 use party::identity;
-pub(crate) use shape::{AgentServiceName, RelayedRepository};
-pub use shape::{HostOf, InitOptions};
+pub(crate) use options::{AgentServiceName, RelayedRepository};
+pub use options::{HostOf, InitOptions};
 
 /// What people must know about a development organism.
 pub const WARNING: &str = "WARNING: this DEVELOPMENT installation keeps all its secret keys in one folder. Do not protect anything real with it.";

@@ -13,7 +13,7 @@
 mod annotations;
 mod cache;
 mod commits;
-mod defined;
+mod dry_run;
 mod local;
 mod predict;
 mod sandbox;
@@ -38,7 +38,7 @@ use redlatch_types::pattern::Pattern;
 use redlatch_types::records::Text;
 
 use crate::commits::{CommitWithParent, NamedBase, UserClone};
-use crate::defined::DryRunOptions;
+use crate::dry_run::DryRunOptions;
 pub use crate::local::local_sandbox;
 use crate::predict::Predictor;
 pub use crate::sandbox::listen_if_asked;

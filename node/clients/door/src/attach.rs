@@ -22,7 +22,7 @@ use redlatch_terminal::{CommonOptions, ExitResult, output};
 
 use crate::context;
 use crate::host::{AgentHost, AgentHostLayout, INSTRUCTION};
-use crate::words::usage;
+use crate::argument_types::usage;
 
 /// How long the nodes may take to say whose key this is.
 const IDENTITY_TIMEOUT: Duration = Duration::from_secs(3);

@@ -22,7 +22,7 @@ use serde_json::{Value, json};
 use crate::host::AgentHost;
 use crate::input;
 use crate::reply::Next;
-use crate::words::usage;
+use crate::argument_types::usage;
 use shell::TooDeep;
 
 /// The only exit code that blocks a call in every host.

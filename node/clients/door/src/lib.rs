@@ -21,10 +21,10 @@ mod host;
 mod input;
 mod mcp;
 mod operations;
-mod questions;
+mod brain_requests;
 mod reply;
 mod rest;
-mod words;
+mod argument_types;
 
 pub use attach::Attach;
 pub use attach::shell::attached_in_clone;

@@ -21,7 +21,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::context::ToolContext;
 use crate::reply::Reply;
-use crate::words::{IdPrefix, IdempotencyKey, MissionName, parse, usage};
+use crate::argument_types::{IdPrefix, IdempotencyKey, MissionName, parse, usage};
 
 #[derive(Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]

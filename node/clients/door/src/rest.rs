@@ -22,7 +22,7 @@ use tokio::net::TcpListener;
 
 use crate::context::{ToolContext, ToolServerOptions};
 use crate::operations::landing;
-use crate::words::usage;
+use crate::argument_types::usage;
 use guard::RequestGuard;
 use routes::{RestRoutes, STREAM_LIFETIME};
 

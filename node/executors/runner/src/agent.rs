@@ -34,8 +34,8 @@ use permit::ProgramPermit;
 pub use provider::{Provider, ProviderSettings};
 
 use crate::proxy::TokenAllowance;
-use crate::pull::JobHandler;
-use crate::worker::current_nodes;
+use crate::job_loop::JobHandler;
+use crate::handler::current_nodes;
 
 /// A worker or reviewer.
 pub struct AgentHandler {

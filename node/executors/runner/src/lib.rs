@@ -26,7 +26,7 @@ pub mod model;
 mod probes;
 #[cfg(not(madsim))]
 mod proxy;
-pub mod pull;
+pub mod job_loop;
 #[cfg(not(madsim))]
 pub mod sandbox;
 #[cfg(not(madsim))]
@@ -34,4 +34,4 @@ pub mod shell;
 #[cfg(not(madsim))]
 mod trial;
 #[cfg(not(madsim))]
-pub mod worker;
+pub mod handler;

@@ -20,7 +20,7 @@ use tokio::net::TcpSocket;
 
 use super::keys::PartyKeys;
 use super::party::subfolder;
-use super::shape::InitOptions;
+use super::options::InitOptions;
 use crate::found::configs::stops::{all_refs, own_resources};
 use crate::found::configs::verifiers::GitHost;
 use crate::found::configs::{

@@ -13,7 +13,7 @@ use redlatch_types::records::{EnrolledKey, PinnedParty};
 use redlatch_types::{Name, PublicKey};
 
 use super::party::DevParty;
-use super::shape::InitOptions;
+use super::options::InitOptions;
 use crate::found::enrolment::{Enrolment, PartyRole};
 use crate::found::genesis;
 

@@ -16,7 +16,7 @@ use serde_json::{Value, json};
 use crate::catalog::{CATALOG, SideEffect, ToolOperation};
 use crate::operations::mission;
 use crate::reply::{JsonMembers, Next, Reply, State};
-use crate::words::usage;
+use crate::argument_types::usage;
 
 /// The name of the tool that reaches all tools outside the list.
 pub(super) const MORE: &str = "more";

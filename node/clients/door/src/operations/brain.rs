@@ -2,7 +2,7 @@
 //!
 //! Each operation starts the program `redlatch-brain` on the agent's clone, and asks no node itself. The first request
 //! can be slow, because the brain must first index the repository. The call then answers `waiting`, and
-//! the request goes on in `questions.rs`. This file also writes each reply's `next`: the advice on what to do next.
+//! the request goes on in `brain_requests.rs`. This file also writes each reply's `next`: the advice on what to do next.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -19,9 +19,9 @@ use serde::Serialize;
 use serde_json::{Value, json};
 
 use crate::context::ToolContext;
-use crate::questions::ID_PREFIX;
+use crate::brain_requests::ID_PREFIX;
 use crate::reply::{JsonMembers, Next, Reply, State};
-use crate::words::usage;
+use crate::argument_types::usage;
 
 /// The shortest time limit for a call's wait. Even a quick answer has to wait for the brain's program to start.
 const WAIT_MIN: Duration = Duration::from_secs(2);

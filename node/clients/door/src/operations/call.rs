@@ -18,7 +18,7 @@ use serde_json::{Value, json};
 
 use crate::context::ToolContext;
 use crate::reply::{Next, Reply, State, shortened};
-use crate::words::{IdempotencyKey, parse, usage};
+use crate::argument_types::{IdempotencyKey, parse, usage};
 
 /// The most characters of a command's output that an answer contains.
 const OUTPUT_CHARS_MAX: usize = 16_000;

@@ -18,7 +18,7 @@ use serde::{Deserialize, Serialize};
 use tokio::process::Command;
 
 use crate::reply::shortened;
-use crate::words::usage;
+use crate::argument_types::usage;
 
 /// Most reasons in an answer.
 const REASONS_MAX: usize = 20;

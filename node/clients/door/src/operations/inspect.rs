@@ -17,7 +17,7 @@ use serde_json::{Value, json};
 
 use crate::context::ToolContext;
 use crate::reply::{Next, Reply, State};
-use crate::words::{GitName, IdPrefix, NumberString, parse, usage};
+use crate::argument_types::{GitName, IdPrefix, NumberString, parse, usage};
 
 /// How much of a log's end is shown.
 const LOG_BYTES_MAX: usize = 16 << 10;

@@ -33,7 +33,7 @@ use super::inspect::Nothing;
 use super::store::{LandingStore, RecordFile};
 use crate::context::{LANDINGS_MAX, ToolContext};
 use crate::reply::{Next, Reply, State};
-use crate::words::{FullId, GitName, IdPrefix, IdempotencyKey, MissionName, parse, usage};
+use crate::argument_types::{FullId, GitName, IdPrefix, IdempotencyKey, MissionName, parse, usage};
 
 /// Pause between two reads of a record.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);

@@ -18,7 +18,7 @@ use redlatch_types::Digest;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::words::IdempotencyKey;
+use crate::argument_types::IdempotencyKey;
 
 /// How long an unchanged record is kept. A landing's request in the queue lives for the same seven days.
 const RETENTION: Duration = Duration::from_secs(7 * 24 * 60 * 60);

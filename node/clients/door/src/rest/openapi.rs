@@ -7,7 +7,7 @@ use serde_json::{Map, Value, json};
 
 use super::routes::KEY_HEADER;
 use crate::catalog::{CATALOG, ToolOperation};
-use crate::words::{IdempotencyKey, NumberString};
+use crate::argument_types::{IdempotencyKey, NumberString};
 
 /// The error statuses that the description lists for every route, each with its meaning.
 const PROBLEMS: [(&str, &str); 10] = [

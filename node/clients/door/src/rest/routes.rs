@@ -24,7 +24,7 @@ use super::openapi;
 use crate::catalog::{self, ToolOperation};
 use crate::context::ToolContext;
 use crate::reply::{JsonMembers, Reply, State};
-use crate::words::NumberString;
+use crate::argument_types::NumberString;
 
 /// How long a stream of events lasts. The caller continues with `Last-Event-ID`.
 pub(super) const STREAM_LIFETIME: Duration = Duration::from_secs(300);

@@ -29,7 +29,7 @@ mod setup;
 mod socket;
 #[cfg(test)]
 mod tests;
-mod uses;
+mod used_paths;
 mod watch;
 
 use std::collections::BTreeMap;

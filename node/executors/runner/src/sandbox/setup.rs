@@ -4,7 +4,7 @@
 //! runner never follows a path that a setup has made.
 //!
 //! Only a setup on the tip of a protected branch fills the cache. Another commit reuses the result if it changes no
-//! path that the setup has used: see `uses`. The list of these paths is appended after the end of the archive, where
+//! path that the setup has used: see `used_paths`. The list of these paths is appended after the end of the archive, where
 //! tar does not read. The list's length follows in the last 8 bytes.
 
 use std::collections::BTreeSet;
@@ -25,7 +25,7 @@ use redlatch_types::{Bytes, Canonical, Digest};
 use tokio::sync::OnceCell;
 
 use super::launch::quoted;
-use super::uses::{self, UsedPaths};
+use super::used_paths::{self, UsedPaths};
 use super::{Bubblewrap, SandboxProgram};
 use crate::config::SandboxConfig;
 use crate::proxy::is_java_notice;
@@ -194,7 +194,7 @@ fn read_used_paths(result: &Path) -> io::Result<UsedPaths> {
 
 /// Whether a setup for the commit `new` may start from the Python environment in `result`, which was made for `old`.
 fn keeps_packages(result: &Path, git: &Git, old: &str, new: &str) -> bool {
-    match (read_used_paths(result), uses::changes(git, old, new)) {
+    match (read_used_paths(result), used_paths::changes(git, old, new)) {
         (Ok(uses), Ok(changes)) => uses.keeps_packages(&changes),
         _ => false,
     }
@@ -202,7 +202,7 @@ fn keeps_packages(result: &Path, git: &Git, old: &str, new: &str) -> bool {
 
 /// Assumes that `result` fits the commit `old`, and returns why `new` cannot reuse it. `None` if it can.
 fn reason_to_rerun(result: &Path, git: &Git, old: &str, new: &str) -> Option<SetupEnd> {
-    match (read_used_paths(result), uses::changes(git, old, new)) {
+    match (read_used_paths(result), used_paths::changes(git, old, new)) {
         (Ok(uses), Ok(changes)) => uses.reason_to_rerun(&changes),
         _ => Some(SetupEnd::Ran),
     }
@@ -215,7 +215,7 @@ fn has_passed(end: &TaskEnd) -> bool {
 /// The list of used paths at the end of a passed setup's log. `None` if the log has none.
 fn used_paths_in(log: &[u8]) -> Option<String> {
     let log = String::from_utf8_lossy(log);
-    let (_, path_list) = log.rsplit_once(uses::HEADING)?;
+    let (_, path_list) = log.rsplit_once(used_paths::HEADING)?;
     // If a path contains a login's secret, the log does not say which file the setup has used.
     let is_masked = path_list.contains(&*String::from_utf8_lossy(MASK));
     Some(if is_masked { format!("everything\n{path_list}") } else { path_list.to_owned() })

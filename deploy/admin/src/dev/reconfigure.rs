@@ -19,7 +19,7 @@ use redlatch_types::records::CheckRule;
 use toml::Table;
 
 use super::project::{DEV_CHECK_NAME, ProjectOptions};
-use super::record::made_for;
+use super::clone_link::made_for;
 use crate::approvers::{self, APPROVAL_TIMEOUT};
 use crate::check::survey::ProjectSurvey;
 use crate::check::toolchains::{PROJECT_VARIABLES, end_offline_use};

@@ -26,7 +26,7 @@ use tokio::sync::{Notify, watch};
 use crate::config::RunnerConfig;
 use crate::measure::MeasureLoop;
 use crate::probes;
-use crate::pull::JobHandler;
+use crate::job_loop::JobHandler;
 use crate::sandbox::{Bubblewrap, LiveProgress, PROGRESS};
 
 /// How often the runner reads the rules, to learn of new repositories and of the evidence rule.

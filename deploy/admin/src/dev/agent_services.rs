@@ -18,7 +18,7 @@ use redlatch_types::records::Tier;
 use toml::{Table, Value};
 use zeroize::Zeroizing;
 
-use super::grow::{self, OperatorView};
+use super::reconfigure::{self, OperatorView};
 use super::process::run_tool;
 use crate::check::toolchains::{VariableReader, outermost};
 use crate::check::trial::read_sandbox;
@@ -208,7 +208,7 @@ impl AgentService {
     /// If an evidence rule is in force, the worker must earn that tier instead.
     async fn admit(&self, organism: &Path, operator: &CommonOptions) -> Result<(), Failure> {
         let OperatorView { client, rules, .. } = OperatorView::fetch(operator).await?;
-        let mut arguments = vec!["admit", &self.name, "--new", "agent", "--repository", grow::repository(&client)];
+        let mut arguments = vec!["admit", &self.name, "--new", "agent", "--repository", reconfigure::repository(&client)];
         let is_worker = self.provider.role == WORKER;
         // A grant needs a dataset and a rollback plan. The file `DEVELOPMENT` stands in for both.
         let placeholder = organism.join("DEVELOPMENT").display().to_string();
@@ -240,7 +240,7 @@ impl AgentService {
             let answer = serde_json::from_slice(&run_tool(organism, &promote).await?);
             let ProposedIntent { intent, .. } =
                 answer.map_err(|error| Failure::new(ExitCode::Error, format!("cannot read a proposal: {error}")))?;
-            grow::approve_and_await(organism, &client.for_call().await?, intent).await?;
+            reconfigure::approve_and_await(organism, &client.for_call().await?, intent).await?;
         }
         Ok(())
     }
