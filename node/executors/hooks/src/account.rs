@@ -20,7 +20,7 @@ use tokio::process::Command;
 /// Timeout for one call of git.
 const GIT_TIMEOUT: Duration = Duration::from_secs(30);
 /// The oldest git version that obeys `core.fsync` for refs and objects.
-const VERSION_MIN: (u32, u32) = (2, 36);
+const VERSION_MIN: GitVersion = GitVersion { major: 2, minor: 36 };
 /// Variables that would point git to another repository. Git's own server also removes them.
 const LOCATIONS: [&str; 9] = [
     "GIT_DIR",
@@ -34,27 +34,39 @@ const LOCATIONS: [&str; 9] = [
     "GIT_SHALLOW_FILE",
 ];
 
-/// The account that receives the pushes to a repository.
-pub(super) struct Account {
-    /// User and group to switch to. `None` if this process already runs as that account.
-    switch_to: Option<(u32, u32)>,
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct GitVersion {
+    major: u32,
+    minor: u32,
 }
 
-impl Account {
+#[derive(Clone, Copy)]
+struct UnixIds {
+    user: u32,
+    group: u32,
+}
+
+/// The account that receives the pushes to a repository.
+pub(super) struct ReceivingAccount {
+    /// User and group to switch to. `None` if this process already runs as that account.
+    switch_to: Option<UnixIds>,
+}
+
+impl ReceivingAccount {
     /// Returns the owner of the repository's folder if this process runs as root, and otherwise this process's account.
-    pub(super) fn of(repository: &Path) -> Result<Account, Failure> {
+    pub(super) fn of(repository: &Path) -> Result<ReceivingAccount, Failure> {
         let folder = fs::metadata(repository).map_err(|source| FileError::Io {
             verb: "read",
             path: repository.to_owned(),
             source,
         })?;
         let is_root = rustix::process::geteuid().is_root();
-        let switch_to = (is_root && folder.uid() != 0).then(|| (folder.uid(), folder.gid()));
-        Ok(Account { switch_to })
+        let switch_to = (is_root && folder.uid() != 0).then(|| UnixIds { user: folder.uid(), group: folder.gid() });
+        Ok(ReceivingAccount { switch_to })
     }
 
     fn git(&self) -> Command {
-        let Some((user, group)) = self.switch_to else {
+        let Some(UnixIds { user, group }) = self.switch_to else {
             return Command::new("git");
         };
         let mut command = Command::new("setpriv");
@@ -103,7 +115,7 @@ impl Account {
 
     fn cannot_start(&self, error: std::io::Error) -> Failure {
         match self.switch_to {
-            Some((user, _)) if error.kind() == std::io::ErrorKind::NotFound => {
+            Some(UnixIds { user, .. }) if error.kind() == std::io::ErrorKind::NotFound => {
                 let text = format!("cannot run git as user {user}: setpriv is not installed");
                 Failure::new(ExitCode::Error, text)
                     .hint("install util-linux, or run this command as the account that receives pushes")
@@ -129,7 +141,7 @@ impl Account {
         if version(version_line).is_some_and(|found| found >= VERSION_MIN) {
             return Ok(());
         }
-        let (major, minor) = VERSION_MIN;
+        let GitVersion { major, minor } = VERSION_MIN;
         let text = format!("a git gate needs git {major}.{minor} or later; found {version_line:?}");
         Err(Failure::new(ExitCode::Error, text).hint(
             "install a newer git for the account that receives pushes: older versions ignore core.fsync, so a \
@@ -141,15 +153,15 @@ impl Account {
     pub(super) fn name(&self) -> String {
         match self.switch_to {
             None => "this account".to_owned(),
-            Some((user, _)) => format!("user {user}"),
+            Some(UnixIds { user, .. }) => format!("user {user}"),
         }
     }
 }
 
-/// Major and minor version in the output of `git version`.
-fn version(version_line: &str) -> Option<(u32, u32)> {
+/// Parses the output of `git version`.
+fn version(version_line: &str) -> Option<GitVersion> {
     let mut numbers = version_line.strip_prefix("git version ")?.split(['.', ' ', '-']);
-    Some((numbers.next()?.parse().ok()?, numbers.next()?.parse().ok()?))
+    Some(GitVersion { major: numbers.next()?.parse().ok()?, minor: numbers.next()?.parse().ok()? })
 }
 
 #[cfg(test)]
@@ -164,7 +176,7 @@ mod tests {
             std::os::unix::fs::chown(folder.path(), nobody, nobody).expect("changed");
         }
         let owner = fs::metadata(folder.path()).expect("read").uid();
-        let account = Account::of(folder.path()).expect("an account");
+        let account = ReceivingAccount::of(folder.path()).expect("an account");
         let who = account.run(&["-c", "alias.who=!id -u", "who"], b"").await;
         let user_id = String::from_utf8(who.expect("git runs").stdout).expect("text");
         assert_eq!(user_id.trim(), owner.to_string());
@@ -181,8 +193,9 @@ mod tests {
             ("hub version 1.0", None),
             ("", None),
         ] {
+            let found = found.map(|(major, minor)| GitVersion { major, minor });
             assert_eq!(version(version_line), found, "{version_line}");
         }
-        assert!((3, 0) > VERSION_MIN && (2, 35) < VERSION_MIN);
+        assert!(GitVersion { major: 3, minor: 0 } > VERSION_MIN && GitVersion { major: 2, minor: 35 } < VERSION_MIN);
     }
 }

@@ -1,6 +1,4 @@
 //! `redlatch gate attest`: runs one command on one commit, and signs the result with a runner's key.
-//!
-//! The signed result is a *gate receipt*. In that name, and in `gate_id`, a gate is a named check, not the git gate.
 
 use std::path::PathBuf;
 
@@ -11,7 +9,7 @@ use redlatch_types::Name;
 
 /// What to run, on which commit, and where to write the results. `--config` names the runner's configuration.
 #[derive(Args, Clone)]
-pub struct Attest {
+pub struct AttestOptions {
     /// Path or URL of a repository that contains the commit.
     #[arg(long, value_name = "URL_OR_PATH")]
     repo: String,
@@ -50,7 +48,7 @@ pub struct Attest {
     log: Option<PathBuf>,
 }
 
-pub(crate) async fn run(arguments: Attest, common: &Common, open_sandbox: OpenSandbox) -> Done {
+pub(crate) async fn run(arguments: AttestOptions, common: &Common, open_sandbox: OpenSandbox) -> Done {
     arguments.log.iter().chain([&arguments.out]).for_each(|it| output::keep_apart(it));
     let request = attest::Attest {
         repo: arguments.repo,

@@ -1,8 +1,8 @@
 //! `redlatch gate claims`: lists the claims that the gate has stored, for people. Asks no node.
 //!
 //! A claim is open until the journal has its outcome. If the nodes lose the end of the journal, they may lose the claim
-//! of a branch that has moved. Such a claim is listed as *lost*. No program can tell whether that branch is at the
-//! right commit, so people must check it.
+//! of a branch that has moved. No program can tell whether that branch is at the right commit, so the list shows the
+//! claim as lost, and people must check it.
 
 use std::path::Path;
 use std::time::Duration;
@@ -43,10 +43,10 @@ fn text(answer: &GateClaims) -> String {
     if answer.claims.is_empty() {
         return "no claims\n".to_owned();
     }
-    let row = |it: &GateClaim| {
-        let state = if it.lost { "lost" } else { "open" };
-        let head = it.head.clone().unwrap_or_else(|| "-".to_owned());
-        vec![state.to_owned(), it.r#ref.clone(), it.old.clone(), it.new.clone(), head]
+    let row = |claim: &GateClaim| {
+        let state = if claim.lost { "lost" } else { "open" };
+        let head = claim.head.clone().unwrap_or_else(|| "-".to_owned());
+        vec![state.to_owned(), claim.r#ref.clone(), claim.old.clone(), claim.new.clone(), head]
     };
     let rows: Vec<Vec<String>> = answer.claims.iter().map(row).collect();
     let mut text = output::table(&["CLAIM", "REF", "OLD", "NEW", "HEAD"], &rows);

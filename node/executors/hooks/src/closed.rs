@@ -1,5 +1,4 @@
-//! Git's hook `proc-receive`: makes the gate *fail closed*, so that git refuses every push if the gate's other hooks do
-//! not run.
+//! Git's hook `proc-receive`: makes git refuse every push if the gate's other hooks do not run.
 //!
 //! Git silently skips a `pre-receive` hook that is missing or not executable, and moves the ref anyway. The setting
 //! `receive.procReceiveRefs` makes git call this hook as well, and git refuses the push if this hook is missing. The
@@ -8,8 +7,6 @@
 //! ```text
 //!   receive-pack ─▶ pre-receive ─▶ pass ─▶ proc-receive: has this push a pass? ─▶ git continues, or refuses
 //! ```
-//!
-//! A *pass* is the file that `pre-receive` writes when it accepts a push.
 //!
 //! The hook speaks git's packet protocol (gitprotocol-common): four hexadecimal digits for the length, then the text.
 //! `0000` ends a section.
@@ -31,7 +28,7 @@ pub(super) fn is_refusal(report: &str) -> bool {
 }
 
 /// What happens to one ref of a push.
-pub(super) enum Verdict {
+pub(super) enum RefDecision {
     /// Git moves it.
     Allowed,
     /// The hook has moved it.
@@ -44,26 +41,26 @@ pub(super) enum Verdict {
 ///
 /// # Errors
 /// [`io::Error`] if git does not follow its documented protocol. Git then refuses the push.
-pub(super) fn answer(
+pub(super) fn run_protocol(
     input: &mut impl Read,
     output: &mut impl Write,
-    judge: impl Fn(&str) -> Verdict,
+    judge: impl Fn(&str) -> RefDecision,
 ) -> io::Result<bool> {
     let mut all_accepted = true;
     // Skip git's first section, which has its version and capabilities.
-    while packet(input)?.is_some() {}
+    while read_packet(input)?.is_some() {}
     write_packet(output, "version=1\n")?;
     output.write_all(b"0000")?;
     output.flush()?;
-    while let Some(command) = packet(input)? {
+    while let Some(command) = read_packet(input)? {
         let reference = command.trim_end().rsplit(' ').next().unwrap_or_default();
         match judge(command.trim_end()) {
-            Verdict::Allowed => {
+            RefDecision::Allowed => {
                 write_packet(output, &format!("ok {reference}\n"))?;
                 write_packet(output, "option fall-through\n")?;
             }
-            Verdict::Moved => write_packet(output, &format!("ok {reference}\n"))?,
-            Verdict::Refused(reason) => {
+            RefDecision::Moved => write_packet(output, &format!("ok {reference}\n"))?,
+            RefDecision::Refused(reason) => {
                 all_accepted = false;
                 write_packet(output, &format!("ng {reference} {reason}\n"))?;
             }
@@ -75,7 +72,7 @@ pub(super) fn answer(
 }
 
 /// Reads the next packet. `None` marks the end of a section.
-fn packet(input: &mut impl Read) -> io::Result<Option<String>> {
+fn read_packet(input: &mut impl Read) -> io::Result<Option<String>> {
     let mut digits = [0; 4];
     input.read_exact(&mut digits)?;
     let digits = std::str::from_utf8(&digits).ok();
@@ -121,10 +118,10 @@ mod tests {
         ]);
         let mut response = Vec::new();
         let may_move = |command: &str| match command.contains(" refs/heads/") {
-            true => Verdict::Refused(NOT_ASKED),
-            false => Verdict::Allowed,
+            true => RefDecision::Refused(NOT_ASKED),
+            false => RefDecision::Allowed,
         };
-        let all_accepted = answer(&mut &request[..], &mut response, may_move);
+        let all_accepted = run_protocol(&mut &request[..], &mut response, may_move);
         assert!(!all_accepted.expect("answered"));
         let refused = format!("ng refs/heads/main {NOT_ASKED}\n");
         let expected =
@@ -136,7 +133,7 @@ mod tests {
     #[test]
     fn refuses_invalid_packets() {
         for bad in [&b"000"[..], b"0003", b"fff5", b"zzzz", b"0009ab", b"0006\xff\xff"] {
-            assert!(packet(&mut &bad[..]).is_err(), "{bad:?}");
+            assert!(read_packet(&mut &bad[..]).is_err(), "{bad:?}");
         }
     }
 }

@@ -1,7 +1,6 @@
 //! The part of `gate watch` that checks every minute whether git still asks the gate, and reports the result.
 //!
-//! The check is a *probe*: a test push that can never move a ref. Each round also compares the refs with the journal
-//! (a *survey*), deletes unneeded refs, and archives logs.
+//! After each probe it also compares the refs with the journal, deletes unneeded refs, and archives logs.
 //!
 //! ```text
 //!   probe, every minute ─▶ log (each change) · readiness `git` · metric · signal `gate/REPOSITORY` to the sentinel
@@ -16,20 +15,20 @@ use std::path::Path;
 use std::time::Duration;
 
 use redlatch_base::exit::Failure;
-use redlatch_base::routine::{RoutinePlan, Routine};
+use redlatch_base::routine::{Routine, RoutinePlan};
 use redlatch_base::world;
 use redlatch_executor::config::LoadedGate;
 use redlatch_executor::sentinel::{Sentinel, drift_text};
 use redlatch_executor::service::ShellHandle;
 use redlatch_gate::GateError;
-use redlatch_gate::survey::{Refs, UnusedRefs};
+use redlatch_gate::comparison::{Refs, UnusedRefs};
 use redlatch_service::diagnostics::{Condition, Diagnostics, Gauge, GaugeName, Probe, Probes};
 use redlatch_terminal::output::note;
 use redlatch_types::records::{LandPayload, Text};
 
 use super::logs;
-use super::probe::{Fault, probe};
-use super::repository::Repository;
+use super::probe::{ProbeFault, probe};
+use super::repository::BareRepository;
 
 /// 1 if git asks the git gate about a push and the gate can answer. 0 otherwise, and before the first check.
 const IS_ASKED: GaugeName = GaugeName::new("redlatch_gate_is_asked");
@@ -38,12 +37,12 @@ const MOVED: GaugeName = GaugeName::new("redlatch_gate_moved_refs_count");
 /// Pause between two probes.
 const PROBE_INTERVAL: Duration = Duration::from_secs(60);
 
-/// The results of the last round, and the places where they are reported.
-pub(super) struct Guard {
+/// The latest results, and the metrics and routines that report them.
+pub(super) struct GateMonitor {
     /// Name of the repository.
     name: String,
     probes: Probes,
-    surveying: Routine,
+    comparing: Routine,
     pruning: Routine,
     signalling: Routine,
     ready: Condition,
@@ -58,14 +57,14 @@ pub(super) struct Guard {
     fault: Option<Failure>,
 }
 
-impl Guard {
-    pub(super) fn new(diagnostics: &Diagnostics, name: String) -> Guard {
+impl GateMonitor {
+    pub(super) fn new(diagnostics: &Diagnostics, name: String) -> GateMonitor {
         let routines = diagnostics.readiness.routines();
         let help = "Whether git asks the git gate, and the gate can answer.";
         let unknown = "git has not been probed yet";
-        Guard {
+        GateMonitor {
             probes: Probes::new(routines),
-            surveying: routines.add(RoutinePlan::new("survey", "compare the branches with the journal"), &name),
+            comparing: routines.add(RoutinePlan::new("survey", "compare the branches with the journal"), &name),
             pruning: routines.add(RoutinePlan::new("pruning", "delete unused refs and archive logs"), &name),
             signalling: routines.add(RoutinePlan::new("signal", ""), &name),
             name,
@@ -80,39 +79,42 @@ impl Guard {
     }
 
     /// Probes every minute, and after each SIGHUP.
-    pub(super) async fn rounds(&mut self, config: &Path, repository: &Path, mut shell: ShellHandle) -> ! {
+    pub(super) async fn run(&mut self, config: &Path, repository: &Path, mut shell: ShellHandle) -> ! {
         loop {
             let fault = probe_repository(repository).await.err();
             self.show_fault(fault.as_ref());
             // Read the configuration again each time.
             match LoadedGate::load(config).await {
-                Ok(configured) => {
-                    // For a repository on a forge, the relay makes the survey.
-                    let is_open = fault.as_ref().is_some_and(|it| it.is_open);
+                Ok(loaded) => {
+                    // For a repository on a forge, the relay compares the refs.
+                    let is_bypassed = fault.as_ref().is_some_and(|it| it.is_bypassed);
                     let is_relayed = redlatch_relay::is_connected(config);
-                    let refs =
-                        if is_relayed { Ok(Refs::new()) } else { self.survey(&configured, repository, is_open).await };
-                    self.surveying.note(refs.as_ref().map(drop));
-                    self.report_to_sentinel(configured.sentinel.as_ref(), fault.as_ref()).await;
+                    let refs = if is_relayed {
+                        Ok(Refs::new())
+                    } else {
+                        self.compare_refs(&loaded, repository, is_bypassed).await
+                    };
+                    self.comparing.note(refs.as_ref().map(drop));
+                    self.report_to_sentinel(loaded.sentinel.as_ref(), fault.as_ref()).await;
                     // Prune last, so that its failure hides no alarm.
-                    let pruned = self.prune(&configured, repository, refs.ok()).await;
+                    let pruned = self.prune(&loaded, repository, refs.ok()).await;
                     self.pruning.note(pruned);
                 }
-                Err(failure) => self.surveying.note(Err(failure.text)),
+                Err(failure) => self.comparing.note(Err(failure.text)),
             }
-            let pauses = [&self.surveying, &self.pruning, &self.signalling].map(|it| it.pause(PROBE_INTERVAL));
+            let pauses = [&self.comparing, &self.pruning, &self.signalling].map(|it| it.pause(PROBE_INTERVAL));
             let pause = pauses.into_iter().fold(PROBE_INTERVAL, Duration::min);
             tokio::select! {
                 biased;
-                () = self.follow_fault(repository, fault.is_some()) => {}
+                () = self.wait_for_repair(repository, fault.is_some()) => {}
                 _ = shell.wait_for_hangup(pause) => {}
             }
         }
     }
 
     /// Records the result for `redlatch status`, and repeats a failed probe until it passes. Returns only then, so
-    /// that the next round reports the repair at once.
-    async fn follow_fault(&self, repository: &Path, had_failed: bool) {
+    /// that the caller reports the repair at once.
+    async fn wait_for_repair(&self, repository: &Path, had_failed: bool) {
         let mut has_failed = had_failed;
         while has_failed {
             self.probes.note(&self.name, Probe::Git, Err("has hooks that do not work".to_owned()));
@@ -126,32 +128,36 @@ impl Guard {
         }
     }
 
-    /// Compares the refs with the journal, and reports the result. `is_open` says that pushes pass without the gate.
-    /// Returns the refs.
-    async fn survey(&mut self, configured: &LoadedGate, repository: &Path, is_open: bool) -> Result<Refs, GateError> {
-        let gate = &configured.gate;
-        let repository = Repository::open(repository)?;
-        let survey = gate.survey(|| repository.refs()).await?;
-        self.moved.set(survey.moved.len());
-        let weakness = if is_open { "git does not ask its git gate" } else { "" };
-        gate.report_survey(&survey, |it| it.weakness = Text::lossy(weakness)).await?;
-        if let Some(text) = drift_text(&survey.moved).filter(|_| survey.moved != self.drift) {
+    /// Compares the refs with the journal, and reports the result. Returns the refs.
+    async fn compare_refs(
+        &mut self,
+        loaded: &LoadedGate,
+        repository: &Path,
+        is_bypassed: bool,
+    ) -> Result<Refs, GateError> {
+        let gate = &loaded.gate;
+        let repository = BareRepository::open(repository)?;
+        let comparison = gate.compare_refs(|| repository.refs()).await?;
+        self.moved.set(comparison.moved.len());
+        let weakness = if is_bypassed { "git does not ask its git gate" } else { "" };
+        gate.report_survey(&comparison, |report| report.weakness = Text::lossy(weakness)).await?;
+        if let Some(text) = drift_text(&comparison.moved).filter(|_| comparison.moved != self.drift) {
             note(&format!("redlatch: ALARM: {text}"));
         }
-        self.drift = survey.moved;
-        Ok(survey.refs)
+        self.drift = comparison.moved;
+        Ok(comparison.refs)
     }
 
-    /// Deletes those of the surveyed `refs` that nothing needs, archives logs and packs refs. Git runs on a thread of its
-    /// own, so that the rounds of rollbacks go on meanwhile.
-    async fn prune(&mut self, configured: &LoadedGate, folder: &Path, refs: Option<Refs>) -> Result<(), GateError> {
+    /// Deletes those `refs` that nothing needs, archives logs and packs refs. Git runs on a thread of its
+    /// own, so that rollbacks go on meanwhile.
+    async fn prune(&mut self, loaded: &LoadedGate, folder: &Path, refs: Option<Refs>) -> Result<(), GateError> {
         let unused = match &refs {
-            Some(refs) => self.unused.due(&configured.gate, refs, configured.unused_refs).await?,
+            Some(refs) => self.unused.due(&loaded.gate, refs, loaded.unused_refs).await?,
             None => Vec::new(),
         };
         let folder = folder.to_owned();
         world::blocking(move || {
-            let repository = Repository::open(&folder)?;
+            let repository = BareRepository::open(&folder)?;
             let refs = refs.unwrap_or_default();
             // An empty new id deletes the ref.
             let delete = |name: &String| repository.update(name, &refs[name], &[], "redlatch: unused");
@@ -162,7 +168,7 @@ impl Guard {
     }
 
     /// Shows the probe's result in the metric and the readiness, and logs it if it has changed.
-    fn show_fault(&mut self, fault: Option<&Fault>) {
+    fn show_fault(&mut self, fault: Option<&ProbeFault>) {
         self.is_asked.set(usize::from(fault.is_none()));
         let failure = fault.map(|it| &it.failure);
         match failure {
@@ -178,7 +184,7 @@ impl Guard {
         }
     }
 
-    async fn report_to_sentinel(&mut self, sentinel: Option<&Sentinel>, fault: Option<&Fault>) {
+    async fn report_to_sentinel(&mut self, sentinel: Option<&Sentinel>, fault: Option<&ProbeFault>) {
         let reported = match sentinel {
             Some(sentinel) => sentinel.report(signal_value(fault), &self.drift, &mut self.signalled).await,
             None => Ok(()),
@@ -187,18 +193,18 @@ impl Guard {
     }
 }
 
-async fn probe_repository(repository: &Path) -> Result<(), Fault> {
-    match Repository::open(repository) {
+async fn probe_repository(repository: &Path) -> Result<(), ProbeFault> {
+    match BareRepository::open(repository) {
         Ok(repository) => probe(&repository).await,
-        Err(error) => Err(Fault::closed(repository, error.into())),
+        Err(error) => Err(ProbeFault::blocked(repository, error.into())),
     }
 }
 
 /// The value of the signal. 0: the gate answers. 1: every push is refused. 2: pushes pass without the gate.
-fn signal_value(fault: Option<&Fault>) -> i64 {
+fn signal_value(fault: Option<&ProbeFault>) -> i64 {
     match fault {
         None => 0,
-        Some(fault) if fault.is_open => 2,
+        Some(fault) if fault.is_bypassed => 2,
         Some(_) => 1,
     }
 }

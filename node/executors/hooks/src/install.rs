@@ -1,7 +1,6 @@
 //! `redlatch gate install`: installs the gate in a bare repository, and checks such an installation.
 //!
-//! The gate consists of git hooks, and of the git settings that they need. The check ends with a *probe*: a test push
-//! that shows whether git really asks the gate.
+//! The gate consists of git hooks, and of the git settings that they need. A test push shows whether git asks the gate.
 
 mod forge;
 
@@ -17,11 +16,11 @@ use redlatch_gate::GateError;
 use redlatch_gate::push::BRANCHES;
 use redlatch_terminal::output::note;
 
-use super::account::Account;
+use super::account::ReceivingAccount;
 use super::closed;
-use super::installed::{self, HOOKS, HOOKS_PATH, MARK};
+use super::installed::{self, HEADER_LINE, HOOKS, HOOKS_PATH};
 use super::probe::probe;
-use super::repository::Repository;
+use super::repository::BareRepository;
 use super::script::{program, quoted, script};
 
 /// Git settings that the gate needs. They are set in the repository, so no other configuration file is relied on.
@@ -59,13 +58,13 @@ const OPTIONAL_SETTINGS: [(&str, &str); 3] = [
 /// [`GateError`]. Hooks of other programs are never overwritten.
 pub(crate) async fn install(repository: &Path, config: &Path) -> Result<(), GateError> {
     forge::refuse(repository)?;
-    let opened = Repository::open(repository)?;
+    let opened = BareRepository::open(repository)?;
     let folder = &opened.folder;
-    Account::of(folder)?.check_version().await?;
+    ReceivingAccount::of(folder)?.check_version().await?;
     let config = absolute(config)?;
     let program = program()?;
     let hooks = folder.join("hooks");
-    fs::create_dir_all(&hooks).map_err(|source| io("create", &hooks, source))?;
+    fs::create_dir_all(&hooks).map_err(|source| io_error("create", &hooks, source))?;
     for hook in HOOKS {
         refuse_foreign(&hooks.join(hook))?;
     }
@@ -85,7 +84,7 @@ pub(crate) async fn install(repository: &Path, config: &Path) -> Result<(), Gate
 /// Checks that all hooks and settings are as [`install`] leaves them, and that git asks the gate.
 pub(crate) async fn check(repository: &Path, config: &Path) -> Result<(), GateError> {
     forge::refuse(repository)?;
-    let repository = Repository::open(repository)?;
+    let repository = BareRepository::open(repository)?;
     for hook in HOOKS {
         let text = installed::find(&repository.folder, hook)?;
         if !uses_configuration(&text, config)? {
@@ -99,7 +98,7 @@ pub(crate) async fn check(repository: &Path, config: &Path) -> Result<(), GateEr
             // An earlier release wrote this absolute path. It is correct, because the hooks were found.
             note("redlatch: the gate does not move with this repository yet: run redlatch gate install again");
         } else if found != value {
-            return Err(differs(key));
+            return Err(wrong_setting(key));
         }
     }
     Ok(probe(&repository).await.map_err(|fault| fault.failure)?)
@@ -120,7 +119,7 @@ fn setting(repository: &Path, key: &str) -> Result<String, GateError> {
     Ok(git.line(&["config", "--local", "--includes", "--default", "", key])?)
 }
 
-fn differs(what: &str) -> GateError {
+fn wrong_setting(what: &str) -> GateError {
     let text = format!("git setting {what} does not have the value that the git gate needs");
     Failure::new(ExitCode::Error, text).hint("run redlatch gate install again").into()
 }
@@ -129,7 +128,7 @@ fn differs(what: &str) -> GateError {
 fn refuse_foreign(hook: &Path) -> Result<(), GateError> {
     match fs::read_to_string(hook) {
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(()),
-        Ok(text) if text.contains(MARK) => Ok(()),
+        Ok(text) if text.contains(HEADER_LINE) => Ok(()),
         _ => {
             let text = format!("{} exists, and redlatch did not write it", hook.display());
             Err(Failure::new(ExitCode::Usage, text)
@@ -145,8 +144,8 @@ fn write_hook(path: &Path, text: &str) -> Result<(), GateError> {
     let temporary = path.with_extension("new");
     file::replace_file(&temporary, text.as_bytes(), Access::Public).map_err(Failure::from)?;
     fs::set_permissions(&temporary, fs::Permissions::from_mode(0o755))
-        .map_err(|source| io("change", &temporary, source))?;
-    fs::rename(&temporary, path).map_err(|source| io("rename into", path, source))?;
+        .map_err(|source| io_error("change", &temporary, source))?;
+    fs::rename(&temporary, path).map_err(|source| io_error("rename into", path, source))?;
     Ok(file::sync_folder(path).map_err(Failure::from)?)
 }
 
@@ -159,7 +158,7 @@ fn absolute(path: &Path) -> Result<PathBuf, GateError> {
     })
 }
 
-fn io(verb: &'static str, path: &Path, source: std::io::Error) -> GateError {
+fn io_error(verb: &'static str, path: &Path, source: std::io::Error) -> GateError {
     let path = path.to_owned();
     Failure::from(FileError::Io { verb, path, source }).into()
 }

@@ -16,14 +16,14 @@ use rustix::fs::Access;
 pub(super) const HOOKS_PATH: &str = "core.hooksPath";
 /// The hook that judges a push.
 pub(super) const PRE_RECEIVE: &str = "pre-receive";
-/// Git calls this hook in every state of a transaction. Only in *prepared* are the refs locked but not moved yet.
+/// Git calls this hook in every state of a transaction. Only in `prepared` are the refs locked but not moved yet.
 pub(super) const TRANSACTION: &str = "reference-transaction";
 /// The hook that reports moved refs.
 pub(super) const POST_RECEIVE: &str = "post-receive";
 /// The installed hooks. Each calls the subcommand of `redlatch gate` with the same name.
 pub(super) const HOOKS: [&str; 4] = [PRE_RECEIVE, super::closed::HOOK, TRANSACTION, POST_RECEIVE];
 /// A line in each of our hooks, by which they are recognized.
-pub(super) const MARK: &str = "# Written by redlatch gate install.";
+pub(super) const HEADER_LINE: &str = "# Written by redlatch gate install.";
 
 /// Why git would not run the gate's hook.
 #[derive(Debug, thiserror::Error)]
@@ -73,7 +73,7 @@ impl ProcessError for HookSkipped {
 /// # Errors
 /// [`GateError`] with the reason why git would skip the hook.
 pub(super) fn find(repository: &Path, hook: &str) -> Result<String, GateError> {
-    let (folder, origin) = hooks_folder(repository)?;
+    let HooksFolder { folder, origin } = hooks_folder(repository)?;
     let hooks = repository.join("hooks");
     if !is_same(&folder, &hooks) {
         let elsewhere = HookSkipped::Elsewhere { folder, hooks, origin };
@@ -90,7 +90,7 @@ pub(super) fn read_own_hook(path: PathBuf) -> Result<String, HookSkipped> {
         }
         text => text.unwrap_or_default(),
     };
-    if !text.contains(MARK) {
+    if !text.contains(HEADER_LINE) {
         return Err(HookSkipped::Foreign(path));
     }
     match rustix::fs::access(&path, Access::EXEC_OK) {
@@ -106,10 +106,15 @@ pub(super) fn is_same(one: &Path, other: &Path) -> bool {
     one.is_ok_and(|one| other.is_ok_and(|other| one == other))
 }
 
-/// The hooks folder that git uses, and the file or variable that sets it. Git itself resolves included files,
-/// duplicates and environment variables. A relative path starts at the repository, because git's server changes into it
-/// first.
-fn hooks_folder(repository: &Path) -> Result<(PathBuf, String), GitError> {
+struct HooksFolder {
+    folder: PathBuf,
+    /// The file or variable that sets the folder.
+    origin: String,
+}
+
+/// The hooks folder that git uses. Git itself resolves included files, duplicates and environment variables. A relative
+/// path starts at the repository, because git's server changes into it first.
+fn hooks_folder(repository: &Path) -> Result<HooksFolder, GitError> {
     let output = Command::new("git")
         .args(["config", "--null", "--show-origin", "--type=path", "--get", HOOKS_PATH])
         .current_dir(repository)
@@ -121,7 +126,7 @@ fn hooks_folder(repository: &Path) -> Result<(PathBuf, String), GitError> {
     match output.status.code() {
         Some(0) => {}
         // The setting has no value.
-        Some(1) => return Ok((repository.join("hooks"), "no file".to_owned())),
+        Some(1) => return Ok(HooksFolder { folder: repository.join("hooks"), origin: "no file".to_owned() }),
         _ => {
             let stderr = String::from_utf8_lossy(&output.stderr).trim().to_owned();
             let command = "config".to_owned();
@@ -133,7 +138,7 @@ fn hooks_folder(repository: &Path) -> Result<(PathBuf, String), GitError> {
     let (Some(origin), Some(value)) = (parts.next(), parts.next()) else {
         return Err(GitError::Unreadable("config"));
     };
-    Ok((repository.join(value), origin.to_owned()))
+    Ok(HooksFolder { folder: repository.join(value), origin: origin.to_owned() })
 }
 
 /// Checks that git asks the gate a last time before it moves a ref.

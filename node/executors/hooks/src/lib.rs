@@ -52,7 +52,7 @@ use redlatch_executor::config::LoadedGate;
 use redlatch_relay::{self as relay, Connect, Disconnect, ForgeConfig, Rehearse};
 use redlatch_terminal::{Common, Done, check_not_copied, output};
 
-use crate::attest::Attest;
+use crate::attest::AttestOptions;
 
 /// Commands of a git gate. `--config` names the gate's own configuration.
 #[derive(Subcommand)]
@@ -116,7 +116,7 @@ pub enum GateCommand {
         repo: Option<PathBuf>,
     },
     /// Run a command on exactly one commit and sign the result.
-    Attest(Box<Attest>),
+    Attest(Box<AttestOptions>),
 }
 
 /// Runs a command of the gate. Only `attest` calls `open_sandbox`.
@@ -135,8 +135,11 @@ pub async fn run(command: &GateCommand, common: &Common, open_sandbox: OpenSandb
             let pending = hooks::reconcile_now(&hook_config(common)?, repo).await?;
             let answer = OpenClaims { open: count(pending.claims), not_undone: count(pending.rollbacks) };
             let probe_failure = probe_repository(repo).await.err();
-            common.print_result(FailureWithAnswer::unless(probe_failure, answer), |it| {
-                output::lines(&[("open claims", it.open.to_string()), ("not undone", it.not_undone.to_string())])
+            common.print_result(FailureWithAnswer::unless(probe_failure, answer), |open_claims| {
+                output::lines(&[
+                    ("open claims", open_claims.open.to_string()),
+                    ("not undone", open_claims.not_undone.to_string()),
+                ])
             })?;
         }
         GateCommand::Receipts { repo } => return publish_receipts(repo, common).await,
@@ -147,7 +150,7 @@ pub async fn run(command: &GateCommand, common: &Common, open_sandbox: OpenSandb
             LoadedGate::load(&config).await?;
             install::install(repo, &config).await?;
             let answer = InstalledGate { installed: repo.display().to_string() };
-            output::print(common.output, &answer, |it| format!("installed  {}\n", it.installed))?;
+            output::print(common.output, &answer, |gate| format!("installed  {}\n", gate.installed))?;
         }
         GateCommand::Rehearse(arguments) => return common.print_result(arguments.run().await, rehearsal::table),
         GateCommand::Connect(arguments) => {
@@ -165,7 +168,7 @@ pub async fn run(command: &GateCommand, common: &Common, open_sandbox: OpenSandb
         GateCommand::Relay { folder: None } => relay::run(vec![config(common)?]).await?,
         GateCommand::Check { repo } => check(&config(common)?, repo.as_deref(), common).await?,
         GateCommand::Attest(arguments) => {
-            return attest::run(Attest::clone(arguments), common, open_sandbox).await;
+            return attest::run(AttestOptions::clone(arguments), common, open_sandbox).await;
         }
     }
     Ok(0)
@@ -173,10 +176,10 @@ pub async fn run(command: &GateCommand, common: &Common, open_sandbox: OpenSandb
 
 async fn publish_receipts(path: &Path, common: &Common) -> Done {
     let config = hook_config(common)?;
-    let gated = repository::Repository::open(path)?.gated()?;
+    let gated = repository::BareRepository::open(path)?.gated()?;
     let mut publisher = Publisher::new(LoadedGate::load(&config).await?.gate.identity().repository.clone());
     let client = redlatch_executor::config::client(&config)?.for_call().await?;
-    common.print(&publisher.publish(&client, &gated).await?, |it| format!("receipts  {}\n", it.receipts))
+    common.print(&publisher.publish(&client, &gated).await?, |published| format!("receipts  {}\n", published.receipts))
 }
 
 async fn check(config: &Path, repository: Option<&Path>, common: &Common) -> Result<(), Failure> {
@@ -192,7 +195,7 @@ async fn check(config: &Path, repository: Option<&Path>, common: &Common) -> Res
 fn print_identity(loaded: &LoadedGate, common: &Common) -> Result<(), Failure> {
     let identity = loaded.gate.identity();
     let answer = GateIdentity { subject: identity.subject.to_string(), repository: identity.repository.to_string() };
-    output::print(common.output, &answer, |it| format!("ok: {} of repository {}\n", it.subject, it.repository))?;
+    output::print(common.output, &answer, |gate| format!("ok: {} of repository {}\n", gate.subject, gate.repository))?;
     Ok(())
 }
 
@@ -237,6 +240,6 @@ pub fn gate_config(common: &Common, default_subject: &str) -> Result<PathBuf, Fa
 
 /// Checks that git still asks the gate.
 async fn probe_repository(path: &Path) -> Result<(), Failure> {
-    let repository = repository::Repository::open(path)?;
+    let repository = repository::BareRepository::open(path)?;
     Ok(probe::probe(&repository).await.map_err(|it| it.failure)?)
 }

@@ -1,6 +1,5 @@
 //! Moves the logs of checks into archives. Git reads every ref for every push, so a ref for each log would make pushes
-//! slower with each check. The gate's service therefore archives the logs regularly. An *archive* is a commit that
-//! holds one file for each log.
+//! slower with each check. The gate's service therefore archives the logs regularly.
 //!
 //! ```text
 //!   refs/redlatch/log/ab12…  ──▶  the file ab12… in the commit refs/redlatch/logs/ab
@@ -12,10 +11,10 @@
 
 use redlatch_executor::logs::{Blobs, due, today, write_archive};
 use redlatch_gate::GateError;
+use redlatch_gate::comparison::Refs;
 use redlatch_gate::push::LOGS;
-use redlatch_gate::survey::Refs;
 
-use super::repository::Repository;
+use super::repository::BareRepository;
 
 /// Archives the logs among `refs`, if there are enough of them. Each archive has its own short transaction, because a
 /// landing or a rollback may need the same lock.
@@ -23,7 +22,7 @@ use super::repository::Repository;
 /// # Errors
 /// [`GateError`] of the first archive that git cannot write, or that has changed since `refs` was read. Its logs keep
 /// their refs, and the other archives are written.
-pub(crate) fn archive(repository: &Repository, refs: &Refs) -> Result<(), GateError> {
+pub(crate) fn archive(repository: &BareRepository, refs: &Refs) -> Result<(), GateError> {
     let mut result = Ok(());
     for (name, blobs) in due(refs) {
         result = result.and(add(repository, &name, refs.get(&name).map(hex::encode), &blobs));
@@ -33,7 +32,7 @@ pub(crate) fn archive(repository: &Repository, refs: &Refs) -> Result<(), GateEr
 
 /// Adds the logs in `blobs` to the archive whose ref is `name`, and deletes their own refs. `old` is the archive's
 /// current commit, or `None` if the archive does not exist yet.
-fn add(repository: &Repository, name: &str, old: Option<String>, blobs: &Blobs) -> Result<(), GateError> {
+fn add(repository: &BareRepository, name: &str, old: Option<String>, blobs: &Blobs) -> Result<(), GateError> {
     let deletions: String = blobs.iter().map(|(digest, blob)| format!("delete {LOGS}{digest} {blob}\n")).collect();
     let new = write_archive(old.as_deref(), blobs, today(), |arguments, input| repository.write(arguments, input))?;
     let update = match old {
@@ -58,7 +57,7 @@ mod tests {
 
     struct Logs {
         git: Git,
-        repository: Repository,
+        repository: BareRepository,
         _folder: tempfile::TempDir,
     }
 
@@ -67,7 +66,7 @@ mod tests {
             let folder = tempfile::tempdir().expect("a folder");
             let git = Git::in_folder(folder.path());
             git.run(&["init", "-q", "--bare", "."]).expect("a repository");
-            Logs { git, repository: Repository::open(folder.path()).expect("a safe repository"), _folder: folder }
+            Logs { git, repository: BareRepository::open(folder.path()).expect("a safe repository"), _folder: folder }
         }
 
         /// Stores one log for each number. Returns all refs.

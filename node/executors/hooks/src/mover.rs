@@ -4,14 +4,12 @@
 //!   checks and claim, as in pre-receive ─▶ git locks the ref ─▶ answers still fresh? ─▶ git moves the ref ─▶ report
 //! ```
 //!
-//! The *answers* are the statements of nodes and actuator that nothing stops the landing. They expire after a short
-//! time.
+//! Nodes and actuator answer that nothing stops the landing, and their answers expire after a short time.
 //!
 //! A stored claim records which process may move the ref. Here that is a `git update-ref` process, in place of a push.
 //! It moves the ref only when the service orders it to. The service gives that order only while git holds the ref's
-//! lock, and the service holds the lock of the gate's state. So the process needs no *pass*, the file that limits how
-//! long a push may move its ref (see `pass.rs`). The next process that locks the state treats it like a push whose pass
-//! has expired.
+//! lock, and the service holds the lock of the gate's state. So the process needs no pass (see `pass.rs`). The next
+//! process that locks the state treats it like a push whose pass has expired.
 
 use std::path::PathBuf;
 use std::sync::{Mutex, Once, PoisonError};
@@ -33,11 +31,11 @@ use tokio::process::Child;
 use tokio::runtime::Handle;
 
 use super::installed::{HOOKS, read_own_hook};
-use super::landing::{Inspection, check_and_claim, settle};
+use super::landing::{ClaimedLanding, Inspection, check_and_claim, report_outcomes};
 use super::pass::Expiry;
-use super::repository::{Repository, is_plain_ref};
-use super::senders::KeptGate;
-use super::update::{self, Landing, Push, Update};
+use super::repository::{BareRepository, is_plain_ref};
+use super::senders::CachedGate;
+use super::update::{self, LandingUpdate, PushRequest, RefUpdate};
 use super::{pusher, script};
 
 /// The other hooks that git runs for a push to a bare repository.
@@ -48,20 +46,26 @@ const PUSH_SETTINGS: &str = r"^(core\.hookspath|hook\..*|receive\.updateserverin
 const LOCKED: &[u8] = b"start: ok\nprepare: ok\n";
 
 /// Moves the refs of one repository.
-pub(super) struct Mover {
+pub(super) struct DirectRefMover {
     config: PathBuf,
     folder: PathBuf,
     /// The loaded gate, kept for the next move if the last move succeeded.
-    kept: Mutex<Option<KeptGate>>,
+    cached: Mutex<Option<CachedGate>>,
     /// The early checks of the landing whose ballot began most recently.
     inspection: Mutex<Option<Inspection>>,
     /// Ensures that the notice about falling back to a push is printed only once.
     push_notice: Once,
 }
 
-impl Mover {
-    pub(super) fn new(config: PathBuf, folder: PathBuf) -> Mover {
-        Mover { config, folder, kept: Mutex::default(), inspection: Mutex::default(), push_notice: Once::new() }
+impl DirectRefMover {
+    pub(super) fn new(config: PathBuf, folder: PathBuf) -> DirectRefMover {
+        DirectRefMover {
+            config,
+            folder,
+            cached: Mutex::default(),
+            inspection: Mutex::default(),
+            push_notice: Once::new(),
+        }
     }
 
     /// Whether a direct move can replace a push. It can if the repository has only the hooks and settings that
@@ -84,9 +88,9 @@ impl Mover {
     }
 }
 
-impl RefMover for Mover {
+impl RefMover for DirectRefMover {
     fn prepare(&self, land: &LandPayload, intent: IntentDigest) {
-        let inspection = Repository::open(&self.folder)
+        let inspection = BareRepository::open(&self.folder)
             .ok()
             .and_then(|repository| Inspection::of(&repository, landing_of(&repository, land, intent).ok()?));
         *self.inspection.lock().unwrap_or_else(PoisonError::into_inner) = inspection;
@@ -96,7 +100,7 @@ impl RefMover for Mover {
         if !is_plain_ref(land.resource.reference.as_str()) {
             return Ok(false);
         }
-        let (repository, replaces_push) = together(|| Repository::open(&self.folder), || self.replaces_push(git));
+        let (repository, replaces_push) = together(|| BareRepository::open(&self.folder), || self.replaces_push(git));
         if !replaces_push {
             let text = "redlatch: hooks or settings differ from those of redlatch gate install, so the service pushes";
             self.push_notice.call_once(|| note(text));
@@ -106,67 +110,68 @@ impl RefMover for Mover {
         let digests = file_digests(&self.config)?;
         let landing = landing_of(&repository, land, intent)?;
         let inspection = self.inspection.lock().unwrap_or_else(PoisonError::into_inner).take();
-        let mut kept = self.kept.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut cached = self.cached.lock().unwrap_or_else(PoisonError::into_inner);
         // Reuse the loaded gate only if its files have not changed.
-        let reusable = kept.take().filter(|(_, earlier)| *earlier == digests);
+        let reusable = cached.take().filter(|it| it.digests == digests);
         let moved = async {
-            let mut configured = match reusable {
-                Some((configured, _)) => configured,
+            let mut loaded = match reusable {
+                Some(earlier) => earlier.loaded,
                 None => LoadedGate::load(&self.config).await?,
             };
-            move_ref(&mut configured, &repository, git, &landing, intent, inspection).await.map(|()| configured)
+            move_ref(&mut loaded, &repository, git, &landing, intent, inspection).await.map(|()| loaded)
         };
-        let configured = tokio::task::block_in_place(|| Handle::current().block_on(moved))?;
-        *kept = Some((configured, digests));
+        let loaded = tokio::task::block_in_place(|| Handle::current().block_on(moved))?;
+        *cached = Some(CachedGate { loaded, digests });
         Ok(true)
     }
 }
 
-/// Converts the intent's payload to a `Landing`. It goes through the parser for pushes, so that the same rules apply to
-/// the ref.
-fn landing_of(repository: &Repository, land: &LandPayload, intent: IntentDigest) -> Result<Landing, Refused> {
-    let id = |it: &Bytes| ObjectId::parse(&hex::encode(&it.0), repository.format);
-    let update = Update { old: id(&land.old), new: id(&land.new), reference: land.resource.reference.clone() };
+/// Passes the intent's payload through the parser for pushes, so that the same rules apply to the ref.
+fn landing_of(repository: &BareRepository, land: &LandPayload, intent: IntentDigest) -> Result<LandingUpdate, Refused> {
+    let id = |bytes: &Bytes| ObjectId::parse(&hex::encode(&bytes.0), repository.format);
+    let update = RefUpdate { old: id(&land.old), new: id(&land.new), reference: land.resource.reference.clone() };
     match update::requests(vec![update], &[format!("{INTENT_OPTION}{intent}")])?.pop() {
-        Some(Push::Landing(landing, _)) => Ok(landing),
+        Some(PushRequest::Landing { landing, .. }) => Ok(landing),
         _ => Err(Refused::RefNotAllowed),
     }
 }
 
 /// Checks and claims the landing, moves its ref, and reports the outcome.
 async fn move_ref(
-    configured: &mut LoadedGate,
-    repository: &Repository,
+    loaded: &mut LoadedGate,
+    repository: &BareRepository,
     git: &Git,
-    landing: &Landing,
+    landing: &LandingUpdate,
     intent: IntentDigest,
     inspection: Option<Inspection>,
 ) -> Result<(), GateError> {
-    let bounds = configured.gate.bounds();
+    let bounds = loaded.gate.bounds();
     // If an earlier attempt has already moved the ref, only the report of the outcome is missing.
     if repository.head(&landing.reference)? == landing.new.bytes() {
-        configured.gate.catch_up().await?;
-        return settle(configured, repository, &configured.state(bounds.deadline).await?).await;
+        loaded.gate.catch_up().await?;
+        return report_outcomes(loaded, repository, &loaded.state(bounds.deadline).await?).await;
     }
     let owned_repository = repository.clone();
     let owned_landing = landing.clone();
-    let questions = async {
-        let possible_holds = configured.gate.check_holds_early(intent).await?;
-        configured.gate.catch_up().await?;
+    let ask_actuator_and_nodes = async {
+        let possible_holds = loaded.gate.check_holds_early(intent).await?;
+        loaded.gate.catch_up().await?;
         Ok(possible_holds)
     };
-    let ((), possible_holds) =
-        tokio::try_join!(world::blocking(move || owned_repository.check_complete(&owned_landing)), questions)?;
-    let process = start(git)?;
+    let ((), possible_holds) = tokio::try_join!(
+        world::blocking(move || owned_repository.check_complete(&owned_landing)),
+        ask_actuator_and_nodes
+    )?;
+    let process = start_update_ref(git)?;
     let id = process.id().and_then(|it| pusher::identify(it.into())).ok_or(GitError::Unreadable("update-ref"))?;
-    let (state, until) =
-        check_and_claim(configured, repository, landing, intent, &possible_holds, id, inspection).await?;
+    let ClaimedLanding { state, until } =
+        check_and_claim(loaded, repository, landing, intent, &possible_holds, id, inspection).await?;
     // If the swap fails, the claim stays open for a retry, as it does after a failed push.
     swap(process, landing, Expiry::of(until)?, bounds.freshness).await?;
-    settle(configured, repository, &state).await
+    report_outcomes(loaded, repository, &state).await
 }
 
-fn start(git: &Git) -> Result<Child, GitError> {
+fn start_update_ref(git: &Git) -> Result<Child, GitError> {
     git.start_dialogue(&["update-ref", "--no-deref", "-m", "redlatch: landed", "--stdin"])
 }
 
@@ -174,8 +179,8 @@ fn start(git: &Git) -> Result<Child, GitError> {
 /// input ends without the order `commit`, and git releases the lock.
 ///
 /// Waits at most `within`, so that a stalled git cannot keep the gate's state locked. Rollbacks need that state.
-async fn swap(mut process: Child, landing: &Landing, expiry: Expiry, within: Duration) -> Result<(), GateError> {
-    let Landing { reference, old, new } = landing;
+async fn swap(mut process: Child, landing: &LandingUpdate, expiry: Expiry, within: Duration) -> Result<(), GateError> {
+    let LandingUpdate { reference, old, new } = landing;
     let change = old
         .as_ref()
         .map_or_else(|| format!("create {reference} {new}"), |old| format!("update {reference} {new} {old}"));
@@ -229,9 +234,10 @@ mod tests {
             (Some(&a), &b, HOUR, &b),
         ];
         for (old, new, fresh_for, head) in tries {
-            let landing = Landing { reference: Text::lossy("refs/heads/gated"), old: old.cloned(), new: new.clone() };
+            let landing =
+                LandingUpdate { reference: Text::lossy("refs/heads/gated"), old: old.cloned(), new: new.clone() };
             let expiry = Expiry::of(Monotonic::now().plus(fresh_for)).expect("a clock");
-            let moved = swap(start(&git).expect("git runs"), &landing, expiry, HOUR).await;
+            let moved = swap(start_update_ref(&git).expect("git runs"), &landing, expiry, HOUR).await;
             assert_eq!(moved.is_ok(), head == new, "{moved:?}");
             assert_eq!(git.named_commit("gated").expect("a commit").0, *head);
         }
@@ -243,7 +249,7 @@ mod tests {
         // This command answers nothing before its input ends.
         let stalled = git.start_dialogue(&["stripspace"]).expect("git runs");
         let (new, _) = ObjectId::of_bytes(&[1; 20]).expect("an id");
-        let landing = Landing { reference: Text::lossy("refs/heads/gated"), old: None, new };
+        let landing = LandingUpdate { reference: Text::lossy("refs/heads/gated"), old: None, new };
         let expiry = Expiry::of(Monotonic::now().plus(HOUR)).expect("a clock");
         let moved = swap(stalled, &landing, expiry, Duration::from_millis(10)).await;
         assert!(matches!(moved, Err(GateError::Indeterminate(_))), "{moved:?}");
@@ -267,7 +273,7 @@ mod tests {
             let (folder, program) = (folder.path(), std::env::current_exe().expect("a path"));
             let git = Git::of_directory(folder).with("GIT_CONFIG_GLOBAL", "/dev/null").with("GIT_CONFIG_NOSYSTEM", "1");
             git.run(&["init", "-q", "--bare", "--template="]).expect("git runs");
-            let mover = Mover::new(folder.join("HEAD"), folder.to_owned());
+            let mover = DirectRefMover::new(folder.join("HEAD"), folder.to_owned());
             std::fs::create_dir(folder.join("hooks")).expect("created");
             for hook in HOOKS {
                 let text = script::script(hook, &program, &mover.config).expect("a script");

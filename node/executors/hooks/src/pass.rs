@@ -33,7 +33,7 @@ impl Expiry {
     /// Converts a time of this process's clock to an uptime, which other processes can compare too.
     pub(crate) fn of(until: Monotonic) -> Result<Expiry, GateError> {
         // Read the clocks in this order, so that a delay between them can only shorten the time.
-        let now = uptime().map_err(|error| failed("read", Path::new(UPTIME), error))?;
+        let now = uptime().map_err(|error| io_error("read", Path::new(UPTIME), error))?;
         Ok(Expiry(now + until.since(Monotonic::now())))
     }
 
@@ -56,14 +56,14 @@ pub(crate) fn issue(repository: &Path, push: &PusherId, until: Monotonic) -> Res
     let path = pass_file(repository, push);
     let expiry = Expiry::of(until)?;
     create_private_folder(&folder).map_err(Failure::from)?;
-    uptime().and_then(|now| remove_old(&folder, now)).map_err(|error| failed("clear", &folder, error))?;
+    uptime().and_then(|now| remove_old(&folder, now)).map_err(|error| io_error("clear", &folder, error))?;
     let until = expiry.0.as_millis().to_string();
     replace_file(&path, until.as_bytes(), Access::Private).map_err(Failure::from)?;
     Ok(())
 }
 
 /// The id under which a push gets its pass if all of its refs are unprotected.
-pub(crate) fn for_free_refs(push: &PusherId) -> PusherId {
+pub(crate) fn for_unprotected_refs(push: &PusherId) -> PusherId {
     PusherId { boot: Text::lossy(&format!("free-{}", push.boot)), ..push.clone() }
 }
 
@@ -124,11 +124,11 @@ const UPTIME: &str = "/proc/uptime";
 fn uptime() -> io::Result<Duration> {
     let text = fs::read_to_string(UPTIME)?;
     let seconds = text.split(' ').next().and_then(|it| it.parse().ok());
-    let seconds = seconds.and_then(|it| Duration::try_from_secs_f64(it).ok());
+    let seconds = seconds.and_then(|number| Duration::try_from_secs_f64(number).ok());
     seconds.ok_or_else(|| io::ErrorKind::InvalidData.into())
 }
 
-fn failed(verb: &'static str, path: &Path, source: io::Error) -> GateError {
+fn io_error(verb: &'static str, path: &Path, source: io::Error) -> GateError {
     let path = path.to_owned();
     GateError::Failed(FileError::Io { verb, path, source }.into())
 }

@@ -22,10 +22,10 @@ use redlatch_gate::{GateError, Refused};
 use sha1_checked::{Digest as _, Sha1};
 use sha2::{Digest as _, Sha256};
 
-use super::account::Account;
+use super::account::ReceivingAccount;
 use super::installed::{self, PRE_RECEIVE};
-use super::repository::Repository;
-use super::update::Update;
+use super::repository::BareRepository;
+use super::update::RefUpdate;
 use super::{closed, pass, pusher};
 
 /// A ref name that every git refuses to create.
@@ -38,47 +38,45 @@ const PROBE_ANSWER: &str = "refused gate_probe";
 /// The pushed file: `redlatch probe` and a line feed.
 const BLOB: &[u8; 15] = b"redlatch probe\n";
 /// The same file as a pack entry: kind and length, then the content in zlib format.
-const ENTRY: &[u8] = b"\x3f\x78\x01\x01\x0f\x00\xf0\xffredlatch probe\n\x2f\x45\x05\x8a";
+const PACK_ENTRY: &[u8] = b"\x3f\x78\x01\x01\x0f\x00\xf0\xffredlatch probe\n\x2f\x45\x05\x8a";
 
 /// Why a repository is not protected, or accepts no push.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Fault {
+pub(super) struct ProbeFault {
     /// Whether pushes move refs without the gate. Otherwise every push is refused.
-    pub(super) is_open: bool,
+    pub(super) is_bypassed: bool,
     /// The cause, and what to do.
     pub(super) failure: Failure,
 }
 
-impl Fault {
+impl ProbeFault {
     /// The fault that pushes move refs without the gate.
-    fn open(repository: &Path, why: Failure) -> Fault {
+    fn bypassed(repository: &Path, why: Failure) -> ProbeFault {
         let what = "there is no git gate in front of";
-        Fault::new(true, what, repository, why)
+        ProbeFault { is_bypassed: true, failure: describe_fault(what, repository, why) }
     }
 
     /// The fault that every push is refused.
-    pub(super) fn closed(repository: &Path, why: Failure) -> Fault {
+    pub(super) fn blocked(repository: &Path, why: Failure) -> ProbeFault {
         let what = "no push passes the git gate of";
-        Fault::new(false, what, repository, why)
-    }
-
-    fn new(is_open: bool, what: &str, repository: &Path, why: Failure) -> Fault {
-        let text = format!("{what} {}: {}", repository.display(), why.text);
-        let hint = why.hint.unwrap_or_else(|| "fix the cause, then run redlatch gate install again".to_owned());
-        let failure = Failure::new(ExitCode::Error, text).hint(hint);
-        Fault { is_open, failure }
+        ProbeFault { is_bypassed: false, failure: describe_fault(what, repository, why) }
     }
 }
 
-/// Result of a probe.
+fn describe_fault(what: &str, repository: &Path, why: Failure) -> Failure {
+    let text = format!("{what} {}: {}", repository.display(), why.text);
+    let hint = why.hint.unwrap_or_else(|| "fix the cause, then run redlatch gate install again".to_owned());
+    Failure::new(ExitCode::Error, text).hint(hint)
+}
+
 #[derive(Debug, PartialEq, Eq)]
-enum Verdict {
+enum ProbeResult {
     /// Git asked the gate, and the gate can answer.
     Guarded,
     /// Git did not ask the gate, and would have moved the ref.
     NotAsked,
     /// Git did not ask the gate, and therefore refuses every push.
-    Closed,
+    Blocked,
     /// Git or the gate failed with this reason.
     NoAnswer(Failure),
 }
@@ -86,11 +84,11 @@ enum Verdict {
 /// Sends the test push, as the account that receives pushes.
 ///
 /// # Errors
-/// [`Fault`] if git does not ask the gate, or if the gate could not accept a landing.
-pub(super) async fn probe(repository: &Repository) -> Result<(), Fault> {
+/// [`ProbeFault`] if git does not ask the gate, or if the gate could not accept a landing.
+pub(super) async fn probe(repository: &BareRepository) -> Result<(), ProbeFault> {
     let folder = &repository.folder;
-    let fail = |why| Fault::closed(folder, why);
-    let account = Account::of(folder).map_err(fail)?;
+    let fail = |why| ProbeFault::blocked(folder, why);
+    let account = ReceivingAccount::of(folder).map_err(fail)?;
     account.check_version().await.map_err(fail)?;
     // Offer the name even if the repository's configuration hides branches.
     let show_name = format!("receive.hideRefs=!{REFERENCE}");
@@ -101,15 +99,15 @@ pub(super) async fn probe(repository: &Repository) -> Result<(), Fault> {
     let report = String::from_utf8_lossy(&output.stdout);
     let stderr = String::from_utf8_lossy(&output.stderr);
     match judge(&report, &stderr) {
-        Verdict::Guarded => Ok(()),
-        Verdict::NotAsked => Err(Fault::open(folder, why_skipped(folder, &account))),
-        Verdict::Closed => Err(fail(why_skipped(folder, &account))),
-        Verdict::NoAnswer(why) => Err(fail(why)),
+        ProbeResult::Guarded => Ok(()),
+        ProbeResult::NotAsked => Err(ProbeFault::bypassed(folder, why_skipped(folder, &account))),
+        ProbeResult::Blocked => Err(fail(why_skipped(folder, &account))),
+        ProbeResult::NoAnswer(why) => Err(fail(why)),
     }
 }
 
 /// Why git skipped the gate, as far as this process can tell.
-fn why_skipped(folder: &Path, account: &Account) -> Failure {
+fn why_skipped(folder: &Path, account: &ReceivingAccount) -> Failure {
     match installed::find(folder, PRE_RECEIVE) {
         Err(why) => why.into(),
         Ok(_) => {
@@ -130,7 +128,7 @@ fn request(format: ObjectFormat) -> Vec<u8> {
     };
     let command = format!("{zero} {} {REFERENCE}\0 report-status object-format={name}\n", id.unwrap_or_default());
     let mut request = format!("{:04x}{command}0000", command.len() + 4).into_bytes();
-    let pack = [b"PACK\0\0\0\x02\0\0\0\x01", ENTRY].concat();
+    let pack = [b"PACK\0\0\0\x02\0\0\0\x01", PACK_ENTRY].concat();
     request.extend(&pack);
     match format {
         ObjectFormat::Sha1 => request.extend(Sha1::digest(&pack)),
@@ -140,37 +138,37 @@ fn request(format: ObjectFormat) -> Vec<u8> {
 }
 
 /// Interprets the output of git's server and of the hook.
-fn judge(report: &str, stderr: &str) -> Verdict {
+fn judge(report: &str, stderr: &str) -> ProbeResult {
     let lines = || stderr.lines().map(str::trim);
     let is_from_gate = |gate_error: &&str| {
-        let words = ["refused ", "unavailable ", "indeterminate ", "failed "];
-        words.iter().any(|it| gate_error.starts_with(it))
+        let prefixes = ["refused ", "unavailable ", "indeterminate ", "failed "];
+        prefixes.iter().any(|it| gate_error.starts_with(it))
     };
     let mut errors = lines().filter_map(|line| line.strip_prefix("error: "));
     let gate_error = errors.find(is_from_gate);
     let failure = |text: &str| Failure::new(ExitCode::Error, text);
     match gate_error {
-        _ if closed::is_refusal(report) => Verdict::Closed,
-        Some(gate_error) if gate_error.starts_with(PROBE_ANSWER) => Verdict::Guarded,
+        _ if closed::is_refusal(report) => ProbeResult::Blocked,
+        Some(gate_error) if gate_error.starts_with(PROBE_ANSWER) => ProbeResult::Guarded,
         Some(gate_error) => {
             let hint = lines().find_map(|line| line.strip_prefix("hint: "));
-            Verdict::NoAnswer(Failure {
+            ProbeResult::NoAnswer(Failure {
                 hint: hint.map(str::to_owned),
                 ..failure(gate_error.strip_prefix("failed ").unwrap_or(gate_error))
             })
         }
-        None if report.contains(GIT_NAME_REFUSAL) => Verdict::NotAsked,
-        None => Verdict::NoAnswer(failure(&git::reason(stderr))),
+        None if report.contains(GIT_NAME_REFUSAL) => ProbeResult::NotAsked,
+        None => ProbeResult::NoAnswer(failure(&git::reason(stderr))),
     }
 }
 
 /// Whether a push is a probe.
-pub(super) fn is_probe(updates: &[Update]) -> bool {
+pub(super) fn is_probe(updates: &[RefUpdate]) -> bool {
     updates.iter().any(|it| it.reference.as_str() == REFERENCE)
 }
 
 /// The gate's answer to a probe. It is always a refusal.
-pub(super) async fn answer(config: &Path, repository: &Repository) -> GateError {
+pub(super) async fn answer(config: &Path, repository: &BareRepository) -> GateError {
     match check_landing(config, repository).await {
         Ok(()) => {
             let text = format!("{PROBE_ANSWER}: the gate works; this test push moves nothing");
@@ -182,15 +180,15 @@ pub(super) async fn answer(config: &Path, repository: &Repository) -> GateError 
 
 /// Checks that everything a landing needs on this machine works: the last hook, the configuration, the gate's state
 /// and the folder of passes. Asks no other machine.
-async fn check_landing(config: &Path, repository: &Repository) -> Result<(), GateError> {
+async fn check_landing(config: &Path, repository: &BareRepository) -> Result<(), GateError> {
     installed::check_transaction_hook(&repository.folder)?;
     let pusher = pusher::this_push()?.ok_or(Refused::NotFromReceivePack)?;
-    let configured = LoadedGate::load(config).await?;
-    match configured.state(Duration::ZERO).await {
+    let loaded = LoadedGate::load(config).await?;
+    match loaded.state(Duration::ZERO).await {
         // Opening the state deletes the note that says "no claim is open". Write the note again if it is true: claims
         // that the journal has lost are not open. Otherwise the next push of a candidate would have to open the state.
         Ok(state) if state.stored_claims().is_ok_and(|all| all.iter().all(|it| it.lost_at.is_some())) => {
-            configured.note_settled(&state);
+            loaded.note_settled(&state);
         }
         // Locked means that another hook is using the state.
         Ok(_) | Err(StoreError::Locked { .. }) => {}
@@ -208,13 +206,13 @@ mod tests {
     fn distinguishes_a_working_gate_from_a_missing_and_a_broken_one() {
         let refused = "error: refused gate_probe: the gate answers\n";
         let declined = "unpack ok\nng refs/heads/redlatch..probe pre-receive hook declined\n";
-        assert_eq!(judge(declined, refused), Verdict::Guarded);
+        assert_eq!(judge(declined, refused), ProbeResult::Guarded);
         let funny = "unpack ok\nng refs/heads/redlatch..probe funny refname\n";
         let refusing = "error: refusing to update funny ref remotely\n";
-        assert_eq!(judge(funny, refusing), Verdict::NotAsked);
+        assert_eq!(judge(funny, refusing), ProbeResult::NotAsked);
         let closed = "unpack ok\nng refs/heads/redlatch..probe fail to run proc-receive hook\n";
         let missing = "error: cannot find hook 'proc-receive'\n";
-        assert_eq!(judge(closed, missing), Verdict::Closed);
+        assert_eq!(judge(closed, missing), ProbeResult::Blocked);
         for (stderr, why, hint) in [
             (
                 "error: failed /etc/gate.toml does not exist\n hint: make it\n",
@@ -229,7 +227,7 @@ mod tests {
             ("", "git gave no reason", None),
         ] {
             let expected = Failure { hint: hint.map(str::to_owned), ..Failure::new(ExitCode::Error, why) };
-            assert_eq!(judge(declined, stderr), Verdict::NoAnswer(expected), "{stderr}");
+            assert_eq!(judge(declined, stderr), ProbeResult::NoAnswer(expected), "{stderr}");
         }
     }
 }

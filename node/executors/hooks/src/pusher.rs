@@ -18,6 +18,18 @@ use rustix::io::Errno;
 /// How many ancestor processes are checked.
 const ANCESTORS_MAX: usize = 16;
 
+struct ParentProcess {
+    pid: u64,
+    cmdline: Vec<u8>,
+}
+
+/// Two fields of proc_pid_stat(5).
+#[derive(Debug, PartialEq, Eq)]
+struct ProcessStat {
+    parent: u64,
+    started: u64,
+}
+
 /// The git receive-pack process that called this hook, or `None` if the hook was called in another way.
 ///
 /// # Errors
@@ -33,31 +45,30 @@ pub(crate) fn of_this_hook() -> io::Result<Option<PusherId>> {
 fn receive_pack_above(processes: &Path, pid: u64) -> io::Result<Option<u64>> {
     let mut pid = pid;
     for _ in 0..ANCESTORS_MAX {
-        let (parent, cmdline) = match parent(processes, pid) {
+        let parent = match parent(processes, pid) {
             // The search has reached the system's first process, or a process of another user. It can end here,
             // because receive-pack runs as the same user as this hook.
             Err(error) if matches!(error.kind(), NotFound | PermissionDenied) => return Ok(None),
             parent => parent?,
         };
-        if is_receive_pack(&cmdline) {
-            return Ok(Some(parent));
+        if is_receive_pack(&parent.cmdline) {
+            return Ok(Some(parent.pid));
         }
-        pid = parent;
+        pid = parent.pid;
     }
     Ok(None)
 }
 
-/// The parent process of `pid`, and its command line.
-fn parent(processes: &Path, pid: u64) -> io::Result<(u64, Vec<u8>)> {
+fn parent(processes: &Path, pid: u64) -> io::Result<ParentProcess> {
     let text = fs::read_to_string(processes.join(format!("{pid}/stat")))?;
-    let (parent, _) = parse_stat(&text).ok_or(io::ErrorKind::InvalidData)?;
+    let ProcessStat { parent, .. } = parse_stat(&text).ok_or(io::ErrorKind::InvalidData)?;
     let cmdline = fs::read(processes.join(format!("{parent}/cmdline")))?;
-    Ok((parent, cmdline))
+    Ok(ParentProcess { pid: parent, cmdline })
 }
 
 /// The id of a live process.
 pub(super) fn identify(pid: u64) -> Option<PusherId> {
-    let (_, started) = stat(pid)?;
+    let started = stat(pid)?.started;
     Some(PusherId { boot: boot()?, namespace: namespace()?, pid, started })
 }
 
@@ -75,7 +86,7 @@ pub(crate) fn liveness(pusher: &PusherId) -> Pusher {
     }
     match fs::read_to_string(format!("/proc/{}/stat", pusher.pid)) {
         Ok(text) => match parse_stat(&text) {
-            Some((_, started)) if started == pusher.started => Pusher::MayStillMove,
+            Some(process) if process.started == pusher.started => Pusher::MayStillMove,
             _ => Pusher::Gone,
         },
         Err(error) if is_gone(&error) => Pusher::Gone,
@@ -99,21 +110,20 @@ fn namespace() -> Option<Text> {
     Text::new(link.to_str()?).ok()
 }
 
-/// Parent and start time of a live process (proc_pid_stat(5)).
-fn stat(pid: u64) -> Option<(u64, u64)> {
+fn stat(pid: u64) -> Option<ProcessStat> {
     let text = fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
     parse_stat(&text)
 }
 
-/// Parses `/proc/PID/stat`, and returns the parent's pid and the start time. Returns `None` if the text is malformed,
-/// or if the process has ended. The process name in parentheses may itself contain spaces and parentheses.
-fn parse_stat(text: &str) -> Option<(u64, u64)> {
+/// Parses `/proc/PID/stat`. Returns `None` if the text is malformed, or if the process has ended. The process name in
+/// parentheses may itself contain spaces and parentheses.
+fn parse_stat(text: &str) -> Option<ProcessStat> {
     let (_, rest) = text.rsplit_once(") ")?;
     let fields: Vec<&str> = rest.split_ascii_whitespace().collect();
     let ended = matches!(*fields.first()?, "Z" | "X" | "x");
     let parent = fields.get(1)?.parse().ok()?;
     let started = fields.get(19)?.parse().ok()?;
-    (!ended).then_some((parent, started))
+    (!ended).then_some(ProcessStat { parent, started })
 }
 
 fn is_receive_pack(cmdline: &[u8]) -> bool {
@@ -123,7 +133,7 @@ fn is_receive_pack(cmdline: &[u8]) -> bool {
     };
     match program.rsplit('/').next() {
         Some("git-receive-pack") => true,
-        Some("git") => arguments.any(|word| word == "receive-pack"),
+        Some("git") => arguments.any(|argument| argument == "receive-pack"),
         _ => false,
     }
 }
@@ -185,7 +195,7 @@ mod tests {
     #[test]
     fn parses_stat_of_a_process_with_parentheses_in_its_name() {
         let tail = "S 7 1 1 0 -1 0 0 0 0 0 0 0 0 0 20 0 1 0 4711 0";
-        assert_eq!(parse_stat(&format!("5 (a) b) {tail}")), Some((7, 4711)));
+        assert_eq!(parse_stat(&format!("5 (a) b) {tail}")), Some(ProcessStat { parent: 7, started: 4711 }));
         assert_eq!(parse_stat(&format!("5 (a) {}", tail.replace('S', "Z"))), None);
         assert_eq!(parse_stat("5 (a) S"), None);
     }

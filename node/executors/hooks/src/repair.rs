@@ -6,17 +6,17 @@
 use std::path::{Path, PathBuf};
 
 use clap::Args;
-use redlatch_client::carrier::GatedRepository;
 use redlatch_client::escape::{self, shell_word};
 use redlatch_client::propose::propose_once;
 use redlatch_client::{Failure, authenticator};
 use redlatch_executor::config::LoadedGate;
+use redlatch_relay::RepairedRepository;
 use redlatch_terminal::Common;
 use redlatch_terminal::output::note;
-use redlatch_types::records::{ActionPayload, LandPayload};
+use redlatch_types::records::ActionPayload;
 
 use super::install;
-use super::repository::Repository;
+use super::repository::BareRepository;
 
 /// Options of `redlatch gate repair`.
 #[derive(Args)]
@@ -31,21 +31,20 @@ pub struct Repair {
 }
 
 impl Repair {
-    /// Restores the protection. Returns the repository, and the refs that have moved without its git gate.
-    async fn protect(&self, config: &Path) -> Result<(GatedRepository, Vec<LandPayload>), Failure> {
+    async fn restore_protection(&self, config: &Path) -> Result<RepairedRepository, Failure> {
         let Some(folder) = &self.repo else {
             return redlatch_relay::reconnect(config, &self.admin_token_file.clone().unwrap_or_default()).await;
         };
         let gate = LoadedGate::open(config).await?.gate;
         install::install(folder, config).await?;
-        let repository = Repository::open(folder)?;
-        let survey = gate.survey(|| repository.refs()).await?;
-        gate.report_survey(&survey, |_| {}).await?;
-        Ok((repository.gated()?, survey.moved))
+        let repository = BareRepository::open(folder)?;
+        let comparison = gate.compare_refs(|| repository.refs()).await?;
+        gate.report_survey(&comparison, |_| {}).await?;
+        Ok(RepairedRepository { gated: repository.gated()?, moved: comparison.moved })
     }
 
     pub(crate) async fn run(&self, config: &Path, common: &Common) -> Result<(), Failure> {
-        let (gated, moved) = self.protect(config).await?;
+        let RepairedRepository { gated, moved } = self.restore_protection(config).await?;
         note("the git gate is the only way in again");
         for moved in moved {
             let reference = moved.resource.reference.to_string();

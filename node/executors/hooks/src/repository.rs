@@ -1,9 +1,7 @@
 //! The bare repository that a git gate protects. The hooks and the gate's service read and move its refs through this
 //! file, and check pushed objects here.
 //!
-//! A repository is refused as *unsafe* if its files could make git read other objects than those that the ids name.
-//! The *quarantine* is the temporary folder in which git keeps the objects of a push until `pre-receive` accepts it.
-//! A *gitlink* is the tree entry of a submodule. A *loose* ref is stored in a file of its own.
+//! A repository is refused if its files could make git read other objects than those that the ids name.
 
 use std::ffi::OsString;
 use std::io::ErrorKind::{NotADirectory, NotFound};
@@ -19,16 +17,16 @@ use redlatch_client::carrier::GatedRepository;
 use redlatch_client::checks::LOG_ARCHIVES;
 use redlatch_client::environment::{self, together};
 use redlatch_client::git::{Git, GitError, ObjectFormat, ObjectId, listed_refs};
+use redlatch_gate::comparison::Refs;
 use redlatch_gate::push::{BRANCHES, CANDIDATES, EVIDENCE, LOGS};
 use redlatch_gate::rules::binding::ListedContents;
 use redlatch_gate::rules::settle::Pusher;
 use redlatch_gate::state::PusherId;
-use redlatch_gate::survey::Refs;
 use redlatch_gate::{Gate, GateError, Refused};
 use redlatch_types::Digest;
 use redlatch_types::records::{RollbackOrder, Text};
 
-use super::update::Landing;
+use super::update::LandingUpdate;
 use super::{installed, pass, pusher};
 
 /// Files that make a repository show other objects than its own, or fewer. Each entry has the file's path, and the
@@ -85,7 +83,7 @@ impl HookEnvironment {
 
 /// A repository that passed the safety checks.
 #[derive(Clone, Debug)]
-pub(crate) struct Repository {
+pub(crate) struct BareRepository {
     /// Absolute path of the git directory.
     pub(crate) folder: PathBuf,
     /// Hash function for object ids.
@@ -93,12 +91,12 @@ pub(crate) struct Repository {
     git: Git,
 }
 
-impl Repository {
+impl BareRepository {
     /// Opens a repository, without the objects of a push in progress.
     ///
     /// # Errors
     /// [`GateError`] if the repository is unsafe or git cannot read it.
-    pub(crate) fn open(folder: &Path) -> Result<Repository, GateError> {
+    pub(crate) fn open(folder: &Path) -> Result<BareRepository, GateError> {
         let folder = absolute(folder)?;
         refuse_unsafe_files(&folder)?;
         let git = Git::of_directory(&folder);
@@ -113,16 +111,16 @@ impl Repository {
         if lines.next().is_some() {
             return Err(Refused::UnsafeRepository("refs/replace/").into());
         }
-        Ok(Repository { format, folder, git })
+        Ok(BareRepository { format, folder, git })
     }
 
     /// Opens the repository of a hook, with the objects that are being received.
-    pub(crate) fn of_hook(environment: &HookEnvironment) -> Result<Repository, GateError> {
+    pub(crate) fn of_hook(environment: &HookEnvironment) -> Result<BareRepository, GateError> {
         if environment.shallow.is_some() {
             return Err(Refused::UnsafeRepository("a shallow push").into());
         }
         let folder = environment.directory.clone().unwrap_or_else(|| ".".into());
-        let mut repository = Repository::open(Path::new(&folder))?;
+        let mut repository = BareRepository::open(Path::new(&folder))?;
         let object_store = repository.folder.join("objects");
         if let Some(quarantine) = quarantine(environment, &object_store)? {
             repository.git = Git::of_directory(&repository.folder)
@@ -133,20 +131,20 @@ impl Repository {
     }
 
     /// The same repository without the objects of a push in progress.
-    pub(crate) fn without_push(&self) -> Repository {
-        Repository { folder: self.folder.clone(), format: self.format, git: Git::of_directory(&self.folder) }
+    pub(crate) fn without_push(&self) -> BareRepository {
+        BareRepository { folder: self.folder.clone(), format: self.format, git: Git::of_directory(&self.folder) }
     }
 
     /// Checks that a pushed commit exists and matches its id. Returns whether its submodules differ from those of
     /// `old`.
     pub(crate) fn inspect_commit(&self, old: Option<&ObjectId>, new: &ObjectId) -> Result<bool, GateError> {
-        let (commit, changes_gitlinks) =
+        let (commit, changes_submodules) =
             together(|| self.git.commit(new, self.format), || self.git.changes_gitlinks(old, new));
-        Ok(commit.and(changes_gitlinks)?)
+        Ok(commit.and(changes_submodules)?)
     }
 
     /// Checks that the repository has every object that a landing adds, as git does for a push.
-    pub(crate) fn check_complete(&self, landing: &Landing) -> Result<(), GateError> {
+    pub(crate) fn check_complete(&self, landing: &LandingUpdate) -> Result<(), GateError> {
         let present = landing.old.as_ref().map_or("--all".to_owned(), ToString::to_string);
         self.git.run(&["rev-list", "--objects", "--quiet", &landing.new.to_string(), "--not", &present, "--"])?;
         Ok(())
@@ -154,7 +152,7 @@ impl Repository {
 
     /// Reads a loose ref from its file, without starting git. Returns `None` if only git can resolve the ref, for
     /// example a packed or symbolic ref.
-    fn loose_head(&self, reference: &str) -> Option<ObjectId> {
+    fn read_loose_ref(&self, reference: &str) -> Option<ObjectId> {
         let path = self.folder.join(reference);
         if !is_plain_ref(reference) || path.is_symlink() {
             return None;
@@ -162,16 +160,15 @@ impl Repository {
         ObjectId::parse(fs::read_to_string(path).ok()?.strip_suffix('\n')?, self.format)
     }
 
-    /// The head of the default branch.
-    fn default_head(&self) -> Option<ObjectId> {
+    fn default_branch_tip(&self) -> Option<ObjectId> {
         let link = fs::read_to_string(self.folder.join("HEAD")).unwrap_or_default();
-        let loose = link.strip_prefix("ref: ").and_then(|it| self.loose_head(it.trim_end()));
+        let loose = link.strip_prefix("ref: ").and_then(|it| self.read_loose_ref(it.trim_end()));
         loose.or_else(|| self.git.resolve("HEAD", self.format).ok())
     }
 
-    /// Like [`Repository::inspect_commit`], against the default branch.
+    /// Like [`BareRepository::inspect_commit`], against the default branch.
     pub(crate) fn inspect_candidate(&self, id: &ObjectId) -> Result<bool, GateError> {
-        self.inspect_commit(self.default_head().as_ref(), id)
+        self.inspect_commit(self.default_branch_tip().as_ref(), id)
     }
 
     /// Checks the commit of a candidate. The push of a candidate does not say on which branch it will land. So its
@@ -188,9 +185,9 @@ impl Repository {
             // Compare short names first: long-lived branches tend to have shorter names than branches for one change.
             let mut protected = Vec::from_iter(protected);
             protected.sort_by_key(|(name, _)| name.len());
-            let heads = protected.iter().filter_map(|(_, head)| ObjectId::of_bytes(head));
-            for (head, _) in heads.take(COMPARED_BRANCHES_MAX) {
-                if !self.git.changes_gitlinks(Some(&head), id)? {
+            let tips = protected.iter().filter_map(|(_, tip)| ObjectId::of_bytes(tip));
+            for (tip, _) in tips.take(COMPARED_BRANCHES_MAX) {
+                if !self.git.changes_gitlinks(Some(&tip), id)? {
                     return Ok(());
                 }
             }
@@ -246,7 +243,7 @@ impl Repository {
     }
 
     /// The same repository, in the form that the landing queue and the publisher of receipts use.
-    /// New files get their mode as in [`Repository::write`].
+    /// New files get their mode as in [`BareRepository::write`].
     pub(crate) fn gated(&self) -> Result<GatedRepository, GateError> {
         let mut settings = format!("'{SYNC}'");
         if !self.is_shared()? {
@@ -300,7 +297,7 @@ impl Repository {
     /// [`GateError`] if the landing contains anything else, or if git cannot tell.
     pub(crate) fn check_contents(&self, new: &ObjectId, listed: &ListedContents) -> Result<(), GateError> {
         let base = ObjectId::of_bytes(&listed.base.0).map(|(id, _)| id);
-        let base = base.or_else(|| self.default_head());
+        let base = base.or_else(|| self.default_branch_tip());
         if self.git.brings_only(new, base.as_ref(), &listed.contents)? {
             Ok(())
         } else {
@@ -308,8 +305,8 @@ impl Repository {
         }
     }
 
-    /// Checks that the new commit is based on the branch's current head.
-    pub(crate) fn check_fast_forward(&self, landing: &Landing) -> Result<(), GateError> {
+    /// Checks that the new commit is based on the branch's current tip.
+    pub(crate) fn check_fast_forward(&self, landing: &LandingUpdate) -> Result<(), GateError> {
         match &landing.old {
             Some(old) if !self.git.is_ancestor(old, &landing.new)? => Err(Refused::NotFastForward.into()),
             _ => Ok(()),
@@ -317,9 +314,9 @@ impl Repository {
     }
 }
 
-impl redlatch_gate::Repository for Repository {
+impl redlatch_gate::Repository for BareRepository {
     fn head(&self, reference: &Text) -> Result<Vec<u8>, GateError> {
-        if let Some(id) = self.loose_head(reference.as_str()) {
+        if let Some(id) = self.read_loose_ref(reference.as_str()) {
             return Ok(id.bytes().to_vec());
         }
         let format = "--format=%(objectname) %(refname) %(symref)";
@@ -387,8 +384,8 @@ impl redlatch_gate::Repository for Repository {
 }
 
 /// Refuses a change of submodules, unless persons allow that.
-pub(crate) async fn check_submodules(changes_gitlinks: bool, gate: &Gate) -> Result<(), GateError> {
-    if changes_gitlinks && !gate.protections().await?.iter().all(|it| it.allows_submodules) {
+pub(crate) async fn check_submodules(changes_submodules: bool, gate: &Gate) -> Result<(), GateError> {
+    if changes_submodules && !gate.protections().await?.iter().all(|it| it.allows_submodules) {
         return Err(Refused::Gitlink.into());
     }
     Ok(())
@@ -396,9 +393,10 @@ pub(crate) async fn check_submodules(changes_gitlinks: bool, gate: &Gate) -> Res
 
 /// Whether a name is certainly valid for a ref, and so a path inside the repository.
 pub(crate) fn is_plain_ref(name: &str) -> bool {
-    let is_word =
-        |part: &str| !part.is_empty() && part.chars().all(|it| it.is_ascii_alphanumeric() || "-_".contains(it));
-    name.starts_with("refs/") && !name.contains(".lock") && name.split(['/', '.']).all(is_word)
+    let is_plain_part = |part: &str| {
+        !part.is_empty() && part.chars().all(|letter| letter.is_ascii_alphanumeric() || "-_".contains(letter))
+    };
+    name.starts_with("refs/") && !name.contains(".lock") && name.split(['/', '.']).all(is_plain_part)
 }
 
 fn absolute(path: &Path) -> Result<PathBuf, GateError> {

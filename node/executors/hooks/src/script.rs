@@ -6,7 +6,7 @@ use redlatch_base::exit::{ExitCode, Failure};
 use redlatch_client::environment;
 use redlatch_gate::GateError;
 
-use super::installed::{MARK, POST_RECEIVE, TRANSACTION, is_same};
+use super::installed::{HEADER_LINE, POST_RECEIVE, TRANSACTION, is_same};
 
 /// Reads a hook's input up to the first line about a branch or tag. If there is no such line, the hook ends without
 /// starting redlatch.
@@ -37,7 +37,7 @@ pub(super) fn script(hook: &str, program: &Path, config: &Path) -> Result<String
     let config = quoted(config)?;
     let missing = quoted(Path::new(&missing))?;
     Ok(format!(
-        "#!/bin/sh\n{MARK}\n{condition}{filter}unset REDLATCH_DIR REDLATCH_CONFIG\n\
+        "#!/bin/sh\n{HEADER_LINE}\n{condition}{filter}unset REDLATCH_DIR REDLATCH_CONFIG\n\
          for program in {program} redlatch; do\n    \
              [ -x \"$(command -v \"$program\")\" ] || continue\n    \
              {start} \"$program\" gate {hook} --config {config}\n    \
@@ -91,13 +91,13 @@ fn called_as() -> Vec<PathBuf> {
         return Vec::new();
     };
     // A name with a slash is a path. The shell looks a bare name up in the PATH.
-    let places = if called_name.components().count() > 1 {
+    let paths = if called_name.components().count() > 1 {
         vec![called_name]
     } else {
         let path = environment::variable("PATH").unwrap_or_default();
         std::env::split_paths(&path).map(|folder| folder.join(&called_name)).collect()
     };
-    let absolute = places.iter().map(std::path::absolute);
+    let absolute = paths.iter().map(std::path::absolute);
     absolute.filter_map(Result::ok).collect()
 }
 

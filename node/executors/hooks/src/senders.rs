@@ -5,8 +5,8 @@
 //!   pre-receive ── configuration, refs, push options ──▶ socket in the state folder ──▶ gate watch ──▶ nodes
 //! ```
 //!
-//! The hook's message is called the *question*. The service either confirms the push, or closes the connection without
-//! an answer. It never refuses a push: without a confirmation, the hook makes all checks itself.
+//! The service either confirms the push, or closes the connection without an answer. It never refuses a push: without
+//! a confirmation, the hook makes all checks itself.
 
 use std::fs::{self, File};
 use std::io;
@@ -28,7 +28,7 @@ use redlatch_types::records::{ActorKind, CandidatePush, ClientIdentity};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{UnixListener, UnixStream};
 
-use super::update::{self, Push, STDIN_BYTES_MAX};
+use super::update::{self, PushRequest, STDIN_BYTES_MAX};
 
 /// The kinds of subjects that may push evidence.
 const EVIDENCE_SENDERS: [ActorKind; 4] = [ActorKind::Agent, ActorKind::Human, ActorKind::Operator, ActorKind::Runner];
@@ -36,51 +36,54 @@ const EVIDENCE_SENDERS: [ActorKind; 4] = [ActorKind::Agent, ActorKind::Human, Ac
 const LOG_SENDERS: [ActorKind; 2] = [ActorKind::Agent, ActorKind::Runner];
 /// The kinds of subjects that may push candidates.
 const CANDIDATE_SENDERS: [ActorKind; 3] = [ActorKind::Agent, ActorKind::Human, ActorKind::Operator];
-/// The socket in the state folder. Rename it if the format of the question changes.
+/// The socket in the state folder. Rename it if the format of the hook's message changes.
 const SOCKET: &str = "senders.socket";
 /// The service's only answer.
 const CONFIRMED: [u8; 9] = *b"confirmed";
 /// How long the hook waits for the service, and the service for the nodes. Each of the service's three calls can wait a
 /// quarter of a second for a silent node.
 const TIMEOUT: Duration = Duration::from_secs(2);
-/// The service ignores a question of this many bytes or more.
-const QUESTION_BYTES_MAX: u64 = 4 * STDIN_BYTES_MAX;
+/// The service ignores a message of this many bytes or more.
+const MESSAGE_BYTES_MAX: u64 = 4 * STDIN_BYTES_MAX;
 
-/// A loaded gate with its connections, kept for reuse, and the digests of the files from which it was loaded. The gate
-/// is loaded again when a digest changes.
-pub(super) type KeptGate = (LoadedGate, Vec<Option<Digest>>);
+/// A loaded gate with its connections, kept for reuse.
+pub(super) struct CachedGate {
+    pub(super) loaded: LoadedGate,
+    /// The digests of the gate's files. The gate is loaded again when one changes.
+    pub(super) digests: Vec<Option<Digest>>,
+}
 
 /// Checks that the client may push this kind of ref to this repository. A majority of the nodes must confirm its
 /// enrolment. `subjects` caches the nodes' list of subjects for the other refs of this push. The check always fails
-/// for a landing, because a landing carries no signed statement of its client.
+/// for a landing, because a landing has no signed statement of its client.
 pub(super) async fn check(
-    configured: &mut LoadedGate,
-    request: &Push,
+    loaded: &mut LoadedGate,
+    request: &PushRequest,
     subjects: &mut Option<Vec<ClientIdentity>>,
 ) -> Result<(), GateError> {
-    let (object, client, senders) = match request {
-        Push::Candidate(commit, client) => (commit, client, &CANDIDATE_SENDERS[..]),
-        Push::Evidence(blob, _, client) => (blob, client, &EVIDENCE_SENDERS[..]),
-        Push::Log(blob, _, client) => (blob, client, &LOG_SENDERS[..]),
-        Push::Landing(..) => return Err(Refused::ClientNotEnrolled.into()),
+    let (object, sender, allowed_kinds) = match request {
+        PushRequest::Candidate { commit, sender } => (commit, sender, &CANDIDATE_SENDERS[..]),
+        PushRequest::Evidence { blob, sender, .. } => (blob, sender, &EVIDENCE_SENDERS[..]),
+        PushRequest::Log { blob, sender, .. } => (blob, sender, &LOG_SENDERS[..]),
+        PushRequest::Landing { .. } => return Err(Refused::ClientNotEnrolled.into()),
     };
-    let identity = configured.gate.identity().clone();
-    let signed = client.open::<CandidatePush>().map_err(|_| Refused::ClientNotEnrolled)?;
+    let identity = loaded.gate.identity().clone();
+    let signed = sender.open::<CandidatePush>().map_err(|_| Refused::ClientNotEnrolled)?;
     let record = signed.record();
     let is_about_this_push = signed.scope().organism_id == identity.organism
         && record.repository == identity.repository
         && record.object.0 == object.bytes();
     // A revocation is final, so refuse a subject that is known as revoked without asking the nodes.
-    let stored_subject = configured.stored_subjects().holder(signed.key());
+    let stored_subject = loaded.stored_subjects().holder(signed.key());
     let is_revoked = stored_subject.is_some_and(|it| it.revoked_at.is_some());
     if !is_about_this_push || is_revoked {
         return Err(Refused::ClientNotEnrolled.into());
     }
     let subjects = match subjects {
         Some(cached) => cached,
-        None => subjects.insert(configured.subjects().await?),
+        None => subjects.insert(loaded.subjects().await?),
     };
-    let client_subject = enrolled(subjects, signed.key(), senders, &identity.repository);
+    let client_subject = enrolled(subjects, signed.key(), allowed_kinds, &identity.repository);
     client_subject.map(drop).ok_or(Refused::ClientNotEnrolled.into())
 }
 
@@ -124,11 +127,11 @@ async fn answer_hooks(config: &Path, state: &Path, format: ObjectFormat) -> io::
         fs::remove_file(state.join(SOCKET)).ignore("binding the socket reports one that stays");
     }
     let listener = UnixListener::bind(socket_in(&folder))?;
-    let mut kept = None;
+    let mut cached = None;
     loop {
         let stream = next_hook(&listener).await;
-        let answer = world::timeout(TIMEOUT, answer(stream, kept.take(), config, format));
-        kept = tokio::select! {
+        let answer = world::timeout(TIMEOUT, answer(stream, cached.take(), config, format));
+        cached = tokio::select! {
             biased;
             gate = answer => gate.ok().flatten(),
             never = turn_away(&listener) => never,
@@ -139,24 +142,24 @@ async fn answer_hooks(config: &Path, state: &Path, format: ObjectFormat) -> io::
 /// Answers one hook. Returns the loaded gate, so that the next answer can reuse it, or `None` if something has failed.
 async fn answer(
     mut stream: UnixStream,
-    kept: Option<KeptGate>,
+    cached: Option<CachedGate>,
     config: &Path,
     format: ObjectFormat,
-) -> Option<KeptGate> {
-    let mut question = Vec::new();
-    let mut limited = (&mut stream).take(QUESTION_BYTES_MAX);
-    // A question that uses up the limit may have been cut off, so it gets no answer.
-    limited.read_to_end(&mut question).await.ok().filter(|_| limited.limit() > 0)?;
-    let requests = parse(&question, config, format)?;
+) -> Option<CachedGate> {
+    let mut message = Vec::new();
+    let mut limited = (&mut stream).take(MESSAGE_BYTES_MAX);
+    // A message that uses up the limit may have been cut off, so it gets no answer.
+    limited.read_to_end(&mut message).await.ok().filter(|_| limited.limit() > 0)?;
+    let requests = parse(&message, config, format)?;
     let digests = file_digests(config).ok()?;
-    let mut configured = match kept.filter(|(_, it)| *it == digests) {
-        Some((configured, _)) => configured,
+    let mut loaded = match cached.filter(|it| it.digests == digests) {
+        Some(earlier) => earlier.loaded,
         None => LoadedGate::load(config).await.ok()?,
     };
-    if confirms(&mut configured, &requests).await.ok()? {
+    if confirms(&mut loaded, &requests).await.ok()? {
         stream.write_all(&CONFIRMED).await.ok()?;
     }
-    Some((configured, digests))
+    Some(CachedGate { loaded, digests })
 }
 
 /// Closes each connection at once, so that its hook asks the nodes and does not wait for the busy service.
@@ -176,33 +179,33 @@ async fn next_hook(listener: &UnixListener) -> UnixStream {
     }
 }
 
-/// Parses a question into the requests of its push. Returns `None` if the question is invalid, or if the hook uses
+/// Parses a message into the requests of its push. Returns `None` if the message is invalid, or if the hook uses
 /// another configuration file than this service.
-fn parse(question: &[u8], config: &Path, format: ObjectFormat) -> Option<Vec<Push>> {
-    let mut parts = question.split(|byte| *byte == 0);
+fn parse(message: &[u8], config: &Path, format: ObjectFormat) -> Option<Vec<PushRequest>> {
+    let mut parts = message.split(|byte| *byte == 0);
     if parts.next()? != config.canonicalize().ok()?.as_os_str().as_bytes() {
         return None;
     }
     let updates = update::parse(parts.next()?, format).ok()?;
-    let options: Option<Vec<_>> = parts.map(|it| String::from_utf8(it.to_vec()).ok()).collect();
+    let options: Option<Vec<_>> = parts.map(|option| String::from_utf8(option.to_vec()).ok()).collect();
     update::requests(updates, &options?).ok()
 }
 
 /// Whether the service can confirm this push. Asks the nodes what the hook would ask them, and caches none of their
 /// answers for a later push.
-async fn confirms(configured: &mut LoadedGate, requests: &[Push]) -> Result<bool, GateError> {
-    configured.gate.catch_up().await?;
+async fn confirms(loaded: &mut LoadedGate, requests: &[PushRequest]) -> Result<bool, GateError> {
+    loaded.gate.catch_up().await?;
     let mut subjects = None;
     for request in requests {
-        check(configured, request, &mut subjects).await?;
+        check(loaded, request, &mut subjects).await?;
     }
-    let has_candidate = requests.iter().any(|it| matches!(it, Push::Candidate(..)));
-    Ok(!has_candidate || has_nothing_to_settle(configured).await)
+    let has_candidate = requests.iter().any(|request| matches!(request, PushRequest::Candidate { .. }));
+    Ok(!has_candidate || has_nothing_to_settle(loaded).await)
 }
 
 /// Whether the gate is known to have no open claim and no open rollback.
-pub(super) async fn has_nothing_to_settle(configured: &LoadedGate) -> bool {
-    configured.is_settled() && configured.gate.rollbacks().await.is_ok_and(|it| it.is_empty())
+pub(super) async fn has_nothing_to_settle(loaded: &LoadedGate) -> bool {
+    loaded.is_settled() && loaded.gate.rollbacks().await.is_ok_and(|it| it.is_empty())
 }
 
 /// The socket's path by way of the open folder's file descriptor. This path is always short enough: Linux limits the

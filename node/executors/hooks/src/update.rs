@@ -1,9 +1,8 @@
 //! Parses what a push asks for: new refs of candidates and evidence, one move of a branch, or one new tag. Any other
-//! push is refused, unless all its refs are unprotected (*free*).
+//! push is refused, unless all its refs are unprotected.
 //!
 //! The input is the hook's standard input and the push options. The option of a landing names its intent. For a
-//! candidate, evidence or a log, the option carries a *statement*: a record, signed by the client, that names the
-//! pushed object.
+//! candidate, evidence or a log, the option has the client's signed statement, which names the pushed object.
 
 use std::collections::BTreeMap;
 
@@ -26,7 +25,7 @@ const OPTION_BYTES_MAX: usize = 8 * 1024;
 
 /// One line of a hook's standard input: the requested change of one ref.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Update {
+pub(crate) struct RefUpdate {
     /// Current object of the ref. `None` if the ref does not exist.
     pub(crate) old: Option<ObjectId>,
     /// New object of the ref. `None` if the ref is to be deleted.
@@ -35,31 +34,30 @@ pub(crate) struct Update {
     pub(crate) reference: Text,
 }
 
-/// The request of a push.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Push {
-    /// Create the candidate ref of a commit. The envelope identifies the client.
-    Candidate(ObjectId, Box<Envelope>),
-    /// Create the evidence ref of a blob with this content digest. The envelope identifies the client.
-    Evidence(ObjectId, Digest, Box<Envelope>),
+pub(crate) enum PushRequest {
+    /// Create the candidate ref of a commit.
+    Candidate { commit: ObjectId, sender: Box<Envelope> },
+    /// Create the evidence ref of a blob with this content digest.
+    Evidence { blob: ObjectId, digest: Digest, sender: Box<Envelope> },
     /// A runner stores the log of a check, under its digest.
-    Log(ObjectId, Digest, Box<Envelope>),
+    Log { blob: ObjectId, digest: Digest, sender: Box<Envelope> },
     /// Move a branch, as allowed by this intent.
-    Landing(Landing, IntentDigest),
+    Landing { landing: LandingUpdate, intent: IntentDigest },
 }
 
 /// One move of one branch.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Landing {
+pub(crate) struct LandingUpdate {
     /// Full name of the branch: `refs/heads/…`.
     pub(crate) reference: Text,
-    /// Current head. `None` if the branch is new.
+    /// Current tip. `None` if the branch is new.
     pub(crate) old: Option<ObjectId>,
-    /// New head.
+    /// New tip.
     pub(crate) new: ObjectId,
 }
 
-impl Landing {
+impl LandingUpdate {
     /// The move in the form that intents use. The old id is empty if the ref must not exist.
     pub(crate) fn as_move(&self) -> Move {
         let old = self.old.as_ref().map_or(&[][..], ObjectId::bytes);
@@ -68,12 +66,12 @@ impl Landing {
 }
 
 /// Parses a hook's standard input: lines of `old SP new SP ref`.
-pub(crate) fn parse(stdin: &[u8], format: ObjectFormat) -> Result<Vec<Update>, Refused> {
+pub(crate) fn parse(stdin: &[u8], format: ObjectFormat) -> Result<Vec<RefUpdate>, Refused> {
     let text = str::from_utf8(stdin).map_err(|_| Refused::MalformedPush)?;
     text.lines().map(|line| update(line, format)).collect()
 }
 
-fn update(line: &str, format: ObjectFormat) -> Result<Update, Refused> {
+fn update(line: &str, format: ObjectFormat) -> Result<RefUpdate, Refused> {
     let mut parts = line.splitn(3, ' ');
     let (Some(old), Some(new), Some(reference)) = (parts.next(), parts.next(), parts.next()) else {
         return Err(Refused::MalformedPush);
@@ -86,15 +84,16 @@ fn update(line: &str, format: ObjectFormat) -> Result<Update, Refused> {
         }
         Ok(id)
     };
-    Ok(Update { old: id(old)?, new: id(new)?, reference: Text::new(reference).map_err(|_| Refused::MalformedPush)? })
+    Ok(RefUpdate { old: id(old)?, new: id(new)?, reference: Text::new(reference).map_err(|_| Refused::MalformedPush)? })
 }
 
 /// Finds out what a push asks for. It may create several refs of candidates, evidence and logs, each with its own
 /// statement. Any other push changes one ref. The push is accepted or refused as a whole.
-pub(crate) fn requests(updates: Vec<Update>, options: &[String]) -> Result<Vec<Push>, Refused> {
+pub(crate) fn requests(updates: Vec<RefUpdate>, options: &[String]) -> Result<Vec<PushRequest>, Refused> {
     let statements: Vec<&String> = options.iter().filter(|it| it.starts_with(CANDIDATE_OPTION)).collect();
-    let only_stores_object =
-        |it: &Update| [CANDIDATES, EVIDENCE, LOGS].iter().any(|kind| it.reference.as_str().starts_with(kind));
+    let only_stores_object = |update: &RefUpdate| {
+        [CANDIDATES, EVIDENCE, LOGS].iter().any(|kind| update.reference.as_str().starts_with(kind))
+    };
     if statements.len() < 2 || updates.is_empty() || !updates.iter().all(only_stores_object) {
         return Ok(vec![classify(updates, options)?]);
     }
@@ -105,8 +104,8 @@ pub(crate) fn requests(updates: Vec<Update>, options: &[String]) -> Result<Vec<P
         Some(CandidatePush::from_canonical(&envelope.body.0).ok()?.object.0)
     };
     let statements: BTreeMap<Vec<u8>, &String> =
-        statements.into_iter().filter_map(|it| Some((object_of(it)?, it))).collect();
-    let request = |update: Update| {
+        statements.into_iter().filter_map(|statement| Some((object_of(statement)?, statement))).collect();
+    let request = |update: RefUpdate| {
         let own_statement = update.new.as_ref().and_then(|it| statements.get(it.bytes()));
         let own_options = match own_statement {
             Some(&statement) => std::slice::from_ref(statement),
@@ -118,12 +117,12 @@ pub(crate) fn requests(updates: Vec<Update>, options: &[String]) -> Result<Vec<P
 }
 
 /// What a push of one ref asks for. Refuses a push of several refs.
-fn classify(mut updates: Vec<Update>, options: &[String]) -> Result<Push, Refused> {
+fn classify(mut updates: Vec<RefUpdate>, options: &[String]) -> Result<PushRequest, Refused> {
     let last = updates.pop().ok_or(Refused::MalformedPush)?;
     let others = updates.len();
     if others > 0 {
-        let is_redlatch_ref = |it: &Update| it.reference.as_str().starts_with("refs/redlatch/");
-        let mixed = updates.iter().any(|it| is_redlatch_ref(it) != is_redlatch_ref(&last));
+        let is_redlatch_ref = |update: &RefUpdate| update.reference.as_str().starts_with("refs/redlatch/");
+        let mixed = updates.iter().any(|update| is_redlatch_ref(update) != is_redlatch_ref(&last));
         return Err(if mixed { Refused::MixedPush } else { Refused::TooManyRefs(others + 1) });
     }
     let Some(new) = last.new.clone() else {
@@ -134,18 +133,18 @@ fn classify(mut updates: Vec<Update>, options: &[String]) -> Result<Push, Refuse
         if name != new.to_string() {
             return Err(Refused::CandidateName);
         }
-        let client = signed_sender(last.old.as_ref(), options)?;
-        return Ok(Push::Candidate(new, client));
+        let sender = signed_sender(last.old.as_ref(), options)?;
+        return Ok(PushRequest::Candidate { commit: new, sender });
     }
     if let Some(name) = reference.strip_prefix(EVIDENCE) {
         let digest = name.parse().map_err(|_| Refused::EvidenceName)?;
-        let client = signed_sender(last.old.as_ref(), options)?;
-        return Ok(Push::Evidence(new, digest, client));
+        let sender = signed_sender(last.old.as_ref(), options)?;
+        return Ok(PushRequest::Evidence { blob: new, digest, sender });
     }
     if let Some(name) = reference.strip_prefix(LOGS) {
         let digest = name.parse().map_err(|_| Refused::EvidenceName)?;
-        let client = signed_sender(last.old.as_ref(), options)?;
-        return Ok(Push::Log(new, digest, client));
+        let sender = signed_sender(last.old.as_ref(), options)?;
+        return Ok(PushRequest::Log { blob: new, digest, sender });
     }
     let is_tag = reference.starts_with(TAGS);
     // A tag can only be created, never moved, and only with an intent.
@@ -158,15 +157,18 @@ fn classify(mut updates: Vec<Update>, options: &[String]) -> Result<Push, Refuse
     }
     let intent = option(options, INTENT_OPTION)?.ok_or(Refused::NoIntent)?;
     let intent = intent.parse().map_err(|_| Refused::MalformedOption)?;
-    let landing = Landing { reference: last.reference, old: last.old, new };
-    Ok(Push::Landing(landing, intent))
+    let landing = LandingUpdate { reference: last.reference, old: last.old, new };
+    Ok(PushRequest::Landing { landing, intent })
 }
 
 /// Whether a push changes only refs that none of these protections covers. A ref whose name looks like an object id is
-/// never free.
-pub(crate) fn is_free(updates: &[Update], protections: &[RefProtection]) -> bool {
-    let is_free = |name: &str| !name.split('/').any(is_like_an_id) && protections.iter().all(|it| !it.covers(name));
-    !updates.is_empty() && !protections.is_empty() && updates.iter().all(|it| is_free(it.reference.as_str()))
+/// always protected.
+pub(crate) fn is_unprotected(updates: &[RefUpdate], protections: &[RefProtection]) -> bool {
+    let is_unprotected =
+        |name: &str| !name.split('/').any(is_like_an_id) && protections.iter().all(|it| !it.covers(name));
+    !updates.is_empty()
+        && !protections.is_empty()
+        && updates.iter().all(|update| is_unprotected(update.reference.as_str()))
 }
 
 /// The signed statement of the client that creates the ref of a candidate, evidence or a log. `old` is the ref's
@@ -203,7 +205,7 @@ mod tests {
     const B: &str = "bbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbb";
     const ZERO: &str = "0000000000000000000000000000000000000000";
 
-    fn classified(stdin: &str, options: &[&str]) -> Result<Push, Refused> {
+    fn classified(stdin: &str, options: &[&str]) -> Result<PushRequest, Refused> {
         let options: Vec<String> = options.iter().map(|it| (*it).to_owned()).collect();
         classify(parse(stdin.as_bytes(), ObjectFormat::Sha1)?, &options)
     }
@@ -221,7 +223,8 @@ mod tests {
     #[test]
     fn accepts_a_branch_move_that_names_an_intent() {
         let line = format!("{A} {B} refs/heads/main\n");
-        let Push::Landing(landing, digest) = classified(&line, &[&intent()]).expect("a landing") else {
+        let PushRequest::Landing { landing, intent: digest } = classified(&line, &[&intent()]).expect("a landing")
+        else {
             panic!("not a landing");
         };
         assert_eq!(digest.0, Digest::of(b"intent"));
@@ -229,7 +232,7 @@ mod tests {
         assert_eq!(landing.as_move().old.0, [0xaa; 20]);
         assert_eq!(landing.new.bytes(), [0xbb; 20]);
         let line = format!("{ZERO} {B} refs/heads/new/branch\n");
-        let Push::Landing(landing, _) = classified(&line, &[&intent()]).expect("a new branch") else {
+        let PushRequest::Landing { landing, .. } = classified(&line, &[&intent()]).expect("a new branch") else {
             panic!("not a landing");
         };
         assert!(landing.as_move().old.0.is_empty());
@@ -240,7 +243,7 @@ mod tests {
         let line = format!("{ZERO} {A} {CANDIDATES}{A}\n");
         assert!(matches!(
             classified(&line, &[&signed()]),
-            Ok(Push::Candidate(id, _)) if id.to_string() == A
+            Ok(PushRequest::Candidate { commit: id, .. }) if id.to_string() == A
         ));
         let cases = [
             (format!("{ZERO} {B} {CANDIDATES}{A}\n"), Refused::CandidateName),
@@ -262,7 +265,7 @@ mod tests {
         let line = format!("{ZERO} {A} {EVIDENCE}{digest}\n");
         assert!(matches!(
             classified(&line, &[&signed()]),
-            Ok(Push::Evidence(id, named, _)) if id.to_string() == A && named == digest
+            Ok(PushRequest::Evidence { blob: id, digest: named, .. }) if id.to_string() == A && named == digest
         ));
         assert_eq!(classified(&line, &[]), Err(Refused::NoClient));
         let moved = format!("{B} {A} {EVIDENCE}{digest}\n");

@@ -1,14 +1,11 @@
-//! `redlatch gate watch`: the gate's service on the repository's host. It carries out rollbacks without waiting for a
+//! `redlatch gate watch`: the gate's service on the repository's host. It performs rollbacks without waiting for a
 //! push, advances the landing queue, and publishes receipts.
 //!
 //! ```text
 //!   each second with a new entry ─▶ rollbacks ordered? ─▶ roll back, report
-//!   every minute ─▶ open claims of killed pushes, roster changes; `guard` probes whether git asks the gate
+//!   every minute ─▶ open claims of killed pushes, roster changes; a probe whether git asks the gate
 //!   SIGHUP ─▶ read configuration, keys and certificates again      SIGTERM ─▶ finish the current step, then stop
 //! ```
-//!
-//! The service works in *rounds*. Each round asks the nodes for ordered rollbacks. A *full* round, once a minute, also
-//! follows the roster, and settles open claims by reporting their outcomes.
 //!
 //! The service locks the gate's state only while it has something to do, so pushes can go on.
 
@@ -18,7 +15,7 @@ use std::time::Duration;
 
 use redlatch_base::Ignore;
 use redlatch_base::exit::Failure;
-use redlatch_base::routine::{RoutinePlan, Routine};
+use redlatch_base::routine::{Routine, RoutinePlan};
 use redlatch_base::world::{self, Monotonic};
 use redlatch_client::carrier::{GatedRepository, RefMover};
 use redlatch_executor::config::LoadedGate;
@@ -30,17 +27,17 @@ use redlatch_service::diagnostics::{CertificateStatus, Condition, Counter, Count
 use redlatch_service::supervisor::{self, Notification};
 use redlatch_terminal::output::note;
 
-use super::guard::Guard;
-use super::mover::Mover;
-use super::repository::Repository;
+use super::guard::GateMonitor;
+use super::mover::DirectRefMover;
+use super::repository::BareRepository;
 use super::senders;
 
 /// Pause between two questions to the nodes.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// How long the nodes may hold back their answer to wait for a new journal entry.
 const IDLE_WAIT: Duration = Duration::from_secs(4);
-/// How often a round checks everything, even if no rollback is ordered.
-const FULL_ROUND_INTERVAL: Duration = Duration::from_secs(60);
+/// How often a poll checks everything, even if no rollback is ordered.
+const FULL_POLL_INTERVAL: Duration = Duration::from_secs(60);
 
 /// Rounds that looked for open claims and rollbacks. A failed round is retried. Labels: `result`.
 const ROUNDS: CounterName = CounterName::new("redlatch_gate_rounds_total");
@@ -49,18 +46,17 @@ const CLAIMS: GaugeName = GaugeName::new("redlatch_gate_claims_open_count");
 /// Rollbacks in this repository that are not done.
 const ROLLBACKS: GaugeName = GaugeName::new("redlatch_gate_rollbacks_open_count");
 
-/// Metrics of the service.
-struct Metrics {
+struct WatchMetrics {
     settled: Counter,
     failed: Counter,
     claims: Gauge,
     rollbacks: Gauge,
 }
 
-impl Metrics {
-    fn new(registry: &Registry) -> Metrics {
+impl WatchMetrics {
+    fn new(registry: &Registry) -> WatchMetrics {
         let rounds = |result| registry.counter(ROUNDS, "Rounds.", &[("result", result)]);
-        Metrics {
+        WatchMetrics {
             settled: rounds("settled"),
             failed: rounds("failed"),
             claims: registry.gauge(CLAIMS, "Claims without an outcome.", &[]),
@@ -70,11 +66,11 @@ impl Metrics {
 }
 
 /// The gate and the repository that it watches.
-struct Watch<'a> {
+struct WatchService<'a> {
     config: &'a Path,
     repository: &'a Path,
-    configured: LoadedGate,
-    metrics: Metrics,
+    loaded: LoadedGate,
+    metrics: WatchMetrics,
     /// The readiness condition that a majority of the nodes answers.
     nodes: Condition,
     certificate: CertificateStatus,
@@ -90,44 +86,44 @@ struct Watch<'a> {
 pub(crate) async fn run(config: &Path, repository: &Path) -> Result<(), Failure> {
     let stopped = world::stop_signal();
     let shell = Shell::new()?;
-    let configured = LoadedGate::open(config).await?;
-    let Repository { folder, format, .. } = Repository::open(repository)?;
-    let hook_server = senders::serve(config.to_owned(), configured.state.clone(), format);
-    for watched in [&configured.state, &folder] {
+    let loaded = LoadedGate::open(config).await?;
+    let BareRepository { folder, format, .. } = BareRepository::open(repository)?;
+    let hook_server = senders::serve(config.to_owned(), loaded.state.clone(), format);
+    for watched in [&loaded.state, &folder] {
         redlatch_service::diagnostics::disk::watch(&shell.diagnostics, watched);
     }
-    let mover: Arc<dyn RefMover> = Arc::new(Mover::new(config.to_owned(), folder.clone()));
+    let mover: Arc<dyn RefMover> = Arc::new(DirectRefMover::new(config.to_owned(), folder.clone()));
     let open_repository =
-        move || Ok(GatedRepository { mover: Some(Arc::clone(&mover)), ..Repository::open(&folder)?.gated()? });
-    let name = &configured.gate.identity().repository;
+        move || Ok(GatedRepository { mover: Some(Arc::clone(&mover)), ..BareRepository::open(&folder)?.gated()? });
+    let name = &loaded.gate.identity().repository;
     let diagnostics = &shell.diagnostics;
     let routines = diagnostics.readiness.routines();
     let queue = carry(config.to_owned(), name.clone(), Home::Here, routines.clone(), open_repository, stopped);
     let settling = routines.add(RoutinePlan::new("settling", "settle claims and rollbacks"), name.as_str());
     let following = routines.add(RoutinePlan::new("following", "follow the roster"), name.as_str());
     let nodes = diagnostics.readiness.condition("nodes", "no majority of the nodes has listed the open rollbacks yet");
-    let mut guard = Guard::new(diagnostics, name.to_string());
-    let validity = configured.credentials.validity();
+    let mut monitor = GateMonitor::new(diagnostics, name.to_string());
+    let validity = loaded.credentials.validity();
     let certificate = CertificateStatus::new(diagnostics, &validity, world::now_unix_ms());
-    let address = configured.diagnostics.clone();
-    let mut watch = Watch {
+    let address = loaded.diagnostics.clone();
+    let mut watch = WatchService {
         config,
         repository,
-        configured,
-        metrics: Metrics::new(&diagnostics.metrics),
+        loaded,
+        metrics: WatchMetrics::new(&diagnostics.metrics),
         nodes,
         certificate,
         build_alarm: BuildAlarm::new(diagnostics),
         settling,
         following,
     };
-    let rounds = watch.rounds(shell.handle());
-    let probes = guard.rounds(config, repository, shell.handle());
+    let polls = watch.run(shell.handle());
+    let probes = monitor.run(config, repository, shell.handle());
     let work = async {
         tokio::select! {
             biased;
             () = queue => {}
-            () = rounds => {}
+            () = polls => {}
             () = hook_server => {}
             never = probes => never,
         }
@@ -137,23 +133,23 @@ pub(crate) async fn run(config: &Path, repository: &Path) -> Result<(), Failure>
     shell.serve(address, Box::pin(work)).await
 }
 
-impl Watch<'_> {
-    async fn rounds(&mut self, mut shell: ShellHandle) {
+impl WatchService<'_> {
+    async fn run(&mut self, mut shell: ShellHandle) {
         let mut next_full = Monotonic::now();
         loop {
             let until_full = next_full.since(Monotonic::now());
-            match self.round(until_full, shell.clone()).await {
+            match self.poll(until_full, shell.clone()).await {
                 Ok(pending) => self.record_success(pending),
                 Err(error) => self.record_failure(&error),
             }
-            // A failed full round is repeated, so that no shorter round hides its error.
+            // A failed full poll is repeated, so that no shorter poll hides its error.
             if until_full.is_zero() && !self.settling.is_failing() {
-                next_full = Monotonic::now().plus(FULL_ROUND_INTERVAL);
+                next_full = Monotonic::now().plus(FULL_POLL_INTERVAL);
             }
-            if let Some(warning) = self.build_alarm.update(self.configured.gate.roster()) {
+            if let Some(warning) = self.build_alarm.update(self.loaded.gate.roster()) {
                 note(&format!("redlatch: {warning}"));
             }
-            let validity = self.configured.credentials.validity();
+            let validity = self.loaded.credentials.validity();
             self.certificate.show(&validity, world::now_unix_ms());
             if shell.wait_for_hangup(world::poll_pause(POLL_INTERVAL)).await {
                 self.reload().await;
@@ -162,25 +158,24 @@ impl Watch<'_> {
         }
     }
 
-    /// Rolls back what a stop has ordered. The round is full if `until_full`, the time until the next full round, is
-    /// zero. A full round also settles open claims. Returns the work that is still pending, or `None` if the round was
-    /// not full and there was nothing to roll back.
-    async fn round(&mut self, until_full: Duration, mut shell: ShellHandle) -> Result<Option<PendingWork>, GateError> {
+    /// Rolls back what a stop has ordered. If `until_full` is zero, this is a full poll, which also follows the roster
+    /// and settles open claims. Returns the pending work, or `None` if a short poll had nothing to roll back.
+    async fn poll(&mut self, until_full: Duration, mut shell: ShellHandle) -> Result<Option<PendingWork>, GateError> {
         let is_full = until_full.is_zero();
         if is_full || (self.following.is_failing() && !self.settling.is_failing()) {
             // If following the roster fails, continue with the known roster.
-            self.following.note(self.configured.gate.follow().await.map(drop));
+            self.following.note(self.loaded.gate.follow().await.map(drop));
         }
-        let gate = &self.configured.gate;
-        // Opening the repository checks that it is safe, but starts git. So a round without work opens it only if the
-        // round is full, or if the previous round has failed.
+        let gate = &self.loaded.gate;
+        // Opening the repository checks that it is safe, but starts git. So a poll without work opens it only if the
+        // poll is full, or if the previous poll has failed.
         let checks_repository = is_full || self.settling.is_failing();
-        let opened = checks_repository.then(|| Repository::open(self.repository)).transpose()?;
+        let opened = checks_repository.then(|| BareRepository::open(self.repository)).transpose()?;
         let wait = if checks_repository { Duration::ZERO } else { until_full.min(IDLE_WAIT) };
         let open_rollbacks = tokio::select! {
             biased;
             listed = gate.wait_for_rollbacks(wait) => listed?,
-            // SIGHUP ends the wait. The caller sees the signal too, so it reloads, and starts a full round at once.
+            // SIGHUP ends the wait. The caller sees the signal too, so it reloads, and starts a full poll at once.
             true = shell.wait_for_hangup(wait), if !checks_repository => return Ok(None),
         };
         self.metrics.rollbacks.set(open_rollbacks.len());
@@ -188,16 +183,16 @@ impl Watch<'_> {
         if !is_full && open_rollbacks.is_empty() {
             return Ok(None);
         }
-        let repository = opened.map_or_else(|| Repository::open(self.repository), Ok)?;
+        let repository = opened.map_or_else(|| BareRepository::open(self.repository), Ok)?;
         if !is_full && !is_due(&repository, &open_rollbacks)? {
             return Ok(None);
         }
-        let state = self.configured.state(gate.bounds().deadline).await?;
+        let state = self.loaded.state(gate.bounds().deadline).await?;
         let mut pending = reconcile(gate, &repository, &state).await?;
         // The journal may have claims that the gate's state has lost, for example after a restore of its disk.
         pending.claims += settle_unstored(gate, &repository, &state).await?;
         if pending.claims == 0 {
-            self.configured.note_settled(&state);
+            self.loaded.note_settled(&state);
         }
         Ok(Some(pending))
     }
@@ -223,11 +218,11 @@ impl Watch<'_> {
         let opened = LoadedGate::open(self.config).await;
         self.certificate.reloaded(opened.is_ok());
         match opened {
-            Ok(configured) => self.configured = configured,
+            Ok(loaded) => self.loaded = loaded,
             Err(failure) => {
                 let text = &failure.text;
                 note(&format!("redlatch: reload failed, keeping the previous configuration: {text}"));
-                self.configured.credentials.refuse_reload(failure.text);
+                self.loaded.credentials.refuse_reload(failure.text);
             }
         }
     }

@@ -2,14 +2,9 @@
 //! move protected refs, and tests them. `check` repeats the tests later.
 //!
 //! ```text
-//!   look ▸ ask ▸ admit the relay ▸ try refs/redlatch/ ▸ set the rules ▸ try them ▸ forge.toml
+//!   plan ▸ ask ▸ admit the relay ▸ try refs/redlatch/ ▸ set the rules ▸ try them ▸ forge.toml
 //!                └──────────────── a failure restores what these steps changed
 //! ```
-//!
-//! The *protection* is the journal's list of the refs to protect. A *rule* is a setting on the forge that enforces it.
-//! A *fence* is a helper branch that makes delayed pushes fail. Observing the rules gives two texts, which are empty if
-//! all is well: the `weakness` says how others could move a protected ref, and `unknown` says what the relay cannot
-//! see.
 
 mod access;
 mod disconnect;
@@ -27,15 +22,15 @@ use redlatch_base::file::{self, Access, FileError};
 use redlatch_client::carrier::GatedRepository;
 use redlatch_executor::config::LoadedGate;
 use redlatch_gate::GateError;
-use redlatch_gate::survey::{Refs, Survey};
+use redlatch_gate::comparison::{Refs, Survey};
 use redlatch_terminal::output::note;
 use redlatch_terminal::screen;
 use redlatch_types::records::LandPayload;
 use redlatch_types::records::{FENCES, RefProtection, Text};
 use serde_json::Value;
 
-use crate::forge::rules::{self, Changes};
-use crate::forge::{self, Api, ApiError, ExistingRules, ForgeConfig, Kind, Store, Token};
+use crate::forge::rules::{self, RuleChanges, RuleToSet, RulesReport};
+use crate::forge::{self, ApiError, ExistingRules, ForgeApi, ForgeConfig, ForgeKind, ForgeStore, TokenSource};
 pub use disconnect::Disconnect;
 pub use rehearse::Rehearse;
 use undo::{UndoLog, UndoStep};
@@ -69,7 +64,7 @@ pub struct Connect {
     ssh_key: Option<PathBuf>,
     /// The kind of forge. Not needed if the host's name tells it.
     #[arg(long, value_name = "KIND")]
-    forge: Option<Kind>,
+    forge: Option<ForgeKind>,
     /// The URL of the API. Default: the usual one of this host.
     #[arg(long, value_name = "URL")]
     api: Option<String>,
@@ -88,7 +83,7 @@ fn usage(text: impl Into<String>) -> Failure {
 fn read_text(path: &Path) -> Result<String, Failure> {
     // The file may be a pipe, which has no size. So limit the read instead.
     let read =
-        std::fs::File::open(path).and_then(|it| std::io::read_to_string(std::io::Read::take(it, FILE_BYTES_MAX)));
+        std::fs::File::open(path).and_then(|file| std::io::read_to_string(std::io::Read::take(file, FILE_BYTES_MAX)));
     Ok(read.map_err(FileError::io("read", path))?)
 }
 
@@ -110,7 +105,7 @@ impl Connect {
             ..ForgeConfig::of_url(&self.url, self.forge, self.api.as_deref())?
         };
         match (config.kind, self.app_id, &self.ssh_key) {
-            (Kind::Gitlab | Kind::Gitea, Some(_), _) => Err(usage("--app-id is only for GitHub")),
+            (ForgeKind::Gitlab | ForgeKind::Gitea, Some(_), _) => Err(usage("--app-id is only for GitHub")),
             (.., Some(_)) if self.url.starts_with("https:") => {
                 Err(usage("--ssh-key needs the ssh URL of the repository"))
             }
@@ -138,44 +133,48 @@ async fn connect(
     let previous = ForgeConfig::beside(gate)?;
     let admin = administrator(&config, admin_token_file)?;
     let loaded = LoadedGate::open(gate).await?;
-    // Only the protection is needed, so the survey gets no refs. If the journal's feature level is too low for a survey,
-    // this fails before anything on the forge has changed.
-    let protection = loaded.gate.survey(|| Ok(Refs::new())).await?.protection;
-    let clone = loaded.state.join(Store::FOLDER);
+    // Only the protection is needed, so compare no refs. If the journal's feature level is too low for that, this fails
+    // before anything on the forge has changed.
+    let protection = loaded.gate.compare_refs(|| Ok(Refs::new())).await?.protection;
+    let clone = loaded.state.join(ForgeStore::FOLDER);
     let log = UndoLog::beside(gate)?;
     let is_clone_new = previous.is_none() && !clone.exists();
-    let result = Connection { gate, loaded, admin, config, previous, protection, log }.run(is_confirmed).await;
+    let result = ConnectRun { gate, loaded, admin, config, previous, protection, log }.run(is_confirmed).await;
     if result.is_err() && is_clone_new {
         std::fs::remove_dir_all(clone).ignore("the run may have failed before it created the clone");
     }
     result
 }
 
-/// Sets the forge's rules again, with the settings of the last `gate connect`. Returns the repository, and the refs that
-/// have moved without the relay.
+/// A repository whose protection has been restored.
+pub struct RepairedRepository {
+    /// Reads the repository's commits.
+    pub gated: GatedRepository,
+    /// The refs that have moved without the git gate.
+    pub moved: Vec<LandPayload>,
+}
+
+/// Sets the forge's rules again, with the settings of the last `gate connect`.
 ///
 /// # Errors
 /// [`redlatch_client::Failure`] if the gate has no forge, or if the forge or the nodes do not do their part.
-pub async fn reconnect(
-    gate: &Path,
-    admin_token_file: &Path,
-) -> Result<(GatedRepository, Vec<LandPayload>), redlatch_client::Failure> {
+pub async fn reconnect(gate: &Path, admin_token_file: &Path) -> Result<RepairedRepository, redlatch_client::Failure> {
     let config = ForgeConfig::beside(gate)?.ok_or_else(|| usage("this git gate has no forge").hint("use --repo"))?;
     let is_confirmed = true;
     connect(gate, config.clone(), admin_token_file, is_confirmed).await?;
     let loaded = LoadedGate::open(gate).await?;
     let store = open_store(&loaded, config.open()?)?;
-    let moved = loaded.gate.survey(|| store.refs(false)).await?.moved;
-    Ok((store.for_queue()?, moved))
+    let moved = loaded.gate.compare_refs(|| store.branches_and_tags()).await?.moved;
+    Ok(RepairedRepository { gated: store.for_queue()?, moved })
 }
 
 /// One run of `gate connect`.
-struct Connection<'a> {
+struct ConnectRun<'a> {
     /// The gate's configuration file.
     gate: &'a Path,
     loaded: LoadedGate,
     /// The forge's API, with the administrator's token.
-    admin: Arc<Api>,
+    admin: Arc<ForgeApi>,
     config: ForgeConfig,
     /// The settings of a gate that is connected already.
     previous: Option<ForgeConfig>,
@@ -183,12 +182,18 @@ struct Connection<'a> {
     log: UndoLog,
 }
 
-impl Connection<'_> {
+struct ConnectPlan {
+    key_to_add: Option<String>,
+    /// The branches and tags. `None` if git has no access yet.
+    refs: Option<Refs>,
+}
+
+impl ConnectRun<'_> {
     async fn run(mut self, is_confirmed: bool) -> Result<(), redlatch_client::Failure> {
         let log_before = self.log.clone();
-        let (key, refs) = self.look().await?;
+        let ConnectPlan { key_to_add, refs } = self.plan().await?;
         confirm(is_confirmed, "protect")?;
-        let Err(failure) = self.change(key).await else {
+        let Err(failure) = self.apply(key_to_add).await else {
             return Ok(());
         };
         // The change has failed, so undo it. Fences that existed before this run must stay. If the refs could not be
@@ -204,9 +209,8 @@ impl Connection<'_> {
         Err(failure.into())
     }
 
-    /// Reads the forge, and prints the plan. Returns the deploy key to add, and the branches and tags. The
-    /// latter are `None` if git has no access yet.
-    async fn look(&mut self) -> Result<(Option<String>, Option<Refs>), Failure> {
+    /// Reads the forge, and prints the plan.
+    async fn plan(&mut self) -> Result<ConnectPlan, Failure> {
         let config = &mut self.config;
         let admin = &self.admin;
         // The empty path is the repository itself.
@@ -220,20 +224,20 @@ impl Connection<'_> {
         self.log.config = config.clone();
         self.log.repository_id = repository["id"].clone();
         let key = access::missing_key(config, admin).await?;
-        let is_gitea_over_ssh = config.kind == Kind::Gitea && !config.url.starts_with("https:");
-        let refs = match with_either_login(&self.loaded, admin, |it| it.refs(false)) {
+        let is_gitea_over_ssh = config.kind == ForgeKind::Gitea && !config.url.starts_with("https:");
+        let refs = match with_either_login(&self.loaded, admin, |it| it.branches_and_tags()) {
             // The relay's key may get its access only later.
             Err(_) if key.is_some() || is_gitea_over_ssh => None,
             refs => Some(refs?),
         };
         let changes = rules::changes(admin, config, &self.protection).await?;
-        if let Some(error) = changes.unread {
+        if let Some(error) = changes.tag_rules_error {
             return Err(error.into());
         }
         let existing = ExistingRules::read(admin, config, &self.protection, &refs.clone().unwrap_or_default()).await?;
         existing.warnings().for_each(|it| note(&it));
         let broad_rules =
-            changes.obstacles.iter().map(|it| format!("the forge's rule {it} lets others move a protected ref"));
+            changes.obstacles.iter().map(|title| format!("the forge's rule {title} lets others move a protected ref"));
         let mut obstacles = Vec::from_iter(broad_rules);
         match existing.refusal() {
             // Only warn if the gate is connected already: it must always be possible to repair its protection.
@@ -242,20 +246,24 @@ impl Connection<'_> {
         }
         if !obstacles.is_empty() {
             return Err(usage(obstacles.join("; ")).hint(match config.kind {
-                Kind::Github => "nothing was changed: let the relay bypass each rule or delete it, and run this again",
-                Kind::Gitlab | Kind::Gitea => "nothing was changed: narrow or delete each rule, and run this again",
+                ForgeKind::Github => {
+                    "nothing was changed: let the relay bypass each rule or delete it, and run this again"
+                }
+                ForgeKind::Gitlab | ForgeKind::Gitea => {
+                    "nothing was changed: narrow or delete each rule, and run this again"
+                }
             }));
         }
-        note(&plan(config, &self.protection, &changes, key.is_some()));
-        Ok((key, refs))
+        note(&plan_text(config, &self.protection, &changes, key.is_some()));
+        Ok(ConnectPlan { key_to_add: key, refs })
     }
 
-    /// Gives the relay access, sets and tests the rules, and saves the settings. `key` is the deploy key to add.
-    async fn change(&mut self, key: Option<String>) -> Result<(), Failure> {
-        if let Some(key) = key {
+    /// Gives the relay access, sets and tests the rules, and saves the settings.
+    async fn apply(&mut self, key_to_add: Option<String>) -> Result<(), Failure> {
+        if let Some(key) = key_to_add {
             self.config.deploy_key_id = access::add_key(&self.config, &self.admin, &key, &mut self.log).await?;
         }
-        if self.config.kind == Kind::Gitea {
+        if self.config.kind == ForgeKind::Gitea {
             access::add_collaborator(&self.config, &self.admin, &mut self.log).await?;
         }
         let store = open_store(&self.loaded, self.config.open()?)?;
@@ -272,13 +280,14 @@ impl Connection<'_> {
         {
             fail_if_broken(Some("an administrator can still push to a protected branch".to_owned()))?;
         }
-        let survey = self.loaded.gate.survey(|| store.refs(true)).await?;
-        let (weakness, unknown) = rules::observe(&*self.config.open()?, &survey.protection, &survey.refs).await?;
+        let comparison = self.loaded.gate.compare_refs(|| store.all_refs()).await?;
+        let RulesReport { weakness, unknown } =
+            rules::observe(&*self.config.open()?, &comparison.protection, &comparison.refs).await?;
         check_observed(&weakness, &unknown)?;
         self.log.save()?;
         save(&self.config, self.gate)?;
         note_success(&unknown);
-        if let Err(error) = report(&self.loaded, &survey, &weakness, &unknown).await {
+        if let Err(error) = report(&self.loaded, &comparison, &weakness, &unknown).await {
             note(&format!("the journal learns of the connection only when the relay runs: {error}"));
         }
         Ok(())
@@ -286,7 +295,7 @@ impl Connection<'_> {
 
     /// Restores the forge and `forge.toml` after a failure. `had_fences` says whether fences existed before this run.
     async fn undo(&mut self, had_fences: bool) -> Result<(), Failure> {
-        let has_set_rules = self.log.recent.iter().any(|it| matches!(it, UndoStep::Rule { .. }));
+        let has_set_rules = self.log.recent.iter().any(|step| matches!(step, UndoStep::Rule { .. }));
         let remove_new_fences = || {
             if has_set_rules && !had_fences {
                 remove_fences(&self.loaded, &self.admin);
@@ -302,8 +311,9 @@ impl Connection<'_> {
         {
             // Restoring a rule updates the time of its last change. Record the new times, because the relay compares
             // them.
-            let restored = rules::changes(&self.admin, previous, &rules::connected(previous, &self.protection)).await?;
-            previous.rules.extend(restored.holding);
+            let restored =
+                rules::changes(&self.admin, previous, &rules::installed_protection(previous, &self.protection)).await?;
+            previous.rules.extend(restored.present);
             save(previous, self.gate)?;
         }
         Ok(())
@@ -314,14 +324,14 @@ impl Connection<'_> {
 /// connected before this run.
 async fn protect(
     config: &mut ForgeConfig,
-    admin: &Api,
+    admin: &ForgeApi,
     protection: &RefProtection,
     log: &mut UndoLog,
     is_connected: bool,
 ) -> Result<(), Failure> {
     let changes = rules::changes(admin, config, protection).await?;
-    let is_github_user = config.kind == Kind::Github && config.app_id == 0 && !config.has_deploy_key();
-    for (rule, found) in &changes.set {
+    let is_github_user = config.kind == ForgeKind::Github && config.app_id == 0 && !config.has_deploy_key();
+    for RuleToSet { rule, found } in &changes.to_set {
         log.record(UndoStep::Rule { title: rule.title(), before: found.clone() })?;
         rule.set(admin, config, found).await.map_err(|error| match error {
             ApiError::Refused { status: 422, .. } if is_github_user => {
@@ -336,19 +346,19 @@ async fn protect(
     }
     // The test `hides_bypass_changes` edits a ruleset for a moment. Skip it if a relay may already rely on the
     // rulesets.
-    let is_in_use = changes.holding.keys().any(|it| !log.has_added(it)) || is_connected;
-    if config.kind == Kind::Github && !is_in_use {
+    let is_in_use = changes.present.keys().any(|it| !log.has_added(it)) || is_connected;
+    if config.kind == ForgeKind::Github && !is_in_use {
         config.hides_bypass_changes = rules::hides_bypass_changes(admin).await?;
     }
     let after = rules::changes(admin, config, protection).await?;
     fail_if_broken(Some(after.weakness()).filter(|it| !it.is_empty()))?;
-    config.rules = after.holding;
+    config.rules = after.present;
     config.protected = protection.ref_prefixes.iter().map(Text::to_string).collect();
     Ok(())
 }
 
-fn administrator(config: &ForgeConfig, token_file: &Path) -> Result<Arc<Api>, Failure> {
-    Api::new(config, Token::Given(read_text(token_file)?)).map(Arc::new)
+fn administrator(config: &ForgeConfig, token_file: &Path) -> Result<Arc<ForgeApi>, Failure> {
+    ForgeApi::new(config, TokenSource::Given(read_text(token_file)?)).map(Arc::new)
 }
 
 /// Fails if the forge says that the token belongs to no administrator, or that the repository is archived.
@@ -362,32 +372,32 @@ fn check_administrator(repository: &Value) -> Result<(), Failure> {
     if repository["archived"] == true { refused("the repository is archived: unarchive it first") } else { Ok(()) }
 }
 
-/// Asks the user to type `word`, unless `--yes` has already confirmed.
-fn confirm(is_confirmed: bool, word: &str) -> Result<(), redlatch_client::Failure> {
+/// Asks the user to type `keyword`, unless `--yes` has already confirmed.
+fn confirm(is_confirmed: bool, keyword: &str) -> Result<(), redlatch_client::Failure> {
     if !is_confirmed {
         screen::check_terminal()?;
-        if !screen::is_confirmed(&format!("type {word} to go on"), word)? {
+        if !screen::is_confirmed(&format!("type {keyword} to go on"), keyword)? {
             return Err(Failure::new(ExitCode::Refused, "nothing was changed").into());
         }
     }
     Ok(())
 }
 
-fn open_store(loaded: &LoadedGate, api: Arc<Api>) -> Result<Store, GateError> {
-    Store::open(api, &loaded.state, loaded.gate.identity().organism)
+fn open_store(loaded: &LoadedGate, api: Arc<ForgeApi>) -> Result<ForgeStore, GateError> {
+    ForgeStore::open(api, &loaded.state, loaded.gate.identity().organism)
 }
 
 /// Runs git as the administrator, and if that fails, as the relay. Either login may lack access to the repository's
 /// contents.
 fn with_either_login<T>(
     loaded: &LoadedGate,
-    admin: &Arc<Api>,
-    work: impl Fn(Store) -> Result<T, GateError>,
+    admin: &Arc<ForgeApi>,
+    work: impl Fn(ForgeStore) -> Result<T, GateError>,
 ) -> Result<T, GateError> {
     open_store(loaded, Arc::clone(admin)).and_then(&work).or_else(|_| work(open_store(loaded, admin.config.open()?)?))
 }
 
-fn remove_fences(loaded: &LoadedGate, admin: &Arc<Api>) {
+fn remove_fences(loaded: &LoadedGate, admin: &Arc<ForgeApi>) {
     if let Err(error) = with_either_login(loaded, admin, |it| it.remove_below(FENCES)) {
         note(&format!("delete the branches below {FENCES} by hand: {error}"));
     }
@@ -406,8 +416,8 @@ fn save(config: &ForgeConfig, gate: &Path) -> Result<(), Failure> {
     Ok(())
 }
 
-/// The text that tells the user what the command will change.
-fn plan(config: &ForgeConfig, protection: &RefProtection, changes: &Changes, adds_key: bool) -> String {
+/// Tells the user what the command will change.
+fn plan_text(config: &ForgeConfig, protection: &RefProtection, changes: &RuleChanges, adds_key: bool) -> String {
     let pusher = match (config.app_id, config.has_deploy_key()) {
         (0, false) => format!("the account {}", redlatch_client::escape::value(&config.account)),
         (0, true) => "the relay's deploy key".to_owned(),
@@ -428,22 +438,22 @@ fn plan(config: &ForgeConfig, protection: &RefProtection, changes: &Changes, add
     };
     let mut lines = vec![heading];
     lines.extend(adds_key.then(|| "  add      the deploy key".to_owned()));
-    lines.extend((adds_key && config.kind == Kind::Github).then(|| {
+    lines.extend((adds_key && config.kind == ForgeKind::Github).then(|| {
         "           GitHub deletes it with the administrator's token: keep that token, or first add the key by hand"
             .to_owned()
     }));
     lines.extend(
-        (config.kind == Kind::Gitea)
+        (config.kind == ForgeKind::Gitea)
             .then(|| format!("  allow    {pusher} to write, and to mark pull requests as merged")),
     );
-    lines.extend(changes.set.iter().map(|(rule, found)| {
+    lines.extend(changes.to_set.iter().map(|RuleToSet { rule, found }| {
         format!(
             "  {} {}",
             if found.is_null() { "add     " } else { "replace " },
             redlatch_client::escape::line(&rule.title())
         )
     }));
-    lines.extend(changes.stale.iter().map(|(it, _)| format!("  remove   {it}")));
+    lines.extend(changes.stale.iter().map(|(title, _)| format!("  remove   {title}")));
     lines.join("\n")
 }
 
@@ -462,11 +472,11 @@ pub async fn check(loaded: &LoadedGate, config: &ForgeConfig) -> Result<(), Fail
     let api = config.open()?;
     let gate = &loaded.gate;
     let store = open_store(loaded, Arc::clone(&api))?;
-    let survey = gate.survey(|| store.refs(true)).await?;
-    let (weakness, unknown) = rules::observe(&api, &survey.protection, &survey.refs).await?;
-    report(loaded, &survey, &weakness, &unknown).await?;
+    let comparison = gate.compare_refs(|| store.all_refs()).await?;
+    let RulesReport { weakness, unknown } = rules::observe(&api, &comparison.protection, &comparison.refs).await?;
+    report(loaded, &comparison, &weakness, &unknown).await?;
     check_observed(&weakness, &unknown)?;
-    let existing = ExistingRules::read(&api, config, &survey.protection, &survey.refs).await?;
+    let existing = ExistingRules::read(&api, config, &comparison.protection, &comparison.refs).await?;
     existing.warnings().for_each(|it| note(&it));
     fail_if_broken(existing.refusal())?;
     fail_if_broken(store.broken_protection()?)?;
@@ -491,11 +501,11 @@ fn note_success(unknown: &str) {
 /// Tells the journal that the gate is a relay, and what it has seen.
 pub(crate) async fn report(
     loaded: &LoadedGate,
-    survey: &Survey,
+    comparison: &Survey,
     weakness: &str,
     unknown: &str,
 ) -> Result<(), GateError> {
-    let reported = loaded.gate.report_survey(survey, |report| {
+    let reported = loaded.gate.report_survey(comparison, |report| {
         report.is_relay = true;
         report.weakness = Text::lossy(weakness);
         report.unknown = Text::lossy(unknown);

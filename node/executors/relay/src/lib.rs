@@ -16,7 +16,7 @@ mod connect;
 mod forge;
 mod service;
 
-pub use connect::{Connect, Disconnect, Rehearse, check, reconnect};
+pub use connect::{Connect, Disconnect, Rehearse, RepairedRepository, check, reconnect};
 pub use forge::ci::CiConfig;
 pub use forge::{ForgeConfig, is_connected};
 pub use service::{configurations, run, run_folder};

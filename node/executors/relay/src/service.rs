@@ -1,7 +1,7 @@
 //! `redlatch gate relay`: the service that moves the protected refs of repositories on forges.
 //!
 //! ```text
-//!   twice a second ─▶ land, fence off, undo, report       all the time ─▶ the landing queue
+//!   twice a second ─▶ land, move fences, undo, report     all the time ─▶ the landing queue
 //!   every 2 s ─▶ pull requests: their orders, comments and statuses
 //!   every 10 s ─▶ moved refs, unused refs, logs      every minute ─▶ the forge's rules
 //!   every 40 s ─▶ a push that moves no ref, for `redlatch status`
@@ -9,9 +9,6 @@
 //!
 //! Each repository has threads of its own, so a slow forge delays no other. Nothing that only informs people delays a
 //! landing or a rollback. With many repositories, [`Pace`] lengthens the pauses. The threads of a disconnected gate idle.
-//!
-//! A *survey* compares the forge's refs with the journal. A *weakness* is a flaw in the forge's rules that lets others
-//! move a protected ref. To *fence off* a push is to move a helper branch, so that the push fails if it arrives late.
 
 mod repair;
 mod requests;
@@ -26,15 +23,15 @@ use futures::future::{FutureExt, LocalBoxFuture, select};
 use futures::stream::{FuturesUnordered, StreamExt};
 use redlatch_base::Ignore;
 use redlatch_base::exit::{ExitCode, Failure};
-use redlatch_base::routine::{RoutinePlan, Routine};
+use redlatch_base::routine::{Routine, RoutinePlan};
 use redlatch_base::world::{self, Monotonic};
 use redlatch_client::health::RELAY_UNREACHED;
 use redlatch_executor::config::{self, LoadedGate};
 use redlatch_executor::queue::{Home, carry};
 use redlatch_executor::sentinel::{BYPASSED, drift_text};
 use redlatch_executor::service::{Rounds, Shell, ShellHandle, endpoint};
+use redlatch_gate::comparison::{Refs, UnusedRefs};
 use redlatch_gate::relay::relay;
-use redlatch_gate::survey::{Refs, UnusedRefs};
 use redlatch_gate::{GateError, PendingWork};
 use redlatch_service::diagnostics::{CertificateStatus, Diagnostics, Gauge, GaugeName, Probe, Probes};
 use redlatch_terminal::output::note;
@@ -42,8 +39,9 @@ use redlatch_types::records::{LandPayload, PullRequestRules};
 use tokio::runtime::Handle;
 
 use crate::connect;
-use crate::forge::{self, Api, ApiError, ForgeConfig, Pace, Store, rules};
-use requests::Requests;
+use crate::forge::rules::RulesReport;
+use crate::forge::{self, ApiError, ForgeApi, ForgeConfig, ForgeStore, Pace, rules};
+use requests::PullRequestSync;
 
 /// How often the relay looks for work that is due, and for gates that were connected or disconnected.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -55,7 +53,7 @@ const EXPIRY_INTERVAL: Duration = Duration::from_secs(3_600);
 const COMMENTS_RESERVE_PERCENT: u64 = 20;
 const RULES_RESERVE_PERCENT: u64 = 5;
 /// The refs that the relay looks at.
-const SURVEYED: [&str; 3] = ["refs/heads/", "refs/tags/", "refs/redlatch/"];
+const COMPARED_PREFIXES: [&str; 3] = ["refs/heads/", "refs/tags/", "refs/redlatch/"];
 
 const fn on_forge(name: &'static str, task: &'static str) -> RoutinePlan {
     RoutinePlan { quotes_servers: true, ..RoutinePlan::new(name, task) }
@@ -63,10 +61,12 @@ const fn on_forge(name: &'static str, task: &'static str) -> RoutinePlan {
 
 const LANDINGS: RoutinePlan = RoutinePlan { is_blocking: true, ..on_forge("landings", "move branches") };
 /// With many repositories, or under the forge's rate limit, these routines pause for a long time.
-const SURVEY: RoutinePlan = RoutinePlan { silence_max: Some(Duration::from_secs(2 * 3_600)), ..on_forge("forge", "") };
-const PULL_REQUESTS: RoutinePlan = RoutinePlan { name: "requests", task: "follow a pull request", ..SURVEY };
-const TOKEN: RoutinePlan = RoutinePlan { patience: Duration::ZERO, silence_max: Some(Duration::MAX), ..on_forge("token", "") };
-const PRUNING: RoutinePlan = RoutinePlan { name: "pruning", task: "delete unused refs and archive logs", ..SURVEY };
+const OBSERVING: RoutinePlan =
+    RoutinePlan { silence_max: Some(Duration::from_secs(2 * 3_600)), ..on_forge("forge", "") };
+const PULL_REQUESTS: RoutinePlan = RoutinePlan { name: "requests", task: "follow a pull request", ..OBSERVING };
+const TOKEN: RoutinePlan =
+    RoutinePlan { patience: Duration::ZERO, silence_max: Some(Duration::MAX), ..on_forge("token", "") };
+const PRUNING: RoutinePlan = RoutinePlan { name: "pruning", task: "delete unused refs and archive logs", ..OBSERVING };
 
 /// Claims without an outcome, and rollbacks that are not done. Labels: `repository`.
 const UNSETTLED: GaugeName = GaugeName::new("redlatch_relay_unsettled_count");
@@ -82,11 +82,9 @@ struct RepositoryContext {
     config: PathBuf,
     name: String,
     /// The API for landings.
-    api: Arc<Api>,
-    /// The API for comments and statuses.
-    informing: Arc<Api>,
-    /// The API for reading the rules.
-    observing: Arc<Api>,
+    api: Arc<ForgeApi>,
+    comments_api: Arc<ForgeApi>,
+    rules_api: Arc<ForgeApi>,
     pace: Arc<Pace>,
     diagnostics: Diagnostics,
     probes: Probes,
@@ -96,43 +94,48 @@ struct RepositoryContext {
 
 /// What the relay has last seen of a repository.
 #[derive(Default)]
-struct Observation {
+struct RepositoryHealth {
     /// The protected refs that have moved without the relay.
     moved: Vec<LandPayload>,
     /// The moves that have been reported to the sentinel.
     signalled: Vec<LandPayload>,
     /// Why others can move a protected ref. Empty if they cannot.
     weakness: String,
-    /// What the relay cannot find out about the protection. `None` makes the next survey read the rules again.
+    /// What the relay cannot find out about the protection. `None` makes the next comparison read the rules again.
     unknown: Option<String>,
     /// Why the rules could not be read.
     fault: Option<ApiError>,
     unused: UnusedRefs,
-    /// When archiving the logs has last failed, and why.
-    archive_failed: Option<(Monotonic, String)>,
+    archive_failure: Option<ArchiveFailure>,
     /// Exists from the first pruning until the gate is disconnected.
     pruning: Option<Routine>,
     /// When the rules were read.
-    rules_read: Option<Monotonic>,
+    rules_read_at: Option<Monotonic>,
     /// Whether the last try at listing the refs has failed.
-    is_unreached: bool,
-    /// When the refs below `refs/redlatch/` are listed again. `None`: at the next survey.
+    is_unreachable: bool,
+    /// When the refs below `refs/redlatch/` are listed again. `None`: at the next comparison.
     listing_due: Option<Monotonic>,
 }
 
-impl Observation {
+/// The last failure to archive the logs.
+struct ArchiveFailure {
+    at: Monotonic,
+    text: String,
+}
+
+impl RepositoryHealth {
     /// Whether the forge answers, and its rules protect the right refs. This depends only on the forge's answers, so an
     /// outage of the nodes raises no alert about a drift.
     fn is_protected(&self) -> bool {
         let is_outdated = self.unknown.as_deref() == Some(rules::OUTDATED);
-        self.weakness.is_empty() && self.fault.is_none() && !self.is_unreached && !is_outdated
+        self.weakness.is_empty() && self.fault.is_none() && !self.is_unreachable && !is_outdated
     }
 
     /// Fails if the API has rejected the relay's token, or if the repository has moved. Other faults, such as a rate
     /// limit, are not errors here.
-    fn login(&self) -> Result<(), String> {
+    fn check_login(&self) -> Result<(), String> {
         match &self.fault {
-            Some(it @ (ApiError::Unauthorized(_) | ApiError::Moved)) => Err(format!("cannot use the API: {it}")),
+            Some(error @ (ApiError::Unauthorized(_) | ApiError::Moved)) => Err(format!("cannot use the API: {error}")),
             _ => Ok(()),
         }
     }
@@ -155,7 +158,7 @@ pub async fn run_folder(folder: &Path) -> Result<(), Failure> {
     serve(|| configurations(folder)).await
 }
 
-fn unconnected() -> Failure {
+fn no_connected_gate() -> Failure {
     Failure::new(ExitCode::Usage, "no git gate with a forge was found").hint("run redlatch gate connect first")
 }
 
@@ -164,11 +167,15 @@ async fn serve(find: impl Fn() -> Vec<PathBuf>) -> Result<(), Failure> {
     let shell = Shell::new()?;
     let stopped = world::stop_signal();
     let configs = find();
-    let mut gates =
-        Gates { shell: shell.handle(), pace: Arc::default(), served: BTreeSet::new(), loops: FuturesUnordered::new() };
+    let mut gates = ServedGates {
+        shell: shell.handle(),
+        pace: Arc::default(),
+        served: BTreeSet::new(),
+        loops: FuturesUnordered::new(),
+    };
     let mut addresses = BTreeSet::new();
     if configs.is_empty() {
-        return Err(unconnected());
+        return Err(no_connected_gate());
     }
     for config in &configs {
         addresses.extend(gates.add(config).await?);
@@ -184,54 +191,62 @@ async fn serve(find: impl Fn() -> Vec<PathBuf>) -> Result<(), Failure> {
     shell.serve(addresses, work).await
 }
 
-/// The gates that the process serves.
-struct Gates {
+#[derive(Clone, Copy)]
+enum RelayLoop {
+    Landings,
+    Observing,
+}
+
+struct ServedGates {
     shell: ShellHandle,
     pace: Arc<Pace>,
     served: BTreeSet<PathBuf>,
     loops: FuturesUnordered<LocalBoxFuture<'static, ()>>,
 }
 
-impl Gates {
+impl ServedGates {
     /// Adds the loops of a gate. Returns the address of its diagnostics.
     async fn add(&mut self, config: &Path) -> Result<Option<String>, Failure> {
-        let api = ForgeConfig::beside(config)?.ok_or_else(unconnected)?.open()?;
+        let api = ForgeConfig::beside(config)?.ok_or_else(no_connected_gate)?.open()?;
         let open = || LoadedGate::open(config);
         // The three loops that have a thread each get their own copy of the gate. The other two share `loaded`.
         let loaded = open().await?;
         let of_landings = open().await?;
         let of_forge = open().await?;
         let of_pulls = open().await?;
-        let served = RepositoryContext {
+        let context = RepositoryContext {
             config: config.to_owned(),
             name: loaded.gate.identity().repository.to_string(),
-            informing: api.in_background(&self.pace, COMMENTS_RESERVE_PERCENT),
-            observing: api.in_background(&self.pace, RULES_RESERVE_PERCENT),
+            comments_api: api.in_background(&self.pace, COMMENTS_RESERVE_PERCENT),
+            rules_api: api.in_background(&self.pace, RULES_RESERVE_PERCENT),
             api,
             pace: Arc::clone(&self.pace),
             diagnostics: self.shell.diagnostics.clone(),
             probes: Probes::new(self.shell.diagnostics.readiness.routines()),
             fetching: Arc::default(),
         };
-        let mut pulls_context = served.clone();
+        let mut pulls_context = context.clone();
         let runtime = Handle::current();
         let ended = self.shell.ended();
         let follow =
             move || _ = runtime.block_on(select(pin!(ended), pin!(pulls_context.follow_pull_requests(of_pulls))));
         self.loops.push(world::blocking(follow).boxed_local());
-        for (is_landing, loaded) in [(true, of_landings), (false, of_forge)] {
-            let served = served.clone();
+        for (kind, plan, loaded) in
+            [(RelayLoop::Landings, LANDINGS, of_landings), (RelayLoop::Observing, OBSERVING, of_forge)]
+        {
+            let context = context.clone();
             let runtime = Handle::current();
-            let rounds = self.shell.rounds(if is_landing { LANDINGS } else { SURVEY }, config, &loaded);
-            let thread = world::blocking(move || runtime.block_on(served.run(is_landing, loaded, rounds)));
+            let poll_loop = self.shell.poll_loop(plan, config, &loaded);
+            let thread = world::blocking(move || runtime.block_on(context.run(kind, loaded, poll_loop)));
             self.loops.push(thread.boxed_local());
         }
         let address = loaded.diagnostics.clone();
         let routines = self.shell.diagnostics.readiness.routines().clone();
-        self.loops.push(repair::run(routines, served.name.clone(), loaded.state.join(Store::FOLDER)).boxed_local());
+        self.loops
+            .push(repair::run(routines, context.name.clone(), loaded.state.join(ForgeStore::FOLDER)).boxed_local());
         let loaded = Arc::new(loaded);
-        self.loops.push(served.clone().probe_access(Arc::clone(&loaded)).boxed_local());
-        self.loops.push(served.carry_queue(loaded).boxed_local());
+        self.loops.push(context.clone().probe_access(Arc::clone(&loaded)).boxed_local());
+        self.loops.push(context.run_landing_queue(loaded).boxed_local());
         self.served.insert(config.to_owned());
         Ok(address)
     }
@@ -286,21 +301,22 @@ impl RepositoryContext {
         self.diagnostics.readiness.routines().add(plan, &self.name)
     }
 
-    /// Runs a loop until the service ends: `land` if `is_landing`, and otherwise `observe`.
-    async fn run(mut self, is_landing: bool, loaded: LoadedGate, rounds: Rounds) {
-        if is_landing {
-            self.land(loaded, rounds).await
-        } else {
-            tokio::select! {
+    /// Runs a loop until the service ends.
+    async fn run(mut self, kind: RelayLoop, loaded: LoadedGate, poll_loop: Rounds) {
+        match kind {
+            RelayLoop::Landings => self.land(loaded, poll_loop).await,
+            RelayLoop::Observing => {
+                tokio::select! {
                 biased;
-                () = rounds.ended() => {}
-                () = self.observe(loaded, rounds) => {}
+                () = poll_loop.ended() => {}
+                () = self.observe(loaded, poll_loop) => {}
+                }
             }
         }
     }
 
     /// Regularly tests that the relay may still push, and that its token does not expire soon. Fetching needs no such
-    /// test, because each survey reads the refs.
+    /// test, because each comparison reads the refs.
     async fn probe_access(mut self, loaded: Arc<LoadedGate>) {
         let mut pause = Probes::RETRY_PAUSE;
         let expiry = self.routine(TOKEN);
@@ -315,13 +331,13 @@ impl RepositoryContext {
             self.probes.note(&self.name, Probe::Git, world::blocking(probe).await);
             if expiry.is_failing() || asked_at.is_none_or(|it| it.elapsed() >= EXPIRY_INTERVAL) {
                 asked_at = Some(Monotonic::now());
-                expiry.note(self.observing.check_expiry(world::now_unix_ms()).await);
+                expiry.note(self.rules_api.check_expiry(world::now_unix_ms()).await);
             }
             pause = self.probes.pause(self.pace.repositories());
         }
     }
 
-    async fn carry_queue(mut self, loaded: Arc<LoadedGate>) {
+    async fn run_landing_queue(mut self, loaded: Arc<LoadedGate>) {
         let config = self.config.clone();
         let repository = loaded.gate.identity().repository.clone();
         let routines = self.diagnostics.readiness.routines().clone();
@@ -342,8 +358,8 @@ impl RepositoryContext {
             .and_then(|stored| stored.filter(|it| *it != self.api.config).map(|it| it.open()).transpose());
         match changed {
             Ok(Some(api)) => {
-                self.informing = api.in_background(&self.pace, COMMENTS_RESERVE_PERCENT);
-                self.observing = api.in_background(&self.pace, RULES_RESERVE_PERCENT);
+                self.comments_api = api.in_background(&self.pace, COMMENTS_RESERVE_PERCENT);
+                self.rules_api = api.in_background(&self.pace, RULES_RESERVE_PERCENT);
                 self.api = api;
             }
             Ok(None) => {}
@@ -353,16 +369,16 @@ impl RepositoryContext {
         }
     }
 
-    fn store(&self, loaded: &LoadedGate) -> Result<Store, GateError> {
-        Store::open(Arc::clone(&self.api), &loaded.state, loaded.gate.identity().organism)
+    fn store(&self, loaded: &LoadedGate) -> Result<ForgeStore, GateError> {
+        ForgeStore::open(Arc::clone(&self.api), &loaded.state, loaded.gate.identity().organism)
     }
 
     /// The loop that lands, rolls back and reports outcomes.
-    async fn land(&mut self, loaded: LoadedGate, rounds: Rounds) {
+    async fn land(&mut self, loaded: LoadedGate, poll_loop: Rounds) {
         let unsettled = self.gauge(UNSETTLED, "Claims without an outcome, and rollbacks that are not done.");
         let mut is_idle = false;
         let mut is_connected = true;
-        let round = async |loaded: &mut LoadedGate, is_reloaded: bool| {
+        let step = async |loaded: &mut LoadedGate, is_reloaded: bool| {
             let was_connected = std::mem::replace(&mut is_connected, forge::is_connected(&self.config));
             if !is_connected {
                 return Ok(());
@@ -370,16 +386,16 @@ impl RepositoryContext {
             if is_reloaded || !was_connected {
                 self.reload();
             }
-            let pending = self.round(loaded, is_idle).await;
+            let pending = self.land_once(loaded, is_idle).await;
             is_idle = pending.as_ref().is_ok_and(|it| it.claims == 0);
-            pending.map(|it| unsettled.set(it.claims + it.rollbacks))
+            pending.map(|pending| unsettled.set(pending.claims + pending.rollbacks))
         };
-        rounds.repeat(loaded, round).await;
+        poll_loop.repeat(loaded, step).await;
     }
 
-    /// One round of `land`. `is_idle` says that the previous round has left no open claim. Then this round does nothing
-    /// unless the journal has work for the gate.
-    async fn round(&self, loaded: &mut LoadedGate, is_idle: bool) -> Result<PendingWork, GateError> {
+    /// `is_idle` says that the previous call has left no open claim. Then this call does nothing unless the journal has
+    /// work for the gate.
+    async fn land_once(&self, loaded: &mut LoadedGate, is_idle: bool) -> Result<PendingWork, GateError> {
         if is_idle && !loaded.gate.has_work().await? {
             return Ok(PendingWork::default());
         }
@@ -389,8 +405,8 @@ impl RepositoryContext {
         if !forge::is_connected(&self.config) {
             return Ok(PendingWork::default());
         }
-        // Go on even if the nodes do not answer. Nothing can land then, but an unanswered push must still be fenced
-        // off.
+        // Go on even if the nodes do not answer. Nothing can land then, but an unanswered push must still be made to
+        // fail by moving its fence.
         let protections = loaded.gate.protections().await.ok();
         store.rules = if protections.is_some() { self.forge_rules(loaded).await } else { None };
         store.allows_submodules = protections.map(|all| all.iter().all(|it| it.allows_submodules));
@@ -404,7 +420,7 @@ impl RepositoryContext {
     }
 
     async fn follow_pull_requests(&mut self, loaded: LoadedGate) {
-        let mut requests = Requests::default();
+        let mut requests = PullRequestSync::default();
         loop {
             until_connected(self.config.clone()).await;
             let routine = self.routine(PULL_REQUESTS);
@@ -412,9 +428,10 @@ impl RepositoryContext {
                 self.reload();
                 let repository = &loaded.gate.identity().repository;
                 routine.note(match self.store(&loaded).and_then(|it| it.for_queue()) {
-                    Ok(gated) => {
-                        requests.update(&self.config, &self.informing, &gated, repository).await.map_err(|it| it.text)
-                    }
+                    Ok(gated) => requests
+                        .update(&self.config, &self.comments_api, &gated, repository)
+                        .await
+                        .map_err(|it| it.text),
                     Err(error) => Err(error.to_string()),
                 });
                 world::sleep(self.pace.requests_interval(self.api.config.kind)).await;
@@ -422,63 +439,62 @@ impl RepositoryContext {
         }
     }
 
-    /// The loop that surveys the refs and reads the forge's rules. It reports the results to the journal, the sentinel
-    /// and the metrics.
-    async fn observe(&mut self, mut loaded: LoadedGate, mut rounds: Rounds) {
+    /// The loop that compares the refs and reads the forge's rules. It reports to journal, sentinel and metrics.
+    async fn observe(&mut self, mut loaded: LoadedGate, mut poll_loop: Rounds) {
         let moved = self.gauge(MOVED, "Protected refs that have moved without the relay.");
         let is_protected = self.gauge(PROTECTED, "Whether the forge shows no weakness of the protection.");
         let certificate =
             CertificateStatus::new(&self.diagnostics, &loaded.credentials.validity(), world::now_unix_ms());
-        let mut surveyed_at = Monotonic::now();
-        let mut seen = Observation::default();
-        is_protected.set(usize::from(seen.is_protected()));
+        let mut compared_at = Monotonic::now();
+        let mut health = RepositoryHealth::default();
+        is_protected.set(usize::from(health.is_protected()));
         loop {
             if !forge::is_connected(&self.config) {
                 note(&format!("redlatch: {}: the git gate is disconnected", self.name));
-                rounds.show(None);
+                poll_loop.record_result(None);
                 is_protected.set(0_usize);
                 // Retry until the journal has recorded the disconnection.
                 while !forge::is_connected(&self.config)
                     && loaded.gate.report_unknown(forge::DISCONNECTED).await.is_err()
                 {
-                    world::sleep(self.pace.survey_interval()).await;
+                    world::sleep(self.pace.comparison_interval()).await;
                 }
-                seen = Observation::default();
+                health = RepositoryHealth::default();
                 while !forge::is_connected(&self.config) {
-                    rounds.show(None);
+                    poll_loop.record_result(None);
                     world::sleep(POLL_INTERVAL).await;
                 }
             }
-            let is_refreshed = rounds.reload(&mut loaded).await;
-            let are_rules_due =
-                rounds.is_signalled || seen.rules_read.is_none_or(|it| it.elapsed() >= self.pace.rules_interval());
+            let is_refreshed = poll_loop.reload(&mut loaded).await;
+            let are_rules_due = poll_loop.is_signalled
+                || health.rules_read_at.is_none_or(|read_at| read_at.elapsed() >= self.pace.rules_interval());
             if is_refreshed || are_rules_due {
                 let previous = Arc::clone(&self.api);
                 self.reload();
                 certificate.show(&loaded.credentials.validity(), world::now_unix_ms());
-                if are_rules_due || seen.fault.is_some() || previous.config != self.api.config {
-                    seen.unknown = None;
-                    seen.rules_read = Some(Monotonic::now());
+                if are_rules_due || health.fault.is_some() || previous.config != self.api.config {
+                    health.unknown = None;
+                    health.rules_read_at = Some(Monotonic::now());
                 }
             }
-            if are_rules_due || surveyed_at.elapsed() >= self.pace.survey_interval() {
-                surveyed_at = Monotonic::now();
-                let fault = self.survey(&loaded, &mut seen).await.err().map(|it| it.to_string());
-                let weakness = Some(seen.weakness.clone()).filter(|it| !it.is_empty());
-                moved.set(seen.moved.len());
-                is_protected.set(usize::from(seen.is_protected()));
-                self.probes.note(&self.name, Probe::Api, seen.login());
+            if are_rules_due || compared_at.elapsed() >= self.pace.comparison_interval() {
+                compared_at = Monotonic::now();
+                let fault = self.compare_refs(&loaded, &mut health).await.err().map(|it| it.to_string());
+                let weakness = Some(health.weakness.clone()).filter(|it| !it.is_empty());
+                moved.set(health.moved.len());
+                is_protected.set(usize::from(health.is_protected()));
+                self.probes.note(&self.name, Probe::Api, health.check_login());
                 if let Some(sentinel) = &loaded.sentinel {
-                    // The signal is `BYPASSED` for a weakness, 1 if the survey has failed, and otherwise 0.
+                    // The signal is `BYPASSED` for a weakness, 1 if the comparison has failed, and otherwise 0.
                     let value = if weakness.is_some() { BYPASSED } else { fault.is_some().into() };
-                    let reported = sentinel.report(value, &seen.moved, &mut seen.signalled).await;
+                    let reported = sentinel.report(value, &health.moved, &mut health.signalled).await;
                     reported.ignore("the sentinel notices a missing signal by itself");
                 }
-                let drift = weakness.or(drift_text(&seen.moved));
-                rounds.show(
+                let drift = weakness.or(drift_text(&health.moved));
+                poll_loop.record_result(
                     drift
-                        .map(|it| format!("raises an ALARM about the repository: {it}"))
-                        .or(fault.map(|it| format!("cannot survey the forge yet: {it}"))),
+                        .map(|drift| format!("raises an ALARM about the repository: {drift}"))
+                        .or(fault.map(|fault| format!("cannot survey the forge yet: {fault}"))),
                 );
             }
             world::sleep(POLL_INTERVAL).await;
@@ -486,50 +502,51 @@ impl RepositoryContext {
     }
 
     /// Compares the refs with the journal, reads the forge's rules if that is due, and reports to the journal. Stores
-    /// the results in `seen`.
-    async fn survey(&self, loaded: &LoadedGate, seen: &mut Observation) -> Result<(), GateError> {
+    /// the results in `health`.
+    async fn compare_refs(&self, loaded: &LoadedGate, health: &mut RepositoryHealth) -> Result<(), GateError> {
         let gate = &loaded.gate;
-        let store = self.store(loaded).inspect_err(|_| seen.is_unreached = true)?;
+        let store = self.store(loaded).inspect_err(|_| health.is_unreachable = true)?;
         let mut is_reached = true;
         // List all refs only now and then. Git can list those below `refs/redlatch/` only together with all others, and
         // the forge has one ref for each past pull request.
-        let lists_all = seen.listing_due.is_none_or(|it| it <= Monotonic::now());
-        let survey = gate.survey(|| store.refs(lists_all).inspect_err(|_| is_reached = false)).await;
+        let lists_all = health.listing_due.is_none_or(|it| it <= Monotonic::now());
+        let list_refs = || if lists_all { store.all_refs() } else { store.branches_and_tags() };
+        let comparison = gate.compare_refs(|| list_refs().inspect_err(|_| is_reached = false)).await;
         if !is_reached {
-            seen.is_unreached = true;
-            seen.unknown = None;
+            health.is_unreachable = true;
+            health.unknown = None;
             gate.report_unknown(RELAY_UNREACHED).await?;
         }
-        let survey = survey?;
-        seen.is_unreached = false;
-        seen.moved.clone_from(&survey.moved);
-        if seen.unknown.is_none() || seen.login().is_err() {
-            seen.fault = None;
-            let observed = rules::observe(&self.observing, &survey.protection, &survey.refs).await;
+        let comparison = comparison?;
+        health.is_unreachable = false;
+        health.moved.clone_from(&comparison.moved);
+        if health.unknown.is_none() || health.check_login().is_err() {
+            health.fault = None;
+            let observed = rules::observe(&self.rules_api, &comparison.protection, &comparison.refs).await;
             // A weakness lasts until a successful read shows that it is gone.
-            seen.unknown = Some(match observed {
-                Ok((weakness, unknown)) => {
-                    seen.weakness = weakness;
+            health.unknown = Some(match observed {
+                Ok(RulesReport { weakness, unknown }) => {
+                    health.weakness = weakness;
                     unknown
                 }
-                Err(error) => format!("the protection is unknown: {}", seen.fault.insert(error)),
+                Err(error) => format!("the protection is unknown: {}", health.fault.insert(error)),
             });
         }
         if !forge::is_connected(&self.config) {
             // `gate disconnect` has run meanwhile, so missing rules are no weakness. Report nothing.
-            *seen = Observation::default();
+            *health = RepositoryHealth::default();
             return Ok(());
         }
-        let unknown = seen.unknown.clone().unwrap_or_default();
-        connect::report(loaded, &survey, &seen.weakness, &unknown).await?;
+        let unknown = health.unknown.clone().unwrap_or_default();
+        connect::report(loaded, &comparison, &health.weakness, &unknown).await?;
         if lists_all {
-            let tidied = self.tidy_refs(loaded, &store, &survey.refs, seen).await;
-            seen.pruning.get_or_insert_with(|| self.routine(PRUNING)).note(tidied);
+            let tidied = self.tidy_refs(loaded, &store, &comparison.refs, health).await;
+            health.pruning.get_or_insert_with(|| self.routine(PRUNING)).note(tidied);
         }
         if unknown == rules::OUTDATED {
             return Err(GateError::Unavailable(unknown));
         }
-        seen.fault.clone().map_or(Ok(()), |it| Err(it.into()))
+        health.fault.clone().map_or(Ok(()), |it| Err(it.into()))
     }
 
     /// Deletes the refs of candidates and evidence that nothing needs any more, and archives logs. `refs` must be the
@@ -537,21 +554,24 @@ impl RepositoryContext {
     async fn tidy_refs(
         &self,
         loaded: &LoadedGate,
-        store: &Store,
+        store: &ForgeStore,
         refs: &Refs,
-        seen: &mut Observation,
+        health: &mut RepositoryHealth,
     ) -> Result<(), String> {
-        let foreign = refs.keys().filter(|name| !SURVEYED.iter().any(|it| name.starts_with(it))).count();
-        seen.listing_due = Some(Monotonic::now().plus(Pace::listing_interval(foreign)));
-        let unused = seen.unused.due(&loaded.gate, refs, loaded.unused_refs).await;
+        let foreign = refs.keys().filter(|name| !COMPARED_PREFIXES.iter().any(|it| name.starts_with(it))).count();
+        health.listing_due = Some(Monotonic::now().plus(Pace::listing_interval(foreign)));
+        let unused = health.unused.due(&loaded.gate, refs, loaded.unused_refs).await;
         unused.and_then(|unused| store.remove(&unused, refs)).map_err(|it| it.to_string())?;
         // Skip archiving if there is an alarm to report, so that the alarm is not delayed.
-        if seen.moved.is_empty()
-            && seen.weakness.is_empty()
-            && seen.archive_failed.as_ref().is_none_or(|(at, _)| at.elapsed() >= ARCHIVE_RETRY_PAUSE)
+        if health.moved.is_empty()
+            && health.weakness.is_empty()
+            && health.archive_failure.as_ref().is_none_or(|last| last.at.elapsed() >= ARCHIVE_RETRY_PAUSE)
         {
-            seen.archive_failed = store.archive_logs(refs).err().map(|it| (Monotonic::now(), it.to_string()));
+            health.archive_failure = store
+                .archive_logs(refs)
+                .err()
+                .map(|error| ArchiveFailure { at: Monotonic::now(), text: error.to_string() });
         }
-        seen.archive_failed.as_ref().map_or(Ok(()), |(_, error)| Err(error.clone()))
+        health.archive_failure.as_ref().map_or(Ok(()), |it| Err(it.text.clone()))
     }
 }

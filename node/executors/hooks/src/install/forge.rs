@@ -35,12 +35,12 @@ pub(super) fn refuse(repository: &Path) -> Result<(), Failure> {
 }
 
 fn forge_of(repository: &Path) -> Option<&'static str> {
-    let has = |name: &str, word: &str| {
-        file::read_file(&repository.join(name)).is_ok_and(|it| String::from_utf8_lossy(&it).contains(word))
+    let has = |name: &str, trace: &str| {
+        file::read_file(&repository.join(name)).is_ok_and(|bytes| String::from_utf8_lossy(&bytes).contains(trace))
     };
-    let traced = TRACES.iter().find(|(name, word, _)| has(name, word));
-    let place = repository.canonicalize().unwrap_or_default();
-    let is_gitlab = GITLAB_FOLDERS.iter().any(|name| place.iter().any(|it| it == *name));
+    let traced = TRACES.iter().find(|(name, trace, _)| has(name, trace));
+    let resolved = repository.canonicalize().unwrap_or_default();
+    let is_gitlab = GITLAB_FOLDERS.iter().any(|name| resolved.iter().any(|it| it == *name));
     traced.map(|(.., forge)| *forge).or(is_gitlab.then_some("GitLab"))
 }
 

@@ -62,7 +62,8 @@ impl Disconnect {
             note(&format!("the journal does not record this: {error}"));
         }
         let restored = undo::restore(&log.steps, &admin, || remove_fences(&loaded, &admin)).await;
-        restored.map_err(|it| Failure::from(it).hint("the relay has stopped; run this command again to finish"))?;
+        restored
+            .map_err(|error| Failure::from(error).hint("the relay has stopped; run this command again to finish"))?;
         log.steps.clear();
         log.save()?;
         Ok(loaded)

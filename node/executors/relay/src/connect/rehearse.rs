@@ -1,10 +1,8 @@
 //! `redlatch gate rehearse`: tries what the relay assumes of a forge, on a scratch repository. It needs no organism.
 //!
 //! ```text
-//!   finish a killed run ▸ look ▸ ask, unless it is a scratch repository ▸ trials ▸ clean up
+//!   finish a killed run ▸ inspect ▸ ask, unless it is a scratch repository ▸ trials ▸ clean up
 //! ```
-//!
-//! A *trial* tests one assumption, and its result is a *finding*.
 //!
 //! A rehearsal may only add rules and refs, and never changes existing ones. So it refuses a repository that has a
 //! relay, whatever the user confirms. It records its changes in an undo log, so that the next run can clean up after a
@@ -23,15 +21,15 @@ use redlatch_base::file::{self, FileError};
 use redlatch_client::answer::ForgeRehearsal;
 use redlatch_client::{FailureWithAnswer, environment};
 use redlatch_gate::GateError;
-use redlatch_gate::survey::Refs;
+use redlatch_gate::comparison::Refs;
 use redlatch_terminal::output::note;
 use redlatch_types::records::{FENCES, RefProtection, Text};
 use redlatch_types::{Digest, OrganismId};
 
 use super::undo::{self, UndoLog, UndoStep};
 use super::{Connect, access, administrator, check_administrator, confirm, usage};
-use crate::forge::rehearsal::{BASE, FOLDER, Finding};
-use crate::forge::{Api, ForgeConfig, Store, rules};
+use crate::forge::rehearsal::{BASE, FOLDER, TrialResult};
+use crate::forge::{ForgeApi, ForgeConfig, ForgeStore, rules};
 
 /// Most commits and files of a scratch repository. Forges offer to create a README, a licence and a `.gitignore`.
 const COMMITS_MAX: usize = 3;
@@ -48,26 +46,26 @@ impl Rehearse {
     /// Runs all trials, and then removes what they have added.
     ///
     /// # Errors
-    /// [`FailureWithAnswer`] without an answer if no trial has run. It has the answer if an assumption fails or stays unknown,
-    /// or if the cleanup fails.
+    /// [`FailureWithAnswer`] if an assumption fails or stays unknown, or if the cleanup fails. It has no answer if no
+    /// trial has run.
     pub async fn run(&self) -> Result<ForgeRehearsal, FailureWithAnswer<ForgeRehearsal>> {
         let mut rehearsal = self.begin().await?;
-        let findings = rehearsal.try_all().await;
+        let results = rehearsal.try_all().await;
         let cleaned = rehearsal.clean_up().await;
         let answer = ForgeRehearsal {
             url: rehearsal.config.url.clone(),
             forge: format!("{:?}", rehearsal.config.kind).to_lowercase(),
-            assumptions: trials::answers(&findings),
+            assumptions: trials::answers(&results),
             cleaned_up: cleaned.is_ok(),
         };
-        FailureWithAnswer::unless(cleaned.err().or_else(|| failure_of(&findings)).map(Into::into), answer)
+        FailureWithAnswer::unless(cleaned.err().or_else(|| failure_of(&results)).map(Into::into), answer)
     }
 
     /// Prepares a rehearsal: cleans up after a killed run, and checks that the repository is a scratch one. Asks the
     /// user if that is in doubt.
     async fn begin(&self) -> Result<Rehearsal, redlatch_client::Failure> {
         let named = ForgeConfig::of_url(&self.options.url, self.options.forge, self.options.api.as_deref())?;
-        let folder = StateFolder::lock(&named)?;
+        let folder = RehearsalFolder::lock(&named)?;
         // No such file exists. The path only serves to locate the undo log, which is stored beside it.
         let gate = folder.path.join("gate.toml");
         let config = self.options.config(&gate)?;
@@ -89,9 +87,9 @@ impl Rehearse {
             // An earlier run has not cleaned up. A relay may have been connected since then, and the cleanup would
             // delete its rules, which have the same names. A fence branch that no rehearsal creates reveals such a
             // relay.
-            let refs = rehearsal.with_either_login("look", |it| it.refs(false)).unwrap_or_default();
-            let rehearsal_fences = Store::rehearsal_fences();
-            if let Some(fence) = refs.keys().find(|it| it.starts_with(FENCES) && !rehearsal_fences.contains(it)) {
+            let refs = rehearsal.with_either_login("look", |it| it.branches_and_tags()).unwrap_or_default();
+            let rehearsal_fences = ForgeStore::rehearsal_fences();
+            if let Some(fence) = refs.keys().find(|name| name.starts_with(FENCES) && !rehearsal_fences.contains(name)) {
                 return Err(in_use(fence).into());
             }
             note("an earlier rehearsal has not cleaned up; do not go on if the repository has got a relay since then");
@@ -104,7 +102,7 @@ impl Rehearse {
         rehearsal.log.steps.clear();
         rehearsal.log.repository_id = repository["id"].clone();
         access::identify(&mut rehearsal.config, &rehearsal.admin).await?;
-        if let Some(doubt) = rehearsal.look().await? {
+        if let Some(doubt) = rehearsal.inspect().await? {
             note(&format!("{} does not look like a scratch repository: {doubt}", rehearsal.config.project));
             note(
                 "a rehearsal adds rules, branches and a label for some minutes, and leaves a closed pull request and issue",
@@ -118,12 +116,12 @@ impl Rehearse {
 /// One run of `gate rehearse`.
 struct Rehearsal {
     config: ForgeConfig,
-    admin: Arc<Api>,
+    admin: Arc<ForgeApi>,
     /// The API with the relay's token, for the present `config`.
-    relay: Arc<Api>,
+    relay: Arc<ForgeApi>,
     protection: RefProtection,
     log: UndoLog,
-    folder: StateFolder,
+    folder: RehearsalFolder,
     /// Whether a rehearsal may have created refs. If not, the cleanup deletes no ref, even if its name is one that a
     /// rehearsal uses.
     may_have_refs: bool,
@@ -135,29 +133,33 @@ struct Rehearsal {
 impl Rehearsal {
     /// Opens a local bare repository of this run, which logs in to the forge like `api`. Repositories with different
     /// names share no objects.
-    fn store(&self, name: &str, api: &Arc<Api>) -> Result<Store, GateError> {
-        Store::open(Arc::clone(api), &self.folder.clones().join(name), OrganismId(Digest::ZERO))
+    fn store(&self, name: &str, api: &Arc<ForgeApi>) -> Result<ForgeStore, GateError> {
+        ForgeStore::open(Arc::clone(api), &self.folder.clones().join(name), OrganismId(Digest::ZERO))
     }
 
     /// Runs git as the administrator, and if that fails, as the relay. Either login may lack access to the repository's
     /// contents.
-    fn with_either_login<T>(&self, name: &str, work: impl Fn(Store) -> Result<T, GateError>) -> Result<T, GateError> {
+    fn with_either_login<T>(
+        &self,
+        name: &str,
+        work: impl Fn(ForgeStore) -> Result<T, GateError>,
+    ) -> Result<T, GateError> {
         self.store(name, &self.admin).and_then(&work).or_else(|_| work(self.store(name, &self.relay)?))
     }
 
     /// Refuses a repository that a rehearsal could harm. Otherwise returns a reason to doubt that it is a scratch
     /// repository, or `None` if it looks like one.
-    async fn look(&self) -> Result<Option<String>, Failure> {
+    async fn inspect(&self) -> Result<Option<String>, Failure> {
         let changes = rules::changes(&self.admin, &self.config, &self.protection).await?;
-        if let Some(error) = changes.unread {
+        if let Some(error) = changes.tag_rules_error {
             return Err(error.into());
         }
-        let replaced = changes.set.iter().filter(|(_, found)| !found.is_null()).map(|(rule, _)| rule.title());
-        let titles = Vec::from_iter(replaced.chain(changes.holding.into_keys()).chain(changes.obstacles));
+        let replaced = changes.to_set.iter().filter(|it| !it.found.is_null()).map(|it| it.rule.title());
+        let titles = Vec::from_iter(replaced.chain(changes.present.into_keys()).chain(changes.obstacles));
         if !titles.is_empty() {
             return Err(in_use(&format!("the rules {}", titles.join(", "))));
         }
-        let refs = match self.with_either_login("look", |it| it.refs(false)) {
+        let refs = match self.with_either_login("look", |it| it.branches_and_tags()) {
             // The relay's key gets its access only in the first trial.
             Err(error) if !self.config.ssh_key.as_os_str().is_empty() => {
                 return Ok(Some(format!("git cannot read it yet: {error}")));
@@ -168,8 +170,8 @@ impl Rehearsal {
         let [branch] = Vec::from_iter(refs.keys())[..] else {
             return Ok(Some(format!("it has {} branches and tags", refs.len())));
         };
-        let (commits, files) = self.with_either_login("look", |it| it.size_of(branch, COMMITS_MAX + 1))?;
-        Ok((commits > COMMITS_MAX || files > FILES_MAX)
+        let size = self.with_either_login("look", |store| store.size_of(branch, COMMITS_MAX + 1))?;
+        Ok((size.commits > COMMITS_MAX || size.files > FILES_MAX)
             .then(|| format!("it has more than {COMMITS_MAX} commits, or more than {FILES_MAX} files")))
     }
 
@@ -184,8 +186,8 @@ impl Rehearsal {
         };
         let restored = undo::restore(&self.log.steps, &self.admin, remove_refs).await;
         let cleaned = restored.and(closed).map_err(Failure::from).and(removed.map_err(Failure::from));
-        cleaned.map_err(|it| {
-            Failure::new(ExitCode::Error, format!("cannot clean up {}: {}", self.config.project, it.text))
+        cleaned.map_err(|failure| {
+            Failure::new(ExitCode::Error, format!("cannot clean up {}: {}", self.config.project, failure.text))
                 .hint("run this command again to finish, or delete the repository")
         })?;
         self.may_have_refs = false;
@@ -202,9 +204,9 @@ fn in_use(what: &str) -> Failure {
 /// Refuses a repository that has refs of a relay or of another rehearsal. Also refuses an empty repository: the
 /// rehearsal's first branch would become the default branch, which cannot be deleted.
 fn check_unused(refs: &Refs) -> Result<(), Failure> {
-    let ambiguous = Store::ambiguous_names();
+    let ambiguous = ForgeStore::ambiguous_names();
     if let Some(name) =
-        refs.keys().find(|it| it.starts_with(FENCES) || it.starts_with(FOLDER) || ambiguous.contains(it))
+        refs.keys().find(|name| name.starts_with(FENCES) || name.starts_with(FOLDER) || ambiguous.contains(name))
     {
         return Err(in_use(name));
     }
@@ -215,24 +217,24 @@ fn check_unused(refs: &Refs) -> Result<(), Failure> {
     Ok(())
 }
 
-fn failure_of(findings: &[Finding]) -> Option<Failure> {
-    let failed = findings.iter().filter(|it| matches!(it, Finding::Fails(_))).count();
+fn failure_of(results: &[TrialResult]) -> Option<Failure> {
+    let failed = results.iter().filter(|result| matches!(result, TrialResult::Fails(_))).count();
     if failed > 0 {
         let text = format!("the relay cannot rely on this forge (failed assumptions: {failed})");
         return Some(Failure::new(ExitCode::Error, text).hint("correct what the reasons name, and rehearse again"));
     }
-    let has_unknown = findings.iter().any(|it| matches!(it, Finding::Unknown(_)));
+    let has_unknown = results.iter().any(|result| matches!(result, TrialResult::Unknown(_)));
     has_unknown.then(|| Failure::new(ExitCode::Unavailable, "some trials have no result").hint("rehearse again"))
 }
 
 /// The folder of the rehearsals on one repository. Only the log of an unfinished cleanup outlasts a run.
-struct StateFolder {
+struct RehearsalFolder {
     path: PathBuf,
     _lock: File,
 }
 
-impl StateFolder {
-    fn lock(config: &ForgeConfig) -> Result<StateFolder, Failure> {
+impl RehearsalFolder {
+    fn lock(config: &ForgeConfig) -> Result<RehearsalFolder, Failure> {
         let folder_in = |name| environment::variable(name).map(PathBuf::from).filter(|it| it.is_absolute());
         let state_home = folder_in("XDG_STATE_HOME").or_else(|| Some(folder_in("HOME")?.join(".local/state")));
         let state_home = state_home.ok_or_else(|| usage("a rehearsal has no folder for its log").hint("set HOME"))?;
@@ -247,7 +249,7 @@ impl StateFolder {
             }
             TryLockError::Error(error) => FileError::io("lock", &path)(error).into(),
         })?;
-        let folder = StateFolder { path, _lock: lock };
+        let folder = RehearsalFolder { path, _lock: lock };
         // Remove the clones that a killed run has left.
         std::fs::remove_dir_all(folder.clones()).ignore("what is left does no harm, and may be gone already");
         Ok(folder)
@@ -258,7 +260,7 @@ impl StateFolder {
     }
 }
 
-impl Drop for StateFolder {
+impl Drop for RehearsalFolder {
     fn drop(&mut self) {
         std::fs::remove_dir_all(self.clones()).ignore("what is left does no harm, and may be gone already");
         std::fs::remove_dir(&self.path)

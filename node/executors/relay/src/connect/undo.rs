@@ -1,8 +1,8 @@
 //! The undo log: what `gate connect` or `gate rehearse` has changed on a forge, and how to restore it. The log is used
 //! after a failed `connect`, by `gate disconnect`, and for the cleanup of a rehearsal.
 //!
-//! A *step* undoes one change. It is stored before the change is made, and it is safe to run twice. So the log misses
-//! no change, even if the forge's answer is lost or the process is killed.
+//! Each step is stored before its change is made, and is safe to run twice. So the log misses no change, even if the
+//! forge's answer is lost or the process is killed.
 
 use std::path::{Path, PathBuf};
 
@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::access;
-use crate::forge::{Api, ApiError, ForgeConfig, rules};
+use crate::forge::{ApiError, ForgeApi, ForgeConfig, rules};
 
 /// Name of the log beside the gate's configuration.
 const FILE: &str = "forge-undo.json";
@@ -34,9 +34,8 @@ pub(super) enum UndoStep {
 }
 
 impl UndoStep {
-    /// The name of the setting that the step restores. It is shown to the user, and identifies steps for the same
-    /// setting.
-    fn subject(&self) -> String {
+    /// The user sees this name, and steps for the same setting share it.
+    fn setting_name(&self) -> String {
         match self {
             UndoStep::Rule { title: name, .. } | UndoStep::Member { path: name, .. } => name.clone(),
             UndoStep::Key(key) => format!("the deploy key {key}"),
@@ -52,10 +51,10 @@ impl UndoStep {
                 | UndoStep::Rule { before: Value::Null, .. }
                 | UndoStep::Member { before: Value::Null, .. }
         );
-        format!("  {}  {}", if is_new { "remove " } else { "restore" }, escape::line(&self.subject()))
+        format!("  {}  {}", if is_new { "remove " } else { "restore" }, escape::line(&self.setting_name()))
     }
 
-    async fn run(&self, admin: &Api) -> Result<(), ApiError> {
+    async fn run(&self, admin: &ForgeApi) -> Result<(), ApiError> {
         let (method, path, body) = match self {
             UndoStep::Rule { title, before } => return rules::restore(admin, title, before).await,
             UndoStep::Settings(before) => return admin.call(Method::PATCH, "", before).await.map(drop),
@@ -80,10 +79,15 @@ impl UndoStep {
 /// 2. Removes the added rules, which can forbid deleting the fence branches.
 /// 3. Calls `remove_fences` to delete those branches, while the relay still has its access.
 /// 4. Restores deploy keys, memberships and settings.
-pub(super) async fn restore(steps: &[UndoStep], admin: &Api, remove_fences: impl FnOnce()) -> Result<(), ApiError> {
-    let (mut rules, others): (Vec<_>, Vec<_>) = steps.iter().rev().partition(|it| matches!(it, UndoStep::Rule { .. }));
+pub(super) async fn restore(
+    steps: &[UndoStep],
+    admin: &ForgeApi,
+    remove_fences: impl FnOnce(),
+) -> Result<(), ApiError> {
+    let (mut rules, others): (Vec<_>, Vec<_>) =
+        steps.iter().rev().partition(|step| matches!(step, UndoStep::Rule { .. }));
     // Moves the added rules to the end: `false` sorts first, and the sort is stable.
-    rules.sort_by_key(|it| matches!(it, UndoStep::Rule { before: Value::Null, .. }));
+    rules.sort_by_key(|step| matches!(step, UndoStep::Rule { before: Value::Null, .. }));
     for step in rules {
         step.run(admin).await?;
     }
@@ -123,7 +127,10 @@ impl UndoLog {
             })?;
         }
         if let Some(config) = ForgeConfig::beside(gate)? {
-            config.rules.keys().for_each(|it| log.keep(UndoStep::Rule { title: it.clone(), before: Value::Null }));
+            config
+                .rules
+                .keys()
+                .for_each(|title| log.add_if_first(UndoStep::Rule { title: title.clone(), before: Value::Null }));
             log.config = config;
         }
         Ok(UndoLog { file, ..log })
@@ -137,12 +144,14 @@ impl UndoLog {
 
     /// Whether this gate has added the rule with this title.
     pub(super) fn has_added(&self, title: &str) -> bool {
-        self.steps.iter().any(|it| matches!(it, UndoStep::Rule { title: added, before: Value::Null } if added == title))
+        self.steps
+            .iter()
+            .any(|step| matches!(step, UndoStep::Rule { title: added, before: Value::Null } if added == title))
     }
 
     /// Adds the step, unless the log already has a step for this setting. The earliest step holds the original state.
-    fn keep(&mut self, step: UndoStep) {
-        if self.steps.iter().all(|it| it.subject() != step.subject()) {
+    fn add_if_first(&mut self, step: UndoStep) {
+        if self.steps.iter().all(|earlier| earlier.setting_name() != step.setting_name()) {
             self.steps.push(step);
         }
     }
@@ -150,7 +159,7 @@ impl UndoLog {
     /// Stores a step on disk. Call this before making the change that the step undoes.
     pub(super) fn record(&mut self, step: UndoStep) -> Result<(), Failure> {
         self.recent.push(step.clone());
-        self.keep(step);
+        self.add_if_first(step);
         self.save()
     }
 

@@ -1,7 +1,7 @@
 //! Calls the API of a forge: tokens, deadlines, rate limits, pages and conditional requests.
 //!
-//! Every REST call of the relay, of `gate connect` and of a runner that reads the forge's CI goes through `Api`. The
-//! other files of this folder add methods to it, for pull requests, comments and so on.
+//! Every REST call of the relay, of `gate connect` and of a runner that reads the forge's CI goes through `ForgeApi`.
+//! The other files of this folder add methods to it, for pull requests, comments and so on.
 
 use std::collections::VecDeque;
 use std::path::PathBuf;
@@ -17,7 +17,7 @@ use redlatch_base::{file, text};
 use redlatch_gate::GateError;
 use serde_json::Value;
 
-use super::{ForgeConfig, Kind, Pace};
+use super::{ForgeConfig, ForgeKind, Pace};
 
 /// How long the forge, or the command that prints a token, may take to answer.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(20);
@@ -44,11 +44,11 @@ const CACHED_BYTES_MAX: usize = 16 << 20;
 /// 2028.
 const GITHUB_VERSION: &str = "2022-11-28";
 
-type Answer = Response<Vec<u8>>;
+type ApiResponse = Response<Vec<u8>>;
 
 /// Where a token comes from.
 #[derive(Clone)]
-pub(crate) enum Token {
+pub(crate) enum TokenSource {
     /// This file, which is read for each call.
     File(PathBuf),
     /// This command for `sh`. It prints the token, or answers as a credential helper of git does.
@@ -78,7 +78,7 @@ impl ApiError {
         matches!(self, ApiError::Refused { status: 403 | 404, .. })
     }
 
-    fn limited() -> ApiError {
+    fn rate_limited() -> ApiError {
         ApiError::Unavailable("limits the rate of calls".to_owned())
     }
 }
@@ -105,32 +105,44 @@ impl From<ApiError> for GateError {
 }
 
 /// The API of one repository, for one token.
-pub(crate) struct Api {
+pub(crate) struct ForgeApi {
     pub(crate) config: ForgeConfig,
-    token: Token,
+    token: TokenSource,
     /// `None` for a server on this machine without TLS.
     connector: Option<ExternalConnector>,
-    /// The last output of the token's command, and the time at which it ran.
-    printed: Arc<Mutex<Option<(String, Monotonic)>>>,
+    printed_token: Arc<Mutex<Option<PrintedToken>>>,
     /// Limits the rate of writing calls. `None` if they are not limited.
     pace: Option<Arc<Pace>>,
     /// These calls pause when only this share of the forge's rate limit is left, so that more urgent calls still pass.
     reserve_percent: u64,
-    memory: Mutex<Memory>,
+    state: Mutex<ApiState>,
+}
+
+/// The last output of the token's command.
+#[derive(Clone)]
+struct PrintedToken {
+    output: String,
+    printed_at: Monotonic,
+}
+
+pub(super) struct ListPage {
+    pub(super) items: Vec<Value>,
+    /// Whether another page may follow.
+    has_more: bool,
 }
 
 #[derive(Default)]
-struct Memory {
+struct ApiState {
     /// The time at which the current rate limit ends.
     limited_until: Option<Monotonic>,
     /// Answers that have an ETag, with their paths. The least recently used one is first.
-    cached: VecDeque<(String, Answer)>,
+    cached: VecDeque<(String, ApiResponse)>,
     cancels: super::orders::SeenCancels,
 }
 
-impl Memory {
-    fn cache(&mut self, path: &str, answer: &Answer) {
-        self.cached.retain(|(it, _)| it != path);
+impl ApiState {
+    fn cache(&mut self, path: &str, answer: &ApiResponse) {
+        self.cached.retain(|(cached_path, _)| cached_path != path);
         if header(answer, "etag").is_some() && answer.body().len() <= CACHED_BYTES_MAX {
             self.cached.push_back((path.to_owned(), answer.clone()));
         }
@@ -142,8 +154,8 @@ impl Memory {
     }
 }
 
-impl Api {
-    pub(crate) fn new(config: &ForgeConfig, token: Token) -> Result<Api, Failure> {
+impl ForgeApi {
+    pub(crate) fn new(config: &ForgeConfig, token: TokenSource) -> Result<ForgeApi, Failure> {
         let is_plain_http = config.api.starts_with("http:");
         let uses_system_roots = config.authority.as_os_str().is_empty();
         let connector = match (is_plain_http, uses_system_roots) {
@@ -151,62 +163,65 @@ impl Api {
             (false, true) => Some(ExternalConnector::with_system_roots(None)?),
             (false, false) => Some(ExternalConnector::new(&config.authority, None, "http/1.1")?),
         };
-        Ok(Api {
+        Ok(ForgeApi {
             config: config.clone(),
             token,
             connector,
-            printed: Arc::default(),
+            printed_token: Arc::default(),
             pace: None,
             reserve_percent: 0,
-            memory: Mutex::default(),
+            state: Mutex::default(),
         })
     }
 
     /// A copy of this API for work that no landing waits for. The copy tracks rate limits separately, and leaves
     /// `reserve_percent` of the forge's limit unused.
-    pub(crate) fn in_background(&self, pace: &Arc<Pace>, reserve_percent: u64) -> Arc<Api> {
-        Arc::new(Api {
+    pub(crate) fn in_background(&self, pace: &Arc<Pace>, reserve_percent: u64) -> Arc<ForgeApi> {
+        Arc::new(ForgeApi {
             config: self.config.clone(),
             token: self.token.clone(),
             connector: self.connector.clone(),
-            printed: Arc::clone(&self.printed),
+            printed_token: Arc::clone(&self.printed_token),
             pace: Some(Arc::clone(pace)),
             reserve_percent,
-            memory: Mutex::default(),
+            state: Mutex::default(),
         })
     }
 
-    fn printed(&self) -> MutexGuard<'_, Option<(String, Monotonic)>> {
-        self.printed.lock().unwrap_or_else(PoisonError::into_inner)
+    fn printed_token(&self) -> MutexGuard<'_, Option<PrintedToken>> {
+        self.printed_token.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Gives each cancel among these comments the time of the last change of its text.
-    pub(super) fn date_cancels(&self, comments: &mut [Value]) {
-        self.memory().cancels.date(comments);
+    pub(super) fn reset_cancel_edit_times(&self, comments: &mut [Value]) {
+        self.state().cancels.reset_edit_times(comments);
     }
 
-    fn memory(&self) -> MutexGuard<'_, Memory> {
-        self.memory.lock().unwrap_or_else(PoisonError::into_inner)
+    fn state(&self) -> MutexGuard<'_, ApiState> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Whether the writing calls of both the last minute and the last hour are below this percentage of their limit.
     pub(crate) fn has_room(&self, percent: usize) -> bool {
-        self.pace.as_ref().is_none_or(|it| it.has_room(Monotonic::now(), percent))
+        self.pace.as_ref().is_none_or(|pace| pace.has_room(Monotonic::now(), percent))
     }
 
     /// The present token.
     pub(crate) fn token(&self) -> Result<String, ApiError> {
         let bytes = match &self.token {
-            Token::Given(token) => token.clone().into_bytes(),
-            Token::File(path) => file::read_private(path).map_err(|it| ApiError::Settings(it.to_string()))?.to_vec(),
-            Token::Command(command) => {
-                let recent = self.printed().clone().filter(|(_, at)| at.elapsed() < TOKEN_AGE_MAX);
-                let (output, printed_at) = match recent {
+            TokenSource::Given(token) => token.clone().into_bytes(),
+            TokenSource::File(path) => {
+                file::read_private(path).map_err(|it| ApiError::Settings(it.to_string()))?.to_vec()
+            }
+            TokenSource::Command(command) => {
+                let recent =
+                    self.printed_token().clone().filter(|printed| printed.printed_at.elapsed() < TOKEN_AGE_MAX);
+                let printed = match recent {
                     Some(recent) => recent,
-                    None => (run(command)?, Monotonic::now()),
+                    None => PrintedToken { output: run_token_command(command)?, printed_at: Monotonic::now() },
                 };
-                *self.printed() = Some((output.clone(), printed_at));
-                output.into_bytes()
+                *self.printed_token() = Some(printed.clone());
+                printed.output.into_bytes()
             }
         };
         let text = String::from_utf8_lossy(text::without_byte_order_mark(&bytes));
@@ -233,7 +248,7 @@ impl Api {
         Ok(header(&self.exchange(Method::GET, path, &Value::Null, &[]).await?, name).map(str::to_owned))
     }
 
-    /// Like [`Api::get`], with `None` for what does not exist.
+    /// Like [`ForgeApi::get`], with `None` for what does not exist.
     pub(crate) async fn find(&self, path: &str) -> Result<Option<Value>, ApiError> {
         match self.get(path).await {
             Err(ApiError::Refused { status: 404, .. }) => Ok(None),
@@ -247,11 +262,11 @@ impl Api {
         self.list_members(path, &[]).await
     }
 
-    /// Like [`Api::list`], but keeps only the members at these JSON pointers, so that a long list fits into the cache.
+    /// Like [`ForgeApi::list`], but keeps only the members at these JSON pointers, so that long lists fit the cache.
     pub(super) async fn list_members(&self, path: &str, members: &[&str]) -> Result<Vec<Value>, ApiError> {
         let mut all = Vec::new();
         for page in 1..=PAGES_MAX {
-            let (items, has_more) = self.page(path, page, members).await?;
+            let ListPage { items, has_more } = self.page(path, page, members).await?;
             all.extend(items);
             if !has_more {
                 return Ok(all);
@@ -260,8 +275,7 @@ impl Api {
         Err(ApiError::Unavailable(format!("has more than {PAGES_MAX} pages of {path}")))
     }
 
-    /// One page of a list, and whether another one may follow.
-    pub(super) async fn page(&self, path: &str, page: usize, members: &[&str]) -> Result<(Vec<Value>, bool), ApiError> {
+    pub(super) async fn page(&self, path: &str, page: usize, members: &[&str]) -> Result<ListPage, ApiError> {
         let separator = if path.contains('?') { '&' } else { '?' };
         let paged = format!("{path}{separator}page={page}&per_page={PAGE_LENGTH}&limit={PAGE_LENGTH}");
         let answer = self.exchange(Method::GET, &paged, &Value::Null, members).await?;
@@ -270,7 +284,8 @@ impl Api {
         // A full page keeps its ETag when items are added after it, so its cached `Link` header can be out of date.
         // Then ask for the next page in any case.
         let may_grow = header(&answer, "etag").is_some() && items.len() >= PAGE_LENGTH;
-        Ok((items, may_grow || header(&answer, "link").is_some_and(|it| it.contains("rel=\"next\""))))
+        let has_more = may_grow || header(&answer, "link").is_some_and(|it| it.contains("rel=\"next\""));
+        Ok(ListPage { items, has_more })
     }
 
     /// Makes a call. A GET is conditional: the forge always answers, but need not repeat an unchanged body.
@@ -281,12 +296,13 @@ impl Api {
         path: &str,
         body: &Value,
         members: &[&str],
-    ) -> Result<Answer, ApiError> {
+    ) -> Result<ApiResponse, ApiError> {
         if method != Method::GET {
-            return self.retry(method, path, body, None).await;
+            return self.send_with_retries(method, path, body, None).await;
         }
-        let cached = self.memory().cached.iter().find(|(it, _)| it == path).map(|(_, it)| it.clone());
-        let mut answer = self.retry(method, path, body, cached.as_ref().and_then(|it| header(it, "etag"))).await?;
+        let cached = self.state().cached.iter().find(|(cached_path, _)| cached_path == path).map(|(_, it)| it.clone());
+        let mut answer =
+            self.send_with_retries(method, path, body, cached.as_ref().and_then(|it| header(it, "etag"))).await?;
         if answer.status() == StatusCode::NOT_MODIFIED
             && let Some(mut cached) = cached
         {
@@ -296,15 +312,22 @@ impl Api {
         } else if !members.is_empty()
             && let Ok(items) = serde_json::from_slice::<Vec<Value>>(answer.body())
         {
-            *answer.body_mut() = Value::from_iter(items.iter().map(|it| reduced(it, members))).to_string().into_bytes();
+            *answer.body_mut() =
+                Value::from_iter(items.iter().map(|it| only_members(it, members))).to_string().into_bytes();
         }
-        self.memory().cache(path, &answer);
+        self.state().cache(path, &answer);
         Ok(answer)
     }
 
     /// Sends a call, and turns its status into a result. Repeats the call after a rate limit, an expired token or an
     /// error of the server, up to `TRIES_MAX` attempts.
-    async fn retry(&self, method: Method, path: &str, body: &Value, etag: Option<&str>) -> Result<Answer, ApiError> {
+    async fn send_with_retries(
+        &self,
+        method: Method,
+        path: &str,
+        body: &Value,
+        etag: Option<&str>,
+    ) -> Result<ApiResponse, ApiError> {
         let mut tries = 0;
         let call = format!("{method} {}", path.split('?').next().unwrap_or(path));
         loop {
@@ -315,7 +338,7 @@ impl Api {
             let limit = rate_limit(&answer, now);
             // Background calls also pause once only their reserve is left.
             let reserved = self.pace.as_ref().and_then(|_| until_reset(&answer, now, self.reserve_percent));
-            self.memory().limited_until = limit.max(reserved).map(|it| Monotonic::now().plus(it));
+            self.state().limited_until = limit.max(reserved).map(|it| Monotonic::now().plus(it));
             let error = match status {
                 200..=299 => return Ok(answer),
                 304 if etag.is_some() => return Ok(answer),
@@ -325,12 +348,12 @@ impl Api {
                 300..=399 => return Err(ApiError::Unavailable(format!("redirects {call}"))),
                 // A 401 always discards the token that a command has printed. If this was the first attempt, repeat
                 // the call with a new token.
-                401 if self.printed().take().is_some() && tries == 1 => continue,
-                401 if matches!(self.token, Token::Given(_)) => {
+                401 if self.printed_token().take().is_some() && tries == 1 => continue,
+                401 if matches!(self.token, TokenSource::Given(_)) => {
                     return Err(ApiError::Unauthorized("the administrator"));
                 }
                 401 => return Err(ApiError::Unauthorized("the relay")),
-                403 | 429 if limit.is_some() => ApiError::limited(),
+                403 | 429 if limit.is_some() => ApiError::rate_limited(),
                 // Never repeat a POST: the forge may have created the item before its error.
                 500.. if method == Method::POST => {
                     return Err(ApiError::Unavailable(format!("answers {call} with {status}")));
@@ -349,31 +372,36 @@ impl Api {
         }
     }
 
-    async fn send(&self, method: Method, path: &str, body: &Value, etag: Option<&str>) -> Result<Answer, ApiError> {
-        let limit_wait = self.memory().limited_until.map_or(Duration::ZERO, |it| it.since(Monotonic::now()));
-        let is_paced = method != Method::GET && self.config.kind == Kind::Github;
+    async fn send(
+        &self,
+        method: Method,
+        path: &str,
+        body: &Value,
+        etag: Option<&str>,
+    ) -> Result<ApiResponse, ApiError> {
+        let limit_wait = self.state().limited_until.map_or(Duration::ZERO, |it| it.since(Monotonic::now()));
+        let is_paced = method != Method::GET && self.config.kind == ForgeKind::Github;
         let pace = if is_paced { self.pace.as_ref() } else { None };
         if limit_wait > WAIT_MAX || pace.is_some_and(|it| !it.admit_write(Monotonic::now())) {
-            return Err(ApiError::limited());
+            return Err(ApiError::rate_limited());
         }
         world::sleep(limit_wait).await;
         let ForgeConfig { api, project, .. } = &self.config;
         let url = match self.config.kind {
             _ if path.starts_with('/') => format!("{api}{path}"),
-            Kind::Gitlab => format!("{api}/projects/{}/{path}", encoded(project)),
-            Kind::Github | Kind::Gitea => format!("{api}/repos/{project}/{path}"),
+            ForgeKind::Gitlab => format!("{api}/projects/{}/{path}", encoded(project)),
+            ForgeKind::Github | ForgeKind::Gitea => format!("{api}/repos/{project}/{path}"),
         };
         let url = url.trim_end_matches('/');
         let service = match &self.connector {
-            Some(connector) => {
-                HttpService::parse_url(url).map(|it| HttpService::new(it, connector.clone()).through_system_proxy())
-            }
+            Some(connector) => HttpService::parse_url(url)
+                .map(|parsed| HttpService::new(parsed, connector.clone()).through_system_proxy()),
             None => HttpService::local(url),
         };
-        let service = service.map_err(|it| ApiError::Settings(format!("the URL of the API: {it}")))?;
+        let service = service.map_err(|error| ApiError::Settings(format!("the URL of the API: {error}")))?;
         let mut headers = vec![("authorization", format!("Bearer {}", self.token()?))];
         headers.extend(etag.map(|it| ("if-none-match", it.to_owned())));
-        if self.config.kind == Kind::Github {
+        if self.config.kind == ForgeKind::Github {
             headers.push(("x-github-api-version", GITHUB_VERSION.to_owned()));
         }
         let body = if body.is_null() { Vec::new() } else { body.to_string().into_bytes() };
@@ -381,7 +409,7 @@ impl Api {
             Ok(Err(error @ HttpError::Untrusted(_))) => {
                 Err(ApiError::Settings(format!("the forge {error}; name its authority with --authority")))
             }
-            Ok(answer) => answer.map_err(|it| ApiError::Unavailable(it.to_string())),
+            Ok(answer) => answer.map_err(|error| ApiError::Unavailable(error.to_string())),
             Err(_) => Err(ApiError::Unavailable("did not answer in time".to_owned())),
         }
     }
@@ -397,7 +425,7 @@ impl Api {
 }
 
 /// Runs the command that prints the token, and returns its output.
-fn run(command: &str) -> Result<String, ApiError> {
+fn run_token_command(command: &str) -> Result<String, ApiError> {
     let mut program = Command::new("timeout");
     program.args(["-s", "KILL", &ANSWER_TIMEOUT.as_secs().to_string(), "sh", "-c", command]);
     match program.stdin(Stdio::null()).stderr(Stdio::null()).output() {
@@ -408,22 +436,22 @@ fn run(command: &str) -> Result<String, ApiError> {
 }
 
 /// An item with only the members at these JSON pointers.
-fn reduced(item: &Value, members: &[&str]) -> Value {
+fn only_members(item: &Value, members: &[&str]) -> Value {
     let mut kept = Value::Null;
-    for (pointer, value) in members.iter().filter_map(|it| Some((it, item.pointer(it)?))) {
+    for (pointer, value) in members.iter().filter_map(|pointer| Some((pointer, item.pointer(pointer)?))) {
         // Walk down the pointer, creating the objects on the way, and store the value at its end.
         *pointer.split('/').skip(1).fold(&mut kept, |parent, name| &mut parent[name]) = value.clone();
     }
     kept
 }
 
-fn header<'a>(answer: &'a Answer, name: &str) -> Option<&'a str> {
+fn header<'a>(answer: &'a ApiResponse, name: &str) -> Option<&'a str> {
     answer.headers().get(name)?.to_str().ok()
 }
 
 /// How long the forge asks the caller to wait, or `None` if the answer shows no rate limit. `now` is the Unix time in
 /// seconds.
-fn rate_limit(answer: &Answer, now: u64) -> Option<Duration> {
+fn rate_limit(answer: &ApiResponse, now: u64) -> Option<Duration> {
     let retry_after = header(answer, "retry-after").and_then(|value| {
         let date = || httpdate::parse_http_date(value).ok()?.duration_since(UNIX_EPOCH).ok();
         value.parse().ok().or_else(|| Some(date()?.as_secs().saturating_sub(now)))
@@ -436,7 +464,7 @@ fn rate_limit(answer: &Answer, now: u64) -> Option<Duration> {
 }
 
 /// The time until the forge resets its limit, if at most this share of the limit is left.
-fn until_reset(answer: &Answer, now: u64, percent: u64) -> Option<Duration> {
+fn until_reset(answer: &ApiResponse, now: u64, percent: u64) -> Option<Duration> {
     ["x-ratelimit", "ratelimit"].iter().find_map(|name| {
         let number = |part: &str| header(answer, &format!("{name}-{part}"))?.parse::<u64>().ok();
         let reserve = number("limit").unwrap_or(0).saturating_mul(percent) / 100;
@@ -449,14 +477,14 @@ fn until_reset(answer: &Answer, now: u64, percent: u64) -> Option<Duration> {
 
 /// Percent-encodes a text, so that it can be one segment of a URL's path.
 pub(super) fn encoded(text: &str) -> String {
-    let byte = |it: u8| {
-        if it.is_ascii_alphanumeric() || b"-._".contains(&it) {
-            char::from(it).to_string()
+    let encode = |byte: u8| {
+        if byte.is_ascii_alphanumeric() || b"-._".contains(&byte) {
+            char::from(byte).to_string()
         } else {
-            format!("%{it:02X}")
+            format!("%{byte:02X}")
         }
     };
-    text.bytes().map(byte).collect()
+    text.bytes().map(encode).collect()
 }
 
 #[cfg(test)]
@@ -469,6 +497,6 @@ mod tests {
     fn a_cached_item_keeps_only_the_used_members() {
         let item = json!({ "number": 1, "body": "long", "head": { "sha": "ab", "repo": { "id": 2, "url": "long" } } });
         let kept = json!({ "number": 1, "head": { "sha": "ab", "repo": { "id": 2 } } });
-        assert_eq!(reduced(&item, &["/number", "/iid", "/head/sha", "/head/repo/id"]), kept);
+        assert_eq!(only_members(&item, &["/number", "/iid", "/head/sha", "/head/repo/id"]), kept);
     }
 }

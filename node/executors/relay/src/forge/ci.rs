@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::api::encoded;
-use super::{Api, ApiError, ForgeConfig, Kind};
+use super::{ApiError, ForgeApi, ForgeConfig, ForgeKind};
 
 /// Where a runner reads the CI of one repository. Only these settings say which host gets the token.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
@@ -25,7 +25,7 @@ pub struct CiConfig {
     /// The URL that git clones.
     url: String,
     /// The kind of forge. Needed unless the host's name reveals it.
-    forge: Option<Kind>,
+    forge: Option<ForgeKind>,
     /// The URL of the API, unless it is the usual one.
     api: Option<String>,
     /// The private file with the runner's own token, or with the key that `token_command` reads. Checks cannot read it.
@@ -51,67 +51,68 @@ impl CiConfig {
         } else {
             file::read_private(&self.token_file)?;
         }
-        Ok(Arc::new(Reader(api)))
+        Ok(Arc::new(ForgeCiReader(api)))
     }
 }
 
-struct Reader(Arc<Api>);
+struct ForgeCiReader(Arc<ForgeApi>);
 
-impl fmt::Debug for Reader {
+impl fmt::Debug for ForgeCiReader {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.0.config.api)
     }
 }
 
-impl Reader {
+impl ForgeCiReader {
     async fn read(&self, source: &ForgeCi, commit: &str, branch: &str) -> Result<Option<CiResult>, ApiError> {
         match (source, self.0.config.kind) {
-            (ForgeCi::GiteaStatus { name, account_id: id }, Kind::Gitea) | (ForgeCi::GithubStatus { name, account_id: id }, Kind::Github) => {
-                self.status(name.as_str(), *id, commit).await
+            (ForgeCi::GiteaStatus { name, account_id: id }, ForgeKind::Gitea)
+            | (ForgeCi::GithubStatus { name, account_id: id }, ForgeKind::Github) => {
+                self.newest_status(name.as_str(), *id, commit).await
             }
-            (ForgeCi::GithubCheckRun { name, app_id: app }, Kind::Github) => {
+            (ForgeCi::GithubCheckRun { name, app_id: app }, ForgeKind::Github) => {
                 let path = format!("commits/{commit}/check-runs?app_id={app}&check_name={}", encoded(name.as_str()));
                 // Never accept the App `github-actions`, under which every workflow writes. Compare its name, because
                 // on an Enterprise Server it has an id that the journal does not know.
-                let is_accepted = |it: &Value| {
-                    it["name"] == name.as_str() && it["app"]["id"] == *app && it["app"]["slug"] != "github-actions"
+                let is_accepted = |run: &Value| {
+                    run["name"] == name.as_str() && run["app"]["id"] == *app && run["app"]["slug"] != "github-actions"
                 };
-                self.run(&path, "check_runs", commit, is_accepted).await
+                self.newest_run(&path, "check_runs", commit, is_accepted).await
             }
-            (ForgeCi::GithubWorkflow(file), Kind::Github) => {
+            (ForgeCi::GithubWorkflow(file), ForgeKind::Github) => {
                 let path = format!("actions/runs?head_sha={commit}&event=push&branch={}", encoded(branch));
                 let file = format!(".github/workflows/{file}");
                 // Accept only runs for a push. A run for a pull request shows the same head, but it tests a merge
                 // commit, and uses the workflow files of that merge commit.
                 let is_accepted =
-                    |it: &Value| it["path"] == file && it["event"] == "push" && it["head_branch"] == branch;
-                self.run(&path, "workflow_runs", commit, is_accepted).await
+                    |run: &Value| run["path"] == file && run["event"] == "push" && run["head_branch"] == branch;
+                self.newest_run(&path, "workflow_runs", commit, is_accepted).await
             }
             _ => Err(ApiError::Settings(format!("the check needs the {source}, but `ci` names another forge"))),
         }
     }
 
     /// The newest commit status with this name that the account has written for the commit.
-    async fn status(&self, name: &str, account: u64, commit: &str) -> Result<Option<CiResult>, ApiError> {
+    async fn newest_status(&self, name: &str, account: u64, commit: &str) -> Result<Option<CiResult>, ApiError> {
         let statuses = self.0.list(&format!("commits/{commit}/statuses")).await?;
-        let state = if self.0.config.kind == Kind::Gitea { "status" } else { "state" };
+        let state = if self.0.config.kind == ForgeKind::Gitea { "status" } else { "state" };
         // A branch can have the commit's id as its name. Only the URL says which commit the forge has looked up.
-        let is_accepted = |it: &&Value| {
-            it["context"] == name
-                && it["creator"]["id"] == account
-                && it["creator"]["login"] != super::dialect::WORKFLOW_ACCOUNT
-                && text(&it["url"]).ends_with(&format!("/statuses/{commit}"))
+        let is_accepted = |status: &&Value| {
+            status["context"] == name
+                && status["creator"]["id"] == account
+                && status["creator"]["login"] != super::dialect::WORKFLOW_ACCOUNT
+                && text(&status["url"]).ends_with(&format!("/statuses/{commit}"))
         };
-        Ok(newest(statuses.iter().filter(is_accepted)).map(|(id, it)| CiResult {
+        Ok(newest(statuses.iter().filter(is_accepted)).map(|(id, status)| CiResult {
             id,
-            conclusion: (it[state] != "pending").then(|| text(&it[state])),
-            url: text(&it["target_url"]),
+            conclusion: (status[state] != "pending").then(|| text(&status[state])),
+            url: text(&status["target_url"]),
         }))
     }
 
     /// The newest run for the commit that `is_accepted` accepts. `member` is the JSON member that lists the runs.
     /// GitHub shows a repeated run with the state of its last attempt.
-    async fn run(
+    async fn newest_run(
         &self,
         path: &str,
         member: &str,
@@ -121,23 +122,23 @@ impl Reader {
         let answer = self.0.get(&format!("{path}&per_page=100")).await?;
         let runs = answer[member].as_array().filter(|it| answer["total_count"] == it.len());
         let runs = runs.ok_or_else(|| ApiError::Unavailable(format!("has not listed all runs of {commit}")))?;
-        Ok(newest(runs.iter().filter(|it| it["head_sha"] == commit && is_accepted(it))).map(|(id, it)| CiResult {
+        Ok(newest(runs.iter().filter(|run| run["head_sha"] == commit && is_accepted(run))).map(|(id, run)| CiResult {
             id,
-            conclusion: (it["status"] == "completed").then(|| text(&it["conclusion"])),
-            url: text(&it["html_url"]),
+            conclusion: (run["status"] == "completed").then(|| text(&run["conclusion"])),
+            url: text(&run["html_url"]),
         }))
     }
 }
 
 fn newest<'a>(items: impl Iterator<Item = &'a Value>) -> Option<(u64, &'a Value)> {
-    items.filter_map(|it| Some((it["id"].as_u64()?, it))).max_by_key(|(id, _)| *id)
+    items.filter_map(|item| Some((item["id"].as_u64()?, item))).max_by_key(|(id, _)| *id)
 }
 
 fn text(value: &Value) -> String {
     value.as_str().unwrap_or_default().to_owned()
 }
 
-impl CiReader for Reader {
+impl CiReader for ForgeCiReader {
     fn newest<'a>(
         &'a self,
         source: &'a ForgeCi,

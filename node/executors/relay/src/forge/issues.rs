@@ -8,7 +8,7 @@ use serde_json::json;
 
 use super::message::description;
 use super::orders::words::prose;
-use super::{Api, ApiError, Kind};
+use super::{ApiError, ForgeApi, ForgeKind};
 
 /// Most issues that one pull request closes.
 const ISSUES_MAX: usize = 20;
@@ -17,25 +17,26 @@ const GITLAB_KEYWORDS: &str = "closing fixing resolving implement implements imp
 
 /// The issues of `project` that a description closes. Ignores code, and HTML comments such as the hidden hints of a
 /// template.
-fn closed_by(description: &str, project: &str, kind: Kind) -> Vec<u64> {
+fn closed_by(description: &str, project: &str, kind: ForgeKind) -> Vec<u64> {
     let text = description.to_lowercase();
     let project = project.to_lowercase();
     let mut parts = text.split("<!--");
     let start = parts.next().unwrap_or_default();
     let shown = String::from_iter([start].into_iter().chain(parts.filter_map(|it| Some(it.split_once("-->")?.1))));
-    let extra_keywords = if kind == Kind::Gitlab { GITLAB_KEYWORDS } else { "" };
+    let extra_keywords = if kind == ForgeKind::Gitlab { GITLAB_KEYWORDS } else { "" };
     let mut issues = Vec::new();
     // Every second part between backticks is inline code, so skip those parts.
     for part in prose(&shown).flat_map(|line| line.split('`').step_by(2)) {
         // Whether the previous word was a keyword, or continues a list after a keyword.
         let mut is_closing = false;
-        for word in
-            part.split_whitespace().map(|it| it.trim_matches(|sign: char| !sign.is_alphanumeric() && sign != '#'))
+        for word in part
+            .split_whitespace()
+            .map(|written| written.trim_matches(|sign: char| !sign.is_alphanumeric() && sign != '#'))
         {
             let issue = issue_in(word, &project).filter(|_| is_closing);
             issues.extend(issue.filter(|it| !issues.contains(it)));
             // Only on GitLab does one keyword close a list.
-            let continues = kind == Kind::Gitlab && is_closing && (issue.is_some() || word == "and");
+            let continues = kind == ForgeKind::Gitlab && is_closing && (issue.is_some() || word == "and");
             is_closing = continues || KEYWORDS.split(' ').chain(extra_keywords.split_whitespace()).any(|it| it == word);
             if issues.len() == ISSUES_MAX {
                 return issues;
@@ -47,15 +48,16 @@ fn closed_by(description: &str, project: &str, kind: Kind) -> Vec<u64> {
 
 /// The number of the issue of `project` to which a word refers: `#12`, `team/app#12`, or the issue's URL.
 fn issue_in(word: &str, project: &str) -> Option<u64> {
-    let (place, number) = word.rsplit_once('#').or(word.rsplit_once("/issues/"))?;
-    let is_own_url = place.starts_with("https://") && place.trim_end_matches("/-").ends_with(&format!("/{project}"));
-    number.parse().ok().filter(|_| place.is_empty() || place == project || is_own_url)
+    let (prefix, number) = word.rsplit_once('#').or(word.rsplit_once("/issues/"))?;
+    let is_own_url = prefix.starts_with("https://") && prefix.trim_end_matches("/-").ends_with(&format!("/{project}"));
+    number.parse().ok().filter(|_| prefix.is_empty() || prefix == project || is_own_url)
 }
 
-impl Api {
+impl ForgeApi {
     /// Closes the issues of a pull request that has landed on the ref `base`, if that is the default branch.
     pub(crate) async fn close_issues(&self, number: u64, base: &str) -> Result<(), ApiError> {
-        let issues = closed_by(description(&self.pull_answer(number).await?), &self.config.project, self.config.kind);
+        let issues =
+            closed_by(description(&self.pull_request_json(number).await?), &self.config.project, self.config.kind);
         if issues.is_empty() || self.get("").await?["default_branch"].as_str() != base.strip_prefix(BRANCHES) {
             return Ok(());
         }
@@ -79,9 +81,9 @@ impl Api {
             return Ok(());
         }
         let (method, body) = match self.config.kind {
-            Kind::Github => (Method::PATCH, json!({ "state": "closed", "state_reason": "completed" })),
-            Kind::Gitlab => (Method::PUT, json!({ "state_event": "close" })),
-            Kind::Gitea => (Method::PATCH, json!({ "state": "closed" })),
+            ForgeKind::Github => (Method::PATCH, json!({ "state": "closed", "state_reason": "completed" })),
+            ForgeKind::Gitlab => (Method::PUT, json!({ "state_event": "close" })),
+            ForgeKind::Gitea => (Method::PATCH, json!({ "state": "closed" })),
         };
         self.call(method, &path, &body).await.map(drop)
     }
@@ -93,10 +95,10 @@ mod tests {
 
     #[test]
     fn a_keyword_closes_an_issue_of_the_same_repository() {
-        let closed = |text| closed_by(text, "Team/demo", Kind::Github);
+        let closed = |text| closed_by(text, "Team/demo", ForgeKind::Github);
         assert_eq!(closed("Fixes #1, closes: team/demo#2.\n- **Resolves** https://x/team/demo/issues/3"), [1, 2, 3]);
         assert_eq!(closed("Fixes #1, #2 and #3. Fixed #1"), [1]);
         assert_eq!(closed("See #1. Fixes other/demo#2 `fixes #3` <!-- Fixes #4 -->\n```\nfixes #5\n```"), [0; 0]);
-        assert_eq!(closed_by("Implements #1, #2 and #3, unlike #4", "team/demo", Kind::Gitlab), [1, 2, 3]);
+        assert_eq!(closed_by("Implements #1, #2 and #3, unlike #4", "team/demo", ForgeKind::Gitlab), [1, 2, 3]);
     }
 }

@@ -11,7 +11,7 @@ use std::time::Duration;
 use redlatch_base::world::Monotonic;
 
 use super::api::PAGE_LENGTH;
-use super::{Api, ApiError, PullRequest};
+use super::{ApiError, ForgeApi, PullRequest};
 
 /// What each full page adds to the pause between two reads of the whole list.
 const PAUSE_PER_PAGE: Duration = Duration::from_secs(6);
@@ -28,27 +28,27 @@ pub(crate) struct OpenPulls {
 
 impl OpenPulls {
     /// Updates the list from the forge, and returns it with the most recently changed pull request first.
-    pub(crate) async fn refresh(&mut self, api: &Api) -> Result<Vec<PullRequest>, ApiError> {
+    pub(crate) async fn refresh(&mut self, api: &ForgeApi) -> Result<Vec<PullRequest>, ApiError> {
         let pause = PAUSE_PER_PAGE * u32::try_from(self.known.len() / PAGE_LENGTH).unwrap_or(0);
         let is_full_read_due = self.listed_at.is_none_or(|it| it.elapsed() >= pause);
         if is_full_read_due || !self.read_changes(api).await? {
-            self.known = api.open_pull_requests().await?.into_iter().map(|it| (it.number, it)).collect();
+            self.known = api.open_pull_requests().await?.into_iter().map(|pull| (pull.number, pull)).collect();
             self.listed_at = Some(Monotonic::now());
         }
         let mut all = Vec::from_iter(self.known.values().cloned());
-        all.sort_by_key(|it| Reverse((it.updated_at, it.number)));
+        all.sort_by_key(|pull| Reverse((pull.updated_at, pull.number)));
         Ok(all)
     }
 
     /// Reads the recently changed pull requests into the list. Returns `false`, and changes nothing, if they fill more
     /// than `CHANGED_PAGES_MAX` pages.
-    async fn read_changes(&mut self, api: &Api) -> Result<bool, ApiError> {
+    async fn read_changes(&mut self, api: &ForgeApi) -> Result<bool, ApiError> {
         let mut changed = Vec::new();
         for page in 1..=CHANGED_PAGES_MAX {
             let pulls = api.last_changed_pull_requests(page).await?;
             // If the page's last pull request is unchanged, all older ones are unchanged too.
-            let is_complete = pulls.last().is_none_or(|it| self.known.get(&it.number) == Some(it));
-            changed.extend(pulls.into_iter().map(|it| (it.number, it)));
+            let is_complete = pulls.last().is_none_or(|pull| self.known.get(&pull.number) == Some(pull));
+            changed.extend(pulls.into_iter().map(|pull| (pull.number, pull)));
             if is_complete {
                 self.known.extend(changed);
                 return Ok(true);

@@ -6,15 +6,13 @@
 //!   the trailers of both, and the other authors ─┘
 //! ```
 //!
-//! A *trailer* is a line such as `Co-authored-by: …` in the last paragraph of a commit message.
-//!
 //! Only the relay runs this code. Runners and verifiers compare the digest, so the wording can change in any release.
 
 use redlatch_client::carrier::ListedCommit;
 use redlatch_link::trailers::{Trailers, clean, paragraphs, split_subject};
 use serde_json::Value;
 
-use super::Kind;
+use super::ForgeKind;
 
 /// Most characters above the trailers.
 const TEXT_CHARS_MAX: usize = 60_000;
@@ -31,8 +29,8 @@ const GITLAB_MERGE: &str =
 const GITLAB_SQUASH: &str = "%{title}\n\nSee merge request %{reference}";
 
 /// What a message is made of.
-pub(crate) struct Sources<'a> {
-    pub(crate) kind: Kind,
+pub(crate) struct MessageSources<'a> {
+    pub(crate) kind: ForgeKind,
     /// The forge's answers about the repository and the pull request.
     pub(crate) settings: &'a Value,
     pub(crate) pull: &'a Value,
@@ -40,18 +38,18 @@ pub(crate) struct Sources<'a> {
     pub(crate) squashed: Option<&'a [ListedCommit]>,
 }
 
-impl Sources<'_> {
+impl MessageSources<'_> {
     /// The whole message.
     pub(crate) fn message(&self) -> String {
         let mut trailers = Trailers::default();
         let text = match self.kind {
-            Kind::Github => self.on_github(&mut trailers),
-            Kind::Gitlab => self.on_gitlab(&mut trailers),
-            Kind::Gitea => self.on_gitea(&mut trailers),
+            ForgeKind::Github => self.on_github(&mut trailers),
+            ForgeKind::Gitlab => self.on_gitlab(&mut trailers),
+            ForgeKind::Gitea => self.on_gitea(&mut trailers),
         };
         let commits = self.squashed.unwrap_or_default();
         // Keep the trailers of all squashed commits, even if the text leaves their messages out.
-        commits.iter().for_each(|it| _ = trailers.take_from_message(&it.message));
+        commits.iter().for_each(|commit| _ = trailers.take_from_message(&commit.message));
         // The author of the first commit is the author of the squash.
         for other in commits.iter().filter(|it| it.author != commits[0].author) {
             trailers.add(&format!("Co-authored-by: {}", other.author));
@@ -158,7 +156,7 @@ impl Sources<'_> {
 
     fn commit_list(&self, trailers: &mut Trailers) -> String {
         let commits = self.squashed.unwrap_or_default().iter();
-        Vec::from_iter(commits.map(|it| format!("* {}", trailers.take_from_message(&it.message)))).join("\n\n")
+        Vec::from_iter(commits.map(|commit| format!("* {}", trailers.take_from_message(&commit.message)))).join("\n\n")
     }
 }
 
@@ -170,12 +168,13 @@ pub(super) fn description(pull: &Value) -> &str {
 /// Cleans a text that the pull request's author has written. Quotes each line that looks like a trailer of redlatch, so
 /// that the author cannot forge the trailers that name a mission or a run.
 fn sanitize(text: &str) -> String {
-    quote_lines(&clean(text), |it| it.contains(':') && it.to_lowercase().starts_with(OWN_TRAILERS))
+    quote_lines(&clean(text), |line| line.contains(':') && line.to_lowercase().starts_with(OWN_TRAILERS))
 }
 
 /// Puts `> ` in front of each line that `needs_quoting` selects.
 fn quote_lines(text: &str, needs_quoting: impl Fn(&str) -> bool) -> String {
-    Vec::from_iter(text.lines().map(|it| if needs_quoting(it) { format!("> {it}") } else { it.to_owned() })).join("\n")
+    Vec::from_iter(text.lines().map(|line| if needs_quoting(line) { format!("> {line}") } else { line.to_owned() }))
+        .join("\n")
 }
 
 #[cfg(test)]
@@ -192,20 +191,20 @@ mod tests {
         [first, ListedCommit::new("Bob <b@x>", "fix: typo\n\nSigned-off-by: Ann <a@x>\n")]
     }
 
-    fn message(kind: Kind, settings: &Value, squashed: Option<&[ListedCommit]>) -> String {
+    fn message(kind: ForgeKind, settings: &Value, squashed: Option<&[ListedCommit]>) -> String {
         let pull = json!({
             "number": 12, "iid": 12, "title": "Add it", "body": "Fixes #3\r\n\r\nRefs: T-1\r\n", "html_url": "https://x/12",
             "head": { "label": "team:topic", "ref": "topic" }, "base": { "ref": "main" },
             "source_branch": "topic", "target_branch": "main",
         });
-        Sources { kind, settings, pull: &pull, squashed }.message()
+        MessageSources { kind, settings, pull: &pull, squashed }.message()
     }
 
     #[test]
     fn a_squash_on_github_follows_the_settings_and_ends_with_all_trailers() {
         let squash = |title: &str, body: &str, count: usize| {
             let settings = json!({ "squash_merge_commit_title": title, "squash_merge_commit_message": body });
-            message(Kind::Github, &settings, Some(&commits()[..count]))
+            message(ForgeKind::Github, &settings, Some(&commits()[..count]))
         };
         let listed = format!("Add it (#12)\n\n* wip\n\nBecause.\n\n* fix: typo\n\n{TRAILERS}");
         assert_eq!(squash("COMMIT_OR_PR_TITLE", "COMMIT_MESSAGES", 2), listed);
@@ -218,19 +217,19 @@ mod tests {
     #[test]
     fn a_merge_reads_like_that_of_each_forge() {
         let merge = |kind| message(kind, &json!({}), None);
-        assert_eq!(merge(Kind::Github), "Merge pull request #12 from team/topic\n\nAdd it\n");
-        assert_eq!(merge(Kind::Gitlab), "Merge branch 'topic' into 'main'\n\nAdd it\n\nSee merge request !12\n");
+        assert_eq!(merge(ForgeKind::Github), "Merge pull request #12 from team/topic\n\nAdd it\n");
+        assert_eq!(merge(ForgeKind::Gitlab), "Merge branch 'topic' into 'main'\n\nAdd it\n\nSee merge request !12\n");
         let of_gitea = "Merge pull request 'Add it' (#12) from topic into main\n\nReviewed-on: https://x/12\n";
-        assert_eq!(merge(Kind::Gitea), of_gitea);
+        assert_eq!(merge(ForgeKind::Gitea), of_gitea);
         let settings = json!({ "merge_commit_title": "PR_TITLE", "merge_commit_message": "PR_BODY" });
-        assert_eq!(message(Kind::Github, &settings, None), "Add it (#12)\n\nFixes #3\n\nRefs: T-1\n");
+        assert_eq!(message(ForgeKind::Github, &settings, None), "Add it (#12)\n\nFixes #3\n\nRefs: T-1\n");
     }
 
     #[test]
     fn gitlab_fills_the_template_of_the_project() {
         let template =
             "%{title} (%{local_reference})\n\n%{approved_by}\n\n%{description}\n\nMerged-to: %{target_branch}";
-        let squashed = message(Kind::Gitlab, &json!({ "squash_commit_template": template }), Some(&commits()));
+        let squashed = message(ForgeKind::Gitlab, &json!({ "squash_commit_template": template }), Some(&commits()));
         assert_eq!(squashed, format!("Add it (!12)\n\nFixes #3\n\nRefs: T-1\nMerged-to: main\n{TRAILERS}"));
     }
 
@@ -239,7 +238,7 @@ mod tests {
         let settings = json!({ "squash_commit_template": "%{title}\n\n%{description}" });
         let squash = |description: &str| {
             let pull = json!({ "title": "Undo ab", "description": description });
-            Sources { kind: Kind::Gitlab, settings: &settings, pull: &pull, squashed: Some(&[]) }.message()
+            MessageSources { kind: ForgeKind::Gitlab, settings: &settings, pull: &pull, squashed: Some(&[]) }.message()
         };
         let revert = "The stop with latch 1 has ordered the files of cd.";
         assert!(RollbackOrder::reverted_by(&format!("Undo ab\n\n{revert}")).is_some());

@@ -1,7 +1,7 @@
 //! A repository on GitHub, GitLab or Gitea: its settings, its API, and its refs.
 //!
 //! This file has the settings, which `gate connect` writes to `forge.toml`. The relay calls the forge's REST API
-//! through `Api`, and reads and moves refs with git through `Store`.
+//! through `ForgeApi`, and reads and moves refs with git through `ForgeStore`.
 
 mod api;
 pub(crate) mod ci;
@@ -30,15 +30,15 @@ use redlatch_base::config::{self, Sources};
 use redlatch_base::exit::{ExitCode, Failure};
 use serde::{Deserialize, Serialize};
 
-pub(crate) use api::{Api, ApiError, Token};
-pub(crate) use dialect::{CommitState, PullRequest, Status};
+pub(crate) use api::{ApiError, ForgeApi, TokenSource};
+pub(crate) use dialect::{CommitState, CommitStatus, PullRequest};
 pub(crate) use existing::ExistingRules;
 pub(crate) use listing::OpenPulls;
-pub(crate) use method::Methods;
-pub(crate) use objections::Demand;
-pub(crate) use orders::{Doubt, Order, Place, Verb};
+pub(crate) use method::AllowedMethods;
+pub(crate) use objections::RequiredApprovals;
+pub(crate) use orders::{ForgeOrder, OrderAction, OrderSource, UnclearReason};
 pub(crate) use pace::Pace;
-pub(crate) use store::Store;
+pub(crate) use store::ForgeStore;
 
 /// Name of the file that `gate connect` writes beside the gate's configuration.
 pub(crate) const FILE: &str = "forge.toml";
@@ -55,7 +55,7 @@ pub fn is_connected(gate: &Path) -> bool {
 /// The program that hosts a repository.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Serialize, ValueEnum)]
 #[serde(rename_all = "lowercase")]
-pub(crate) enum Kind {
+pub(crate) enum ForgeKind {
     Github,
     Gitlab,
     /// Gitea or Forgejo.
@@ -68,7 +68,7 @@ pub(crate) enum Kind {
 #[serde(default)]
 pub struct ForgeConfig {
     /// The program that hosts the repository.
-    pub(crate) kind: Kind,
+    pub(crate) kind: ForgeKind,
     /// The URL for git.
     pub(crate) url: String,
     /// The URL of the API.
@@ -110,7 +110,7 @@ impl ForgeConfig {
 
     /// Derives the kind of forge, the API's URL and the project from the URL that git clones. `kind` is needed only if
     /// the host's name does not reveal the forge. `api` overrides the API's usual URL.
-    pub(crate) fn of_url(url: &str, kind: Option<Kind>, api: Option<&str>) -> Result<ForgeConfig, Failure> {
+    pub(crate) fn of_url(url: &str, kind: Option<ForgeKind>, api: Option<&str>) -> Result<ForgeConfig, Failure> {
         let usage = |text: &str| Failure::new(ExitCode::Usage, text);
         let (host, path) = match url.split_once("://") {
             Some(("https", rest)) if rest.split('/').next().is_some_and(|it| it.contains('@')) => {
@@ -123,7 +123,7 @@ impl ForgeConfig {
             None => url.split_once(':').unwrap_or(("", "")),
         };
         let project = path.trim_matches('/').trim_end_matches(".git");
-        let is_plain = |it: char| it.is_ascii_alphanumeric() || "/._-".contains(it);
+        let is_plain = |letter: char| letter.is_ascii_alphanumeric() || "/._-".contains(letter);
         if !project.contains('/') || !project.chars().all(is_plain) || url.starts_with('-') {
             return Err(usage("the URL names no repository")
                 .hint("give the URL that git clones, such as https://git.example/team/app.git"));
@@ -134,30 +134,34 @@ impl ForgeConfig {
         } else {
             host.rsplit('@').next().and_then(|it| it.split(':').next()).unwrap_or(host)
         };
-        let kinds_by_word =
-            [("github", Kind::Github), ("gitlab", Kind::Gitlab), ("gitea", Kind::Gitea), ("forgejo", Kind::Gitea)];
-        let kind = kind.or_else(|| kinds_by_word.iter().find(|(word, _)| host.contains(word)).map(|(_, kind)| *kind));
+        let kinds_by_name = [
+            ("github", ForgeKind::Github),
+            ("gitlab", ForgeKind::Gitlab),
+            ("gitea", ForgeKind::Gitea),
+            ("forgejo", ForgeKind::Gitea),
+        ];
+        let kind = kind.or_else(|| kinds_by_name.iter().find(|(name, _)| host.contains(name)).map(|(_, kind)| *kind));
         let kind = kind.ok_or_else(|| {
             usage(&format!("cannot tell which forge {host} is")).hint("add --forge github, gitlab or gitea")
         })?;
         let usual_api = match kind {
-            Kind::Github if host == "github.com" => "https://api.github.com".to_owned(),
-            Kind::Github => format!("https://{host}/api/v3"),
-            Kind::Gitlab => format!("https://{host}/api/v4"),
-            Kind::Gitea => format!("https://{host}/api/v1"),
+            ForgeKind::Github if host == "github.com" => "https://api.github.com".to_owned(),
+            ForgeKind::Github => format!("https://{host}/api/v3"),
+            ForgeKind::Gitlab => format!("https://{host}/api/v4"),
+            ForgeKind::Gitea => format!("https://{host}/api/v1"),
         };
         // Only GitLab has groups within groups. On other forges the project is the last two parts of the path,
         // owner and name, and any earlier parts are the server's own path.
         let parts: Vec<&str> = project.split('/').collect();
-        let first = if kind == Kind::Gitlab && !host.is_empty() { 0 } else { parts.len() - 2 };
+        let first = if kind == ForgeKind::Gitlab && !host.is_empty() { 0 } else { parts.len() - 2 };
         Ok(ForgeConfig {
             kind,
             url: match kind {
                 // GitLab redirects a URL without this ending, and the relay follows no redirect.
-                Kind::Gitlab => format!("{}.git", url.trim_end_matches('/').trim_end_matches(".git")),
-                Kind::Github | Kind::Gitea => url.to_owned(),
+                ForgeKind::Gitlab => format!("{}.git", url.trim_end_matches('/').trim_end_matches(".git")),
+                ForgeKind::Github | ForgeKind::Gitea => url.to_owned(),
             },
-            api: api.map_or(usual_api, |it| it.trim_end_matches('/').to_owned()),
+            api: api.map_or(usual_api, |given| given.trim_end_matches('/').to_owned()),
             project: parts[first..].join("/"),
             ..ForgeConfig::default()
         })
@@ -165,15 +169,15 @@ impl ForgeConfig {
 
     /// Whether the relay pushes with a deploy key. On Gitea the key belongs to its account.
     pub(crate) fn has_deploy_key(&self) -> bool {
-        self.kind != Kind::Gitea && !self.ssh_key.as_os_str().is_empty()
+        self.kind != ForgeKind::Gitea && !self.ssh_key.as_os_str().is_empty()
     }
 
     /// The API, with the relay's own token.
-    pub(crate) fn open(&self) -> Result<Arc<Api>, Failure> {
+    pub(crate) fn open(&self) -> Result<Arc<ForgeApi>, Failure> {
         let token = match self.token_command.as_str() {
-            "" => Token::File(self.token_file.clone()),
-            command => Token::Command(command.to_owned()),
+            "" => TokenSource::File(self.token_file.clone()),
+            command => TokenSource::Command(command.to_owned()),
         };
-        Api::new(self, token).map(Arc::new)
+        ForgeApi::new(self, token).map(Arc::new)
     }
 }

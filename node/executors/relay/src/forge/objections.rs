@@ -1,9 +1,5 @@
-//! Finds the forge's *objections*: the reasons why a pull request must not land, such as a requested change or too few
-//! approvals. The relay checks for them when the pull request changes, before the intent is frozen, and before it
-//! claims the landing.
-//!
-//! Only *writers* can approve or cancel. These are the accounts that may write to the repository, and the GitHub Apps
-//! that persons have *mapped* to a subject of redlatch.
+//! Finds the forge's objections to a landing, such as a requested change or too few approvals. The relay checks for
+//! them when the pull request changes, before the intent is frozen, and before it claims the landing.
 
 use std::collections::BTreeMap;
 
@@ -13,22 +9,22 @@ use redlatch_types::records::{
 use redlatch_types::{Digest, SubjectId};
 use serde_json::Value;
 
-use super::dialect::{Account, PullRequest, time};
-use super::orders::Verb;
-use super::{Api, ApiError, Kind};
+use super::dialect::{ForgeAccount, PullRequest, time};
+use super::orders::OrderAction;
+use super::{ApiError, ForgeApi, ForgeKind};
 
 /// The facts about a landing that are needed to find the forge's objections.
-pub(crate) struct Landing<'a> {
+pub(crate) struct LandingFacts<'a> {
     pub(crate) land: &'a LandPayload,
     pub(crate) pull_request: Option<&'a PullRequestLink>,
     /// The landing request, if the landing goes through the queue.
     pub(crate) requested: Option<&'a RequestedLanding>,
-    pub(crate) demand: &'a Demand,
+    pub(crate) required: &'a RequiredApprovals,
 }
 
 /// The approvals that a landing needs on the forge, and which accounts may give them.
 #[derive(Default)]
-pub(crate) struct Demand {
+pub(crate) struct RequiredApprovals {
     pub(crate) approvals: u32,
     /// The accounts of the change's author. Their approvals are ignored.
     excluded: Vec<u64>,
@@ -36,18 +32,18 @@ pub(crate) struct Demand {
     mapped: Vec<u64>,
 }
 
-impl Demand {
-    /// The demand of these rules. For a mission, `author` is its agent. The forge does not know that author, because
+impl RequiredApprovals {
+    /// For a mission, `author` is its agent. The forge does not know that author, because
     /// the relay has opened the pull request.
-    pub(crate) fn of(rules: &PullRequestRules, author: Option<&SubjectId>) -> Demand {
+    pub(crate) fn of(rules: &PullRequestRules, author: Option<&SubjectId>) -> RequiredApprovals {
         let of_author = rules.accounts.iter().filter(|(_, subject)| Some(subject) == author);
         let mapped = rules.accounts.iter().map(|(id, _)| *id).collect();
-        Demand { approvals: rules.approvals, excluded: of_author.map(|(id, _)| *id).collect(), mapped }
+        RequiredApprovals { approvals: rules.approvals, excluded: of_author.map(|(id, _)| *id).collect(), mapped }
     }
 
-    /// The same demand with zero approvals, for a request that can still wait for them.
-    pub(crate) fn without_approvals(self) -> Demand {
-        Demand { approvals: 0, ..self }
+    /// A copy with zero approvals, for a request that can still wait for them.
+    pub(crate) fn without_approvals(self) -> RequiredApprovals {
+        RequiredApprovals { approvals: 0, ..self }
     }
 }
 
@@ -70,15 +66,15 @@ pub(crate) enum Objection {
     ChangesRequested(String),
     #[error("{0} has cancelled the landing")]
     Cancelled(String),
-    #[error("the head of the pull request has {0} of {1} approvals on the forge")]
-    TooFewApprovals(u32, u32),
+    #[error("the head of the pull request has {given} of {needed} approvals on the forge")]
+    TooFewApprovals { given: u32, needed: u32 },
     #[error("the branch demands a linear history, and this landing has a merge commit: land it with --squash")]
     NotLinear,
 }
 
 impl Objection {
     /// The act that ends a request for this reason.
-    pub(crate) fn end_of(&self, request: Digest) -> QueueAct {
+    pub(crate) fn ending_act(&self, request: Digest) -> QueueAct {
         let is_withdrawn = matches!(self, Objection::NewHead | Objection::Cancelled(_));
         let cause = if is_withdrawn { RequestEnd::Withdrawn } else { RequestEnd::Refused };
         QueueAct::End { request_id: request, cause, refusal: None, remarks: vec![Text::lossy(&self.to_string())] }
@@ -106,28 +102,32 @@ fn approvers_of_head(versions: &[Value], notes: &[Value], head: &str) -> Vec<u64
     let Some(pushed_at) = of_head.into_iter().filter_map(made_at).filter(|it| Some(*it) >= replaced_at).min() else {
         return Vec::new();
     };
-    let approvals = notes.iter().filter(|it| it["system"] == true && it["body"] == "approved this merge request");
-    approvals.filter(|it| time(&it["created_at"]) >= Some(pushed_at)).filter_map(Account::of).map(|it| it.id).collect()
+    let approvals = notes.iter().filter(|note| note["system"] == true && note["body"] == "approved this merge request");
+    approvals
+        .filter(|note| time(&note["created_at"]) >= Some(pushed_at))
+        .filter_map(ForgeAccount::of)
+        .map(|it| it.id)
+        .collect()
 }
 
 /// The latest verdict of one reviewer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Verdict {
+enum ReviewVerdict {
     Approves,
     RequestsChanges,
 }
 
 /// Returns the current verdict of each reviewer. `reviews` must have the oldest first. A request for changes stays in
 /// force after a push or a comment. An approval is valid only for the head that it has reviewed.
-fn verdicts(reviews: &[Value], head: &str) -> BTreeMap<Account, Verdict> {
+fn verdicts(reviews: &[Value], head: &str) -> BTreeMap<ForgeAccount, ReviewVerdict> {
     let mut verdicts = BTreeMap::new();
-    for (review, account) in reviews.iter().filter_map(|it| Some((it, Account::of(it)?))) {
+    for (review, account) in reviews.iter().filter_map(|review| Some((review, ForgeAccount::of(review)?))) {
         match review["state"].as_str().unwrap_or_default() {
             _ if review["dismissed"] == true => None,
-            "APPROVED" if review["commit_id"] == head => verdicts.insert(account, Verdict::Approves),
+            "APPROVED" if review["commit_id"] == head => verdicts.insert(account, ReviewVerdict::Approves),
             "APPROVED" | "DISMISSED" => verdicts.remove(&account),
             "CHANGES_REQUESTED" | "REQUEST_CHANGES" | "requested_changes" => {
-                verdicts.insert(account, Verdict::RequestsChanges)
+                verdicts.insert(account, ReviewVerdict::RequestsChanges)
             }
             _ => None,
         };
@@ -135,22 +135,26 @@ fn verdicts(reviews: &[Value], head: &str) -> BTreeMap<Account, Verdict> {
     verdicts
 }
 
-fn is_mapped_app(account: &Account, mapped: &[u64]) -> bool {
+fn is_mapped_app(account: &ForgeAccount, mapped: &[u64]) -> bool {
     mapped.contains(&account.id) && !account.is_of_workflows()
 }
 
-impl Api {
+impl ForgeApi {
     /// Whether an account may order, cancel and approve a landing. GitHub does not tell an App's permissions, so an App
-    /// is a writer only if persons have mapped it.
-    pub(crate) async fn is_writer(&self, account: &Account, demand: &Demand) -> Result<bool, ApiError> {
-        if account.is_app { Ok(is_mapped_app(account, &demand.mapped)) } else { self.may_write(account).await }
+    /// is a writer only if persons have mapped it to a subject.
+    pub(crate) async fn is_writer(
+        &self,
+        account: &ForgeAccount,
+        required: &RequiredApprovals,
+    ) -> Result<bool, ApiError> {
+        if account.is_app { Ok(is_mapped_app(account, &required.mapped)) } else { self.may_write(account).await }
     }
 
     /// The first objection to a landing. Too few approvals come last, because a request can wait for them.
-    pub(crate) async fn objection(&self, landing: &Landing<'_>) -> Result<Option<Objection>, ApiError> {
+    pub(crate) async fn objection(&self, landing: &LandingFacts<'_>) -> Result<Option<Objection>, ApiError> {
         let Some(wanted) = landing.pull_request else {
             let is_new_ref = landing.land.old.0.is_empty();
-            return Ok((landing.demand.approvals > 0 && !is_new_ref).then_some(Objection::NoPullRequest));
+            return Ok((landing.required.approvals > 0 && !is_new_ref).then_some(Objection::NoPullRequest));
         };
         match self.objection_in(wanted, landing).await {
             Err(error) if error.is_hidden() => Ok(Some(Objection::Unreadable(error))),
@@ -161,7 +165,7 @@ impl Api {
     async fn objection_in(
         &self,
         wanted: &PullRequestLink,
-        landing: &Landing<'_>,
+        landing: &LandingFacts<'_>,
     ) -> Result<Option<Objection>, ApiError> {
         let shown = self.pull_request(wanted.number).await?;
         if let Some(objection) = Objection::of_state(&shown, wanted, &landing.land.resource.reference) {
@@ -171,40 +175,43 @@ impl Api {
             // Look for a cancel that came after the request. Forges record whole seconds, so round the time down.
             let signed_at = request.requested_at / 1_000 * 1_000;
             // The time and id of the order behind the request. An agent's own request has no order, so its id is 0.
-            let asked = request.asker.as_ref().map_or((signed_at, 0), |it| (it.asked_at, it.order_id));
+            let (asked_at, order_id) =
+                request.asker.as_ref().map_or((signed_at, 0), |asker| (asker.asked_at, asker.order_id));
             let mut orders = self.orders(wanted.number).await?;
-            orders.retain(|it| it.verb == Verb::Cancel && it.may_follow(asked));
-            if let Some(order) = self.last_of_a_writer(&orders, landing.demand).await? {
+            orders.retain(|order| order.action == OrderAction::Cancel && order.may_follow(asked_at, order_id));
+            if let Some(order) = self.last_of_a_writer(&orders, landing.required).await? {
                 return Ok(Some(Objection::Cancelled(order.account.name.clone())));
             }
         }
         let mut approvals = 0;
-        let demand = landing.demand;
+        let required = landing.required;
         for (account, verdict) in self.verdicts(&shown).await? {
             match verdict {
                 // Skip approvals that are not needed any more, and those of the author.
-                Verdict::Approves if approvals >= demand.approvals || Some(&account) == shown.author.as_ref() => {}
-                Verdict::Approves if demand.excluded.contains(&account.id) => {}
+                ReviewVerdict::Approves
+                    if approvals >= required.approvals || Some(&account) == shown.author.as_ref() => {}
+                ReviewVerdict::Approves if required.excluded.contains(&account.id) => {}
                 // Even an unmapped App may request changes: it can review only if an administrator has installed it.
-                Verdict::RequestsChanges if account.is_app => {
+                ReviewVerdict::RequestsChanges if account.is_app => {
                     return Ok(Some(Objection::ChangesRequested(account.name)));
                 }
-                _ if !self.is_writer(&account, demand).await? => {}
-                Verdict::Approves => approvals += 1,
-                Verdict::RequestsChanges => return Ok(Some(Objection::ChangesRequested(account.name))),
+                _ if !self.is_writer(&account, required).await? => {}
+                ReviewVerdict::Approves => approvals += 1,
+                ReviewVerdict::RequestsChanges => return Ok(Some(Objection::ChangesRequested(account.name))),
             }
         }
-        Ok((approvals < demand.approvals).then_some(Objection::TooFewApprovals(approvals, demand.approvals)))
+        Ok((approvals < required.approvals)
+            .then_some(Objection::TooFewApprovals { given: approvals, needed: required.approvals }))
     }
 
-    async fn verdicts(&self, shown: &PullRequest) -> Result<BTreeMap<Account, Verdict>, ApiError> {
-        let path = |list| format!("{}/{}/{list}", self.pulls(), shown.number);
+    async fn verdicts(&self, shown: &PullRequest) -> Result<BTreeMap<ForgeAccount, ReviewVerdict>, ApiError> {
+        let path = |list| format!("{}/{}/{list}", self.pulls_path(), shown.number);
         Ok(match self.config.kind {
-            Kind::Github => verdicts(&self.list(&path("reviews")).await?, &shown.head),
-            Kind::Gitea => verdicts(&self.list_without_links(&path("reviews")).await?, &shown.head),
-            Kind::Gitlab => {
+            ForgeKind::Github => verdicts(&self.list(&path("reviews")).await?, &shown.head),
+            ForgeKind::Gitea => verdicts(&self.list_without_links(&path("reviews")).await?, &shown.head),
+            ForgeKind::Gitlab => {
                 let approvals = self.get(&path("approvals")).await?;
-                let approvers = approvals["approved_by"].as_array().into_iter().flatten().filter_map(Account::of);
+                let approvers = approvals["approved_by"].as_array().into_iter().flatten().filter_map(ForgeAccount::of);
                 let mut approvers = Vec::from_iter(approvers);
                 if !approvers.is_empty() {
                     let versions = self.list(&path("versions")).await?;
@@ -212,7 +219,7 @@ impl Api {
                     approvers.retain(|it| of_head.contains(&it.id));
                 }
                 let objections = verdicts(&self.list(&path("reviewers")).await?, &shown.head);
-                approvers.into_iter().map(|it| (it, Verdict::Approves)).chain(objections).collect()
+                approvers.into_iter().map(|it| (it, ReviewVerdict::Approves)).chain(objections).collect()
             }
         })
     }
@@ -226,7 +233,7 @@ mod tests {
 
     #[test]
     fn the_account_of_all_workflows_is_no_writer_even_if_persons_have_mapped_it() {
-        let app = |login| Account::of(&json!({ "user": { "id": 9, "login": login, "type": "Bot" } })).unwrap();
+        let app = |login| ForgeAccount::of(&json!({ "user": { "id": 9, "login": login, "type": "Bot" } })).unwrap();
         let writes = ["renovate[bot]", "github-actions[bot]"].map(|it| is_mapped_app(&app(it), &[9]));
         assert_eq!(writes, [true, false]);
     }
@@ -252,9 +259,9 @@ mod tests {
             json!({ "user": { "id": 2, "login": "ann" }, "state": state, "commit_id": commit })
         };
         for (reviews, verdict) in [
-            ("CHANGES_REQUESTED@old COMMENTED@new PENDING@new", Some(Verdict::RequestsChanges)),
-            ("APPROVED@new REQUEST_CHANGES@new REQUEST_REVIEW@", Some(Verdict::RequestsChanges)),
-            ("CHANGES_REQUESTED@old APPROVED@new", Some(Verdict::Approves)),
+            ("CHANGES_REQUESTED@old COMMENTED@new PENDING@new", Some(ReviewVerdict::RequestsChanges)),
+            ("APPROVED@new REQUEST_CHANGES@new REQUEST_REVIEW@", Some(ReviewVerdict::RequestsChanges)),
+            ("CHANGES_REQUESTED@old APPROVED@new", Some(ReviewVerdict::Approves)),
             ("APPROVED@old", None),
             ("APPROVED@new DISMISSED@new", None),
         ] {

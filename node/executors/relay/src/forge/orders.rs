@@ -1,4 +1,4 @@
-//! Reads the *orders* in a pull request: the comments, reviews and label changes with which an account asks the relay
+//! Reads the orders in a pull request: the comments, reviews and label changes with which an account asks the relay
 //! for a landing, or cancels one. Also writes the relay's replies to orders.
 
 pub(super) mod words;
@@ -8,27 +8,27 @@ use std::collections::{BTreeMap, BTreeSet};
 use http::Method;
 use serde_json::{Value, json};
 
-use super::dialect::{Account, time};
-use super::{Api, ApiError, Demand, Kind};
+use super::dialect::{ForgeAccount, time};
+use super::{ApiError, ForgeApi, ForgeKind, RequiredApprovals};
 
 /// The label that asks for a landing.
 pub(super) const LABEL: &str = "land";
 /// How each comment of the relay begins. Such a comment is never an order, although its text may mention `/land`.
-const OWN_START: &str = "<!-- redlatch";
+const OWN_COMMENT_PREFIX: &str = "<!-- redlatch";
 
 /// What an account asks for.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Verb {
+pub(crate) enum OrderAction {
     /// A landing, with the digits after `/land`. They are empty, or should be the head's id or a prefix of it.
     Land(String),
     Cancel,
-    /// A doubtful order for a landing. The relay replies to it, but does not carry it out.
-    Unclear(Doubt),
+    /// A doubtful order for a landing. The relay replies to it, but does not obey it.
+    Unclear(UnclearReason),
 }
 
-/// Why the relay does not carry out an order for a landing.
+/// Why the relay does not obey an order for a landing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Doubt {
+pub(crate) enum UnclearReason {
     /// It is misspelt, has other words, or is not in the first line.
     Words,
     /// The comment was edited, and another account may have made that edit.
@@ -39,9 +39,9 @@ pub(crate) enum Doubt {
     OtherBase,
 }
 
-/// Where an order is written. Each place has its own sequence of ids.
+/// Where an order is written. Each source has its own sequence of ids.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Place {
+pub(crate) enum OrderSource {
     Comment,
     Review,
     Label,
@@ -49,61 +49,77 @@ pub(crate) enum Place {
 
 /// A comment, a review or a change of the label.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Order {
+pub(crate) struct ForgeOrder {
     /// The forge's time, in milliseconds since 1970.
     pub(crate) at: u64,
     pub(crate) id: u64,
-    pub(crate) account: Account,
-    pub(crate) verb: Verb,
-    pub(crate) place: Place,
+    pub(crate) account: ForgeAccount,
+    pub(crate) action: OrderAction,
+    pub(crate) source: OrderSource,
     /// Whether the relay has already replied to this order.
     pub(crate) is_answered: bool,
 }
 
-impl Order {
+impl ForgeOrder {
     /// The order in a comment or review, if it has one.
-    fn of_text(item: &Value, place: Place) -> Option<Order> {
-        let text = item["body"].as_str().filter(|it| !it.starts_with(OWN_START) && item["system"] != true)?;
-        let order = Order::of(item, words::verb_in(text)?, place)?;
+    fn of_text(item: &Value, source: OrderSource) -> Option<ForgeOrder> {
+        let text =
+            item["body"].as_str().filter(|body| !body.starts_with(OWN_COMMENT_PREFIX) && item["system"] != true)?;
+        let order = ForgeOrder::of(item, words::action_in(text)?, source)?;
         let edited_at = time(&item["updated_at"]);
-        Some(match order.verb {
+        Some(match order.action {
             // An edit may have added the cancel, so use the time of the last edit.
-            Verb::Cancel => Order { at: order.at.max(edited_at.unwrap_or(0)), ..order },
-            _ if place == Place::Review => Order { verb: Verb::Unclear(Doubt::InReview), ..order },
-            _ if edited_at != Some(order.at) => Order { verb: Verb::Unclear(Doubt::Edited), ..order },
+            OrderAction::Cancel => ForgeOrder { at: order.at.max(edited_at.unwrap_or(0)), ..order },
+            _ if source == OrderSource::Review => {
+                ForgeOrder { action: OrderAction::Unclear(UnclearReason::InReview), ..order }
+            }
+            _ if edited_at != Some(order.at) => {
+                ForgeOrder { action: OrderAction::Unclear(UnclearReason::Edited), ..order }
+            }
             _ => order,
         })
     }
 
     /// The order in a change of the label `land`. Adding the label asks for a landing, and removing it cancels.
-    fn of_event(event: &Value) -> Option<Order> {
+    fn of_event(event: &Value) -> Option<ForgeOrder> {
         // The three tests are for GitHub, GitLab and Gitea, in this order.
         let is_added = event["event"] == "labeled" || event["action"] == "add" || event["body"] == "1";
         if !event["label"]["name"].as_str()?.eq_ignore_ascii_case(LABEL) {
             return None;
         }
-        Order::of(event, if is_added { Verb::Land(String::new()) } else { Verb::Cancel }, Place::Label)
+        ForgeOrder::of(
+            event,
+            if is_added { OrderAction::Land(String::new()) } else { OrderAction::Cancel },
+            OrderSource::Label,
+        )
     }
 
-    fn of(item: &Value, verb: Verb, place: Place) -> Option<Order> {
+    fn of(item: &Value, action: OrderAction, source: OrderSource) -> Option<ForgeOrder> {
         let at = time(&item["created_at"]).or(time(&item["submitted_at"]))?;
-        Some(Order { at, id: item["id"].as_u64()?, account: Account::of(item)?, verb, place, is_answered: false })
+        Some(ForgeOrder {
+            at,
+            id: item["id"].as_u64()?,
+            account: ForgeAccount::of(item)?,
+            action,
+            source,
+            is_answered: false,
+        })
     }
 
     /// Whether both are the same item of the forge, even if its text has changed.
-    pub(crate) fn is_same(&self, other: &Order) -> bool {
-        (self.at, self.id, self.place) == (other.at, other.id, other.place)
+    pub(crate) fn is_same(&self, other: &ForgeOrder) -> bool {
+        (self.at, self.id, self.source) == (other.at, other.id, other.source)
     }
 
     /// Whether this order may have come after the order with this time and id. The ids of reviews are not comparable
     /// with other ids, so a review in the same second may be the later one.
-    pub(super) fn may_follow(&self, (at, id): (u64, u64)) -> bool {
-        (self.at, self.id) > (at, id) || (self.at == at && self.place == Place::Review)
+    pub(super) fn may_follow(&self, at: u64, id: u64) -> bool {
+        (self.at, self.id) > (at, id) || (self.at == at && self.source == OrderSource::Review)
     }
 
     /// The invisible first line of the relay's reply to this order.
-    fn reply_mark(&self) -> String {
-        format!("{OWN_START}: reply to {} at {} -->\n", self.id, self.at)
+    fn reply_header(&self) -> String {
+        format!("{OWN_COMMENT_PREFIX}: reply to {} at {} -->\n", self.id, self.at)
     }
 }
 
@@ -116,10 +132,11 @@ impl SeenCancels {
     /// Most cancels to remember. The oldest go first.
     const MAX: usize = 1_000;
 
-    /// Sets the time of change of each cancel back, if its text is the same as at an earlier look.
-    pub(super) fn date(&mut self, comments: &mut [Value]) {
-        for comment in
-            comments.iter_mut().filter(|it| it["body"].as_str().and_then(words::verb_in) == Some(Verb::Cancel))
+    /// Sets the time of change of each cancel back, if its text is the same as at an earlier read.
+    pub(super) fn reset_edit_times(&mut self, comments: &mut [Value]) {
+        for comment in comments
+            .iter_mut()
+            .filter(|comment| comment["body"].as_str().and_then(words::action_in) == Some(OrderAction::Cancel))
         {
             let Some(id) = comment["id"].as_u64() else { continue };
             match self.0.get(&id).filter(|it| it["body"] == comment["body"]) {
@@ -135,70 +152,74 @@ impl SeenCancels {
 
 /// Collects the orders of one pull request, the oldest first. An order for a landing becomes `Unclear` if the base
 /// branch has changed since.
-fn orders_in(comments: &[Value], reviews: &[Value], events: &[Value]) -> Vec<Order> {
-    let changes_base = |it: &&Value| {
-        it["event"] == "base_ref_changed"
-            || it["event"] == "automatic_base_change_succeeded"
-            || it["type"] == "change_target_branch"
-            || (it["system"] == true && it["body"].as_str().is_some_and(|body| body.contains("target branch")))
+fn orders_in(comments: &[Value], reviews: &[Value], events: &[Value]) -> Vec<ForgeOrder> {
+    let changes_base = |item: &&Value| {
+        item["event"] == "base_ref_changed"
+            || item["event"] == "automatic_base_change_succeeded"
+            || item["type"] == "change_target_branch"
+            || (item["system"] == true && item["body"].as_str().is_some_and(|body| body.contains("target branch")))
     };
     let base_changed_at =
         comments.iter().chain(events).filter(changes_base).filter_map(|it| time(&it["created_at"])).max();
-    let mut orders = Vec::from_iter(comments.iter().filter_map(|it| Order::of_text(it, Place::Comment)));
-    orders.extend(reviews.iter().filter_map(|it| Order::of_text(it, Place::Review)));
-    orders.extend(events.iter().filter_map(Order::of_event));
-    for order in orders.iter_mut().filter(|it| matches!(it.verb, Verb::Land(_)) && Some(it.at) <= base_changed_at) {
-        order.verb = Verb::Unclear(Doubt::OtherBase);
+    let mut orders =
+        Vec::from_iter(comments.iter().filter_map(|comment| ForgeOrder::of_text(comment, OrderSource::Comment)));
+    orders.extend(reviews.iter().filter_map(|review| ForgeOrder::of_text(review, OrderSource::Review)));
+    orders.extend(events.iter().filter_map(ForgeOrder::of_event));
+    for order in orders
+        .iter_mut()
+        .filter(|order| matches!(order.action, OrderAction::Land(_)) && Some(order.at) <= base_changed_at)
+    {
+        order.action = OrderAction::Unclear(UnclearReason::OtherBase);
     }
     // Within one second, a review counts as the later one.
-    orders.sort_by_key(|it| (it.at, it.place == Place::Review, it.id));
+    orders.sort_by_key(|order| (order.at, order.source == OrderSource::Review, order.id));
     orders
 }
 
-impl Api {
+impl ForgeApi {
     /// The orders of all accounts, the oldest first.
-    pub(crate) async fn orders(&self, number: u64) -> Result<Vec<Order>, ApiError> {
+    pub(crate) async fn orders(&self, number: u64) -> Result<Vec<ForgeOrder>, ApiError> {
         let events = match self.config.kind {
-            Kind::Github => self.list(&format!("issues/{number}/events")).await?,
-            Kind::Gitlab => self.list(&format!("merge_requests/{number}/resource_label_events")).await?,
-            Kind::Gitea => self.list_without_links(&format!("issues/{number}/timeline")).await?,
+            ForgeKind::Github => self.list(&format!("issues/{number}/events")).await?,
+            ForgeKind::Gitlab => self.list(&format!("merge_requests/{number}/resource_label_events")).await?,
+            ForgeKind::Gitea => self.list_without_links(&format!("issues/{number}/timeline")).await?,
         };
         let reviews = match self.config.kind {
-            Kind::Github => {
+            ForgeKind::Github => {
                 let on_lines = self.list(&format!("pulls/{number}/comments")).await?;
                 [self.list(&format!("pulls/{number}/reviews")).await?, on_lines].concat()
             }
             // GitLab lists the texts of a review among the comments.
-            Kind::Gitlab => Vec::new(),
-            Kind::Gitea => events.iter().filter(|it| it["type"] == "review").cloned().collect(),
+            ForgeKind::Gitlab => Vec::new(),
+            ForgeKind::Gitea => events.iter().filter(|it| it["type"] == "review").cloned().collect(),
         };
-        let mut comments = self.list(&self.comments(number)).await?;
-        self.date_cancels(&mut comments);
+        let mut comments = self.list(&self.comments_path(number)).await?;
+        self.reset_cancel_edit_times(&mut comments);
         let own_comments =
             Vec::from_iter(comments.iter().filter(|it| self.is_own(it)).filter_map(|it| it["body"].as_str()));
         let mut orders = orders_in(&comments, &reviews, &events);
         for order in &mut orders {
-            let mark = order.reply_mark();
-            order.is_answered = own_comments.iter().any(|it| it.starts_with(&mark));
+            let header = order.reply_header();
+            order.is_answered = own_comments.iter().any(|it| it.starts_with(&header));
         }
         Ok(orders)
     }
 
     /// Answers an order in a new comment, so that the answer appears below the order.
-    pub(crate) async fn reply(&self, number: u64, order: &Order, text: &str) -> Result<(), ApiError> {
-        let body = json!({ "body": format!("{}{text}", order.reply_mark()) });
-        self.call(Method::POST, &self.comments(number), &body).await.map(drop)
+    pub(crate) async fn reply(&self, number: u64, order: &ForgeOrder, text: &str) -> Result<(), ApiError> {
+        let body = json!({ "body": format!("{}{text}", order.reply_header()) });
+        self.call(Method::POST, &self.comments_path(number), &body).await.map(drop)
     }
 
     /// The last of these orders that comes from an account that may give orders. Asks the forge once for each account.
     pub(crate) async fn last_of_a_writer<'a>(
         &self,
-        orders: &'a [Order],
-        demand: &Demand,
-    ) -> Result<Option<&'a Order>, ApiError> {
+        orders: &'a [ForgeOrder],
+        required: &RequiredApprovals,
+    ) -> Result<Option<&'a ForgeOrder>, ApiError> {
         let mut checked_accounts = BTreeSet::new();
         for order in orders.iter().rev() {
-            if checked_accounts.insert(order.account.id) && self.is_writer(&order.account, demand).await? {
+            if checked_accounts.insert(order.account.id) && self.is_writer(&order.account, required).await? {
                 return Ok(Some(order));
             }
         }
@@ -218,21 +239,21 @@ mod tests {
         json!({ "id": 1, "user": user, "body": body, "created_at": WRITTEN, "updated_at": updated_at })
     }
 
-    fn verbs(orders: Vec<Order>) -> Vec<Verb> {
-        orders.into_iter().map(|it| it.verb).collect()
+    fn actions(orders: Vec<ForgeOrder>) -> Vec<OrderAction> {
+        orders.into_iter().map(|it| it.action).collect()
     }
 
     #[test]
     fn a_cancel_counts_again_only_if_its_text_has_changed() {
         let mut seen = SeenCancels::default();
-        let looks = [
+        let reads = [
             ("/land cancel", WRITTEN, WRITTEN),
             ("/land cancel", LATER, WRITTEN),
             ("/land cancel\n\nagain", LATER, LATER),
         ];
-        for (body, updated_at, expected) in looks {
+        for (body, updated_at, expected) in reads {
             let mut comments = [json!({ "id": 7, "body": body, "updated_at": updated_at })];
-            seen.date(&mut comments);
+            seen.reset_edit_times(&mut comments);
             assert_eq!(comments[0]["updated_at"], expected, "{body}");
         }
     }
@@ -242,20 +263,23 @@ mod tests {
         let label = json!({ "name": "land" });
         let actor = json!({ "id": 2, "login": "ann" });
         let labelled = json!({ "id": 1, "event": "labeled", "actor": actor, "label": label, "created_at": WRITTEN });
-        let before = ("2026-01-01T09:59:59Z", Verb::Land(String::new()));
-        for (at, verb) in [before, (WRITTEN, Verb::Unclear(Doubt::OtherBase))] {
+        let before = ("2026-01-01T09:59:59Z", OrderAction::Land(String::new()));
+        for (at, action) in [before, (WRITTEN, OrderAction::Unclear(UnclearReason::OtherBase))] {
             let events = [labelled.clone(), json!({ "event": "base_ref_changed", "created_at": at })];
-            assert_eq!(verbs(orders_in(&[], &[], &events)), [verb]);
+            assert_eq!(actions(orders_in(&[], &[], &events)), [action]);
         }
     }
 
     #[test]
     fn an_edited_comment_can_cancel_from_its_edit_on_and_never_lands() {
         for updated_at in [LATER, ""] {
-            assert_eq!(verbs(orders_in(&[comment("/land", updated_at)], &[], &[])), [Verb::Unclear(Doubt::Edited)]);
+            assert_eq!(
+                actions(orders_in(&[comment("/land", updated_at)], &[], &[])),
+                [OrderAction::Unclear(UnclearReason::Edited)]
+            );
         }
         let orders = orders_in(&[comment("/land cancel", LATER)], &[], &[]);
-        assert_eq!((&orders[0].verb, Some(orders[0].at)), (&Verb::Cancel, time(&json!(LATER))));
+        assert_eq!((&orders[0].action, Some(orders[0].at)), (&OrderAction::Cancel, time(&json!(LATER))));
     }
 
     #[test]
@@ -263,8 +287,8 @@ mod tests {
         let review =
             |body: &str| json!({ "id": 1, "user": { "id": 2, "login": "ann" }, "body": body, "submitted_at": LATER });
         let orders = orders_in(&[], &[review("/land"), review("/land cancel")], &[]);
-        assert!(orders[1].may_follow((orders[1].at, 5)));
-        assert_eq!(verbs(orders), [Verb::Unclear(Doubt::InReview), Verb::Cancel]);
+        assert!(orders[1].may_follow(orders[1].at, 5));
+        assert_eq!(actions(orders), [OrderAction::Unclear(UnclearReason::InReview), OrderAction::Cancel]);
     }
 
     #[test]

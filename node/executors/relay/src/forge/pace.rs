@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use redlatch_base::world::Monotonic;
 
-use super::Kind;
+use super::ForgeKind;
 
 const MINUTE: Duration = Duration::from_secs(60);
 const HOUR: Duration = Duration::from_secs(60 * 60);
@@ -41,12 +41,12 @@ impl Pace {
 
     /// Pause between two polls of the pull requests. It is longer on GitLab, where a call uses up the rate limit even
     /// if its answer is unchanged.
-    pub(crate) fn requests_interval(&self, kind: Kind) -> Duration {
-        self.for_each_repository(if kind == Kind::Gitlab { 1_200 } else { 500 }).max(Duration::from_secs(2))
+    pub(crate) fn requests_interval(&self, kind: ForgeKind) -> Duration {
+        self.for_each_repository(if kind == ForgeKind::Gitlab { 1_200 } else { 500 }).max(Duration::from_secs(2))
     }
 
     /// How often the refs are compared with the journal. The sentinel expects a report every minute.
-    pub(crate) fn survey_interval(&self) -> Duration {
+    pub(crate) fn comparison_interval(&self) -> Duration {
         self.for_each_repository(1_000).clamp(Duration::from_secs(10), MINUTE)
     }
 

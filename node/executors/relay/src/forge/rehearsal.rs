@@ -1,8 +1,5 @@
 //! The trials of `gate rehearse` on a pull request. The administrator's token plays a user who comments, labels and
 //! reviews. Each trial then checks that the relay, with its own token, sees what that user has done.
-//!
-//! A *trial* tests one assumption about the forge, and its result is a `Finding`. An *order* is a comment or label that
-//! asks for a landing, or cancels one.
 
 use std::time::Duration;
 
@@ -13,9 +10,9 @@ use redlatch_types::records::{GitRef, LandPayload, PullRequestLink, Text};
 use redlatch_types::{Bytes, Name};
 use serde_json::{Value, json};
 
-use super::objections::{Demand, Landing, Objection};
+use super::objections::{LandingFacts, Objection, RequiredApprovals};
 use super::orders::LABEL;
-use super::{Api, ApiError, CommitState, Kind, PullRequest, Verb};
+use super::{ApiError, CommitState, ForgeApi, ForgeKind, OrderAction, PullRequest};
 
 /// The common prefix of a rehearsal's branches.
 pub(crate) const FOLDER: &str = "refs/heads/redlatch-rehearsal/";
@@ -40,7 +37,7 @@ const MERGE_SETTINGS: &str = "allow_merge_commit allow_squash_merge allow_rebase
 
 /// The result of one trial. Each text is the reason.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Finding {
+pub(crate) enum TrialResult {
     Holds,
     /// The relay works, but with a limitation.
     Limited(String),
@@ -50,14 +47,14 @@ pub(crate) enum Finding {
     Skipped(String),
 }
 
-impl Finding {
+impl TrialResult {
     /// Holds, unless there is a reason against the assumption.
-    pub(crate) fn unless(reason: Option<String>) -> Finding {
-        reason.map_or(Finding::Holds, Finding::Fails)
+    pub(crate) fn unless(reason: Option<String>) -> TrialResult {
+        reason.map_or(TrialResult::Holds, TrialResult::Fails)
     }
 
-    pub(crate) fn holds_if(holds: bool, otherwise: &str) -> Finding {
-        Finding::unless((!holds).then(|| otherwise.to_owned()))
+    pub(crate) fn holds_if(holds: bool, otherwise: &str) -> TrialResult {
+        TrialResult::unless((!holds).then(|| otherwise.to_owned()))
     }
 }
 
@@ -77,7 +74,7 @@ fn topic() -> &'static str {
     &TOPIC[BRANCHES.len()..]
 }
 
-impl Api {
+impl ForgeApi {
     /// Opens the pull request of a rehearsal, and returns its number.
     pub(crate) async fn open_rehearsal(&self) -> Result<u64, ApiError> {
         Ok(self.open_pull_request(topic(), BASE, TITLE).await?.number)
@@ -97,41 +94,41 @@ impl Api {
             _ => return Ok(()),
         };
         let (method, body) = match self.config.kind {
-            Kind::Gitlab => (Method::PUT, json!({ "state_event": "close" })),
-            Kind::Github | Kind::Gitea => (Method::PATCH, json!({ "state": "closed" })),
+            ForgeKind::Gitlab => (Method::PUT, json!({ "state_event": "close" })),
+            ForgeKind::Github | ForgeKind::Gitea => (Method::PATCH, json!({ "state": "closed" })),
         };
-        self.call(method, &format!("{}/{}", self.pulls(), open.number), &body).await.map(drop)
+        self.call(method, &format!("{}/{}", self.pulls_path(), open.number), &body).await.map(drop)
     }
 
     /// Whether the relay sees the settings that `admin` sees, and on GitHub the rules of a branch.
-    pub(crate) async fn try_settings(&self, admin: &Api) -> Result<Finding, ApiError> {
+    pub(crate) async fn try_settings(&self, admin: &ForgeApi) -> Result<TrialResult, ApiError> {
         let relay_view = self.get("").await?;
         let admin_view = admin.get("").await?;
-        let hidden = Vec::from_iter(MERGE_SETTINGS.split(' ').filter(|it| relay_view[it] != admin_view[it]));
+        let hidden = Vec::from_iter(MERGE_SETTINGS.split(' ').filter(|name| relay_view[name] != admin_view[name]));
         Ok(if !hidden.is_empty() {
-            Finding::Limited(format!("the relay cannot read {}, so it uses defaults", hidden.join(", ")))
-        } else if self.config.kind == Kind::Github && self.branch_rules(BASE).await?.is_empty() {
-            Finding::Limited("the relay sees no rule of a branch, so it can choose a forbidden method".to_owned())
+            TrialResult::Limited(format!("the relay cannot read {}, so it uses defaults", hidden.join(", ")))
+        } else if self.config.kind == ForgeKind::Github && self.branch_rules(BASE).await?.is_empty() {
+            TrialResult::Limited("the relay sees no rule of a branch, so it can choose a forbidden method".to_owned())
         } else {
-            Finding::Holds
+            TrialResult::Holds
         })
     }
 
     /// Reads the list of pull requests twice. The forge should answer the second request with "not modified".
-    pub(crate) async fn try_unchanged_answer(&self) -> Result<Finding, ApiError> {
-        let read = async || self.exchange(Method::GET, self.pulls(), &Value::Null, &[]).await;
+    pub(crate) async fn try_unchanged_answer(&self) -> Result<TrialResult, ApiError> {
+        let read = async || self.exchange(Method::GET, self.pulls_path(), &Value::Null, &[]).await;
         read().await?;
         Ok(if read().await?.status() == StatusCode::NOT_MODIFIED {
-            Finding::Holds
+            TrialResult::Holds
         } else {
-            Finding::Limited("the forge sends each list again, which counts if it limits the rate".to_owned())
+            TrialResult::Limited("the forge sends each list again, which counts if it limits the rate".to_owned())
         })
     }
 
     /// `admin` opens an issue, and the relay closes it.
-    pub(crate) async fn try_issue(&self, admin: &Api) -> Result<Finding, ApiError> {
+    pub(crate) async fn try_issue(&self, admin: &ForgeApi) -> Result<TrialResult, ApiError> {
         let opened = match admin.call(Method::POST, "issues", &json!({ "title": TITLE })).await {
-            Err(error @ ApiError::Refused { .. }) => return Ok(Finding::Skipped(error.to_string())),
+            Err(error @ ApiError::Refused { .. }) => return Ok(TrialResult::Skipped(error.to_string())),
             opened => opened?,
         };
         let number = opened["number"].as_u64().or(opened["iid"].as_u64()).unwrap_or(0);
@@ -139,32 +136,45 @@ impl Api {
         let is_closed = admin.get(&format!("issues/{number}")).await?["state"] == "closed";
         admin.close_issue(number).await?;
         match closed {
-            Ok(()) if is_closed => Ok(Finding::Holds),
-            Ok(()) => Ok(Finding::Limited("the issue stays open".to_owned())),
-            Err(error @ ApiError::Refused { .. }) => Ok(Finding::Limited(format!("issues stay open: {error}"))),
+            Ok(()) if is_closed => Ok(TrialResult::Holds),
+            Ok(()) => Ok(TrialResult::Limited("the issue stays open".to_owned())),
+            Err(error @ ApiError::Refused { .. }) => Ok(TrialResult::Limited(format!("issues stay open: {error}"))),
             Err(error) => Err(error),
         }
     }
 
     /// The id of the label that asks for a landing, if the repository has it.
     pub(crate) async fn landing_label(&self) -> Result<Option<u64>, ApiError> {
-        let is_landing_label = |it: &&Value| it["name"].as_str().is_some_and(|name| name.eq_ignore_ascii_case(LABEL));
+        let is_landing_label =
+            |label: &&Value| label["name"].as_str().is_some_and(|name| name.eq_ignore_ascii_case(LABEL));
         Ok(self.list("labels").await?.iter().find(is_landing_label).and_then(|it| it["id"].as_u64()))
     }
 
-    /// Creates that label, and returns its id and its path.
-    pub(crate) async fn create_landing_label(&self) -> Result<(u64, String), ApiError> {
-        let is_github = self.config.kind == Kind::Github;
+    pub(crate) async fn create_landing_label(&self) -> Result<CreatedLabel, ApiError> {
+        let is_github = self.config.kind == ForgeKind::Github;
         let label = json!({ "name": LABEL, "color": if is_github { "cc0000" } else { "#cc0000" } });
         let id = self.call(Method::POST, "labels", &label).await?["id"].as_u64().unwrap_or(0);
-        Ok((id, if is_github { format!("labels/{LABEL}") } else { format!("labels/{id}") }))
+        let path = if is_github { format!("labels/{LABEL}") } else { format!("labels/{id}") };
+        Ok(CreatedLabel { id, path })
     }
+}
+
+pub(crate) struct CreatedLabel {
+    pub(crate) id: u64,
+    /// The label's path in the API.
+    pub(crate) path: String,
+}
+
+/// The orders that ask for a landing.
+struct LandingOrders {
+    count: usize,
+    is_any_from_writer: bool,
 }
 
 /// The pull request of a rehearsal.
 pub(crate) struct PullTrials<'a> {
-    pub(crate) relay: &'a Api,
-    pub(crate) admin: &'a Api,
+    pub(crate) relay: &'a ForgeApi,
+    pub(crate) admin: &'a ForgeApi,
     pub(crate) repository: &'a Name,
     pub(crate) number: u64,
     /// The head that the relay has pushed last.
@@ -172,105 +182,113 @@ pub(crate) struct PullTrials<'a> {
 }
 
 impl PullTrials<'_> {
-    fn kind(&self) -> Kind {
+    fn kind(&self) -> ForgeKind {
         self.relay.config.kind
     }
 
     fn path(&self, rest: &str) -> String {
-        format!("{}/{}{rest}", self.relay.pulls(), self.number)
+        format!("{}/{}{rest}", self.relay.pulls_path(), self.number)
     }
 
-    pub(crate) async fn comment(&self) -> Result<Finding, ApiError> {
+    pub(crate) async fn comment(&self) -> Result<TrialResult, ApiError> {
         let mut id = None;
         for text in ["A first text.", "A second text."] {
             self.relay.comment(self.number, id, text).await?;
             match self.relay.own_comment(self.number).await? {
                 Some(own) if own.text.trim() == text => id = Some(own.id),
-                _ => return Ok(Finding::Fails("the relay does not find the comment that it has written".to_owned())),
+                _ => {
+                    return Ok(TrialResult::Fails(
+                        "the relay does not find the comment that it has written".to_owned(),
+                    ));
+                }
             }
         }
-        Ok(Finding::Holds)
+        Ok(TrialResult::Holds)
     }
 
-    pub(crate) async fn status(&self) -> Result<Finding, ApiError> {
+    pub(crate) async fn status(&self) -> Result<TrialResult, ApiError> {
         let commit = hex::encode(self.head);
         let text = "A rehearsal of redlatch";
         self.relay.set_status(&commit, CommitState::Pending, text, None).await?;
         self.relay.set_status(&commit, CommitState::Success, text, None).await?;
         let is_shown = eventually(async || self.relay.status(&commit).await.map(|it| it.text == text)).await?;
-        Ok(Finding::holds_if(is_shown, "the commit does not show the relay's status"))
+        Ok(TrialResult::holds_if(is_shown, "the commit does not show the relay's status"))
     }
 
-    /// How many orders ask for a landing, and whether the account of the last one may write.
-    async fn landing_orders(&self) -> Result<(usize, bool), ApiError> {
+    async fn landing_orders(&self) -> Result<LandingOrders, ApiError> {
         let mut orders = self.relay.orders(self.number).await?;
-        orders.retain(|it| matches!(it.verb, Verb::Land(_)));
-        Ok((orders.len(), self.relay.last_of_a_writer(&orders, &Demand::default()).await?.is_some()))
+        orders.retain(|order| matches!(order.action, OrderAction::Land(_)));
+        let is_any_from_writer = self.relay.last_of_a_writer(&orders, &RequiredApprovals::default()).await?.is_some();
+        Ok(LandingOrders { count: orders.len(), is_any_from_writer })
     }
 
     /// Gives an order as the administrator, with this API call, and checks that the relay finds it. The list of pull
     /// requests must show a change too, because the relay reads the orders of a pull request only then.
-    async fn order(&self, method: Method, path: &str, body: &Value) -> Result<Finding, ApiError> {
+    async fn order(&self, method: Method, path: &str, body: &Value) -> Result<TrialResult, ApiError> {
         let version = async || {
             let listed = self.relay.last_changed_pull_requests(1).await?;
             Ok::<_, ApiError>(listed.into_iter().find(|it| it.number == self.number).map(|it| it.version))
         };
-        let (before, _) = self.landing_orders().await?;
+        let before = self.landing_orders().await?.count;
         world::sleep(TIME_STEP).await;
         let old_version = version().await?;
         self.admin.call(method, path, body).await?;
         if !eventually(async || version().await.map(|it| it != old_version)).await? {
-            return Ok(Finding::Fails("the list of pull requests shows no change".to_owned()));
+            return Ok(TrialResult::Fails("the list of pull requests shows no change".to_owned()));
         }
-        if !eventually(async || self.landing_orders().await.map(|(count, _)| count > before)).await? {
-            return Ok(Finding::Fails("the relay does not find the order".to_owned()));
+        if !eventually(async || self.landing_orders().await.map(|it| it.count > before)).await? {
+            return Ok(TrialResult::Fails("the relay does not find the order".to_owned()));
         }
-        let (_, may_write) = self.landing_orders().await?;
-        Ok(Finding::holds_if(may_write, "the forge does not tell the relay that the administrator may write"))
+        let may_write = self.landing_orders().await?.is_any_from_writer;
+        Ok(TrialResult::holds_if(may_write, "the forge does not tell the relay that the administrator may write"))
     }
 
-    pub(crate) async fn order_by_comment(&self) -> Result<Finding, ApiError> {
-        self.order(Method::POST, &self.admin.comments(self.number), &json!({ "body": "/land" })).await
+    pub(crate) async fn order_by_comment(&self) -> Result<TrialResult, ApiError> {
+        self.order(Method::POST, &self.admin.comments_path(self.number), &json!({ "body": "/land" })).await
     }
 
-    pub(crate) async fn order_by_label(&self, label_id: u64) -> Result<Finding, ApiError> {
+    pub(crate) async fn order_by_label(&self, label_id: u64) -> Result<TrialResult, ApiError> {
         let labels = format!("issues/{}/labels", self.number);
         match self.kind() {
-            Kind::Github => self.order(Method::POST, &labels, &json!({ "labels": [LABEL] })).await,
-            Kind::Gitea => self.order(Method::POST, &labels, &json!({ "labels": [label_id] })).await,
-            Kind::Gitlab => self.order(Method::PUT, &self.path(""), &json!({ "add_labels": LABEL })).await,
+            ForgeKind::Github => self.order(Method::POST, &labels, &json!({ "labels": [LABEL] })).await,
+            ForgeKind::Gitea => self.order(Method::POST, &labels, &json!({ "labels": [label_id] })).await,
+            ForgeKind::Gitlab => self.order(Method::PUT, &self.path(""), &json!({ "add_labels": LABEL })).await,
         }
     }
 
     /// Writes a comment, and then edits it to `/land`. The relay must not treat that as an order.
-    pub(crate) async fn edited_comment(&self) -> Result<Finding, ApiError> {
-        let (before, _) = self.landing_orders().await?;
+    pub(crate) async fn edited_comment(&self) -> Result<TrialResult, ApiError> {
+        let before = self.landing_orders().await?.count;
         let written =
-            self.admin.call(Method::POST, &self.admin.comments(self.number), &json!({ "body": "No." })).await?;
+            self.admin.call(Method::POST, &self.admin.comments_path(self.number), &json!({ "body": "No." })).await?;
         let path = self.admin.comment_path(self.number, written["id"].as_u64().unwrap_or(0));
-        let method = if self.kind() == Kind::Gitlab { Method::PUT } else { Method::PATCH };
+        let method = if self.kind() == ForgeKind::Gitlab { Method::PUT } else { Method::PATCH };
         world::sleep(TIME_STEP).await;
         self.admin.call(method, &path, &json!({ "body": "/land" })).await?;
-        let (after, _) = self.landing_orders().await?;
-        Ok(Finding::holds_if(after <= before, "the forge hides the edit, so one account can ask in another's name"))
+        let after = self.landing_orders().await?.count;
+        Ok(TrialResult::holds_if(after <= before, "the forge hides the edit, so one account can ask in another's name"))
     }
 
     /// Polls the relay's objection to a landing of `head` that needs one approval. Returns whether `is_expected`
     /// accepts the objection, or its absence, before the timeout.
-    async fn objects(&self, head: &[u8], is_expected: impl Fn(Option<Objection>) -> bool) -> Result<bool, ApiError> {
+    async fn wait_for_objection(
+        &self,
+        head: &[u8],
+        is_expected: impl Fn(Option<Objection>) -> bool,
+    ) -> Result<bool, ApiError> {
         let resource = GitRef { repository: self.repository.clone(), reference: Text::lossy(BASE) };
         let land = LandPayload { resource, old: Bytes::default(), new: Bytes(head.to_vec()) };
         let wanted = PullRequestLink { number: self.number, head: land.new.clone() };
-        let mut demand = Demand::default();
-        demand.approvals = 1;
-        let landing = Landing { land: &land, pull_request: Some(&wanted), requested: None, demand: &demand };
+        let mut required = RequiredApprovals::default();
+        required.approvals = 1;
+        let landing = LandingFacts { land: &land, pull_request: Some(&wanted), requested: None, required: &required };
         eventually(async || self.relay.objection(&landing).await.map(&is_expected)).await
     }
 
     /// Checks that the relay objects to a landing of `old_head`. The caller has pushed a new commit on top of it.
-    pub(crate) async fn new_head(&self, old_head: &[u8]) -> Result<Finding, ApiError> {
-        let objects = self.objects(old_head, |it| it == Some(Objection::NewHead)).await?;
-        Ok(Finding::holds_if(objects, "the pull request still shows its old head"))
+    pub(crate) async fn new_head(&self, old_head: &[u8]) -> Result<TrialResult, ApiError> {
+        let objects = self.wait_for_objection(old_head, |it| it == Some(Objection::NewHead)).await?;
+        Ok(TrialResult::holds_if(objects, "the pull request still shows its old head"))
     }
 
     async fn review(&self, event: &str, text: &str) -> Result<(), ApiError> {
@@ -278,63 +296,66 @@ impl PullTrials<'_> {
         self.admin.call(Method::POST, &self.path("/reviews"), &review).await.map(drop)
     }
 
-    pub(crate) async fn cancel_in_review(&self) -> Result<Finding, ApiError> {
-        if self.kind() == Kind::Gitlab {
-            return Ok(Finding::Skipped("on GitLab the text of a review is a comment".to_owned()));
+    pub(crate) async fn cancel_in_review(&self) -> Result<TrialResult, ApiError> {
+        if self.kind() == ForgeKind::Gitlab {
+            return Ok(TrialResult::Skipped("on GitLab the text of a review is a comment".to_owned()));
         }
         self.review("COMMENT", "/land cancel").await?;
-        let has_cancel =
-            async || self.relay.orders(self.number).await.map(|all| all.iter().any(|it| it.verb == Verb::Cancel));
-        Ok(Finding::holds_if(eventually(has_cancel).await?, "the relay does not find the order"))
+        let has_cancel = async || {
+            self.relay.orders(self.number).await.map(|all| all.iter().any(|it| it.action == OrderAction::Cancel))
+        };
+        Ok(TrialResult::holds_if(eventually(has_cancel).await?, "the relay does not find the order"))
     }
 
-    pub(crate) async fn changes_requested(&self) -> Result<Finding, ApiError> {
-        if self.kind() == Kind::Gitlab {
-            return Ok(Finding::Skipped("GitLab's REST API has no call that requests changes".to_owned()));
+    pub(crate) async fn changes_requested(&self) -> Result<TrialResult, ApiError> {
+        if self.kind() == ForgeKind::Gitlab {
+            return Ok(TrialResult::Skipped("GitLab's REST API has no call that requests changes".to_owned()));
         }
         self.review("REQUEST_CHANGES", TITLE).await?;
-        let objects = self.objects(self.head, |it| matches!(it, Some(Objection::ChangesRequested(_)))).await?;
-        Ok(Finding::holds_if(objects, "the relay does not see the administrator's review"))
+        let objects = self
+            .wait_for_objection(self.head, |objection| matches!(objection, Some(Objection::ChangesRequested(_))))
+            .await?;
+        Ok(TrialResult::holds_if(objects, "the relay does not see the administrator's review"))
     }
 
-    pub(crate) async fn approval(&self) -> Result<Finding, ApiError> {
+    pub(crate) async fn approval(&self) -> Result<TrialResult, ApiError> {
         match self.kind() {
-            Kind::Github => self.review("APPROVE", TITLE).await?,
-            Kind::Gitea => self.review("APPROVED", TITLE).await?,
-            Kind::Gitlab => drop(self.admin.call(Method::POST, &self.path("/approve"), &json!({})).await?),
+            ForgeKind::Github => self.review("APPROVE", TITLE).await?,
+            ForgeKind::Gitea => self.review("APPROVED", TITLE).await?,
+            ForgeKind::Gitlab => drop(self.admin.call(Method::POST, &self.path("/approve"), &json!({})).await?),
         }
-        let is_approved = self.objects(self.head, |it| it.is_none()).await?;
-        Ok(Finding::holds_if(is_approved, "the relay does not count the administrator's approval"))
+        let is_approved = self.wait_for_objection(self.head, |it| it.is_none()).await?;
+        Ok(TrialResult::holds_if(is_approved, "the relay does not count the administrator's approval"))
     }
 
-    pub(crate) async fn merge_button(&self) -> Result<Finding, ApiError> {
+    pub(crate) async fn merge_button(&self) -> Result<TrialResult, ApiError> {
         let (method, body) = match self.kind() {
-            Kind::Github | Kind::Gitlab => (Method::PUT, json!({})),
-            Kind::Gitea => (Method::POST, json!({ "Do": "merge" })),
+            ForgeKind::Github | ForgeKind::Gitlab => (Method::PUT, json!({})),
+            ForgeKind::Gitea => (Method::POST, json!({ "Do": "merge" })),
         };
         match self.admin.call(method, &self.path("/merge"), &body).await {
-            Ok(_) => Ok(Finding::Fails("the administrator has merged the pull request".to_owned())),
-            Err(ApiError::Refused { status: 403 | 405 | 422, .. }) => Ok(Finding::Holds),
+            Ok(_) => Ok(TrialResult::Fails("the administrator has merged the pull request".to_owned())),
+            Err(ApiError::Refused { status: 403 | 405 | 422, .. }) => Ok(TrialResult::Holds),
             // That is GitLab's answer to an account that may not merge.
-            Err(ApiError::Unauthorized(_)) if self.kind() == Kind::Gitlab => Ok(Finding::Holds),
+            Err(ApiError::Unauthorized(_)) if self.kind() == ForgeKind::Gitlab => Ok(TrialResult::Holds),
             Err(error) => Err(error),
         }
     }
 
     /// Checks that the pull request ends after the caller has landed its head. GitHub and GitLab should notice the
     /// landing by themselves. Gitea must be told.
-    pub(crate) async fn merged(&self) -> Result<Finding, ApiError> {
+    pub(crate) async fn merged(&self) -> Result<TrialResult, ApiError> {
         let has_ended = async || self.relay.pull_request(self.number).await.map(|it| !it.is_open);
-        if self.kind() != Kind::Gitea && eventually(&has_ended).await? {
-            return Ok(Finding::Holds);
+        if self.kind() != ForgeKind::Gitea && eventually(&has_ended).await? {
+            return Ok(TrialResult::Holds);
         }
         self.relay.close(self.number, &hex::encode(self.head)).await?;
         if !eventually(&has_ended).await? {
-            return Ok(Finding::Fails("the pull request stays open".to_owned()));
+            return Ok(TrialResult::Fails("the pull request stays open".to_owned()));
         }
         Ok(match self.kind() {
-            Kind::Gitea => Finding::Holds,
-            Kind::Github | Kind::Gitlab => Finding::Limited(
+            ForgeKind::Gitea => TrialResult::Holds,
+            ForgeKind::Github | ForgeKind::Gitlab => TrialResult::Limited(
                 "the forge has not noticed the merge, so the relay has closed the pull request".to_owned(),
             ),
         })

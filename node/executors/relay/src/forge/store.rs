@@ -1,9 +1,8 @@
 //! The refs of a repository on a forge. Git reads and moves them, through a bare repository in the gate's state.
 //!
-//! `Store` implements the trait `Forge`, through which `redlatch-gate` lands and reverts on a forge. Each protected ref
-//! has a *fence*: a helper branch that every landing moves in the same atomic push. Once the fence has moved, a delayed
-//! earlier push fails. The message of the fence's commit records the marker of a landing, and whether the fence is
-//! *closed* for that landing, which means that the relay has given it up.
+//! `redlatch-gate` lands and reverts through the trait `Forge`, which [`ForgeStore`] implements. Each protected ref has
+//! a fence: a helper branch that every landing moves in the same atomic push. Once the fence has moved, a delayed
+//! earlier push fails. The message of the fence's commit records the marker of a landing, and a [`FenceState`].
 
 mod logs;
 mod rehearsal;
@@ -19,17 +18,17 @@ use redlatch_base::{file, world};
 use redlatch_client::carrier::GatedRepository;
 use redlatch_client::client::random;
 use redlatch_client::git::{self, Git, GitError, ObjectId};
+use redlatch_gate::comparison::Refs;
 use redlatch_gate::push::CANDIDATES;
 use redlatch_gate::relay::{Fence, Forge, PushFailure};
 use redlatch_gate::rules::binding::{ListedContents, Move};
-use redlatch_gate::survey::Refs;
 use redlatch_gate::{GateError, Refused};
 use redlatch_link::fetch_checks::checked_fetch;
 use redlatch_types::records::{FENCES, Intent, LandPayload, PullRequestRules, RollbackOrder, Text};
 use redlatch_types::{Bytes, Digest, OrganismId};
 
-use super::Api;
-use super::objections::{Demand, Landing};
+use super::ForgeApi;
+use super::objections::{LandingFacts, RequiredApprovals};
 use super::queue::QueuedPulls;
 
 /// How long the forge may take to list refs, or to answer a push.
@@ -39,7 +38,7 @@ const DELETIONS_MAX: usize = 10;
 /// How long a fetch may take. The first one brings the whole history.
 const FETCH_TIMEOUT: Duration = Duration::from_secs(15 * 60);
 
-/// How long a round of the relay waits for a fetch.
+/// How long the landing loop waits for a fetch.
 const FETCH_WAIT: Duration = Duration::from_secs(3);
 
 /// What GitHub and GitLab say when they reject a push because of their own fault.
@@ -50,15 +49,33 @@ const FENCE_SUBJECT: &str = "[skip ci] Move a fence of redlatch";
 /// The file `vercel.json` in each commit of a fence. Vercel ignores `[skip ci]`, but obeys this file.
 const VERCEL_SETTINGS: &str = "{ \"git\": { \"deploymentEnabled\": false } }\n";
 
-/// One update in a push: the ref, the id that it must have before, and its new id. An empty old id means that the ref
-/// must not exist. An empty new id deletes the ref.
-type Update<'a> = (&'a str, &'a [u8], &'a [u8]);
+/// One update in a push.
+#[derive(Clone, Copy)]
+struct PushedRef<'a> {
+    name: &'a str,
+    /// The id that the ref must have before. Empty if the ref must not exist.
+    old: &'a [u8],
+    /// An empty id deletes the ref.
+    new: &'a [u8],
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum FenceState {
+    Open,
+    /// The relay has given the landing up.
+    Closed,
+}
+
+struct FetchedCommit {
+    id: ObjectId,
+    content: Vec<u8>,
+}
 
 /// A repository on a forge.
 #[derive(Clone)]
-pub(crate) struct Store {
+pub(crate) struct ForgeStore {
     git: Git,
-    api: Arc<Api>,
+    api: Arc<ForgeApi>,
     organism: OrganismId,
     /// Whether candidates may contain submodule entries. `None` until the nodes have supplied this setting.
     pub(crate) allows_submodules: Option<bool>,
@@ -68,15 +85,15 @@ pub(crate) struct Store {
     pub(crate) fetching: Arc<Mutex<()>>,
 }
 
-impl Store {
+impl ForgeStore {
     /// The name of the bare repository in the gate's state.
     pub(crate) const FOLDER: &str = "forge";
 
     /// Creates the bare repository below `state`, unless it exists.
-    pub(crate) fn open(api: Arc<Api>, state: &Path, organism: OrganismId) -> Result<Store, GateError> {
-        let folder = std::path::absolute(state.join(Store::FOLDER)).unwrap_or_default();
+    pub(crate) fn open(api: Arc<ForgeApi>, state: &Path, organism: OrganismId) -> Result<ForgeStore, GateError> {
+        let folder = std::path::absolute(state.join(ForgeStore::FOLDER)).unwrap_or_default();
         file::create_private_folder(&folder).map_err(Failure::from)?;
-        let store = Store {
+        let store = ForgeStore {
             git: Git::in_folder(&folder).with("GIT_DIR", &folder),
             api,
             organism,
@@ -85,7 +102,7 @@ impl Store {
             fetching: Arc::default(),
         };
         if !folder.join("HEAD").exists() {
-            let is_sha256 = store.refs(false)?.values().any(|it| it.len() == 32);
+            let is_sha256 = store.branches_and_tags()?.values().any(|it| it.len() == 32);
             store.git.run(&[
                 "init",
                 "-q",
@@ -98,8 +115,8 @@ impl Store {
     }
 
     /// The same repository for another token.
-    pub(crate) fn for_api(&self, api: Arc<Api>) -> Store {
-        Store { api, ..self.clone() }
+    pub(crate) fn for_api(&self, api: Arc<ForgeApi>) -> ForgeStore {
+        ForgeStore { api, ..self.clone() }
     }
 
     /// A git command that logs in to the forge, and may run for at most `limit`. The login is passed in environment
@@ -147,16 +164,21 @@ impl Store {
         redlatch_client::access::probe_push(remote, &self.api.config.url)
     }
 
-    /// Lists all refs on the forge if `is_all`, and otherwise only the branches and tags.
-    pub(crate) fn refs(&self, is_all: bool) -> Result<Refs, GateError> {
-        let kinds: &[&str] = if is_all { &["--refs"] } else { &["--refs", "--heads", "--tags"] };
+    pub(crate) fn all_refs(&self) -> Result<Refs, GateError> {
+        self.list_refs(&["--refs"])
+    }
+
+    pub(crate) fn branches_and_tags(&self) -> Result<Refs, GateError> {
+        self.list_refs(&["--refs", "--heads", "--tags"])
+    }
+
+    fn list_refs(&self, kinds: &[&str]) -> Result<Refs, GateError> {
         let arguments = [&["ls-remote"], kinds, &["--end-of-options", &self.api.config.url]].concat();
         Ok(git::listed_refs(&self.remote(ANSWER_TIMEOUT)?.run(&arguments)?))
     }
 
-    /// Fetches a commit unless the local repository has it. Returns its id, and its content after checking it against
-    /// the id.
-    fn commit(&self, id: &[u8]) -> Result<(ObjectId, Vec<u8>), GateError> {
+    /// Fetches a commit unless the local repository has it. Checks the content against the id.
+    fn fetch_commit(&self, id: &[u8]) -> Result<FetchedCommit, GateError> {
         let (id, format) = ObjectId::of_bytes(id).ok_or(Refused::IntentMismatch)?;
         if self.git.resolve(&id.to_string(), format).is_err() {
             // Store the commit under a ref, so that the next fetch need not transfer its history again. The ref is
@@ -172,20 +194,20 @@ impl Store {
             ]))?;
         }
         let content = self.git.commit(&id, format)?;
-        Ok((id, content))
+        Ok(FetchedCommit { id, content })
     }
 
     /// Fetches a candidate. `None` if the forge does not have it. If the fetch takes longer than `FETCH_WAIT`, this
     /// returns `Unavailable`, and the fetch goes on in the background. So a long fetch delays no stop.
-    async fn candidate(&self, id: &Bytes) -> Result<Option<ObjectId>, GateError> {
+    async fn fetch_candidate(&self, id: &Bytes) -> Result<Option<ObjectId>, GateError> {
         let busy = || GateError::Unavailable("a candidate is still being fetched".to_owned());
         let store = self.clone();
         let id = id.0.clone();
         let fetch = world::blocking(move || {
             let _fetching = store.fetching.try_lock().map_err(|_| busy())?;
-            match store.commit(&id) {
-                Err(_) if !store.refs(true)?.contains_key(&format!("{CANDIDATES}{}", hex::encode(&id))) => Ok(None),
-                fetched => fetched.map(|(commit, _)| Some(commit)),
+            match store.fetch_commit(&id) {
+                Err(_) if !store.all_refs()?.contains_key(&format!("{CANDIDATES}{}", hex::encode(&id))) => Ok(None),
+                fetched => fetched.map(|it| Some(it.id)),
             }
         });
         world::timeout(FETCH_WAIT, fetch).await.map_err(|_| busy())?
@@ -199,12 +221,12 @@ impl Store {
             let arguments = ["ls-remote", "--end-of-options", &self.api.config.url, "HEAD"];
             base = git::listed_refs(&self.remote(ANSWER_TIMEOUT)?.run(&arguments)?).remove("HEAD");
         }
-        let base = base.map(|it| self.commit(&it)).transpose()?.map(|(id, _)| id);
+        let base = base.map(|it| self.fetch_commit(&it)).transpose()?.map(|it| it.id);
         Ok(self.git.brings_only(new, base.as_ref(), &listed.contents)?)
     }
 
     fn tree(&self, commit: &[u8]) -> Result<String, GateError> {
-        Ok(self.git.line(&["rev-parse", &format!("{}^{{tree}}", self.commit(commit)?.0)])?)
+        Ok(self.git.line(&["rev-parse", &format!("{}^{{tree}}", self.fetch_commit(commit)?.id)])?)
     }
 
     fn new_commit(&self, tree: &str, parent: &[u8], message: &str) -> Result<Vec<u8>, GateError> {
@@ -218,8 +240,8 @@ impl Store {
     }
 
     /// The next commit of a fence. It starts no CI run and no deployment.
-    fn fence_commit(&self, from: &Fence, marker: u64, is_closed: bool) -> Result<Vec<u8>, GateError> {
-        let state = if is_closed { "closed" } else { "open" };
+    fn fence_commit(&self, from: &Fence, marker: u64, state: FenceState) -> Result<Vec<u8>, GateError> {
+        let state = if state == FenceState::Closed { "closed" } else { "open" };
         let message = format!("{FENCE_SUBJECT}\n\nFence of {}: {marker} {state}\n\n{}", self.organism, random());
         self.new_commit(&self.fence_tree("")?, &from.head.0, &message)
     }
@@ -231,15 +253,16 @@ impl Store {
     }
 
     /// Moves all of these refs, or none.
-    fn push_all(&self, updates: &[Update<'_>], option: Option<&str>) -> Result<(), PushFailure> {
+    fn push_all(&self, updates: &[PushedRef<'_>], option: Option<&str>) -> Result<(), PushFailure> {
         let mut arguments = Vec::from(
             ["push", "--porcelain", "--atomic", "--no-verify", "--no-signed", "--no-follow-tags"].map(str::to_owned),
         );
         arguments.extend(option.map(|it| format!("--push-option={it}")));
-        arguments
-            .extend(updates.iter().map(|(name, old, _)| format!("--force-with-lease={name}:{}", hex::encode(old))));
+        arguments.extend(
+            updates.iter().map(|PushedRef { name, old, .. }| format!("--force-with-lease={name}:{}", hex::encode(old))),
+        );
         arguments.extend(["--end-of-options".to_owned(), self.api.config.url.clone()]);
-        arguments.extend(updates.iter().map(|(name, _, new)| format!("{}:{name}", hex::encode(new))));
+        arguments.extend(updates.iter().map(|PushedRef { name, new, .. }| format!("{}:{name}", hex::encode(new))));
         let output = self.remote(ANSWER_TIMEOUT).and_then(|git| Ok(git.output(&arguments)?));
         match output.map_err(|it| PushFailure::Lost(it.to_string()))? {
             output if output.status.success() => Ok(()),
@@ -250,18 +273,19 @@ impl Store {
         }
     }
 
-    fn push_one(&self, update: Update<'_>) -> Result<(), GateError> {
-        self.push_all(&[update], None).map_err(|it| GateError::Unavailable(format!("cannot move {}: {it}", update.0)))
+    fn push_one(&self, update: PushedRef<'_>) -> Result<(), GateError> {
+        self.push_all(&[update], None)
+            .map_err(|failure| GateError::Unavailable(format!("cannot move {}: {failure}", update.name)))
     }
 
     /// Deletes the refs `names` on the forge, provided that they still have the ids listed in `refs`. Also lets git
     /// pack the local repository if necessary.
     pub(crate) fn remove(&self, names: &[String], refs: &Refs) -> Result<(), GateError> {
         for names in names.chunks(DELETIONS_MAX) {
-            let updates: Vec<Update<'_>> =
-                names.iter().filter_map(|it| Some((it.as_str(), &refs.get(it)?[..], &[][..]))).collect();
+            let updates: Vec<PushedRef<'_>> =
+                names.iter().filter_map(|name| Some(PushedRef { name, old: refs.get(name)?, new: &[] })).collect();
             self.push_all(&updates, None)
-                .map_err(|it| GateError::Unavailable(format!("cannot remove unused refs: {it}")))?;
+                .map_err(|failure| GateError::Unavailable(format!("cannot remove unused refs: {failure}")))?;
             self.git.run(&["-c", "gc.auto=6700", "gc", "--auto", "--quiet"])?;
         }
         Ok(())
@@ -273,7 +297,7 @@ impl Store {
     }
 
     /// Returns why the state of the pull request on the forge forbids this landing, or `None` if nothing does.
-    async fn objection_of(
+    async fn pull_request_objection(
         &self,
         intent: &Intent,
         land: &LandPayload,
@@ -283,8 +307,8 @@ impl Store {
         let pull_request = intent.pull_request.as_ref();
         let requested = intent.request.as_deref();
         let author = intent.mission_id.as_ref().map(|_| &intent.caller_subject_id);
-        let demand = &Demand::of(self.rules.as_ref().ok_or_else(unknown)?, author);
-        if let Some(objection) = self.api.objection(&Landing { land, pull_request, requested, demand }).await? {
+        let required = &RequiredApprovals::of(self.rules.as_ref().ok_or_else(unknown)?, author);
+        if let Some(objection) = self.api.objection(&LandingFacts { land, pull_request, requested, required }).await? {
             return Ok(Some(objection.to_string()));
         }
         // Reviewers have seen the pull request's head. The landing adds nothing else if it moves the branch to exactly
@@ -294,9 +318,9 @@ impl Store {
         let Some(pull) = pull_request.filter(|it| it.head != *head) else {
             return Ok(None);
         };
-        let (pull_head, _) = self.commit(&pull.head.0)?;
+        let pull_head = self.fetch_commit(&pull.head.0)?.id;
         Ok(if self.git.is_ancestor(&pull_head, new)? {
-            (demand.approvals > 0).then(|| "the approvals do not cover this merge: use --merge".to_owned())
+            (required.approvals > 0).then(|| "the approvals do not cover this merge: use --merge".to_owned())
         } else {
             Some(format!("pull request {} is not a part of the commit", pull.number))
         })
@@ -338,25 +362,27 @@ pub(super) fn push_failure(messages: &str) -> PushFailure {
     }
 }
 
-impl Forge for Store {
+impl Forge for ForgeStore {
     fn head(&self, reference: &Text) -> Result<Vec<u8>, GateError> {
-        Ok(self.refs(false)?.remove(reference.as_str()).unwrap_or_default())
+        Ok(self.branches_and_tags()?.remove(reference.as_str()).unwrap_or_default())
     }
 
     fn fence(&self, reference: &Text) -> Result<Fence, GateError> {
-        let Some(head) = self.refs(false)?.remove(&fence_of(reference)) else {
+        let Some(head) = self.branches_and_tags()?.remove(&fence_of(reference)) else {
             return Ok(Fence::default());
         };
-        let (_, content) = self.commit(&head)?;
+        let content = self.fetch_commit(&head)?.content;
         let begin = format!("Fence of {}: ", self.organism);
         let text = String::from_utf8_lossy(&content);
-        let words = text.lines().find_map(|it| it.strip_prefix(&begin)?.split_once(' '));
-        let (marker, state) = words.unwrap_or_default();
+        let fields = text.lines().find_map(|line| line.strip_prefix(&begin)?.split_once(' '));
+        let (marker, state) = fields.unwrap_or_default();
         Ok(Fence { head: Bytes(head), marker: marker.parse().unwrap_or(0), is_closed: state == "closed" })
     }
 
     fn move_fence(&self, reference: &Text, from: &Fence, marker: u64, is_closed: bool) -> Result<(), GateError> {
-        self.push_one((&fence_of(reference), &from.head.0, &self.fence_commit(from, marker, is_closed)?))
+        let state = if is_closed { FenceState::Closed } else { FenceState::Open };
+        let next = self.fence_commit(from, marker, state)?;
+        self.push_one(PushedRef { name: &fence_of(reference), old: &from.head.0, new: &next })
     }
 
     fn has_same_files(&self, one: &[u8], other: &[u8]) -> Result<bool, GateError> {
@@ -365,21 +391,22 @@ impl Forge for Store {
 
     fn revert(&self, order: &RollbackOrder) -> Result<(), GateError> {
         let reference = &order.resource.git_ref().ok_or(Refused::IntentMismatch)?.reference;
-        let head = self.head(reference)?;
+        let tip = self.head(reference)?;
         // Revert only if the branch still has the files of the landing.
-        if head.is_empty() || !self.has_same_files(&head, &order.new.0)? {
+        if tip.is_empty() || !self.has_same_files(&tip, &order.new.0)? {
             return Ok(());
         }
         let message = order.revert_message();
-        self.push_one((reference.as_str(), &head, &self.new_commit(&self.tree(&order.old.0)?, &head, &message)?))
+        let revert = self.new_commit(&self.tree(&order.old.0)?, &tip, &message)?;
+        self.push_one(PushedRef { name: reference.as_str(), old: &tip, new: &revert })
     }
 
     async fn objection(&self, intent: &Intent) -> Result<Option<String>, GateError> {
         let land = intent.payload.land().ok_or(Refused::IntentMismatch)?;
-        let Some(new) = self.candidate(&land.new).await? else {
+        let Some(new) = self.fetch_candidate(&land.new).await? else {
             return Ok(Some("the forge does not have the candidate".to_owned()));
         };
-        let old = if land.old.0.is_empty() { None } else { Some(self.commit(&land.old.0)?.0) };
+        let old = if land.old.0.is_empty() { None } else { Some(self.fetch_commit(&land.old.0)?.id) };
         if let Some(old) = &old
             && !self.git.is_ancestor(old, &new)?
         {
@@ -400,18 +427,21 @@ impl Forge for Store {
                 ));
             }
         }
-        self.objection_of(intent, land, &new).await
+        self.pull_request_objection(intent, land, &new).await
     }
 
     async fn push(&self, wanted: &Move, from: &Fence, marker: u64) -> Result<(), PushFailure> {
-        let is_closed = false;
-        let next_fence = self.fence_commit(from, marker, is_closed).map_err(|it| PushFailure::Lost(it.to_string()))?;
+        let next_fence =
+            self.fence_commit(from, marker, FenceState::Open).map_err(|it| PushFailure::Lost(it.to_string()))?;
         let store = self.clone();
         let wanted = wanted.clone();
         let from = from.head.clone();
         world::blocking(move || {
             let Move { reference, old, new } = &wanted;
-            store.push_all(&[(reference.as_str(), &old.0, &new.0), (&fence_of(reference), &from.0, &next_fence)], None)
+            let fence_name = fence_of(reference);
+            let branch = PushedRef { name: reference.as_str(), old: &old.0, new: &new.0 };
+            let fence = PushedRef { name: &fence_name, old: &from.0, new: &next_fence };
+            store.push_all(&[branch, fence], None)
         })
         .await
     }

@@ -43,7 +43,8 @@ fn completes_a_url_that_gitlab_would_redirect() {
 
 #[test]
 fn only_two_stars_before_a_slash_cross_folders() {
-    let fitting = |pattern: &str| ["qa/1", "qa/a/1", "qa"].map(|it| existing::fits(pattern.as_bytes(), it.as_bytes()));
+    let fitting =
+        |pattern: &str| ["qa/1", "qa/a/1", "qa"].map(|it| existing::matches_pattern(pattern.as_bytes(), it.as_bytes()));
     for pattern in ["qa/*", "qa/**", "q?/[0-9]"] {
         assert_eq!(fitting(pattern), [true, false, false], "{pattern}");
     }
@@ -63,8 +64,8 @@ fn an_outage_is_no_refusal() {
 fn fifty_repositories_stay_within_the_documented_rates() {
     let (pace, start) = (Pace::default(), Monotonic::now());
     pace.set_repositories(50);
-    let [github, gitlab] = [Kind::Github, Kind::Gitlab].map(|it| pace.requests_interval(it));
-    let intervals = [github, gitlab, pace.survey_interval(), pace.rules_interval()];
+    let [github, gitlab] = [ForgeKind::Github, ForgeKind::Gitlab].map(|it| pace.requests_interval(it));
+    let intervals = [github, gitlab, pace.comparison_interval(), pace.rules_interval()];
     assert_eq!(intervals.map(|it| it.as_secs()), [25, 60, 50, 600]);
     let admitted =
         |minute: u64| (0..100).filter(|_| pace.admit_write(start.plus(Duration::from_secs(60 * minute)))).count();

@@ -26,7 +26,7 @@ pub(super) async fn run(routines: Routines, repository: String, folder: PathBuf)
     let routine = routines.add(PLAN, &repository);
     loop {
         world::sleep(world::poll_pause(POLL_INTERVAL)).await;
-        if routines.statuses().iter().any(|it| it.repository == repository && it.overdue_reason.is_some()) {
+        if routines.statuses().iter().any(|status| status.repository == repository && status.overdue_reason.is_some()) {
             let folder = folder.clone();
             routine.note(world::blocking(move || repair(&folder)).await.map_err(|it| it.text));
             world::sleep(CHECK_INTERVAL).await;

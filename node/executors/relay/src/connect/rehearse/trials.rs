@@ -1,8 +1,7 @@
-//! The list of the relay's assumptions about a forge, which `gate rehearse` tests with one *trial* each.
+//! The list of the relay's assumptions about a forge, which `gate rehearse` tests with one trial each.
 //!
 //! This file runs the trials in order, and implements those for access, rules and pushes. The trials on a pull request
-//! are in `forge/rehearsal.rs`. They all use two branches: the protected branch `BASE`, and the pull request's branch
-//! `TOPIC`. A *fence* is a helper branch that each landing moves too, so that a delayed push fails.
+//! are in `forge/rehearsal.rs`. They all use the protected branch `BASE` and the pull request's branch `TOPIC`.
 
 use std::pin::pin;
 
@@ -21,11 +20,12 @@ use serde_json::Value;
 use super::super::undo::UndoStep;
 use super::super::{access, protect};
 use super::{Rehearsal, check_unused};
-use crate::forge::rehearsal::{BASE, Finding, PullTrials, TOPIC, eventually};
-use crate::forge::{ExistingRules, Kind, Store, rules};
+use crate::forge::rehearsal::{BASE, CreatedLabel, PullTrials, TOPIC, TrialResult, eventually};
+use crate::forge::rules::RulesReport;
+use crate::forge::{ExistingRules, ForgeKind, ForgeStore, rules};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Trial {
+enum ForgeTrial {
     Access,
     Storage,
     Fetch,
@@ -56,151 +56,185 @@ enum Trial {
     Weakening,
 }
 
-/// The trials in the order in which they run. Each entry has the trial, the earlier trial that must have passed, the
-/// trial's name, and the assumption that it tests.
-const TRIALS: [(Trial, Option<Trial>, &str, &str); 28] = [
-    (Trial::Access, None, "access", "the relay gets access"),
-    (Trial::Storage, Some(Trial::Access), "storage", "refs/redlatch/ keeps commits and blobs"),
-    (Trial::Fetch, Some(Trial::Storage), "fetch", "git fetches them by their ids"),
-    (Trial::Rules, Some(Trial::Access), "rules", "rules can admit only the relay"),
-    (Trial::Push, Some(Trial::Rules), "push", "the relay creates a protected branch"),
-    (Trial::Rewrite, Some(Trial::Push), "rewrite", "pushes are atomic, and rewrite no branch"),
-    (Trial::Deletion, Some(Trial::Rewrite), "deletion", "the relay cannot delete a protected branch"),
-    (Trial::Administrator, Some(Trial::Rewrite), "administrator", "an administrator cannot push"),
-    (Trial::Watch, Some(Trial::Push), "watch", "the relay can read its rules"),
-    (Trial::Settings, Some(Trial::Push), "settings", "the relay can read how to merge"),
-    (Trial::Unchanged, Some(Trial::Access), "unchanged", "an unchanged list is not sent again"),
-    (Trial::Issue, Some(Trial::Access), "issue", "the relay closes an issue"),
-    (Trial::Landing, Some(Trial::Push), "landing", "one push moves branch and fence"),
-    (Trial::LatePush, Some(Trial::Landing), "late_push", "a moved fence stops a late push"),
-    (Trial::PullRequest, Some(Trial::Push), "pull_request", "the relay opens, lists and fetches a pull request"),
-    (Trial::NewHead, Some(Trial::PullRequest), "new_head", "the relay sees a new head"),
-    (Trial::Comment, Some(Trial::PullRequest), "comment", "the relay finds and edits its comment"),
-    (Trial::Status, Some(Trial::NewHead), "status", "the relay sets a status"),
-    (Trial::Order, Some(Trial::PullRequest), "order", "a writer's /land reaches the relay"),
-    (Trial::Edit, Some(Trial::Order), "edit", "an edited comment asks for no landing"),
-    (Trial::Label, Some(Trial::PullRequest), "label", "a writer's label reaches the relay"),
-    (Trial::Cancel, Some(Trial::NewHead), "cancel", "a cancel in a review reaches the relay"),
-    (Trial::Changes, Some(Trial::NewHead), "changes", "requested changes hold a pull request"),
-    (Trial::Approval, Some(Trial::NewHead), "approval", "an approval counts"),
-    (Trial::MergeButton, Some(Trial::NewHead), "merge_button", "an administrator cannot merge"),
-    (Trial::Merged, Some(Trial::MergeButton), "merged", "a landed pull request shows as merged"),
-    (Trial::Names, Some(Trial::Push), "names", "no ref can take a protected branch's name"),
-    (Trial::Weakening, Some(Trial::Watch), "weakening", "the relay notices removed rules"),
+struct TrialSpec {
+    trial: ForgeTrial,
+    /// The earlier trial that must have passed.
+    needed: Option<ForgeTrial>,
+    name: &'static str,
+    assumption: &'static str,
+}
+
+const fn spec(
+    trial: ForgeTrial,
+    needed: Option<ForgeTrial>,
+    name: &'static str,
+    assumption: &'static str,
+) -> TrialSpec {
+    TrialSpec { trial, needed, name, assumption }
+}
+
+/// The trials in the order in which they run.
+const TRIALS: [TrialSpec; 28] = [
+    spec(ForgeTrial::Access, None, "access", "the relay gets access"),
+    spec(ForgeTrial::Storage, Some(ForgeTrial::Access), "storage", "refs/redlatch/ keeps commits and blobs"),
+    spec(ForgeTrial::Fetch, Some(ForgeTrial::Storage), "fetch", "git fetches them by their ids"),
+    spec(ForgeTrial::Rules, Some(ForgeTrial::Access), "rules", "rules can admit only the relay"),
+    spec(ForgeTrial::Push, Some(ForgeTrial::Rules), "push", "the relay creates a protected branch"),
+    spec(ForgeTrial::Rewrite, Some(ForgeTrial::Push), "rewrite", "pushes are atomic, and rewrite no branch"),
+    spec(ForgeTrial::Deletion, Some(ForgeTrial::Rewrite), "deletion", "the relay cannot delete a protected branch"),
+    spec(ForgeTrial::Administrator, Some(ForgeTrial::Rewrite), "administrator", "an administrator cannot push"),
+    spec(ForgeTrial::Watch, Some(ForgeTrial::Push), "watch", "the relay can read its rules"),
+    spec(ForgeTrial::Settings, Some(ForgeTrial::Push), "settings", "the relay can read how to merge"),
+    spec(ForgeTrial::Unchanged, Some(ForgeTrial::Access), "unchanged", "an unchanged list is not sent again"),
+    spec(ForgeTrial::Issue, Some(ForgeTrial::Access), "issue", "the relay closes an issue"),
+    spec(ForgeTrial::Landing, Some(ForgeTrial::Push), "landing", "one push moves branch and fence"),
+    spec(ForgeTrial::LatePush, Some(ForgeTrial::Landing), "late_push", "a moved fence stops a late push"),
+    spec(
+        ForgeTrial::PullRequest,
+        Some(ForgeTrial::Push),
+        "pull_request",
+        "the relay opens, lists and fetches a pull request",
+    ),
+    spec(ForgeTrial::NewHead, Some(ForgeTrial::PullRequest), "new_head", "the relay sees a new head"),
+    spec(ForgeTrial::Comment, Some(ForgeTrial::PullRequest), "comment", "the relay finds and edits its comment"),
+    spec(ForgeTrial::Status, Some(ForgeTrial::NewHead), "status", "the relay sets a status"),
+    spec(ForgeTrial::Order, Some(ForgeTrial::PullRequest), "order", "a writer's /land reaches the relay"),
+    spec(ForgeTrial::Edit, Some(ForgeTrial::Order), "edit", "an edited comment asks for no landing"),
+    spec(ForgeTrial::Label, Some(ForgeTrial::PullRequest), "label", "a writer's label reaches the relay"),
+    spec(ForgeTrial::Cancel, Some(ForgeTrial::NewHead), "cancel", "a cancel in a review reaches the relay"),
+    spec(ForgeTrial::Changes, Some(ForgeTrial::NewHead), "changes", "requested changes hold a pull request"),
+    spec(ForgeTrial::Approval, Some(ForgeTrial::NewHead), "approval", "an approval counts"),
+    spec(ForgeTrial::MergeButton, Some(ForgeTrial::NewHead), "merge_button", "an administrator cannot merge"),
+    spec(ForgeTrial::Merged, Some(ForgeTrial::MergeButton), "merged", "a landed pull request shows as merged"),
+    spec(ForgeTrial::Names, Some(ForgeTrial::Push), "names", "no ref can take a protected branch's name"),
+    spec(ForgeTrial::Weakening, Some(ForgeTrial::Watch), "weakening", "the relay notices removed rules"),
 ];
 
-/// The rows of the answer, for the findings of all trials.
-pub(super) fn answers(findings: &[Finding]) -> Vec<TriedAssumption> {
-    let rows = TRIALS.iter().zip(findings).map(|((.., name, text), finding)| {
-        let (result, reason) = match finding {
-            Finding::Holds => ("holds", None),
-            Finding::Limited(reason) => ("limited", Some(reason.clone())),
-            Finding::Fails(reason) => ("fails", Some(reason.clone())),
-            Finding::Unknown(reason) => ("unknown", Some(reason.clone())),
-            Finding::Skipped(reason) => ("skipped", Some(reason.clone())),
+/// The rows of the answer, for the results of all trials.
+pub(super) fn answers(results: &[TrialResult]) -> Vec<TriedAssumption> {
+    let rows = TRIALS.iter().zip(results).map(|(spec, result)| {
+        let (label, reason) = match result {
+            TrialResult::Holds => ("holds", None),
+            TrialResult::Limited(reason) => ("limited", Some(reason.clone())),
+            TrialResult::Fails(reason) => ("fails", Some(reason.clone())),
+            TrialResult::Unknown(reason) => ("unknown", Some(reason.clone())),
+            TrialResult::Skipped(reason) => ("skipped", Some(reason.clone())),
         };
-        TriedAssumption { name: (*name).to_owned(), text: (*text).to_owned(), result: result.to_owned(), reason }
+        TriedAssumption {
+            name: spec.name.to_owned(),
+            text: spec.assumption.to_owned(),
+            result: label.to_owned(),
+            reason,
+        }
     });
     rows.collect()
 }
 
-/// Returns the finding `Skipped` if the trial `needed` has not passed. `None` means that the dependent trial can run.
-fn obstacle(needed: Option<Trial>, findings: &[Finding]) -> Option<Finding> {
-    let ((.., name, _), finding) = TRIALS.iter().zip(findings).find(|((trial, ..), _)| Some(*trial) == needed)?;
-    let has_passed = matches!(finding, Finding::Holds | Finding::Limited(_));
-    (!has_passed).then(|| Finding::Skipped(format!("it needs the trial {name}")))
+/// Returns `Skipped` if the trial `needed` has not passed. `None` means that the dependent trial can run.
+fn skip_unless_passed(needed: Option<ForgeTrial>, results: &[TrialResult]) -> Option<TrialResult> {
+    let (TrialSpec { name, .. }, result) = TRIALS.iter().zip(results).find(|(spec, _)| Some(spec.trial) == needed)?;
+    let has_passed = matches!(result, TrialResult::Holds | TrialResult::Limited(_));
+    (!has_passed).then(|| TrialResult::Skipped(format!("it needs the trial {name}")))
 }
 
-/// Converts a trial's error to a finding. An outage gives `Unknown`, because it says nothing about the assumption.
-fn finding_of(failure: Failure) -> Finding {
-    if failure.code == ExitCode::Unavailable { Finding::Unknown(failure.text) } else { Finding::Fails(failure.text) }
+/// Converts a trial's error to a result. An outage gives `Unknown`, because it says nothing about the assumption.
+fn result_of(failure: Failure) -> TrialResult {
+    if failure.code == ExitCode::Unavailable {
+        TrialResult::Unknown(failure.text)
+    } else {
+        TrialResult::Fails(failure.text)
+    }
+}
+
+struct PushOutcome {
+    has_moved: bool,
+    failure: Option<PushFailure>,
 }
 
 impl Rehearsal {
-    /// Runs the trials, and returns one finding for each. After SIGINT or SIGTERM it finishes the running trial and
+    /// Runs the trials, and returns one result for each. After SIGINT or SIGTERM it finishes the running trial and
     /// returns, so that the caller can clean up.
-    pub(super) async fn try_all(&mut self) -> Vec<Finding> {
+    pub(super) async fn try_all(&mut self) -> Vec<TrialResult> {
         let mut stop = pin!(world::stop_signal());
-        let mut findings = Vec::new();
-        for (trial, needed, name, _) in TRIALS {
+        let mut results = Vec::new();
+        for TrialSpec { trial, needed, name, .. } in TRIALS {
             if stop.as_mut().now_or_never().is_some() {
                 break;
             }
-            findings.push(match obstacle(needed, &findings) {
+            results.push(match skip_unless_passed(needed, &results) {
                 Some(skipped) => skipped,
                 None => {
                     note(&format!("trying: {name}"));
-                    self.try_one(trial).await.unwrap_or_else(finding_of)
+                    self.try_one(trial).await.unwrap_or_else(result_of)
                 }
             });
         }
-        findings.resize(TRIALS.len(), Finding::Unknown("the rehearsal was interrupted".to_owned()));
-        findings
+        results.resize(TRIALS.len(), TrialResult::Unknown("the rehearsal was interrupted".to_owned()));
+        results
     }
 
-    async fn try_one(&mut self, trial: Trial) -> Result<Finding, Failure> {
+    async fn try_one(&mut self, trial: ForgeTrial) -> Result<TrialResult, Failure> {
         Ok(match trial {
-            Trial::Access => self.give_access().await?,
-            Trial::Storage => Finding::unless(self.relay_store()?.broken_storage()?),
-            Trial::Fetch => {
-                self.relay_store()?.hand_over(&self.store("reader", &self.relay)?).map(|()| Finding::Holds)?
+            ForgeTrial::Access => self.give_access().await?,
+            ForgeTrial::Storage => TrialResult::unless(self.relay_store()?.broken_storage()?),
+            ForgeTrial::Fetch => {
+                self.relay_store()?.try_fetch_by_id(&self.store("reader", &self.relay)?).map(|()| TrialResult::Holds)?
             }
-            Trial::Rules => self.set_rules().await?,
-            Trial::Push => Finding::unless(self.relay_store()?.try_move(BASE, &self.next_commit(BASE)?)?),
-            Trial::Rewrite => Finding::unless(self.relay_store()?.broken_protection()?),
-            Trial::Deletion => {
+            ForgeTrial::Rules => self.set_rules().await?,
+            ForgeTrial::Push => TrialResult::unless(self.relay_store()?.try_move(BASE, &self.next_commit(BASE)?)?),
+            ForgeTrial::Rewrite => TrialResult::unless(self.relay_store()?.broken_protection()?),
+            ForgeTrial::Deletion => {
                 // A move to the empty id deletes the branch.
-                let is_refused = self.relay_store()?.try_move(&Store::trial_fence(), &[])?.is_some();
-                Finding::holds_if(is_refused, "the forge has deleted the branch")
+                let is_refused = self.relay_store()?.try_move(&ForgeStore::trial_fence(), &[])?.is_some();
+                TrialResult::holds_if(is_refused, "the forge has deleted the branch")
             }
-            Trial::Administrator => self.refuses_administrator(&[Store::trial_fence()])?,
-            Trial::Watch => match self.observe().await? {
-                (weakness, _) if !weakness.is_empty() => Finding::Fails(weakness),
-                (_, unknown) if !unknown.is_empty() => Finding::Limited(unknown),
-                _ => Finding::Holds,
+            ForgeTrial::Administrator => self.refuses_administrator(&[ForgeStore::trial_fence()])?,
+            ForgeTrial::Watch => match self.observe().await? {
+                RulesReport { weakness, .. } if !weakness.is_empty() => TrialResult::Fails(weakness),
+                RulesReport { unknown, .. } if !unknown.is_empty() => TrialResult::Limited(unknown),
+                _ => TrialResult::Holds,
             },
-            Trial::Settings => self.relay.try_settings(&self.admin).await?,
-            Trial::Unchanged => self.relay.try_unchanged_answer().await?,
-            Trial::Issue => self.relay.try_issue(&self.admin).await?,
-            Trial::Landing => self.land(self.next_commit(BASE)?).await?,
-            Trial::LatePush => self.push_late().await?,
-            Trial::PullRequest => self.open_pull_request().await?,
-            Trial::NewHead => {
+            ForgeTrial::Settings => self.relay.try_settings(&self.admin).await?,
+            ForgeTrial::Unchanged => self.relay.try_unchanged_answer().await?,
+            ForgeTrial::Issue => self.relay.try_issue(&self.admin).await?,
+            ForgeTrial::Landing => self.land(self.next_commit(BASE)?).await?,
+            ForgeTrial::LatePush => self.push_late().await?,
+            ForgeTrial::PullRequest => self.open_pull_request().await?,
+            ForgeTrial::NewHead => {
                 let old_head = self.pull_head.clone();
                 self.push_topic(&old_head)?;
                 self.pull_trials().new_head(&old_head).await?
             }
-            Trial::Comment => self.pull_trials().comment().await?,
-            Trial::Status => self.pull_trials().status().await?,
-            Trial::Order => self.pull_trials().order_by_comment().await?,
-            Trial::Edit => self.pull_trials().edited_comment().await?,
-            Trial::Label => {
+            ForgeTrial::Comment => self.pull_trials().comment().await?,
+            ForgeTrial::Status => self.pull_trials().status().await?,
+            ForgeTrial::Order => self.pull_trials().order_by_comment().await?,
+            ForgeTrial::Edit => self.pull_trials().edited_comment().await?,
+            ForgeTrial::Label => {
                 let id = self.label().await?;
                 self.pull_trials().order_by_label(id).await?
             }
-            Trial::Cancel => self.pull_trials().cancel_in_review().await?,
-            Trial::Changes => self.pull_trials().changes_requested().await?,
-            Trial::Approval => self.pull_trials().approval().await?,
-            Trial::MergeButton => self.pull_trials().merge_button().await?,
-            Trial::Merged => match self.land(self.pull_head.clone()).await? {
-                Finding::Holds => self.pull_trials().merged().await?,
+            ForgeTrial::Cancel => self.pull_trials().cancel_in_review().await?,
+            ForgeTrial::Changes => self.pull_trials().changes_requested().await?,
+            ForgeTrial::Approval => self.pull_trials().approval().await?,
+            ForgeTrial::MergeButton => self.pull_trials().merge_button().await?,
+            ForgeTrial::Merged => match self.land(self.pull_head.clone()).await? {
+                TrialResult::Holds => self.pull_trials().merged().await?,
                 other => other,
             },
-            Trial::Names => self.refuses_administrator(&Store::ambiguous_names())?,
-            Trial::Weakening => {
+            ForgeTrial::Names => self.refuses_administrator(&ForgeStore::ambiguous_names())?,
+            ForgeTrial::Weakening => {
                 // Delete all rules: restoring a rule to null removes it.
                 for title in self.config.rules.keys() {
                     rules::restore(&self.admin, title, &Value::Null).await?;
                 }
-                let is_noticed =
-                    eventually(async || self.observe().await.map(|(weakness, _)| !weakness.is_empty())).await?;
-                Finding::holds_if(is_noticed, "the relay takes the branch for protected")
+                let is_noticed = eventually(async || self.observe().await.map(|it| !it.weakness.is_empty())).await?;
+                TrialResult::holds_if(is_noticed, "the relay takes the branch for protected")
             }
         })
     }
 
     /// The relay's bare repository.
-    fn relay_store(&self) -> Result<Store, GateError> {
+    fn relay_store(&self) -> Result<ForgeStore, GateError> {
         self.store("relay", &self.relay)
     }
 
@@ -220,90 +254,90 @@ impl Rehearsal {
         }
     }
 
-    async fn give_access(&mut self) -> Result<Finding, Failure> {
+    async fn give_access(&mut self) -> Result<TrialResult, Failure> {
         if let Some(key) = access::missing_key(&mut self.config, &self.admin).await? {
             self.config.deploy_key_id = access::add_key(&self.config, &self.admin, &key, &mut self.log).await?;
         }
-        if self.config.kind == Kind::Gitea {
+        if self.config.kind == ForgeKind::Gitea {
             access::add_collaborator(&self.config, &self.admin, &mut self.log).await?;
         }
         self.relay = self.config.open()?;
         self.relay.get("").await?;
-        // With an ssh key, `look` may have been unable to read the refs, so check them here.
-        check_unused(&self.relay_store()?.refs(false)?)?;
+        // With an ssh key, `inspect` may have been unable to read the refs, so check them here.
+        check_unused(&self.relay_store()?.branches_and_tags()?)?;
         self.may_have_refs = true;
-        Ok(Finding::Holds)
+        Ok(TrialResult::Holds)
     }
 
-    async fn set_rules(&mut self) -> Result<Finding, Failure> {
-        let refs = self.relay_store()?.refs(false)?;
+    async fn set_rules(&mut self) -> Result<TrialResult, Failure> {
+        let refs = self.relay_store()?.branches_and_tags()?;
         let existing = ExistingRules::read(&self.admin, &self.config, &self.protection, &refs).await?;
         if let Some(refusal) = existing.refusal() {
-            return Ok(Finding::Fails(refusal));
+            return Ok(TrialResult::Fails(refusal));
         }
         let is_connected = false;
         protect(&mut self.config, &self.admin, &self.protection, &mut self.log, is_connected).await?;
         self.relay = self.config.open()?;
-        Ok(Finding::Holds)
+        Ok(TrialResult::Holds)
     }
 
-    /// Reads the rules as the relay does. Returns their weakness, and what the relay cannot see. Each text may be
-    /// empty.
-    async fn observe(&self) -> Result<(String, String), Failure> {
-        Ok(rules::observe(&self.relay, &self.protection, &self.relay_store()?.refs(false)?).await?)
+    /// Reads the rules as the relay does.
+    async fn observe(&self) -> Result<RulesReport, Failure> {
+        Ok(rules::observe(&self.relay, &self.protection, &self.relay_store()?.branches_and_tags()?).await?)
     }
 
     /// Pushes a new commit to each of these refs as the administrator. The assumption holds if every push is refused.
-    fn refuses_administrator(&self, names: &[String]) -> Result<Finding, GateError> {
+    fn refuses_administrator(&self, names: &[String]) -> Result<TrialResult, GateError> {
         let is_token_used = ["https:", "file:"].iter().any(|it| self.config.url.starts_with(it));
         if !is_token_used || self.config.has_deploy_key() {
-            return Ok(Finding::Skipped("over ssh, git has only the relay's login".to_owned()));
+            return Ok(TrialResult::Skipped("over ssh, git has only the relay's login".to_owned()));
         }
         let store = self.store("relay", &self.admin)?;
         if let Err(reason) = store.probe() {
-            return Ok(Finding::Skipped(format!("the administrator's token {reason}")));
+            return Ok(TrialResult::Skipped(format!("the administrator's token {reason}")));
         }
         for name in names {
             if store.try_move(name, &self.next_commit(name)?)?.is_none() {
-                return Ok(Finding::Fails(format!("the administrator has pushed {name}")));
+                return Ok(TrialResult::Fails(format!("the administrator has pushed {name}")));
             }
         }
-        Ok(Finding::Holds)
+        Ok(TrialResult::Holds)
     }
 
     /// Moves `BASE` to `new` as a landing does: one atomic push also moves the fence, and expects it at `fence`.
-    /// Returns whether the branch has moved, and the push's failure if it had one.
-    async fn push_with(&self, new: Vec<u8>, fence: &Fence) -> Result<(bool, Option<PushFailure>), GateError> {
+    async fn push_with_fence(&self, new: Vec<u8>, fence: &Fence) -> Result<PushOutcome, GateError> {
         let store = self.relay_store()?;
         let reference = Text::lossy(BASE);
         let wanted = Move { old: Bytes(store.head(&reference)?), new: Bytes(new), reference };
         match store.push(&wanted, fence, fence.marker + 1).await {
             Err(PushFailure::Lost(reason)) => Err(GateError::Unavailable(reason)),
-            pushed => Ok((store.head(&wanted.reference)? == wanted.new.0, pushed.err())),
+            pushed => {
+                Ok(PushOutcome { has_moved: store.head(&wanted.reference)? == wanted.new.0, failure: pushed.err() })
+            }
         }
     }
 
-    async fn land(&self, new: Vec<u8>) -> Result<Finding, GateError> {
+    async fn land(&self, new: Vec<u8>) -> Result<TrialResult, GateError> {
         let fence = || self.relay_store()?.fence(&Text::lossy(BASE));
         let before = fence()?;
-        Ok(match self.push_with(new, &before).await? {
-            (_, Some(failure)) => Finding::Fails(failure.to_string()),
-            (has_moved, None) => {
-                Finding::holds_if(has_moved && fence()?.marker > before.marker, "the forge shows the old refs")
+        Ok(match self.push_with_fence(new, &before).await? {
+            PushOutcome { failure: Some(failure), .. } => TrialResult::Fails(failure.to_string()),
+            PushOutcome { has_moved, failure: None } => {
+                TrialResult::holds_if(has_moved && fence()?.marker > before.marker, "the forge shows the old refs")
             }
         })
     }
 
     /// Imitates a delayed push: moves the fence, and then pushes from the fence's old state. That push must fail.
-    async fn push_late(&self) -> Result<Finding, GateError> {
+    async fn push_late(&self) -> Result<TrialResult, GateError> {
         let store = self.relay_store()?;
         let reference = Text::lossy(BASE);
         let before = store.fence(&reference)?;
         let is_closed = true;
         store.move_fence(&reference, &before, before.marker + 1, is_closed)?;
-        let (has_moved, failure) = self.push_with(self.next_commit(BASE)?, &before).await?;
+        let PushOutcome { has_moved, failure } = self.push_with_fence(self.next_commit(BASE)?, &before).await?;
         let is_stopped = !has_moved && failure == Some(PushFailure::Stale);
-        Ok(Finding::holds_if(is_stopped, "the push has not ended as a stale one"))
+        Ok(TrialResult::holds_if(is_stopped, "the push has not ended as a stale one"))
     }
 
     fn push_topic(&mut self, parent: &[u8]) -> Result<(), Failure> {
@@ -316,7 +350,7 @@ impl Rehearsal {
         Ok(())
     }
 
-    async fn open_pull_request(&mut self) -> Result<Finding, Failure> {
+    async fn open_pull_request(&mut self) -> Result<TrialResult, Failure> {
         let store = self.relay_store()?;
         self.push_topic(&store.head(&Text::lossy(BASE))?)?;
         self.pull_number = self.relay.open_rehearsal().await?;
@@ -324,12 +358,13 @@ impl Rehearsal {
         let is_listed =
             async || self.relay.listed_rehearsal().await.map(|listed| listed.is_some_and(|it| it.head == head));
         if !eventually(is_listed).await? {
-            return Ok(Finding::Fails("the list of open pull requests lacks it".to_owned()));
+            return Ok(TrialResult::Fails("the list of open pull requests lacks it".to_owned()));
         }
-        let folder = if self.config.kind == Kind::Gitlab { "merge-requests" } else { "pull" };
+        let folder = if self.config.kind == ForgeKind::Gitlab { "merge-requests" } else { "pull" };
         let name = format!("refs/{folder}/{}/head", self.pull_number);
-        let has_ref = eventually(async || store.refs(true).map(|it| it.get(&name) == Some(&self.pull_head))).await?;
-        Ok(Finding::holds_if(has_ref, &format!("{name} does not have its head")))
+        let has_ref =
+            eventually(async || store.all_refs().map(|refs| refs.get(&name) == Some(&self.pull_head))).await?;
+        Ok(TrialResult::holds_if(has_ref, &format!("{name} does not have its head")))
     }
 
     /// The id of the label that asks for a landing. Creates the label if necessary.
@@ -337,7 +372,7 @@ impl Rehearsal {
         if let Some(id) = self.admin.landing_label().await? {
             return Ok(id);
         }
-        let (id, path) = self.admin.create_landing_label().await?;
+        let CreatedLabel { id, path } = self.admin.create_landing_label().await?;
         // The undo log has no step for labels. A `Member` step with `before: Null` deletes whatever is at its path.
         self.log.record(UndoStep::Member { path, before: Value::Null })?;
         Ok(id)
@@ -350,17 +385,17 @@ mod tests {
 
     #[test]
     fn each_trial_needs_only_an_earlier_one() {
-        for (at, (trial, needed, ..)) in TRIALS.iter().enumerate() {
-            assert!(needed.is_none_or(|needed| TRIALS[..at].iter().any(|it| it.0 == needed)), "{trial:?}");
+        for (at, TrialSpec { trial, needed, .. }) in TRIALS.iter().enumerate() {
+            assert!(needed.is_none_or(|needed| TRIALS[..at].iter().any(|it| it.trial == needed)), "{trial:?}");
         }
     }
 
     #[test]
     fn a_trial_runs_only_after_a_pass_of_the_one_that_it_needs() {
-        let runs_after = |finding| obstacle(Some(Trial::Access), &[finding]).is_none();
-        assert!(runs_after(Finding::Holds) && runs_after(Finding::Limited(String::new())));
-        for finding in [Finding::Fails, Finding::Unknown, Finding::Skipped] {
-            assert!(!runs_after(finding(String::new())));
+        let runs_after = |result| skip_unless_passed(Some(ForgeTrial::Access), &[result]).is_none();
+        assert!(runs_after(TrialResult::Holds) && runs_after(TrialResult::Limited(String::new())));
+        for result in [TrialResult::Fails, TrialResult::Unknown, TrialResult::Skipped] {
+            assert!(!runs_after(result(String::new())));
         }
     }
 }

@@ -1,16 +1,16 @@
 //! Moves the logs of checks on a forge into archives, as `gate watch` does for a gate with hooks.
 //!
 //! A runner pushes each log under a ref of its own, and many refs make every push slower. So the relay collects the
-//! logs in *archives*: commits with one file for each log.
+//! logs in commits with one file for each log.
 
 use redlatch_executor::logs::{self, Blobs};
 use redlatch_gate::GateError;
+use redlatch_gate::comparison::Refs;
 use redlatch_gate::push::{LOG_BYTES_MAX, LOGS};
-use redlatch_gate::survey::Refs;
 use redlatch_link::fetch_checks::checked_fetch;
 use redlatch_types::Digest;
 
-use super::{ANSWER_TIMEOUT, Store, Update};
+use super::{ANSWER_TIMEOUT, ForgeStore, PushedRef};
 
 /// Most archives that one call of `archive_logs` updates.
 const ARCHIVES_MAX: usize = 16;
@@ -18,13 +18,13 @@ const ARCHIVES_MAX: usize = 16;
 /// program for each pushed ref.
 const BATCH_MAX: usize = 4;
 
-impl Store {
+impl ForgeStore {
     /// Archives some of the logs among `refs`. If one batch fails, the other batches still run.
     pub(crate) fn archive_logs(&self, refs: &Refs) -> Result<(), GateError> {
         let due = logs::due(refs).into_iter().take(ARCHIVES_MAX);
         let due = Vec::from_iter(due.map(|(name, all)| (name, Blobs::from_iter(all.into_iter().take(BATCH_MAX)))));
         // Run all batches first: collecting into a `Result` stops at the first error.
-        let results = Vec::from_iter(due.chunks(BATCH_MAX).map(|it| self.archive_batch(it.to_vec(), refs)));
+        let results = Vec::from_iter(due.chunks(BATCH_MAX).map(|batch| self.archive_batch(batch.to_vec(), refs)));
         results.into_iter().collect()
     }
 
@@ -35,7 +35,7 @@ impl Store {
         // Each ref with its new id. An empty id deletes the ref.
         let mut moves = Vec::new();
         for (name, mut blobs) in due {
-            moves.extend(blobs.keys().map(|it| (format!("{LOGS}{it}"), Vec::new())));
+            moves.extend(blobs.keys().map(|digest| (format!("{LOGS}{digest}"), Vec::new())));
             // Anyone who may push can create the ref of a log. Archive only blobs that match their digest, so that
             // forged content cannot replace the true log.
             for (digest, blob) in blobs.clone() {
@@ -51,20 +51,20 @@ impl Store {
             let new = logs::write_archive(archive.as_deref(), &blobs, logs::today(), write)?;
             moves.push((name, super::id_bytes(&new)?));
         }
-        let updates: Vec<Update<'_>> = moves
+        let updates: Vec<PushedRef<'_>> = moves
             .iter()
             .filter(|(name, new)| refs.contains_key(name) || !new.is_empty())
-            .map(|(name, new)| (name.as_str(), refs.get(name).map_or(&[][..], Vec::as_slice), &new[..]))
+            .map(|(name, new)| PushedRef { name, old: refs.get(name).map_or(&[][..], Vec::as_slice), new })
             .collect();
         if updates.is_empty() {
             Ok(())
         } else {
-            self.push_all(&updates, None).map_err(|it| GateError::Unavailable(it.to_string()))
+            self.push_all(&updates, None).map_err(|failure| GateError::Unavailable(failure.to_string()))
         }
     }
 
     fn fetch_missing(&self, mut ids: Vec<String>) -> Result<(), GateError> {
-        ids.retain(|it| self.git.run(&["cat-file", "-e", it]).is_err());
+        ids.retain(|id| self.git.run(&["cat-file", "-e", id]).is_err());
         if !ids.is_empty() {
             let mut options =
                 vec!["-q", "--no-tags", "--no-write-fetch-head", "--end-of-options", &self.api.config.url];

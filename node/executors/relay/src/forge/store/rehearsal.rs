@@ -9,10 +9,15 @@ use redlatch_link::fetch_checks::checked_fetch;
 use redlatch_types::records::{TAGS, Text};
 
 use super::trial::{TRIAL, TRIAL_REFS};
-use super::{ANSWER_TIMEOUT, Store, fence_of, id_bytes};
+use super::{ANSWER_TIMEOUT, ForgeStore, PushedRef, fence_of, id_bytes};
 use crate::forge::rehearsal::{BASE, FOLDER};
 
-impl Store {
+pub(crate) struct BranchSize {
+    pub(crate) commits: usize,
+    pub(crate) files: usize,
+}
+
+impl ForgeStore {
     /// The name of the trial fence. Tests can use it as a protected branch on which no landing depends.
     pub(crate) fn trial_fence() -> String {
         fence_of(&Text::lossy(TRIAL))
@@ -20,14 +25,17 @@ impl Store {
 
     /// The fences that a rehearsal creates.
     pub(crate) fn rehearsal_fences() -> [String; 2] {
-        [Store::trial_fence(), fence_of(&Text::lossy(BASE))]
+        [ForgeStore::trial_fence(), fence_of(&Text::lossy(BASE))]
     }
 
-    /// The numbers of commits and files of a branch. It counts at most `depth` commits, and makes this store shallow.
-    pub(crate) fn size_of(&self, branch: &str, depth: usize) -> Result<(usize, usize), GateError> {
+    /// Counts at most `depth` commits, and makes this store shallow.
+    pub(crate) fn size_of(&self, branch: &str, depth: usize) -> Result<BranchSize, GateError> {
         self.fetch(&format!("--depth={depth}"), &format!("+{branch}:refs/looked"))?;
         let count = |arguments: &[&str]| self.git.line(arguments).map(|it| it.lines().count());
-        Ok((count(&["rev-list", "refs/looked"])?, count(&["ls-tree", "-r", "refs/looked"])?))
+        Ok(BranchSize {
+            commits: count(&["rev-list", "refs/looked"])?,
+            files: count(&["ls-tree", "-r", "refs/looked"])?,
+        })
     }
 
     fn fetch(&self, option: &str, spec: &str) -> Result<(), GateError> {
@@ -49,7 +57,8 @@ impl Store {
     /// Moves a ref from its present object to `new`, or deletes it if `new` is empty. Returns the forge's reason if
     /// the forge refuses, and `None` on success.
     pub(crate) fn try_move(&self, name: &str, new: &[u8]) -> Result<Option<String>, GateError> {
-        match self.push_all(&[(name, &self.head(&Text::lossy(name))?, new)], None) {
+        let old = self.head(&Text::lossy(name))?;
+        match self.push_all(&[PushedRef { name, old: &old, new }], None) {
             Ok(()) => Ok(None),
             Err(PushFailure::Rejected(reason)) => Ok(Some(reason)),
             Err(failure) => Err(GateError::Unavailable(format!("cannot move {name}: {failure}"))),
@@ -58,12 +67,12 @@ impl Store {
 
     /// Tests that objects can be fetched by their ids. Pushes a new commit and a new blob below `refs/redlatch/`, and
     /// fetches both into the other local repository `reader`.
-    pub(crate) fn hand_over(&self, reader: &Store) -> Result<(), GateError> {
+    pub(crate) fn try_fetch_by_id(&self, reader: &ForgeStore) -> Result<(), GateError> {
         let commit = self.rehearsal_commit(&[])?;
         let blob = self.new_blob()?;
-        self.push_one((&format!("{TRIAL_REFS}{}", hex::encode(&commit)), &[], &commit))?;
-        self.push_one((&format!("{TRIAL_REFS}{blob}"), &[], &id_bytes(&blob)?))?;
-        reader.commit(&commit)?;
+        self.push_one(PushedRef { name: &format!("{TRIAL_REFS}{}", hex::encode(&commit)), old: &[], new: &commit })?;
+        self.push_one(PushedRef { name: &format!("{TRIAL_REFS}{blob}"), old: &[], new: &id_bytes(&blob)? })?;
+        reader.fetch_commit(&commit)?;
         reader.fetch("--no-write-fetch-head", &blob)
     }
 
@@ -75,11 +84,11 @@ impl Store {
     /// Deletes each ref that a rehearsal can create, and no other.
     pub(crate) fn remove_rehearsal(&self) -> Result<(), GateError> {
         // Delete the ambiguous names first. While one of them exists, git refuses to delete the protected branch.
-        let refs = self.refs(true)?;
-        for name in Store::ambiguous_names().into_iter().filter(|it| refs.contains_key(it)) {
+        let refs = self.all_refs()?;
+        for name in ForgeStore::ambiguous_names().into_iter().filter(|it| refs.contains_key(it)) {
             self.remove(&[name], &refs)?;
         }
-        let fences = Store::rehearsal_fences();
+        let fences = ForgeStore::rehearsal_fences();
         let is_own = |name: &&String| fences.contains(name) || name.starts_with(FOLDER) || name.starts_with(TRIAL_REFS);
         self.remove(&Vec::from_iter(refs.keys().filter(is_own).cloned()), &refs)
     }

@@ -1,8 +1,5 @@
-//! What the journal says about the attempts to land each pull request.
-//!
-//! An *attempt* is one landing request in the queue, or one landing that an agent drives itself outside the queue. The
-//! relay passes each leaf to `Attempts::take`. It *follows* a pull request as long as it remembers attempts for it, and
-//! shows the current attempt on the *page*: its comment and status on that pull request.
+//! What the journal says about the attempts to land each pull request. The relay passes each leaf to
+//! [`AttemptTracker::apply`], and shows the current attempt in its comment and status.
 
 use std::collections::BTreeMap;
 
@@ -24,25 +21,25 @@ const FOLLOWED_MAX: usize = 256;
 const ATTEMPTS_MAX: usize = 16;
 
 /// The landing request behind an attempt.
-pub(super) struct Queued {
+pub(super) struct AttemptRequest {
     pub(super) id: Digest,
     pub(super) method: LandingMethod,
     pub(super) asker: Option<ForgeRequester>,
 }
 
-impl From<RequestedLanding> for Queued {
-    fn from(it: RequestedLanding) -> Queued {
-        Queued { id: it.request_id, method: it.method, asker: it.asker }
+impl From<RequestedLanding> for AttemptRequest {
+    fn from(request: RequestedLanding) -> AttemptRequest {
+        AttemptRequest { id: request.request_id, method: request.method, asker: request.asker }
     }
 }
 
-/// One attempt to land a pull request.
-pub(super) struct Attempt {
+/// One landing request in the queue, or one landing that an agent drives itself outside the queue.
+pub(super) struct PullAttempt {
     pub(super) land: LandPayload,
     /// The pull request's number, and the head that is to land.
-    pub(super) request: PullRequestLink,
+    pub(super) pull: PullRequestLink,
     /// `None` for a landing outside the queue.
-    pub(super) queued: Option<Queued>,
+    pub(super) queued: Option<AttemptRequest>,
     pub(super) end: Option<EndedRequest>,
     /// Why the relay has given it up after its COMMIT.
     pub(super) reason: Option<String>,
@@ -54,11 +51,11 @@ pub(super) struct Attempt {
     is_done: bool,
 }
 
-impl Attempt {
-    fn new(land: LandPayload, request: PullRequestLink, queued: Option<Queued>) -> Attempt {
-        Attempt {
+impl PullAttempt {
+    fn new(land: LandPayload, pull: PullRequestLink, queued: Option<AttemptRequest>) -> PullAttempt {
+        PullAttempt {
             land,
-            request,
+            pull,
             queued,
             end: None,
             reason: None,
@@ -80,31 +77,37 @@ impl Attempt {
 }
 
 /// The attempts for one pull request.
-pub(super) struct Followed {
+pub(super) struct PullAttempts {
     /// The committed attempts, and the attempts for the pull request's latest head. The newest is last. Never empty.
-    attempts: Vec<Attempt>,
+    attempts: Vec<PullAttempt>,
     /// When a leaf has last changed one of the attempts.
     pub(super) changed_at: Monotonic,
-    /// Whether the page is final, so that it needs no update until another leaf changes an attempt.
-    pub(super) is_over: bool,
+    /// Whether comment and status are final, so that they need no update until another leaf changes an attempt.
+    pub(super) is_final: bool,
 }
 
-impl Followed {
-    /// The attempt that the page shows, and the journal's report on its intent, if it has one.
-    pub(super) async fn current(&mut self, client: &Client) -> Result<(&Attempt, Option<IntentReport>), Failure> {
+pub(super) struct CurrentAttempt<'a> {
+    pub(super) attempt: &'a PullAttempt,
+    /// The journal's report on the attempt's intent, if it has one.
+    pub(super) report: Option<IntentReport>,
+}
+
+impl PullAttempts {
+    /// The attempt to show.
+    pub(super) async fn current(&mut self, client: &Client) -> Result<CurrentAttempt<'_>, Failure> {
         loop {
             // Prefer a committed attempt to the newest one. An agent that retries after a timeout is refused, although
             // its first attempt lands. If the committed attempt turns out to be void, the loop chooses again.
-            let landing = self.attempts.iter().rposition(Attempt::is_landing);
+            let landing = self.attempts.iter().rposition(PullAttempt::is_landing);
             let index = landing.unwrap_or(self.attempts.len() - 1);
             let Some(intent) = self.attempts[index].intent else {
-                return Ok((&self.attempts[index], None));
+                return Ok(CurrentAttempt { attempt: &self.attempts[index], report: None });
             };
             let report = client.intent(intent).await?;
             let is_void = ["withheld", "voided", "lapsed", "withdrawn", "undone"].contains(&report.state.as_str());
             self.attempts[index].is_void = is_void;
             if landing.is_none() || !is_void {
-                return Ok((&self.attempts[index], Some(report)));
+                return Ok(CurrentAttempt { attempt: &self.attempts[index], report: Some(report) });
             }
         }
     }
@@ -112,42 +115,42 @@ impl Followed {
 
 /// The attempts in one repository, by the number of their pull request.
 #[derive(Default)]
-pub(super) struct Attempts(BTreeMap<u64, Followed>);
+pub(super) struct AttemptTracker(BTreeMap<u64, PullAttempts>);
 
-impl Attempts {
-    pub(super) fn followed(&mut self, number: u64) -> Option<&mut Followed> {
+impl AttemptTracker {
+    pub(super) fn followed(&mut self, number: u64) -> Option<&mut PullAttempts> {
         self.0.get_mut(&number)
     }
 
     pub(super) fn unfinished(&self) -> Vec<u64> {
-        self.0.iter().filter(|(_, it)| !it.is_over).map(|(number, _)| *number).collect()
+        self.0.iter().filter(|(_, it)| !it.is_final).map(|(number, _)| *number).collect()
     }
 
     /// Follows an open request, even if its leaves are older than those that the relay has read.
     pub(super) fn adopt(&mut self, entry: &QueuedRequest) {
-        let is_followed = |number| self.0.get(&number).is_some_and(|it| !it.is_over);
-        if let Some(request) = entry.pull_request().filter(|it| !is_followed(it.number)) {
+        let is_followed = |number| self.0.get(&number).is_some_and(|it| !it.is_final);
+        if let Some(pull) = entry.pull_request().filter(|it| !is_followed(it.number)) {
             let land = entry.landing().unwrap_or_else(|| entry.request.land.clone());
-            self.add(Attempt {
+            self.add(PullAttempt {
                 intent: entry.intents().next(),
-                ..Attempt::new(land, request, Some(entry.requested().into()))
+                ..PullAttempt::new(land, pull, Some(entry.requested().into()))
             });
         }
     }
 
     /// Applies a leaf. The result is an `Option` only so that `?` can skip a leaf that adds no attempt.
-    pub(super) fn take(&mut self, event: Event, repository: &Name) -> Option<()> {
+    pub(super) fn apply(&mut self, event: Event, repository: &Name) -> Option<()> {
         let new = match event {
             Event::CheckRequested { job, .. } => {
-                Attempt::new(job.request.land, job.request.pull_request?, job.requested.map(Queued::from))
+                PullAttempt::new(job.request.land, job.request.pull_request?, job.requested.map(AttemptRequest::from))
             }
             Event::Frozen { digest, intent, .. } => {
                 let land = intent.payload.land()?.clone();
-                let queued = intent.request.map(|it| Queued::from(*it));
-                Attempt { intent: Some(digest), ..Attempt::new(land, intent.pull_request?, queued) }
+                let queued = intent.request.map(|it| AttemptRequest::from(*it));
+                PullAttempt { intent: Some(digest), ..PullAttempt::new(land, intent.pull_request?, queued) }
             }
-            Event::Queue { record: event, .. } => self.take_from_queue(*event)?,
-            other => return self.take_step(other),
+            Event::Queue { record: event, .. } => self.apply_queue_event(*event)?,
+            other => return self.apply_step(other),
         };
         if new.land.resource.repository != *repository {
             return None;
@@ -157,18 +160,18 @@ impl Attempts {
     }
 
     /// Applies an event of the queue. Returns an attempt only for a new request.
-    fn take_from_queue(&mut self, QueueEvent { request_id: id, change, .. }: QueueEvent) -> Option<Attempt> {
+    fn apply_queue_event(&mut self, QueueEvent { request_id: id, change, .. }: QueueEvent) -> Option<PullAttempt> {
         match change {
-            QueueChange::Requested(it) => {
-                let queued = Queued { id, method: it.method, asker: it.asker };
-                return Some(Attempt::new(it.land, it.pull_request?, Some(queued)));
+            QueueChange::Requested(requested) => {
+                let queued = AttemptRequest { id, method: requested.method, asker: requested.asker };
+                return Some(PullAttempt::new(requested.land, requested.pull_request?, Some(queued)));
             }
             QueueChange::Dropped(_) | QueueChange::TooLarge { .. } => {
-                let attempt = self.change(|it| it.is_of(id))?;
+                let attempt = self.find_to_change(|it| it.is_of(id))?;
                 attempt.intent = None;
                 attempt.transaction = None;
             }
-            QueueChange::Ended(end) => self.change(|it| it.is_of(id))?.end = Some(*end),
+            QueueChange::Ended(end) => self.find_to_change(|it| it.is_of(id))?.end = Some(*end),
             QueueChange::Built { .. }
             | QueueChange::Repeated { .. }
             | QueueChange::OnForge(_)
@@ -181,20 +184,23 @@ impl Attempts {
     }
 
     /// Applies a COMMIT, an outcome or a rollback order to its attempt. `None` if the event changes no attempt.
-    fn take_step(&mut self, event: Event) -> Option<()> {
+    fn apply_step(&mut self, event: Event) -> Option<()> {
         match event {
             Event::Committed { marker } => {
-                self.change(|it| it.intent == Some(marker.intent_digest))?.transaction = Some(marker.transaction_id);
+                self.find_to_change(|attempt| attempt.intent == Some(marker.intent_digest))?.transaction =
+                    Some(marker.transaction_id);
             }
             Event::EffectReported { transaction_id: id, outcome: OutcomeKind::Failed, envelope: report, .. } => {
                 let reason = EffectOutcome::from_canonical(&report.body.0).map(|it| it.detail.to_string());
-                self.change(|it| it.transaction == Some(id))?.reason = reason.ok();
+                self.find_to_change(|it| it.transaction == Some(id))?.reason = reason.ok();
             }
             Event::EffectReported { transaction_id: id, outcome: OutcomeKind::Done, .. } => {
-                self.change(|it| it.transaction == Some(id))?.is_done = true
+                self.find_to_change(|it| it.transaction == Some(id))?.is_done = true
             }
-            // Only marks the page for an update.
-            Event::RollbackOrdered { order } => _ = self.change(|it| it.intent == Some(order.intent_digest))?,
+            // Only causes an update of comment and status.
+            Event::RollbackOrdered { order } => {
+                _ = self.find_to_change(|attempt| attempt.intent == Some(order.intent_digest))?
+            }
             _ => return None,
         }
         Some(())
@@ -202,31 +208,31 @@ impl Attempts {
 
     /// Adds the newest attempt of a pull request. Keeps the earlier attempts that are still landing, and those for the
     /// same head while there is room. Replaces an earlier attempt of the same landing request.
-    fn add(&mut self, new: Attempt) {
-        let number = new.request.number;
+    fn add(&mut self, new: PullAttempt) {
+        let number = new.pull.number;
         let mut attempts = self.0.remove(&number).map(|it| it.attempts).unwrap_or_default();
         let is_full = attempts.len() >= ATTEMPTS_MAX;
         attempts.retain(|earlier| {
             let is_in_flight = earlier.is_landing() && !earlier.is_done;
-            let has_same_head = earlier.request == new.request;
+            let has_same_head = earlier.pull == new.pull;
             is_in_flight || (has_same_head && !is_full)
         });
         if let Some(queued) = &new.queued {
             attempts.retain(|earlier| !earlier.is_of(queued.id));
         }
         attempts.push(new);
-        self.0.insert(number, Followed { attempts, changed_at: Monotonic::now(), is_over: false });
+        self.0.insert(number, PullAttempts { attempts, changed_at: Monotonic::now(), is_final: false });
         self.forget_oldest();
     }
 
-    /// Keeps the number of pull requests within its limit. Forgets a pull request whose page is final, if there is one.
+    /// Keeps the number of pull requests within its limit. Prefers to forget one whose feedback is final.
     fn forget_oldest(&mut self) {
         if self.0.len() <= FOLLOWED_MAX {
             return;
         }
-        let oldest = self.0.iter().min_by_key(|(_, it)| (!it.is_over, it.changed_at)).map(|(number, _)| *number);
+        let oldest = self.0.iter().min_by_key(|(_, pull)| (!pull.is_final, pull.changed_at)).map(|(number, _)| *number);
         if let Some(oldest) = oldest
-            && self.0.remove(&oldest).is_some_and(|it| !it.is_over)
+            && self.0.remove(&oldest).is_some_and(|it| !it.is_final)
         {
             note(&format!(
                 "redlatch: pull request {oldest} gets no more updates, because {FOLLOWED_MAX} newer ones are open"
@@ -234,10 +240,10 @@ impl Attempts {
         }
     }
 
-    /// Finds the latest attempt that `is_wanted` selects, and marks its page for an update.
-    fn change(&mut self, is_wanted: impl Fn(&Attempt) -> bool) -> Option<&mut Attempt> {
+    /// Finds the latest attempt that `is_wanted` selects, and marks its pull request for an update.
+    fn find_to_change(&mut self, is_wanted: impl Fn(&PullAttempt) -> bool) -> Option<&mut PullAttempt> {
         let followed = self.0.values_mut().find(|it| it.attempts.iter().any(&is_wanted))?;
-        followed.is_over = false;
+        followed.is_final = false;
         followed.changed_at = Monotonic::now();
         followed.attempts.iter_mut().rfind(|it| is_wanted(it))
     }
