@@ -1,8 +1,8 @@
 //! Every positive command passes the fence, so that a latch can stop it.
 //!
 //! `Command::is_positive` lists the positive commands. The dispatch in `raft/core/src/decide` calls
-//! one function for each command. That function must call `fence(`, directly or through one
-//! function of the same file.
+//! one function for each command, there or in a feature's `decide` module. That function must call
+//! `fence(`, directly or through one function of the same file.
 
 use crate::finding::{Finding, assert_no_findings};
 use crate::source::{self, Source, indent, mentions};
@@ -131,14 +131,15 @@ fn unfenced_variant(sources: &[Source], dispatch: &str, variant: &str, place: &s
     let Some((module, name)) = called(dispatch, variant) else {
         return vec![Finding::new(place, 0, format!("no arm `Command::{variant}(…) => function(…)`"))];
     };
-    let mut candidates = functions(sources, DECIDE, &name);
+    let mut candidates = functions(sources, CORE, &name);
+    candidates.retain(|it| it.source.path.contains("/decide/") || it.source.path.ends_with("/decide.rs"));
     if let Some(module) = module.filter(|module| module != "self") {
-        let stems = [format!("/{module}.rs"), format!("/{module}/mod.rs")];
-        let of_module = |path: &str| stems.iter().any(|stem| path.ends_with(stem));
+        let stems = [format!("/{module}.rs"), format!("/{module}/mod.rs"), format!("/{module}/decide")];
+        let of_module = |path: &str| stems.iter().any(|stem| path.contains(stem));
         candidates.retain(|it| of_module(&it.source.path));
     }
     if candidates.is_empty() {
-        return vec![Finding::new(place, 0, format!("{variant}: fn {name} is not below {DECIDE}"))];
+        return vec![Finding::new(place, 0, format!("{variant}: fn {name} is in no `decide` module"))];
     }
     let open = candidates.into_iter().filter(|it| !fenced(it));
     open.map(|it| Finding::new(&it.source.path, it.line, format!("{variant}: fn {name} calls no fence("))).collect()
@@ -176,6 +177,19 @@ mod bad_examples {
         let open = "//! fence(\npub fn decide() {\n    // fence(state)\n}\npub fn other() {\n    fence(state);\n}\n";
         let found = judge(COMMAND, DISPATCH, open);
         assert_eq!(places(&found), [("raft/core/src/decide/prepare.rs", 2)]);
+    }
+
+    #[test]
+    fn a_command_is_checked_in_the_folder_of_its_feature() {
+        let dispatch = DISPATCH.replace("prepare::decide", "queue::act");
+        for path in ["raft/core/src/queue/decide.rs", "raft/core/src/queue/decide/mod.rs"] {
+            let found = unfenced(&[
+                Source::parse("raft/core/src/command.rs", COMMAND),
+                Source::parse(DISPATCH_FILE, &dispatch),
+                Source::parse(path, "pub fn act() {\n}\n"),
+            ]);
+            assert_eq!(places(&found), [(path, 1)]);
+        }
     }
 
     #[test]

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use clap::Args;
 use redlatch_client::attest::{self, DedicatedProcess, OpenSandbox};
-use redlatch_terminal::{Common, Done, output};
+use redlatch_terminal::{CommonOptions, ExitResult, output};
 use redlatch_types::Name;
 
 /// What to run, on which commit, and where to write the results. `--config` names the runner's configuration.
@@ -48,8 +48,8 @@ pub struct AttestOptions {
     log: Option<PathBuf>,
 }
 
-pub(crate) async fn run(arguments: AttestOptions, common: &Common, open_sandbox: OpenSandbox) -> Done {
-    arguments.log.iter().chain([&arguments.out]).for_each(|it| output::keep_apart(it));
+pub(crate) async fn run(arguments: AttestOptions, common: &CommonOptions, open_sandbox: OpenSandbox) -> ExitResult {
+    arguments.log.iter().chain([&arguments.out]).for_each(|it| output::reserve_if_stdout(it));
     let request = attest::Attest {
         repo: arguments.repo,
         repository: arguments.repository,

@@ -18,8 +18,8 @@ use redlatch_base::exit::Failure;
 use redlatch_base::routine::{Routine, RoutinePlan};
 use redlatch_base::world;
 use redlatch_executor::config::LoadedGate;
-use redlatch_executor::sentinel::{Sentinel, drift_text};
-use redlatch_executor::service::ShellHandle;
+use redlatch_executor::sentinel::{SentinelSignal, drift_text};
+use redlatch_executor::service::ExecutorHandle;
 use redlatch_gate::GateError;
 use redlatch_gate::comparison::{Refs, UnusedRefs};
 use redlatch_service::diagnostics::{Condition, Diagnostics, Gauge, GaugeName, Probe, Probes};
@@ -79,7 +79,7 @@ impl GateMonitor {
     }
 
     /// Probes every minute, and after each SIGHUP.
-    pub(super) async fn run(&mut self, config: &Path, repository: &Path, mut shell: ShellHandle) -> ! {
+    pub(super) async fn run(&mut self, config: &Path, repository: &Path, mut shell: ExecutorHandle) -> ! {
         loop {
             let fault = probe_repository(repository).await.err();
             self.show_fault(fault.as_ref());
@@ -140,7 +140,7 @@ impl GateMonitor {
         let comparison = gate.compare_refs(|| repository.refs()).await?;
         self.moved.set(comparison.moved.len());
         let weakness = if is_bypassed { "git does not ask its git gate" } else { "" };
-        gate.report_survey(&comparison, |report| report.weakness = Text::lossy(weakness)).await?;
+        gate.report_comparison(&comparison, |report| report.weakness = Text::lossy(weakness)).await?;
         if let Some(text) = drift_text(&comparison.moved).filter(|_| comparison.moved != self.drift) {
             note(&format!("redlatch: ALARM: {text}"));
         }
@@ -184,7 +184,7 @@ impl GateMonitor {
         }
     }
 
-    async fn report_to_sentinel(&mut self, sentinel: Option<&Sentinel>, fault: Option<&ProbeFault>) {
+    async fn report_to_sentinel(&mut self, sentinel: Option<&SentinelSignal>, fault: Option<&ProbeFault>) {
         let reported = match sentinel {
             Some(sentinel) => sentinel.report(signal_value(fault), &self.drift, &mut self.signalled).await,
             None => Ok(()),

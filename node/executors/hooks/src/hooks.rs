@@ -23,7 +23,7 @@ use redlatch_executor::config::LoadedGate;
 use redlatch_executor::sentinel::drift_text;
 use redlatch_gate::hold_line::PossibleHolds;
 use redlatch_gate::push::{BRANCHES, EVIDENCE_BYTES_MAX, LOG_BYTES_MAX};
-use redlatch_gate::{Gate, GateError, PendingWork, Refused, ask_again, reconcile, settle_unstored};
+use redlatch_gate::{Gate, GateError, PendingWork, GateRefusal, ask_again, reconcile, settle_unstored};
 use redlatch_terminal::output::note;
 use redlatch_types::records::{ClientIdentity, TAGS};
 use redlatch_types::{IntentDigest, Refusal};
@@ -54,7 +54,7 @@ pub(crate) async fn pre_receive(config: &Path) -> Result<(), GateError> {
     let options = push_options()?;
     let is_plain_push = !options.iter().any(|it| it.starts_with("redlatch-"));
     if is_plain_push && is_unprotected(config, &updates).await {
-        let push = pusher::this_push()?.ok_or(Refused::NotFromReceivePack)?;
+        let push = pusher::this_push()?.ok_or(GateRefusal::NotFromReceivePack)?;
         return pass::issue(
             &repository.folder,
             &pass::for_unprotected_refs(&push),
@@ -170,7 +170,7 @@ async fn land(
     possible_holds: &PossibleHolds,
 ) -> Result<(), GateError> {
     installed::check_transaction_hook(&repository.folder)?;
-    let pusher = pusher::this_push()?.ok_or(Refused::NotFromReceivePack)?;
+    let pusher = pusher::this_push()?.ok_or(GateRefusal::NotFromReceivePack)?;
     let claimed = check_and_claim(loaded, repository, landing, intent, possible_holds, pusher.clone(), None).await?;
     pass::issue(&repository.folder, &pusher, claimed.until)
 }
@@ -222,7 +222,7 @@ fn has_branch_or_tag(stdin: &[u8]) -> bool {
 
 fn move_unprotected_ref(folder: &Path, command: &str) -> RefDecision {
     let moved = BareRepository::open(folder).and_then(|repository| {
-        let update = update::parse(command.as_bytes(), repository.format)?.pop().ok_or(Refused::MalformedPush)?;
+        let update = update::parse(command.as_bytes(), repository.format)?.pop().ok_or(GateRefusal::MalformedPush)?;
         let [old, new] = [&update.old, &update.new].map(|id| id.as_ref().map_or(&[][..], ObjectId::bytes));
         repository.update(update.reference.as_str(), old, new, "push")
     });
@@ -252,7 +252,7 @@ pub(crate) async fn reference_transaction(config: &Path) -> Result<(), GateError
         // concluded so yet, and git's lock prevents it from now on.
         Err(_) if pass::exists(Path::new(&folder), &push) => {
             let mut loaded = LoadedGate::open(config).await?;
-            let state = loaded.state(loaded.gate.bounds().deadline).await?;
+            let state = loaded.state(loaded.gate.time_limits().deadline).await?;
             Expiry::of(ask_again(&mut loaded.gate, state, &push).await?)?.check()
         }
         checked => checked,
@@ -271,7 +271,7 @@ pub(crate) async fn post_receive(config: &Path) -> Result<(), GateError> {
     let repository = BareRepository::of_hook(&HookEnvironment::of_process())?;
     let loaded = LoadedGate::open(config).await?;
     let gate = &loaded.gate;
-    let state = loaded.state(gate.bounds().deadline).await?;
+    let state = loaded.state(gate.time_limits().deadline).await?;
     let mut attempts = 1;
     loop {
         match report_outcomes(&loaded, &repository, &state).await {
@@ -288,12 +288,12 @@ pub(crate) async fn reconcile_now(config: &Path, repository: &Path) -> Result<Pe
     let loaded = LoadedGate::open(config).await?;
     let gate = &loaded.gate;
     let repository = BareRepository::open(repository)?;
-    let state = loaded.state(gate.bounds().deadline).await?;
+    let state = loaded.state(gate.time_limits().deadline).await?;
     let mut pending = reconcile(gate, &repository, &state).await?;
     pending.claims += settle_unstored(gate, &repository, &state).await?;
     match report_drift(gate, &repository).await {
         // A held organism may have a feature level without reports of refs.
-        Ok(()) | Err(GateError::Refused(Refused::Journal(Refusal::FeatureLevel))) => {}
+        Ok(()) | Err(GateError::Refused(GateRefusal::Journal(Refusal::FeatureLevel))) => {}
         // The claims are settled, so the command has done its work.
         Err(error) => note(&format!("redlatch: cannot report which refs have moved: {error}")),
     }
@@ -306,7 +306,7 @@ async fn report_drift(gate: &Gate, repository: &BareRepository) -> Result<(), Ga
     if let Some(drift) = drift_text(&comparison.moved) {
         note(&format!("redlatch: {drift}"));
     }
-    gate.report_survey(&comparison, |_| {}).await
+    gate.report_comparison(&comparison, |_| {}).await
 }
 
 fn read_stdin() -> Result<Vec<u8>, GateError> {
@@ -315,7 +315,7 @@ fn read_stdin() -> Result<Vec<u8>, GateError> {
     let read = std::io::stdin().lock().take(STDIN_BYTES_MAX + 1).read_to_end(&mut bytes);
     match read {
         Ok(count) if count as u64 <= STDIN_BYTES_MAX => Ok(bytes),
-        _ => Err(Refused::MalformedPush.into()),
+        _ => Err(GateRefusal::MalformedPush.into()),
     }
 }
 
@@ -324,9 +324,9 @@ fn push_options() -> Result<Vec<String>, GateError> {
     let Some(count) = environment::text("GIT_PUSH_OPTION_COUNT") else {
         return Ok(Vec::new());
     };
-    let count: usize = count.parse().ok().filter(|count| *count <= 64).ok_or(Refused::MalformedOption)?;
+    let count: usize = count.parse().ok().filter(|count| *count <= 64).ok_or(GateRefusal::MalformedOption)?;
     (0..count)
-        .map(|n| environment::text(&format!("GIT_PUSH_OPTION_{n}")).ok_or(Refused::MalformedOption.into()))
+        .map(|n| environment::text(&format!("GIT_PUSH_OPTION_{n}")).ok_or(GateRefusal::MalformedOption.into()))
         .collect()
 }
 

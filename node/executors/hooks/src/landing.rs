@@ -8,7 +8,7 @@ use redlatch_base::world::{self, Monotonic};
 use redlatch_executor::config::LoadedGate;
 use redlatch_gate::hold_line::PossibleHolds;
 use redlatch_gate::state::{GateState, PusherId};
-use redlatch_gate::{GateError, check_head, let_through};
+use redlatch_gate::{GateError, check_tip, let_through};
 use redlatch_service::store::RedbStore;
 use redlatch_types::IntentDigest;
 
@@ -83,7 +83,7 @@ pub(super) async fn check_and_claim(
     let check_commit = async {
         let LandingChecks { changes_submodules, fast_forward } = reuse_or_inspect(repository, landing, earlier).await;
         check_submodules(changes_submodules?, gate).await?;
-        check_head(repository, &requested_move).and(fast_forward)
+        check_tip(repository, &requested_move).and(fast_forward)
     };
     // Git checks the commit while `permit` waits for the witnesses to sign the receipt. The permit's error is wrapped
     // in `Ok`, so that a refusal of the commit is the reported error if both fail.
@@ -92,7 +92,7 @@ pub(super) async fn check_and_claim(
     if let Some(listed) = &permit.listed {
         repository.check_contents(&landing.new, listed)?;
     }
-    let state = loaded.state(gate.bounds().deadline).await?;
+    let state = loaded.state(gate.time_limits().deadline).await?;
     let until = let_through(&mut loaded.gate, repository, &state, &permit, mover).await?;
     Ok(ClaimedLanding { state, until })
 }

@@ -46,11 +46,11 @@ use clap::Subcommand;
 use redlatch_base::exit::ExitCode;
 use redlatch_client::answer::{GateIdentity, InstalledGate, OpenClaims, count};
 use redlatch_client::attest::OpenSandbox;
-use redlatch_client::audit::Publisher;
+use redlatch_client::audit::ReceiptPublisher;
 use redlatch_client::{Failure, FailureWithAnswer};
 use redlatch_executor::config::LoadedGate;
 use redlatch_relay::{self as relay, Connect, Disconnect, ForgeConfig, Rehearse};
-use redlatch_terminal::{Common, Done, check_not_copied, output};
+use redlatch_terminal::{CommonOptions, ExitResult, check_not_copied, output};
 
 use crate::attest::AttestOptions;
 
@@ -123,7 +123,7 @@ pub enum GateCommand {
 ///
 /// # Errors
 /// [`Failure`] with the exit code for the kind of error.
-pub async fn run(command: &GateCommand, common: &Common, open_sandbox: OpenSandbox) -> Done {
+pub async fn run(command: &GateCommand, common: &CommonOptions, open_sandbox: OpenSandbox) -> ExitResult {
     match command {
         GateCommand::PreReceive => hooks::pre_receive(&hook_config(common)?).await.map_err(hooks::hook_failure)?,
         GateCommand::ReferenceTransaction => {
@@ -174,15 +174,15 @@ pub async fn run(command: &GateCommand, common: &Common, open_sandbox: OpenSandb
     Ok(0)
 }
 
-async fn publish_receipts(path: &Path, common: &Common) -> Done {
+async fn publish_receipts(path: &Path, common: &CommonOptions) -> ExitResult {
     let config = hook_config(common)?;
     let gated = repository::BareRepository::open(path)?.gated()?;
-    let mut publisher = Publisher::new(LoadedGate::load(&config).await?.gate.identity().repository.clone());
+    let mut publisher = ReceiptPublisher::new(LoadedGate::load(&config).await?.gate.identity().repository.clone());
     let client = redlatch_executor::config::client(&config)?.for_call().await?;
     common.print(&publisher.publish(&client, &gated).await?, |published| format!("receipts  {}\n", published.receipts))
 }
 
-async fn check(config: &Path, repository: Option<&Path>, common: &Common) -> Result<(), Failure> {
+async fn check(config: &Path, repository: Option<&Path>, common: &CommonOptions) -> Result<(), Failure> {
     let loaded = LoadedGate::load(config).await?;
     match (repository, ForgeConfig::beside(config)?) {
         (Some(repository), _) => install::check(repository, config).await?,
@@ -192,7 +192,7 @@ async fn check(config: &Path, repository: Option<&Path>, common: &Common) -> Res
     print_identity(&loaded, common)
 }
 
-fn print_identity(loaded: &LoadedGate, common: &Common) -> Result<(), Failure> {
+fn print_identity(loaded: &LoadedGate, common: &CommonOptions) -> Result<(), Failure> {
     let identity = loaded.gate.identity();
     let answer = GateIdentity { subject: identity.subject.to_string(), repository: identity.repository.to_string() };
     output::print(common.output, &answer, |gate| format!("ok: {} of repository {}\n", gate.subject, gate.repository))?;
@@ -201,7 +201,7 @@ fn print_identity(loaded: &LoadedGate, common: &Common) -> Result<(), Failure> {
 
 /// Like [`config`], but refuses a gate that is connected to a forge. Hooks and a relay that shared one gate would
 /// misread each other's claims.
-fn hook_config(common: &Common) -> Result<PathBuf, Failure> {
+fn hook_config(common: &CommonOptions) -> Result<PathBuf, Failure> {
     let file = config(common)?;
     if relay::is_connected(&file) {
         Err(Failure::new(ExitCode::Usage, "this git gate is connected to a forge, so it has no hooks")
@@ -211,7 +211,7 @@ fn hook_config(common: &Common) -> Result<PathBuf, Failure> {
     }
 }
 
-fn config(common: &Common) -> Result<PathBuf, Failure> {
+fn config(common: &CommonOptions) -> Result<PathBuf, Failure> {
     gate_config(common, "gate")
 }
 
@@ -221,7 +221,7 @@ fn config(common: &Common) -> Result<PathBuf, Failure> {
 ///
 /// # Errors
 /// [`Failure`] if neither `--config` nor `--dir` is given, or if the file refers to the files of another folder.
-pub fn gate_config(common: &Common, default_subject: &str) -> Result<PathBuf, Failure> {
+pub fn gate_config(common: &CommonOptions, default_subject: &str) -> Result<PathBuf, Failure> {
     if let Some(file) = &common.config {
         return Ok(file.clone());
     }

@@ -22,7 +22,7 @@ use redlatch_client::environment::together;
 use redlatch_client::git::{self, Git, GitError, ObjectId};
 use redlatch_executor::config::{LoadedGate, file_digests};
 use redlatch_gate::push::INTENT_OPTION;
-use redlatch_gate::{GateError, Refused, Repository as _};
+use redlatch_gate::{GateError, GateRefusal, RefStore as _};
 use redlatch_terminal::output::note;
 use redlatch_types::records::LandPayload;
 use redlatch_types::{Bytes, IntentDigest};
@@ -127,12 +127,12 @@ impl RefMover for DirectRefMover {
 }
 
 /// Passes the intent's payload through the parser for pushes, so that the same rules apply to the ref.
-fn landing_of(repository: &BareRepository, land: &LandPayload, intent: IntentDigest) -> Result<LandingUpdate, Refused> {
+fn landing_of(repository: &BareRepository, land: &LandPayload, intent: IntentDigest) -> Result<LandingUpdate, GateRefusal> {
     let id = |bytes: &Bytes| ObjectId::parse(&hex::encode(&bytes.0), repository.format);
     let update = RefUpdate { old: id(&land.old), new: id(&land.new), reference: land.resource.reference.clone() };
     match update::requests(vec![update], &[format!("{INTENT_OPTION}{intent}")])?.pop() {
         Some(PushRequest::Landing { landing, .. }) => Ok(landing),
-        _ => Err(Refused::RefNotAllowed),
+        _ => Err(GateRefusal::RefNotAllowed),
     }
 }
 
@@ -145,9 +145,9 @@ async fn move_ref(
     intent: IntentDigest,
     inspection: Option<Inspection>,
 ) -> Result<(), GateError> {
-    let bounds = loaded.gate.bounds();
+    let bounds = loaded.gate.time_limits();
     // If an earlier attempt has already moved the ref, only the report of the outcome is missing.
-    if repository.head(&landing.reference)? == landing.new.bytes() {
+    if repository.tip(&landing.reference)? == landing.new.bytes() {
         loaded.gate.catch_up().await?;
         return report_outcomes(loaded, repository, &loaded.state(bounds.deadline).await?).await;
     }

@@ -18,7 +18,7 @@ use redlatch_base::key_value::StoreError;
 use redlatch_base::world::Monotonic;
 use redlatch_client::git::{self, ObjectFormat};
 use redlatch_executor::config::LoadedGate;
-use redlatch_gate::{GateError, Refused};
+use redlatch_gate::{GateError, GateRefusal};
 use sha1_checked::{Digest as _, Sha1};
 use sha2::{Digest as _, Sha256};
 
@@ -182,7 +182,7 @@ pub(super) async fn answer(config: &Path, repository: &BareRepository) -> GateEr
 /// and the folder of passes. Asks no other machine.
 async fn check_landing(config: &Path, repository: &BareRepository) -> Result<(), GateError> {
     installed::check_transaction_hook(&repository.folder)?;
-    let pusher = pusher::this_push()?.ok_or(Refused::NotFromReceivePack)?;
+    let pusher = pusher::this_push()?.ok_or(GateRefusal::NotFromReceivePack)?;
     let loaded = LoadedGate::load(config).await?;
     match loaded.state(Duration::ZERO).await {
         // Opening the state deletes the note that says "no claim is open". Write the note again if it is true: claims

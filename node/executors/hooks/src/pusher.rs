@@ -10,7 +10,7 @@ use std::{fs, io};
 
 use redlatch_base::exit::{ExitCode, Failure};
 use redlatch_gate::GateError;
-use redlatch_gate::rules::settle::Pusher;
+use redlatch_gate::rules::settle::PushLiveness;
 use redlatch_gate::state::PusherId;
 use redlatch_types::records::Text;
 use rustix::io::Errno;
@@ -73,24 +73,24 @@ pub(super) fn identify(pid: u64) -> Option<PusherId> {
 }
 
 /// Whether the process may still move the ref. If this process cannot tell, the answer is that it may.
-pub(crate) fn liveness(pusher: &PusherId) -> Pusher {
+pub(crate) fn liveness(pusher: &PusherId) -> PushLiveness {
     let (Some(boot), Some(namespace)) = (boot(), namespace()) else {
-        return Pusher::MayStillMove;
+        return PushLiveness::MayStillMove;
     };
     if boot != pusher.boot {
-        return Pusher::Gone;
+        return PushLiveness::Gone;
     }
     // A pid of another namespace cannot be looked up here.
     if namespace != pusher.namespace {
-        return Pusher::MayStillMove;
+        return PushLiveness::MayStillMove;
     }
     match fs::read_to_string(format!("/proc/{}/stat", pusher.pid)) {
         Ok(text) => match parse_stat(&text) {
-            Some(process) if process.started == pusher.started => Pusher::MayStillMove,
-            _ => Pusher::Gone,
+            Some(process) if process.started == pusher.started => PushLiveness::MayStillMove,
+            _ => PushLiveness::Gone,
         },
-        Err(error) if is_gone(&error) => Pusher::Gone,
-        Err(_) => Pusher::MayStillMove,
+        Err(error) if is_gone(&error) => PushLiveness::Gone,
+        Err(_) => PushLiveness::MayStillMove,
     }
 }
 
@@ -153,23 +153,23 @@ mod tests {
     #[test]
     fn does_not_mistake_a_later_process_with_the_same_pid() {
         let own = identify(u64::from(std::process::id())).expect("this process");
-        assert_eq!(liveness(&own), Pusher::MayStillMove);
+        assert_eq!(liveness(&own), PushLiveness::MayStillMove);
         let earlier = PusherId { started: own.started.wrapping_sub(1), ..own.clone() };
-        assert_eq!(liveness(&earlier), Pusher::Gone);
+        assert_eq!(liveness(&earlier), PushLiveness::Gone);
         let rebooted = PusherId { boot: Text::lossy("another boot"), ..own.clone() };
-        assert_eq!(liveness(&rebooted), Pusher::Gone);
+        assert_eq!(liveness(&rebooted), PushLiveness::Gone);
         let elsewhere = PusherId { namespace: Text::lossy("pid:[1]"), ..own };
-        assert_eq!(liveness(&elsewhere), Pusher::MayStillMove);
+        assert_eq!(liveness(&elsewhere), PushLiveness::MayStillMove);
     }
 
     #[test]
     fn an_ended_process_is_gone() {
         let mut child = std::process::Command::new("sleep").arg("60").spawn().expect("sleep");
         let id = identify(u64::from(child.id())).expect("the child");
-        assert_eq!(liveness(&id), Pusher::MayStillMove);
+        assert_eq!(liveness(&id), PushLiveness::MayStillMove);
         child.kill().expect("killed");
         child.wait().expect("ended");
-        assert_eq!(liveness(&id), Pusher::Gone);
+        assert_eq!(liveness(&id), PushLiveness::Gone);
     }
 
     #[test]

@@ -11,7 +11,7 @@ use redlatch_client::propose::propose_once;
 use redlatch_client::{Failure, authenticator};
 use redlatch_executor::config::LoadedGate;
 use redlatch_relay::RepairedRepository;
-use redlatch_terminal::Common;
+use redlatch_terminal::CommonOptions;
 use redlatch_terminal::output::note;
 use redlatch_types::records::ActionPayload;
 
@@ -39,11 +39,11 @@ impl Repair {
         install::install(folder, config).await?;
         let repository = BareRepository::open(folder)?;
         let comparison = gate.compare_refs(|| repository.refs()).await?;
-        gate.report_survey(&comparison, |_| {}).await?;
+        gate.report_comparison(&comparison, |_| {}).await?;
         Ok(RepairedRepository { gated: repository.gated()?, moved: comparison.moved })
     }
 
-    pub(crate) async fn run(&self, config: &Path, common: &Common) -> Result<(), Failure> {
+    pub(crate) async fn run(&self, config: &Path, common: &CommonOptions) -> Result<(), Failure> {
         let RepairedRepository { gated, moved } = self.restore_protection(config).await?;
         note("the git gate is the only way in again");
         for moved in moved {

@@ -20,9 +20,9 @@ use redlatch_client::git::{Git, GitError, ObjectFormat, ObjectId, listed_refs};
 use redlatch_gate::comparison::Refs;
 use redlatch_gate::push::{BRANCHES, CANDIDATES, EVIDENCE, LOGS};
 use redlatch_gate::rules::binding::ListedContents;
-use redlatch_gate::rules::settle::Pusher;
+use redlatch_gate::rules::settle::PushLiveness;
 use redlatch_gate::state::PusherId;
-use redlatch_gate::{Gate, GateError, Refused};
+use redlatch_gate::{Gate, GateError, GateRefusal};
 use redlatch_types::Digest;
 use redlatch_types::records::{RollbackOrder, Text};
 
@@ -105,11 +105,11 @@ impl BareRepository {
         let mut lines = listed.lines();
         let format = match (lines.next(), lines.next()) {
             (Some("true"), Some(format)) => ObjectFormat::of_name(format)?,
-            _ => return Err(Refused::UnsafeRepository("a work tree").into()),
+            _ => return Err(GateRefusal::UnsafeRepository("a work tree").into()),
         };
         // Each further line is a replace ref, which makes git read one object in place of another.
         if lines.next().is_some() {
-            return Err(Refused::UnsafeRepository("refs/replace/").into());
+            return Err(GateRefusal::UnsafeRepository("refs/replace/").into());
         }
         Ok(BareRepository { format, folder, git })
     }
@@ -117,7 +117,7 @@ impl BareRepository {
     /// Opens the repository of a hook, with the objects that are being received.
     pub(crate) fn of_hook(environment: &HookEnvironment) -> Result<BareRepository, GateError> {
         if environment.shallow.is_some() {
-            return Err(Refused::UnsafeRepository("a shallow push").into());
+            return Err(GateRefusal::UnsafeRepository("a shallow push").into());
         }
         let folder = environment.directory.clone().unwrap_or_else(|| ".".into());
         let mut repository = BareRepository::open(Path::new(&folder))?;
@@ -176,7 +176,7 @@ impl BareRepository {
     /// again.
     pub(crate) async fn check_candidate(&self, id: &ObjectId, gate: &Gate) -> Result<(), GateError> {
         let checked = check_submodules(self.inspect_candidate(id)?, gate).await;
-        if matches!(checked, Err(GateError::Refused(Refused::Gitlink))) {
+        if matches!(checked, Err(GateError::Refused(GateRefusal::Gitlink))) {
             let refs = self.refs()?;
             let protections = gate.protections().await?;
             let protected = refs
@@ -258,13 +258,13 @@ impl BareRepository {
         let read = ["cat-file", "blob", &id.to_string()];
         let (bytes, is_too_large) = self.git.run_limited(&read, bytes_max + 1, BLOB_TIMEOUT).await?;
         if is_too_large {
-            return Err(Refused::EvidenceName.into());
+            return Err(GateRefusal::EvidenceName.into());
         }
         if self.format.id_of("blob", &bytes).as_deref() != Some(id.bytes()) {
             return Err(GitError::HashMismatch(id.to_string()).into());
         }
         if Digest::of(&bytes) != *digest {
-            return Err(Refused::EvidenceName.into());
+            return Err(GateRefusal::EvidenceName.into());
         }
         Ok(())
     }
@@ -298,24 +298,24 @@ impl BareRepository {
     pub(crate) fn check_contents(&self, new: &ObjectId, listed: &ListedContents) -> Result<(), GateError> {
         let base = ObjectId::of_bytes(&listed.base.0).map(|(id, _)| id);
         let base = base.or_else(|| self.default_branch_tip());
-        if self.git.brings_only(new, base.as_ref(), &listed.contents)? {
+        if self.git.adds_only(new, base.as_ref(), &listed.contents)? {
             Ok(())
         } else {
-            Err(Refused::OtherContents.into())
+            Err(GateRefusal::OtherContents.into())
         }
     }
 
     /// Checks that the new commit is based on the branch's current tip.
     pub(crate) fn check_fast_forward(&self, landing: &LandingUpdate) -> Result<(), GateError> {
         match &landing.old {
-            Some(old) if !self.git.is_ancestor(old, &landing.new)? => Err(Refused::NotFastForward.into()),
+            Some(old) if !self.git.is_ancestor(old, &landing.new)? => Err(GateRefusal::NotFastForward.into()),
             _ => Ok(()),
         }
     }
 }
 
-impl redlatch_gate::Repository for BareRepository {
-    fn head(&self, reference: &Text) -> Result<Vec<u8>, GateError> {
+impl redlatch_gate::RefStore for BareRepository {
+    fn tip(&self, reference: &Text) -> Result<Vec<u8>, GateError> {
         if let Some(id) = self.read_loose_ref(reference.as_str()) {
             return Ok(id.bytes().to_vec());
         }
@@ -329,7 +329,7 @@ impl redlatch_gate::Repository for BareRepository {
                 continue;
             }
             if parts.next().is_some_and(|target| !target.is_empty()) {
-                return Err(Refused::AliasRef.into());
+                return Err(GateRefusal::AliasRef.into());
             }
             let id = ObjectId::parse(id, self.format).ok_or(GitError::Unreadable("for-each-ref"))?;
             return Ok(id.bytes().to_vec());
@@ -339,30 +339,30 @@ impl redlatch_gate::Repository for BareRepository {
 
     fn swap(&self, order: &RollbackOrder) -> Result<(), GateError> {
         let Some(git) = order.resource.git_ref() else {
-            return Err(Refused::IntentMismatch.into());
+            return Err(GateRefusal::IntentMismatch.into());
         };
         let reason = format!("redlatch: undone for latch {}", order.latch_epoch);
         match self.update(git.reference.as_str(), &order.new.0, &order.old.0, &reason) {
-            Err(error) if self.head(&git.reference)? == order.new.0 => Err(error),
+            Err(error) if self.tip(&git.reference)? == order.new.0 => Err(error),
             // If another process has moved the ref, the failure is no error: the caller reads the ref again.
             Ok(()) | Err(_) => Ok(()),
         }
     }
 
-    fn pusher(&self, id: &PusherId, reference: &Text) -> Pusher {
+    fn pusher(&self, id: &PusherId, reference: &Text) -> PushLiveness {
         // A relay's push goes to a forge, so no process on this machine shows whether it is over.
         if id.is_of_relay() {
-            return Pusher::MayStillMove;
+            return PushLiveness::MayStillMove;
         }
-        if pusher::liveness(id) == Pusher::Gone {
-            return Pusher::Gone;
+        if pusher::liveness(id) == PushLiveness::Gone {
+            return PushLiveness::Gone;
         }
         // Check the pass before the lock. A push that has already passed the last hook holds the ref's lock until the
         // ref has moved. Any other push is refused by that hook once its pass has expired.
         let cannot_move_ref = pass::is_expired(&self.folder, id)
             && !self.is_locked(reference)
             && installed::has_transaction_hook(&self.folder);
-        if cannot_move_ref { Pusher::Gone } else { Pusher::MayStillMove }
+        if cannot_move_ref { PushLiveness::Gone } else { PushLiveness::MayStillMove }
     }
 
     fn remove_stale_locks(&self, id: &PusherId, reference: &Text, new: &[u8]) {
@@ -370,7 +370,7 @@ impl redlatch_gate::Repository for BareRepository {
             |name: &str, line: &str| fs::read_to_string(self.folder.join(name)).is_ok_and(|it| it.trim_end() == line);
         let lock = format!("{reference}.lock");
         // Git writes the new commit into the lock. A lock with other content belongs to another process, such as `git gc`.
-        if pusher::liveness(id) != Pusher::Gone || !has_line(&lock, &hex::encode(new)) {
+        if pusher::liveness(id) != PushLiveness::Gone || !has_line(&lock, &hex::encode(new)) {
             return;
         }
         // Git also locks `HEAD` if it points to this ref. Errors are ignored: if a lock stays, git reports it at the
@@ -386,7 +386,7 @@ impl redlatch_gate::Repository for BareRepository {
 /// Refuses a change of submodules, unless persons allow that.
 pub(crate) async fn check_submodules(changes_submodules: bool, gate: &Gate) -> Result<(), GateError> {
     if changes_submodules && !gate.protections().await?.iter().all(|it| it.allows_submodules) {
-        return Err(Refused::Gitlink.into());
+        return Err(GateRefusal::Gitlink.into());
     }
     Ok(())
 }
@@ -400,13 +400,13 @@ pub(crate) fn is_plain_ref(name: &str) -> bool {
 }
 
 fn absolute(path: &Path) -> Result<PathBuf, GateError> {
-    path.canonicalize().map_err(|_| Refused::UnsafeRepository("no such folder").into())
+    path.canonicalize().map_err(|_| GateRefusal::UnsafeRepository("no such folder").into())
 }
 
 fn refuse_unsafe_files(folder: &Path) -> Result<(), GateError> {
     for (file, what) in UNSAFE_FILES {
         if exists(&folder.join(file)) {
-            return Err(Refused::UnsafeRepository(what).into());
+            return Err(GateRefusal::UnsafeRepository(what).into());
         }
     }
     Ok(())
@@ -421,7 +421,7 @@ fn exists(path: &Path) -> bool {
 /// Git's quarantine folder for received objects, if there is one. Refuses any other object store.
 /// `object_store` is the repository's own folder `objects`.
 fn quarantine(environment: &HookEnvironment, object_store: &Path) -> Result<Option<PathBuf>, GateError> {
-    let foreign = || GateError::from(Refused::UnsafeRepository("an object store elsewhere"));
+    let foreign = || GateError::from(GateRefusal::UnsafeRepository("an object store elsewhere"));
     let Some(named) = &environment.quarantine else {
         return match (&environment.objects, &environment.alternates) {
             (None, None) => Ok(None),
@@ -448,7 +448,7 @@ fn is_quarantine(name: &str) -> bool {
 
 fn refuse_alternates(quarantine: &Path) -> Result<(), GateError> {
     if quarantine.join("info").symlink_metadata().is_ok() {
-        return Err(Refused::UnsafeRepository("alternates in the quarantine").into());
+        return Err(GateRefusal::UnsafeRepository("alternates in the quarantine").into());
     }
     Ok(())
 }

@@ -21,7 +21,7 @@ use redlatch_client::git::ObjectFormat;
 use redlatch_executor::config::{self, LoadedGate, file_digests};
 use redlatch_executor::queue::on_own_thread;
 use redlatch_gate::push::enrolled;
-use redlatch_gate::{GateError, Refused};
+use redlatch_gate::{GateError, GateRefusal};
 use redlatch_terminal::output::note;
 use redlatch_types::Digest;
 use redlatch_types::records::{ActorKind, CandidatePush, ClientIdentity};
@@ -65,10 +65,10 @@ pub(super) async fn check(
         PushRequest::Candidate { commit, sender } => (commit, sender, &CANDIDATE_SENDERS[..]),
         PushRequest::Evidence { blob, sender, .. } => (blob, sender, &EVIDENCE_SENDERS[..]),
         PushRequest::Log { blob, sender, .. } => (blob, sender, &LOG_SENDERS[..]),
-        PushRequest::Landing { .. } => return Err(Refused::ClientNotEnrolled.into()),
+        PushRequest::Landing { .. } => return Err(GateRefusal::ClientNotEnrolled.into()),
     };
     let identity = loaded.gate.identity().clone();
-    let signed = sender.open::<CandidatePush>().map_err(|_| Refused::ClientNotEnrolled)?;
+    let signed = sender.open::<CandidatePush>().map_err(|_| GateRefusal::ClientNotEnrolled)?;
     let record = signed.record();
     let is_about_this_push = signed.scope().organism_id == identity.organism
         && record.repository == identity.repository
@@ -77,14 +77,14 @@ pub(super) async fn check(
     let stored_subject = loaded.stored_subjects().holder(signed.key());
     let is_revoked = stored_subject.is_some_and(|it| it.revoked_at.is_some());
     if !is_about_this_push || is_revoked {
-        return Err(Refused::ClientNotEnrolled.into());
+        return Err(GateRefusal::ClientNotEnrolled.into());
     }
     let subjects = match subjects {
         Some(cached) => cached,
         None => subjects.insert(loaded.subjects().await?),
     };
     let client_subject = enrolled(subjects, signed.key(), allowed_kinds, &identity.repository);
-    client_subject.map(drop).ok_or(Refused::ClientNotEnrolled.into())
+    client_subject.map(drop).ok_or(GateRefusal::ClientNotEnrolled.into())
 }
 
 /// Asks the service, on behalf of the hook. Returns `true` if the service confirms all senders of this push. For a push

@@ -9,9 +9,9 @@ use std::collections::BTreeMap;
 use base64::Engine as _;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD;
 use redlatch_client::git::{ObjectFormat, ObjectId};
-use redlatch_gate::Refused;
+use redlatch_gate::GateRefusal;
 use redlatch_gate::push::{BRANCHES, CANDIDATE_OPTION, CANDIDATES, EVIDENCE, INTENT_OPTION, LOGS, is_like_an_id};
-use redlatch_gate::rules::binding::Move;
+use redlatch_gate::rules::binding::RequestedMove;
 use redlatch_types::records::CandidatePush;
 use redlatch_types::records::RefProtection;
 use redlatch_types::records::TAGS;
@@ -59,37 +59,37 @@ pub(crate) struct LandingUpdate {
 
 impl LandingUpdate {
     /// The move in the form that intents use. The old id is empty if the ref must not exist.
-    pub(crate) fn as_move(&self) -> Move {
+    pub(crate) fn as_move(&self) -> RequestedMove {
         let old = self.old.as_ref().map_or(&[][..], ObjectId::bytes);
-        Move { reference: self.reference.clone(), old: Bytes(old.to_vec()), new: Bytes(self.new.bytes().to_vec()) }
+        RequestedMove { reference: self.reference.clone(), old: Bytes(old.to_vec()), new: Bytes(self.new.bytes().to_vec()) }
     }
 }
 
 /// Parses a hook's standard input: lines of `old SP new SP ref`.
-pub(crate) fn parse(stdin: &[u8], format: ObjectFormat) -> Result<Vec<RefUpdate>, Refused> {
-    let text = str::from_utf8(stdin).map_err(|_| Refused::MalformedPush)?;
+pub(crate) fn parse(stdin: &[u8], format: ObjectFormat) -> Result<Vec<RefUpdate>, GateRefusal> {
+    let text = str::from_utf8(stdin).map_err(|_| GateRefusal::MalformedPush)?;
     text.lines().map(|line| update(line, format)).collect()
 }
 
-fn update(line: &str, format: ObjectFormat) -> Result<RefUpdate, Refused> {
+fn update(line: &str, format: ObjectFormat) -> Result<RefUpdate, GateRefusal> {
     let mut parts = line.splitn(3, ' ');
     let (Some(old), Some(new), Some(reference)) = (parts.next(), parts.next(), parts.next()) else {
-        return Err(Refused::MalformedPush);
+        return Err(GateRefusal::MalformedPush);
     };
-    let id = |text: &str| -> Result<Option<ObjectId>, Refused> {
+    let id = |text: &str| -> Result<Option<ObjectId>, GateRefusal> {
         let zero = text.len() == format.digits() && text.bytes().all(|byte| byte == b'0');
         let id = ObjectId::parse(text, format);
         if id.is_none() && !zero {
-            return Err(Refused::MalformedPush);
+            return Err(GateRefusal::MalformedPush);
         }
         Ok(id)
     };
-    Ok(RefUpdate { old: id(old)?, new: id(new)?, reference: Text::new(reference).map_err(|_| Refused::MalformedPush)? })
+    Ok(RefUpdate { old: id(old)?, new: id(new)?, reference: Text::new(reference).map_err(|_| GateRefusal::MalformedPush)? })
 }
 
 /// Finds out what a push asks for. It may create several refs of candidates, evidence and logs, each with its own
 /// statement. Any other push changes one ref. The push is accepted or refused as a whole.
-pub(crate) fn requests(updates: Vec<RefUpdate>, options: &[String]) -> Result<Vec<PushRequest>, Refused> {
+pub(crate) fn requests(updates: Vec<RefUpdate>, options: &[String]) -> Result<Vec<PushRequest>, GateRefusal> {
     let statements: Vec<&String> = options.iter().filter(|it| it.starts_with(CANDIDATE_OPTION)).collect();
     let only_stores_object = |update: &RefUpdate| {
         [CANDIDATES, EVIDENCE, LOGS].iter().any(|kind| update.reference.as_str().starts_with(kind))
@@ -117,46 +117,46 @@ pub(crate) fn requests(updates: Vec<RefUpdate>, options: &[String]) -> Result<Ve
 }
 
 /// What a push of one ref asks for. Refuses a push of several refs.
-fn classify(mut updates: Vec<RefUpdate>, options: &[String]) -> Result<PushRequest, Refused> {
-    let last = updates.pop().ok_or(Refused::MalformedPush)?;
+fn classify(mut updates: Vec<RefUpdate>, options: &[String]) -> Result<PushRequest, GateRefusal> {
+    let last = updates.pop().ok_or(GateRefusal::MalformedPush)?;
     let others = updates.len();
     if others > 0 {
         let is_redlatch_ref = |update: &RefUpdate| update.reference.as_str().starts_with("refs/redlatch/");
         let mixed = updates.iter().any(|update| is_redlatch_ref(update) != is_redlatch_ref(&last));
-        return Err(if mixed { Refused::MixedPush } else { Refused::TooManyRefs(others + 1) });
+        return Err(if mixed { GateRefusal::MixedPush } else { GateRefusal::TooManyRefs(others + 1) });
     }
     let Some(new) = last.new.clone() else {
-        return Err(Refused::Delete);
+        return Err(GateRefusal::Delete);
     };
     let reference = last.reference.as_str();
     if let Some(name) = reference.strip_prefix(CANDIDATES) {
         if name != new.to_string() {
-            return Err(Refused::CandidateName);
+            return Err(GateRefusal::CandidateName);
         }
         let sender = signed_sender(last.old.as_ref(), options)?;
         return Ok(PushRequest::Candidate { commit: new, sender });
     }
     if let Some(name) = reference.strip_prefix(EVIDENCE) {
-        let digest = name.parse().map_err(|_| Refused::EvidenceName)?;
+        let digest = name.parse().map_err(|_| GateRefusal::EvidenceName)?;
         let sender = signed_sender(last.old.as_ref(), options)?;
         return Ok(PushRequest::Evidence { blob: new, digest, sender });
     }
     if let Some(name) = reference.strip_prefix(LOGS) {
-        let digest = name.parse().map_err(|_| Refused::EvidenceName)?;
+        let digest = name.parse().map_err(|_| GateRefusal::EvidenceName)?;
         let sender = signed_sender(last.old.as_ref(), options)?;
         return Ok(PushRequest::Log { blob: new, digest, sender });
     }
     let is_tag = reference.starts_with(TAGS);
     // A tag can only be created, never moved, and only with an intent.
     if is_tag && (last.old.is_some() || option(options, INTENT_OPTION)?.is_none()) {
-        return Err(Refused::Tag);
+        return Err(GateRefusal::Tag);
     }
-    let branch = reference.strip_prefix(if is_tag { TAGS } else { BRANCHES }).ok_or(Refused::RefNotAllowed)?;
+    let branch = reference.strip_prefix(if is_tag { TAGS } else { BRANCHES }).ok_or(GateRefusal::RefNotAllowed)?;
     if branch.split('/').any(is_like_an_id) {
-        return Err(Refused::RefLooksLikeObjectId);
+        return Err(GateRefusal::RefLooksLikeObjectId);
     }
-    let intent = option(options, INTENT_OPTION)?.ok_or(Refused::NoIntent)?;
-    let intent = intent.parse().map_err(|_| Refused::MalformedOption)?;
+    let intent = option(options, INTENT_OPTION)?.ok_or(GateRefusal::NoIntent)?;
+    let intent = intent.parse().map_err(|_| GateRefusal::MalformedOption)?;
     let landing = LandingUpdate { reference: last.reference, old: last.old, new };
     Ok(PushRequest::Landing { landing, intent })
 }
@@ -173,23 +173,23 @@ pub(crate) fn is_unprotected(updates: &[RefUpdate], protections: &[RefProtection
 
 /// The signed statement of the client that creates the ref of a candidate, evidence or a log. `old` is the ref's
 /// current object. It must be `None`, because such a ref never moves.
-fn signed_sender(old: Option<&ObjectId>, options: &[String]) -> Result<Box<Envelope>, Refused> {
+fn signed_sender(old: Option<&ObjectId>, options: &[String]) -> Result<Box<Envelope>, GateRefusal> {
     if old.is_some() {
-        return Err(Refused::CandidateMoved);
+        return Err(GateRefusal::CandidateMoved);
     }
-    let signed = option(options, CANDIDATE_OPTION)?.ok_or(Refused::NoClient)?;
-    let bytes = BASE64_URL_SAFE_NO_PAD.decode(signed).map_err(|_| Refused::MalformedOption)?;
-    let envelope = Envelope::from_canonical(&bytes).map_err(|_| Refused::MalformedOption)?;
+    let signed = option(options, CANDIDATE_OPTION)?.ok_or(GateRefusal::NoClient)?;
+    let bytes = BASE64_URL_SAFE_NO_PAD.decode(signed).map_err(|_| GateRefusal::MalformedOption)?;
+    let envelope = Envelope::from_canonical(&bytes).map_err(|_| GateRefusal::MalformedOption)?;
     Ok(Box::new(envelope))
 }
 
 /// The value of the option that begins with `name`. Refuses duplicates.
-fn option<'a>(options: &'a [String], name: &str) -> Result<Option<&'a str>, Refused> {
+fn option<'a>(options: &'a [String], name: &str) -> Result<Option<&'a str>, GateRefusal> {
     let mut found = options.iter().filter_map(|it| it.strip_prefix(name));
     match (found.next(), found.next()) {
         (Some(value), None) if value.len() <= OPTION_BYTES_MAX => Ok(Some(value)),
         (None, _) => Ok(None),
-        _ => Err(Refused::MalformedOption),
+        _ => Err(GateRefusal::MalformedOption),
     }
 }
 
@@ -205,7 +205,7 @@ mod tests {
     const B: &str = "bbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbb";
     const ZERO: &str = "0000000000000000000000000000000000000000";
 
-    fn classified(stdin: &str, options: &[&str]) -> Result<PushRequest, Refused> {
+    fn classified(stdin: &str, options: &[&str]) -> Result<PushRequest, GateRefusal> {
         let options: Vec<String> = options.iter().map(|it| (*it).to_owned()).collect();
         classify(parse(stdin.as_bytes(), ObjectFormat::Sha1)?, &options)
     }
@@ -246,17 +246,17 @@ mod tests {
             Ok(PushRequest::Candidate { commit: id, .. }) if id.to_string() == A
         ));
         let cases = [
-            (format!("{ZERO} {B} {CANDIDATES}{A}\n"), Refused::CandidateName),
-            (format!("{ZERO} {A} {CANDIDATES}{}\n", &A[..12]), Refused::CandidateName),
-            (format!("{ZERO} {A} {CANDIDATES}{}\n", A.to_uppercase()), Refused::CandidateName),
-            (format!("{B} {A} {CANDIDATES}{A}\n"), Refused::CandidateMoved),
-            (format!("{A} {ZERO} {CANDIDATES}{A}\n"), Refused::Delete),
+            (format!("{ZERO} {B} {CANDIDATES}{A}\n"), GateRefusal::CandidateName),
+            (format!("{ZERO} {A} {CANDIDATES}{}\n", &A[..12]), GateRefusal::CandidateName),
+            (format!("{ZERO} {A} {CANDIDATES}{}\n", A.to_uppercase()), GateRefusal::CandidateName),
+            (format!("{B} {A} {CANDIDATES}{A}\n"), GateRefusal::CandidateMoved),
+            (format!("{A} {ZERO} {CANDIDATES}{A}\n"), GateRefusal::Delete),
         ];
         for (line, expected) in cases {
             assert_eq!(classified(&line, &[&signed()]), Err(expected), "{line}");
         }
-        assert_eq!(classified(&line, &[]), Err(Refused::NoClient));
-        assert_eq!(classified(&line, &["redlatch-candidate=%"]), Err(Refused::MalformedOption));
+        assert_eq!(classified(&line, &[]), Err(GateRefusal::NoClient));
+        assert_eq!(classified(&line, &["redlatch-candidate=%"]), Err(GateRefusal::MalformedOption));
     }
 
     #[test]
@@ -267,41 +267,41 @@ mod tests {
             classified(&line, &[&signed()]),
             Ok(PushRequest::Evidence { blob: id, digest: named, .. }) if id.to_string() == A && named == digest
         ));
-        assert_eq!(classified(&line, &[]), Err(Refused::NoClient));
+        assert_eq!(classified(&line, &[]), Err(GateRefusal::NoClient));
         let moved = format!("{B} {A} {EVIDENCE}{digest}\n");
-        assert_eq!(classified(&moved, &[&signed()]), Err(Refused::CandidateMoved));
+        assert_eq!(classified(&moved, &[&signed()]), Err(GateRefusal::CandidateMoved));
         let named = format!("{ZERO} {A} {EVIDENCE}{A}\n");
-        assert_eq!(classified(&named, &[&signed()]), Err(Refused::EvidenceName));
+        assert_eq!(classified(&named, &[&signed()]), Err(GateRefusal::EvidenceName));
     }
 
     #[test]
     fn every_other_update_is_refused() {
         let thirty: String = (0..30).map(|n| format!("{ZERO} {B} refs/heads/b{n}\n")).collect();
         let cases = [
-            (String::new(), Refused::MalformedPush),
-            (thirty, Refused::TooManyRefs(30)),
-            (format!("{A} {B} refs/heads/main\n{ZERO} {B} {CANDIDATES}{B}\n"), Refused::MixedPush),
-            (format!("{A} {ZERO} refs/heads/main\n"), Refused::Delete),
-            (format!("{ZERO} {ZERO} refs/heads/main\n"), Refused::Delete),
-            (format!("{A} {B} refs/tags/v1\n"), Refused::Tag),
-            (format!("{A} {B} refs/notes/commits\n"), Refused::RefNotAllowed),
-            (format!("{A} {B} refs/replace/{A}\n"), Refused::RefNotAllowed),
-            (format!("{A} {B} refs/redlatch/other\n"), Refused::RefNotAllowed),
-            (format!("{A} {B} HEAD\n"), Refused::RefNotAllowed),
-            (format!("{ZERO} {B} refs/heads/{A}\n"), Refused::RefLooksLikeObjectId),
-            (format!("{ZERO} {B} refs/heads/x/{}\n", "C".repeat(64)), Refused::RefLooksLikeObjectId),
-            (format!("{A} {B}\n"), Refused::MalformedPush),
-            (format!("{} {B} refs/heads/main\n", &A[..39]), Refused::MalformedPush),
-            (format!("{} {B} refs/heads/main\n", &ZERO[..39]), Refused::MalformedPush),
-            (format!("{A} {B} refs/heads/\u{7}\n"), Refused::MalformedPush),
+            (String::new(), GateRefusal::MalformedPush),
+            (thirty, GateRefusal::TooManyRefs(30)),
+            (format!("{A} {B} refs/heads/main\n{ZERO} {B} {CANDIDATES}{B}\n"), GateRefusal::MixedPush),
+            (format!("{A} {ZERO} refs/heads/main\n"), GateRefusal::Delete),
+            (format!("{ZERO} {ZERO} refs/heads/main\n"), GateRefusal::Delete),
+            (format!("{A} {B} refs/tags/v1\n"), GateRefusal::Tag),
+            (format!("{A} {B} refs/notes/commits\n"), GateRefusal::RefNotAllowed),
+            (format!("{A} {B} refs/replace/{A}\n"), GateRefusal::RefNotAllowed),
+            (format!("{A} {B} refs/redlatch/other\n"), GateRefusal::RefNotAllowed),
+            (format!("{A} {B} HEAD\n"), GateRefusal::RefNotAllowed),
+            (format!("{ZERO} {B} refs/heads/{A}\n"), GateRefusal::RefLooksLikeObjectId),
+            (format!("{ZERO} {B} refs/heads/x/{}\n", "C".repeat(64)), GateRefusal::RefLooksLikeObjectId),
+            (format!("{A} {B}\n"), GateRefusal::MalformedPush),
+            (format!("{} {B} refs/heads/main\n", &A[..39]), GateRefusal::MalformedPush),
+            (format!("{} {B} refs/heads/main\n", &ZERO[..39]), GateRefusal::MalformedPush),
+            (format!("{A} {B} refs/heads/\u{7}\n"), GateRefusal::MalformedPush),
         ];
         for (line, expected) in cases {
             assert_eq!(classified(&line, &[&intent()]), Err(expected), "{line:?}");
         }
         let line = format!("{A} {B} refs/heads/main\n");
-        assert_eq!(classified(&line, &[]), Err(Refused::NoIntent));
-        assert_eq!(classified(&line, &["redlatch-intent=12"]), Err(Refused::MalformedOption));
-        assert_eq!(classified(&line, &[&intent(), &intent()]), Err(Refused::MalformedOption));
+        assert_eq!(classified(&line, &[]), Err(GateRefusal::NoIntent));
+        assert_eq!(classified(&line, &["redlatch-intent=12"]), Err(GateRefusal::MalformedOption));
+        assert_eq!(classified(&line, &[&intent(), &intent()]), Err(GateRefusal::MalformedOption));
         assert!(classified(&line, &["ci.skip", &intent()]).is_ok());
     }
 }

@@ -19,8 +19,8 @@ use redlatch_base::routine::{Routine, RoutinePlan};
 use redlatch_base::world::{self, Monotonic};
 use redlatch_client::carrier::{GatedRepository, RefMover};
 use redlatch_executor::config::LoadedGate;
-use redlatch_executor::queue::{Home, carry};
-use redlatch_executor::service::{Shell, ShellHandle};
+use redlatch_executor::queue::{RepositoryLocation, run_queue};
+use redlatch_executor::service::{ExecutorProcess, ExecutorHandle};
 use redlatch_gate::{GateError, PendingWork, is_due, reconcile, settle_unstored};
 use redlatch_service::build_alarm::BuildAlarm;
 use redlatch_service::diagnostics::{CertificateStatus, Condition, Counter, CounterName, Gauge, GaugeName, Registry};
@@ -85,7 +85,7 @@ struct WatchService<'a> {
 /// [`Failure`] if the configuration or the repository is unusable at the start.
 pub(crate) async fn run(config: &Path, repository: &Path) -> Result<(), Failure> {
     let stopped = world::stop_signal();
-    let shell = Shell::new()?;
+    let shell = ExecutorProcess::new()?;
     let loaded = LoadedGate::open(config).await?;
     let BareRepository { folder, format, .. } = BareRepository::open(repository)?;
     let hook_server = senders::serve(config.to_owned(), loaded.state.clone(), format);
@@ -98,7 +98,7 @@ pub(crate) async fn run(config: &Path, repository: &Path) -> Result<(), Failure>
     let name = &loaded.gate.identity().repository;
     let diagnostics = &shell.diagnostics;
     let routines = diagnostics.readiness.routines();
-    let queue = carry(config.to_owned(), name.clone(), Home::Here, routines.clone(), open_repository, stopped);
+    let queue = run_queue(config.to_owned(), name.clone(), RepositoryLocation::Local, routines.clone(), open_repository, stopped);
     let settling = routines.add(RoutinePlan::new("settling", "settle claims and rollbacks"), name.as_str());
     let following = routines.add(RoutinePlan::new("following", "follow the roster"), name.as_str());
     let nodes = diagnostics.readiness.condition("nodes", "no majority of the nodes has listed the open rollbacks yet");
@@ -134,7 +134,7 @@ pub(crate) async fn run(config: &Path, repository: &Path) -> Result<(), Failure>
 }
 
 impl WatchService<'_> {
-    async fn run(&mut self, mut shell: ShellHandle) {
+    async fn run(&mut self, mut shell: ExecutorHandle) {
         let mut next_full = Monotonic::now();
         loop {
             let until_full = next_full.since(Monotonic::now());
@@ -160,11 +160,11 @@ impl WatchService<'_> {
 
     /// Rolls back what a stop has ordered. If `until_full` is zero, this is a full poll, which also follows the roster
     /// and settles open claims. Returns the pending work, or `None` if a short poll had nothing to roll back.
-    async fn poll(&mut self, until_full: Duration, mut shell: ShellHandle) -> Result<Option<PendingWork>, GateError> {
+    async fn poll(&mut self, until_full: Duration, mut shell: ExecutorHandle) -> Result<Option<PendingWork>, GateError> {
         let is_full = until_full.is_zero();
         if is_full || (self.following.is_failing() && !self.settling.is_failing()) {
             // If following the roster fails, continue with the known roster.
-            self.following.note(self.loaded.gate.follow().await.map(drop));
+            self.following.note(self.loaded.gate.follow_roster().await.map(drop));
         }
         let gate = &self.loaded.gate;
         // Opening the repository checks that it is safe, but starts git. So a poll without work opens it only if the
@@ -187,7 +187,7 @@ impl WatchService<'_> {
         if !is_full && !is_due(&repository, &open_rollbacks)? {
             return Ok(None);
         }
-        let state = self.loaded.state(gate.bounds().deadline).await?;
+        let state = self.loaded.state(gate.time_limits().deadline).await?;
         let mut pending = reconcile(gate, &repository, &state).await?;
         // The journal may have claims that the gate's state has lost, for example after a restore of its disk.
         pending.claims += settle_unstored(gate, &repository, &state).await?;

@@ -22,7 +22,7 @@ use redlatch_base::file::{self, Access, FileError};
 use redlatch_client::carrier::GatedRepository;
 use redlatch_executor::config::LoadedGate;
 use redlatch_gate::GateError;
-use redlatch_gate::comparison::{Refs, Survey};
+use redlatch_gate::comparison::{Refs, RefComparison};
 use redlatch_terminal::output::note;
 use redlatch_terminal::screen;
 use redlatch_types::records::LandPayload;
@@ -501,11 +501,11 @@ fn note_success(unknown: &str) {
 /// Tells the journal that the gate is a relay, and what it has seen.
 pub(crate) async fn report(
     loaded: &LoadedGate,
-    comparison: &Survey,
+    comparison: &RefComparison,
     weakness: &str,
     unknown: &str,
 ) -> Result<(), GateError> {
-    let reported = loaded.gate.report_survey(comparison, |report| {
+    let reported = loaded.gate.report_comparison(comparison, |report| {
         report.is_relay = true;
         report.weakness = Text::lossy(weakness);
         report.unknown = Text::lossy(unknown);

@@ -27,9 +27,9 @@ use redlatch_base::routine::{Routine, RoutinePlan};
 use redlatch_base::world::{self, Monotonic};
 use redlatch_client::health::RELAY_UNREACHED;
 use redlatch_executor::config::{self, LoadedGate};
-use redlatch_executor::queue::{Home, carry};
+use redlatch_executor::queue::{RepositoryLocation, run_queue};
 use redlatch_executor::sentinel::{BYPASSED, drift_text};
-use redlatch_executor::service::{Rounds, Shell, ShellHandle, endpoint};
+use redlatch_executor::service::{PollLoop, ExecutorProcess, ExecutorHandle, endpoint};
 use redlatch_gate::comparison::{Refs, UnusedRefs};
 use redlatch_gate::relay::relay;
 use redlatch_gate::{GateError, PendingWork};
@@ -164,7 +164,7 @@ fn no_connected_gate() -> Failure {
 
 /// Runs the service. `find` lists the configuration files of the gates, and is called again and again to find new ones.
 async fn serve(find: impl Fn() -> Vec<PathBuf>) -> Result<(), Failure> {
-    let shell = Shell::new()?;
+    let shell = ExecutorProcess::new()?;
     let stopped = world::stop_signal();
     let configs = find();
     let mut gates = ServedGates {
@@ -198,7 +198,7 @@ enum RelayLoop {
 }
 
 struct ServedGates {
-    shell: ShellHandle,
+    shell: ExecutorHandle,
     pace: Arc<Pace>,
     served: BTreeSet<PathBuf>,
     loops: FuturesUnordered<LocalBoxFuture<'static, ()>>,
@@ -302,7 +302,7 @@ impl RepositoryContext {
     }
 
     /// Runs a loop until the service ends.
-    async fn run(mut self, kind: RelayLoop, loaded: LoadedGate, poll_loop: Rounds) {
+    async fn run(mut self, kind: RelayLoop, loaded: LoadedGate, poll_loop: PollLoop) {
         match kind {
             RelayLoop::Landings => self.land(loaded, poll_loop).await,
             RelayLoop::Observing => {
@@ -347,7 +347,7 @@ impl RepositoryContext {
         };
         loop {
             let stopped = until_disconnected(config.clone());
-            carry(config.clone(), repository.clone(), Home::Forge, routines.clone(), open.clone(), stopped).await;
+            run_queue(config.clone(), repository.clone(), RepositoryLocation::Forge, routines.clone(), open.clone(), stopped).await;
             until_connected(config.clone()).await;
         }
     }
@@ -374,7 +374,7 @@ impl RepositoryContext {
     }
 
     /// The loop that lands, rolls back and reports outcomes.
-    async fn land(&mut self, loaded: LoadedGate, poll_loop: Rounds) {
+    async fn land(&mut self, loaded: LoadedGate, poll_loop: PollLoop) {
         let unsettled = self.gauge(UNSETTLED, "Claims without an outcome, and rollbacks that are not done.");
         let mut is_idle = false;
         let mut is_connected = true;
@@ -400,7 +400,7 @@ impl RepositoryContext {
             return Ok(PendingWork::default());
         }
         let mut store = self.store(loaded)?;
-        let state = loaded.state(loaded.gate.bounds().deadline).await?;
+        let state = loaded.state(loaded.gate.time_limits().deadline).await?;
         // Check again under the state's lock, because `gate disconnect` ends the connection while it holds that lock.
         if !forge::is_connected(&self.config) {
             return Ok(PendingWork::default());
@@ -440,7 +440,7 @@ impl RepositoryContext {
     }
 
     /// The loop that compares the refs and reads the forge's rules. It reports to journal, sentinel and metrics.
-    async fn observe(&mut self, mut loaded: LoadedGate, mut poll_loop: Rounds) {
+    async fn observe(&mut self, mut loaded: LoadedGate, mut poll_loop: PollLoop) {
         let moved = self.gauge(MOVED, "Protected refs that have moved without the relay.");
         let is_protected = self.gauge(PROTECTED, "Whether the forge shows no weakness of the protection.");
         let certificate =
@@ -466,7 +466,7 @@ impl RepositoryContext {
                 }
             }
             let is_refreshed = poll_loop.reload(&mut loaded).await;
-            let are_rules_due = poll_loop.is_signalled
+            let are_rules_due = poll_loop.has_seen_hangup
                 || health.rules_read_at.is_none_or(|read_at| read_at.elapsed() >= self.pace.rules_interval());
             if is_refreshed || are_rules_due {
                 let previous = Arc::clone(&self.api);

@@ -73,7 +73,7 @@ impl Disconnect {
 /// Deletes `forge.toml`, which stops the relay's work for this gate. Otherwise the relay would mistake the removal of
 /// the rules for an attack. Refuses while a claim of the relay is open.
 async fn end_connection(gate: &Path, loaded: &LoadedGate, log: &UndoLog) -> Result<(), Failure> {
-    let state = loaded.state(loaded.gate.bounds().deadline).await.map_err(GateError::from)?;
+    let state = loaded.state(loaded.gate.time_limits().deadline).await.map_err(GateError::from)?;
     if forge::is_connected(gate)
         && state.stored_claims().map_err(GateError::from)?.iter().any(|it| it.lost_at.is_none())
     {

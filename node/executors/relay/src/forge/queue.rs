@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use futures::future::LocalBoxFuture;
 use redlatch_client::carrier::{GatedRepository, PullRequests};
-use redlatch_client::queue::{QueuedRequest, Step};
+use redlatch_client::queue::{QueuedRequest, QueueStep};
 use redlatch_client::{ExitCode, Failure};
 use redlatch_terminal::output::note;
 use redlatch_types::MissionId;
@@ -50,7 +50,7 @@ impl PullRequests for QueuedPulls {
     fn before<'a>(
         &'a self,
         entry: &'a QueuedRequest,
-        step: &'a Step,
+        step: &'a QueueStep,
         rules: &'a Constitution,
     ) -> LocalBoxFuture<'a, Result<Option<QueueAct>, Failure>> {
         Box::pin(async move {
@@ -58,13 +58,13 @@ impl PullRequests for QueuedPulls {
             let required =
                 &RequiredApprovals::of(&rules.forge_rules_of(&entry.request.land.resource.repository), author);
             match step {
-                Step::Forge(_) => self.admit(entry, rules, required).await,
-                Step::RequestCheck(_) | Step::Freeze(_) if self.breaks_linear_history(entry).await? => {
+                QueueStep::Forge(_) => self.admit(entry, rules, required).await,
+                QueueStep::RequestCheck(_) | QueueStep::Freeze(_) if self.breaks_linear_history(entry).await? => {
                     Ok(Some(Objection::NotLinear.ending_act(entry.id)))
                 }
                 // Ask for objections before the first build and before the freeze, but not before each rebuild.
-                Step::Build(..) | Step::BuildChild(..) if entry.built.is_some() => Ok(None),
-                Step::Build(..) | Step::BuildChild(..) | Step::Freeze(_) => {
+                QueueStep::Build { .. } | QueueStep::BuildChild { .. } if entry.built.is_some() => Ok(None),
+                QueueStep::Build { .. } | QueueStep::BuildChild { .. } | QueueStep::Freeze(_) => {
                     Ok(self.api.objection_to(entry, required).await?.map(|it| it.ending_act(entry.id)))
                 }
                 _ => Ok(None),
@@ -129,7 +129,7 @@ impl QueuedPulls {
             return Ok(None);
         }
         let opened = async {
-            self.gated.set_free_branch(branch.reference.as_str(), &land.new)?;
+            self.gated.set_unprotected_branch(branch.reference.as_str(), &land.new)?;
             Ok::<_, Failure>(match self.api.pull_request_from(&name, base).await? {
                 Some(open) => open,
                 None => {

@@ -15,14 +15,14 @@ use std::time::Duration;
 use base64::prelude::{BASE64_STANDARD, Engine};
 use redlatch_base::exit::Failure;
 use redlatch_base::{file, world};
-use redlatch_client::carrier::GatedRepository;
+use redlatch_client::carrier::{ForgeRemote, GatedRepository};
 use redlatch_client::client::random;
 use redlatch_client::git::{self, Git, GitError, ObjectId};
 use redlatch_gate::comparison::Refs;
 use redlatch_gate::push::CANDIDATES;
 use redlatch_gate::relay::{Fence, Forge, PushFailure};
-use redlatch_gate::rules::binding::{ListedContents, Move};
-use redlatch_gate::{GateError, Refused};
+use redlatch_gate::rules::binding::{ListedContents, RequestedMove};
+use redlatch_gate::{GateError, GateRefusal};
 use redlatch_link::fetch_checks::checked_fetch;
 use redlatch_types::records::{FENCES, Intent, LandPayload, PullRequestRules, RollbackOrder, Text};
 use redlatch_types::{Bytes, Digest, OrganismId};
@@ -152,7 +152,7 @@ impl ForgeStore {
 
     /// The same repository for the landing queue.
     pub(crate) fn for_queue(&self) -> Result<GatedRepository, GateError> {
-        let forge = Some((self.remote(FETCH_TIMEOUT)?, self.api.config.url.clone()));
+        let forge = Some(ForgeRemote { remote: self.remote(FETCH_TIMEOUT)?, url: self.api.config.url.clone() });
         let gated = GatedRepository { git: self.git.clone(), forge, pull_requests: None, mover: None };
         let pulls = QueuedPulls { api: Arc::clone(&self.api), gated: gated.clone() };
         Ok(GatedRepository { pull_requests: Some(Arc::new(pulls)), ..gated })
@@ -179,7 +179,7 @@ impl ForgeStore {
 
     /// Fetches a commit unless the local repository has it. Checks the content against the id.
     fn fetch_commit(&self, id: &[u8]) -> Result<FetchedCommit, GateError> {
-        let (id, format) = ObjectId::of_bytes(id).ok_or(Refused::IntentMismatch)?;
+        let (id, format) = ObjectId::of_bytes(id).ok_or(GateRefusal::IntentMismatch)?;
         if self.git.resolve(&id.to_string(), format).is_err() {
             // Store the commit under a ref, so that the next fetch need not transfer its history again. The ref is
             // named after the id's first digit, so there are at most 16 such refs.
@@ -215,14 +215,14 @@ impl ForgeStore {
 
     /// Whether a landing adds only the commits, trees and lines that its intent lists. If the list names no base, the
     /// forge's default branch is the base.
-    fn brings_only(&self, new: &ObjectId, listed: &ListedContents) -> Result<bool, GateError> {
+    fn adds_only(&self, new: &ObjectId, listed: &ListedContents) -> Result<bool, GateError> {
         let mut base = Some(listed.base.0.clone()).filter(|it| !it.is_empty());
         if base.is_none() {
             let arguments = ["ls-remote", "--end-of-options", &self.api.config.url, "HEAD"];
             base = git::listed_refs(&self.remote(ANSWER_TIMEOUT)?.run(&arguments)?).remove("HEAD");
         }
         let base = base.map(|it| self.fetch_commit(&it)).transpose()?.map(|it| it.id);
-        Ok(self.git.brings_only(new, base.as_ref(), &listed.contents)?)
+        Ok(self.git.adds_only(new, base.as_ref(), &listed.contents)?)
     }
 
     fn tree(&self, commit: &[u8]) -> Result<String, GateError> {
@@ -363,7 +363,7 @@ pub(super) fn push_failure(messages: &str) -> PushFailure {
 }
 
 impl Forge for ForgeStore {
-    fn head(&self, reference: &Text) -> Result<Vec<u8>, GateError> {
+    fn tip(&self, reference: &Text) -> Result<Vec<u8>, GateError> {
         Ok(self.branches_and_tags()?.remove(reference.as_str()).unwrap_or_default())
     }
 
@@ -390,8 +390,8 @@ impl Forge for ForgeStore {
     }
 
     fn revert(&self, order: &RollbackOrder) -> Result<(), GateError> {
-        let reference = &order.resource.git_ref().ok_or(Refused::IntentMismatch)?.reference;
-        let tip = self.head(reference)?;
+        let reference = &order.resource.git_ref().ok_or(GateRefusal::IntentMismatch)?.reference;
+        let tip = self.tip(reference)?;
         // Revert only if the branch still has the files of the landing.
         if tip.is_empty() || !self.has_same_files(&tip, &order.new.0)? {
             return Ok(());
@@ -402,7 +402,7 @@ impl Forge for ForgeStore {
     }
 
     async fn objection(&self, intent: &Intent) -> Result<Option<String>, GateError> {
-        let land = intent.payload.land().ok_or(Refused::IntentMismatch)?;
+        let land = intent.payload.land().ok_or(GateRefusal::IntentMismatch)?;
         let Some(new) = self.fetch_candidate(&land.new).await? else {
             return Ok(Some("the forge does not have the candidate".to_owned()));
         };
@@ -410,17 +410,17 @@ impl Forge for ForgeStore {
         if let Some(old) = &old
             && !self.git.is_ancestor(old, &new)?
         {
-            return Ok(Some(Refused::NotFastForward.to_string()));
+            return Ok(Some(GateRefusal::NotFastForward.to_string()));
         }
         if let Some(listed) = ListedContents::of(intent)
-            && !self.brings_only(&new, &listed)?
+            && !self.adds_only(&new, &listed)?
         {
-            return Ok(Some(Refused::OtherContents.to_string()));
+            return Ok(Some(GateRefusal::OtherContents.to_string()));
         }
         match self.allows_submodules {
             Some(true) => {}
             _ if !self.git.changes_gitlinks(old.as_ref(), &new)? => {}
-            Some(false) => return Ok(Some(Refused::Gitlink.to_string())),
+            Some(false) => return Ok(Some(GateRefusal::Gitlink.to_string())),
             None => {
                 return Err(GateError::Unavailable(
                     "the nodes have not said whether submodules are allowed".to_owned(),
@@ -430,14 +430,14 @@ impl Forge for ForgeStore {
         self.pull_request_objection(intent, land, &new).await
     }
 
-    async fn push(&self, wanted: &Move, from: &Fence, marker: u64) -> Result<(), PushFailure> {
+    async fn push(&self, wanted: &RequestedMove, from: &Fence, marker: u64) -> Result<(), PushFailure> {
         let next_fence =
             self.fence_commit(from, marker, FenceState::Open).map_err(|it| PushFailure::Lost(it.to_string()))?;
         let store = self.clone();
         let wanted = wanted.clone();
         let from = from.head.clone();
         world::blocking(move || {
-            let Move { reference, old, new } = &wanted;
+            let RequestedMove { reference, old, new } = &wanted;
             let fence_name = fence_of(reference);
             let branch = PushedRef { name: reference.as_str(), old: &old.0, new: &new.0 };
             let fence = PushedRef { name: &fence_name, old: &from.0, new: &next_fence };

@@ -21,7 +21,7 @@ use redlatch_base::world::{self, Monotonic};
 use redlatch_client::answer::QueueEntry;
 use redlatch_client::carrier::GatedRepository;
 use redlatch_client::queue::QueuedRequest;
-use redlatch_client::tail::{Next, Tail};
+use redlatch_client::tail::{TailPoll, Tail};
 use redlatch_client::{Client, Failure};
 use redlatch_types::event::Event;
 use redlatch_types::records::{Constitution, GitRef, PullRequestRules, Text};
@@ -207,13 +207,13 @@ impl PullRequestSync {
         loop {
             self.position = Some(journal.tail.position());
             match journal.tail.poll(Monotonic::now().plus(LEAF_WAIT)).await? {
-                Next::Leaf(next) => {
+                TailPoll::Leaf(next) => {
                     if let Ok(event) = Event::from_canonical(&next.leaf) {
                         self.attempts.apply(event, repository);
                     }
                 }
-                Next::Nothing => return self.journal.insert(journal).client.for_call().await,
-                Next::Silence(error) => return Err(error.into()),
+                TailPoll::NoNewLeaf => return self.journal.insert(journal).client.for_call().await,
+                TailPoll::Unreachable(error) => return Err(error.into()),
             }
         }
     }

@@ -1,7 +1,7 @@
 # shellcheck shell=sh
 # Runs the command in $setup in the checkout, and packs what it has installed into /output.
 #
-# With $for_cache set, it also prints what the setup has used of the checkout, one fact on each line (see uses.rs). Access
+# With $for_cache set, it also prints what the setup has used of the checkout, one fact on each line (see used_paths.rs). Access
 # times show the files that it reads. strace shows the folders that it lists, and the paths that it only looks for.
 # Without $for_cache, it prints only the files that the setup has read.
 #

@@ -11,7 +11,7 @@ use redlatch_base::world;
 use redlatch_client::answer::TriedAssumption;
 use redlatch_gate::GateError;
 use redlatch_gate::relay::{Fence, Forge, PushFailure};
-use redlatch_gate::rules::binding::Move;
+use redlatch_gate::rules::binding::RequestedMove;
 use redlatch_terminal::output::note;
 use redlatch_types::Bytes;
 use redlatch_types::records::Text;
@@ -241,7 +241,7 @@ impl Rehearsal {
     /// A new commit on top of a ref. If the ref does not exist, the commit has no parent.
     fn next_commit(&self, name: &str) -> Result<Vec<u8>, GateError> {
         let store = self.relay_store()?;
-        store.rehearsal_commit(&store.head(&Text::lossy(name))?)
+        store.rehearsal_commit(&store.tip(&Text::lossy(name))?)
     }
 
     fn pull_trials(&self) -> PullTrials<'_> {
@@ -308,11 +308,11 @@ impl Rehearsal {
     async fn push_with_fence(&self, new: Vec<u8>, fence: &Fence) -> Result<PushOutcome, GateError> {
         let store = self.relay_store()?;
         let reference = Text::lossy(BASE);
-        let wanted = Move { old: Bytes(store.head(&reference)?), new: Bytes(new), reference };
+        let wanted = RequestedMove { old: Bytes(store.tip(&reference)?), new: Bytes(new), reference };
         match store.push(&wanted, fence, fence.marker + 1).await {
             Err(PushFailure::Lost(reason)) => Err(GateError::Unavailable(reason)),
             pushed => {
-                Ok(PushOutcome { has_moved: store.head(&wanted.reference)? == wanted.new.0, failure: pushed.err() })
+                Ok(PushOutcome { has_moved: store.tip(&wanted.reference)? == wanted.new.0, failure: pushed.err() })
             }
         }
     }
@@ -352,7 +352,7 @@ impl Rehearsal {
 
     async fn open_pull_request(&mut self) -> Result<TrialResult, Failure> {
         let store = self.relay_store()?;
-        self.push_topic(&store.head(&Text::lossy(BASE))?)?;
+        self.push_topic(&store.tip(&Text::lossy(BASE))?)?;
         self.pull_number = self.relay.open_rehearsal().await?;
         let head = hex::encode(&self.pull_head);
         let is_listed =

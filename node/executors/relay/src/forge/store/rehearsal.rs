@@ -57,7 +57,7 @@ impl ForgeStore {
     /// Moves a ref from its present object to `new`, or deletes it if `new` is empty. Returns the forge's reason if
     /// the forge refuses, and `None` on success.
     pub(crate) fn try_move(&self, name: &str, new: &[u8]) -> Result<Option<String>, GateError> {
-        let old = self.head(&Text::lossy(name))?;
+        let old = self.tip(&Text::lossy(name))?;
         match self.push_all(&[PushedRef { name, old: &old, new }], None) {
             Ok(()) => Ok(None),
             Err(PushFailure::Rejected(reason)) => Ok(Some(reason)),
