@@ -28,12 +28,12 @@ use redlatch_terminal::output::note;
 use redlatch_types::records::{ClientIdentity, TAGS};
 use redlatch_types::{IntentDigest, Refusal};
 
-use super::closed::RefDecision;
+use super::proc_receive::RefDecision;
 use super::landing::{check_and_claim, report_outcomes};
 use super::pass::Expiry;
 use super::repository::{BareRepository, HookEnvironment};
 use super::update::{self, LandingUpdate, PushRequest, RefUpdate, STDIN_BYTES_MAX};
-use super::{closed, installed, pass, probe, pusher, senders};
+use super::{proc_receive, installed, pass, probe, pusher, senders};
 
 /// How often post-receive tries to report.
 const REPORT_ATTEMPTS_MAX: usize = 3;
@@ -192,11 +192,11 @@ pub(crate) fn proc_receive() -> Result<(), GateError> {
         // The hook moves an unprotected ref itself: with the gate's settings, git would not rewrite or delete a branch.
         _ if is_unprotected => move_unprotected_ref(Path::new(&folder), command),
         Some(reference) if has_pass || !is_branch_or_tag(reference.as_bytes()) => RefDecision::Allowed,
-        _ => RefDecision::Refused(closed::NOT_ASKED),
+        _ => RefDecision::Refused(proc_receive::NOT_ASKED),
     };
     let mut input = std::io::stdin().lock();
     let mut output = std::io::stdout().lock();
-    match closed::run_protocol(&mut input, &mut output, judge) {
+    match proc_receive::run_protocol(&mut input, &mut output, judge) {
         Ok(is_accepted) if is_accepted || is_unprotected => Ok(()),
         // The gate may also have deleted an expired pass while the push was waiting.
         Ok(_) => Err(GateError::Unavailable(

@@ -17,7 +17,7 @@ use redlatch_gate::push::BRANCHES;
 use redlatch_terminal::output::note;
 
 use super::account::ReceivingAccount;
-use super::closed;
+use super::proc_receive;
 use super::installed::{self, HEADER_LINE, HOOKS, HOOKS_PATH};
 use super::probe::probe;
 use super::repository::BareRepository;
@@ -29,7 +29,7 @@ const SETTINGS: [(&str, &str); 9] = [
     // could replace them.
     (HOOKS_PATH, "hooks"),
     // With this setting, git refuses every push if it does not find the gate's hooks or may not execute them.
-    (closed::SETTING, "refs"),
+    (proc_receive::SETTING, "refs"),
     ("receive.advertisePushOptions", "true"),
     ("receive.denyDeletes", "true"),
     ("receive.denyNonFastForwards", "true"),

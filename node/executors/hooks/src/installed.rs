@@ -21,7 +21,7 @@ pub(super) const TRANSACTION: &str = "reference-transaction";
 /// The hook that reports moved refs.
 pub(super) const POST_RECEIVE: &str = "post-receive";
 /// The installed hooks. Each calls the subcommand of `redlatch gate` with the same name.
-pub(super) const HOOKS: [&str; 4] = [PRE_RECEIVE, super::closed::HOOK, TRANSACTION, POST_RECEIVE];
+pub(super) const HOOKS: [&str; 4] = [PRE_RECEIVE, super::proc_receive::HOOK, TRANSACTION, POST_RECEIVE];
 /// A line in each of our hooks, by which they are recognized.
 pub(super) const HEADER_LINE: &str = "# Written by redlatch gate install.";
 

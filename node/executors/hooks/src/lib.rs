@@ -21,8 +21,8 @@
 mod account;
 mod attest;
 mod claims;
-mod closed;
-mod guard;
+mod proc_receive;
+mod monitor;
 mod hooks;
 mod install;
 mod installed;

@@ -26,7 +26,7 @@ use super::account::ReceivingAccount;
 use super::installed::{self, PRE_RECEIVE};
 use super::repository::BareRepository;
 use super::update::RefUpdate;
-use super::{closed, pass, pusher};
+use super::{proc_receive, pass, pusher};
 
 /// A ref name that every git refuses to create.
 const REFERENCE: &str = "refs/heads/redlatch..probe";
@@ -148,7 +148,7 @@ fn judge(report: &str, stderr: &str) -> ProbeResult {
     let gate_error = errors.find(is_from_gate);
     let failure = |text: &str| Failure::new(ExitCode::Error, text);
     match gate_error {
-        _ if closed::is_refusal(report) => ProbeResult::Blocked,
+        _ if proc_receive::is_refusal(report) => ProbeResult::Blocked,
         Some(gate_error) if gate_error.starts_with(PROBE_ANSWER) => ProbeResult::Guarded,
         Some(gate_error) => {
             let hint = lines().find_map(|line| line.strip_prefix("hint: "));

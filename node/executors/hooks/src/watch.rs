@@ -27,7 +27,7 @@ use redlatch_service::diagnostics::{CertificateStatus, Condition, Counter, Count
 use redlatch_service::supervisor::{self, Notification};
 use redlatch_terminal::output::note;
 
-use super::guard::GateMonitor;
+use super::monitor::GateMonitor;
 use super::mover::DirectRefMover;
 use super::repository::BareRepository;
 use super::senders;

@@ -9,8 +9,8 @@
 //! The journal and the forge hold all the state, so this code stores nothing on disk.
 
 mod attempts;
-mod page;
-mod story;
+mod feedback;
+mod texts;
 mod watch;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -29,7 +29,7 @@ use redlatch_types::{Canonical, Name};
 
 use crate::forge::{ForgeApi, OpenPulls, PullRequest};
 use attempts::AttemptTracker;
-use page::{LandingHint, PullFeedback};
+use feedback::{LandingHint, PullFeedback};
 use watch::OrderWatcher;
 
 /// After a start, the relay reads this many of the latest leaves, to finish the work that it had begun before.
@@ -184,7 +184,7 @@ impl PullRequestSync {
         let mut hints = 0;
         for pull in open.iter().filter(|pull| context.rules.protects(&context.branch(pull))) {
             let is_landing = self.attempts.followed(pull.number).is_some_and(|it| !it.is_final);
-            let hint = LandingHint { head: &pull.head, text: story::hint_text(pull, &rules), is_landing };
+            let hint = LandingHint { head: &pull.head, text: texts::hint_text(pull, &rules), is_landing };
             if hints < HINTS_MAX
                 && let Some(TrackedPull { feedback, hinting, .. }) = self.tracked.get_mut(&pull.number)
                 && !hinting.is_paused()

@@ -14,8 +14,8 @@ use redlatch_types::records::{AccountSubject, ForgeRequester, LandingMethod, Pul
 use redlatch_types::{Bytes, Refusal};
 use serde_json::Value;
 
-use super::page::{DeniedOrder, PullFeedback};
-use super::story::OrderDenial;
+use super::feedback::{DeniedOrder, PullFeedback};
+use super::texts::OrderDenial;
 use super::{ORDER_AGE_MS_MAX, SyncContext};
 use crate::forge::message::MessageSources;
 use crate::forge::{AllowedMethods, ForgeOrder, OrderAction, OrderSource, PullRequest, RequiredApprovals};

@@ -9,7 +9,7 @@ use redlatch_client::checks::CheckedCommit;
 use redlatch_types::records::LandingMethod;
 
 use super::attempts::{CurrentAttempt, PullAttempt, PullAttempts};
-use super::story::{AttemptView, HINT_TEXTS, OrderDenial, QueuePosition, StatusLine, success};
+use super::texts::{AttemptView, HINT_TEXTS, OrderDenial, QueuePosition, StatusLine, success};
 use super::{OPTIONAL_WRITES_PERCENT, SyncContext};
 use crate::forge::{ApiError, CommitState, CommitStatus, ForgeApi, ForgeKind, ForgeOrder};
 
