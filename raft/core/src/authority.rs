@@ -1,27 +1,21 @@
 //! `Authority`: the replicated state that the journal's decisions depend on. [`crate::decide`] reads it, and `evolve`
-//! changes it. The submodules hold the governance, and the part of the state that each feature keeps.
+//! changes it. The submodules hold the governance and the state of small features. The larger features keep their part
+//! in their own folder, such as `queue/state.rs`.
 //!
 //! The state contains the journal's own counters, but no positions in the Raft log. So two sequences of commands that
 //! have the same effect lead to equal states. Its size is bounded: finished records are removed, and a missing record
 //! counts as spent or void.
 
 pub(crate) mod calls;
-pub(crate) mod canary;
-pub(crate) mod checks;
 pub(crate) mod declined;
-pub(crate) mod delivery;
-pub(crate) mod evidence;
 mod governance;
 pub(crate) mod intent_index;
-pub(crate) mod missions;
-pub(crate) mod queue;
 pub mod revocations;
-pub(crate) mod work;
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use minicbor::{Decode, Encode};
-use redlatch_types::event::{Acceptance, StopInForce, StopCause};
+use redlatch_types::event::{Acceptance, StopCause, StopInForce};
 use redlatch_types::limits::APPROVAL_LEVEL;
 use redlatch_types::records::{
     ApprovalChallenge, AuthorityDecision, AutonomyCapability, ChangedLines, CommitMarker, GateReport, GitRef,
@@ -29,21 +23,21 @@ use redlatch_types::records::{
     SafetyActionIntent, Text,
 };
 use redlatch_types::{
-    Bytes, Canonical, ChallengeId, Digest, EventId, StopNumber, IntentDigest, LatchNumber, MarkerNumber, Name,
-    OutboxEpoch, PublicKey, ResourceId, SignatureScope, SubjectId, TickNumber, TransactionId,
+    Bytes, Canonical, ChallengeId, Digest, EventId, IntentDigest, LatchNumber, MarkerNumber, Name, OutboxEpoch,
+    PublicKey, ResourceId, SignatureScope, StopNumber, SubjectId, TickNumber, TransactionId,
 };
 
 pub use governance::{Governance, Grant, HumanKey, QuorumKey};
 
+use crate::checks::{CheckJob, LatestBlockReceipt, TriedTree};
+use crate::evidence::EvidenceState;
+use crate::mission::Missions;
 use crate::planted::Bug;
+use crate::queue::{QueuedRequest, RequestFacts, RewrittenLanding};
 
 use calls::CallMemory;
-use checks::{CheckJob, LatestBlockReceipt, TriedTree};
 use declined::RefusedWork;
-use evidence::EvidenceState;
 use intent_index::{IntentIndex, is_open};
-use missions::Missions;
-use queue::{QueuedRequest, RequestFacts, RewrittenLanding};
 use revocations::WaitingRevocation;
 
 /// The replicated state that decisions depend on.

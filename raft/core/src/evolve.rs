@@ -6,43 +6,41 @@
 //! If an event names a record that the state does not have, that record is skipped. So even a replay of damaged
 //! leaves ends in some state and never in a panic.
 
-mod stops;
-
 use std::collections::BTreeMap;
 
-use redlatch_types::event::{Acceptance, AuthorizationRecord, DecisionBasis, Event, StopInForce, Origination};
+use redlatch_types::event::{Acceptance, AuthorizationRecord, DecisionBasis, Event, Origination, StopInForce};
 use redlatch_types::limits::{
     COMPENSATION_WINDOW_MS, DAY_MS, MISSION_LEVEL, REPLACEMENT_LEVEL, SCOPE_LEVEL, TEAM_LEVEL,
 };
 use redlatch_types::records::{
-    AddedRepository, RootAllowance, ApprovalChallenge, AutonomyGrant, BootClaim, ClientIdentity, CommitMarker,
-    Constitution, EnrolledKey, EpochRecord, Genesis, HumanApproval, HumanDecline, Intent, JournalRecovery, Mode,
-    OutcomeKind, PartyRole, RootAct, Roster, SafetyState, Text,
+    AddedRepository, ApprovalChallenge, AutonomyGrant, BootClaim, ClientIdentity, CommitMarker, Constitution,
+    EnrolledKey, EpochRecord, Genesis, HumanApproval, HumanDecline, Intent, JournalRecovery, Mode, OutcomeKind,
+    PartyRole, RootAct, RootAllowance, Roster, SafetyState, Text,
 };
 use redlatch_types::{
     AutonomyEpoch, Bytes, ChallengeId, Digest, Envelope, GrantId, HumanKeyId, IntentDigest, KeyEpoch, LatchNumber,
     MarkerNumber, MissionNumber, OutboxEpoch, PublicKey, SubjectId, TickNumber, TransactionId,
 };
 
-use crate::authority::canary::Canary;
 use crate::authority::{
-    Authority, LatestBoot, StateClock, EffectStage, Governance, Grant, HumanKey, IntentStage, Latch, LatchState, OutboxWatermark,
-    UnspentPermit, QuorumKey, RecordedAnswer, TrackedResource, TrackedIntent, Transaction, TransactionStage, intent_index,
+    Authority, EffectStage, Governance, Grant, HumanKey, IntentStage, Latch, LatchState, LatestBoot, OutboxWatermark,
+    QuorumKey, RecordedAnswer, StateClock, TrackedIntent, TrackedResource, Transaction, TransactionStage,
+    UnspentPermit, intent_index,
 };
+use crate::evidence::Canary;
 use crate::planted::Bug;
-use crate::updates::{end_intent, raise_counter, release_challenges, release_resource, store_first_outcome};
-use crate::{checks, declined, evidence_rules, gates, heads, mission, queue, repeats, review, revocations};
-
-use stops::{
+use crate::stops::evolve::{
     attempt_prepared, attempt_stored, latch_claimed, red_chained, red_latched, rollback_ordered, stop_finished,
     stops_reset,
 };
+use crate::updates::{end_intent, raise_counter, release_challenges, release_resource, store_first_outcome};
+use crate::{checks, declined, evidence, gates, heads, mission, old_defaults, queue, repeats, revocations};
 
 /// Applies `event` to `state`.
 pub fn evolve(state: &mut Authority, event: &Event) {
     intent_index::refresh(state);
-    evidence_rules::void_stale(state, event);
-    review::update_due_answers(state, event);
+    evidence::void_stale(state, event);
+    old_defaults::update_due_answers(state, event);
     revocations::before_event(state, event);
     dispatch(state, event);
     revocations::after_event(state, event);
@@ -53,7 +51,9 @@ fn dispatch(state: &mut Authority, event: &Event) {
     match event {
         Event::Bootstrapped { genesis, .. } => genesis_accepted(state, genesis),
         Event::Ticked { tick: number, state_time: time, .. } => ticked(state, *number, *time),
-        Event::Frozen { digest, intent, origination: origin, .. } => intent_frozen(state, digest, intent, origin.as_deref()),
+        Event::Frozen { digest, intent, origination: origin, .. } => {
+            intent_frozen(state, digest, intent, origin.as_deref())
+        }
         Event::Withdrawn { intent_digest: digest, origination: origin } => intent_withdrawn(state, digest, origin),
         Event::Refused { subject_id: subject, .. } => *state.audits.entry(subject.clone()).or_default() += 1,
         Event::StateRoot { .. } => {}
@@ -63,27 +63,43 @@ fn dispatch(state: &mut Authority, event: &Event) {
         Event::CheckReported { runner, receipt, envelope } => checks::reported(state, runner, receipt, envelope),
         Event::GateReported { report, .. } => gates::reported(state, report),
         Event::HeadAdopted { land: moved } => gates::adopted(state, moved),
-        Event::Evidence { act, origination: origin } => _ = evidence_rules::recorded(state, act, origin),
+        Event::Evidence { act, origination: origin } => _ = evidence::recorded(state, act, origin),
         Event::Queue { record: event, origination: origin } => _ = queue::changed(state, event, origin.as_deref()),
-        Event::ChallengeIssued { challenge_id: id, challenge, origination: by } => challenge_issued(state, *id, challenge, by),
-        Event::ApprovalRecorded { intent_digest: intent, person, approval } => answer_recorded(state, *intent, person, approval, None),
-        Event::DeclineRecorded { intent_digest: intent, person, decline } => decline_recorded(state, *intent, person, decline),
-        Event::Declined { intent_digest: intent, .. } | Event::Voided { intent_digest: intent, .. } => end_intent(state, intent),
+        Event::ChallengeIssued { challenge_id: id, challenge, origination: by } => {
+            challenge_issued(state, *id, challenge, by)
+        }
+        Event::ApprovalRecorded { intent_digest: intent, person, approval } => {
+            answer_recorded(state, *intent, person, approval, None)
+        }
+        Event::DeclineRecorded { intent_digest: intent, person, decline } => {
+            decline_recorded(state, *intent, person, decline)
+        }
+        Event::Declined { intent_digest: intent, .. } | Event::Voided { intent_digest: intent, .. } => {
+            end_intent(state, intent)
+        }
         // Positive transactions.
         Event::Authorized { authorization: body } => intent_authorized(state, body),
         Event::Prepared { transaction_id: id, transaction } => transaction_prepared(state, id, transaction),
         Event::Committed { marker } => committed(state, marker),
         Event::Aborted { transaction_id: id, intent_digest: intent, .. } => transaction_aborted(state, id, intent),
-        Event::EffectClaimed { transaction_id: id, effect_key: key, envelope: claim, .. } => effect_claimed(state, id, claim, *key),
-        Event::EffectReported { transaction_id: id, outcome, observed_head: head, .. } => outcome_recorded(state, id, *outcome, head),
-        Event::EffectResolved { transaction_id: id, outcome, observed_head: head } => outcome_recorded(state, id, *outcome, head),
+        Event::EffectClaimed { transaction_id: id, effect_key: key, envelope: claim, .. } => {
+            effect_claimed(state, id, claim, *key)
+        }
+        Event::EffectReported { transaction_id: id, outcome, observed_head: head, .. } => {
+            outcome_recorded(state, id, *outcome, head)
+        }
+        Event::EffectResolved { transaction_id: id, outcome, observed_head: head } => {
+            outcome_recorded(state, id, *outcome, head)
+        }
         Event::EffectWithheld { transaction_id: id, .. } => effect_withheld(state, id),
         Event::Activated { transaction_id: id, .. } => change_activated(state, id),
         // The stop path.
         Event::RedLatched { receipt, arrival, stop, envelope } => red_latched(state, receipt, *arrival, stop, envelope),
         Event::RedChained { outbox_epoch: number, outbox_root: root } => red_chained(&mut state.outbox, *number, *root),
         Event::SafetyIntentStored { attempt } => attempt_stored(state, attempt),
-        Event::SafetyPrepared { transaction_id: id, capability, .. } => attempt_prepared(state, capability.latch_epoch, *id),
+        Event::SafetyPrepared { transaction_id: id, capability, .. } => {
+            attempt_prepared(state, capability.latch_epoch, *id)
+        }
         Event::LatchCommitting { latch: number, transaction_id: id } => latch_claimed(state, *number, *id),
         Event::SafetyCommitted { marker } => state.issued.marker = marker.marker,
         Event::RollbackOrdered { order } => rollback_ordered(state, order),
@@ -228,7 +244,8 @@ fn transaction_aborted(state: &mut Authority, id: &TransactionId, intent: &Inten
 }
 
 fn effect_claimed(state: &mut Authority, id: &TransactionId, claim: &Envelope, key: Digest) {
-    if let Some(intent) = set_effect(state, id, EffectStage::Claimed { claim_digest: claim.digest(), effect_key: key }) {
+    if let Some(intent) = set_effect(state, id, EffectStage::Claimed { claim_digest: claim.digest(), effect_key: key })
+    {
         state.stepped.insert(intent);
     }
 }

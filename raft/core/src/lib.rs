@@ -19,19 +19,20 @@
 //! Time comes from `Tick` commands only, and only `decide` judges expiry. All collections are
 //! ordered. So two replicas that apply the same entries have equal states.
 //!
-//! The modules form layers. A module uses only the layers below it, and the modules that follow it in its own layer:
+//! Each large feature has one folder, in which `state` is its part of `Authority`, `decide` checks its commands,
+//! `evolve` applies its events, and `summary` renders it for persons. Not every feature needs all four files. Features
+//! refer to each other, because they share the state.
 //!
 //! ```text
-//!   readers       replay, evidence                        rebuild the state from leaves
-//!   dispatchers   state, decide, evolve                   hand each command and event to its feature
-//!   features      mission, summary, evidence_rules,       the rules of one topic each
-//!                 checks, gates, declined, owners,
-//!                 repeats
-//!   helpers       fence, scope, persons, client, heads,   the checks and changes that features share
-//!                 updates, rules_digests, guard
-//!   data          authority, admit, index, tiles,         the state of all features, and code that
-//!                 development, founding, registry,        needs no state
-//!                 webauthn, planted
+//!   large features   queue, checks, mission, evidence, stops
+//!   small features   declined, gates, old_defaults, owners, repeats, revocations
+//!   dispatchers      state, decide, evolve, summary       hand work to the features, and have the life of an intent
+//!   helpers          persons, client, grants, heads,      the checks and changes that features share
+//!                    updates, rules_digests, guard
+//!   data             authority, admit, index, tiles,      the shared state, and code that needs no state
+//!                    development, founding, majority,
+//!                    registry, webauthn, planted
+//!   reader           replay                               rebuilds the state from leaves
 //! ```
 //!
 //! docs/invariants.md lists what these rules guarantee, and the tests that check it.
@@ -51,9 +52,7 @@ pub mod decide;
 pub mod declined;
 pub mod development;
 pub mod evidence;
-mod evidence_rules;
 pub mod evolve;
-mod fence;
 pub mod founding;
 mod gates;
 mod grants;
@@ -62,6 +61,7 @@ mod heads;
 pub mod index;
 pub mod majority;
 pub mod mission;
+mod old_defaults;
 mod owners;
 mod persons;
 pub mod planted;
@@ -69,11 +69,10 @@ pub mod queue;
 pub mod registry;
 pub mod repeats;
 pub mod replay;
-mod review;
 mod revocations;
 mod rules_digests;
-pub mod scope;
 pub mod state;
+pub mod stops;
 pub mod summary;
 pub mod tiles;
 mod updates;

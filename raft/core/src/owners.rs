@@ -15,7 +15,7 @@ use redlatch_types::{IntentDigest, Name, Refusal, SubjectId, TransactionId};
 use crate::authority::{Authority, Governance, IntentStage};
 use crate::guard::ensure;
 use crate::persons::{GroupTally, able_persons, is_usable_key, may_approve, members_among};
-use crate::scope::PositiveAct;
+use crate::stops::scope::PositiveAct;
 
 impl Authority {
     /// The approvals that a live intent still lacks, given those that are recorded.
@@ -202,8 +202,9 @@ impl RulesInForce<'_> {
     fn adds_owners(&self, realm: &Name, next: &[OwnerRule]) -> bool {
         let present_owners = self.enrolled_owners(realm);
         let mut added = next.iter().filter(|rule| rule.realm == *realm && !self.rules.contains(rule));
-        added
-            .any(|rule| rule.owned == OwnedTarget::Realm || rule.owners.persons.iter().any(|it| !present_owners.contains(it)))
+        added.any(|rule| {
+            rule.owned == OwnedTarget::Realm || rule.owners.persons.iter().any(|it| !present_owners.contains(it))
+        })
     }
 
     fn of_subject_change(&self, change: &SubjectPayload) -> Vec<OwnerRule> {

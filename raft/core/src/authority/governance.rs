@@ -12,7 +12,7 @@ use redlatch_types::records::{
 };
 use redlatch_types::{Digest, GrantId, HumanKeyId, KeyEpoch, Name, OrganismId, PublicKey, SignatureScope, SubjectId};
 
-use super::canary::Canary;
+use crate::evidence::Canary;
 use crate::planted::Bug;
 
 /// The parties and the rules in force.

@@ -13,6 +13,9 @@
 
 mod blocks;
 mod decide;
+mod state;
+pub(crate) mod summary;
+pub(crate) mod trial;
 mod tries;
 
 use redlatch_types::event::{Acceptance, Origination};
@@ -25,12 +28,12 @@ use redlatch_types::{Envelope, MissionNumber, Refusal, SubjectId};
 
 pub(crate) use blocks::{amended, landed};
 pub(crate) use decide::{assignment, check_landing, report, request};
-
-pub use crate::authority::checks::{CheckJob, CheckResult, LatestBlockReceipt};
+pub(crate) use state::TriedTree;
+pub use state::{CheckJob, CheckResult, LatestBlockReceipt};
 
 use crate::authority::{Authority, Governance};
-use crate::fence::fence;
-use crate::scope::PositiveAct;
+use crate::stops::fence::fence;
+use crate::stops::scope::PositiveAct;
 use crate::updates::store_first_outcome;
 
 impl Governance {

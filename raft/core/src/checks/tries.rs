@@ -9,8 +9,8 @@ use redlatch_types::records::{GateReceipt, LandingNote, NoteKind};
 use redlatch_types::{Canonical, Digest};
 
 use super::CheckResult;
+use super::state::TriedTree;
 use crate::authority::Authority;
-use crate::authority::checks::TriedTree;
 use crate::planted::Bug;
 
 /// How many failed tries a landing lists.

@@ -22,14 +22,14 @@ use redlatch_types::{Canonical, Digest, GrantId, IntentDigest, KeyEpoch, Refusal
 
 use super::payload::check_payload;
 use super::recheck::check_still_authorised;
-use super::{bundled, effects, roster, terms};
+use super::{bundled, effects, requirements, roster};
 use crate::authority::{Authority, EffectStage, Governance, IntentStage, TrackedIntent, Transaction, TransactionStage};
 use crate::evolve::evolve;
-use crate::fence::{fence, one_step_per_entry};
 use crate::guard::{Decision, governance, require};
 use crate::planted::Bug;
-use crate::scope::PositiveAct;
-use crate::{evidence_rules, queue};
+use crate::stops::fence::{fence, one_step_per_entry};
+use crate::stops::scope::PositiveAct;
+use crate::{evidence, queue};
 
 /// Puts a committed change into force.
 pub(super) fn activate(state: &Authority, id: &TransactionId) -> Decision {
@@ -133,7 +133,8 @@ fn activation_events(
         safety_state: SafetyState::Normal,
         quorum_key_epoch: next.quorum_key.as_ref().map_or(KeyEpoch(0), |k| k.epoch),
     };
-    let activated = Event::Activated { transaction_id: marker.transaction_id, marker: marker.marker, receipt: Box::new(receipt) };
+    let activated =
+        Event::Activated { transaction_id: marker.transaction_id, marker: marker.marker, receipt: Box::new(receipt) };
     let mut events = vec![activated];
     events.extend(changes);
     let kept = queue::kept_reviews(state, &tracked.intent.payload, epoch.autonomy_epoch);
@@ -210,16 +211,16 @@ fn change_events(
 ) -> Result<Vec<Event>, Refusal> {
     let now = state.clock.state_time;
     // The constitution in force approved the next one, and the new record names that decision.
-    let amended = |next| {
-        Event::ConstitutionAmended { constitution: Box::new(Constitution {
+    let amended = |next| Event::ConstitutionAmended {
+        constitution: Box::new(Constitution {
             old_runtime_approval_digest: transaction.transaction.authority_decision_digest,
             ..next
-        }) }
+        }),
     };
     Ok(match &tracked.intent.payload {
         ActionPayload::ConstitutionAmend(amend) => vec![amended(amend.constitution.clone())],
-        ActionPayload::BlockChange(change) => vec![amended(terms::with_block(governance, change)?)],
-        ActionPayload::EvidenceChange(rule) => vec![amended(evidence_rules::with_rule(governance, rule.as_deref())?)],
+        ActionPayload::BlockChange(change) => vec![amended(requirements::with_block(governance, change)?)],
+        ActionPayload::EvidenceChange(rule) => vec![amended(evidence::with_rule(governance, rule.as_deref())?)],
         ActionPayload::ModeActivate(_) => Vec::new(),
         ActionPayload::GrantChange(change) => grant_changes(governance, change, marker, now),
         ActionPayload::SubjectChange(change) => {
@@ -251,7 +252,11 @@ fn change_events(
         ActionPayload::ResetFrozen(reset) => reset_changes(state, governance, reset),
         ActionPayload::AdoptHead(moved) => vec![Event::HeadAdopted { land: Box::new(moved.clone()) }],
         ActionPayload::ResolveEffect(resolve) => {
-            vec![Event::EffectResolved { transaction_id: resolve.transaction_id, outcome: resolve.outcome, observed_head: resolve.observed_head.clone() }]
+            vec![Event::EffectResolved {
+                transaction_id: resolve.transaction_id,
+                outcome: resolve.outcome,
+                observed_head: resolve.observed_head.clone(),
+            }]
         }
         ActionPayload::Land(_)
         | ActionPayload::ReleasePromote(_)
@@ -310,7 +315,7 @@ fn grant_changes(governance: &Governance, change: &GrantPayload, marker: &Commit
 
 /// Returns the grant after a demotion to `tier`. If a reset has lowered the grant before, a later restoration can raise
 /// it to `tier` at most.
-pub(super) fn lowered(governance: &Governance, grant: &AutonomyGrant, tier: Tier, now: u64) -> AutonomyGrant {
+pub(crate) fn lowered(governance: &Governance, grant: &AutonomyGrant, tier: Tier, now: u64) -> AutonomyGrant {
     let restorable = grant.restorable_tier.map(|it| it.min(tier));
     AutonomyGrant {
         max_tier: tier.min(grant.max_tier),
@@ -329,11 +334,9 @@ pub(super) fn subject_changes(governance: &Governance, change: &SubjectPayload, 
         let previous = governance.subjects.get(&subject.subject_id);
         let admission = subject.admission.as_ref();
         let admission = admission.or_else(|| previous?.admission.as_ref());
-        Event::SubjectChanged { subject: Box::new(ClientIdentity {
-            created_at: now,
-            admission: admission.cloned(),
-            ..subject.clone()
-        }) }
+        Event::SubjectChanged {
+            subject: Box::new(ClientIdentity { created_at: now, admission: admission.cloned(), ..subject.clone() }),
+        }
     };
     match change {
         SubjectPayload::Enrol(_)
@@ -384,15 +387,12 @@ fn clients_with_scopes_of(governance: &Governance, next: &ClientIdentity) -> Vec
 /// The events that change a person's keys.
 pub(super) fn key_changes(governance: &Governance, change: &KeyPayload, now: u64) -> Vec<Event> {
     let retired_key = |id, rotated: Option<u64>, revoked: Option<u64>| {
-        governance.human_keys.get(id).map(|stored| {
-            Event::HumanKeyChanged { key: Box::new(EnrolledKey {
-                rotated_at: rotated,
-                revoked_at: revoked,
-                ..stored.key.clone()
-            }) }
+        governance.human_keys.get(id).map(|stored| Event::HumanKeyChanged {
+            key: Box::new(EnrolledKey { rotated_at: rotated, revoked_at: revoked, ..stored.key.clone() }),
         })
     };
-    let enrolled = |key: &EnrolledKey| Event::HumanKeyChanged { key: Box::new(EnrolledKey { created_at: now, ..key.clone() }) };
+    let enrolled =
+        |key: &EnrolledKey| Event::HumanKeyChanged { key: Box::new(EnrolledKey { created_at: now, ..key.clone() }) };
     match change {
         KeyPayload::Enrol(key) => vec![enrolled(key)],
         // The replaced key is marked as rotated and also as revoked, so that it decides nothing any more.
@@ -421,7 +421,11 @@ fn reset_changes(state: &Authority, governance: &Governance, reset: &ResetPayloa
 }
 
 /// Whether the reset lowers the grant to tier A0. `stops` are all stops in force.
-pub fn reset_lowers<'a>(stops: impl Iterator<Item = &'a StopInForce>, reset: &ResetPayload, grant: &AutonomyGrant) -> bool {
+pub fn reset_lowers<'a>(
+    stops: impl Iterator<Item = &'a StopInForce>,
+    reset: &ResetPayload,
+    grant: &AutonomyGrant,
+) -> bool {
     let named = stops.filter(|it| reset.grounds.contains(&it.number));
     let is_in_scope = named.flat_map(|it| &it.scopes).any(|scope| match scope {
         RedScope::Everything => true,

@@ -8,13 +8,14 @@ use redlatch_types::event::{Acceptance, Event};
 use redlatch_types::records::{ClientIdentity, EffectClaim, EffectOutcome, OutcomeKind};
 use redlatch_types::{MarkerNumber, Refusal, Signed, TransactionId};
 
-use super::{CommandOutcome, rollback};
+use super::CommandOutcome;
 use crate::authority::{Authority, EffectStage, TrackedIntent, Transaction, TransactionStage};
-use crate::fence::{check_stop_path, fence, one_step_per_entry};
 use crate::guard::{Decision, check_scope, governance, require};
 use crate::mission::check_money;
 use crate::planted::Bug;
-use crate::scope::PositiveAct;
+use crate::stops::decide::rollback;
+use crate::stops::fence::{check_stop_path, fence, one_step_per_entry};
+use crate::stops::scope::PositiveAct;
 
 /// Claims the effect of a marker for its executor. A stop that came first withholds the effect. That is the
 /// only refusal of a claim that also writes an event. The event records that the effect needs neither a claim nor a
@@ -75,7 +76,12 @@ fn try_claim(state: &Authority, claim: &Signed<EffectClaim>) -> Result<(Vec<Even
     // Marker and claim need an entry each, so that a RED can come between them.
     one_step_per_entry(state, &tracked.intent.digest()).map_err(without_events)?;
     Ok((
-        vec![Event::EffectClaimed { transaction_id: record.transaction_id, marker: marker.marker, effect_key: record.effect_key, envelope: claim.envelope().clone() }],
+        vec![Event::EffectClaimed {
+            transaction_id: record.transaction_id,
+            marker: marker.marker,
+            effect_key: record.effect_key,
+            envelope: claim.envelope().clone(),
+        }],
         Acceptance::EffectClaimed(marker.marker),
     ))
 }
@@ -160,7 +166,12 @@ pub(super) fn report(state: &Authority, outcome: &Signed<EffectOutcome>) -> Deci
 }
 
 /// The event for the outcome of an effect or of a rollback.
-pub(super) fn outcome_event(outcome: &Signed<EffectOutcome>) -> Event {
+pub(crate) fn outcome_event(outcome: &Signed<EffectOutcome>) -> Event {
     let record = outcome.record();
-    Event::EffectReported { transaction_id: record.transaction_id, outcome: record.outcome, observed_head: record.observed_head.clone(), envelope: outcome.envelope().clone() }
+    Event::EffectReported {
+        transaction_id: record.transaction_id,
+        outcome: record.outcome,
+        observed_head: record.observed_head.clone(),
+        envelope: outcome.envelope().clone(),
+    }
 }

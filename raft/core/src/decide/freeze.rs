@@ -15,7 +15,7 @@ use redlatch_types::records::{
 use redlatch_types::{Canonical, Digest, EventId, GrantId, Name, Refusal, SubjectId};
 
 use super::payload::check_payload;
-use super::{bundled, effects, terms};
+use super::{bundled, effects, requirements};
 use crate::admit::ClientCommand;
 use crate::authority::revocations::WaitingRevocation;
 use crate::authority::{Authority, Governance};
@@ -28,7 +28,7 @@ use crate::planted::Bug;
 use crate::queue::{QueuedRequest, approves_change};
 use crate::registry::{Classification, classify, registry_digest};
 use crate::rules_digests::RulesDigests;
-use crate::{declined, evidence_rules, owners, repeats, revocations};
+use crate::{declined, evidence, owners, repeats, revocations};
 
 /// Freezes the intent for a client's proposal. A frozen intent permits nothing, so the fence refuses only a proposer
 /// that a stop names. The rules of checks and missions can still refuse a landing because of another stop.
@@ -44,7 +44,7 @@ pub(super) fn freeze(state: &Authority, command: &ClientCommand<ActionProposal>)
 
 /// Checks a proposal of `subject`, and builds its intent. `entry` is the landing request from which the journal has
 /// derived the proposal. It is `None` if the subject has sent the proposal itself.
-pub(super) fn compose(
+pub(crate) fn compose(
     state: &Authority,
     subject: &ClientIdentity,
     proposal: &ActionProposal,
@@ -95,7 +95,7 @@ pub(super) fn compose(
         blocks: findings.blocks,
         contents: declined::contents_of_intent(state, proposal, classified.variant),
         declined: earlier_decline.map(Box::new),
-        measured: evidence_rules::check_proposal(state, proposal, classified.variant)?,
+        measured: evidence::check_proposal(state, proposal, classified.variant)?,
         void_receipts: void_receipts(state, governance, proposal),
         request: entry.map(|it| Box::new(state.requested(it))),
         change: change.filter(|_| classified.variant == AuthorityVariant::Human).map(Box::new),
@@ -123,18 +123,31 @@ fn void_receipts(state: &Authority, governance: &Governance, proposal: &ActionPr
 }
 
 /// The event that freezes a composed intent.
-pub(super) fn record(state: &Authority, intent: Intent, origin: Box<Origination>) -> Decision {
+pub(crate) fn record(state: &Authority, intent: Intent, origin: Box<Origination>) -> Decision {
     let digest = intent.digest();
     if state.intents.contains_key(&digest) {
         return Err(Refusal::WrongState);
     }
-    Ok((vec![Event::Frozen { digest, frozen_at: state.clock.state_time, intent: Box::new(intent), origination: Some(origin) }], Acceptance::Frozen(digest)))
+    Ok((
+        vec![Event::Frozen {
+            digest,
+            frozen_at: state.clock.state_time,
+            intent: Box::new(intent),
+            origination: Some(origin),
+        }],
+        Acceptance::Frozen(digest),
+    ))
 }
 
 /// The event that freezes a waiting revocation again, if one is due and allowed.
 pub(crate) fn due_revocation(state: &Authority) -> Option<Event> {
     let intent = revocations::without_intent(state).find_map(|it| state.next_intent_of(it).ok())?;
-    Some(Event::Frozen { digest: intent.digest(), frozen_at: state.clock.state_time, intent: Box::new(intent), origination: None })
+    Some(Event::Frozen {
+        digest: intent.digest(),
+        frozen_at: state.clock.state_time,
+        intent: Box::new(intent),
+        origination: None,
+    })
 }
 
 impl Authority {
@@ -343,8 +356,8 @@ impl<'a> IntentParts<'a> {
         let IntentParts { governance, caller, proposal, classified, digests, rules, .. } = self;
         Intent {
             intent_canonicalization_version: CANONICALIZATION_VERSION,
-            issuer_subject_id: reserved_subject(terms::ISSUER),
-            decision_subject_id: self.grant.map_or_else(|| reserved_subject(terms::OWNER), |g| g.subject_id.clone()),
+            issuer_subject_id: reserved_subject(requirements::ISSUER),
+            decision_subject_id: self.grant.map_or_else(|| reserved_subject(requirements::OWNER), |g| g.subject_id.clone()),
             caller_subject_id: caller.subject_id.clone(),
             proposer_subject_id: caller.subject_id.clone(),
             executor_subject_id: proposal.executor_subject_id.clone(),

@@ -13,14 +13,14 @@ use redlatch_types::{AutonomyEpoch, Canonical, ConstitutionEpoch, Digest, Public
 
 use super::deciders::OrganismAfter;
 use super::payload::key_is_well_formed;
-use super::{class, later_records, relying_parties, roster, terms};
+use super::{class, feature_levels, relying_parties, requirements, roster};
 use crate::authority::Authority;
 use crate::evolve::evolve;
-use crate::fence::fence;
 use crate::guard::{Decision, check_scope, governance, require};
 use crate::persons::can_hold_keys;
 use crate::planted::Bug;
-use crate::scope::PositiveAct;
+use crate::stops::fence::fence;
+use crate::stops::scope::PositiveAct;
 
 /// Accepts the genesis. It is the first command of a journal and is accepted once.
 pub(super) fn bootstrap(state: &Authority, genesis: &Signed<Genesis>) -> Decision {
@@ -48,16 +48,16 @@ pub(super) fn bootstrap(state: &Authority, genesis: &Signed<Genesis>) -> Decisio
 /// subjects, grants and keys: a command is too small to hold more of them than the state allows.
 fn is_sound(genesis: &Genesis) -> bool {
     let rules = [
-        terms::is_valid_kernel(&genesis.kernel, genesis.kind),
+        requirements::is_valid_kernel(&genesis.kernel, genesis.kind),
         class::is_valid_in_genesis(genesis),
-        terms::pins_match(&genesis.kernel, &genesis.roster),
+        requirements::pins_match(&genesis.kernel, &genesis.roster),
         roster_is_sound(&genesis.roster),
-        terms::is_valid_constitution(&genesis.constitution, &genesis.kernel, &genesis.roster),
-        terms::level_allows_check_paths(&genesis.constitution, genesis.feature_level),
+        requirements::is_valid_constitution(&genesis.constitution, &genesis.kernel, &genesis.roster),
+        requirements::level_allows_check_paths(&genesis.constitution, genesis.feature_level),
         human_keys_are_sound(genesis),
         genesis.constitution.owner_rules().is_empty(),
         (FIRST_LEVEL..=LATEST_LEVEL).contains(&genesis.feature_level),
-        later_records::has_only_founding_records(genesis),
+        feature_levels::has_only_founding_records(genesis),
         relying_parties::are_sound(&genesis.constitution),
         genesis.feature_level < APPROVAL_LEVEL || relying_parties::first_is_sound(&genesis.constitution),
         keys_are_distinct(genesis),
@@ -95,7 +95,7 @@ fn subjects_are_sound(genesis: &Genesis) -> bool {
     let parties = roster::names(&genesis.roster);
     let no_party_is_a_subject = genesis.subjects.iter().all(|s| {
         let name = s.subject_id.as_str();
-        !parties.contains(name) && name != terms::OWNER && name != terms::ISSUER
+        !parties.contains(name) && name != requirements::OWNER && name != requirements::ISSUER
     });
     let grants_name_subjects =
         genesis.grants.iter().all(|g| genesis.subjects.iter().any(|s| s.subject_id == g.subject_id));
@@ -226,6 +226,11 @@ pub(super) fn activate_quorum_key(state: &Authority, confirmations: &[Signed<Key
     if confirmed.len() != governance.roster.verifiers.len() {
         return Err(Refusal::InsufficientQuorum);
     }
-    let event = Event::QuorumKeyActivated { epoch: confirmed_key.quorum_key_epoch, group_key: confirmed_key.group_key, package_digest: confirmed_key.public_key_package_digest, confirmations: confirmations.iter().map(|c| c.envelope().clone()).collect() };
+    let event = Event::QuorumKeyActivated {
+        epoch: confirmed_key.quorum_key_epoch,
+        group_key: confirmed_key.group_key,
+        package_digest: confirmed_key.public_key_package_digest,
+        confirmations: confirmations.iter().map(|c| c.envelope().clone()).collect(),
+    };
     Ok((vec![event], Acceptance::QuorumKeyActivated(confirmed_key.quorum_key_epoch)))
 }

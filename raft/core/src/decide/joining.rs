@@ -8,15 +8,15 @@
 //! Each step changes one node, so the majorities before and after the step overlap. A step voids no intent.
 
 use redlatch_types::event::{Acceptance, Event};
-use redlatch_types::records::{Roster, RosterPayload, NodeSeat};
+use redlatch_types::records::{NodeSeat, Roster, RosterPayload};
 use redlatch_types::{NodeId, Refusal};
 
 use super::roster;
 use crate::authority::{Authority, Governance};
-use crate::fence::fence;
 use crate::guard::{Decision, governance, require};
 use crate::planted::Bug;
-use crate::scope::PositiveAct;
+use crate::stops::fence::fence;
+use crate::stops::scope::PositiveAct;
 
 /// Puts the roster `next` into force, if it results from the next step of a join that persons have approved.
 pub(super) fn advance(state: &Authority, next: &Roster) -> Decision {

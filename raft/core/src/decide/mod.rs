@@ -1,10 +1,12 @@
 //! `decide`: checks a command against the state and changes nothing.
 //!
-//! There is one file per family of commands. A check that fails returns a [`Refusal`]. `evolve`
-//! repeats none of these checks. Every positive command passes [`crate::fence`], the one place
-//! where latches, stops and the epoch refuse it.
+//! This folder has the dispatch, the life of an intent, and the changes of the governance. The commands of the queue,
+//! checks, missions, evidence and stops are decided in those features' own folders.
+//!
+//! A check that fails returns a [`Refusal`]. `evolve` repeats none of these checks. Every positive command passes
+//! [`crate::stops::fence`], the one place where latches, stops and the epoch refuse it.
 
-mod activate;
+pub(crate) mod activate;
 mod authorize;
 mod boot;
 mod bundled;
@@ -12,25 +14,20 @@ pub(crate) mod claims;
 mod class;
 mod deciders;
 mod effects;
-mod freeze;
+mod feature_levels;
+pub(crate) mod freeze;
 mod genesis;
 mod joining;
-mod later_records;
 mod payload;
-mod proof;
-mod queue;
 mod recheck;
 pub(crate) mod recovery;
-mod red;
 mod relying_parties;
 mod replacement;
-mod rollback;
+pub(crate) mod requirements;
 mod root;
 mod roster;
-mod safety;
-mod terms;
 mod tick;
-mod transaction;
+pub(crate) mod transaction;
 mod withdraw;
 
 pub use activate::reset_lowers;
@@ -39,8 +36,8 @@ pub(crate) use freeze::due_revocation;
 pub use joining::roster_after_step;
 pub use relying_parties::origin_is_sound;
 
-pub use crate::fence::names_every_stop;
 pub use crate::persons::explain_answer;
+pub use crate::stops::fence::names_every_stop;
 
 use redlatch_types::event::{Acceptance, Event};
 use redlatch_types::limits::AUDITS_PER_SUBJECT_AND_TICK_MAX;
@@ -48,9 +45,10 @@ use redlatch_types::{Digest, Refusal, Signed};
 
 use crate::admit::Command;
 use crate::authority::{Authority, Governance};
-use crate::fence::fence_command;
 use crate::guard::{check_scope, governance};
-use crate::{checks, evidence_rules, mission};
+use crate::stops::decide::{proof, red, safety};
+use crate::stops::fence::fence_command;
+use crate::{checks, evidence, mission, queue};
 
 /// The result of a command: events for `evolve`, in order, and the reply.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
@@ -63,7 +61,7 @@ pub struct CommandOutcome {
 
 /// Decides `command` against `state`.
 pub fn decide(state: &Authority, command: &Command) -> CommandOutcome {
-    if let Err(refusal) = later_records::check(state, command) {
+    if let Err(refusal) = feature_levels::check(state, command) {
         return CommandOutcome { events: Vec::new(), reply: Err(refusal) };
     }
     let decision = match command {
@@ -100,7 +98,7 @@ pub fn decide(state: &Authority, command: &Command) -> CommandOutcome {
         Command::VerifyMission(evidence) => mission::verify(state, evidence),
         Command::AnswerMission(answer) => mission::answer(state, answer),
         Command::RequestCheck(request) => checks::request(state, request),
-        Command::Evidence(act) => evidence_rules::command(state, act),
+        Command::Evidence(act) => evidence::command(state, act),
         Command::Queue(act) => queue::act(state, act),
         Command::ReportCheck(receipt) => checks::report(state, receipt),
         Command::ReportGate(report) => crate::gates::report(state, report),
@@ -121,7 +119,7 @@ pub fn decide(state: &Authority, command: &Command) -> CommandOutcome {
 }
 
 /// Refuses a record unless `key` signed it for this organism and epoch.
-fn check_signer<T>(
+pub(crate) fn check_signer<T>(
     governance: &Governance,
     signed: &Signed<T>,
     key: &redlatch_types::PublicKey,

@@ -18,13 +18,14 @@ use redlatch_types::sign::check_key;
 use redlatch_types::{Digest, HumanKeyId, PublicKey, Refusal};
 
 use super::deciders::OrganismAfter;
-use super::{bundled, class, rollback, roster, terms};
+use super::{bundled, class, requirements, roster};
 use crate::authority::{Authority, EffectStage, Governance, TransactionStage};
-use crate::evidence_rules;
+use crate::evidence;
 use crate::evolve::evolve;
 use crate::guard::{ensure, governance, require};
 use crate::persons::can_hold_keys;
 use crate::planted::Bug;
+use crate::stops::decide::rollback;
 use crate::webauthn::CredentialKey;
 
 /// Refuses `payload`, proposed by `proposer`, unless it is well formed and allowed now.
@@ -50,13 +51,13 @@ pub(super) fn check_payload(
         }
         ActionPayload::ConstitutionAmend(amend) => {
             let next = &amend.constitution;
-            terms::is_valid_amendment(governance, next)
+            requirements::is_valid_amendment(governance, next)
                 && (ends_after_its_start(state, next) || Bug::EndedOnArrival.planted())
                 && leaves_enough_persons(&OrganismAfter { constitution: next, ..OrganismAfter::unchanged(governance) })
         }
-        ActionPayload::BlockChange(it) => return terms::with_block(governance, it).map(drop),
+        ActionPayload::BlockChange(it) => return requirements::with_block(governance, it).map(drop),
         ActionPayload::EvidenceChange(rule) => {
-            return evidence_rules::with_rule(governance, rule.as_deref()).map(drop);
+            return evidence::with_rule(governance, rule.as_deref()).map(drop);
         }
         ActionPayload::ModeActivate(mode) => return check_mode_change(governance, mode),
         ActionPayload::GrantChange(change) => {
@@ -191,7 +192,7 @@ fn check_promotion(
     let is_tier_allowed = match replaced {
         Some(old) => {
             (has_same_terms(old, grant) || Bug::PromotionOfAnotherTuple.planted())
-                && terms::one_higher(old.max_tier) == grant.max_tier
+                && requirements::one_higher(old.max_tier) == grant.max_tier
         }
         None => grant.max_tier <= Tier::A1,
     };
@@ -302,8 +303,8 @@ fn subject_is_sound(governance: &Governance, subject: &ClientIdentity) -> bool {
         && (governance.feature_level < STOP_LEVEL || !governance.has_revoked_principal(subject))
         && subject.scopes.len() <= SCOPES_MAX
         && !roster::names(&governance.roster).contains(name)
-        && name != terms::OWNER
-        && name != terms::ISSUER
+        && name != requirements::OWNER
+        && name != requirements::ISSUER
 }
 
 /// Whether the key is valid, and not in use by the root, the roster, a subject or the quorum.

@@ -4,12 +4,12 @@ use redlatch_types::Refusal;
 use redlatch_types::records::{ActionPayload, AuthorityVariant, Intent};
 
 use crate::authority::{Authority, TrackedIntent};
-use crate::fence::check_stop_path;
 use crate::guard::{ensure, governance, require};
 use crate::mission::{check_intent_step, check_money};
 use crate::planted::Bug;
 use crate::rules_digests::RulesDigests;
-use crate::{declined, evidence_rules};
+use crate::stops::fence::check_stop_path;
+use crate::{declined, evidence};
 
 /// Refuses an intent if the governance has changed since the freeze, a party is no longer enrolled,
 /// or its grant has ended. Also refuses every intent while the stop path is not
@@ -46,7 +46,7 @@ pub(super) fn check_still_authorised(state: &Authority, tracked: &TrackedIntent)
     check_money(governance, &intent.payload)?;
     check_intent_step(state, intent)?;
     declined::check_intent(state, intent)?;
-    evidence_rules::check_intent(state, intent)?;
+    evidence::check_intent(state, intent)?;
     check_stop_path(state)
 }
 

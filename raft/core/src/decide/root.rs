@@ -4,25 +4,26 @@
 
 use std::collections::BTreeSet;
 
-use redlatch_types::event::{Acceptance, Event, StopInForce, StopCause};
+use redlatch_types::event::{Acceptance, Event, StopCause, StopInForce};
 use redlatch_types::limits::{LATEST_LEVEL, TEAM_LEVEL};
 use redlatch_types::limits::{NODES_MAX, STOP_LEVEL, VERIFIER_SEATS, VOTERS_MAX, VOTERS_MIN};
 use redlatch_types::records::{
-    ActorKind, AddedPin, FeatureSupport, KeyPayload, RedScope, Rejoin, ReplacedPersons, RootAct, NodeSeat, SubjectPayload,
+    ActorKind, AddedPin, FeatureSupport, KeyPayload, NodeSeat, RedScope, Rejoin, ReplacedPersons, RootAct,
+    SubjectPayload,
 };
-use redlatch_types::{StopNumber, Refusal, Signed, SubjectId};
+use redlatch_types::{Refusal, Signed, StopNumber, SubjectId};
 
 use super::activate::{key_changes, revocation_of, subject_changes};
 use super::deciders::OrganismAfter;
 use super::payload::{key_can_be_enrolled, subject_can_be_enrolled, subject_can_be_rotated};
 use super::recovery::revoke_again;
-use super::{check_signer, class, replacement, roster, terms};
+use super::{check_signer, class, replacement, requirements, roster};
 use crate::authority::{Authority, Governance};
 use crate::evolve::evolve;
-use crate::fence::fence;
 use crate::guard::{Decision, check_scope, governance, require};
 use crate::planted::Bug;
-use crate::scope::PositiveAct;
+use crate::stops::fence::fence;
+use crate::stops::scope::PositiveAct;
 
 /// Decides an act that the offline root key has signed. The act replaces the kernel and the roster, and also the
 /// persons if it names new ones. It stops everything, so persons must reset that stop afterwards. The exception is
@@ -50,8 +51,11 @@ pub(super) fn act(state: &Authority, act: &Signed<RootAct>) -> Decision {
 pub(super) fn put_into_force(state: &Authority, act: &Signed<RootAct>, stop_number: StopNumber) -> Decision {
     let before = governance(state)?;
     let record = act.record();
-    let stop =
-        StopInForce { number: stop_number, scopes: vec![RedScope::Everything], cause: StopCause::RootAct { number: record.number } };
+    let stop = StopInForce {
+        number: stop_number,
+        scopes: vec![RedScope::Everything],
+        cause: StopCause::RootAct { number: record.number },
+    };
     let signed = act.envelope().clone();
     let event = Event::RootActed { act: Box::new(record.clone()), stop: Some(stop), envelope: signed };
     let mut after = state.without_actions();
@@ -158,9 +162,9 @@ pub(super) fn is_allowed(governance: &Governance, act: &RootAct) -> bool {
     let replaces_sentinel = roster.sentinel.key != governance.roster.sentinel.key;
     let next = Governance { kernel: act.kernel.clone(), ..governance.clone() };
     let constitution = governance.constitution.after_root_act(act);
-    terms::is_valid_kernel(&act.kernel, governance.kind)
+    requirements::is_valid_kernel(&act.kernel, governance.kind)
         && class::is_valid_in_act(governance, act)
-        && terms::pins_match(&act.kernel, roster)
+        && requirements::pins_match(&act.kernel, roster)
         && roster::nodes_are_numbered(&roster.nodes)
         && roster.nodes.len() <= NODES_MAX
         && (VOTERS_MIN..=VOTERS_MAX).contains(&voters)
@@ -168,7 +172,7 @@ pub(super) fn is_allowed(governance: &Governance, act: &RootAct) -> bool {
         && roster::keys_are_distinct(&next, roster)
         // The two further names are those of the sentinel and the actuator.
         && roster::names(roster).len() == roster.nodes.len() + VERIFIER_SEATS + 2
-        && terms::is_valid_constitution(&constitution, &act.kernel, roster)
+        && requirements::is_valid_constitution(&constitution, &act.kernel, roster)
         && (act.old_outbox_root.is_some() == replaces_sentinel)
         && replacement::is_stated(governance, act)
 }
@@ -214,7 +218,10 @@ pub(super) fn raise_feature_level(state: &Authority, supports: &[Signed<FeatureS
     let enrolled = governance.subjects.values().filter(|it| it.revoked_at.is_none());
     let left_over = enrolled.filter(|client| level >= STOP_LEVEL && governance.has_revoked_principal(client));
     let revocations = left_over.map(|client| revocation_of(client, state.clock.state_time));
-    Ok(([Event::FeatureLevelRaised { level, statements: envelopes }].into_iter().chain(revocations).collect(), accepted))
+    Ok((
+        [Event::FeatureLevelRaised { level, statements: envelopes }].into_iter().chain(revocations).collect(),
+        accepted,
+    ))
 }
 
 /// Turns a node that has lost its disk into a learner. The node votes again after its next promotion.

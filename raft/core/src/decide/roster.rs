@@ -7,11 +7,11 @@
 use std::collections::BTreeSet;
 
 use redlatch_types::limits::{NODES_MAX, VERIFIER_SEATS, VOTERS_MAX, VOTERS_MIN};
-use redlatch_types::records::{Constitution, NodeJoining, Roster, RosterNode, RosterPayload, RosterVerifier, NodeSeat};
+use redlatch_types::records::{Constitution, NodeJoining, NodeSeat, Roster, RosterNode, RosterPayload, RosterVerifier};
 use redlatch_types::sign::check_key;
 use redlatch_types::{NodeId, PublicKey};
 
-use super::terms;
+use super::requirements;
 use crate::authority::Governance;
 
 /// The roster after `change`. `None` if the change is not allowed.
@@ -139,7 +139,7 @@ pub(super) fn with_verifiers(governance: &Governance, verifiers: &[RosterVerifie
         && !governance.subjects.keys().any(|s| named.contains(s.as_str()));
     let mut constitution = governance.constitution.successor();
     constitution.independence_spec.four_voting_verifier_principals = roster.verifier_seats();
-    let is_allowed = sound && terms::is_valid_constitution(&constitution, &governance.kernel, &roster);
+    let is_allowed = sound && requirements::is_valid_constitution(&constitution, &governance.kernel, &roster);
     is_allowed.then_some(VerifierChange { roster, constitution })
 }
 

@@ -18,11 +18,11 @@ use super::recheck::check_still_authorised;
 use crate::authority::{
     Authority, Governance, IntentStage, TrackedIntent, Transaction, TransactionStage, UnspentPermit,
 };
-use crate::evidence_rules;
-use crate::fence::{fence, one_step_per_entry};
+use crate::evidence;
 use crate::guard::{Decision, ensure, governance, require};
 use crate::planted::Bug;
-use crate::scope::PositiveAct;
+use crate::stops::fence::{fence, one_step_per_entry};
+use crate::stops::scope::PositiveAct;
 
 /// Spends the capability and stores the values that COMMIT compares. Nothing is visible outside
 /// yet.
@@ -133,7 +133,7 @@ fn overtakes(state: &Authority, intent: &Intent, holder: &TransactionId) -> bool
     let is_urgent = governance.is_lowered_by(&intent.payload)
         && (holder_intent.intent.measured.is_some()
             || holder_intent.intent.payload.activates_at() > state.clock.state_time);
-    (is_urgent && !Bug::LoweringWaits.planted()) || evidence_rules::check_intent(state, &holder_intent.intent).is_err()
+    (is_urgent && !Bug::LoweringWaits.planted()) || evidence::check_intent(state, &holder_intent.intent).is_err()
 }
 
 /// Whether a transaction still holds its resource and its share of the budget.
@@ -243,7 +243,7 @@ fn revalidate(
 }
 
 /// Returns the mode, epochs, grants and time that are in force. A marker records them for audits long after this entry.
-pub(super) fn snapshot(state: &Authority, governance: &Governance) -> AuthorizationSnapshot {
+pub(crate) fn snapshot(state: &Authority, governance: &Governance) -> AuthorizationSnapshot {
     AuthorizationSnapshot {
         active_mode: governance.epoch.active_mode,
         activation_receipt_id: governance.epoch.activation_receipt_id,
@@ -286,7 +286,10 @@ pub(super) fn abort(state: &Authority, id: &TransactionId, reason: &AbortReason)
     let is_true = void_reason(state, transaction).as_ref() == Some(reason);
     require(is_true, Refusal::WrongState, Bug::AbortForNoReason)?;
     let intent = transaction.transaction.binding.intent_digest;
-    Ok((vec![Event::Aborted { transaction_id: *id, intent_digest: intent, reason: reason.clone() }], Acceptance::Aborted(*id)))
+    Ok((
+        vec![Event::Aborted { transaction_id: *id, intent_digest: intent, reason: reason.clone() }],
+        Acceptance::Aborted(*id),
+    ))
 }
 
 /// The reason why a prepared transaction can no longer COMMIT. `None` if it still can.

@@ -4,12 +4,12 @@ use redlatch_types::Refusal;
 use redlatch_types::event::{Acceptance, Event};
 use redlatch_types::records::{RequestEnd, Withdrawal};
 
-use super::queue::request_end_event;
 use crate::admit::ClientCommand;
 use crate::authority::Authority;
 use crate::authority::intent_index::is_open;
 use crate::client::{ClientCheck, check_client, origination};
 use crate::guard::Decision;
+use crate::queue::request_end_event;
 
 /// Withdraws an intent, and its landing request. Only its proposer may do so, and only before the commit. Also
 /// ends a waiting revocation whose latest intent is void.

@@ -25,8 +25,8 @@ use redlatch_types::records::{
 };
 use redlatch_types::{Bytes, Canonical, Digest, EventId, IntentDigest, NotCanonical, SubjectId};
 
+use super::{Shortfall, demoted, has_too_many_errors, shortfall, upper_bound_ppm, without_side_effect};
 use crate::authority::{Authority, Grant};
-use crate::evidence_rules::{Shortfall, demoted, has_too_many_errors, shortfall, upper_bound_ppm, without_side_effect};
 use crate::planted::Bug;
 use crate::state::State;
 

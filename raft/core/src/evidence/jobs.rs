@@ -5,11 +5,9 @@ use minicbor::{Decode, Encode};
 use redlatch_types::records::{ActorKind, ClientIdentity};
 use redlatch_types::{Canonical, Digest, EventId, IntentDigest, MissionNumber, Name, SubjectId};
 
+use super::{MissingEvidence, check_builder, check_measurer, check_release_reporter, check_sealer, is_undecided};
 use crate::authority::Authority;
-use crate::evidence_rules::{
-    MissingEvidence, check_builder, check_measurer, check_release_reporter, check_sealer, is_undecided,
-};
-use crate::scope::PositiveAct;
+use crate::stops::scope::PositiveAct;
 
 /// One job of a runner or reviewer.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
@@ -80,7 +78,9 @@ impl Authority {
         jobs.extend(self.release_job(subject));
         let builds = evidence.builds.iter().filter(|(_, build)| {
             check_builder(self, subject, build).is_ok()
-                && self.stop_of(PositiveAct::Build { terms: &build.order.terms, agent: &build.agent, party: name }).is_none()
+                && self
+                    .stop_of(PositiveAct::Build { terms: &build.order.terms, agent: &build.agent, party: name })
+                    .is_none()
         });
         jobs.extend(
             builds.map(|(order, build)| EvidenceJob::Build { order: *order, builders: build.builders.len() as u64 }),

@@ -20,6 +20,7 @@
 //! - `evolve` applies the events.
 //! - `next` says what a mission waits for.
 //! - `preparation` keeps a confirmed mission in the queue until its workers are ready.
+//! - `state` is what the journal keeps about missions that have not ended.
 //! - `work` has the runs, panels and deadlines of steps that run by themselves.
 //!
 //! A mission that ended leaves the state. Its leaves remain, and operators export them as records
@@ -32,6 +33,7 @@ mod distrust;
 mod evolve;
 mod next;
 mod preparation;
+mod state;
 mod work;
 
 use redlatch_types::records::Intent;
@@ -41,16 +43,15 @@ pub(crate) use decide::{answer, check_intent_step, check_money, check_proposal, 
 pub(crate) use derived::{consequences, due};
 pub(crate) use evolve::{changed, intent_frozen, records_confirmed};
 pub use next::NextAct;
+pub use state::delivery::{MissionDelivery, PassedStep};
+pub use state::work::{MissionWork, OpenPanel, PanelStage, PositionId, PositionProgress, WorkerReadiness, WorkerRun};
+pub use state::{AgentClaim, Mission, MissionPosition, Missions, PendingClose, StoredReadiness};
 pub use work::Duty;
 
-pub use crate::authority::delivery::{MissionDelivery, PassedStep};
-pub use crate::authority::missions::{AgentClaim, PendingClose, Mission, Missions, MissionPosition, StoredReadiness};
-pub use crate::authority::work::{OpenPanel, PanelStage, PositionId, WorkerReadiness, PositionProgress, WorkerRun, MissionWork};
-
 use crate::authority::{Authority, IntentStage};
-use crate::fence::check_stop_path;
 use crate::planted::Bug;
-use crate::scope::PositiveAct;
+use crate::stops::fence::check_stop_path;
+use crate::stops::scope::PositiveAct;
 
 impl Authority {
     /// Why the mission makes no step now: a stop, or a stop path that is not proven.

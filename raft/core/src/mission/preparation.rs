@@ -14,7 +14,7 @@ use redlatch_types::{Canonical, Digest, MissionNumber, SubjectId};
 use super::derived::next_in_queue;
 use super::{Duty, NextAct, WorkerReadiness};
 use crate::authority::Authority;
-use crate::scope::PositiveAct;
+use crate::stops::scope::PositiveAct;
 
 /// The mission that would open now, if it has required workers.
 fn current(state: &Authority) -> Option<(MissionNumber, &WorkerReadiness)> {

@@ -4,24 +4,31 @@
 //! several intents, one after the other. It can also have a *review*: an intent by which persons approve the change,
 //! whichever commit finally lands it.
 //!
+//! - `state` is what the journal keeps about open requests.
+//! - `decide` checks what agents, persons and git gates ask of the queue.
 //! - `plan` gives each request its next step.
 //! - `proposal` composes what a request proposes.
 //! - `stack` finds the parent of a request.
 //! - `review` says how long an approval lasts.
 //! - `evolve` applies the events.
+//! - `summary` renders requests and reviews for persons.
 //! - This file finds the requests that end without a command.
 
+mod decide;
 mod evolve;
 mod plan;
 mod proposal;
 mod review;
 mod stack;
+mod state;
+pub(crate) mod summary;
 
 use redlatch_types::event::Event;
 use redlatch_types::limits::{REQUEST_PUSH_RETRIES_MAX, TEAM_LEVEL};
 use redlatch_types::records::{EndedRequest, LandingRequest, QueueChange, QueueEvent, RequestEnd, Text};
 use redlatch_types::{IntentDigest, Refusal};
 
+pub(crate) use decide::{act, request_end_event};
 pub(crate) use evolve::{answered, changed, committed, intent_frozen};
 pub use plan::QueueStep;
 pub(crate) use plan::needs_named_base;
@@ -29,13 +36,12 @@ pub(crate) use proposal::{approves_change, check_request, proposal};
 pub(crate) use review::{has_new_warning, kept_reviews};
 pub use stack::REWRITTEN_COMMITS_MAX;
 pub(crate) use stack::rollback_ordered;
-
-pub use crate::authority::queue::{QueuedBuild, QueuedRequest, RequestFacts, RewrittenLanding};
+pub use state::{QueuedBuild, QueuedRequest, RequestFacts, RewrittenLanding};
 
 use crate::authority::intent_index::is_open;
 use crate::authority::{Authority, EffectStage, Governance, IntentStage, TransactionStage};
 use crate::planted::Bug;
-use crate::scope::PositiveAct;
+use crate::stops::scope::PositiveAct;
 
 impl Authority {
     fn transaction_stage(&self, intent: IntentDigest) -> Option<&TransactionStage> {
@@ -133,7 +139,9 @@ fn retries_push(state: &Authority, entry: &QueuedRequest) -> bool {
 pub(crate) fn has_decided_asker(governance: &Governance, request: &LandingRequest) -> bool {
     request.asker.as_ref().is_none_or(|asker| {
         let rules = governance.constitution.forge_rules_of(&request.land.resource.repository);
-        rules.subject_of(asker.account_id).is_some_and(|ruled| *ruled.subject == asker.subject_id && ruled.is_mapped == asker.is_mapped)
+        rules
+            .subject_of(asker.account_id)
+            .is_some_and(|ruled| *ruled.subject == asker.subject_id && ruled.is_mapped == asker.is_mapped)
     })
 }
 

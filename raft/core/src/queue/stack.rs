@@ -20,8 +20,8 @@ use redlatch_types::records::{
 use redlatch_types::{Bytes, Digest};
 
 use super::QueuedRequest;
+use super::state::RewrittenLanding;
 use crate::authority::Authority;
-use crate::authority::queue::RewrittenLanding;
 use crate::planted::Bug;
 
 /// How many commits of rebased and squashed requests the state keeps.

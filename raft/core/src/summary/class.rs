@@ -2,7 +2,7 @@
 
 use redlatch_types::records::{RootAllowance, SafetyKernel};
 
-use super::terms::SummaryLine;
+use super::records::SummaryLine;
 
 /// The lines with the kernel's name, whether all parties share one server, and what the root has allowed.
 pub(super) fn lines(kernel: &SafetyKernel) -> Vec<SummaryLine> {

@@ -5,12 +5,8 @@
 //! lists everything that the action would put into force, so that a person approves what they have
 //! read and not a digest.
 
-mod checks;
 mod class;
-mod evidence;
-mod queue;
-mod terms;
-mod trial;
+pub(crate) mod records;
 
 use std::fmt::Write;
 
@@ -20,8 +16,10 @@ use redlatch_types::records::{
 use redlatch_types::time::rfc3339;
 use redlatch_types::{Bytes, IntentDigest};
 
-pub use evidence::{evidence_lines, manifest_lines};
-pub use trial::TrialVerdict;
+pub use crate::checks::trial::TrialVerdict;
+pub use crate::evidence::summary::{evidence_lines, manifest_lines};
+
+use crate::{checks, queue};
 
 /// The text about `intent`: one fact on each line, and a line feed at the end.
 pub fn summary(intent: &Intent, digest: &IntentDigest) -> String {
@@ -47,25 +45,25 @@ pub fn summary(intent: &Intent, digest: &IntentDigest) -> String {
         line("pull request", &format!("{} at {}", request.number, head_text(&request.head)));
     }
     for block in &intent.blocks {
-        line("block", &checks::block_receipt(block));
+        line("block", &checks::summary::block_receipt(block));
     }
     for name in &intent.waived_checks {
         line("WAIVED check", name);
     }
-    for (label, value) in checks::notes(intent) {
+    for (label, value) in checks::summary::notes(intent) {
         line(label, &value);
     }
     if let Some(earlier) = &intent.declined {
         line(if earlier.closed_rollback().is_some() { "OPEN rollback" } else { "DECLINED before" }, earlier);
     }
     let measured = intent.measured.iter().flat_map(|it| evidence_lines(it));
-    for (name, value) in queue::lines(intent).into_iter().chain(measured) {
+    for (name, value) in queue::summary::lines(intent).into_iter().chain(measured) {
         line(name, &value);
     }
-    for verdict in trial::lines(intent) {
+    for verdict in checks::trial::lines(intent) {
         line("tried by the proposer", &verdict);
     }
-    if checks::has_warning(intent) {
+    if checks::summary::has_warning(intent) {
         line("risk", &"not rated, because of the warnings in this text");
     } else {
         line("risk", &intent.risk);
@@ -85,13 +83,13 @@ pub fn summary(intent: &Intent, digest: &IntentDigest) -> String {
 /// The last lines of a summary: what the action would put into force, each as a name and a value.
 /// `feature_level` is the level that the intent names.
 pub fn action_lines(payload: &ActionPayload, feature_level: Option<u64>) -> Vec<(&'static str, String)> {
-    checks::at_level(terms::of(payload), feature_level)
+    checks::summary::at_level(records::of(payload), feature_level)
 }
 
 /// The text about an act of the root, for the owner of the root key. It lists every field of the
 /// record, each on its own line.
 pub fn root_act(act: &RootAct) -> String {
-    let lines = terms::of_root_act(act);
+    let lines = records::of_root_act(act);
     lines.iter().fold(String::new(), |mut text, (name, value)| {
         #[expect(clippy::let_underscore_must_use, reason = "writing into a string cannot fail")]
         let _ = writeln!(text, "{name}: {value}");
@@ -172,7 +170,9 @@ fn roster_change(change: &RosterPayload) -> String {
             let step = replaced.map_or("joins".to_owned(), |old| format!("replaces node {old}"));
             format!("node {} ({}) {step}{}", node.node_id, node.name, fingerprint_clause(node.admission.as_deref()))
         }
-        RosterPayload::Readmit { node_id: id, admission: it } => format!("admit node {id} again, with the fingerprint {}", it.fingerprint()),
+        RosterPayload::Readmit { node_id: id, admission: it } => {
+            format!("admit node {id} again, with the fingerprint {}", it.fingerprint())
+        }
         RosterPayload::Builds(builds) => {
             let services = match builds.services.len() {
                 0 => String::new(),
@@ -191,7 +191,7 @@ fn roster_change(change: &RosterPayload) -> String {
 
 /// A resource's head as text.
 pub fn head_text(bytes: &Bytes) -> String {
-    if bytes.0.is_empty() { "nothing".to_owned() } else { terms::hex(bytes) }
+    if bytes.0.is_empty() { "nothing".to_owned() } else { records::hex(bytes) }
 }
 
 /// When a change takes effect. 0 means at once.
@@ -222,9 +222,11 @@ fn grant(change: &GrantPayload) -> String {
 fn subject_change(change: &SubjectPayload) -> String {
     match change {
         SubjectPayload::Enrol(subject) => format!("enrol {} with key {}", subject.subject_id, subject.public_key),
-        SubjectPayload::Readmit { subject_id: id, admission: it } => format!("admit {id} again, with the fingerprint {}", it.fingerprint()),
+        SubjectPayload::Readmit { subject_id: id, admission: it } => {
+            format!("admit {id} again, with the fingerprint {}", it.fingerprint())
+        }
         SubjectPayload::Rescope { subject_id: id, scopes } => {
-            format!("the scopes of {id} become {}", terms::list(scopes))
+            format!("the scopes of {id} become {}", records::list(scopes))
         }
         SubjectPayload::Rotate(subject) => {
             format!("give {} the key {}", subject.subject_id, subject.public_key)

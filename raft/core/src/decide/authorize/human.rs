@@ -18,11 +18,11 @@ use super::{VariantDecision, recorded};
 use crate::admit::{ClientCommand, HumanAuthorization, SignedApproval};
 use crate::authority::{Authority, Governance, IntentStage, TrackedIntent};
 use crate::client::{ClientCheck, check_client, origination};
-use crate::fence::fence;
 use crate::guard::{Decision, governance, require};
 use crate::persons::{GroupTally, able_persons, check_approver, check_assertion, may_approve, to_sign};
 use crate::planted::Bug;
-use crate::scope::PositiveAct;
+use crate::stops::fence::fence;
+use crate::stops::scope::PositiveAct;
 use crate::summary::summary;
 
 /// Issues a challenge to a person and reserves its nonce. Only a client of that person may ask. Otherwise other
@@ -71,7 +71,11 @@ pub(in crate::decide) fn open_challenge(state: &Authority, command: &ClientComma
         None => return Err(Refusal::LimitExceeded),
     };
     let id = challenge.id();
-    let event = Event::ChallengeIssued { challenge_id: id, challenge: Box::new(challenge), origination: origination(command, &subject.subject_id) };
+    let event = Event::ChallengeIssued {
+        challenge_id: id,
+        challenge: Box::new(challenge),
+        origination: origination(command, &subject.subject_id),
+    };
     Ok((vec![event], Acceptance::ChallengeIssued(id)))
 }
 
@@ -135,8 +139,9 @@ pub(super) fn can_be_approved(
     decliners: &BTreeSet<&SubjectId>,
 ) -> bool {
     let able = able_persons(governance, intent);
-    let remaining =
-        able.difference(decliners).filter(|person| fence(state, PositiveAct::Consent { subject: person, intent: Some(intent) }).is_ok());
+    let remaining = able
+        .difference(decliners)
+        .filter(|person| fence(state, PositiveAct::Consent { subject: person, intent: Some(intent) }).is_ok());
     GroupTally::of(governance, intent, &Vec::from_iter(remaining.copied())).is_complete()
 }
 

@@ -32,11 +32,11 @@ use super::check_signer;
 use super::recheck::check_still_authorised;
 use crate::admit::{HumanAuthorization, PolicyAuthorization, QuorumAuthorization};
 use crate::authority::{Authority, Governance, IntentStage, TrackedIntent};
-use crate::fence::{fence, one_step_per_entry};
 use crate::guard::{Decision, governance};
 use crate::planted::Bug;
 use crate::registry::mode_allows;
-use crate::scope::PositiveAct;
+use crate::stops::fence::{fence, one_step_per_entry};
+use crate::stops::scope::PositiveAct;
 
 /// The decision of one variant.
 struct VariantDecision {
@@ -202,15 +202,17 @@ fn issue_capability(
     };
     let capability = capability_of(&decision, intent, budget, now);
     let capability_id = capability.id();
-    let event = Event::Authorized { authorization: Box::new(AuthorizationRecord {
-        decision,
-        capability,
-        capability_id,
-        verdict_expires_at,
-        green: green.envelope().clone(),
-        basis: variant_decision.basis,
-        confirmations: confirmations.iter().map(|it| it.envelope().clone()).collect(),
-    }) };
+    let event = Event::Authorized {
+        authorization: Box::new(AuthorizationRecord {
+            decision,
+            capability,
+            capability_id,
+            verdict_expires_at,
+            green: green.envelope().clone(),
+            basis: variant_decision.basis,
+            confirmations: confirmations.iter().map(|it| it.envelope().clone()).collect(),
+        }),
+    };
     Ok((vec![event], Acceptance::Authorized(capability_id)))
 }
 

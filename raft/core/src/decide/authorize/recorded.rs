@@ -24,13 +24,13 @@ use redlatch_types::{IntentDigest, Refusal, SubjectId};
 use super::human::{PersonApproval, ValidAnswer, can_be_approved, check_answer};
 use crate::admit::{HumanAuthorization, SignedApproval, SignedDecline};
 use crate::authority::{Authority, Governance, RecordedAnswer, TrackedIntent};
-use crate::decide::queue::request_end_event;
-use crate::fence::fence;
 use crate::guard::{Decision, governance};
 use crate::persons::{check_approver, is_owner, may_approve};
 use crate::planted::Bug;
+use crate::queue::request_end_event;
 use crate::revocations;
-use crate::scope::PositiveAct;
+use crate::stops::fence::fence;
+use crate::stops::scope::PositiveAct;
 
 /// Records a person's approval. It permits nothing, so only a stop that names the person refuses it.
 pub(in crate::decide) fn record_approval(state: &Authority, approval: &SignedApproval) -> Decision {
@@ -39,7 +39,10 @@ pub(in crate::decide) fn record_approval(state: &Authority, approval: &SignedApp
         AnswerCheck::Repeat(intent) => return Ok((Vec::new(), Acceptance::ApprovalRecorded(intent))),
     };
     let record = Box::new(approval.record().clone());
-    Ok((vec![Event::ApprovalRecorded { intent_digest: intent, person, approval: record }], Acceptance::ApprovalRecorded(intent)))
+    Ok((
+        vec![Event::ApprovalRecorded { intent_digest: intent, person, approval: record }],
+        Acceptance::ApprovalRecorded(intent),
+    ))
 }
 
 /// Records that a person declines an intent. Ends the intent if too few persons remain who could
@@ -53,7 +56,8 @@ pub(in crate::decide) fn record_decline(state: &Authority, decline: &SignedDecli
     };
     let can_still_be_approved = enough_remain(state, intent, &person)?;
     let record = HumanDecline { assertion: assertion.record().clone(), reason: reason.clone() };
-    let mut events = vec![Event::DeclineRecorded { intent_digest: intent, person: person.clone(), decline: Box::new(record) }];
+    let mut events =
+        vec![Event::DeclineRecorded { intent_digest: intent, person: person.clone(), decline: Box::new(record) }];
     if !can_still_be_approved && !Bug::DeclinedIntentGoesOn.planted() {
         let end = request_end_event(state, intent, RequestEnd::SentBack, &person, reason);
         events.push(Event::Declined { intent_digest: intent, person, reason: reason.clone() });
@@ -157,7 +161,9 @@ pub(super) fn approvals<'a>(
     let recorded = state.approvals_of(submitted.intent_digest);
     let mut counting: Vec<PersonApproval<'a>> = recorded
         .filter(|(person, approval)| still_counts(governance, tracked, person, approval))
-        .filter(|(person, _)| fence(state, PositiveAct::Consent { subject: person, intent: Some(&tracked.intent) }).is_ok())
+        .filter(|(person, _)| {
+            fence(state, PositiveAct::Consent { subject: person, intent: Some(&tracked.intent) }).is_ok()
+        })
         .map(|(person, record)| PersonApproval { person: person.clone(), record })
         .collect();
     counting.sort_by_key(|approval| approval.record.challenge_id);

@@ -1,6 +1,6 @@
 //! Finds setbacks in the journal's events, as a part of `Cases`.
 //!
-//! A [`Setback`] costs an agent one tier, and `evidence_rules/ladder.rs` says which tiers it concerns. Runners report
+//! A [`Setback`] costs an agent one tier, and `evidence/ladder.rs` says which tiers it concerns. Runners report
 //! it to the sentinel until the agent is demoted, as they report too many errors.
 //!
 //! Only events at feature level 11 or above cause setbacks, so raising the level demotes no agent. Each setback rests
@@ -20,7 +20,7 @@ use redlatch_types::{IntentDigest, LatchNumber, MissionNumber, SubjectId};
 
 use super::{Cases, DecidedAction};
 use crate::authority::Authority;
-use crate::evidence_rules::{MissingEvidence, ReportedViolation, Setback, demoted, has_too_many_errors, violation};
+use crate::evidence::{MissingEvidence, ReportedViolation, Setback, demoted, has_too_many_errors, violation};
 use crate::registry::autonomy_threshold;
 
 /// A second stop with a rollback within this time is a setback.
@@ -221,7 +221,8 @@ impl Cases {
     /// effect. `Drift`: a grant at A5 has too many recent errors for half of the rule's error bound.
     fn follow_error(&mut self, state: &Authority, rule: &EvidenceRequirements, action: &DecidedAction) {
         let agent = &action.agent;
-        let needs_high_tier = autonomy_threshold(action.class).is_some_and(|threshold| threshold.tier >= Setback::Incident.tier());
+        let needs_high_tier =
+            autonomy_threshold(action.class).is_some_and(|threshold| threshold.tier >= Setback::Incident.tier());
         if needs_high_tier && action.done_at.is_some() {
             self.setbacks.record(state, agent, Setback::Incident);
         }

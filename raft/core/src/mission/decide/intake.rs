@@ -9,7 +9,7 @@ use redlatch_types::{Canonical, Digest, MissionNumber, Refusal, SubjectId};
 
 use super::{LiveMission, check_may_be_agent, runs};
 use crate::authority::Authority;
-use crate::evidence_rules::{check_built, check_release_terms};
+use crate::evidence::{check_built, check_release_terms};
 use crate::guard::ensure;
 use crate::mission::Missions;
 

@@ -2,7 +2,8 @@
 //!
 //! There is one file per family of commands: `intake` before a mission opens, `proof` for claims and evidence,
 //! `branches`, `runs`, `panels`, `programs`, `answers` of persons, `close`, and `records` of ended missions. A mission
-//! opens, advances and completes only if no RED stops it. [`crate::scope`] says which other commands a stop refuses.
+//! opens, advances and completes only if no RED stops it. [`crate::stops::scope`] says which other commands a stop
+//! refuses.
 //!
 //! This file dispatches the commands of agents, and has the checks that the families share. It also has the checks that
 //! missions add to ordinary proposals and intents.
@@ -36,10 +37,10 @@ use super::{Mission, MissionPosition, is_in_flight, mission_of, step_key};
 use crate::admit::ClientCommand;
 use crate::authority::{Authority, Governance};
 use crate::client::{ClientCheck, EnvelopeFields, check_client, origination};
-use crate::fence::{check_stop_path, fence, one_step_per_entry};
 use crate::guard::{Decision, ensure, require};
 use crate::planted::Bug;
-use crate::scope::PositiveAct;
+use crate::stops::fence::{check_stop_path, fence, one_step_per_entry};
+use crate::stops::scope::PositiveAct;
 
 /// The realm that stands for money. A realm whose name begins with `money/` counts as money too.
 const MONEY_REALM: &str = "money";

@@ -10,7 +10,7 @@ use redlatch_types::records::{
 };
 use redlatch_types::{Bytes, Canonical, Digest, MissionNumber, Name, SubjectId};
 
-use super::{OpenPanel, PanelStage, PositionProgress, WorkerRun, gate, is_stopped};
+use super::{OpenPanel, PanelStage, PositionProgress, WorkerRun, is_stopped, run_checks};
 use crate::authority::{Authority, Governance};
 use crate::mission::decide::check_not_stopped;
 use crate::mission::{Mission, NextAct, is_in_flight, tips_digest};
@@ -150,7 +150,7 @@ impl<'a> OpenMission<'a> {
         }
         let change = match self.end_of(run) {
             Some(end) => RunChange::Ended { end, failed_check: None },
-            None if run.phase == RunPhase::Gate => gate::outcome(self.state, run)?,
+            None if run.phase == RunPhase::Gate => run_checks::outcome(self.state, run)?,
             None => return None,
         };
         Some(MissionChange::Run { id: run.id, change })
@@ -169,7 +169,7 @@ impl<'a> OpenMission<'a> {
             Some(RunEnd::Stopped)
         } else if !is_current {
             Some(RunEnd::Interrupted)
-        } else if !parties.all(|it| self.is_enrolled(it)) || gate::is_scope_stale(self.governance, run) {
+        } else if !parties.all(|it| self.is_enrolled(it)) || run_checks::is_scope_stale(self.governance, run) {
             Some(RunEnd::StaleScope)
         } else if run.landing().is_some_and(|it| !self.state.knows_base(&it, None)) {
             Some(RunEnd::BaseMoved)
@@ -193,7 +193,7 @@ impl<'a> OpenMission<'a> {
     fn phase_seconds(&self, run: &WorkerRun) -> u64 {
         match run.phase {
             RunPhase::Executing | RunPhase::Review => run.terms.time_limit_seconds,
-            RunPhase::Gate => gate::time_limit_seconds(self.governance, run),
+            RunPhase::Gate => run_checks::time_limit_seconds(self.governance, run),
             RunPhase::MergeWait => RUN_MERGE_WAIT_SECONDS,
             RunPhase::Judging
             | RunPhase::Dispatching
@@ -334,7 +334,7 @@ impl<'a> OpenMission<'a> {
         let mut workers = workers.chain(terms.fallbacks_of(preferred)).filter(|it| self.is_enrolled(it)).peekable();
         let mut reviewers = terms.reviewers.iter().filter(|it| self.is_enrolled(it)).peekable();
         let is_covered = mission.spent.checked_add(terms.cost).is_some_and(|it| it <= mission.budget);
-        if workers.peek().is_none() || reviewers.peek().is_none() || !gate::has_checks(self.governance, terms) {
+        if workers.peek().is_none() || reviewers.peek().is_none() || !run_checks::has_checks(self.governance, terms) {
             return self.ask_founder(StallCause::Terms);
         } else if progress.runs >= terms.attempts {
             let position = mission.path.last()?;

@@ -6,26 +6,26 @@
 //! - `due` finds what follows from the state.
 //! - `duties` says what each service has to do.
 //! - `evolve` applies the events.
-//! - `gate` judges the checks of a run.
+//! - `run_checks` judges the checks of a run.
 //!
 //! `decide/runs.rs` and `decide/panels.rs` check the commands.
 
 mod due;
 mod duties;
 mod evolve;
-mod gate;
+mod run_checks;
 
 use redlatch_types::{MissionNumber, Name, SubjectId};
 
 pub(super) use due::{give_up_question, next_outcome, next_start};
 pub use duties::Duty;
 pub(super) use evolve::{start_clocks, update};
-pub(super) use gate::has_checks;
+pub(super) use run_checks::has_checks;
 
 use super::{OpenPanel, PanelStage, PositionProgress, WorkerRun};
 use crate::authority::Authority;
-use crate::fence::fence;
-use crate::scope::PositiveAct;
+use crate::stops::fence::fence;
+use crate::stops::scope::PositiveAct;
 
 /// Whether a RED keeps this subject from working for the mission in a repository.
 fn is_stopped(state: &Authority, number: MissionNumber, repository: &Name, subject: &SubjectId) -> bool {

@@ -184,7 +184,7 @@ pub(super) fn one_higher(tier: Tier) -> Tier {
 }
 
 /// The next lower tier. A0 stays A0.
-pub(super) fn one_lower(tier: Tier) -> Tier {
+pub(crate) fn one_lower(tier: Tier) -> Tier {
     let below = Tier::ALL.iter().rev().copied().find(|t| *t < tier);
     below.unwrap_or(tier)
 }

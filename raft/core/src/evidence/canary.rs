@@ -5,7 +5,7 @@
 use minicbor::{Decode, Encode};
 use redlatch_types::records::{AutonomyGrant, Tier};
 
-use super::{Governance, Grant};
+use crate::authority::{Governance, Grant};
 use crate::planted::Bug;
 
 /// The state of a grant's trial period. It limits the grant's actions in addition to the budget.

@@ -1,8 +1,8 @@
 //! Decides what agents, persons and git gates ask of the landing queue.
 //!
-//! An agent submits a landing request, which names a git gate. `crate::queue` derives the request's next `QueueStep`, and
-//! the gate takes that step with a command. With `LandingMethod::Exact` the agent's own commit lands. With all other
-//! methods, the gate builds the commit that lands.
+//! An agent submits a landing request, which names a git gate. `crate::queue` derives the request's next `QueueStep`,
+//! and the gate takes that step with a command. With `LandingMethod::Exact` the agent's own commit lands. With all
+//! other methods, the gate builds the commit that lands.
 
 use redlatch_types::event::{Acceptance, Event, Origination};
 use redlatch_types::limits::{
@@ -15,13 +15,13 @@ use redlatch_types::records::{
 };
 use redlatch_types::{Bytes, Canonical, Digest, IntentDigest, Refusal, SubjectId};
 
-use super::freeze;
 use crate::admit::ClientCommand;
 use crate::authority::{Authority, EffectStage, Governance, IntentStage};
 use crate::client::{ClientCheck, EnvelopeFields, check_client, origination};
+use crate::decide::freeze;
 use crate::guard::{Decision, ensure, governance, require};
 use crate::planted::Bug;
-use crate::queue::{self, QueuedRequest, QueueStep};
+use crate::queue::{self, QueueStep, QueuedRequest};
 use crate::{checks, declined};
 
 impl EnvelopeFields for QueueAct {
@@ -43,7 +43,7 @@ struct PlannedRequest<'a> {
     step: QueueStep,
 }
 
-pub(super) fn act(state: &Authority, command: &ClientCommand<QueueAct>) -> Decision {
+pub(crate) fn act(state: &Authority, command: &ClientCommand<QueueAct>) -> Decision {
     let caller = match check_client(state, command)? {
         ClientCheck::Repeat(accepted) => return Ok((Vec::new(), accepted)),
         ClientCheck::New(subject) => subject,
@@ -65,7 +65,7 @@ pub(super) fn act(state: &Authority, command: &ClientCommand<QueueAct>) -> Decis
 
 /// Returns the event that ends the landing request to which `intent` belongs. `None` if it belongs to no request. The
 /// caller ends the intent itself with an event of its own, so this event leaves the intent out.
-pub(super) fn request_end_event(
+pub(crate) fn request_end_event(
     state: &Authority,
     intent: IntentDigest,
     cause: RequestEnd,
@@ -161,7 +161,10 @@ impl<'a> QueueCall<'a> {
     fn record_observation(self, id: &Digest, observation: &ForgeObservation) -> Decision {
         let PlannedRequest { entry, step } = self.request_of_gate(id)?;
         let keeps_number = entry.pull_request().is_none() || observation.opened == entry.on_forge.opened;
-        ensure(matches!(step, QueueStep::Forge(_)) && keeps_number && *observation != entry.on_forge, Refusal::WrongState)?;
+        ensure(
+            matches!(step, QueueStep::Forge(_)) && keeps_number && *observation != entry.on_forge,
+            Refusal::WrongState,
+        )?;
         self.change(*id, QueueChange::OnForge(observation.clone()))
     }
 
@@ -237,7 +240,10 @@ impl<'a> QueueCall<'a> {
             QueueStep::RequestCheck(definition) => {
                 let request = queue::check_request(entry, entry.landing().ok_or(Refusal::WrongState)?, definition);
                 let job = checks::assignment(self.governance, &request, Some(state.requested(entry)))?;
-                Ok((vec![Event::CheckRequested { job, origination: self.origin }], Acceptance::CheckRequested { job_id: request.job_id() }))
+                Ok((
+                    vec![Event::CheckRequested { job, origination: self.origin }],
+                    Acceptance::CheckRequested { job_id: request.job_id() },
+                ))
             }
             QueueStep::Freeze(receipts) => self.freeze(entry, &receipts),
             QueueStep::Drop(intent) => self.record(queue::dropped(state, entry, intent)),
@@ -299,7 +305,11 @@ impl<'a> QueueCall<'a> {
         let state = self.state;
         let PlannedRequest { entry, step } = self.request_of_gate(id)?;
         let is_undecided = state.intents.get(&intent).is_some_and(|it| it.stage == IntentStage::Frozen);
-        require(step == QueueStep::Decision(intent) && is_undecided, Refusal::WrongState, Bug::CommittedRequestRetries)?;
+        require(
+            step == QueueStep::Decision(intent) && is_undecided,
+            Refusal::WrongState,
+            Bug::CommittedRequestRetries,
+        )?;
         Ok(queue::dropped(state, entry, intent))
     }
 

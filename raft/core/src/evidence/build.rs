@@ -16,8 +16,8 @@ use redlatch_types::records::{ActorKind, BuildOrder, CandidateManifest, ClientId
 use redlatch_types::{Digest, Refusal, SubjectId};
 
 use super::decide::{check_release_terms, is_independent};
+use super::state::ReleaseBuild;
 use crate::authority::Authority;
-use crate::authority::evidence::ReleaseBuild;
 use crate::guard::{ensure, governance};
 
 /// Whether the subject is a runner that the terms list, and that may work in the release's repository.

@@ -12,8 +12,8 @@ use redlatch_types::records::{
 use redlatch_types::{Digest, IntentDigest, SubjectId, TransactionId};
 
 use super::ladder::ReportedViolation;
+use super::state::{MeasurementRequest, ReleaseCandidate};
 use super::{MissingEvidence, build};
-use crate::authority::evidence::{ReleaseCandidate, MeasurementRequest};
 use crate::authority::{Authority, EffectStage, TransactionStage};
 use crate::planted::Bug;
 use crate::updates::store_first_outcome;
@@ -181,7 +181,9 @@ fn count_drill(state: &mut Authority, id: &TransactionId) -> Option<()> {
         .rollbacks
         .iter()
         .filter(|(other, rollback)| *other != id && rollback.order.latch_epoch == order.latch_epoch);
-    if matches!(stage, TransactionStage::Committed { effect: EffectStage::Done(_), .. }) && others.all(|(_, it)| it.is_done()) {
+    if matches!(stage, TransactionStage::Committed { effect: EffectStage::Done(_), .. })
+        && others.all(|(_, it)| it.is_done())
+    {
         state.evidence.drill = Some(order.latch_epoch);
     }
     Some(())
@@ -254,7 +256,8 @@ fn apply_mission_event(state: &mut Authority, event: &MissionEventRecord) -> Opt
             let oldest = candidates.values().map(|it| it.mission).min()?;
             candidates.retain(|_, it| it.mission != oldest);
         }
-        candidates.insert(name, ReleaseCandidate { is_undone, builders, ..ReleaseCandidate::new(event.mission, manifest) });
+        candidates
+            .insert(name, ReleaseCandidate { is_undone, builders, ..ReleaseCandidate::new(event.mission, manifest) });
     } else if let MissionChange::Landed(intent) = &event.change {
         let resource = state.intents.get(intent)?.intent.payload.resource();
         let head = state.resources.get(&resource.id())?.head.clone()?;

@@ -17,13 +17,13 @@ use redlatch_types::records::{
 use redlatch_types::time::rfc3339;
 use redlatch_types::{Bytes, Digest, builds};
 
-use super::checks::{block, check};
-use super::evidence::{listed_builds, rule};
+use crate::checks::summary::{block, check};
+use crate::evidence::summary::{listed_builds, rule};
 
 const PEER_ADDRESS: &str = "address for nodes";
 
 /// A name and its value.
-pub(super) type SummaryLine = (&'static str, String);
+pub(crate) type SummaryLine = (&'static str, String);
 
 /// The lines of `payload`, in the order of its record. Empty if the first lines of the summary
 /// already say everything.
@@ -128,7 +128,7 @@ fn constitution(constitution: &Constitution) -> Vec<SummaryLine> {
     lines.extend(blocks.iter().flat_map(block));
     lines.extend(served_paths.iter().flat_map(served));
     lines.extend(change_approvals.iter().map(|repository| line("an approval holds on a later head in", repository)));
-    lines.extend(forges.iter().flat_map(super::queue::forge_rules));
+    lines.extend(forges.iter().flat_map(crate::queue::summary::forge_rules));
     lines.extend(rule(evidence.as_deref()));
     lines
 }
@@ -624,13 +624,13 @@ fn party(role: &'static str, party: &PinnedParty) -> Vec<SummaryLine> {
     lines
 }
 
-pub(super) fn line(name: &'static str, value: impl Display) -> SummaryLine {
+pub(crate) fn line(name: &'static str, value: impl Display) -> SummaryLine {
     (name, value.to_string())
 }
 
 /// The items, separated by commas. An empty list allows nothing, so it is shown as the word `nothing`, and not as a
 /// blank that a person could take for "no limit".
-pub(super) fn list<T: Display>(items: &[T]) -> String {
+pub(crate) fn list<T: Display>(items: &[T]) -> String {
     joined(items.iter().map(ToString::to_string))
 }
 
@@ -646,7 +646,7 @@ fn joined(items: impl Iterator<Item = String>) -> String {
     if items.is_empty() { "nothing".to_owned() } else { items.join(", ") }
 }
 
-pub(super) fn yes_or_no(holds: bool) -> &'static str {
+pub(crate) fn yes_or_no(holds: bool) -> &'static str {
     if holds { "yes" } else { "no" }
 }
 
@@ -655,7 +655,7 @@ fn time_or_no(time: Option<u64>) -> String {
 }
 
 /// Lower-case hexadecimal.
-pub(super) fn hex(bytes: &Bytes) -> String {
+pub(crate) fn hex(bytes: &Bytes) -> String {
     use std::fmt::Write;
     bytes.0.iter().fold(String::new(), |mut text, byte| {
         #[expect(clippy::let_underscore_must_use, reason = "writing into a string cannot fail")]

@@ -1,7 +1,8 @@
 //! The fence: the one check that refuses positive commands after a stop or in a newer epoch.
 //!
 //! The fence judges a command at its position in the journal, and not at the time when it was proposed. A stop blocks
-//! commands first through its pending latch, and then until persons reset it. [`crate::scope`] says what a stop covers.
+//! commands first through its pending latch, and then until persons reset it. [`crate::stops::scope`] says what a stop
+//! covers.
 
 use std::cell::LazyCell;
 use std::collections::BTreeSet;
@@ -10,13 +11,13 @@ use redlatch_types::event::StopInForce;
 use redlatch_types::limits::{LATEST_LEVEL, PROOF_TEST_AGE_MS_MAX, SCOPE_LEVEL};
 use redlatch_types::reach::Reach;
 use redlatch_types::records::{ActionPayload, RedScope, ResetPayload};
-use redlatch_types::{StopNumber, Refusal};
+use redlatch_types::{Refusal, StopNumber};
 
 use crate::admit::Command;
 use crate::authority::{Authority, TrackedIntent};
 use crate::guard::{ensure, governance, require};
 use crate::planted::Bug;
-use crate::scope::{PositiveAct, acts_of};
+use crate::stops::scope::{PositiveAct, acts_of};
 
 impl Authority {
     /// Returns the refusal if a stop covers the act now. This applies the rules of the latest feature level, whatever

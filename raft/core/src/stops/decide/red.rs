@@ -6,21 +6,21 @@
 //! its position in the chain is in doubt, its scope is everything. That applies to a gap or fork in the chain, an entry
 //! that this build cannot read, and an earlier organism epoch.
 
-use redlatch_types::event::{Acceptance, RedArrival, Event, StopInForce, StopCause};
+use redlatch_types::event::{Acceptance, Event, RedArrival, StopCause, StopInForce};
 use redlatch_types::limits::RED_EARLY_MAX;
 use redlatch_types::mandate::{Mandate, mandate};
 use redlatch_types::records::{Intent, OutboxAck, RedLatchReceipt, RedRecord, RedScope};
-use redlatch_types::{Digest, StopNumber, LatchNumber, OutboxEpoch, Refusal, Signed};
+use redlatch_types::{Digest, LatchNumber, OutboxEpoch, Refusal, Signed, StopNumber};
 
-use super::check_signer;
 use crate::admit::RedEntry;
 use crate::authority::{Authority, Governance, Latch, LatchState};
+use crate::decide::check_signer;
 use crate::evolve::evolve;
 use crate::guard::{Decision, governance};
 use crate::planted::Bug;
 
 /// Latches the REDs in order, all at once.
-pub(super) fn latch(state: &Authority, reds: &[RedEntry]) -> Decision {
+pub(crate) fn latch(state: &Authority, reds: &[RedEntry]) -> Decision {
     let governance = governance(state)?;
     for red in reds {
         let envelope = red.signed.envelope();
@@ -82,7 +82,8 @@ fn latch_one(state: &Authority, governance: &Governance, red: &RedEntry, source:
     match chain_position(state, entry) {
         ChainPosition::Repeat => no_event,
         ChainPosition::NowInOrder => {
-            let chained = Event::RedChained { outbox_epoch: entry.outbox_epoch, outbox_root: entry.signed_outbox_root_digest };
+            let chained =
+                Event::RedChained { outbox_epoch: entry.outbox_epoch, outbox_root: entry.signed_outbox_root_digest };
             LatchOutcome { event: Some(chained), number: known_latch }
         }
         ChainPosition::Broken if state.outbox.broken.contains(&body) => no_event,
@@ -187,7 +188,8 @@ fn new_latch(
         autonomy_epoch: governance.epoch.autonomy_epoch,
     };
     let stop = stop_of_latch(state, &receipt, chain_position);
-    let event = Event::RedLatched { receipt: Box::new(receipt), arrival: chain_position, stop, envelope: envelope.clone() };
+    let event =
+        Event::RedLatched { receipt: Box::new(receipt), arrival: chain_position, stop, envelope: envelope.clone() };
     LatchOutcome { event: Some(event), number: Some(number) }
 }
 
@@ -205,7 +207,7 @@ fn stop_of_latch(state: &Authority, receipt: &RedLatchReceipt, chain_position: R
 
 /// Records the sentinel's acknowledgement that a stop is complete. The latch then leaves the state, but its stop
 /// stays until a reset.
-pub(super) fn acknowledge(state: &Authority, ack: &Signed<OutboxAck>) -> Decision {
+pub(crate) fn acknowledge(state: &Authority, ack: &Signed<OutboxAck>) -> Decision {
     let governance = governance(state)?;
     check_signer(governance, ack, &governance.roster.sentinel.key)?;
     let record = ack.record();

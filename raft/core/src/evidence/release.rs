@@ -4,9 +4,9 @@
 use redlatch_types::records::{CandidateManifest, EvidenceAct, ReviewVerdict};
 use redlatch_types::{Name, Refusal, SubjectId};
 
+use super::state::ReleaseCandidate;
 use super::{MissingEvidence, check_metric};
 use crate::authority::Authority;
-use crate::authority::evidence::ReleaseCandidate;
 use crate::guard::{ensure, require};
 use crate::planted::Bug;
 

@@ -6,40 +6,40 @@
 use redlatch_types::event::{RedArrival, StopInForce};
 use redlatch_types::limits::SCOPE_LEVEL;
 use redlatch_types::records::{RedLatchReceipt, RedScope, RollbackOrder, SafetyActionIntent};
-use redlatch_types::{Digest, Envelope, StopNumber, LatchNumber, OutboxEpoch, TransactionId};
+use redlatch_types::{Digest, Envelope, LatchNumber, OutboxEpoch, StopNumber, TransactionId};
 
-use crate::authority::{StopAttempt, Authority, Latch, LatchState, OutboxWatermark, OrderedRollback};
+use crate::authority::{Authority, Latch, LatchState, OrderedRollback, OutboxWatermark, StopAttempt};
 use crate::planted::Bug;
 use crate::{declined, heads, queue};
 
 /// Advances the chain to a RED that was latched early, and whose predecessors have arrived since.
-pub(super) fn red_chained(outbox: &mut OutboxWatermark, number: OutboxEpoch, root: Digest) {
+pub(crate) fn red_chained(outbox: &mut OutboxWatermark, number: OutboxEpoch, root: Digest) {
     outbox.number = number;
     outbox.root = Some(root);
     outbox.early.remove(&number);
 }
 
-pub(super) fn attempt_stored(state: &mut Authority, attempt: &SafetyActionIntent) {
+pub(crate) fn attempt_stored(state: &mut Authority, attempt: &SafetyActionIntent) {
     let stored_at = state.clock.state_time;
     if let Some(latch) = state.latches.get_mut(&attempt.latch_epoch) {
         latch.attempt = Some(StopAttempt { intent: attempt.clone(), stored_at, prepared: None });
     }
 }
 
-pub(super) fn attempt_prepared(state: &mut Authority, number: LatchNumber, id: TransactionId) {
+pub(crate) fn attempt_prepared(state: &mut Authority, number: LatchNumber, id: TransactionId) {
     let latch = state.latches.get_mut(&number);
     if let Some(attempt) = latch.and_then(|it| it.attempt.as_mut()) {
         attempt.prepared = Some(id);
     }
 }
 
-pub(super) fn latch_claimed(state: &mut Authority, number: LatchNumber, id: TransactionId) {
+pub(crate) fn latch_claimed(state: &mut Authority, number: LatchNumber, id: TransactionId) {
     if let Some(latch) = state.latches.get_mut(&number) {
         latch.state = LatchState::Committing(id);
     }
 }
 
-pub(super) fn rollback_ordered(state: &mut Authority, order: &RollbackOrder) {
+pub(crate) fn rollback_ordered(state: &mut Authority, order: &RollbackOrder) {
     let ordered = OrderedRollback { order: order.clone(), answer: None };
     state.rollbacks.insert(order.transaction_id, ordered);
     heads::rollback_ordered(state, order);
@@ -47,7 +47,7 @@ pub(super) fn rollback_ordered(state: &mut Authority, order: &RollbackOrder) {
     queue::rollback_ordered(state, order);
 }
 
-pub(super) fn stop_finished(state: &mut Authority, number: LatchNumber, id: TransactionId) {
+pub(crate) fn stop_finished(state: &mut Authority, number: LatchNumber, id: TransactionId) {
     // A replaced sentinel sends no acknowledgement, so its latch ends here.
     if number <= state.outbox.begins_after {
         state.latches.remove(&number);
@@ -79,7 +79,7 @@ fn record_chain_position(
     }
 }
 
-pub(super) fn red_latched(
+pub(crate) fn red_latched(
     state: &mut Authority,
     receipt: &RedLatchReceipt,
     arrival: RedArrival,
@@ -95,7 +95,7 @@ pub(super) fn red_latched(
 }
 
 /// Ends the stops that persons have reset.
-pub(super) fn stops_reset(state: &mut Authority, numbers: &[StopNumber]) {
+pub(crate) fn stops_reset(state: &mut Authority, numbers: &[StopNumber]) {
     // From `SCOPE_LEVEL` on, a subject that these stops have named is trusted only from this time. Its earlier receipts
     // are void.
     let governance = state.governance.iter().filter(|it| it.feature_level >= SCOPE_LEVEL);

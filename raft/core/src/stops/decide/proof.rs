@@ -1,4 +1,4 @@
-//! The proof test of the stop path. [`crate::fence`] refuses positive commands while the proof is too old.
+//! The proof test of the stop path. [`crate::stops::fence`] refuses positive commands while the proof is too old.
 //!
 //! The stop path is the way of a RED from the sentinel through the actuator and its disk into the
 //! journal. The sentinel sends a test pulse along this path. The pulse changes only the time at
@@ -8,13 +8,13 @@ use redlatch_types::event::{Acceptance, Event};
 use redlatch_types::records::{PulseConfirmation, TestPulse};
 use redlatch_types::{Refusal, Signed};
 
-use super::check_signer;
 use crate::authority::Authority;
+use crate::decide::check_signer;
 use crate::guard::{Decision, governance};
 
 /// Records a proof of the stop path. The sentinel signs `pulse`, and the actuator signs in `heard` that it has received
 /// that pulse.
-pub(super) fn prove(state: &Authority, pulse: &Signed<TestPulse>, heard: &Signed<PulseConfirmation>) -> Decision {
+pub(crate) fn prove(state: &Authority, pulse: &Signed<TestPulse>, heard: &Signed<PulseConfirmation>) -> Decision {
     let governance = governance(state)?;
     check_signer(governance, pulse, &governance.roster.sentinel.key)?;
     check_signer(governance, heard, &governance.roster.actuator.key)?;

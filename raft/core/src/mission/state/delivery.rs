@@ -8,7 +8,7 @@ use minicbor::{Decode, Encode};
 use redlatch_types::records::{LandingDecline, ProofMethod, candidate_digest};
 use redlatch_types::{Bytes, Canonical, Digest, Name};
 
-use super::missions::Mission;
+use super::Mission;
 use crate::planted::Bug;
 
 /// What a mission has landed, and what has passed.

@@ -9,7 +9,7 @@ use redlatch_types::records::{
 };
 use redlatch_types::{Digest, EventId, IntentDigest, LatchNumber, MissionNumber, Name, SubjectId};
 
-use super::{Authority, Governance};
+use crate::authority::{Authority, Governance};
 
 /// The evidence in the replicated state.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash, Encode, Decode)]

@@ -14,7 +14,7 @@ use redlatch_types::records::{
 };
 use redlatch_types::{Bytes, Digest, MissionNumber, Name, SubjectId};
 
-use super::missions::{Mission, MissionPosition};
+use super::{Mission, MissionPosition};
 
 /// What a mission keeps about its runs. Empty in a mission without terms.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash, Encode, Decode)]

@@ -12,21 +12,22 @@ use redlatch_types::event::{Acceptance, Event};
 use redlatch_types::limits::SAFETY_ATTEMPT_TTL_MS;
 use redlatch_types::mandate::{Mandate, NegativeVerb};
 use redlatch_types::records::{
-    AbortReason, AutonomyGrant, EpochRecord, AttemptParameters, RedScope, SafetyActionIntent, SafetyCapability, SafetyMarker,
-    SafetyState, TransactionVariant, grants_digest,
+    AbortReason, AttemptParameters, AutonomyGrant, EpochRecord, RedScope, SafetyActionIntent, SafetyCapability,
+    SafetyMarker, SafetyState, TransactionVariant, grants_digest,
 };
 use redlatch_types::{LatchNumber, Refusal, Signed, TransactionId};
 
-use super::transaction::snapshot;
-use super::{activate, check_signer, rollback, terms};
+use super::rollback;
 use crate::authority::{Authority, Governance, Latch, LatchState, StopAttempt, TransactionStage};
+use crate::decide::transaction::snapshot;
+use crate::decide::{activate, check_signer, requirements};
 use crate::guard::{Decision, governance, require};
 use crate::planted::Bug;
-use crate::scope::PositiveAct;
+use crate::stops::scope::PositiveAct;
 
 /// Stores the attempt's bytes before the actuator signs them. A new attempt is refused while the previous attempt is
 /// still valid.
-pub(super) fn store_intent(state: &Authority, attempt: &SafetyActionIntent) -> Decision {
+pub(crate) fn store_intent(state: &Authority, attempt: &SafetyActionIntent) -> Decision {
     let governance = governance(state)?;
     let latch = pending_latch(state, attempt.latch_epoch)?;
     let digest = attempt.digest();
@@ -52,7 +53,10 @@ pub(super) fn store_intent(state: &Authority, attempt: &SafetyActionIntent) -> D
     let derived = SafetyActionIntent::derive(&latch.receipt, governance.roster.actuator.pin_digest(), rebase);
     let matches_mandate = !reuses_nonce_or_key && derived == *attempt;
     require(matches_mandate, Refusal::MandateMismatch, Bug::MandateUnchecked)?;
-    Ok((vec![Event::SafetyIntentStored { attempt: Box::new(derived) }], Acceptance::SafetyStored { attempt_digest: digest }))
+    Ok((
+        vec![Event::SafetyIntentStored { attempt: Box::new(derived) }],
+        Acceptance::SafetyStored { attempt_digest: digest },
+    ))
 }
 
 /// The latch, if it is still PENDING. An attempt that comes too late gets `stale_latch_claim`.
@@ -78,7 +82,7 @@ fn is_attempt_valid(state: &Authority, attempt: &StopAttempt) -> bool {
 }
 
 /// Prepares the attempt that the pinned actuator signed. Nothing is visible outside yet.
-pub(super) fn prepare(state: &Authority, capability: &Signed<SafetyCapability>) -> Decision {
+pub(crate) fn prepare(state: &Authority, capability: &Signed<SafetyCapability>) -> Decision {
     let governance = governance(state)?;
     if !Bug::AnybodyActuates.planted() {
         check_signer(governance, capability, &governance.roster.actuator.key)?;
@@ -97,14 +101,18 @@ pub(super) fn prepare(state: &Authority, capability: &Signed<SafetyCapability>) 
         return Err(Refusal::Expired);
     }
     Ok((
-        vec![Event::SafetyPrepared { transaction_id: id, capability: Box::new(record.clone()), envelope: capability.envelope().clone() }],
+        vec![Event::SafetyPrepared {
+            transaction_id: id,
+            capability: Box::new(record.clone()),
+            envelope: capability.envelope().clone(),
+        }],
         Acceptance::SafetyPrepared(id),
     ))
 }
 
 /// Claims the latch for the prepared attempt, and carries out the stop. The events are the claim, the marker, the new
 /// autonomy epoch, the changes of grants, the aborts and the rollback orders, in this order and in one entry.
-pub(super) fn claim(state: &Authority, id: &TransactionId) -> Decision {
+pub(crate) fn claim(state: &Authority, id: &TransactionId) -> Decision {
     let governance = governance(state)?;
     // A second claim is refused here. A claimed latch keeps the attempt that claimed it, because `store_intent` refuses
     // further attempts.
@@ -140,17 +148,22 @@ pub(super) fn claim(state: &Authority, id: &TransactionId) -> Decision {
     marker.compensates.sort();
     debug_assert!(marker.is_sound());
     let accepted = Acceptance::SafetyCommitted(marker.marker);
-    let mut events = vec![Event::LatchCommitting { latch: number, transaction_id: *id }, Event::SafetyCommitted { marker: Box::new(marker) }];
+    let mut events = vec![
+        Event::LatchCommitting { latch: number, transaction_id: *id },
+        Event::SafetyCommitted { marker: Box::new(marker) },
+    ];
     let now = state.clock.state_time;
     let grants = grants_after_stop(governance, &latch.receipt.mandate, now);
     if !Bug::EpochNotPublished.planted() {
-        events.push(Event::EpochPublished { record: Box::new(EpochRecord {
-            autonomy_epoch: old_epoch.next(),
-            grants_digest: grants_digest(grants.remaining.iter()),
-            effective_at: state.clock.state_time,
-            safety_state: SafetyState::Stopped,
-            ..governance.epoch.clone()
-        }) });
+        events.push(Event::EpochPublished {
+            record: Box::new(EpochRecord {
+                autonomy_epoch: old_epoch.next(),
+                grants_digest: grants_digest(grants.remaining.iter()),
+                effective_at: state.clock.state_time,
+                safety_state: SafetyState::Stopped,
+                ..governance.epoch.clone()
+            }),
+        });
     }
     events.extend(grants.events);
     events.extend(abort_events(state, latch));
@@ -180,7 +193,7 @@ fn grants_after_stop(governance: &Governance, mandate: &Mandate, now: u64) -> Gr
             events.push(Event::GrantRevoked { grant_id: *id });
         } else if is_in_scope && mandate.verbs.contains(&NegativeVerb::Demote) {
             let grant = &stored.grant;
-            let tier = terms::one_lower(grant.restorable_tier.unwrap_or(grant.max_tier));
+            let tier = requirements::one_lower(grant.restorable_tier.unwrap_or(grant.max_tier));
             let lowered = activate::lowered(governance, grant, tier, now);
             remaining.push(lowered.clone());
             events.push(Event::GrantDemoted { old_id: *id, grant: Box::new(lowered) });
@@ -203,7 +216,11 @@ fn abort_events(state: &Authority, latch: &Latch) -> Vec<Event> {
             let intent = stored.transaction.binding.intent_digest;
             let act = PositiveAct::Intent(state.intents.get(&intent)?);
             let covered = state.reach(act, state.feature_level()).meets(&mandate.scopes);
-            covered.then_some(Event::Aborted { transaction_id: *id, intent_digest: intent, reason: AbortReason::RedLatched })
+            covered.then_some(Event::Aborted {
+                transaction_id: *id,
+                intent_digest: intent,
+                reason: AbortReason::RedLatched,
+            })
         })
         .collect()
 }
@@ -227,13 +244,15 @@ fn prepared_attempt<'a>(state: &'a Authority, id: &TransactionId) -> Result<Prep
 
 /// Ends the latch. Its rollbacks were ordered in the entry of the marker and may end later. The
 /// stop stays in force until a reset.
-pub(super) fn finish(state: &Authority, id: &TransactionId) -> Decision {
+pub(crate) fn finish(state: &Authority, id: &TransactionId) -> Decision {
     governance(state)?;
     let latch = prepared_attempt(state, id)?.latch;
     let number = latch.receipt.latch_epoch;
     match latch.state {
         LatchState::Terminal(_) => Ok((Vec::new(), Acceptance::SafetyTerminal(number))),
-        LatchState::Committing(_) => Ok((vec![Event::SafetyTerminal { latch: number, transaction_id: *id }], Acceptance::SafetyTerminal(number))),
+        LatchState::Committing(_) => {
+            Ok((vec![Event::SafetyTerminal { latch: number, transaction_id: *id }], Acceptance::SafetyTerminal(number)))
+        }
         LatchState::Pending => Err(Refusal::WrongState),
     }
 }

@@ -6,8 +6,8 @@
 //!
 //! A stop covers an act if the stop's scope names a realm, mission or party that the act involves.
 //!
-//! The fence, the dispatch of jobs and the status for gates all ask [`Authority::reach`]. A new command does not compile
-//! until `main_act` says what it does. A command without an act only records, declines or stops something.
+//! The fence, the dispatch of jobs and the status for gates all ask [`Authority::reach`]. A new command does not
+//! compile until `main_act` says what it does. A command without an act only records, declines or stops something.
 
 use redlatch_types::limits::{SCOPE_LEVEL, STOP_LEVEL};
 use redlatch_types::reach::Reach;
@@ -18,8 +18,8 @@ use redlatch_types::records::{
 use redlatch_types::{IntentDigest, MissionNumber, Name, PublicKey, SubjectId, TransactionId};
 
 use crate::admit::Command;
-use crate::authority::missions::Mission;
 use crate::authority::{Authority, TrackedIntent};
+use crate::mission::Mission;
 use crate::persons::needs_stopped_persons;
 use crate::planted::Bug;
 

@@ -46,7 +46,7 @@ impl TrialVerdict {
 
 /// Returns one line for each verdict that an amendment states. Only a check with terms gets a line. Builds below
 /// feature level 10 write no such lines, and for a check without terms they must render the same text as this build.
-pub(super) fn lines(intent: &Intent) -> Vec<String> {
+pub(crate) fn lines(intent: &Intent) -> Vec<String> {
     use TrialVerdict::{BrokenPasses, HeadFails, NoSources, NoTests, Sound};
     let ActionPayload::ConstitutionAmend(amend) = &intent.payload else {
         return Vec::new();

@@ -3,14 +3,14 @@
 
 use redlatch_types::records::{ChangeApproval, Intent, PullRequestRules};
 
-use super::head_text;
-use super::terms::SummaryLine;
+use crate::summary::head_text;
+use crate::summary::records::SummaryLine;
 
 /// Tells persons where their approval of a change stays valid. They sign this sentence, so it must never change.
 const HOLDS: &str = "on any head where the touched paths, the commit messages and the files that define checks are the \
                      same, if all checks pass there";
 
-pub(super) fn lines(intent: &Intent) -> Vec<SummaryLine> {
+pub(crate) fn lines(intent: &Intent) -> Vec<SummaryLine> {
     let request = intent.request.iter();
     let mut lines = Vec::from_iter(request.map(|request| {
         ("request", format!("{} ({} {})", request.request_id, request.method, head_text(&request.head)))
@@ -35,7 +35,7 @@ pub(super) fn lines(intent: &Intent) -> Vec<SummaryLine> {
 }
 
 /// The rules for the pull requests of one repository.
-pub(super) fn forge_rules(rules: &PullRequestRules) -> Vec<SummaryLine> {
+pub(crate) fn forge_rules(rules: &PullRequestRules) -> Vec<SummaryLine> {
     let PullRequestRules { repository, accounts, others, approvals } = rules;
     let named = accounts.iter().map(|(id, subject)| format!("forge account {id} asks as {subject}, with its grant"));
     let others = others.iter().map(|subject| format!("other writers ask as {subject}, and persons decide"));

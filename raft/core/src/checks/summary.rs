@@ -6,7 +6,7 @@ use redlatch_types::endpoint::as_typed;
 use redlatch_types::limits::NOTE_LEVEL;
 use redlatch_types::records::{BlockReceipt, CheckOptions, CheckRule, CheckTerms, Intent, NoteKind, RepositoryBlock};
 
-use super::terms::{SummaryLine, line, list};
+use crate::summary::records::{SummaryLine, line, list};
 
 /// The name of a setup without hosts below feature level 12, where a runner could give it the host's network.
 const SETUP_WITH_NETWORK: &str = "  setup, with the network";
@@ -15,7 +15,7 @@ const SETUP_HOSTS: &str = "  setup may reach";
 
 /// Words the lines for an intent of this feature level. From level 12 on, they say that a setup without hosts reaches
 /// no host. Earlier intents keep the text that their approvals cover.
-pub(super) fn at_level(lines: Vec<SummaryLine>, feature_level: Option<u64>) -> Vec<SummaryLine> {
+pub(crate) fn at_level(lines: Vec<SummaryLine>, feature_level: Option<u64>) -> Vec<SummaryLine> {
     if feature_level.is_none_or(|it| it < NOTE_LEVEL) {
         return lines;
     }
@@ -31,7 +31,7 @@ fn network_line(name: &'static str, hosts: &str) -> SummaryLine {
 }
 
 /// The lines of one named check.
-pub(super) fn check(rule: &CheckRule) -> Vec<SummaryLine> {
+pub(crate) fn check(rule: &CheckRule) -> Vec<SummaryLine> {
     let CheckRule {
         repository,
         name,
@@ -62,7 +62,7 @@ pub(super) fn check(rule: &CheckRule) -> Vec<SummaryLine> {
 }
 
 /// The lines about the redefined checks of a landing, and about its notes.
-pub(super) fn notes(intent: &Intent) -> Vec<SummaryLine> {
+pub(crate) fn notes(intent: &Intent) -> Vec<SummaryLine> {
     // A redefined check gets a bare line only if no note explains the redefinition.
     let unexplained =
         intent.redefined_checks.iter().filter(|check| !intent.has_note(check.as_str(), NoteKind::Redefined));
@@ -81,7 +81,7 @@ pub(super) fn notes(intent: &Intent) -> Vec<SummaryLine> {
 
 /// Whether a landing has a warning in a note. A note about owners does not count. The statements from below feature
 /// level 11 do not count either, because their summaries must stay as they are.
-pub(super) fn has_warning(intent: &Intent) -> bool {
+pub(crate) fn has_warning(intent: &Intent) -> bool {
     intent.only_old_tests().is_none()
         && intent.notes().iter().any(|(_, note)| note.kind.is_warning() && note.kind != NoteKind::Owners)
 }
@@ -117,7 +117,7 @@ fn terms_lines(terms: &CheckTerms) -> Vec<SummaryLine> {
     lines.into_iter().flatten().collect()
 }
 
-pub(super) fn block(block: &RepositoryBlock) -> Vec<SummaryLine> {
+pub(crate) fn block(block: &RepositoryBlock) -> Vec<SummaryLine> {
     let RepositoryBlock { name, branch, paths, checks, boundary_version, contract_version, risk } = block;
     let mut lines = vec![
         line("block", format!("{name} in {}", branch.repository)),
@@ -132,7 +132,7 @@ pub(super) fn block(block: &RepositoryBlock) -> Vec<SummaryLine> {
 }
 
 /// One line about a block that a landing touches: the block's versions, and the checks that have passed.
-pub(super) fn block_receipt(BlockReceipt { scope, checks }: &BlockReceipt) -> String {
+pub(crate) fn block_receipt(BlockReceipt { scope, checks }: &BlockReceipt) -> String {
     let passed = Vec::from_iter(checks.iter().map(|(name, _)| name));
     format!(
         "{}, boundary {}, contract {}; passed: {}",

@@ -13,8 +13,8 @@ use redlatch_types::event::Acceptance;
 use redlatch_types::records::{EffectOutcome, OutcomeKind, ResolvePayload, RollbackOrder, SafetyMarker};
 use redlatch_types::{Refusal, Signed};
 
-use super::claims;
 use crate::authority::{Authority, EffectStage, OrderedRollback, TransactionStage};
+use crate::decide::claims;
 use crate::guard::{Decision, check_scope, governance, require};
 use crate::planted::Bug;
 
@@ -38,7 +38,7 @@ pub(super) fn orders_of(state: &Authority, stop: &SafetyMarker) -> Vec<RollbackO
 
 /// Records the executor's answer to a rollback. The answer counts only if it names this order and
 /// may follow the last answer.
-pub(super) fn answer(state: &Authority, rollback: &OrderedRollback, outcome: &Signed<EffectOutcome>) -> Decision {
+pub(crate) fn answer(state: &Authority, rollback: &OrderedRollback, outcome: &Signed<EffectOutcome>) -> Decision {
     let order = &rollback.order;
     let record = outcome.record();
     let governance = governance(state)?;
@@ -83,7 +83,7 @@ fn is_effect_in_progress(state: &Authority, order: &RollbackOrder) -> bool {
 
 /// Checks that a person may report how a rollback ended: only if its executor has not answered, or
 /// has answered that the outcome is unknown.
-pub(super) fn check_resolution(
+pub(crate) fn check_resolution(
     state: &Authority,
     rollback: &OrderedRollback,
     resolve: &ResolvePayload,

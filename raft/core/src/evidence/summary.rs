@@ -6,10 +6,10 @@ use redlatch_types::records::{
 };
 use redlatch_types::time::rfc3339;
 
-use super::terms::{SummaryLine, hex, line, list, yes_or_no};
-use crate::evidence_rules::{percent, upper_bound_ppm};
+use super::{percent, upper_bound_ppm};
+use crate::summary::records::{SummaryLine, hex, line, list, yes_or_no};
 
-pub(super) fn rule(rule: Option<&EvidenceRequirements>) -> Vec<SummaryLine> {
+pub(crate) fn rule(rule: Option<&EvidenceRequirements>) -> Vec<SummaryLine> {
     let Some(rule) = rule else {
         return Vec::new();
     };
@@ -178,7 +178,7 @@ fn measurement(measurement: &CohortMeasurement) -> Vec<SummaryLine> {
     lines
 }
 
-pub(super) fn listed_builds(AllowedBuilds { nodes, verifiers, services }: &AllowedBuilds) -> Vec<SummaryLine> {
+pub(crate) fn listed_builds(AllowedBuilds { nodes, verifiers, services }: &AllowedBuilds) -> Vec<SummaryLine> {
     let nodes = nodes.iter().map(|it| line("build of a node", it));
     let verifiers = verifiers.iter().map(|it| line("build of a verifier", it));
     nodes.chain(verifiers).chain(services.iter().map(|it| line("build of a service", it))).collect()

@@ -4,18 +4,22 @@
 //! it gets it. It works on one step at a time, which a branch (an extra step for something unforeseen) can interrupt.
 //! Each step and branch has a contract that says how it is proven.
 
+pub(super) mod delivery;
+pub(super) mod work;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use minicbor::{Decode, Encode};
 use redlatch_types::records::{
-    CandidateManifest, PendingCleanup, ContractSummary, MissionDecision, MissionDisposition, MissionScope, OpenBranch,
+    CandidateManifest, ContractSummary, MissionDecision, MissionDisposition, MissionScope, OpenBranch, PendingCleanup,
     StepPhase,
 };
 use redlatch_types::{Canonical, Digest, IntentDigest, MissionNumber, Name, SubjectId};
 
-use super::Authority;
-use super::delivery::MissionDelivery;
-use super::work::MissionWork;
+use crate::authority::Authority;
+
+use delivery::MissionDelivery;
+use work::MissionWork;
 
 /// The missions that have not ended, and their order.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default, Encode, Decode)]

@@ -14,8 +14,8 @@ use redlatch_types::records::{
 };
 use redlatch_types::{Digest, GrantId, MissionId, Name, Refusal, SubjectId};
 
+use super::state::ReleaseCandidate;
 use super::{Shortfall, shortfall};
-use crate::authority::evidence::ReleaseCandidate;
 use crate::authority::{Authority, Governance};
 use crate::guard::{ensure, governance, require};
 use crate::planted::Bug;

@@ -14,14 +14,14 @@ use redlatch_types::records::{
 use redlatch_types::{Canonical, Digest, IntentDigest, Refusal, SubjectId};
 
 use super::build;
+use super::state::{MeasurementRequest, ReleaseCandidate};
 use crate::admit::ClientCommand;
-use crate::authority::evidence::{MeasurementRequest, ReleaseCandidate};
 use crate::authority::{Authority, Governance, IntentStage};
 use crate::client::{ClientCheck, EnvelopeFields, check_client, origination};
-use crate::fence::fence;
 use crate::guard::{Decision, ensure, governance, require};
 use crate::planted::Bug;
-use crate::scope::PositiveAct;
+use crate::stops::fence::fence;
+use crate::stops::scope::PositiveAct;
 
 impl EnvelopeFields for EvidenceAct {
     fn target(&self) -> Digest {
