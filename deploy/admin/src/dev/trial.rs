@@ -165,7 +165,11 @@ pub(super) async fn repeat_while_tip_fails<T>(
             Ok(OperatorView { client, rules, dev_check: Some(check) }) if is_due(folder, &check) => {
                 Some(try_check(folder, operator, &client, &rules, &check).await)
             }
-            Ok(_) | Err(_) => None,
+            Ok(_) => None,
+            Err(failure) => {
+                output::note(&format!("WARNING: the next trial waits until the branch moves again: {}", failure.text));
+                verdict
+            }
         };
     }
     std::future::pending().await

@@ -243,9 +243,10 @@ impl Bubblewrap {
         let mut end = self.run_program(SandboxProgram { proxy: Some(Arc::clone(&proxy)), ..program }).await?;
         let traffic = proxy.traffic();
         hosts.record(&traffic);
-        hosts.set_cut_off(proxy.meter.has_lost_connection());
+        let is_cut_off = proxy.meter.has_lost_connection();
+        hosts.set_cut_off(is_cut_off);
         let lacks_program = end.status.as_ref().is_ok_and(|it| it.code() == Some(PROGRAM_MISSING));
-        if hosts.is_of_setup() && !has_passed(&end) && !lacks_program && traffic.is_empty() {
+        if hosts.is_of_setup() && !has_passed(&end) && !lacks_program && !is_cut_off && traffic.is_empty() {
             end.log.extend(PROXY_UNUSED.bytes());
         }
         // A check that prints nothing must not pass. So clear a log that has only lines caused by the proxy.
