@@ -13,7 +13,7 @@ use std::time::Duration;
 use redlatch_base::world::Monotonic;
 use redlatch_journal::checks::CheckJob;
 use redlatch_journal::mission::{Duty, NextAct, WorkerRun};
-use redlatch_journal::scope::PositiveAct;
+use redlatch_journal::stops::scope::PositiveAct;
 use redlatch_journal::{Authority, IndexKey};
 use redlatch_proto::v1;
 use redlatch_proto::v1::job::Kind;

@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use redlatch_journal::authority::{
     EffectStage, Governance, IntentStage, LatchState, OrderedRollback, TrackedIntent, TransactionStage,
 };
-use redlatch_journal::scope::PositiveAct;
+use redlatch_journal::stops::scope::PositiveAct;
 use redlatch_journal::{Authority, summary};
 use redlatch_proto::v1;
 use redlatch_types::event::StopInForce;
