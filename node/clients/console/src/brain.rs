@@ -4,7 +4,7 @@
 //! program in a background task, shows a placeholder, and polls until the answer is stored:
 //!
 //! ```text
-//!   page ─▶ Answers ─ starts ─▶ task: clone ─▶ redlatch-brain
+//!   page ─▶  cache  ─ starts ─▶ task: clone ─▶ redlatch-brain
 //!             ▲  └ pending, or the answer            │
 //!   poll ─────┴──────────────── stores ◀─────────────┘
 //! ```
@@ -41,65 +41,72 @@ pub(crate) fn routes() -> Routes {
 }
 
 /// The brain's answer or failure. `None` while the brain is still working.
-type Outcome = Option<Result<Arc<BrainAnswer>, Failure>>;
+type BrainOutcome = Option<Result<Arc<BrainAnswer>, Failure>>;
 
 /// Who asks for an answer.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Visit {
+pub(crate) enum AnswerRequester {
     /// A page that is loading. If the stored outcome is a failure or an old answer, the brain is asked again.
     Load,
     /// The script of a loaded page that polls for the outcome. It accepts any stored outcome.
     Poll,
 }
 
-/// The latest answers, each with the time of its last change.
+struct CachedOutcome {
+    changed_at: Monotonic,
+    outcome: BrainOutcome,
+}
+
+/// The latest answers of the brain, for all pages.
 #[derive(Default)]
-pub(crate) struct Answers {
-    entries: Mutex<BTreeMap<String, (Monotonic, Outcome)>>,
+pub(crate) struct BrainAnswerCache {
+    entries: Mutex<BTreeMap<String, CachedOutcome>>,
     /// One program runs at a time, because indexing a repository uses all cores.
     running: tokio::sync::Mutex<()>,
 }
 
-impl Answers {
+impl BrainAnswerCache {
     /// The outcome so far. Starts `work` in the background if this key has neither pending work nor an outcome that the
-    /// `visit` accepts.
+    /// `requester` accepts.
     fn get(
         self: &Arc<Self>,
         key: String,
-        visit: Visit,
+        requester: AnswerRequester,
         work: impl Future<Output = Result<BrainAnswer, Failure>> + Send + 'static,
-    ) -> Outcome {
+    ) -> BrainOutcome {
         let mut entries = self.entries();
         match entries.get(&key) {
-            Some((_, None)) => return None,
-            Some((_, outcome)) if visit == Visit::Poll => return outcome.clone(),
-            Some((at, outcome @ Some(Ok(_)))) if at.elapsed() < AGE_MAX => return outcome.clone(),
+            Some(CachedOutcome { outcome: None, .. }) => return None,
+            Some(cached) if requester == AnswerRequester::Poll => return cached.outcome.clone(),
+            Some(CachedOutcome { changed_at, outcome: outcome @ Some(Ok(_)) }) if changed_at.elapsed() < AGE_MAX => {
+                return outcome.clone();
+            }
             _ => drop(entries.remove(&key)),
         }
         if entries.len() >= ANSWERS_MAX {
             // Make room by dropping the oldest finished entry. If all entries are pending, `?` returns "pending"
             // without starting the work, and a later poll starts it.
-            let ended = entries.iter().filter(|(_, it)| it.1.is_some());
-            let oldest = ended.min_by_key(|(_, it)| it.0)?.0.clone();
+            let ended = entries.iter().filter(|(_, it)| it.outcome.is_some());
+            let oldest = ended.min_by_key(|(_, it)| it.changed_at)?.0.clone();
             entries.remove(&oldest);
         }
-        entries.insert(key.clone(), (Monotonic::now(), None));
+        entries.insert(key.clone(), CachedOutcome { changed_at: Monotonic::now(), outcome: None });
         let answers = Arc::clone(self);
         world::spawn(async move {
             let _only_program = answers.running.lock().await;
             let outcome = Some(work.await.map(Arc::new));
-            answers.entries().insert(key, (Monotonic::now(), outcome));
+            answers.entries().insert(key, CachedOutcome { changed_at: Monotonic::now(), outcome });
         });
         None
     }
 
-    fn entries(&self) -> MutexGuard<'_, BTreeMap<String, (Monotonic, Outcome)>> {
+    fn entries(&self) -> MutexGuard<'_, BTreeMap<String, CachedOutcome>> {
         self.entries.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 /// A part of a page with the id `id`. While the outcome is pending, the page's script polls the address `poll`.
-fn part(id: &str, poll: &str, outcome: &Outcome, show: impl FnOnce(&BrainAnswer) -> Html) -> Html {
+fn polled_part(id: &str, poll: &str, outcome: &BrainOutcome, show: impl FnOnce(&BrainAnswer) -> Html) -> Html {
     html! {
         div.brain id=(id) data-pending=[outcome.is_none().then_some(poll)] {
             @match outcome {
@@ -113,9 +120,9 @@ fn part(id: &str, poll: &str, outcome: &Outcome, show: impl FnOnce(&BrainAnswer)
 
 /// A failure if `redlatch-brain` is not installed, and otherwise `None`. Only a console on a person's own computer says
 /// how to install the program, and a console on a server does not.
-fn missing_program(context: &ConsoleContext) -> Outcome {
+fn missing_program(context: &ConsoleContext) -> BrainOutcome {
     let failure = redlatch_client::brain::program().err()?;
-    if context.visitor.is_some() {
+    if context.logged_in.is_some() {
         return Some(Err(Failure::new(failure.code, "redlatch-brain is not installed on this server")));
     }
     Some(Err(failure))
@@ -135,24 +142,24 @@ mod tests {
 
     #[tokio::test]
     async fn a_page_never_waits_and_only_a_reload_repeats_a_failure() {
-        let answers = Arc::<Answers>::default();
-        let get = |key: &str, visit| answers.get(key.to_owned(), visit, std::future::pending());
+        let answers = Arc::<BrainAnswerCache>::default();
+        let get = |key: &str, requester| answers.get(key.to_owned(), requester, std::future::pending());
         let (fail, failed) = oneshot::channel();
         let work = async { Err(failed.await.unwrap()) };
-        assert_eq!(answers.get("a".to_owned(), Visit::Load, work), None);
-        assert_eq!(get("a", Visit::Load), None);
+        assert_eq!(answers.get("a".to_owned(), AnswerRequester::Load, work), None);
+        assert_eq!(get("a", AnswerRequester::Load), None);
         let failure = Failure::new(ExitCode::Error, "<b>").hint("install it");
         fail.send(failure.clone()).unwrap();
-        while get("a", Visit::Poll).is_none() {
+        while get("a", AnswerRequester::Poll).is_none() {
             tokio::task::yield_now().await;
         }
-        let shown = part("x", "/poll", &get("a", Visit::Poll), |_| html! {}).into_string();
+        let shown = polled_part("x", "/poll", &get("a", AnswerRequester::Poll), |_| html! {}).into_string();
         assert!(shown.contains("Not known: &lt;b&gt;; install it"), "{shown}");
         assert!(!shown.contains("data-pending"), "{shown}");
-        assert_eq!(get("a", Visit::Load), None);
+        assert_eq!(get("a", AnswerRequester::Load), None);
 
         for number in 0..2 * ANSWERS_MAX {
-            assert_eq!(get(&number.to_string(), Visit::Load), None);
+            assert_eq!(get(&number.to_string(), AnswerRequester::Load), None);
         }
         assert_eq!(answers.entries().len(), ANSWERS_MAX);
     }

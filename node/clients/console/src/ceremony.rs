@@ -1,8 +1,7 @@
-//! The JSON that the console exchanges with its script `ceremony.js`. *Ceremony* is WebAuthn's word for creating a
-//! passkey or signing with one, and is unrelated to the verifiers' key ceremony.
+//! The JSON with which the console has a browser create a passkey, or sign with one.
 //!
-//! The console sends options for the browser's WebAuthn call, and the script sends back the browser's answer. Both
-//! sides encode bytes as base64url text.
+//! The console sends options for the browser's WebAuthn call, and the script `ceremony.js` sends back the browser's
+//! answer. Both sides encode bytes as base64url text.
 
 use base64::Engine as _;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD;

@@ -28,33 +28,34 @@ use redlatch_client::git::ObjectFormat;
 use redlatch_client::{Failure, logs};
 use redlatch_types::{Digest, Name};
 
-use crate::html::{listing, loader};
+use crate::html::{listing, optional_loader};
 use crate::page::{download, json_problem};
-use crate::request::{Context, Query, complete, invalid};
+use crate::request::{ConsoleState, UrlQuery, invalid, run_blocking};
 use crate::{ConsoleContext, Routes};
-use clones::Repository;
-use compare::{Range, Window};
+use clones::BareClone;
+use compare::{CommitRange, PatchWindow};
 
 pub(crate) fn routes() -> Routes {
     Router::new().route("/git/{part}", get(show))
 }
 
-async fn show(State(context): Context, Path(part): Path<String>, uri: Uri) -> Response {
-    complete(load(&context, &part, &Query::of(&uri))).unwrap_or_else(|it| json_problem(&it))
+async fn show(State(context): ConsoleState, Path(part): Path<String>, uri: Uri) -> Response {
+    run_blocking(load(&context, &part, &UrlQuery::of(&uri))).unwrap_or_else(|it| json_problem(&it))
 }
 
 /// Answers `/git/{part}`. The part is a `log`, further `commits` or `files`, the `lines` of one file, or that file's
 /// `old` or `new` content as a download.
-async fn load(context: &ConsoleContext, part: &str, query: &Query) -> Result<Response, Failure> {
+async fn load(context: &ConsoleContext, part: &str, query: &UrlQuery) -> Result<Response, Failure> {
     if part == "log" {
         let format = ObjectFormat::of_name(&query.require::<String>("format")?)?;
-        let repository = Repository::of(context, &query.require("repository")?, format)?;
+        let repository = BareClone::of(context, &query.require("repository")?, format)?;
         let log = repository.log(&query.require("digest")?).await;
-        let log =
-            log.map_err(|it| it.hint("only a runner service stores its logs, and only in the gated repository"))?;
+        let log = log.map_err(|failure| {
+            failure.hint("only a runner service stores its logs, and only in the gated repository")
+        })?;
         return Ok(stored_log(&String::from_utf8_lossy(&log)).into_response());
     }
-    let range = Range::of_query(query)?;
+    let range = CommitRange::of_query(query)?;
     let comparison = range.open(context).await?;
     let skip = query.get("skip")?.unwrap_or(0);
     if part == "commits" {
@@ -70,28 +71,28 @@ async fn load(context: &ConsoleContext, part: &str, query: &Query) -> Result<Res
         "old" => download(&file.old_id, comparison.content(&file.old_id).await?),
         "new" => download(&file.new_id, comparison.content(&file.new_id).await?),
         "lines" => {
-            let window = Window::on_demand(skip, query.get("whole")?.unwrap_or(false));
-            view::window(query, file, &comparison.patch(file, window).await?, skip).into_response()
+            let window = PatchWindow::on_demand(skip, query.get("whole")?.unwrap_or(false));
+            view::more_rows(query, file, &comparison.patch(file, window).await?, skip).into_response()
         }
         _ => return Err(invalid("part")),
     })
 }
 
-/// Shows a log as *steps*: its lines, with sentences in place of a coding agent's JSON events. The steps leave details
-/// out, so the whole log follows in a fold (a collapsed section) if it differs from them.
+/// Shows a log with sentences in place of a coding agent's JSON events. That leaves details out, so the whole log
+/// follows in a collapsed section if it differs.
 fn stored_log(log: &str) -> Html {
-    let steps = logs::steps(log);
+    let readable = logs::steps(log);
     let whole = logs::without_colours(log);
     html! {
-        (listing("the program", &steps.join("\n")))
-        @if whole.lines().ne(&steps) { details { summary { "The whole log" } (listing("the program", &whole)) } }
+        (listing("the program", &readable.join("\n")))
+        @if whole.lines().ne(&readable) { details { summary { "The whole log" } (listing("the program", &whole)) } }
     }
 }
 
-/// A fold that loads the log of a check or a run when it is opened.
+/// A collapsed section that loads the log of a check or a run when it is opened.
 pub(crate) fn log(repository: &Name, commit: &str, digest: &Digest, summary: Html) -> Html {
     let format = if commit.len() == ObjectFormat::Sha256.digits() { "sha256" } else { "sha1" };
     let url =
-        Query::default().with("repository", repository).with("format", format).with("digest", digest).at("/git/log");
-    html! { details.log { summary { (summary) " " span.link { "log" } } (loader(&url, "Load the log", false)) } }
+        UrlQuery::default().with("repository", repository).with("format", format).with("digest", digest).at("/git/log");
+    html! { details.log { summary { (summary) " " span.link { "log" } } (optional_loader(&url, "Load the log")) } }
 }

@@ -1,7 +1,7 @@
 //! A person approves or declines an intent with a passkey.
 //!
-//! One click makes two requests. The first gets a *question*: the intent, with the journal's challenge for this person.
-//! The browser then has the passkey sign, and the second request sends that signature as the person's *answer*.
+//! One click makes two requests. The first gets the journal's challenge for this person and intent. The browser then
+//! has the passkey sign, and the second request sends that signature.
 //!
 //! ```text
 //!   POST question   click ─▶ challenge of the journal ─▶ options for the browser
@@ -21,7 +21,7 @@ use axum::routing::post;
 use axum::{Extension, Router};
 use redlatch_base::exit::ExitCode;
 use redlatch_base::world::Monotonic;
-use redlatch_client::approve::person::{ApprovalAnswer, Person, ApprovalQuestion, ApprovalTally};
+use redlatch_client::approve::person::{ApprovalAnswer, ApprovalQuestion, ApprovalTally, Person};
 use redlatch_client::approve::{decline, fetch_intent};
 use redlatch_client::intent::cause::check_approvable;
 use redlatch_client::request::RequestIdentity;
@@ -34,7 +34,7 @@ use serde_json::{Value, json};
 
 use super::ceremony::SignedByBrowser;
 use super::page::{json_answer, read_json};
-use super::request::{Context, complete, parse};
+use super::request::{ConsoleState, parse, run_blocking};
 use super::{Routes, passkey};
 
 /// The state of an intent that persons can still decide, as `intent show` prints it.
@@ -98,12 +98,12 @@ pub(super) fn routes() -> Routes {
 
 /// Opens a challenge for this person, or reuses their open challenge. Returns the options for the browser.
 async fn open_question(
-    State(context): Context,
+    State(context): ConsoleState,
     Extension(open): Extension<Arc<OpenQuestions>>,
     Path(digest): Path<String>,
     body: Bytes,
 ) -> Response {
-    json_answer(complete(async {
+    json_answer(run_blocking(async {
         let digest = parse(&digest, "intent")?;
         let click: Click = read_json(&body)?;
         let answer = click.answer()?;
@@ -117,12 +117,12 @@ async fn open_question(
             check_approvable(&client, digest, &intent).await?;
         }
         let keys = person.keys(intent.action);
-        let (rp_id, keys) = passkey::usable(&person, &keys, &context.origin)?;
+        let passkeys = passkey::usable(&person, &keys, &context.origin)?;
         let question = match person.question(digest, &RequestIdentity::unrepeatable()).await {
             Ok(question) => question,
             Err(failure) => return Err(explain(&client, digest, failure).await),
         };
-        let options = passkey::options(&question.to_sign(&answer), rp_id, &keys);
+        let options = passkey::options(&question.to_sign(&answer), &passkeys);
         open.lock().insert(digest, question);
         Ok(options)
     }))
@@ -130,12 +130,12 @@ async fn open_question(
 
 /// Sends the signed answer to the leader. Returns the outcome for the page.
 async fn send_answer(
-    State(context): Context,
+    State(context): ConsoleState,
     Extension(open): Extension<Arc<OpenQuestions>>,
     Path(digest): Path<String>,
     body: Bytes,
 ) -> Response {
-    json_answer(complete(async {
+    json_answer(run_blocking(async {
         let digest = parse(&digest, "intent")?;
         let mut click: Click = read_json(&body)?;
         let answer = click.answer()?;
@@ -151,9 +151,9 @@ async fn send_answer(
             check_approvable(&client, digest, &question.intent).await?;
         }
         let keys = person.keys(question.intent.action);
-        let (_, keys) = passkey::usable(&person, &keys, &context.origin)?;
+        let passkeys = passkey::usable(&person, &keys, &context.origin)?;
         let assertion = SoftAssertion::from(signed);
-        let key = passkey::signer(&person, &keys, &assertion)?;
+        let key = passkey::signer(&person, &passkeys.keys, &assertion)?;
         let until = Monotonic::now().plus(SEND_TIMEOUT);
         let recorded = person.send(&question, &answer, key, assertion, until);
         match recorded.await {

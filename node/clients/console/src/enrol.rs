@@ -5,7 +5,7 @@
 //!                                         └─▶ the same on a second device
 //! ```
 //!
-//! The command serves one page on localhost, and writes the *record* (the public part) of each new passkey to a file.
+//! The command serves one page on localhost, and writes the public record of each new passkey to a file.
 //! It needs no client and no node, and it enrols nothing itself: persons decide later whether to enrol each record.
 
 mod folder;
@@ -38,19 +38,19 @@ use serde_json::Value;
 use tokio::sync::Notify;
 
 use super::ceremony::SignedByBrowser;
-use super::guard::{Guard, protect};
+use super::guard::{ConsoleGuard, protect};
 use super::html::fact;
 use super::page::{assets, bare_page, json_answer, read_json};
 use super::{listen_on_loopback, origin_of, serve};
-use folder::Folder;
-use session::{NewPasskey, Session};
+use folder::{PasskeyFolder, WrittenRecord};
+use session::{NewPasskey, PasskeyEnrolment};
 
 /// How long the server still runs after the last step, so that its answer reaches the page.
-const LAST_ANSWER: Duration = Duration::from_millis(500);
+const LAST_ANSWER_DELAY: Duration = Duration::from_millis(500);
 
 /// Options of `redlatch console enrol`.
 #[derive(Args)]
-pub(crate) struct Enrol {
+pub(crate) struct EnrolOptions {
     /// The person who owns the passkeys.
     #[arg(long, value_name = "NAME")]
     person: SubjectId,
@@ -66,36 +66,36 @@ pub(crate) struct Enrol {
 }
 
 /// What the handlers share.
-struct Enrolment {
+struct EnrolContext {
     /// The guard's token, which the page's script sends back with each POST.
     token: Option<String>,
-    session: Mutex<Session>,
+    session: Mutex<PasskeyEnrolment>,
     finished: Notify,
 }
 
-impl Enrolment {
-    fn session(&self) -> MutexGuard<'_, Session> {
+impl EnrolContext {
+    fn session(&self) -> MutexGuard<'_, PasskeyEnrolment> {
         self.session.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Waits until the person has finished, and the last answer has had time to reach the page.
     async fn finished(&self) {
         self.finished.notified().await;
-        world::sleep(LAST_ANSWER).await;
+        world::sleep(LAST_ANSWER_DELAY).await;
     }
 }
 
 /// Serves the page until the person has finished.
-pub(super) async fn run(arguments: &Enrol, format: Format) -> Done {
-    let folder = Folder::open(&arguments.out, &arguments.person)?;
+pub(super) async fn run(arguments: &EnrolOptions, format: Format) -> Done {
+    let folder = PasskeyFolder::open(&arguments.out, &arguments.person)?;
     let listeners = listen_on_loopback(arguments.port).await?;
     let origin = origin_of(&listeners, arguments.port);
-    let guard = Arc::new(Guard::of_person(origin.clone()));
+    let guard = Arc::new(ConsoleGuard::of_own_console(origin.clone()));
     let person = arguments.person.clone();
     let rp_id = arguments.rp_id.clone();
-    let enrolment = Arc::new(Enrolment {
+    let enrolment = Arc::new(EnrolContext {
         token: guard.token(),
-        session: Mutex::new(Session::new(person, rp_id, origin, folder)),
+        session: Mutex::new(PasskeyEnrolment::new(person, rp_id, origin, folder)),
         finished: Notify::new(),
     });
     let url = guard.start_url().unwrap_or_default();
@@ -108,11 +108,11 @@ pub(super) async fn run(arguments: &Enrol, format: Format) -> Done {
 }
 
 /// Prints the written files.
-fn report(session: &Session, format: Format) -> Done {
+fn report(session: &PasskeyEnrolment, format: Format) -> Done {
     let records = session.folder.written.iter();
     let answer = EnrolledPasskeys {
         person: session.creation.person.to_string(),
-        records: records.map(|(path, _)| path.display().to_string()).collect(),
+        records: records.map(|it| it.path.display().to_string()).collect(),
     };
     if answer.records.is_empty() {
         let text = format!("no passkey of {} was written", answer.person);
@@ -123,7 +123,7 @@ fn report(session: &Session, format: Format) -> Done {
         let person = ("person", answer.person.clone());
         output::lines(&[person].into_iter().chain(records).collect::<Vec<_>>())
     })?;
-    for (path, fingerprint) in &session.folder.written {
+    for WrittenRecord { path, fingerprint } in &session.folder.written {
         note(&format!("{} has the fingerprint {fingerprint}", path.display()));
     }
     note(
@@ -132,7 +132,7 @@ fn report(session: &Session, format: Format) -> Done {
     Ok(0)
 }
 
-fn routes(enrolment: Arc<Enrolment>) -> Router {
+fn routes(enrolment: Arc<EnrolContext>) -> Router {
     Router::new()
         .route("/", get(show))
         .route("/enrol/start", post(start))
@@ -143,12 +143,12 @@ fn routes(enrolment: Arc<Enrolment>) -> Router {
         .with_state(enrolment)
 }
 
-async fn show(State(enrolment): State<Arc<Enrolment>>) -> Response {
+async fn show(State(enrolment): State<Arc<EnrolContext>>) -> Response {
     let body = main_part(&enrolment.session());
     bare_page(enrolment.token.as_deref(), "Create your passkeys", body)
 }
 
-fn main_part(session: &Session) -> Html {
+fn main_part(session: &PasskeyEnrolment) -> Html {
     let needs_second = session.folder.keys.len() == 1;
     html! {
         h1 { "Create your passkeys" }
@@ -181,7 +181,7 @@ fn main_part(session: &Session) -> Html {
 }
 
 /// The names of the devices that have a passkey.
-fn device_names(session: &Session) -> Vec<String> {
+fn device_names(session: &PasskeyEnrolment) -> Vec<String> {
     let keys = session.folder.keys.iter();
     keys.map(|key| escape::value(key.platform.as_str())).collect()
 }
@@ -193,37 +193,47 @@ struct Start {
 }
 
 /// First step: returns the options with which the browser creates a passkey.
-async fn start(State(enrolment): State<Arc<Enrolment>>, body: Bytes) -> Response {
-    json_answer(read_json(&body).and_then(|it: Start| enrolment.session().start(&it.device)))
+async fn start(State(enrolment): State<Arc<EnrolContext>>, body: Bytes) -> Response {
+    json_answer(read_json(&body).and_then(|request: Start| enrolment.session().start(&request.device)))
 }
 
 /// Second step: takes the new passkey, and returns the options for a trial signature.
-async fn registered(State(enrolment): State<Arc<Enrolment>>, body: Bytes) -> Response {
-    json_answer(read_json(&body).and_then(|it: NewPasskey| enrolment.session().creation.registered(&it)))
+async fn registered(State(enrolment): State<Arc<EnrolContext>>, body: Bytes) -> Response {
+    json_answer(read_json(&body).and_then(|passkey: NewPasskey| enrolment.session().creation.registered(&passkey)))
 }
 
 /// Third step: checks the trial signature, and writes the record. Ends the command if the person has enough passkeys.
-async fn signed(State(enrolment): State<Arc<Enrolment>>, body: Bytes) -> Response {
+async fn signed(State(enrolment): State<Arc<EnrolContext>>, body: Bytes) -> Response {
     let mut session = enrolment.session();
-    let written = read_json(&body).and_then(|it: SignedByBrowser| session.signed(&SoftAssertion::from(it)));
+    let written =
+        read_json(&body).and_then(|signature: SignedByBrowser| session.signed(&SoftAssertion::from(signature)));
     json_answer(written.map(|key| {
         let device = escape::value(key.platform.as_str());
-        let is_complete = session.is_complete();
-        if is_complete {
+        let stage = if session.is_complete() {
             enrolment.finished.notify_one();
-        }
-        progress(&session, is_complete, &format!("The passkey of “{device}” works."))
+            EnrolStage::Done
+        } else {
+            EnrolStage::NeedsSecondDevice
+        };
+        progress(&session, stage, &format!("The passkey of “{device}” works."))
     }))
 }
 
 /// Ends the command early, because the person has chosen to finish with one passkey.
-async fn finish(State(enrolment): State<Arc<Enrolment>>) -> Response {
+async fn finish(State(enrolment): State<Arc<EnrolContext>>) -> Response {
     enrolment.finished.notify_one();
-    json_answer(Ok(progress(&enrolment.session(), true, "")))
+    json_answer(Ok(progress(&enrolment.session(), EnrolStage::Done, "")))
+}
+
+#[derive(PartialEq, Eq)]
+enum EnrolStage {
+    NeedsSecondDevice,
+    Done,
 }
 
 /// What the page shows after a step.
-fn progress(session: &Session, is_done: bool, outcome: &str) -> Value {
+fn progress(session: &PasskeyEnrolment, stage: EnrolStage, outcome: &str) -> Value {
+    let is_done = stage == EnrolStage::Done;
     let next_step = if is_done {
         "You can close this page. The terminal says what comes next."
     } else {

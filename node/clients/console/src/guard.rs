@@ -1,16 +1,16 @@
 //! Decides who may use the console, from the headers of each request. A person's own console, `console enrol` and the
 //! shared page (`console watch`) put this guard before all their routes.
 //!
-//! A *change* is a request with any method except GET and HEAD. The table shows what each request must have, and why:
+//! The table shows what each request must have, and why:
 //!
 //! ```text
 //!   every request      Host is the console's own          a foreign name that leads to this computer is refused
 //!                      session cookie                     only the printed start URL sets it
-//!   every change       Origin is the console's own        other sites cannot send it
+//!   unless GET, HEAD   Origin is the console's own        other sites cannot send it
 //!                      x-redlatch-token                   other sites cannot read it from the page
 //! ```
 //!
-//! The shared page has no session, and refuses every change. It may require a password. Messages call that password
+//! The shared page has no session, and allows only GET and HEAD. It may require a password. Messages call that password
 //! the page's token, but it is unrelated to `x-redlatch-token`.
 //!
 //! The rate limit applies only to requests that are refused anyway. So a caller cannot use up the limit to keep a
@@ -37,7 +37,7 @@ use tokio::sync::Semaphore;
 use super::page;
 
 /// Path of the start URL.
-const START: &str = "/start";
+const START_PATH: &str = "/start";
 /// Header in which scripts repeat the page's token.
 const TOKEN_HEADER: &str = "x-redlatch-token";
 /// Longest body of a request.
@@ -61,11 +61,11 @@ pub(super) const RESPONSE_HEADERS: [(&str, &str); 5] = [
 ];
 
 /// What a request to one console must have.
-pub(super) struct Guard {
+pub(super) struct ConsoleGuard {
     /// For example `http://localhost:7480`.
     origin: String,
     /// `None` for the shared page.
-    session: Option<Session>,
+    session: Option<SessionSecrets>,
     /// The password of the shared page, if that page requires one.
     password: Option<String>,
     /// One permit for each request that may run at the same time.
@@ -74,17 +74,17 @@ pub(super) struct Guard {
 }
 
 /// The secrets of one running console. They end with the process.
-struct Session {
+struct SessionSecrets {
     /// The secret in the start URL. A browser that presents it gets the cookie.
     start_key: String,
     cookie: String,
-    /// Pages contain this secret, and their scripts send it in `TOKEN_HEADER` with each change.
+    /// Pages contain this secret, and their scripts send it in `TOKEN_HEADER` with each write.
     token: String,
 }
 
 /// Why a request is refused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Refused {
+pub(super) enum GuardRefusal {
     ForeignHost,
     NoSession,
     ForeignOrigin,
@@ -92,21 +92,24 @@ pub(super) enum Refused {
     NoPassword,
 }
 
-impl Guard {
+impl ConsoleGuard {
     /// The guard of a person's own console, with new secrets.
-    pub(super) fn of_person(origin: String) -> Guard {
-        let session =
-            Session { start_key: random().to_string(), cookie: random().to_string(), token: random().to_string() };
-        Guard::new(origin, Some(session))
+    pub(super) fn of_own_console(origin: String) -> ConsoleGuard {
+        let session = SessionSecrets {
+            start_key: random().to_string(),
+            cookie: random().to_string(),
+            token: random().to_string(),
+        };
+        ConsoleGuard::new(origin, Some(session))
     }
 
     /// The guard of the shared page.
-    pub(super) fn of_shared_page(origin: String, password: Option<String>) -> Guard {
-        Guard { password, ..Guard::new(origin, None) }
+    pub(super) fn of_shared_page(origin: String, password: Option<String>) -> ConsoleGuard {
+        ConsoleGuard { password, ..ConsoleGuard::new(origin, None) }
     }
 
-    fn new(origin: String, session: Option<Session>) -> Guard {
-        Guard {
+    fn new(origin: String, session: Option<SessionSecrets>) -> ConsoleGuard {
+        ConsoleGuard {
             origin,
             session,
             password: None,
@@ -118,7 +121,7 @@ impl Guard {
     /// The URL that opens a session. `None` for the shared page.
     pub(super) fn start_url(&self) -> Option<String> {
         let session = self.session.as_ref()?;
-        Some(format!("{}{START}?key={}", self.origin, session.start_key))
+        Some(format!("{}{START_PATH}?key={}", self.origin, session.start_key))
     }
 
     /// The token for the pages of a person's own console.
@@ -127,35 +130,36 @@ impl Guard {
     }
 
     /// Applies all rules to a request.
-    fn check(&self, method: &Method, headers: &HeaderMap) -> Result<(), Refused> {
-        let is_change = is_change(method);
+    fn check(&self, method: &Method, headers: &HeaderMap) -> Result<(), GuardRefusal> {
+        let is_write = is_write(method);
         if !is_own_host(headers, &self.origin) {
-            return Err(Refused::ForeignHost);
+            return Err(GuardRefusal::ForeignHost);
         }
         if self.password.as_ref().is_some_and(|it| !has_password(headers, it)) {
-            return Err(Refused::NoPassword);
+            return Err(GuardRefusal::NoPassword);
         }
         let Some(session) = &self.session else {
             // The shared page changes nothing.
-            return if is_change { Err(Refused::NoSession) } else { Ok(()) };
+            return if is_write { Err(GuardRefusal::NoSession) } else { Ok(()) };
         };
         if !has_cookie(headers, &cookie_name(&self.origin), &session.cookie) {
-            return Err(Refused::NoSession);
+            return Err(GuardRefusal::NoSession);
         }
-        if is_change && !is_own_origin(headers, &self.origin) {
-            return Err(Refused::ForeignOrigin);
+        if is_write && !is_own_origin(headers, &self.origin) {
+            return Err(GuardRefusal::ForeignOrigin);
         }
-        if is_change && !has_token(headers, &session.token) {
-            return Err(Refused::NoToken);
+        if is_write && !has_token(headers, &session.token) {
+            return Err(GuardRefusal::NoToken);
         }
         Ok(())
     }
 
     /// Answers the start URL: sets the cookie and redirects to the first page.
-    fn start(&self, uri: &Uri, headers: &HeaderMap) -> Result<Response, Refused> {
+    fn start(&self, uri: &Uri, headers: &HeaderMap) -> Result<Response, GuardRefusal> {
         let session = self.session.as_ref();
-        let opened = session.filter(|it| is_own_host(headers, &self.origin) && has_start_key(uri, &it.start_key));
-        let session = opened.ok_or(Refused::NoSession)?;
+        let opened =
+            session.filter(|secrets| is_own_host(headers, &self.origin) && has_start_key(uri, &secrets.start_key));
+        let session = opened.ok_or(GuardRefusal::NoSession)?;
         let name = cookie_name(&self.origin);
         let cookie = format!("{name}={}; HttpOnly; SameSite=Strict; Path=/", session.cookie);
         let headers = [(header::LOCATION, "/".to_owned()), (header::SET_COOKIE, cookie)];
@@ -169,7 +173,7 @@ impl Guard {
     }
 
     /// Logs and answers a refused request.
-    fn refuse(&self, refused: Refused, request: &Request) -> Response {
+    fn refuse(&self, refused: GuardRefusal, request: &Request) -> Response {
         let method = request.method();
         let path = request.uri().path();
         let failure = refused.failure(&self.origin);
@@ -177,7 +181,7 @@ impl Guard {
         // A browser asks its user for the password only after status 401. So a request without a password gets 401 even
         // above the rate limit. Behind a proxy all browsers share one address, so others may have used up the limit.
         let is_first_visit = !request.headers().contains_key(header::AUTHORIZATION);
-        if refused == Refused::NoPassword && (is_first_visit || count <= REFUSALS_MAX) {
+        if refused == GuardRefusal::NoPassword && (is_first_visit || count <= REFUSALS_MAX) {
             let challenge = [(header::WWW_AUTHENTICATE, r#"Basic realm="redlatch""#)];
             return (StatusCode::UNAUTHORIZED, challenge, failure.to_string()).into_response();
         }
@@ -190,37 +194,42 @@ impl Guard {
         }
         // The browser withholds the cookie when it follows a link from another site. So the refusal offers a link to
         // the same path, for which the browser does send the cookie.
-        let retry_url = (refused == Refused::NoSession && path != START).then(|| format!("{}{path}", self.origin));
+        let retry_url =
+            (refused == GuardRefusal::NoSession && path != START_PATH).then(|| format!("{}{path}", self.origin));
         page::refusal(&failure, retry_url.as_deref())
     }
 }
 
-impl Refused {
+impl GuardRefusal {
     pub(super) fn failure(self, origin: &str) -> Failure {
         let (text, hint) = match self {
-            Refused::ForeignHost => ("this address is not the console's own", format!("open {origin}")),
-            Refused::NoSession => (
+            GuardRefusal::ForeignHost => ("this address is not the console's own", format!("open {origin}")),
+            GuardRefusal::NoSession => (
                 "this browser has no session with the console",
                 "open the start URL that `redlatch console` printed in the terminal".to_owned(),
             ),
-            Refused::ForeignOrigin => ("the request comes from another site", format!("open {origin} and act there")),
-            Refused::NoPassword => (
+            GuardRefusal::ForeignOrigin => {
+                ("the request comes from another site", format!("open {origin} and act there"))
+            }
+            GuardRefusal::NoPassword => (
                 "the token of this page is missing or wrong",
                 "log in with any name, and the token as the password".to_owned(),
             ),
-            Refused::NoToken => ("the page is from an earlier run of the console", "load the page again".to_owned()),
+            GuardRefusal::NoToken => {
+                ("the page is from an earlier run of the console", "load the page again".to_owned())
+            }
         };
         Failure::new(ExitCode::Refused, text).hint(hint)
     }
 }
 
 /// Puts the guard before all routes, and the security headers on all responses.
-pub(super) fn protect(routes: Router, guard: Arc<Guard>) -> Router {
+pub(super) fn protect(routes: Router, guard: Arc<ConsoleGuard>) -> Router {
     routes.layer(DefaultBodyLimit::max(BODY_BYTES_MAX)).layer(middleware::from_fn_with_state(guard, answer))
 }
 
-async fn answer(State(guard): State<Arc<Guard>>, request: Request, next: Next) -> Response {
-    let mut response = judge(&guard, request, next).await;
+async fn answer(State(guard): State<Arc<ConsoleGuard>>, request: Request, next: Next) -> Response {
+    let mut response = run_if_allowed(&guard, request, next).await;
     for (name, value) in RESPONSE_HEADERS {
         let headers = response.headers_mut();
         headers.insert(HeaderName::from_static(name), HeaderValue::from_static(value));
@@ -229,10 +238,10 @@ async fn answer(State(guard): State<Arc<Guard>>, request: Request, next: Next) -
 }
 
 /// Passes the request on to its route, unless the guard refuses it or too many requests are running.
-async fn judge(guard: &Guard, request: Request, next: Next) -> Response {
+async fn run_if_allowed(guard: &ConsoleGuard, request: Request, next: Next) -> Response {
     let method = request.method();
     let uri = request.uri();
-    if uri.path() == START && *method == Method::GET {
+    if uri.path() == START_PATH && *method == Method::GET {
         let started = guard.start(uri, request.headers());
         return started.unwrap_or_else(|refused| guard.refuse(refused, &request));
     }
@@ -265,7 +274,7 @@ fn has_password(headers: &HeaderMap, password: &str) -> bool {
             _ => None,
         }
     };
-    given().is_some_and(|it| is_same_secret(it.trim(), password))
+    given().is_some_and(|secret| is_same_secret(secret.trim(), password))
 }
 
 /// The value of a header. `None` unless the request has that header exactly once.
@@ -307,7 +316,7 @@ pub(super) fn cookies(headers: &HeaderMap) -> impl Iterator<Item = (&str, &str)>
         .filter_map(|cookie| cookie.trim().split_once('='))
 }
 
-pub(super) fn is_change(method: &Method) -> bool {
+pub(super) fn is_write(method: &Method) -> bool {
     !matches!(*method, Method::GET | Method::HEAD)
 }
 
@@ -344,7 +353,7 @@ mod tests {
     }
 
     /// The headers of a valid change, with one of them replaced or left out.
-    fn change(guard: &Guard, name: &str, value: Option<&str>) -> Result<(), Refused> {
+    fn change(guard: &ConsoleGuard, name: &str, value: Option<&str>) -> Result<(), GuardRefusal> {
         let session = guard.session.as_ref().expect("a session");
         let cookie = format!("other=1; redlatch-7480={}", session.cookie);
         let mut sent = headers(&[
@@ -365,20 +374,20 @@ mod tests {
 
     #[test]
     fn refuses_a_change_that_lacks_one_proof() {
-        let guard = Guard::of_person(ORIGIN.to_owned());
+        let guard = ConsoleGuard::of_own_console(ORIGIN.to_owned());
         assert_eq!(change(&guard, "", None), Ok(()));
         for (name, value, expected) in [
-            ("host", None, Refused::ForeignHost),
-            ("host", Some("rebound.example:7480"), Refused::ForeignHost),
-            ("host", Some("localhost:7481"), Refused::ForeignHost),
-            ("host", Some("127.0.0.1:7480"), Refused::ForeignHost),
-            ("cookie", None, Refused::NoSession),
-            ("cookie", Some("redlatch-7480=00"), Refused::NoSession),
-            ("origin", None, Refused::ForeignOrigin),
-            ("origin", Some("null"), Refused::ForeignOrigin),
-            ("origin", Some("http://localhost:7481"), Refused::ForeignOrigin),
-            (TOKEN_HEADER, None, Refused::NoToken),
-            (TOKEN_HEADER, Some("00"), Refused::NoToken),
+            ("host", None, GuardRefusal::ForeignHost),
+            ("host", Some("rebound.example:7480"), GuardRefusal::ForeignHost),
+            ("host", Some("localhost:7481"), GuardRefusal::ForeignHost),
+            ("host", Some("127.0.0.1:7480"), GuardRefusal::ForeignHost),
+            ("cookie", None, GuardRefusal::NoSession),
+            ("cookie", Some("redlatch-7480=00"), GuardRefusal::NoSession),
+            ("origin", None, GuardRefusal::ForeignOrigin),
+            ("origin", Some("null"), GuardRefusal::ForeignOrigin),
+            ("origin", Some("http://localhost:7481"), GuardRefusal::ForeignOrigin),
+            (TOKEN_HEADER, None, GuardRefusal::NoToken),
+            (TOKEN_HEADER, Some("00"), GuardRefusal::NoToken),
         ] {
             assert_eq!(change(&guard, name, value), Err(expected), "{name} {value:?}");
         }
@@ -386,13 +395,13 @@ mod tests {
 
     #[test]
     fn looking_needs_a_session_but_no_token() {
-        let guard = Guard::of_person(ORIGIN.to_owned());
+        let guard = ConsoleGuard::of_own_console(ORIGIN.to_owned());
         let session = guard.session.as_ref().expect("a session");
         let cookie = format!("redlatch-7480={}", session.cookie);
         let sent = headers(&[("host", "localhost:7480"), ("cookie", &cookie)]);
         assert_eq!(guard.check(&Method::GET, &sent), Ok(()));
         let without = headers(&[("host", "localhost:7480")]);
-        assert_eq!(guard.check(&Method::GET, &without), Err(Refused::NoSession));
+        assert_eq!(guard.check(&Method::GET, &without), Err(GuardRefusal::NoSession));
     }
 
     #[test]
@@ -405,7 +414,7 @@ mod tests {
 
     #[test]
     fn only_the_start_url_opens_a_session() {
-        let guard = Guard::of_person(ORIGIN.to_owned());
+        let guard = ConsoleGuard::of_own_console(ORIGIN.to_owned());
         let own = headers(&[("host", "localhost:7480")]);
         let url: Uri = guard.start_url().and_then(|it| it.parse().ok()).expect("a URL");
         let opened = guard.start(&url, &own).expect("opened");
@@ -415,24 +424,29 @@ mod tests {
         assert!(cookie.contains("; HttpOnly; SameSite=Strict; Path=/"), "{cookie}");
         for wrong in ["/start", "/start?key=", "/start?key=00"] {
             let answer = guard.start(&Uri::from_static(wrong), &own);
-            assert_eq!(answer.err(), Some(Refused::NoSession), "{wrong}");
+            assert_eq!(answer.err(), Some(GuardRefusal::NoSession), "{wrong}");
         }
         let rebound = headers(&[("host", "rebound.example:7480")]);
         let answer = guard.start(&url, &rebound);
-        assert_eq!(answer.err(), Some(Refused::NoSession));
+        assert_eq!(answer.err(), Some(GuardRefusal::NoSession));
     }
 
     #[test]
     fn the_shared_page_shows_and_accepts_no_change() {
-        let guard = Guard::of_shared_page("https://ops.example".to_owned(), None);
+        let guard = ConsoleGuard::of_shared_page("https://ops.example".to_owned(), None);
         let sent = headers(&[("host", "ops.example"), ("origin", "https://ops.example")]);
         assert_eq!(guard.check(&Method::GET, &sent), Ok(()));
-        assert_eq!(guard.check(&Method::POST, &sent), Err(Refused::NoSession));
+        assert_eq!(guard.check(&Method::POST, &sent), Err(GuardRefusal::NoSession));
         assert_eq!(guard.start_url(), None);
         assert_eq!(guard.token(), None);
     }
 
-    async fn status(guard: &Arc<Guard>, method: Method, path: &'static str, sent: &[(&'static str, &str)]) -> u16 {
+    async fn status(
+        guard: &Arc<ConsoleGuard>,
+        method: Method,
+        path: &'static str,
+        sent: &[(&'static str, &str)],
+    ) -> u16 {
         let mut request: Request = Request::default();
         *request.method_mut() = method;
         *request.uri_mut() = Uri::from_static(path);
@@ -443,7 +457,7 @@ mod tests {
 
     #[tokio::test]
     async fn limits_wrong_passwords_and_still_lets_readers_log_in() {
-        let guard = Arc::new(Guard::of_shared_page(ORIGIN.to_owned(), Some("secret".to_owned())));
+        let guard = Arc::new(ConsoleGuard::of_shared_page(ORIGIN.to_owned(), Some("secret".to_owned())));
         let with = async |value: &str| status(&guard, Method::GET, "/", &[("authorization", value)]).await;
         let basic = |pair: &str| format!("Basic {}", BASE64_STANDARD.encode(pair));
         let wrong = [basic("secret:"), basic("secret"), "Bearer secre".to_owned(), "secret".to_owned()];
@@ -458,7 +472,7 @@ mod tests {
 
     #[tokio::test]
     async fn no_limit_keeps_a_person_from_a_stop() {
-        let guard = Arc::new(Guard::of_person(ORIGIN.to_owned()));
+        let guard = Arc::new(ConsoleGuard::of_own_console(ORIGIN.to_owned()));
         let _busy = guard.requests.try_acquire_many(REQUESTS_MAX.try_into().unwrap()).unwrap();
         for _ in 0..REFUSALS_MAX {
             assert_eq!(status(&guard, Method::POST, "/red", &[]).await, 403);

@@ -2,12 +2,12 @@
 //! background task adds the new leaves to the index.
 //!
 //! ```text
-//!   nodes: new leaves ─▶ Index ─▶ pages
+//!   nodes: new leaves ─▶ index ─▶ pages
 //!                          ↕
 //!                        a file in the cache, so that the next start reads only newer leaves
 //! ```
 //!
-//! The index takes the nodes' word, and checks no proof. Nothing that a person signs comes from the index.
+//! The index trusts the nodes, and checks no proof. Nothing that a person signs comes from the index.
 
 pub(crate) mod index;
 #[cfg(test)]
@@ -27,12 +27,12 @@ use redlatch_terminal::output::note;
 use redlatch_types::event::Event;
 use redlatch_types::{Canonical, Digest};
 
-use index::Index;
+use index::HistoryIndex;
 
 /// The name of the file in the cache. Change the name whenever a saved field changes its meaning, so that old files are
 /// not read.
-const FILE: &str = "history-1.cbor";
-/// Pause between two readings.
+const CACHE_FILE: &str = "history-1.cbor";
+/// Pause between two polls.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// How long connections are used before the configuration is read again.
 const CLIENT_LIFETIME: Duration = Duration::from_secs(60);
@@ -41,9 +41,9 @@ const GROWTH_BETWEEN_SAVES: u64 = 50;
 
 /// The index, and how far it reaches.
 #[derive(Debug, Default, PartialEq, Eq, Encode, Decode)]
-pub(crate) struct History {
+pub(crate) struct CachedHistory {
     #[n(0)]
-    pub(crate) index: Index,
+    pub(crate) index: HistoryIndex,
     /// The number of leaves that were read.
     #[n(1)]
     pub(crate) size: u64,
@@ -56,22 +56,22 @@ pub(crate) struct History {
     /// Whether this build could not read a leaf.
     #[cbor(skip)]
     pub(crate) has_gaps: bool,
-    /// Whether the latest reading has reached the end of the journal.
+    /// Whether the latest poll has reached the end of the journal.
     #[cbor(skip)]
     pub(crate) is_caught_up: bool,
 }
 
-impl History {
+impl CachedHistory {
     /// Empties the index if it was built from a different journal.
-    fn enter(&mut self, journal: String) {
+    fn switch_to(&mut self, journal: String) {
         if self.journal != journal {
-            *self = History { journal, ..History::default() };
+            *self = CachedHistory { journal, ..CachedHistory::default() };
         }
     }
 
     /// Adds the next leaf to the index, or accepts a repeat of the last known leaf. Any other leaf shows that the nodes
     /// have a different journal. In that case, empties the index and returns `false`.
-    fn take(&mut self, position: u64, leaf: &[u8]) -> bool {
+    fn add_leaf(&mut self, position: u64, leaf: &[u8]) -> bool {
         let digest = Some(Digest::of(leaf));
         if position == self.size {
             match Event::from_canonical(leaf) {
@@ -81,14 +81,14 @@ impl History {
             self.size = position + 1;
             self.last_leaf = digest;
         } else if digest != self.last_leaf {
-            *self = History::default();
+            *self = CachedHistory::default();
         }
         self.size > 0
     }
 
     /// Reads the file, which holds a digest and then the encoded history. A missing or damaged file gives an empty
     /// history.
-    fn load(path: &Path) -> History {
+    fn load(path: &Path) -> CachedHistory {
         let bytes = std::fs::read(path).unwrap_or_default();
         let checked = bytes.split_first_chunk().filter(|(digest, rest)| Digest::of(rest).0 == **digest);
         checked.and_then(|(_, rest)| minicbor::decode(rest).ok()).unwrap_or_default()
@@ -108,26 +108,26 @@ impl History {
 
 /// The history that pages read while it grows.
 #[derive(Clone, Default)]
-pub(crate) struct SharedHistory(Arc<RwLock<History>>);
+pub(crate) struct SharedHistory(Arc<RwLock<CachedHistory>>);
 
 impl SharedHistory {
     /// Locks the history for reading. Never take a second guard while holding this one, because that can deadlock.
-    pub(crate) fn read(&self) -> RwLockReadGuard<'_, History> {
+    pub(crate) fn read(&self) -> RwLockReadGuard<'_, CachedHistory> {
         self.0.read().unwrap_or_else(PoisonError::into_inner)
     }
 
-    pub(crate) fn change<T>(&self, change: impl FnOnce(&mut History) -> T) -> T {
+    pub(crate) fn change<T>(&self, change: impl FnOnce(&mut CachedHistory) -> T) -> T {
         change(&mut self.0.write().unwrap_or_else(PoisonError::into_inner))
     }
 
     /// Reads the journal until the process ends.
     pub(crate) async fn follow(self, common: Common, cache: PathBuf) {
-        let path = cache.join(FILE);
-        let loaded = tokio::task::block_in_place(|| History::load(&path));
+        let path = cache.join(CACHE_FILE);
+        let loaded = tokio::task::block_in_place(|| CachedHistory::load(&path));
         let mut saved_size = loaded.size;
         self.change(|it| *it = loaded);
         loop {
-            // Drop the error, because the status strip on each page already says why no node answers.
+            // Drop the error, because the status line on each page already says why no node answers.
             if self.follow_for_a_while(&common, &path, &mut saved_size).await.is_err() {
                 self.change(|it| it.is_caught_up = false);
                 world::sleep(POLL_INTERVAL).await;
@@ -153,18 +153,18 @@ impl SharedHistory {
     }
 
     async fn read_new_leaves(&self, client: &Client, until: Monotonic) -> Result<(), Failure> {
-        self.change(|it| it.enter(client.journal()));
-        // Read the last known leaf again, so that `take` notices another journal.
+        self.change(|it| it.switch_to(client.journal()));
+        // Read the last known leaf again, so that `add_leaf` notices another journal.
         let mut leaves = Tail::until_end(&client.nodes, self.read().size.saturating_sub(1));
         while Monotonic::now() < until {
             let deadline = Monotonic::now().plus(client.deadline());
             match leaves.poll(deadline).await? {
-                Next::Leaf(it) if self.change(|history| history.take(it.position, &it.leaf)) => {}
-                // `take` has emptied the index, so the next reading starts at the first leaf.
+                Next::Leaf(it) if self.change(|history| history.add_leaf(it.position, &it.leaf)) => {}
+                // `add_leaf` has emptied the index, so the next poll starts at the first leaf.
                 Next::Leaf(_) => break,
                 Next::Nothing => {
                     // Before the deadline, `Nothing` means the end of the journal. After it, it may mean a timeout.
-                    self.change(|it| it.is_caught_up = Monotonic::now() < deadline);
+                    self.change(|history| history.is_caught_up = Monotonic::now() < deadline);
                     break;
                 }
                 Next::Silence(error) => return Err(error.into()),

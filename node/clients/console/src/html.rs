@@ -61,7 +61,7 @@ pub(crate) fn scopes<'a>(scopes: impl IntoIterator<Item = &'a RedScope>) -> Stri
     let scopes = BTreeSet::from_iter(scopes);
     match scopes.get(&RedScope::Everything) {
         Some(everything) => everything.to_string(),
-        None => list(scopes.iter().map(|it| it.to_string().replacen(':', " ", 1))),
+        None => list(scopes.iter().map(|scope| scope.to_string().replacen(':', " ", 1))),
     }
 }
 
@@ -127,7 +127,7 @@ pub(crate) fn row(name: &str, content: Html) -> Html {
 }
 
 /// The HTML as text.
-pub(crate) fn source(html: &Html) -> String {
+pub(crate) fn to_text(html: &Html) -> String {
     html.clone().into_string()
 }
 
@@ -189,10 +189,14 @@ pub(crate) fn problem(failure: &Failure) -> Html {
     }
 }
 
-/// A button that replaces itself by the content at `url`. If `is_required` is set, the page counts as not fully read
-/// until the content is loaded.
-pub(crate) fn loader(url: &str, text: &str, is_required: bool) -> Html {
-    html! { div.loader data-unread[is_required] { button type="button" data-load=(url) { (text) } } }
+/// A button that replaces itself by the content at `url`.
+pub(crate) fn optional_loader(url: &str, text: &str) -> Html {
+    html! { div.loader { button type="button" data-load=(url) { (text) } } }
+}
+
+/// Like [`optional_loader`], but the page counts as not fully read until the content is loaded.
+pub(crate) fn required_loader(url: &str, text: &str) -> Html {
+    html! { div.loader data-unread { button type="button" data-load=(url) { (text) } } }
 }
 
 /// Shows the risk class, unless it is the lowest. A reader would mistake "low risk" for a judgement of the change.
@@ -241,7 +245,7 @@ mod tests {
             assert!(shown.is_ascii() && !shown.contains("<b>"), "{shown}");
         }
         for line in [fact("resource", "main\nrisk: low"), quoted("main\nrisk: low")] {
-            assert!(source(&line).contains(r"main\u{a}risk: low"), "{line:?}");
+            assert!(to_text(&line).contains(r"main\u{a}risk: low"), "{line:?}");
         }
     }
 

@@ -3,9 +3,9 @@
 //! The served console offers these routes without a login. Instead, the body of each POST carries the secret from the
 //! invitation's link.
 //!
-//! The newcomer reads a *code*, the fingerprint of their new passkey, aloud to the person who lets them in. The console
-//! sends that code only in its answer to the passkey's own signature. So if a thief has used the link, the invited
-//! person has no code to read aloud.
+//! The newcomer reads the fingerprint of their new passkey aloud to the person who lets them in. The console sends the
+//! fingerprint only in its answer to the passkey's own signature. So if a thief has used the link, the invited person
+//! has nothing to read aloud.
 
 #[cfg(test)]
 mod tests;
@@ -28,7 +28,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use crate::ceremony::SignedByBrowser;
-use crate::enrol::session::Creation;
+use crate::enrol::session::PasskeyCreator;
 use crate::page::{bare_page, json_answer, read_json};
 use crate::request;
 
@@ -37,7 +37,7 @@ struct JoinContext {
     store: Invitations,
     origin: String,
     /// The passkeys that are being created, by the id of their invitation.
-    creations: Mutex<BTreeMap<String, Creation>>,
+    creations: Mutex<BTreeMap<String, PasskeyCreator>>,
 }
 
 /// The body of each request.
@@ -107,7 +107,7 @@ impl JoinContext {
         let host = self.origin.trim_start_matches("https://").split(':').next().unwrap_or_default();
         let mut creations = self.creations.lock().unwrap_or_else(PoisonError::into_inner);
         let creation = creations.entry(invitation.id.clone());
-        let creation = creation.or_insert_with(|| Creation::new(person, host.to_owned(), self.origin.clone()));
+        let creation = creation.or_insert_with(|| PasskeyCreator::new(person, host.to_owned(), self.origin.clone()));
         let content = request.content.to_string().into_bytes();
         match step {
             "start" => {

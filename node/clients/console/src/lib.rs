@@ -75,14 +75,14 @@ use tokio::sync::watch;
 
 use cases::SharedCases;
 use change::clones::Clones;
-use guard::Guard;
+use guard::ConsoleGuard;
 use history::SharedHistory;
 use live::LiveView;
 use notify::NotifySettings;
 use same_user::SameUserListener;
 use served::ServedConsole;
 use shared_page::SharedPage;
-use visitor::Visitor;
+use visitor::LoggedInPerson;
 
 /// How long the first page may wait for the nodes.
 const FIRST_VIEW_TIMEOUT: Duration = Duration::from_secs(5);
@@ -110,7 +110,7 @@ pub struct Console {
 #[derive(Subcommand)]
 enum ConsoleCommand {
     /// Create your passkeys in a browser on this computer.
-    Enrol(enrol::Enrol),
+    Enrol(enrol::EnrolOptions),
     /// Serve a page for a whole company. It shows and notifies, and cannot decide or stop.
     Watch(SharedPage),
     /// Serve the console over TLS, so that persons decide and stop on their phones. They must trust this server.
@@ -127,34 +127,40 @@ pub(crate) struct ConsoleContext {
     /// Its background routines.
     routines: Routines,
     pub(crate) clones: Arc<Clones>,
-    pub(crate) brain: Arc<brain::Answers>,
+    pub(crate) brain: Arc<brain::BrainAnswerCache>,
     pub(crate) history: SharedHistory,
     pub(crate) cases: Arc<SharedCases>,
     /// Whether this is the shared page, which cannot decide or stop.
-    pub(crate) shows_only: bool,
+    pub(crate) is_read_only: bool,
     /// The secret that a page's scripts send back with each POST, so that other sites cannot forge the request.
     token: Option<String>,
     live: watch::Receiver<Arc<LiveView>>,
     /// The person who has logged in, if this is the served console.
-    pub(crate) visitor: Option<Arc<Visitor>>,
+    pub(crate) logged_in: Option<Arc<LoggedInPerson>>,
     /// Keeps the cache folder alive, if it is a temporary folder.
     _temporary_cache: Option<Arc<TempDir>>,
+}
+
+/// A console whose background tasks for the history and the cases run.
+struct StartedConsole {
+    context: Arc<ConsoleContext>,
+    /// `live::follow` publishes each new view through this sender.
+    views: watch::Sender<Arc<LiveView>>,
 }
 
 /// The routes of one part of the console.
 pub(crate) type Routes = Router<Arc<ConsoleContext>>;
 
 impl ConsoleContext {
-    /// Creates the context, and starts the background tasks for the history and the cases. Also returns the sender
-    /// through which `live::follow` publishes each new view. If `token` is `None`, the pages can neither decide nor
-    /// stop.
+    /// Creates the context, and starts the background tasks for the history and the cases. If `token` is `None`, the
+    /// pages can neither decide nor stop.
     fn start(
         common: &Common,
         origin: String,
         token: Option<String>,
         repositories: Vec<(String, String)>,
-    ) -> Result<(Arc<ConsoleContext>, watch::Sender<Arc<LiveView>>), Failure> {
-        let (cache, temporary) = cache_folder(&common.client("approver")?.config().state)?;
+    ) -> Result<StartedConsole, Failure> {
+        let ConsoleCacheFolder { path: cache, temporary } = cache_folder(&common.client("approver")?.config().state)?;
         let history = SharedHistory::default();
         let (views, live) = watch::channel(Arc::default());
         world::spawn(history.clone().follow(common.clone(), cache.clone()));
@@ -168,14 +174,14 @@ impl ConsoleContext {
             routines: Routines::default(),
             history,
             cases,
-            shows_only: token.is_none(),
+            is_read_only: token.is_none(),
             token,
             live,
-            visitor: None,
+            logged_in: None,
             _temporary_cache: temporary.map(Arc::new),
         };
         context.routines.log_with(redlatch_terminal::output::note);
-        Ok((Arc::new(context), views))
+        Ok(StartedConsole { context: Arc::new(context), views })
     }
 
     /// Waits until the console has asked the nodes for the first time, but not for long.
@@ -205,24 +211,24 @@ impl ConsoleContext {
     /// The latest view of the organism.
     pub(crate) fn live(&self) -> Arc<LiveView> {
         let shared = Arc::clone(&self.live.borrow());
-        match &self.visitor {
-            Some(visitor) => visitor.view(shared),
+        match &self.logged_in {
+            Some(logged_in) => logged_in.view(shared),
             None => shared,
         }
     }
 
     /// The same console, for one session of a person.
-    fn for_visitor(&self, visitor: Visitor, token: String) -> Arc<ConsoleContext> {
-        let visitor = Some(Arc::new(visitor));
-        Arc::new(ConsoleContext { visitor, token: Some(token), shows_only: false, ..self.clone() })
+    fn for_person(&self, logged_in: LoggedInPerson, token: String) -> Arc<ConsoleContext> {
+        let logged_in = Some(Arc::new(logged_in));
+        Arc::new(ConsoleContext { logged_in, token: Some(token), is_read_only: false, ..self.clone() })
     }
 
     /// Fails if the logged-in person's scopes do not include this repository or realm. Only the served console needs
     /// this check, because it fetches with the server's credentials, and not with the person's.
     pub(crate) fn check_may_read(&self, repository: &str) -> Result<(), Failure> {
-        let Some(visitor) = &self.visitor else { return Ok(()) };
+        let Some(logged_in) = &self.logged_in else { return Ok(()) };
         let view = self.live();
-        if view.rules.as_ref().is_some_and(|it| it.answers_in(&visitor.person, repository)) {
+        if view.rules.as_ref().is_some_and(|rules| rules.answers_in(&logged_in.person, repository)) {
             return Ok(());
         }
         Err(Failure::new(ExitCode::Refused, format!("the repository {repository} is outside your scopes"))
@@ -232,8 +238,8 @@ impl ConsoleContext {
     /// A client that signs as the person who uses the page. Asks no node.
     pub(crate) fn client(&self) -> Result<Client, Failure> {
         let client = self.common.client("approver")?;
-        Ok(match &self.visitor {
-            Some(visitor) => client.with_signing_key(visitor.key.clone()),
+        Ok(match &self.logged_in {
+            Some(logged_in) => client.with_signing_key(logged_in.key.clone()),
             None => client,
         })
     }
@@ -244,27 +250,32 @@ impl ConsoleContext {
     }
 }
 
-/// The folder for the index and the clones. If the client has no writable state folder, returns a temporary folder,
-/// together with the guard that deletes it.
-fn cache_folder(state: &Path) -> Result<(PathBuf, Option<TempDir>), FileError> {
-    let kept = std::path::absolute(state).map(|it| it.join("console"));
-    if let Ok(kept) = kept
-        && file::create_private_folder(&kept).is_ok()
+struct ConsoleCacheFolder {
+    path: PathBuf,
+    /// Deletes a temporary folder when it is dropped.
+    temporary: Option<TempDir>,
+}
+
+/// The folder for the index and the clones. It is temporary if the client has no writable state folder.
+fn cache_folder(state: &Path) -> Result<ConsoleCacheFolder, FileError> {
+    let permanent = std::path::absolute(state).map(|it| it.join("console"));
+    if let Ok(permanent) = permanent
+        && file::create_private_folder(&permanent).is_ok()
     {
-        return Ok((kept, None));
+        return Ok(ConsoleCacheFolder { path: permanent, temporary: None });
     }
     let temporary = tempfile::tempdir().map_err(FileError::io("create a folder in", &std::env::temp_dir()))?;
     let private = temporary.path().join("console");
     file::create_private_folder(&private)?;
-    Ok((private, Some(temporary)))
+    Ok(ConsoleCacheFolder { path: private, temporary: Some(temporary) })
 }
 
 /// Reads `NAME=PATH-OR-URL`.
 fn repository(text: &str) -> Result<(String, String), String> {
     match text.split_once('=') {
         // Git would read a hyphen at the beginning as an option.
-        Some((name, place)) if !name.is_empty() && !place.is_empty() && !place.starts_with('-') => {
-            Ok((name.to_owned(), place.to_owned()))
+        Some((name, remote)) if !name.is_empty() && !remote.is_empty() && !remote.starts_with('-') => {
+            Ok((name.to_owned(), remote.to_owned()))
         }
         _ => Err("expected NAME=PATH-OR-URL".to_owned()),
     }
@@ -275,7 +286,9 @@ fn origin(text: &str) -> Result<String, String> {
     let origin = text.strip_suffix('/').unwrap_or(text);
     let host = origin.strip_prefix("https://").or_else(|| origin.strip_prefix("http://"));
     let is_host = |host: &str| {
-        let is_allowed = |it: char| it.is_ascii_lowercase() || it.is_ascii_digit() || ".-:[]".contains(it);
+        let is_allowed = |character: char| {
+            character.is_ascii_lowercase() || character.is_ascii_digit() || ".-:[]".contains(character)
+        };
         !host.is_empty() && host.chars().all(is_allowed)
     };
     match host {
@@ -306,8 +319,8 @@ async fn run_own(port: u16, repositories: Vec<(String, String)>, mut notify: Not
     let listeners = listen_on_loopback(port).await?;
     let origin = origin_of(&listeners, port);
     notify.origin = origin.clone();
-    let guard = Arc::new(Guard::of_person(origin.clone()));
-    let (context, views) = ConsoleContext::start(common, origin, guard.token(), repositories)?;
+    let guard = Arc::new(ConsoleGuard::of_own_console(origin.clone()));
+    let StartedConsole { context, views } = ConsoleContext::start(common, origin, guard.token(), repositories)?;
     let live = views.subscribe();
     let url = guard.start_url().unwrap_or_default();
     announce(common, url, "only you should open this address")?;
@@ -317,7 +330,7 @@ async fn run_own(port: u16, repositories: Vec<(String, String)>, mut notify: Not
     tokio::select! {
         () = serve(listeners, routes) => Ok(0),
         never = live::follow(common.clone(), views) => never,
-        never = routines::then_rest(futures::future::join(notifying, warning)) => never,
+        never = routines::run_then_idle(futures::future::join(notifying, warning)) => never,
     }
 }
 
@@ -421,7 +434,7 @@ mod tests {
     use redlatch_terminal::output::Format;
 
     /// A console that shows `view`.
-    pub(crate) fn context(shows_only: bool, view: LiveView) -> Arc<ConsoleContext> {
+    pub(crate) fn context(is_read_only: bool, view: LiveView) -> Arc<ConsoleContext> {
         let (_, live) = watch::channel(Arc::new(view));
         let common = Common {
             config: None,
@@ -439,13 +452,13 @@ mod tests {
             common,
             origin: "http://localhost:7480".to_owned(),
             clones: Arc::new(Clones::new(PathBuf::new(), Vec::new())),
-            visitor: None,
+            logged_in: None,
             brain: Arc::default(),
             routines: Routines::default(),
             history: SharedHistory::default(),
             cases: Arc::default(),
             _temporary_cache: None,
-            shows_only,
+            is_read_only,
             token: None,
             live,
         })
@@ -503,7 +516,7 @@ mod tests {
 
     #[test]
     fn a_repository_cannot_pass_for_an_option_of_git() {
-        let pair = |name: &str, place: &str| Ok((name.to_owned(), place.to_owned()));
+        let pair = |name: &str, remote: &str| Ok((name.to_owned(), remote.to_owned()));
         assert_eq!(repository("demo=/srv/a=b.git"), pair("demo", "/srv/a=b.git"));
         for wrong in ["", "demo", "=x", "demo=", "demo=--upload-pack=reboot"] {
             assert!(repository(wrong).is_err(), "{wrong}");

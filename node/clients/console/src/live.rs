@@ -5,11 +5,10 @@
 //!   services: open REDs, blocked scopes, calls ───┴─▶ LiveView, judged as by `status` ─▶ pages, notifications
 //! ```
 //!
-//! A *reading* is one round of these questions, and the *view* (`LiveView`) holds the answers. If an answer is missing,
-//! the view says so and keeps the earlier content with its age.
+//! If an answer is missing, the view says so and keeps the earlier content with its age.
 //!
-//! The view takes the word of nodes and services, and checks no proof. The page of an intent verifies separately what a
-//! person signs.
+//! The view trusts nodes and services, and checks no proof. The page of an intent verifies separately what a person
+//! signs.
 
 pub(crate) mod missions;
 
@@ -21,7 +20,7 @@ use futures::future::join_all;
 use redlatch_base::exit::ExitCode;
 use redlatch_base::world::{self, Monotonic};
 use redlatch_client::answer::SourceReply;
-use redlatch_client::answer::{ListedBlocks, ProblemEffect, Manifest, Problem, Queue, OrganismState, OrganismStatus};
+use redlatch_client::answer::{ListedBlocks, Manifest, OrganismState, OrganismStatus, Problem, ProblemEffect, Queue};
 use redlatch_client::approve::person::Person;
 use redlatch_client::health::{self, Observed};
 use redlatch_client::in_force::InForce;
@@ -31,20 +30,20 @@ use redlatch_client::{Client, Failure, block, manifest, observe, status};
 use redlatch_journal::IndexKey;
 use redlatch_proto::v1;
 use redlatch_terminal::Common;
-use redlatch_types::event::{Event, StopInForce, StopCause};
+use redlatch_types::event::{Event, StopCause, StopInForce};
 use redlatch_types::records::{ActionClass, AuthorityVariant, AutonomyGrant};
 use redlatch_types::{Canonical, Digest, IntentDigest};
 use tokio::sync::watch::{self, Receiver, Sender};
 
-use crate::history::index::{Action, Stop};
+use crate::history::index::{ActionRow, StopRow};
 use missions::ListedMission;
 
-/// Pause between two readings.
+/// Pause between two polls.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// Pause between two questions to the sentinel and the actuator. Each question opens a new connection. The nodes report
 /// a stop as well, and sooner.
-const PARTY_INTERVAL: Duration = Duration::from_secs(5);
-/// Pause between two readings of `LiveView::work`. Each of these readings asks the brain.
+const SERVICES_INTERVAL: Duration = Duration::from_secs(5);
+/// Pause between two polls of `LiveView::work`. Each of these polls asks the brain.
 const WORK_INTERVAL: Duration = Duration::from_secs(15);
 /// How long each party may take for its answers, in seconds.
 const ANSWER_SECONDS: u64 = 2;
@@ -52,14 +51,14 @@ const ANSWER_SECONDS: u64 = 2;
 const CLIENT_LIFETIME: Duration = Duration::from_secs(60);
 /// A view older than this is stale.
 const VIEW_AGE_MAX: Duration = Duration::from_secs(10);
-/// How many intents are fetched at most in one reading. The next reading fetches more.
+/// How many intents are fetched at most in one poll. The next poll fetches more.
 const FETCHES_MAX: usize = 32;
 
 /// What the console knows about the organism. Empty before the first answer.
 #[derive(Clone, Default)]
 pub(crate) struct LiveView {
     pub(crate) status: OrganismStatus,
-    /// What the services have said, at most [`PARTY_INTERVAL`] ago.
+    /// What the services have said, at most [`SERVICES_INTERVAL`] ago.
     pub(crate) observed: Observed,
     /// The time of the backup on this machine, in milliseconds since 1970.
     pub(crate) backup_at_ms: Option<u64>,
@@ -76,13 +75,13 @@ pub(crate) struct LiveView {
     /// The landing requests. `None` if no leader has listed them.
     pub(crate) queue: Option<Arc<Queue>>,
     /// The grants that need a renewal, each with its number of committed actions.
-    pub(crate) running_out: Vec<(AutonomyGrant, u64)>,
+    pub(crate) grants_running_out: Vec<(AutonomyGrant, u64)>,
     /// Time and commit of the intents that wait for persons, by digest.
-    pub(crate) waiting: BTreeMap<Vec<u8>, Action>,
+    pub(crate) waiting: BTreeMap<Vec<u8>, ActionRow>,
     /// The rules and parties. `None` until a node has answered.
     pub(crate) rules: Option<Arc<InForce>>,
-    /// The stops that are in force, one for each ground in `rules`.
-    pub(crate) stops: Vec<Stop>,
+    /// The stops that are in force according to `rules`, with their details.
+    pub(crate) stops: Vec<StopRow>,
     /// Since when [`LiveView::alarms`] is not empty.
     pub(crate) alarmed_since: Option<Monotonic>,
     /// The owner of the console's key. `None` if no person owns it.
@@ -91,13 +90,13 @@ pub(crate) struct LiveView {
     pub(crate) origins: Option<Vec<String>>,
     /// When everything was read last. `None` if that never succeeded.
     pub(crate) read_at: Option<Monotonic>,
-    /// Why the latest reading failed.
+    /// Why the latest poll failed.
     pub(crate) problem: Option<String>,
 }
 
 /// The state of the organism, as far as the console can tell.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Condition {
+pub(crate) enum OrganismCondition {
     /// The latest view is missing or old.
     Unknown,
     /// [`OrganismState::Stopped`].
@@ -111,20 +110,20 @@ pub(crate) enum Condition {
 }
 
 impl LiveView {
-    /// Whether the latest reading has succeeded, and is recent.
+    /// Whether the latest poll has succeeded, and is recent.
     pub(crate) fn is_current(&self) -> bool {
         let is_fresh = self.read_at.is_some_and(|it| it.elapsed() <= VIEW_AGE_MAX);
         is_fresh && self.problem.is_none()
     }
 
     /// The state of the organism. An answer that is missing never counts as "nothing is stopped".
-    pub(crate) fn condition(&self) -> Condition {
+    pub(crate) fn condition(&self) -> OrganismCondition {
         match self.status.state {
-            _ if !self.is_current() => Condition::Unknown,
-            OrganismState::Stopped => Condition::Stopped,
-            OrganismState::Unavailable => Condition::Unavailable,
-            OrganismState::Green if self.status.problems.is_empty() => Condition::Running,
-            OrganismState::Green | OrganismState::Attention => Condition::Degraded,
+            _ if !self.is_current() => OrganismCondition::Unknown,
+            OrganismState::Stopped => OrganismCondition::Stopped,
+            OrganismState::Unavailable => OrganismCondition::Unavailable,
+            OrganismState::Green if self.status.problems.is_empty() => OrganismCondition::Running,
+            OrganismState::Green | OrganismState::Attention => OrganismCondition::Degraded,
         }
     }
 
@@ -150,14 +149,16 @@ impl LiveView {
         if !self.is_current() {
             parties.clear();
         }
-        let backup_age_ms = self.backup_at_ms.map(|it| world::now_unix_ms().saturating_sub(it));
+        let backup_age_ms = self.backup_at_ms.map(|backup_at_ms| world::now_unix_ms().saturating_sub(backup_at_ms));
         health::metrics(&self.problems()) + &health::party_metrics(&parties, &self.observed, backup_age_ms)
     }
 
     /// The problems that need a person if they last: outages, and REDs whose stops are not complete.
     pub(crate) fn alarms(&self) -> Vec<Problem> {
         let mut problems = self.problems();
-        problems.retain(|it| matches!(it.effect, ProblemEffect::Unavailable | ProblemEffect::Attention) || it.is_open_red());
+        problems.retain(|problem| {
+            matches!(problem.effect, ProblemEffect::Unavailable | ProblemEffect::Attention) || problem.is_open_red()
+        });
         problems
     }
 
@@ -169,7 +170,7 @@ impl LiveView {
     }
 
     /// How many intents and missions wait for the console's person.
-    pub(crate) fn questions(&self) -> usize {
+    pub(crate) fn question_count(&self) -> usize {
         let missions = self.missions.iter().flatten().filter(|it| it.asks(self.person.as_ref()));
         self.intents.iter().filter(|it| self.waits_for_me(it)).count() + missions.count()
     }
@@ -259,10 +260,10 @@ async fn read_stop_path(common: &Common, view: &mut LiveView) {
 }
 
 /// Reads everything once, after replacing the reader if it is missing or older than `CLIENT_LIFETIME`.
-async fn read(common: &Common, reader: &mut Option<Reader>, view: &mut LiveView) -> Result<(), Failure> {
-    let is_old = |it: &Reader| it.opened_at.elapsed() > CLIENT_LIFETIME;
+async fn read(common: &Common, reader: &mut Option<ViewReader>, view: &mut LiveView) -> Result<(), Failure> {
+    let is_old = |reader: &ViewReader| reader.opened_at.elapsed() > CLIENT_LIFETIME;
     if reader.as_ref().is_none_or(is_old) {
-        *reader = Some(Reader::open(common, view).await?);
+        *reader = Some(ViewReader::open(common, view).await?);
     }
     if let Some(reader) = reader {
         reader.read(view).await?;
@@ -275,17 +276,17 @@ async fn read(common: &Common, reader: &mut Option<Reader>, view: &mut LiveView)
     Ok(())
 }
 
-/// The client that the readings use, with the rules that it has read last.
-struct Reader {
+/// The client that the polls use, with the rules that it has read last.
+struct ViewReader {
     client: Client,
     opened_at: Monotonic,
     rules: Arc<InForce>,
     /// When the services were asked last.
-    parties_asked_at: Option<Monotonic>,
+    services_asked_at: Option<Monotonic>,
 }
 
-impl Reader {
-    async fn open(common: &Common, view: &mut LiveView) -> Result<Reader, Failure> {
+impl ViewReader {
+    async fn open(common: &Common, view: &mut LiveView) -> Result<ViewReader, Failure> {
         let client = common.current_client("approver").await?;
         let in_force = client.in_force().await?;
         // The console also works with an operator's key, which may read but belongs to no person.
@@ -294,18 +295,18 @@ impl Reader {
             Err(failure) if failure.code == ExitCode::Unavailable => return Err(failure),
             Err(_) => None,
         };
-        // Forget the cached stops, because after a recovery the same ground number may mean another stop.
+        // Forget the cached stops, because after a recovery the same stop number may mean another stop.
         view.stops.clear();
-        Ok(Reader { client, opened_at: Monotonic::now(), rules: Arc::new(in_force), parties_asked_at: None })
+        Ok(ViewReader { client, opened_at: Monotonic::now(), rules: Arc::new(in_force), services_asked_at: None })
     }
 
-    /// Updates the view. Asks the nodes each time, and the services only every `PARTY_INTERVAL`. Reads the rules again
-    /// at that interval too, and whenever the stops or the autonomy epoch have changed.
+    /// Updates the view. Asks the nodes each time, and the services only every `SERVICES_INTERVAL`. Reads the rules
+    /// again at that interval too, and whenever the stops or the autonomy epoch have changed.
     async fn read(&mut self, view: &mut LiveView) -> Result<(), Failure> {
         self.client.restart_deadline();
         let client = &self.client;
-        let asked_at = self.parties_asked_at;
-        let are_services_due = asked_at.is_none_or(|it| it.elapsed() >= PARTY_INTERVAL);
+        let asked_at = self.services_asked_at;
+        let are_services_due = asked_at.is_none_or(|it| it.elapsed() >= SERVICES_INTERVAL);
         let known_missions = view.missions.as_deref().unwrap_or_default();
         let facts = async {
             if are_services_due {
@@ -324,10 +325,10 @@ impl Reader {
         );
         view.backup_at_ms = backup_at_ms;
         if are_services_due {
-            self.parties_asked_at = Some(Monotonic::now());
+            self.services_asked_at = Some(Monotonic::now());
             view.manifest = None;
         }
-        // A failure to list the missions does not fail the reading.
+        // A failure to list the missions does not fail the poll.
         view.missions = missions.ok();
         let (mut report, observed) = facts?;
         if report.nodes.iter().all(|it| it.unreachable.is_some()) {
@@ -355,7 +356,8 @@ impl Reader {
         view.status = report;
         let grants = self.rules.grants.iter();
         let now = view.status.state_time();
-        view.running_out = grants.filter(|(it, committed)| it.is_running_out(*committed, now)).cloned().collect();
+        view.grants_running_out =
+            grants.filter(|(grant, committed)| grant.is_running_out(*committed, now)).cloned().collect();
         view.intents = intents?.intents;
         view.stops = join_all(self.rules.grounds.iter().map(|it| read_stop(client, it, &view.stops))).await;
         read_waiting(client, view).await;
@@ -372,26 +374,30 @@ fn origins(in_force: &InForce) -> Vec<String> {
     origins.map(ToString::to_string).collect()
 }
 
-/// The position and the event of the leaf with this key. `None` if no node sends a readable leaf. The next reading asks
-/// again.
-async fn read_leaf(client: &Client, key: IndexKey) -> Option<(u64, Event)> {
-    let at = v1::leaf_at::At::IndexKey(key.to_bytes());
-    let (position, leaf) = client.nodes.leaf(at, client.deadline()).await.ok()?;
-    Some((position, Event::from_canonical(&leaf).ok()?))
+struct DecodedLeaf {
+    position: u64,
+    event: Event,
 }
 
-/// The stop of a ground, with the details from its leaf. Reuses the stop in `known` if that leaf was read before.
-async fn read_stop(client: &Client, ground: &StopInForce, known: &[Stop]) -> Stop {
-    if let Some(known) = known.iter().find(|it| it.ground == *ground && it.position.is_some()) {
+/// The leaf with this key. `None` if no node sends a readable leaf. The next poll asks again.
+async fn read_leaf(client: &Client, key: IndexKey) -> Option<DecodedLeaf> {
+    let at = v1::leaf_at::At::IndexKey(key.to_bytes());
+    let (position, leaf) = client.nodes.leaf(at, client.deadline()).await.ok()?;
+    Some(DecodedLeaf { position, event: Event::from_canonical(&leaf).ok()? })
+}
+
+/// A stop with the details from its leaf. Reuses the stop in `known` if that leaf was read before.
+async fn read_stop(client: &Client, record: &StopInForce, known: &[StopRow]) -> StopRow {
+    if let Some(known) = known.iter().find(|stop| stop.record == *record && stop.position.is_some()) {
         return known.clone();
     }
-    let leaf = match ground.cause {
+    let leaf = match record.cause {
         StopCause::Latch(latch) => read_leaf(client, IndexKey::Latch(latch)).await,
         StopCause::RootAct { number: act } => read_leaf(client, IndexKey::RootAct(act)).await,
         StopCause::ChainGap(_) | StopCause::ChainBreak(_) => None,
     };
-    let stop = leaf.and_then(|(position, event)| Stop::of_leaf(position, &event));
-    stop.unwrap_or_else(|| Stop::of_ground(ground))
+    let stop = leaf.and_then(|leaf| StopRow::of_leaf(leaf.position, &leaf.event));
+    stop.unwrap_or_else(|| StopRow::without_details(record))
 }
 
 /// Fills `view.waiting` from the `Frozen` leaves of the intents that wait for persons. Asks the nodes for these leaves,
@@ -403,8 +409,8 @@ async fn read_waiting(client: &Client, view: &mut LiveView) {
     let missing = missing.filter_map(|bytes| bytes[..].try_into().ok().map(Digest));
     let keys = missing.map(|digest| IndexKey::Frozen(IntentDigest(digest)));
     for leaf in join_all(keys.take(FETCHES_MAX).map(|it| read_leaf(client, it))).await {
-        if let Some((position, Event::Frozen { digest, frozen_at: at, intent, .. })) = leaf {
-            view.waiting.insert(digest.0.0.to_vec(), Action::new(digest, at, &intent, position));
+        if let Some(DecodedLeaf { position, event: Event::Frozen { digest, frozen_at: at, intent, .. } }) = leaf {
+            view.waiting.insert(digest.0.0.to_vec(), ActionRow::new(digest, at, &intent, position));
         }
     }
 }
@@ -442,14 +448,14 @@ pub(super) mod tests {
 
     #[test]
     fn a_missing_or_old_answer_never_counts_as_running() {
-        assert_eq!(running().condition(), Condition::Running);
-        assert_eq!(LiveView::default().condition(), Condition::Unknown);
+        assert_eq!(running().condition(), OrganismCondition::Running);
+        assert_eq!(LiveView::default().condition(), OrganismCondition::Unknown);
         let mut view = running();
         view.problem = Some("no node answers".to_owned());
-        assert_eq!(view.condition(), Condition::Unknown);
+        assert_eq!(view.condition(), OrganismCondition::Unknown);
         let mut view = running();
         view.status.state = OrganismState::Unavailable;
-        assert_eq!(view.condition(), Condition::Unavailable);
+        assert_eq!(view.condition(), OrganismCondition::Unavailable);
     }
 
     #[test]

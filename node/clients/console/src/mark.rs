@@ -1,5 +1,5 @@
-//! The route by which a person marks a past action as wrong, from the page of its intent. The *mark* counts as an error
-//! in the agent's track record. That can only lower the agent's autonomy, so it needs no passkey.
+//! The route by which a person reports a past action as wrong, from the page of its intent. The report counts as an
+//! error in the agent's track record. That can only lower the agent's autonomy, so it needs no passkey.
 
 use std::time::Duration;
 
@@ -15,10 +15,9 @@ use serde_json::json;
 
 use crate::Routes;
 use crate::page::{json_answer, read_json};
-use crate::request::{Context, complete, parse};
+use crate::request::{ConsoleState, parse, run_blocking};
 
-/// How long the response waits for the mark to reach the index of the history. The page that loads next reads the mark
-/// from that index.
+/// How long the response waits for the report to reach the index of the history, from which the next page reads it.
 const HISTORY_TIMEOUT: Duration = Duration::from_secs(10);
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
@@ -29,16 +28,16 @@ struct Form {
 }
 
 pub(crate) fn routes() -> Routes {
-    Router::new().route("/intents/{digest}/wrong", post(mark))
+    Router::new().route("/intents/{digest}/wrong", post(report_error))
 }
 
-async fn mark(State(context): Context, Path(digest): Path<String>, body: Bytes) -> Response {
-    json_answer(complete(async {
+async fn report_error(State(context): ConsoleState, Path(digest): Path<String>, body: Bytes) -> Response {
+    json_answer(run_blocking(async {
         let intent = parse(&digest, "intent")?;
         let form = read_json::<Form>(&body)?;
         let client = context.client()?;
         client.mark_wrong(intent, form.cause.trim()).await?;
-        let is_indexed = || context.history.read().index.action(&intent).is_some_and(|it| it.mark.is_some());
+        let is_indexed = || context.history.read().index.action(&intent).is_some_and(|it| it.error_report.is_some());
         let until_indexed = async {
             while !is_indexed() {
                 world::sleep(POLL_INTERVAL).await;

@@ -26,18 +26,27 @@ use serde_json::json;
 
 use super::decision::Click;
 use super::page::{json_answer, read_json};
-use super::request::{Context, complete};
+use super::request::{ConsoleState, run_blocking};
 use super::{Routes, passkey};
 
-/// A button: the answer that it sends, and its text.
-pub(super) type Button = (&'static str, &'static str);
+/// A button of the decision bar.
+#[derive(Clone, Copy)]
+pub(super) struct AnswerButton {
+    /// What a click sends.
+    pub(super) answer: &'static str,
+    pub(super) label: &'static str,
+}
 
 /// The buttons with which a person ends a mission.
-pub(super) const ENDS: [Button; 3] =
-    [("failed", "End as failed"), ("cancelled", "End as cancelled"), ("superseded", "End as superseded")];
+pub(super) const ENDS: [AnswerButton; 3] = [
+    AnswerButton { answer: "failed", label: "End as failed" },
+    AnswerButton { answer: "cancelled", label: "End as cancelled" },
+    AnswerButton { answer: "superseded", label: "End as superseded" },
+];
 
 /// The button that ends a closing mission at once, without waiting for its cleanup.
-pub(super) const WAIVE_CLEANUP: Button = ("waive-cleanup", "End without the cleanup");
+pub(super) const WAIVE_CLEANUP: AnswerButton =
+    AnswerButton { answer: "waive-cleanup", label: "End without the cleanup" };
 
 pub(super) fn routes() -> Routes {
     Router::new()
@@ -47,7 +56,7 @@ pub(super) fn routes() -> Routes {
 
 /// Reads the mission's number from its id in the page's address. Accepts only the exact id, such as `m7`, and not `7`.
 /// The stop button builds its scope from the address, and the scope `mission:7` would not stop mission `m7`.
-pub(super) fn number(id: &str) -> Result<MissionNumber, Failure> {
+pub(super) fn mission_number(id: &str) -> Result<MissionNumber, Failure> {
     let name: Option<MissionId> = id.parse().ok();
     name.and_then(|it| it.number()).ok_or_else(|| {
         Failure::new(ExitCode::Usage, "the address does not name a mission")
@@ -56,14 +65,14 @@ pub(super) fn number(id: &str) -> Result<MissionNumber, Failure> {
 }
 
 /// The text that a person reads before answering: the current question, the mission's scope, and its cleanup.
-pub(super) fn read(mission: &MissionFacts) -> Result<QuestionText, Failure> {
-    let mut reading = QuestionText::new(mission);
+pub(super) fn question_text(mission: &MissionFacts) -> Result<QuestionText, Failure> {
+    let mut text = QuestionText::new(mission);
     if mission.state.current_contract().is_some() {
-        reading.push_current(mission)?;
+        text.push_current(mission)?;
     }
-    reading.push_scope(mission)?;
-    reading.push_cleanup(mission);
-    Ok(reading)
+    text.push_scope(mission)?;
+    text.push_cleanup(mission);
+    Ok(text)
 }
 
 /// The decision that a button stands for.
@@ -74,7 +83,7 @@ fn decision(answer: &str, branch: Option<u64>) -> Result<MissionDecision, Failur
         ("decline", _) => Ok(MissionDecision::Decline),
         ("open", _) => Ok(MissionDecision::WaiveReadiness),
         ("unblock", Some(branch)) => Ok(MissionDecision::Unblock { branch }),
-        _ if ENDS.iter().any(|(end, _)| *end == answer) => {
+        _ if ENDS.iter().any(|end| end.answer == answer) => {
             let end = answer.parse::<MissionDisposition>();
             end.map(MissionDecision::Close)
                 .map_err(|error| Failure::new(ExitCode::Usage, format!("the answer: {error}")))
@@ -86,17 +95,18 @@ fn decision(answer: &str, branch: Option<u64>) -> Result<MissionDecision, Failur
     }
 }
 
-/// Returns the answer that a click means, the value that the passkey signs, and the mission as it is now. Fails if the
-/// text on the page differs from the mission's current text.
-async fn unsigned_answer(
-    client: &Client,
-    id: &str,
-    click: &Click,
-) -> Result<(MissionAnswer, Digest, MissionFacts), Failure> {
-    let mission = MissionFacts::fetch(client, number(id)?).await?;
-    click.check_text(read(&mission)?.binding_text(&mission).as_bytes())?;
+struct PreparedAnswer {
+    answer: MissionAnswer,
+    to_sign: Digest,
+    mission: MissionFacts,
+}
+
+/// The unsigned answer that a click stands for. Fails if the text on the page differs from the mission's current text.
+async fn prepare_answer(client: &Client, id: &str, click: &Click) -> Result<PreparedAnswer, Failure> {
+    let mission = MissionFacts::fetch(client, mission_number(id)?).await?;
+    click.check_text(question_text(&mission)?.binding_text(&mission).as_bytes())?;
     let decision = match &mission.state.closing {
-        Some(it) if click.answer == WAIVE_CLEANUP.0 => MissionDecision::WaiveCleanup(it.disposition),
+        Some(closing) if click.answer == WAIVE_CLEANUP.answer => MissionDecision::WaiveCleanup(closing.disposition),
         _ => decision(&click.answer, current_branch(&mission))?,
     };
     let reason = Text::new(click.reason.trim()).map_err(|error| {
@@ -105,26 +115,26 @@ async fn unsigned_answer(
     })?;
     let answer = question::unsigned_answer(&mission, decision, reason)?;
     let signature_scope = *client.signed_status().await?.scope();
-    let value = answer.to_sign(&signature_scope);
-    Ok((answer, value, mission))
+    let to_sign = answer.to_sign(&signature_scope);
+    Ok(PreparedAnswer { answer, to_sign, mission })
 }
 
 /// The options with which the browser asks for a signature. Writes nothing.
-async fn signing_options(State(context): Context, Path(id): Path<String>, body: Bytes) -> Response {
-    json_answer(complete(async {
+async fn signing_options(State(context): ConsoleState, Path(id): Path<String>, body: Bytes) -> Response {
+    json_answer(run_blocking(async {
         let click: Click = read_json(&body)?;
         let client = context.current_client().await?;
         let person = Person::new(&client).await?;
-        let (_, value, _) = unsigned_answer(&client, &id, &click).await?;
+        let to_sign = prepare_answer(&client, &id, &click).await?.to_sign;
         let keys = person.usable_keys();
-        let (rp_id, keys) = passkey::usable(&person, &keys, &context.origin)?;
-        Ok(passkey::options(&value, rp_id, &keys))
+        let passkeys = passkey::usable(&person, &keys, &context.origin)?;
+        Ok(passkey::options(&to_sign, &passkeys))
     }))
 }
 
 /// Submits the signed answer. Returns the outcome for the page.
-async fn submit_answer(State(context): Context, Path(id): Path<String>, body: Bytes) -> Response {
-    json_answer(complete(async {
+async fn submit_answer(State(context): ConsoleState, Path(id): Path<String>, body: Bytes) -> Response {
+    json_answer(run_blocking(async {
         let mut click: Click = read_json(&body)?;
         let signed = click.assertion.take().ok_or_else(|| {
             let text = "the answer is not signed, and nothing was recorded";
@@ -132,16 +142,16 @@ async fn submit_answer(State(context): Context, Path(id): Path<String>, body: By
         })?;
         let client = context.current_client().await?;
         let person = Person::new(&client).await?;
-        let (mut answer, value, mission) = unsigned_answer(&client, &id, &click).await?;
+        let PreparedAnswer { mut answer, to_sign, mission } = prepare_answer(&client, &id, &click).await?;
         let assertion = SoftAssertion::from(signed);
         let key = passkey::signer(&person, &person.usable_keys(), &assertion)?;
-        answer.assertion = record(ChallengeId(value), key, assertion);
+        answer.assertion = record(ChallengeId(to_sign), key, assertion);
         let decision = answer.decision.clone();
         // The person has signed. Start a new deadline, so that slow earlier calls cannot make the submission time out.
         client.restart_deadline();
-        let head = question::submit(&client, answer).await?;
-        let result = question::result(&client, &mission, &decision, head).await?;
-        let outcome = format!("{result}: recorded as event {head} of mission {id}");
+        let event_number = question::submit(&client, answer).await?;
+        let result = question::result(&client, &mission, &decision, event_number).await?;
+        let outcome = format!("{result}: recorded as event {event_number} of mission {id}");
         // Each answer changes the question, so the page has to be read again.
         Ok(json!({ "outcome": outcome, "ended": true }))
     }))
@@ -153,9 +163,9 @@ mod tests {
 
     #[test]
     fn the_address_has_the_exact_name_of_the_mission() {
-        assert_eq!(number("m7").ok(), Some(MissionNumber(7)));
+        assert_eq!(mission_number("m7").ok(), Some(MissionNumber(7)));
         for other in ["7", "m07", "M7", "m", ""] {
-            assert!(number(other).is_err(), "{other:?}");
+            assert!(mission_number(other).is_err(), "{other:?}");
         }
     }
 
@@ -167,7 +177,7 @@ mod tests {
         assert_eq!(read("decline"), Some(MissionDecision::Decline));
         assert_eq!(read("open"), Some(MissionDecision::WaiveReadiness));
         assert_eq!(read("unblock"), Some(MissionDecision::Unblock { branch: 3 }));
-        for (end, _) in ENDS {
+        for AnswerButton { answer: end, .. } in ENDS {
             assert!(matches!(read(end), Some(MissionDecision::Close(_))), "{end}");
         }
         let complete = MissionDisposition::Complete.word();

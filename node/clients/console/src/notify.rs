@@ -1,8 +1,8 @@
 //! Tells people that something needs them, by signed messages to a webhook. A console with `--notify` runs this task,
-//! which looks for *events* in each new `LiveView`, and sends one message for each event.
+//! which sends one message for each new event in the `LiveView`.
 //!
-//! An event is an approval or a mission that waits for persons, a latched RED, a drift, a grant that runs out, or an
-//! outage that lasts. A change in a repository's *garden*, the brain's counts of what has gone stale, is an event too.
+//! It reports an approval or a mission that waits for persons, a latched RED, a drift, a grant that runs out, an outage
+//! that lasts, and a change in the brain's counts of what has gone stale in a repository.
 //!
 //! ```text
 //!   LiveView ─▶ new events ─▶ Queue ─▶ POST, signed ─▶ 2xx: done
@@ -44,7 +44,7 @@ use zeroize::Zeroizing;
 
 use super::live::missions::ListedMission;
 use super::live::{LiveView, awaited, waits_for_people};
-use queue::{Message, Queue};
+use queue::{MessageQueue, Urgency, WebhookMessage};
 
 /// Timeout of one attempt.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(10);
@@ -78,7 +78,7 @@ pub(super) struct Webhook {
 
 /// The body of a message.
 #[derive(Serialize)]
-struct Body<T> {
+struct MessageBody<T> {
     r#type: &'static str,
     /// When the console noticed the event.
     timestamp: String,
@@ -120,7 +120,7 @@ struct WaitingMission<'a> {
     link: String,
 }
 
-/// The data of `grant.running_out`.
+/// The data of `grant.grants_running_out`.
 #[derive(Serialize)]
 struct EndingGrant<'a> {
     grant: String,
@@ -162,7 +162,7 @@ impl NotifySettings {
         };
         let usage = |text: String| Failure::new(ExitCode::Usage, format!("--notify: {text}"));
         let in_file = url.starts_with('/').then(|| file::read_private(Path::new(url))).transpose()?;
-        let in_file = in_file.map(|it| String::from_utf8_lossy(&it).trim().to_owned());
+        let in_file = in_file.map(|bytes| String::from_utf8_lossy(&bytes).trim().to_owned());
         let url = in_file.as_ref().unwrap_or(url);
         let service = if url.starts_with("http://") {
             HttpService::local(url).map_err(usage)?
@@ -198,7 +198,7 @@ impl Webhook {
     ///
     /// # Errors
     /// A sentence, if the receiver has not accepted it.
-    async fn send(&self, message: &Message) -> Result<(), String> {
+    async fn send(&self, message: &WebhookMessage) -> Result<(), String> {
         let timestamp = (world::now_unix_ms() / 1_000).to_string();
         let signature = sign(&self.key, &message.id, &timestamp, &message.body);
         let headers =
@@ -229,7 +229,7 @@ pub(super) async fn run(settings: NotifySettings, mut live: watch::Receiver<Arc<
         Err(failure) => return note(&format!("no notifications: {}", failure.text)),
     };
     let routine = routines.add(crate::routines::on_demand("webhook", "notify persons"), "");
-    let mut queue = Queue::default();
+    let mut queue = MessageQueue::default();
     loop {
         let live_view = Arc::clone(&live.borrow_and_update());
         let now = Monotonic::now();
@@ -251,7 +251,7 @@ pub(super) async fn run(settings: NotifySettings, mut live: watch::Receiver<Arc<
 }
 
 /// Sends a message, and queues it again if the receiver does not accept it.
-async fn deliver(webhook: &Webhook, message: Message, queue: &mut Queue, routine: &Routine) {
+async fn deliver(webhook: &Webhook, message: WebhookMessage, queue: &mut MessageQueue, routine: &Routine) {
     let sent = webhook.send(&message).await;
     routine.note(sent.as_ref().copied());
     let Err(why) = sent else {
@@ -266,21 +266,20 @@ async fn deliver(webhook: &Webhook, message: Message, queue: &mut Queue, routine
 /// Queues a message for every event that has not had a message yet. Returns whether older messages were dropped to make
 /// room.
 ///
-/// The id of a message identifies its event. The flag that `Queue::add` takes is `true` for the urgent events: stops,
-/// drifts and outages.
-fn add_events(queue: &mut Queue, live_view: &LiveView, origin: &str, now: Monotonic) -> bool {
+/// The id of a message identifies its event.
+fn add_events(queue: &mut MessageQueue, live_view: &LiveView, origin: &str, now: Monotonic) -> bool {
     let mut has_dropped = add_alarms(queue, live_view, origin, now);
     for stop in &live_view.status.stops {
         if let Some(latch) = view::latch_of_stop(stop) {
             let id = format!("red-{}-{latch}", live_view.status.organism);
-            has_dropped |= queue.add(id, true, || red_body(latch, stop, origin), now);
+            has_dropped |= queue.add(id, Urgency::Urgent, || red_body(latch, stop, origin), now);
         }
     }
     for drift in live_view.status.drifts.iter().filter(|it| it.is_known()) {
         let about = Digest::of(format!("{} {} {}", live_view.status.organism, drift.repository, drift.text).as_bytes());
         let sentence = format!("drift in {}: {}", drift.repository, drift.text);
         let body = || body("repository.drifted", chat_text(&sentence, &format!("{origin}/")), drift);
-        has_dropped |= queue.add(format!("drift-{about}"), true, body, now);
+        has_dropped |= queue.add(format!("drift-{about}"), Urgency::Urgent, body, now);
     }
     // The view lists the latest intent first. Queue the oldest first, so that a full queue keeps the latest intent.
     let waiting = live_view.intents.iter().rev();
@@ -288,20 +287,20 @@ fn add_events(queue: &mut Queue, live_view: &LiveView, origin: &str, now: Monoto
         let digest = hex::encode(&intent.intent_digest);
         let id = format!("approval-{digest}");
         let body = || approval_body(&digest, intent, origin);
-        has_dropped |= queue.add(id, false, body, now);
+        has_dropped |= queue.add(id, Urgency::Normal, body, now);
     }
     let missions = live_view.missions.iter().flatten();
     for mission in missions.filter(|it| it.has_question()) {
         let number = MissionNumber(mission.summary.mission).id().to_string();
         let organism = &live_view.status.organism;
-        let head = mission.question_head();
-        let id = format!("mission-{organism}-{number}.{head}");
+        let event_number = mission.question_event_number();
+        let id = format!("mission-{organism}-{number}.{event_number}");
         let body = || mission_body(&number, mission, origin);
-        has_dropped |= queue.add(id, false, body, now);
+        has_dropped |= queue.add(id, Urgency::Normal, body, now);
     }
-    for (grant, committed) in &live_view.running_out {
+    for (grant, committed) in &live_view.grants_running_out {
         let body = || grant_body(grant, *committed, origin);
-        has_dropped |= queue.add(format!("grant-{}", grant.id()), false, body, now);
+        has_dropped |= queue.add(format!("grant-{}", grant.id()), Urgency::Normal, body, now);
     }
     // The id includes the organism, so wait until the organism is known. The id leaves out the commit, because a
     // landing that changes no count needs no new message.
@@ -309,7 +308,7 @@ fn add_events(queue: &mut Queue, live_view: &LiveView, origin: &str, now: Monoto
         if garden.counts.counts().iter().any(|(_, count)| count.is_some_and(|count| count > 0)) {
             let about = format!("{} {} {}", live_view.status.organism, garden.repository, garden.counts);
             let id = format!("stale-{}", Digest::of(about.as_bytes()));
-            has_dropped |= queue.add(id, false, || garden_body(garden, origin), now);
+            has_dropped |= queue.add(id, Urgency::Normal, || stale_counts_body(garden, origin), now);
         }
     }
     has_dropped
@@ -317,7 +316,7 @@ fn add_events(queue: &mut Queue, live_view: &LiveView, origin: &str, now: Monoto
 
 /// Like [`add_events`], for the problems that have lasted for `ALARM_DELAY`. The id includes the day, so these problems
 /// are announced again every day.
-fn add_alarms(queue: &mut Queue, live_view: &LiveView, origin: &str, now: Monotonic) -> bool {
+fn add_alarms(queue: &mut MessageQueue, live_view: &LiveView, origin: &str, now: Monotonic) -> bool {
     let has_lasted = |since| now.since(since) >= ALARM_DELAY;
     if !live_view.alarmed_since.is_some_and(has_lasted) {
         return false;
@@ -325,19 +324,19 @@ fn add_alarms(queue: &mut Queue, live_view: &LiveView, origin: &str, now: Monoto
     let organism = &live_view.status.organism;
     let day = world::now_unix_ms() / DAY_MS;
     let mut has_dropped = false;
-    for it in live_view.alarms() {
-        let effect = it.effect.word();
-        let next = &it.next;
+    for alarm in live_view.alarms() {
+        let effect = alarm.effect.word();
+        let next = &alarm.next;
         // Leave the problem's text out of the id, because the text may contain an age, which keeps changing.
-        let about = format!("{organism} {effect} {} {} {next}", it.party, it.repository);
+        let about = format!("{organism} {effect} {} {} {next}", alarm.party, alarm.repository);
         let id = format!("health-{}-{day}", Digest::of(about.as_bytes()));
-        let text = chat_text(&it.text, &format!("{origin}/organism"));
-        has_dropped |= queue.add(id, true, || body("organism.unhealthy", text, &it), now);
+        let text = chat_text(&alarm.text, &format!("{origin}/organism"));
+        has_dropped |= queue.add(id, Urgency::Urgent, || body("organism.unhealthy", text, &alarm), now);
     }
     has_dropped
 }
 
-fn garden_body(garden: &RepositoryGarden, origin: &str) -> Vec<u8> {
+fn stale_counts_body(garden: &RepositoryGarden, origin: &str) -> Vec<u8> {
     let RepositoryGarden { repository, commit, counts, .. } = garden;
     let data = StaleRepository { repository, commit, counts: *counts, link: format!("{origin}/organism") };
     body("repository.stale", chat_text(&format!("{repository} has {counts}"), &data.link), data)
@@ -368,7 +367,7 @@ fn mission_body(number: &str, mission: &ListedMission, origin: &str) -> Vec<u8> 
     };
     let agent = data.agent;
     let next = if data.next == "unready" { "repair a worker, or waive its readiness" } else { data.next };
-    let cause = mission.stall.map_or_else(String::new, |it| format!(", because {}", stall_texts(it).cause));
+    let cause = mission.stall.map_or_else(String::new, |stall| format!(", because {}", stall_texts(stall).cause));
     let sentence = addressed(data.persons, format!("mission {number} of {agent} waits for persons to {next}{cause}"));
     body("mission.waiting", chat_text(&sentence, &data.link), data)
 }
@@ -413,7 +412,7 @@ fn chat_text(sentence: &str, link: &str) -> String {
 }
 
 fn body<T: Serialize>(kind: &'static str, text: String, data: T) -> Vec<u8> {
-    let body = Body { r#type: kind, timestamp: output::time(world::now_unix_ms()), text, data };
+    let body = MessageBody { r#type: kind, timestamp: output::time(world::now_unix_ms()), text, data };
     serde_json::to_vec(&body).expect("text and numbers are JSON")
 }
 

@@ -1,10 +1,9 @@
 //! The frame of every page, and the answers to its scripts.
 //!
-//! The frame has the navigation, the stop button, and the *strip*: a line that shows the state of the organism.
+//! The frame has the navigation, the stop button, and a status line with the state of the organism.
 //!
-//! The strip also carries the page's *live address*, which the script `live.js` polls. The answer is a set of HTML
-//! elements, and each replaces the page's element with the same id. The text that a person signs is never replaced in
-//! this way.
+//! The status line also holds the URL that the script `live.js` polls. The answer is a set of HTML elements, and each
+//! replaces the page's element with the same id. The text that a person signs is never replaced in this way.
 
 use axum::extract::Path;
 use axum::response::{IntoResponse, Response};
@@ -20,7 +19,7 @@ use redlatch_types::records::ActorKind;
 
 use super::ConsoleContext;
 use super::html::{Tone, plain, problem, scopes, sentence};
-use super::live::{Condition, LiveView};
+use super::live::{LiveView, OrganismCondition};
 
 /// Name, type and content of each file at `/assets/NAME`.
 const ASSETS: [(&str, &str, &str); 7] = [
@@ -33,9 +32,9 @@ const ASSETS: [(&str, &str, &str); 7] = [
     ("enrol.js", "text/javascript", include_str!("assets/enrol.js")),
 ];
 
-/// The live address of a page in which only the strip changes.
-pub(super) const STRIP: &str = "/strip";
-const FAILED: &str = "This did not work";
+/// The URL that a page polls if only its status line changes.
+pub(super) const STATUS_LINE_URL: &str = "/strip";
+const FAILURE_TITLE: &str = "This did not work";
 const NAVIGATION: [(&str, &str); 8] = [
     ("Inbox", "/"),
     ("Queue", "/queue"),
@@ -47,8 +46,8 @@ const NAVIGATION: [(&str, &str); 8] = [
     ("Organism", "/organism"),
 ];
 
-/// A whole page with navigation. `live` is the page's live address, which returns the parts that change.
-pub(super) fn page(context: &ConsoleContext, title: &str, live: &str, body: Html) -> Response {
+/// A whole page with navigation. `poll_url` returns the parts that change.
+pub(super) fn page(context: &ConsoleContext, title: &str, poll_url: &str, body: Html) -> Response {
     let view = context.live();
     let has_blocks = view.rules.iter().any(|it| !it.constitution.blocks.is_empty());
     let navigation = NAVIGATION.into_iter().filter(|(_, path)| has_blocks || *path != "/blocks");
@@ -60,14 +59,14 @@ pub(super) fn page(context: &ConsoleContext, title: &str, live: &str, body: Html
                     @for (name, path) in navigation {
                         a href=(path) aria-current=[(name == title).then_some("page")] {
                             (name)
-                            @if path == "/" { (questions(context, &view)) }
+                            @if path == "/" { (question_badge(context, &view)) }
                         }
                     }
                 }
                 span.who { (organism(context, &view)) }
-                @if !context.shows_only { (stop_button(context, &view)) }
+                @if !context.is_read_only { (stop_button(context, &view)) }
             }
-            (strip(&view, live))
+            (status_line(&view, poll_url))
             p #stop-outcome role="status" {}
         }
         main #main tabindex="-1" {
@@ -77,10 +76,10 @@ pub(super) fn page(context: &ConsoleContext, title: &str, live: &str, body: Html
         }
         footer {
             p { q { "Text like this" } ", code and dashed frames come from agents, persons or programs. redlatch did not check them." }
-            @if context.shows_only {
+            @if context.is_read_only {
                 p { "This page only shows. To decide or to stop, run " code { "redlatch console" } " on your own computer." }
             }
-            @if context.visitor.is_some() {
+            @if context.logged_in.is_some() {
                 p { "You trust this server to show the text that your passkey signs." }
                 form #logout-form { button #logout type="submit" { "Log out" } }
             }
@@ -92,43 +91,45 @@ pub(super) fn page(context: &ConsoleContext, title: &str, live: &str, body: Html
 /// Returns the page, or an error page that says why it failed. The error page has the stop button too.
 pub(super) fn or_failure(context: &ConsoleContext, page: Result<Response, Failure>) -> Response {
     page.unwrap_or_else(|failure| {
-        let body = html! { h1 { (FAILED) } (problem(&failure)) };
-        (status(&failure), self::page(context, FAILED, STRIP, body)).into_response()
+        let body = html! { h1 { (FAILURE_TITLE) } (problem(&failure)) };
+        (http_status(&failure), self::page(context, FAILURE_TITLE, STATUS_LINE_URL, body)).into_response()
     })
 }
 
-/// The answer to a poll: the strip, and the `parts` of the page that change. `live` is the address to poll next.
-pub(super) fn update(context: &ConsoleContext, live: &str, parts: Html) -> Response {
+/// The answer to a poll: the status line, and the `parts` of the page that change. The page polls `poll_url` next.
+pub(super) fn update(context: &ConsoleContext, poll_url: &str, parts: Html) -> Response {
     let view = context.live();
-    html! { (strip(&view, live)) (questions(context, &view)) (parts) }.into_response()
+    html! { (status_line(&view, poll_url)) (question_badge(context, &view)) (parts) }.into_response()
 }
 
 /// The number beside "Inbox": how many intents and missions wait for the person.
-fn questions(context: &ConsoleContext, view: &LiveView) -> Html {
-    let count = view.questions();
-    html! { span #questions { @if count > 0 && !context.shows_only { (count) } } }
+fn question_badge(context: &ConsoleContext, view: &LiveView) -> Html {
+    let count = view.question_count();
+    html! { span #questions { @if count > 0 && !context.is_read_only { (count) } } }
 }
 
 /// The state of the organism, its mode, and the age of both. A missing answer is never shown as running.
-fn strip(view: &LiveView, live: &str) -> Html {
+fn status_line(view: &LiveView, poll_url: &str) -> Html {
     let problems = view.problems();
     // The worst problem is listed first. Show all problems that have the same effect.
     let worst = problems.iter().filter(|it| it.effect == problems[0].effect);
     let worst = Vec::from_iter(worst.map(|it| it.text.as_str())).join("; ");
-    let (tone, word, path, detail) = match view.condition() {
-        Condition::Running => (Tone::Good, "Running", "/organism", "nothing is stopped".to_owned()),
-        Condition::Degraded => (Tone::Doubt, "Degraded", "/organism", worst),
-        Condition::Unavailable => (Tone::Bad, "Unavailable", "/organism", worst),
-        Condition::Stopped if view.stops.is_empty() => (Tone::Bad, "Stopped", "/stops", worst),
-        Condition::Stopped => {
-            (Tone::Bad, "Stopped", "/stops", scopes(view.stops.iter().flat_map(|it| &it.ground.scopes)))
+    let (tone, label, path, detail) = match view.condition() {
+        OrganismCondition::Running => (Tone::Good, "Running", "/organism", "nothing is stopped".to_owned()),
+        OrganismCondition::Degraded => (Tone::Doubt, "Degraded", "/organism", worst),
+        OrganismCondition::Unavailable => (Tone::Bad, "Unavailable", "/organism", worst),
+        OrganismCondition::Stopped if view.stops.is_empty() => (Tone::Bad, "Stopped", "/stops", worst),
+        OrganismCondition::Stopped => {
+            (Tone::Bad, "Stopped", "/stops", scopes(view.stops.iter().flat_map(|it| &it.record.scopes)))
         }
-        Condition::Unknown if view.has_stop_outside_journal() => (Tone::Bad, "Stopped", "/stops", worst),
-        Condition::Unknown => (Tone::Doubt, "Unknown", "/organism", format!("do not rely on this page: {worst}")),
+        OrganismCondition::Unknown if view.has_stop_outside_journal() => (Tone::Bad, "Stopped", "/stops", worst),
+        OrganismCondition::Unknown => {
+            (Tone::Doubt, "Unknown", "/organism", format!("do not rely on this page: {worst}"))
+        }
     };
     html! {
-        div #strip .(tone.class()) data-live=(live) {
-            a href=(path) { (word) }
+        div #strip .(tone.class()) data-live=(poll_url) {
+            a href=(path) { (label) }
             span.detail { (sentence(&detail)) }
             @if view.status.one_server { span { "one server" } }
             @if !view.status.mode.is_empty() { span { "mode " (plain(&view.status.mode)) } }
@@ -157,7 +158,7 @@ pub(super) fn bare_page(token: Option<&str>, title: &str, body: Html) -> Respons
 /// The page for a refused request. `retry_url` is a link that may work when it is followed from this page.
 pub(super) fn refusal(failure: &Failure, retry_url: Option<&str>) -> Response {
     let body = html! {
-        h1 { (FAILED) }
+        h1 { (FAILURE_TITLE) }
         (problem(failure))
         @if let Some(url) = retry_url {
             p { "Did you follow a link from another site? " a href=(url) { "Continue to the page" } }
@@ -165,7 +166,7 @@ pub(super) fn refusal(failure: &Failure, retry_url: Option<&str>) -> Response {
             p { a href="/" { "Back to the inbox" } }
         }
     };
-    (status(failure), bare_page(None, FAILED, body)).into_response()
+    (http_status(failure), bare_page(None, FAILURE_TITLE, body)).into_response()
 }
 
 /// A failure as the answer to a script: `{"error": text, "hint": text}`. The response keeps the failure for the log.
@@ -174,7 +175,7 @@ pub(super) fn json_problem(failure: &Failure) -> Response {
         "error": escape::lines(&failure.text),
         "hint": failure.hint.as_deref().map(escape::lines),
     });
-    (status(failure), Extension(failure.clone()), json(&body)).into_response()
+    (http_status(failure), Extension(failure.clone()), json(&body)).into_response()
 }
 
 /// The answer to a script.
@@ -258,7 +259,7 @@ pub(super) fn outcome_lines() -> Html {
 
 /// The name of the organism, and the person who owns the console's key.
 fn organism(context: &ConsoleContext, view: &LiveView) -> Html {
-    let person = view.person.as_ref().filter(|_| !context.shows_only);
+    let person = view.person.as_ref().filter(|_| !context.is_read_only);
     let name = &view.status.organism_name;
     html! {
         @if !name.is_empty() {
@@ -275,7 +276,7 @@ fn organism(context: &ConsoleContext, view: &LiveView) -> Html {
 
 /// Warns on each page if the constitution does not list this address, so that no passkey works here.
 fn origin_warning(context: &ConsoleContext, view: &LiveView) -> Html {
-    let problem = unlisted_origin(view, &context.origin).filter(|_| !context.shows_only);
+    let problem = unlisted_origin(view, &context.origin).filter(|_| !context.is_read_only);
     html! {
         @if let Some(problem) = problem {
             section.warning aria-label="Approving does not work here" {
@@ -296,7 +297,7 @@ pub(super) fn unlisted_origin(view: &LiveView, origin: &str) -> Option<String> {
 }
 
 /// The HTTP status that fits a failure.
-fn status(failure: &Failure) -> StatusCode {
+fn http_status(failure: &Failure) -> StatusCode {
     match failure.code {
         ExitCode::Usage => StatusCode::BAD_REQUEST,
         ExitCode::Refused => StatusCode::FORBIDDEN,
@@ -310,8 +311,8 @@ fn status(failure: &Failure) -> StatusCode {
 /// answer, any choice would stop everything, so there is no other.
 fn stop_button(context: &ConsoleContext, view: &LiveView) -> Html {
     let subjects = view.rules.iter().filter(|_| view.is_current()).flat_map(|it| &it.subjects);
-    let agents = subjects.filter(|it| it.actor_kind == ActorKind::Agent && it.revoked_at.is_none());
-    let is_unambiguous = |name: &str| context.client().is_ok_and(|it| it.other_meanings_of(name).is_empty());
+    let agents = subjects.filter(|subject| subject.actor_kind == ActorKind::Agent && subject.revoked_at.is_none());
+    let is_unambiguous = |name: &str| context.client().is_ok_and(|client| client.other_meanings_of(name).is_empty());
     let missions = view.missions.iter().filter(|_| view.is_current()).flatten();
     html! {
         details #red {
@@ -324,7 +325,7 @@ fn stop_button(context: &ConsoleContext, view: &LiveView) -> Html {
                     @for agent in agents.map(|it| &it.subject_id).filter(|it| is_unambiguous(it.as_str())) {
                         option value={ "subject:" (agent) } { "All that " (agent) " does" }
                     }
-                    @for mission in missions.map(|it| MissionNumber(it.summary.mission).id()) {
+                    @for mission in missions.map(|listed| MissionNumber(listed.summary.mission).id()) {
                         option value={ "mission:" (mission) } { "All work on mission " (mission) }
                     }
                 }
@@ -346,16 +347,16 @@ fn stop_button(context: &ConsoleContext, view: &LiveView) -> Html {
 
 /// A link to a detail page, such as that of an intent.
 ///
-/// A console that only shows (`shows_only`) has no detail pages. Its links lead to another console whose origin the
+/// A console that only shows (`is_read_only`) has no detail pages. Its links lead to another console whose origin the
 /// constitution lists: the reader's own console on localhost, or else the served console. If neither is listed, the
 /// text appears without a link.
 pub(super) fn console_link(context: &ConsoleContext, path: &str, text: Html) -> Html {
-    if !context.shows_only {
+    if !context.is_read_only {
         return html! { a href=(path) { (text) } };
     }
     let view = context.live();
     let listed = || view.origins.iter().flatten();
-    let own_console = listed().find(|it| it.starts_with("http://localhost:"));
+    let own_console = listed().find(|origin| origin.starts_with("http://localhost:"));
     // Passkeys that are stored in files sign for `WEBAUTHN_ORIGIN`, a placeholder at which no console runs.
     let served_console = listed().find(|it| it.as_str() != WEBAUTHN_ORIGIN);
     let link_origin = own_console.or(served_console);
@@ -375,11 +376,11 @@ mod tests {
     fn the_strip_says_at_once_that_the_state_is_unknown() {
         let mut view = crate::live::tests::running();
         view.status.mode = "HUMAN_GATED".to_owned();
-        let shown = strip(&view, STRIP).into_string();
+        let shown = status_line(&view, STATUS_LINE_URL).into_string();
         assert!(["Running", "HUMAN_GATED", "read "].iter().all(|it| shown.contains(it)), "{shown}");
         view.problem = Some("no node answers".to_owned());
         for view in [view, LiveView::default()] {
-            let shown = strip(&view, STRIP).into_string();
+            let shown = status_line(&view, STATUS_LINE_URL).into_string();
             assert!(shown.contains("Unknown") && !shown.contains("Running"), "{shown}");
         }
     }
@@ -387,9 +388,9 @@ mod tests {
     #[test]
     fn the_strip_names_the_class_one_server() {
         let mut view = crate::live::tests::running();
-        assert!(!strip(&view, STRIP).into_string().contains("one server"));
+        assert!(!status_line(&view, STATUS_LINE_URL).into_string().contains("one server"));
         view.status.one_server = true;
-        assert!(strip(&view, STRIP).into_string().contains("one server"));
+        assert!(status_line(&view, STATUS_LINE_URL).into_string().contains("one server"));
     }
 
     #[test]

@@ -32,8 +32,8 @@ use redlatch_base::world;
 use redlatch_client::{ExitCode, Failure};
 use tokio::sync::Semaphore;
 
-use crate::page::{STRIP, or_failure, page, update};
-use crate::request::Context;
+use crate::page::{STATUS_LINE_URL, or_failure, page, update};
+use crate::request::ConsoleState;
 use crate::{ConsoleContext, Routes, change};
 
 /// Most slow requests that run at a time. A browser opens only six connections to the console, for all its tabs
@@ -45,19 +45,19 @@ const PERMIT_TIMEOUT: Duration = Duration::from_secs(1);
 /// The list pages. Every kind of console has them, including the shared page.
 pub(crate) fn lists() -> Routes {
     Router::new()
-        .route(STRIP, get(async |State(context): Context| update(&context, STRIP, html! {})))
+        .route(STATUS_LINE_URL, get(async |State(context): ConsoleState| update(&context, STATUS_LINE_URL, html! {})))
         .route("/", get(inbox::show))
-        .route(inbox::LIVE, get(inbox::live))
+        .route(inbox::POLL, get(inbox::poll))
         .route("/queue", get(queue::show))
-        .route(queue::LIVE, get(queue::live))
+        .route(queue::POLL, get(queue::poll))
         .route("/autonomy", get(autonomy::show))
-        .route(autonomy::LIVE, get(autonomy::live))
+        .route(autonomy::POLL, get(autonomy::poll))
         .route("/history", get(history::show))
-        .merge(list("Missions", "/missions", "/live/missions", missions::parts))
+        .merge(list_page("Missions", "/missions", "/live/missions", missions::parts))
         .route("/blocks", get(blocks::show))
-        .route(blocks::LIVE, get(blocks::live))
-        .merge(list("Stops", "/stops", "/live/stops", stops::parts))
-        .merge(list("Organism", "/organism", "/live/organism", organism::parts))
+        .route(blocks::POLL, get(blocks::poll))
+        .merge(list_page("Stops", "/stops", "/live/stops", stops::parts))
+        .merge(list_page("Organism", "/organism", "/live/organism", organism::parts))
 }
 
 /// The pages of one intent or mission, with diffs, logs and receipts. The shared page does not have them.
@@ -66,14 +66,14 @@ pub(crate) fn details(context: Arc<ConsoleContext>) -> Routes {
         .route("/intents/{digest}", get(intent::show))
         .route("/missions/{id}", get(mission::show))
         .route("/receipts/{position}", get(history::receipt));
-    limited(slow, context)
-        .route("/live/intents/{digest}", get(intent::live))
-        .route("/live/missions/{id}", get(mission::live))
+    limit_concurrency(slow, context)
+        .route("/live/intents/{digest}", get(intent::poll))
+        .route("/live/missions/{id}", get(mission::poll))
 }
 
 /// Lets at most `SLOW_REQUESTS_MAX` requests to these routes run at a time. The routes are slow because they wait for
 /// nodes or repositories.
-fn limited(routes: Routes, context: Arc<ConsoleContext>) -> Routes {
+fn limit_concurrency(routes: Routes, context: Arc<ConsoleContext>) -> Routes {
     let permits = Arc::new(Semaphore::new(SLOW_REQUESTS_MAX));
     routes.route_layer(middleware::from_fn(move |request: Request, next: Next| {
         let permits = Arc::clone(&permits);
@@ -89,14 +89,14 @@ fn limited(routes: Routes, context: Arc<ConsoleContext>) -> Routes {
     }))
 }
 
-/// The two routes of a simple list page: `path` returns the whole page, and `live` returns only its `parts`.
-fn list(title: &'static str, path: &str, live: &'static str, parts: fn(&ConsoleContext) -> Html) -> Routes {
-    let whole = move |State(context): Context| async move {
+/// The two routes of a simple list page: `path` returns the whole page, and `poll_url` returns only its `parts`.
+fn list_page(title: &'static str, path: &str, poll_url: &'static str, parts: fn(&ConsoleContext) -> Html) -> Routes {
+    let whole = move |State(context): ConsoleState| async move {
         context.wait_for_first_view().await;
-        page(&context, title, live, html! { h1 { (title) } (parts(&context)) })
+        page(&context, title, poll_url, html! { h1 { (title) } (parts(&context)) })
     };
-    let changing = move |State(context): Context| async move { update(&context, live, parts(&context)) };
-    Router::new().route(path, get(whole)).route(live, get(changing))
+    let changing = move |State(context): ConsoleState| async move { update(&context, poll_url, parts(&context)) };
+    Router::new().route(path, get(whole)).route(poll_url, get(changing))
 }
 
 #[cfg(test)]
@@ -109,7 +109,7 @@ mod tests {
     async fn pages_that_hang_leave_the_browser_a_connection() {
         let context = crate::tests::context(false, Default::default());
         let hanging = Router::new().route("/", get(std::future::pending::<()>));
-        let routes: Router = limited(hanging, Arc::clone(&context)).with_state(context);
+        let routes: Router = limit_concurrency(hanging, Arc::clone(&context)).with_state(context);
         let requests = (0..5).map(|_| routes.clone().oneshot(<Request>::default()));
         let (first, ..) = futures::future::select_all(requests).await;
         assert_eq!(first.unwrap().status(), 503);

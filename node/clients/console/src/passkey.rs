@@ -1,8 +1,8 @@
 //! Finds which of a person's passkeys can sign on a page, and which passkey has signed. The routes that take a person's
 //! answer to an intent or a mission use this.
 //!
-//! A passkey is made for one *relying party* (a site, `rp_id`), and works only at the *origins* (web addresses) that
-//! the constitution lists for that site. A person may also have keys in files, which a browser cannot use.
+//! A passkey works only at the origins that the constitution lists for its WebAuthn relying party. A person may also
+//! have keys in files, which a browser cannot use.
 
 use std::collections::BTreeSet;
 
@@ -11,18 +11,23 @@ use redlatch_client::Failure;
 use redlatch_client::approve::person::Person;
 use redlatch_journal::development::authenticator::SoftAssertion;
 use redlatch_types::Digest;
-use redlatch_types::records::{KeySite, RootAllowance, AttestationClass, Constitution, EnrolledKey};
+use redlatch_types::records::{AttestationClass, Constitution, EnrolledKey, KeySite, RootAllowance};
 use serde_json::Value;
 
 use crate::ceremony::signature_options;
 
-/// The options with which the browser asks one of these passkeys to sign `challenge`.
-pub(super) fn options(challenge: &Digest, rp_id: &str, keys: &[&EnrolledKey]) -> Value {
-    signature_options(challenge, rp_id, keys.iter().map(|key| &*key.credential_id.0))
+/// Passkeys of one relying party. A browser signs for only one relying party at a time.
+pub(super) struct UsablePasskeys<'a> {
+    rp_id: &'a str,
+    pub(super) keys: Vec<&'a EnrolledKey>,
 }
 
-/// Selects from the person's `keys` the passkeys that work on a page of `origin`. Returns their relying party, and the
-/// passkeys.
+/// The options with which the browser asks one of these passkeys to sign `challenge`.
+pub(super) fn options(challenge: &Digest, passkeys: &UsablePasskeys<'_>) -> Value {
+    signature_options(challenge, passkeys.rp_id, passkeys.keys.iter().map(|key| &*key.credential_id.0))
+}
+
+/// Selects from the person's `keys` the passkeys that work on a page of `origin`.
 ///
 /// # Errors
 /// [`Failure`] if there are none, with what to do instead.
@@ -30,7 +35,7 @@ pub(super) fn usable<'a>(
     person: &'a Person<'_>,
     keys: &[&'a EnrolledKey],
     origin: &str,
-) -> Result<(&'a str, Vec<&'a EnrolledKey>), Failure> {
+) -> Result<UsablePasskeys<'a>, Failure> {
     let name = person.name();
     let constitution = &person.in_force().constitution;
     if let Some(found) = of_origin(keys, constitution, origin) {
@@ -38,9 +43,12 @@ pub(super) fn usable<'a>(
     }
     // No key works here, so find the most helpful explanation. The person may have a passkey of this served console,
     // which decides only daily work unless the root allows more.
-    let is_served_here =
-        |key: &&EnrolledKey| constitution.signs_on_served_pages(key) && relying_party(key, constitution, origin).is_some();
-    if !person.in_force().kernel.allows(RootAllowance::ServedPasskeys) && person.usable_keys().iter().any(is_served_here) {
+    let is_served_here = |key: &&EnrolledKey| {
+        constitution.signs_on_served_pages(key) && relying_party(key, constitution, origin).is_some()
+    };
+    if !person.in_force().kernel.allows(RootAllowance::ServedPasskeys)
+        && person.usable_keys().iter().any(is_served_here)
+    {
         let text =
             format!("the root has not allowed a passkey of {origin} to decide more than landings, calls and missions");
         return Err(
@@ -86,16 +94,12 @@ fn is_passkey(key: &EnrolledKey) -> bool {
     key.attestation_class != AttestationClass::Software
 }
 
-/// The relying party of the first passkey that works at this origin, and all working passkeys of that party. A browser
-/// signs for only one relying party at a time. `None` if no passkey works here.
-fn of_origin<'a>(
-    keys: &[&'a EnrolledKey],
-    constitution: &'a Constitution,
-    origin: &str,
-) -> Option<(&'a str, Vec<&'a EnrolledKey>)> {
+/// The first passkey that works at this origin, and all other working passkeys of its relying party. `None` if no
+/// passkey works here.
+fn of_origin<'a>(keys: &[&'a EnrolledKey], constitution: &'a Constitution, origin: &str) -> Option<UsablePasskeys<'a>> {
     let rp_id = keys.iter().find_map(|key| relying_party(key, constitution, origin))?;
     let is_of_party = |key: &&'a EnrolledKey| relying_party(key, constitution, origin) == Some(rp_id);
-    Some((rp_id, keys.iter().copied().filter(is_of_party).collect()))
+    Some(UsablePasskeys { rp_id, keys: keys.iter().copied().filter(is_of_party).collect() })
 }
 
 /// The key's relying party. `None` unless the key is a passkey that works at this origin.
@@ -145,8 +149,8 @@ mod tests {
             EnrolledKey { attestation_class: AttestationClass::Software, ..passkey(file, 4, "here") },
         ];
         let keys: Vec<&EnrolledKey> = keys.iter().collect();
-        let (rp_id, usable) = of_origin(&keys, &constitution, HERE).expect("two passkeys");
-        let options = options(&Digest([0xff; 32]), rp_id, &usable);
+        let usable = of_origin(&keys, &constitution, HERE).expect("two passkeys");
+        let options = options(&Digest([0xff; 32]), &usable);
         let expected = json!({
             "challenge": "_".repeat(42) + "8",
             "rpId": "here",

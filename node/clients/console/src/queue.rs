@@ -11,7 +11,7 @@ use serde_json::json;
 
 use crate::Routes;
 use crate::page::{json_answer, read_json};
-use crate::request::{Context, complete, parse};
+use crate::request::{ConsoleState, parse, run_blocking};
 
 /// What the page of the queue sends.
 #[derive(Deserialize)]
@@ -23,8 +23,8 @@ pub(crate) fn routes() -> Routes {
     Router::new().route("/queue/{id}/remove", post(remove)).route("/queue/{id}/send-back", post(send_back))
 }
 
-async fn remove(State(context): Context, Path(id): Path<String>, body: Bytes) -> Response {
-    json_answer(complete(async {
+async fn remove(State(context): ConsoleState, Path(id): Path<String>, body: Bytes) -> Response {
+    json_answer(run_blocking(async {
         let id = parse(&id, "request")?;
         let form = read_json::<Removal>(&body)?;
         let removed = context.client()?.remove_request(id, &form.cause).await?;
@@ -33,8 +33,8 @@ async fn remove(State(context): Context, Path(id): Path<String>, body: Bytes) ->
 }
 
 /// The page sends the reason and the comments as one list.
-async fn send_back(State(context): Context, Path(id): Path<String>, body: Bytes) -> Response {
-    json_answer(complete(async {
+async fn send_back(State(context): ConsoleState, Path(id): Path<String>, body: Bytes) -> Response {
+    json_answer(run_blocking(async {
         let id = parse(&id, "request")?;
         let comments = read_json::<Vec<String>>(&body)?;
         context.client()?.send_back(id, &comments).await?;

@@ -1,8 +1,8 @@
 //! After a stop, a person proposes the reset, and then the return of the grants. Other persons decide both. A
 //! person also proposes here how an action with an unknown outcome has ended, and the adoption of a moved ref.
 //!
-//! The forms on the stops page post to these routes. A form lists the grounds (the numbers of the stops) or the grants
-//! that the page has shown. So a proposal never covers a stop that came later.
+//! The forms on the stops page post to these routes. A form lists the stops or the grants that the page has shown. So a
+//! proposal never covers a stop that came later.
 //!
 //! A proposer may not approve their own proposal. If too few other persons could approve, an operator must propose
 //! instead. The served console connects as an operator, so in that case it proposes in its own name.
@@ -14,7 +14,7 @@ use axum::body::Bytes;
 use axum::extract::State;
 use axum::response::Response;
 use axum::routing::post;
-use redlatch_client::answer::{RepositoryDrift, MovedRef};
+use redlatch_client::answer::{MovedRef, RepositoryDrift};
 use redlatch_client::in_force::InForce;
 use redlatch_client::propose::propose_once;
 use redlatch_client::{ExitCode, Failure};
@@ -29,10 +29,10 @@ use serde_json::json;
 
 use crate::live::LiveView;
 use crate::page::{json_answer, read_json};
-use crate::request::{Context, complete};
+use crate::request::{ConsoleState, run_blocking};
 use crate::{ConsoleContext, Routes};
 
-/// The rollback plan of every restoration of grants that the console proposes. The intent carries the digest of this
+/// The rollback plan of every restoration of grants that the console proposes. The intent holds the digest of this
 /// text.
 pub(crate) const ROLLBACK_PLAN: &str = "Stop the agent. The reset lowers its grants to A0.";
 
@@ -40,7 +40,7 @@ pub(crate) const ROLLBACK_PLAN: &str = "Stop the agent. The reset lowers its gra
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Form {
-    /// Numbers of grounds, or ids of grants.
+    /// Numbers of stops, or ids of grants.
     chosen: Vec<String>,
     #[serde(default)]
     cause: String,
@@ -48,17 +48,17 @@ struct Form {
 
 pub(crate) fn routes() -> Routes {
     Router::new()
-        .route("/stops/reset", post(async |State(context): Context, body: Bytes| propose(&context, &body, reset)))
-        .route("/resolve", post(async |State(context): Context, body: Bytes| propose(&context, &body, resolution)))
+        .route("/stops/reset", post(async |State(context): ConsoleState, body: Bytes| propose(&context, &body, reset)))
+        .route("/resolve", post(async |State(context): ConsoleState, body: Bytes| propose(&context, &body, resolution)))
         .route(
             "/adopt",
-            post(async |State(context): Context, body: Bytes| {
+            post(async |State(context): ConsoleState, body: Bytes| {
                 propose(&context, &body, |form, _| adoption(form, &context.live()))
             }),
         )
         .route(
             "/stops/restore",
-            post(async |State(context): Context, body: Bytes| {
+            post(async |State(context): ConsoleState, body: Bytes| {
                 propose(&context, &body, |form, rules| restoration(form, rules, last_reset(&context)?))
             }),
         )
@@ -71,7 +71,7 @@ fn propose(
     body: &[u8],
     payload: impl FnOnce(&Form, &InForce) -> Result<ActionPayload, Failure>,
 ) -> Response {
-    json_answer(complete(async {
+    json_answer(run_blocking(async {
         let form = read_json(body)?;
         let mut client = context.current_client().await?;
         let rules = client.in_force().await?;
@@ -90,7 +90,7 @@ fn propose(
 /// person who has the scope `organism`.
 pub(crate) fn may_propose_as_operator(context: &ConsoleContext, rules: &InForce) -> bool {
     let view = context.live();
-    context.visitor.is_some() && view.person.as_ref().is_some_and(|it| rules.answers_in(it, ORGANISM_REALM))
+    context.logged_in.is_some() && view.person.as_ref().is_some_and(|person| rules.answers_in(person, ORGANISM_REALM))
 }
 
 /// The persons who could approve a proposal of the page's person. `None` if they are too few.
@@ -100,7 +100,7 @@ pub(crate) fn other_approvers<'a>(
     class: ActionClass,
 ) -> Option<BTreeSet<&'a str>> {
     let enrolled = rules.subjects.iter().filter(|it| it.revoked_at.is_none());
-    let in_scope = enrolled.filter(|it| rules.answers_in(it.subject_id.as_str(), ORGANISM_REALM));
+    let in_scope = enrolled.filter(|subject| rules.answers_in(subject.subject_id.as_str(), ORGANISM_REALM));
     let able = in_scope.filter(|person| {
         rules.human_keys.iter().any(|key| key.subject_id == person.subject_id && rules.may_decide(key, class))
     });
@@ -122,13 +122,13 @@ pub(crate) fn name_of_move(drift: &RepositoryDrift, moved: &MovedRef) -> String 
 }
 
 /// Each moved ref with its drift.
-pub(crate) fn moves(view: &LiveView) -> impl Iterator<Item = (&RepositoryDrift, &MovedRef)> {
-    view.status.drifts.iter().filter_map(|it| Some((it, it.moved.as_ref()?)))
+pub(crate) fn moved_refs(view: &LiveView) -> impl Iterator<Item = (&RepositoryDrift, &MovedRef)> {
+    view.status.drifts.iter().filter_map(|drift| Some((drift, drift.moved.as_ref()?)))
 }
 
-/// The adoption of exactly the head that the page has shown.
+/// The adoption of exactly the commit that the page has shown.
 fn adoption(form: &Form, view: &LiveView) -> Result<ActionPayload, Failure> {
-    let (drift, moved) = form.select(moves(view), |(drift, it)| name_of_move(drift, it))?[0];
+    let (drift, moved) = form.select(moved_refs(view), |(drift, it)| name_of_move(drift, it))?[0];
     let parse = || {
         let resource = GitRef { repository: drift.repository.parse().ok()?, reference: Text::new(&moved.r#ref).ok()? };
         Some(LandPayload {
@@ -158,12 +158,13 @@ impl Form {
 }
 
 fn reset(form: &Form, rules: &InForce) -> Result<ActionPayload, Failure> {
-    let grounds = form.select(rules.grounds.iter().map(|it| it.number), ToString::to_string)?;
-    let cause = Text::new(form.cause.trim()).map_err(|it| usage(format!("the cause cannot be recorded: {it}")))?;
+    let stops = form.select(rules.grounds.iter().map(|it| it.number), ToString::to_string)?;
+    let cause =
+        Text::new(form.cause.trim()).map_err(|error| usage(format!("the cause cannot be recorded: {error}")))?;
     if cause.as_str().is_empty() {
         return Err(usage("the cause is empty").hint("say what went wrong, and how it was repaired"));
     }
-    let reset = ResetPayload { grounds, cause };
+    let reset = ResetPayload { grounds: stops, cause };
     if !names_every_stop(rules.grounds.iter(), &reset) {
         return Err(usage("another stop covers the same scope").hint("read it, and tick it too"));
     }
@@ -171,17 +172,17 @@ fn reset(form: &Form, rules: &InForce) -> Result<ActionPayload, Failure> {
 }
 
 /// The grants that a reset has lowered, each with its earlier tier.
-pub(crate) fn lowered(rules: &InForce) -> impl Iterator<Item = RestoredGrant> {
-    rules.grants.iter().filter_map(|(it, _)| {
-        let tier = it.restorable_tier.filter(|tier| *tier > it.max_tier)?;
-        Some(RestoredGrant { grant_id: it.id(), subject_id: it.subject_id.clone(), tier })
+pub(crate) fn lowered_grants(rules: &InForce) -> impl Iterator<Item = RestoredGrant> {
+    rules.grants.iter().filter_map(|(grant, _)| {
+        let tier = grant.restorable_tier.filter(|tier| *tier > grant.max_tier)?;
+        Some(RestoredGrant { grant_id: grant.id(), subject_id: grant.subject_id.clone(), tier })
     })
 }
 
 /// The payload that restores the chosen grants. A restoration must give the digest of the data that justify it. This
 /// uses the reset's intent, because approvers can read the reset's cause in the journal.
 fn restoration(form: &Form, rules: &InForce, reset: IntentDigest) -> Result<ActionPayload, Failure> {
-    let mut grants = form.select(lowered(rules), |it| it.grant_id.to_string())?;
+    let mut grants = form.select(lowered_grants(rules), |it| it.grant_id.to_string())?;
     grants.sort_by_key(|it| it.grant_id);
     let restoration =
         RestorationPayload { grants, dataset_digest: reset.0, rollback_digest: Digest::of(ROLLBACK_PLAN.as_bytes()) };
@@ -195,7 +196,7 @@ fn restoration(form: &Form, rules: &InForce, reset: IntentDigest) -> Result<Acti
 pub(crate) fn last_reset(context: &ConsoleContext) -> Result<IntentDigest, Failure> {
     let history = context.history.read();
     // A stop without a reset counts as the latest, so the call fails while one is in force.
-    let last = history.index.stops.iter().max_by_key(|it| it.reset.map_or(u64::MAX, |(_, at)| at));
+    let last = history.index.stops.iter().max_by_key(|stop| stop.reset.map_or(u64::MAX, |(_, at)| at));
     let reset = last.and_then(|it| it.reset).filter(|_| history.is_caught_up);
     reset.map(|(intent, _)| intent).ok_or_else(|| {
         Failure::new(ExitCode::Unavailable, "a stop is in force, or the console has not read its reset yet")
@@ -205,12 +206,12 @@ pub(crate) fn last_reset(context: &ConsoleContext) -> Result<IntentDigest, Failu
 
 #[cfg(test)]
 mod tests {
-    use redlatch_types::event::{StopInForce, StopCause};
+    use redlatch_types::event::{StopCause, StopInForce};
     use redlatch_types::records::RedScope;
-    use redlatch_types::{StopNumber, LatchNumber};
+    use redlatch_types::{LatchNumber, StopNumber};
 
     use super::*;
-    use crate::visitor::Visitor;
+    use crate::visitor::LoggedInPerson;
 
     #[test]
     fn an_operator_proposes_only_if_too_few_other_persons_could_approve() {
@@ -227,7 +228,7 @@ mod tests {
         rules.feature_level = redlatch_types::limits::TEAM_LEVEL;
         let view = LiveView { person: Some("approver".to_owned()), ..LiveView::default() };
         let own = crate::tests::context(false, view);
-        let served = own.for_visitor(Visitor::new("approver".to_owned(), "approver.key".into()), String::new());
+        let served = own.for_person(LoggedInPerson::new("approver".to_owned(), "approver.key".into()), String::new());
         assert!(!may_propose_as_operator(&own, &rules));
         assert!(may_propose_as_operator(&served, &rules));
         for subject in &mut rules.subjects {
@@ -257,12 +258,12 @@ mod tests {
     #[test]
     fn a_reset_covers_no_stop_that_the_person_has_not_chosen() {
         let mut rules = InForce::of_genesis(redlatch_kit::development_genesis()).unwrap();
-        let ground = |it| StopInForce {
+        let stop = |it| StopInForce {
             number: StopNumber(it),
             scopes: vec![RedScope::Everything],
             cause: StopCause::Latch(LatchNumber(it)),
         };
-        rules.grounds = vec![ground(1), ground(2)];
+        rules.grounds = vec![stop(1), stop(2)];
         let propose = |chosen: &str, cause: &str| {
             let form = Form { chosen: chosen.chars().map(String::from).collect(), cause: cause.to_owned() };
             reset(&form, &rules).map(drop).map_err(|it| it.text)

@@ -20,16 +20,16 @@ use crate::ConsoleContext;
 /// server waits for running requests.
 const STOP_TIMEOUT: Duration = Duration::from_secs(2);
 
-pub(crate) type Context = State<Arc<ConsoleContext>>;
+pub(crate) type ConsoleState = State<Arc<ConsoleContext>>;
 
 /// The values after the question mark of an address. Reading an address leaves out empty values.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Query(BTreeMap<String, String>);
+pub(crate) struct UrlQuery(BTreeMap<String, String>);
 
-impl Query {
-    pub(crate) fn of(uri: &Uri) -> Query {
+impl UrlQuery {
+    pub(crate) fn of(uri: &Uri) -> UrlQuery {
         let pairs = form_urlencoded::parse(uri.query().unwrap_or_default().as_bytes());
-        Query(pairs.into_owned().filter(|(_, value)| !value.is_empty()).collect())
+        UrlQuery(pairs.into_owned().filter(|(_, value)| !value.is_empty()).collect())
     }
 
     /// Parses the value with this name. `None` if the query lacks it.
@@ -40,7 +40,7 @@ impl Query {
         self.0.get(name).map(|it| parse(it, name)).transpose()
     }
 
-    pub(crate) fn with(mut self, name: &str, value: impl ToString) -> Query {
+    pub(crate) fn with(mut self, name: &str, value: impl ToString) -> UrlQuery {
         self.0.insert(name.to_owned(), value.to_string());
         self
     }
@@ -75,7 +75,7 @@ pub(crate) fn invalid(name: &str) -> Failure {
 ///
 /// The process cannot exit while this thread is busy. So `STOP_TIMEOUT` after Ctrl-C or SIGTERM, the work is dropped
 /// and the request fails.
-pub(crate) fn complete<T>(work: impl Future<Output = Result<T, Failure>>) -> Result<T, Failure> {
+pub(crate) fn run_blocking<T>(work: impl Future<Output = Result<T, Failure>>) -> Result<T, Failure> {
     let stopped = async {
         world::stop_signal().await;
         world::sleep(STOP_TIMEOUT).await;

@@ -13,13 +13,13 @@ use redlatch_types::time::rfc3339;
 const REPORT_INTERVAL: Duration = Duration::from_secs(20);
 const REPORT_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// A routine that has rounds only when something happens.
+/// A routine that runs only when something happens.
 pub(crate) const fn on_demand(name: &'static str, task: &'static str) -> RoutinePlan {
     RoutinePlan { silence_max: Some(Duration::MAX), ..RoutinePlan::new(name, task) }
 }
 
 /// Runs work whose end must not end the console.
-pub(crate) async fn then_rest(work: impl Future) -> ! {
+pub(crate) async fn run_then_idle(work: impl Future) -> ! {
     work.await;
     std::future::pending().await
 }
@@ -28,7 +28,7 @@ pub(crate) async fn then_rest(work: impl Future) -> ! {
 pub(crate) async fn report(common: Common, routines: Routines, served: Option<Validity>) -> ! {
     let certificate = routines.add(RoutinePlan { patience: Duration::ZERO, ..RoutinePlan::new("site", "") }, "");
     loop {
-        certificate.note(served.as_ref().map_or(Ok(()), |it| check_certificate(it, world::now_unix_ms())));
+        certificate.note(served.as_ref().map_or(Ok(()), |validity| check_certificate(validity, world::now_unix_ms())));
         let faults = routines.faults();
         // The pages show it if the nodes cannot be asked.
         if !faults.is_empty()

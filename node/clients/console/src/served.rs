@@ -33,8 +33,11 @@ use redlatch_types::SubjectId;
 use tower::ServiceExt;
 
 use crate::notify::{self, NotifySettings};
-use crate::visitor::Visitor;
-use crate::{ConsoleContext, announce, join, listen, live, origin, own_routes, page, repository, warn_unlisted_origin};
+use crate::visitor::LoggedInPerson;
+use crate::{
+    ConsoleContext, StartedConsole, announce, join, listen, live, origin, own_routes, page, repository,
+    warn_unlisted_origin,
+};
 
 /// How long one request may take, with its handshake and its answer. The pages' scripts wait for the same time.
 const CONNECTION_LIFETIME: Duration = Duration::from_secs(90);
@@ -79,7 +82,9 @@ impl ServedConsole {
         let start = || ConsoleContext::start(common, self.origin.clone(), None, self.repositories.clone());
         let started = is_founded.then(start).transpose()?;
         let (pages, about) = match &started {
-            Some((context, _)) => (behind_login(context, self.folder.clone()), "persons log in with their passkeys"),
+            Some(StartedConsole { context, .. }) => {
+                (behind_login(context, self.folder.clone()), "persons log in with their passkeys")
+            }
             None => (not_founded(), "only invitations work, because the file of --config is missing"),
         };
         let store = Invitations::of_console(&self.folder);
@@ -100,8 +105,8 @@ impl ServedConsole {
         );
         let settings = self.notify;
         let served = self.tls.validity();
-        let reading = async move {
-            let Some((context, views)) = started else {
+        let background_work = async move {
+            let Some(StartedConsole { context, views }) = started else {
                 return std::future::pending().await;
             };
             let notifying = notify::run(settings, views.subscribe(), &context.routines);
@@ -111,7 +116,7 @@ impl ServedConsole {
             let reporting = crate::routines::report(common.clone(), context.routines.clone(), served);
             tokio::select! {
                 never = live::follow(common.clone(), views) => never,
-                never = crate::routines::then_rest(futures::future::join(notifying, warning)) => never,
+                never = crate::routines::run_then_idle(futures::future::join(notifying, warning)) => never,
                 never = proposing => never,
                 never = announcing => never,
                 never = reporting => never,
@@ -120,7 +125,7 @@ impl ServedConsole {
         tokio::select! {
             () = world::stop_signal() => Ok(0),
             never = accepting => never,
-            never = Box::pin(reading) => never,
+            never = Box::pin(background_work) => never,
         }
     }
 }
@@ -149,7 +154,7 @@ fn behind_login(context: &Arc<ConsoleContext>, folder: PathBuf) -> Router {
     login::routes(Arc::clone(context), move |person, token| {
         let key = person_key(&folder, person);
         check_client_key(&shared, person, &key)?;
-        Ok(own_routes(shared.for_visitor(Visitor::new(person.to_string(), key), token)))
+        Ok(own_routes(shared.for_person(LoggedInPerson::new(person.to_string(), key), token)))
     })
 }
 
@@ -158,7 +163,9 @@ fn check_client_key(context: &ConsoleContext, person: &SubjectId, file: &Path) -
     let key = keys::load_key(file).ok().map(|it| it.public_key());
     let view = context.live();
     let mut subjects = view.rules.iter().flat_map(|it| &it.subjects);
-    if subjects.any(|it| Some(it.public_key) == key && it.person() == person && it.revoked_at.is_none()) {
+    if subjects
+        .any(|subject| Some(subject.public_key) == key && subject.person() == person && subject.revoked_at.is_none())
+    {
         return Ok(());
     }
     Err(Failure::new(ExitCode::Refused, format!("the console has no enrolled client key of {person}"))

@@ -1,4 +1,4 @@
-//! `redlatch console watch`: the *shared page*, which shows the console's lists to a whole company.
+//! `redlatch console watch`: serves the shared page, which shows the console's lists to a whole company.
 //!
 //! A shared server could show people one text and let them sign another. So the page has no route on which a person
 //! could sign an answer, make a proposal or raise a RED. It also serves no code, no log and no receipt.
@@ -20,9 +20,9 @@ use redlatch_terminal::serving::{self, TlsFiles};
 use redlatch_terminal::{Common, Done};
 use tower::ServiceExt;
 
-use crate::guard::{self, Guard};
+use crate::guard::{self, ConsoleGuard};
 use crate::notify::{self, NotifySettings};
-use crate::{ConsoleContext, announce, listen, live, origin, page, pages};
+use crate::{ConsoleContext, StartedConsole, announce, listen, live, origin, page, pages};
 
 /// Where readers of the shared page run their own console.
 const OWN_CONSOLE: &str = "http://localhost:7480";
@@ -69,11 +69,11 @@ impl SharedPage {
         for warning in missing {
             note(&format!("WARNING: this page {warning}"));
         }
-        let guard = Arc::new(Guard::of_shared_page(self.origin.clone(), token));
-        let (context, views) = ConsoleContext::start(common, self.origin.clone(), None, Vec::new())?;
+        let guard = Arc::new(ConsoleGuard::of_shared_page(self.origin.clone(), token));
+        let StartedConsole { context, views } = ConsoleContext::start(common, self.origin.clone(), None, Vec::new())?;
         let login_hint = self
             .token_file
-            .map(|it| format!("; log in with any name, and the token in {} as the password", it.display()));
+            .map(|file| format!("; log in with any name, and the token in {} as the password", file.display()));
         announce(common, self.origin, &format!("this page only shows{}", login_hint.unwrap_or_default()))?;
         let routines = context.routines.clone();
         let reporting = crate::routines::report(common.clone(), routines.clone(), self.tls.validity());
@@ -88,7 +88,7 @@ impl SharedPage {
             () = world::stop_signal() => Ok(0),
             never = accepting => never,
             never = live::follow(common.clone(), views) => never,
-            never = crate::routines::then_rest(notifying) => never,
+            never = crate::routines::run_then_idle(notifying) => never,
         }
     }
 }

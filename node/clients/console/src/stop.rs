@@ -1,8 +1,8 @@
 //! The route behind the stop button, which is on every page on which a person can act.
-//! The route sends the person's *order* to the sentinel, which raises a RED.
+//! The route asks the sentinel to raise a RED in the person's name.
 //!
-//! The page's script gives each order an id, and keeps that id until the sentinel has answered. So a repeated order
-//! never raises a second RED.
+//! The page's script gives each stop order an id, and keeps that id until the sentinel has answered. So a repeated
+//! order never raises a second RED.
 
 use std::sync::Arc;
 

@@ -1,6 +1,5 @@
-//! A *visitor* is a person who has logged in to the served console. That console reads one shared view of the organism
-//! for all persons. Each visitor gets a copy that names them as the console's person, so that pages show what waits for
-//! them.
+//! A person who has logged in to the served console. That console reads one shared view of the organism for all
+//! persons. Each person gets a copy that names them as the console's person, so that pages show what waits for them.
 
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -8,7 +7,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use crate::live::LiveView;
 
 /// The person of one session.
-pub(crate) struct Visitor {
+pub(crate) struct LoggedInPerson {
     pub(crate) person: String,
     /// The file with the person's client key.
     pub(crate) key: PathBuf,
@@ -17,9 +16,9 @@ pub(crate) struct Visitor {
     views: Mutex<[Arc<LiveView>; 2]>,
 }
 
-impl Visitor {
-    pub(crate) fn new(person: String, key: PathBuf) -> Visitor {
-        Visitor { person, key, views: Mutex::default() }
+impl LoggedInPerson {
+    pub(crate) fn new(person: String, key: PathBuf) -> LoggedInPerson {
+        LoggedInPerson { person, key, views: Mutex::default() }
     }
 
     /// The shared view, as this person's own console would have read it.

@@ -1,5 +1,5 @@
-//! Shows the *impact* of a landing: the brain's estimate of which tests, dependent files, documents and blocks the
-//! change may affect beyond its diff. The change is said to *reach* these files.
+//! Shows the brain's estimate of which tests, dependent files, documents and blocks a landing may affect beyond its
+//! diff.
 //!
 //! The page of a landing shows one summary line, which unfolds to a table of the files with the reason for each. The
 //! brain works in the background, and the page's script asks `poll` until the answer is there.
@@ -10,23 +10,23 @@ use http::Uri;
 use maud::{Html, html};
 use redlatch_client::Failure;
 use redlatch_client::brain::Brain;
-use redlatch_client::brain::model::{BrainAnswer, Hit, HitKind, Impact, LimitKind, Request, Confidence};
+use redlatch_client::brain::model::{BrainAnswer, Confidence, Hit, HitKind, Impact, LimitKind, Request};
 use redlatch_client::git::ObjectId;
 use redlatch_types::records::RepositoryBlock;
 
-use super::{TIME_LIMIT, Visit, limits, missing_program, part};
+use super::{AnswerRequester, TIME_LIMIT, limits, missing_program, polled_part};
 use crate::ConsoleContext;
-use crate::change::clones::Repository;
-use crate::change::compare::Range;
-use crate::change::lines::name;
+use crate::change::clones::BareClone;
+use crate::change::compare::CommitRange;
+use crate::change::lines::escaped_path;
 use crate::html::{Tone, badge, counted, list, plain, quoted, table};
 use crate::page::json_problem;
-use crate::request::{Context, Query, invalid};
+use crate::request::{ConsoleState, UrlQuery, invalid};
 
 pub(super) const POLL: &str = "/live/impact";
-/// The most reached files that the brain is asked to list.
+/// The most affected files that the brain is asked to list.
 const FILES_MAX: u32 = 200;
-/// The kinds of reached files with their labels, in the order in which the table lists them.
+/// The kinds of affected files with their labels, in the order in which the table lists them.
 const KINDS: [(HitKind, &str); 4] = [
     (HitKind::Test, "test"),
     (HitKind::Dependant, "dependant"),
@@ -35,34 +35,34 @@ const KINDS: [(HitKind, &str); 4] = [
 ];
 
 /// Returns the impact of the change in the query, or a placeholder while the brain is still working.
-pub(super) async fn poll(State(context): Context, uri: Uri) -> Response {
-    match Range::of_query(&Query::of(&uri)) {
-        Ok(range) => of(&context, &range, Visit::Poll).into_response(),
+pub(super) async fn poll(State(context): ConsoleState, uri: Uri) -> Response {
+    match CommitRange::of_query(&UrlQuery::of(&uri)) {
+        Ok(range) => section(&context, &range, AnswerRequester::Poll).into_response(),
         Err(failure) => json_problem(&failure),
     }
 }
 
 /// The impact of a change, as far as it is known now.
-pub(crate) fn of(context: &ConsoleContext, range: &Range, visit: Visit) -> Html {
+pub(crate) fn section(context: &ConsoleContext, range: &CommitRange, requester: AnswerRequester) -> Html {
     let poll = range.query().at(POLL);
-    let outcome = missing_program(context).or_else(|| match question(context, range) {
-        Ok(work) => context.brain.get(poll.clone(), visit, work),
+    let outcome = missing_program(context).or_else(|| match ask_brain(context, range) {
+        Ok(work) => context.brain.get(poll.clone(), requester, work),
         Err(failure) => Some(Err(failure)),
     });
     let view = context.live();
     let blocks = view.rules.iter().flat_map(|it| &it.constitution.blocks);
-    let blocks = blocks.filter(|it| it.branch.repository == range.branch.repository);
-    part("impact", &poll, &outcome, |it| show(it, blocks))
+    let blocks = blocks.filter(|block| block.branch.repository == range.branch.repository);
+    polled_part("impact", &poll, &outcome, |it| show(it, blocks))
 }
 
 /// Returns a future that fetches both commits of the range, and asks `redlatch-brain` for the impact.
-fn question(
+fn ask_brain(
     context: &ConsoleContext,
-    range: &Range,
+    range: &CommitRange,
 ) -> Result<impl Future<Output = Result<BrainAnswer, Failure>> + use<>, Failure> {
     let (new, format) = ObjectId::of_bytes(&range.new.0).ok_or_else(|| invalid("new"))?;
     let old = ObjectId::of_bytes(&range.old.0).map(|(id, _)| id);
-    let repository = Repository::of(context, &range.branch.repository, format)?;
+    let repository = BareClone::of(context, &range.branch.repository, format)?;
     let request =
         Request::Impact(Impact { target: format!("{}..{new}", hex::encode(&range.old.0)), limit: Some(FILES_MAX) });
     Ok(async move {
@@ -76,14 +76,14 @@ fn question(
 
 fn show<'a>(answer: &BrainAnswer, blocks: impl Iterator<Item = &'a RepositoryBlock>) -> Html {
     let hits_of_kind = |kind| answer.hits.iter().filter(move |it| it.kind == kind);
-    // The blocks that the change touches or reaches, each with one of its files as the example.
-    let blocks = Vec::from_iter(blocks.filter_map(|it| Some((it, first_member(answer, it)?))));
-    let file_rows = KINDS.iter().flat_map(|(kind, word)| {
+    // The blocks that the change touches or affects, each with one of its files as the example.
+    let blocks = Vec::from_iter(blocks.filter_map(|block| Some((block, first_member(answer, block)?))));
+    let file_rows = KINDS.iter().flat_map(|(kind, label)| {
         hits_of_kind(*kind).map(move |hit| {
             let hops = hit.hops.filter(|it| *it > 1);
             [
-                html! { code { (name(hit.anchor.path.as_bytes())) } },
-                html! { (word) @if let Some(hops) = hops { ", " (hops) " hops" } },
+                html! { code { (escaped_path(hit.anchor.path.as_bytes())) } },
+                html! { (label) @if let Some(hops) = hops { ", " (hops) " hops" } },
                 quoted(&hit.reason),
             ]
         })
@@ -96,7 +96,7 @@ fn show<'a>(answer: &BrainAnswer, blocks: impl Iterator<Item = &'a RepositoryBlo
         [
             html! { strong { (plain(&block.name)) } },
             html! { "block" },
-            html! { (verb) code { (name(hit.anchor.path.as_bytes())) } },
+            html! { (verb) code { (escaped_path(hit.anchor.path.as_bytes())) } },
         ]
     });
     let rows = Vec::from_iter(block_rows.chain(file_rows));
@@ -113,15 +113,15 @@ fn show<'a>(answer: &BrainAnswer, blocks: impl Iterator<Item = &'a RepositoryBlo
     }
 }
 
-/// The summary line: how many files of each kind the change reaches. The line never says that a change is safe.
+/// The summary line: how many files of each kind the change affects. The line never says that a change is safe.
 fn headline(answer: &BrainAnswer) -> Html {
     let count_of = |kind: HitKind| answer.hits.iter().filter(|hit| hit.kind == kind).count();
-    let counts = KINDS.iter().filter_map(|(kind, word)| match count_of(*kind) {
+    let counts = KINDS.iter().filter_map(|(kind, label)| match count_of(*kind) {
         0 => None,
         count if *kind == HitKind::CoChange => {
             Some(format!("{} that may need a change", counted(count, "related file")))
         }
-        count => Some(counted(count, word)),
+        count => Some(counted(count, label)),
     });
     let counts = Vec::from_iter(counts).join(", ");
     let is_truncated = answer.limits.iter().any(|it| it.kind == LimitKind::Truncated);
@@ -132,7 +132,7 @@ fn headline(answer: &BrainAnswer) -> Html {
     }
 }
 
-/// The first file of the block that the change touches (`Target`), or else the first that it reaches. Ignores files
+/// The first file of the block that the change touches (`Target`), or else the first that it affects. Ignores files
 /// that only tend to change together with the touched files (`CoChange`). `None` if the block has no such file.
 fn first_member<'a>(answer: &'a BrainAnswer, block: &RepositoryBlock) -> Option<&'a Hit> {
     let is_member = block.matcher();

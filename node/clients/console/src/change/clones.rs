@@ -1,7 +1,7 @@
 //! The console's own bare clone of each repository, from which pages read commits, diffs, logs and evidence. A clone
-//! fetches on demand from its *source*, the path or URL of the repository behind the git gate.
+//! fetches on demand, and its remote is the repository behind the git gate.
 //!
-//! Git computes the id of every object that it fetches. So a wrong source can make a fetch fail, but cannot make the
+//! Git computes the id of every object that it fetches. So a wrong remote can make a fetch fail, but cannot make the
 //! console show another change.
 //! A clone has no attributes, hooks or filters, so nothing in a change can hide or run anything.
 
@@ -36,8 +36,8 @@ const PREFETCHED_MAX: usize = 4_096;
 /// All clones.
 pub(crate) struct Clones {
     folder: PathBuf,
-    /// The sources that `--repository` gives on the command line, by the name of the repository.
-    named: BTreeMap<String, String>,
+    /// The remotes that `--repository` gives on the command line, by the name of the repository.
+    given_remotes: BTreeMap<String, String>,
     /// A lock for the folder of each clone, so that a clone fetches only one commit at a time.
     locks: Mutex<BTreeMap<PathBuf, Arc<tokio::sync::Mutex<()>>>>,
     /// The commits that a list page, such as the inbox, has tried to fetch in advance. Each commit is tried only once,
@@ -47,21 +47,26 @@ pub(crate) struct Clones {
 
 /// One clone. The first fetch creates it.
 #[derive(Clone)]
-pub(crate) struct Repository {
+pub(crate) struct BareClone {
     pub(super) git: Git,
     format: ObjectFormat,
     folder: PathBuf,
-    source: String,
+    remote: String,
     lock: Arc<tokio::sync::Mutex<()>>,
 }
 
 impl Clones {
-    pub(crate) fn new(folder: PathBuf, named: Vec<(String, String)>) -> Clones {
-        Clones { folder, named: named.into_iter().collect(), locks: Mutex::default(), prefetched: Mutex::default() }
+    pub(crate) fn new(folder: PathBuf, given_remotes: Vec<(String, String)>) -> Clones {
+        Clones {
+            folder,
+            given_remotes: given_remotes.into_iter().collect(),
+            locks: Mutex::default(),
+            prefetched: Mutex::default(),
+        }
     }
 
     /// Records that the commit is being fetched in advance. Returns `false` if that was recorded before.
-    fn is_first_prefetch(&self, commit: &ObjectId) -> bool {
+    fn record_prefetch(&self, commit: &ObjectId) -> bool {
         let mut prefetched = self.prefetched.lock().unwrap_or_else(PoisonError::into_inner);
         if prefetched.len() >= PREFETCHED_MAX {
             prefetched.clear();
@@ -75,7 +80,7 @@ impl Clones {
 ///
 /// # Errors
 /// [`Failure`] if none of them has it, or if the person may not read the repository.
-pub(super) fn source(context: &ConsoleContext, name: &Name) -> Result<String, Failure> {
+pub(super) fn remote_of(context: &ConsoleContext, name: &Name) -> Result<String, Failure> {
     context.check_may_read(name.as_str())?;
     let from_config = || Some(context.common.client("approver").ok()?.config().address_of(name.as_str())?.to_owned());
     let from_development = || {
@@ -87,39 +92,45 @@ pub(super) fn source(context: &ConsoleContext, name: &Name) -> Result<String, Fa
         let repository = view.rules.as_ref()?.repositories.iter().find(|it| it.name == *name)?;
         Some(repository.url.to_string())
     };
-    let from_command_line = context.clones.named.get(name.as_str()).cloned();
-    let source = from_command_line.or_else(from_config).or_else(from_development).or_else(from_journal).ok_or_else(|| {
+    let from_command_line = context.clones.given_remotes.get(name.as_str()).cloned();
+    let remote = from_command_line.or_else(from_config).or_else(from_development).or_else(from_journal).ok_or_else(|| {
         Failure::new(ExitCode::Usage, format!("the console does not know where the repository {name} is")).hint(format!(
             "start it again with --repository {name}=PATH-OR-URL, or add it under [repositories] in your client.toml"
         ))
     })?;
-    Ok(Path::new(&source).canonicalize().map_or(source, |it| it.display().to_string()))
+    Ok(Path::new(&remote).canonicalize().map_or(remote, |it| it.display().to_string()))
 }
 
-/// Returns the subject (the first line of the message) of each commit that the clone of the repository `name` already
-/// has, by commit id. `None` if `commits` is empty, or if the clone cannot be used.
-///
-/// Each entry of `commits` is a commit id and a flag. If the flag is set and the clone lacks the commit, a fetch starts
-/// in the background, so that a later call finds the commit.
-pub(crate) async fn subjects(
+/// A commit whose title a list page wants to show.
+pub(crate) struct CommitTitleRequest<'a> {
+    pub(crate) id: &'a [u8],
+    /// Whether to fetch the commit in the background if the clone lacks it, so that a later page can show its title.
+    pub(crate) should_prefetch: bool,
+}
+
+/// Returns the first line of the message of each commit that the clone of the repository `name` already has, by commit
+/// id. `None` if `commits` is empty, or if the clone cannot be used.
+pub(crate) async fn commit_titles(
     context: &ConsoleContext,
     name: &str,
-    commits: &[(&[u8], bool)],
+    commits: &[CommitTitleRequest<'_>],
 ) -> Option<BTreeMap<String, String>> {
-    let (_, format) = ObjectId::of_bytes(commits.first()?.0)?;
-    let repository = Repository::of(context, &name.parse().ok()?, format).ok()?;
+    let (_, format) = ObjectId::of_bytes(commits.first()?.id)?;
+    let repository = BareClone::of(context, &name.parse().ok()?, format).ok()?;
     let log =
         ["log", "--no-walk", "--ignore-missing", "--encoding=none", "--format=%H %<(300,trunc)%s"].map(str::to_owned);
-    let ids = commits.iter().filter(|(it, _)| it.len() * 2 == format.digits()).map(|(it, _)| hex::encode(it));
-    let listed = repository.list(&Vec::from_iter(log.into_iter().chain(ids))).await.unwrap_or_default();
+    let ids = commits.iter().map(|it| it.id).filter(|id| id.len() * 2 == format.digits()).map(hex::encode);
+    let listed = repository.read_all(&Vec::from_iter(log.into_iter().chain(ids))).await.unwrap_or_default();
     let listed = String::from_utf8_lossy(&listed);
     let lines = listed.lines().filter_map(|it| it.split_once(' '));
-    let subjects = BTreeMap::from_iter(lines.map(|(id, subject)| (id.to_owned(), subject.trim_end().to_owned())));
-    let wanted =
-        commits.iter().filter(|(_, is_wanted)| *is_wanted).filter_map(|(it, _)| Some(ObjectId::of_bytes(it)?.0));
-    let missing = Vec::from_iter(
-        wanted.filter(|it| !subjects.contains_key(&it.to_string()) && context.clones.is_first_prefetch(it)),
-    );
+    let titles = BTreeMap::from_iter(lines.map(|(id, title)| (id.to_owned(), title.trim_end().to_owned())));
+    let wanted = commits.iter().filter(|it| it.should_prefetch).filter_map(|it| ObjectId::of_bytes(it.id));
+    let mut missing = Vec::new();
+    for (commit, _) in wanted {
+        if !titles.contains_key(&commit.to_string()) && context.clones.record_prefetch(&commit) {
+            missing.push(commit);
+        }
+    }
     world::spawn(async move {
         for commit in missing {
             // Drop the error: the page of the intent fetches again, and shows why the fetch fails.
@@ -128,22 +139,22 @@ pub(crate) async fn subjects(
             }
         }
     });
-    Some(subjects)
+    Some(titles)
 }
 
-impl Repository {
+impl BareClone {
     /// The clone of the repository `name`. Does not create the clone, and fetches nothing.
     ///
     /// # Errors
-    /// As [`source`].
-    pub(crate) fn of(context: &ConsoleContext, name: &Name, format: ObjectFormat) -> Result<Repository, Failure> {
+    /// As [`remote_of`].
+    pub(crate) fn of(context: &ConsoleContext, name: &Name, format: ObjectFormat) -> Result<BareClone, Failure> {
         let clones = &context.clones;
-        let source = source(context, name)?;
+        let remote = remote_of(context, name)?;
         // A name may contain a slash, so the folder is named after the digest of the name.
         let folder = clones.folder.join(format!("{}-{}.git", Digest::of(name.as_str().as_bytes()), format.digits()));
         let mut locks = clones.locks.lock().unwrap_or_else(PoisonError::into_inner);
         let lock = Arc::clone(locks.entry(folder.clone()).or_default());
-        Ok(Repository { git: Git::of_directory(&folder), format, folder, source, lock })
+        Ok(BareClone { git: Git::of_directory(&folder), format, folder, remote, lock })
     }
 
     /// Runs git in the clone. Returns the output, and whether it was cut off at `bytes_max`.
@@ -156,7 +167,7 @@ impl Repository {
     }
 
     /// Runs git in the clone, and returns the whole output. Fails if the output exceeds `LIST_BYTES_MAX`.
-    pub(super) async fn list<S: AsRef<OsStr>>(&self, arguments: &[S]) -> Result<Vec<u8>, Failure> {
+    pub(super) async fn read_all<S: AsRef<OsStr>>(&self, arguments: &[S]) -> Result<Vec<u8>, Failure> {
         match self.read(arguments, LIST_BYTES_MAX).await? {
             (listed, false) => Ok(listed),
             (_, true) => Err(Failure::new(
@@ -178,8 +189,8 @@ impl Repository {
 
     /// Fetches a commit with its history, unless the clone has it. Stops waiting and fails after `FETCH_WAIT`, while
     /// the fetch continues in the background.
-    pub(super) async fn obtain(&self, commit: &ObjectId) -> Result<(), Failure> {
-        if self.has(commit).await {
+    pub(super) async fn fetch_commit_or_time_out(&self, commit: &ObjectId) -> Result<(), Failure> {
+        if self.has_commit(commit).await {
             return Ok(());
         }
         let repository = self.clone();
@@ -197,25 +208,28 @@ impl Repository {
     ///
     /// # Errors
     /// [`Failure`] if the repository does not deliver a file with this digest.
-    pub(crate) async fn stored(&self, prefix: &str, digest: &Digest) -> Result<Vec<u8>, Failure> {
+    pub(crate) async fn stored_file(&self, prefix: &str, digest: &Digest) -> Result<Vec<u8>, Failure> {
         let reference = format!("{prefix}{digest}");
-        self.file(&reference, &reference, digest).await
+        self.read_or_fetch(&reference, &reference, digest).await
     }
 
     /// The log of a check. Looks under the log's own ref first, and then in the archive of logs.
     pub(crate) async fn log(&self, digest: &Digest) -> Result<Vec<u8>, Failure> {
-        let failure = match self.stored(LOGS, digest).await {
+        let failure = match self.stored_file(LOGS, digest).await {
             Ok(log) => return Ok(log),
             Err(failure) => failure,
         };
         let archive = log_archive(digest);
-        let archived = self.file(&archive, &format!("{archive}:{digest}"), digest).await;
-        archived.map_err(|it| Failure { text: format!("{}; in the archive: {}", failure.text, it.text), ..failure })
+        let archived = self.read_or_fetch(&archive, &format!("{archive}:{digest}"), digest).await;
+        archived.map_err(|archive_failure| Failure {
+            text: format!("{}; in the archive: {}", failure.text, archive_failure.text),
+            ..failure
+        })
     }
 
     /// Reads the git object `name`, whose content must match `digest`. If the clone lacks that content, fetches
     /// `reference` and reads again.
-    async fn file(&self, reference: &str, name: &str, digest: &Digest) -> Result<Vec<u8>, Failure> {
+    async fn read_or_fetch(&self, reference: &str, name: &str, digest: &Digest) -> Result<Vec<u8>, Failure> {
         let read = async || {
             let (content, _) = self.read(&["cat-file", "blob", name], LOG_BYTES_MAX).await.ok()?;
             (Digest::of(&content) == *digest).then_some(content)
@@ -236,7 +250,7 @@ impl Repository {
         // Two runs of `git init` in one folder can fail. The clone's own lock would make a page wait for a long fetch.
         static CREATION: tokio::sync::Mutex<()> = tokio::sync::Mutex::const_new(());
         let _only_creation = CREATION.lock().await;
-        if self.list(&["cat-file", "-e", &self.empty_file()]).await.is_ok() {
+        if self.read_all(&["cat-file", "-e", &self.empty_file()]).await.is_ok() {
             return Ok(());
         }
         file::create_private_folder(&self.folder)?;
@@ -244,8 +258,8 @@ impl Repository {
             ObjectFormat::Sha1 => "--object-format=sha1",
             ObjectFormat::Sha256 => "--object-format=sha256",
         };
-        self.list(&["init", "--quiet", "--bare", "--template=", format]).await?;
-        self.list(&["hash-object", "-w", "--stdin"]).await?;
+        self.read_all(&["init", "--quiet", "--bare", "--template=", format]).await?;
+        self.read_all(&["hash-object", "-w", "--stdin"]).await?;
         Ok(())
     }
 
@@ -255,20 +269,20 @@ impl Repository {
     }
 
     /// Whether the clone has the commit with all its objects. Skips the history that earlier fetches have brought.
-    async fn has(&self, commit: &ObjectId) -> bool {
-        self.list(&["rev-list", "--quiet", "--objects", &commit.to_string(), "--not", "--glob=refs/fetched"])
+    async fn has_commit(&self, commit: &ObjectId) -> bool {
+        self.read_all(&["rev-list", "--quiet", "--objects", &commit.to_string(), "--not", "--glob=refs/fetched"])
             .await
             .is_ok()
     }
 
-    /// Like [`Repository::obtain`], but waits until the fetch has ended.
+    /// Like [`BareClone::fetch_commit_or_time_out`], but waits until the fetch has ended.
     pub(crate) async fn fetch_commit(&self, commit: &ObjectId) -> Result<(), Failure> {
         let _only_fetch = self.lock.lock().await;
-        if self.has(commit).await {
+        if self.has_commit(commit).await {
             return Ok(());
         }
         self.create().await?;
-        // Keep the commit under a ref, because git tells the source what the clone has by listing its refs. The ref is
+        // Keep the commit under a ref, because git tells the remote what the clone has by listing its refs. The ref is
         // named after the first two hex digits of the id, so there are at most 256 such refs.
         let local_ref = format!("refs/fetched/{:.2}", commit.to_string());
         let refspec = format!("+{commit}:{local_ref}");
@@ -285,10 +299,11 @@ impl Repository {
             }
             other => other,
         };
-        fetched.map_err(|it| Failure::from(it).hint("name the gated repository with --repository NAME=PATH-OR-URL"))
+        fetched
+            .map_err(|error| Failure::from(error).hint("name the gated repository with --repository NAME=PATH-OR-URL"))
     }
 
-    /// Runs `git fetch` from the source. Only the person's own git settings say how to connect. If the console was
+    /// Runs `git fetch` from the remote. Only the person's own git settings say how to connect. If the console was
     /// started inside a repository, that repository's settings are ignored, because they can name programs to run.
     async fn fetch(&self, options: &[&str], refspec: &str, within: Duration) -> Result<(), GitError> {
         let mut arguments = checked_fetch(&[
@@ -299,7 +314,7 @@ impl Repository {
             "--no-write-fetch-head",
         ]);
         arguments.extend(options);
-        arguments.extend(["--end-of-options", &self.source, refspec]);
+        arguments.extend(["--end-of-options", &self.remote, refspec]);
         self.git.for_remote().run_limited(&arguments, LIST_BYTES_MAX, within).await.map(drop)
     }
 }

@@ -1,7 +1,7 @@
 //! Asks git for the commits, files and lines between two commits.
 //!
-//! A page takes the `Range` of a landing, which is the branch with its old and new commit. Opening the range fetches
-//! both commits into the console's clone, and gives a `Comparison`, whose methods run git in that clone.
+//! A page opens the `CommitRange` of a landing. That fetches both commits into the console's clone, and gives a
+//! `Comparison`, whose methods run git in that clone.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -11,10 +11,10 @@ use redlatch_client::{ExitCode, Failure};
 use redlatch_types::Bytes;
 use redlatch_types::records::{ActionPayload, CheckRule, GitRef, Intent, Text};
 
-use super::clones::{self, Repository};
-use super::diff::{self, FileChange, Patch};
+use super::clones::{self, BareClone};
+use super::diff::{self, FileChange, FilePatch};
 use crate::ConsoleContext;
-use crate::request::{Query, invalid};
+use crate::request::{UrlQuery, invalid};
 
 /// How many commits are read at a time.
 pub(super) const COMMITS_MAX: usize = 100;
@@ -24,11 +24,11 @@ const COMMIT_BYTES_MAX: u64 = 64 << 10;
 pub(super) const FILE_BYTES_MAX: u64 = 128 << 20;
 
 /// With these options no setting, attribute or program can change a comparison.
-const EXACT: [&str; 4] = ["--no-color", "--no-ext-diff", "--no-textconv", "--ignore-submodules=none"];
+const EXACT_DIFF_OPTIONS: [&str; 4] = ["--no-color", "--no-ext-diff", "--no-textconv", "--ignore-submodules=none"];
 
 /// The move of a branch from the commit `old` to the commit `new`.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Range {
+pub(crate) struct CommitRange {
     pub(crate) branch: GitRef,
     /// Empty if there is nothing to compare with.
     pub(crate) old: Bytes,
@@ -37,15 +37,15 @@ pub(crate) struct Range {
 
 /// A range whose commits are fetched.
 pub(crate) struct Comparison {
-    pub(super) range: Range,
-    pub(crate) repository: Repository,
+    pub(super) range: CommitRange,
+    pub(crate) repository: BareClone,
     /// The named checks of the ref.
     pub(super) checks: Vec<CheckRule>,
 }
 
 /// What a commit says about itself.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Commit {
+pub(crate) struct CommitDescription {
     pub(super) id: String,
     /// The id of the first parent. Empty if the commit has no parent.
     pub(super) parent: String,
@@ -54,15 +54,21 @@ pub(crate) struct Commit {
     pub(super) message: String,
 }
 
-impl Commit {
-    pub(crate) fn subject(&self) -> &str {
+impl CommitDescription {
+    pub(crate) fn title(&self) -> &str {
         self.message.lines().next().unwrap_or_default()
     }
 }
 
+/// How many commits a branch loses and gains when it moves.
+pub(super) struct CommitCounts {
+    pub(super) lost: usize,
+    pub(super) gained: usize,
+}
+
 /// Which part of a file's patch to read.
 #[derive(Clone, Copy)]
-pub(super) struct Window {
+pub(super) struct PatchWindow {
     /// How many rows to skip, because the page shows them already.
     pub(super) skip: usize,
     /// Whether to read all unchanged lines too.
@@ -70,30 +76,30 @@ pub(super) struct Window {
     pub(super) bytes_max: u64,
 }
 
-impl Window {
+impl PatchWindow {
     /// The window for lines that the person has asked to load. It allows the largest patch.
-    pub(super) fn on_demand(skip: usize, is_whole: bool) -> Window {
-        Window { skip, is_whole, bytes_max: FILE_BYTES_MAX }
+    pub(super) fn on_demand(skip: usize, is_whole: bool) -> PatchWindow {
+        PatchWindow { skip, is_whole, bytes_max: FILE_BYTES_MAX }
     }
 }
 
-impl Range {
+impl CommitRange {
     /// `None` unless the intent lands or adopts a commit.
-    pub(crate) fn of_intent(intent: &Intent) -> Option<Range> {
+    pub(crate) fn of_intent(intent: &Intent) -> Option<CommitRange> {
         let (ActionPayload::Land(land) | ActionPayload::AdoptHead(land)) = &intent.payload else {
             return None;
         };
-        (!land.new.0.is_empty()).then(|| Range {
+        (!land.new.0.is_empty()).then(|| CommitRange {
             branch: land.resource.clone(),
             old: land.base_commit(intent.base.as_ref()).clone(),
             new: land.new.clone(),
         })
     }
 
-    pub(crate) fn of_query(query: &Query) -> Result<Range, Failure> {
+    pub(crate) fn of_query(query: &UrlQuery) -> Result<CommitRange, Failure> {
         let id =
             |name| hex::decode(query.get::<String>(name)?.unwrap_or_default()).map(Bytes).map_err(|_| invalid(name));
-        Ok(Range {
+        Ok(CommitRange {
             branch: GitRef {
                 repository: query.require("repository")?,
                 reference: Text::lossy(&query.require::<String>("ref")?),
@@ -103,22 +109,23 @@ impl Range {
         })
     }
 
-    pub(crate) fn query(&self) -> Query {
-        let branch = Query::default().with("repository", &self.branch.repository).with("ref", &self.branch.reference);
+    pub(crate) fn query(&self) -> UrlQuery {
+        let branch =
+            UrlQuery::default().with("repository", &self.branch.repository).with("ref", &self.branch.reference);
         branch.with("old", hex::encode(&self.old.0)).with("new", hex::encode(&self.new.0))
     }
 
     /// Fetches both commits, and checks their content against their ids.
     ///
     /// # Errors
-    /// [`Failure`] if the source does not have the commits, or if git fails or takes too long.
+    /// [`Failure`] if the remote does not have the commits, or if git fails or takes too long.
     pub(super) async fn open(&self, context: &ConsoleContext) -> Result<Comparison, Failure> {
         let no_commit = || Failure::new(ExitCode::Refused, "the intent does not name a commit");
         let (_, format) = ObjectId::of_bytes(&self.new.0).ok_or_else(no_commit)?;
-        let repository = Repository::of(context, &self.branch.repository, format)?;
+        let repository = BareClone::of(context, &self.branch.repository, format)?;
         for id in [&self.new, &self.old].into_iter().filter(|it| !it.0.is_empty()) {
             let id = ObjectId::parse(&hex::encode(&id.0), format).ok_or_else(no_commit)?;
-            repository.obtain(&id).await?;
+            repository.fetch_commit_or_time_out(&id).await?;
             let (_, is_cut) = repository.read(&["cat-file", "commit", &id.to_string()], COMMIT_BYTES_MAX).await?;
             if is_cut {
                 let text = format!("the description of commit {id} is too long to show it here");
@@ -127,7 +134,7 @@ impl Range {
             repository.git.commit(&id, format)?;
         }
         let view = context.live();
-        let checks = view.rules.iter().flat_map(|it| it.constitution.possible_checks_of(&self.branch));
+        let checks = view.rules.iter().flat_map(|rules| rules.constitution.possible_checks_of(&self.branch));
         Ok(Comparison { range: self.clone(), repository, checks: checks.cloned().collect() })
     }
 
@@ -140,11 +147,11 @@ impl Range {
     }
 
     /// The command that shows the change in a terminal.
-    pub(super) fn reading_command(&self, context: &ConsoleContext) -> String {
+    pub(super) fn terminal_command(&self, context: &ConsoleContext) -> String {
         let [old, new] = self.trees();
         let quoted = |text: &str| format!("'{}'", text.replace('\'', r"'\''"));
         let diff = format!("diff --no-ext-diff --no-textconv {old} {new}");
-        match clones::source(context, &self.branch.repository) {
+        match clones::remote_of(context, &self.branch.repository) {
             Err(_) => format!("git {diff}"),
             Ok(path) if Path::new(&path).is_dir() => format!("git -C {} {diff}", quoted(&path)),
             Ok(url) => format!("git fetch -- {} {new} && git {diff}", quoted(&url)),
@@ -155,34 +162,51 @@ impl Range {
 impl Comparison {
     /// The range as git's `OLD..NEW` or `OLD...NEW`. Without an old commit, returns only `NEW`, which selects the whole
     /// history.
-    fn span(&self, dots: &str) -> String {
+    fn revision_range(&self, dots: &str) -> String {
         if self.range.old.0.is_empty() { hex::encode(&self.range.new.0) } else { self.range.trees().join(dots) }
     }
 
-    /// How many commits the ref loses, and how many it gains.
-    pub(super) async fn counts(&self) -> Result<(usize, usize), Failure> {
-        let counted = self.repository.list(&["rev-list", "--count", "--left-right", &self.span("...")]).await?;
+    pub(super) async fn commit_counts(&self) -> Result<CommitCounts, Failure> {
+        let counted =
+            self.repository.read_all(&["rev-list", "--count", "--left-right", &self.revision_range("...")]).await?;
         let counted = String::from_utf8_lossy(&counted);
-        let counts =
-            counted.trim().split_once('\t').and_then(|(lost, gained)| Some((lost.parse().ok()?, gained.parse().ok()?)));
+        let counts = counted
+            .trim()
+            .split_once('\t')
+            .and_then(|(lost, gained)| Some(CommitCounts { lost: lost.parse().ok()?, gained: gained.parse().ok()? }));
         Ok(counts.ok_or(GitError::Unreadable("rev-list"))?)
     }
 
     /// The commits after the first `skip`, the latest first. Returns up to [`COMMITS_MAX`] + 1 commits: the extra
     /// commit tells the caller that more follow.
-    pub(super) async fn commits(&self, skip: usize) -> Result<Vec<Commit>, Failure> {
+    pub(super) async fn commits(&self, skip: usize) -> Result<Vec<CommitDescription>, Failure> {
         let skip = format!("--skip={skip}");
         let count = format!("--max-count={}", COMMITS_MAX + 1);
         let format = "--format=%H%n%P%n%an <%ae>%n%cn <%ce>%n%B";
         let listed = self
             .repository
-            .list(&["log", "-z", "--topo-order", "--encoding=none", format, &skip, &count, &self.span("..")])
+            .read_all(&[
+                "log",
+                "-z",
+                "--topo-order",
+                "--encoding=none",
+                format,
+                &skip,
+                &count,
+                &self.revision_range(".."),
+            ])
             .await?;
         let commit = |text: &str| {
             let mut parts = text.splitn(5, '\n');
             let [id, parents, author, committer, message] =
                 [(); 5].map(|()| parts.next().unwrap_or_default().trim_end().to_owned());
-            Commit { id, parent: parents.split(' ').next().unwrap_or_default().to_owned(), author, committer, message }
+            CommitDescription {
+                id,
+                parent: parents.split(' ').next().unwrap_or_default().to_owned(),
+                author,
+                committer,
+                message,
+            }
         };
         Ok(String::from_utf8_lossy(&listed).split_terminator('\0').map(commit).collect())
     }
@@ -192,29 +216,38 @@ impl Comparison {
     pub(super) async fn transient_paths(&self, changed: &[FileChange]) -> Result<BTreeSet<Vec<u8>>, Failure> {
         let listed = self
             .repository
-            .list(&["log", "-z", "--format=", "--name-only", "--no-renames", "--diff-filter=A", &self.span("..")])
+            .read_all(&[
+                "log",
+                "-z",
+                "--format=",
+                "--name-only",
+                "--no-renames",
+                "--diff-filter=A",
+                &self.revision_range(".."),
+            ])
             .await?;
         let changed = BTreeSet::from_iter(changed.iter().map(|it| &*it.path));
-        let paths = listed.split(|it| *it == 0).filter(|it| !it.is_empty() && !changed.contains(it));
+        let paths = listed.split(|it| *it == 0).filter(|path| !path.is_empty() && !changed.contains(path));
         Ok(paths.map(<[u8]>::to_vec).collect())
     }
 
     pub(super) async fn files(&self) -> Result<Vec<FileChange>, Failure> {
         let [old, new] = self.range.trees();
         let arguments = |form| {
-            [&["diff-tree", "-r", "--find-renames", "--no-abbrev", "-z", form], &EXACT[..], &[&old, &new]].concat()
+            [&["diff-tree", "-r", "--find-renames", "--no-abbrev", "-z", form], &EXACT_DIFF_OPTIONS[..], &[&old, &new]]
+                .concat()
         };
-        let raw = self.repository.list(&arguments("--raw")).await?;
-        let counts = self.repository.list(&arguments("--numstat")).await?;
+        let raw = self.repository.read_all(&arguments("--raw")).await?;
+        let counts = self.repository.read_all(&arguments("--numstat")).await?;
         Ok(diff::files(&raw, &counts).ok_or(GitError::Unreadable("diff-tree"))?)
     }
 
     /// The lines of one file's patch. A binary file is compared as if it were text.
-    pub(super) async fn patch(&self, file: &FileChange, window: Window) -> Result<Patch, Failure> {
+    pub(super) async fn patch(&self, file: &FileChange, window: PatchWindow) -> Result<FilePatch, Failure> {
         let empty = self.repository.empty_file();
         let ids = file.blobs().map(|it| it.unwrap_or(&empty));
         let context_lines = format!("--unified={}", if window.is_whole { FILE_BYTES_MAX } else { 3 });
-        let arguments = [&["diff", "--text", &context_lines], &EXACT[..], &ids].concat();
+        let arguments = [&["diff", "--text", &context_lines], &EXACT_DIFF_OPTIONS[..], &ids].concat();
         let (patch, is_cut) = self.repository.read(&arguments, window.bytes_max).await?;
         Ok(diff::patch(&patch, is_cut, window.skip).ok_or(GitError::Unreadable("diff"))?)
     }

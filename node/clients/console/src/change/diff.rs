@@ -3,14 +3,12 @@
 //! ```text
 //!   diff-tree --raw -z       names, modes, ids ─┬─▶ FileChange, one for each file
 //!   diff-tree --numstat -z   numbers of lines  ─┘
-//!   diff of two ids          lines ───────────────▶ Patch
+//!   diff of two ids          lines ───────────────▶ FilePatch
 //! ```
 //!
 //! File names come only from the two `diff-tree` lists, where git does not quote them. Each patch compares two object
 //! ids, so it covers one file and contains no file name. So neither a crafted name nor a crafted line can appear to
 //! belong to another file.
-//!
-//! A *row* is one row of the table on the page. Each line of a patch is one row, unless the line is very long.
 
 /// Most rows, and about the most bytes, that are read from a patch at a time.
 const ROWS_MAX: usize = 2_000;
@@ -20,7 +18,7 @@ const ROW_BYTES_MAX: usize = 64 << 10;
 
 /// What a path is in one commit, according to its git mode.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Kind {
+pub(super) enum PathKind {
     Absent,
     File,
     Executable,
@@ -30,16 +28,16 @@ pub(super) enum Kind {
 
 /// Whether a line of a patch is unchanged, added or removed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Sign {
+pub(super) enum DiffSign {
     Same,
     Added,
     Removed,
 }
 
-/// A line of a patch.
+/// One row of the page's table: a line of a patch, or a part of a very long line.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Line {
-    pub(super) sign: Sign,
+pub(super) struct PatchRow {
+    pub(super) sign: DiffSign,
     /// Its number before the change. `None` for an added line.
     pub(super) old: Option<u32>,
     /// Its number after the change. `None` for a removed line.
@@ -51,13 +49,13 @@ pub(super) struct Line {
 
 /// A part of one file's patch.
 #[derive(Debug, Default)]
-pub(super) struct Patch {
+pub(super) struct FilePatch {
     /// The rows that were read. Each hunk is a run of consecutive lines.
-    pub(super) hunks: Vec<Vec<Line>>,
-    pub(super) rest: Rest,
+    pub(super) hunks: Vec<Vec<PatchRow>>,
+    pub(super) rest: PatchRemainder,
 }
 
-impl Patch {
+impl FilePatch {
     pub(super) fn rows(&self) -> usize {
         self.hunks.iter().map(Vec::len).sum()
     }
@@ -65,12 +63,19 @@ impl Patch {
 
 /// What follows the rows that were read.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) enum Rest {
+pub(super) enum PatchRemainder {
     #[default]
     Nothing,
     MoreRows,
     /// Git's output was cut off at the size limit, so the remaining rows cannot be read.
     Cut,
+}
+
+/// How many lines a change adds to a file, and how many it removes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct LineCounts {
+    pub(super) added: u64,
+    pub(super) removed: u64,
 }
 
 /// The change of one file.
@@ -79,36 +84,36 @@ pub(super) struct FileChange {
     /// The name before the change. The same as `path`, unless the file was renamed.
     pub(super) old_path: Vec<u8>,
     pub(super) path: Vec<u8>,
-    pub(super) old_kind: Kind,
-    pub(super) new_kind: Kind,
-    /// Numbers of added and removed lines. `None` for a binary file.
-    pub(super) counts: Option<(u64, u64)>,
+    pub(super) old_kind: PathKind,
+    pub(super) new_kind: PathKind,
+    /// `None` for a binary file.
+    pub(super) counts: Option<LineCounts>,
     pub(super) old_id: String,
     pub(super) new_id: String,
 }
 
 impl FileChange {
     pub(super) fn is_submodule(&self) -> bool {
-        self.old_kind == Kind::Submodule || self.new_kind == Kind::Submodule
+        self.old_kind == PathKind::Submodule || self.new_kind == PathKind::Submodule
     }
 
     /// The object ids of the content before and after the change. `None` for a side on which the file is absent or is a
     /// submodule, because the repository has no content for that side.
     pub(super) fn blobs(&self) -> [Option<&str>; 2] {
         let sides = [(self.old_kind, &*self.old_id), (self.new_kind, &*self.new_id)];
-        sides.map(|(kind, id)| (!matches!(kind, Kind::Absent | Kind::Submodule)).then_some(id))
+        sides.map(|(kind, id)| (!matches!(kind, PathKind::Absent | PathKind::Submodule)).then_some(id))
     }
 }
 
 /// Combines the output of `--raw` and of `--numstat`. `None` if a list is malformed, or if they contradict each other.
 pub(super) fn files(raw: &[u8], counts: &[u8]) -> Option<Vec<FileChange>> {
-    let mut files = names(raw)?;
+    let mut files = parse_raw_list(raw)?;
     add_counts(&mut files, counts)?;
     Some(files)
 }
 
 /// Reads `:OLD_MODE NEW_MODE OLD_ID NEW_ID STATUS`, then one name, or two for a rename. A zero byte follows each.
-fn names(raw: &[u8]) -> Option<Vec<FileChange>> {
+fn parse_raw_list(raw: &[u8]) -> Option<Vec<FileChange>> {
     let mut fields = raw.split(|byte| *byte == 0);
     let mut files = Vec::new();
     loop {
@@ -134,13 +139,13 @@ fn names(raw: &[u8]) -> Option<Vec<FileChange>> {
     }
 }
 
-fn kind(mode: &str) -> Option<Kind> {
+fn kind(mode: &str) -> Option<PathKind> {
     Some(match mode {
-        "000000" => Kind::Absent,
-        "100644" => Kind::File,
-        "100755" => Kind::Executable,
-        "120000" => Kind::Link,
-        "160000" => Kind::Submodule,
+        "000000" => PathKind::Absent,
+        "100644" => PathKind::File,
+        "100755" => PathKind::Executable,
+        "120000" => PathKind::Link,
+        "160000" => PathKind::Submodule,
         _ => return None,
     })
 }
@@ -166,18 +171,19 @@ fn add_counts(files: &mut [FileChange], counts: &[u8]) -> Option<()> {
             return None;
         }
         // Git prints hyphens for a binary file.
-        file.counts = number(added).zip(number(removed));
+        file.counts = number(added).zip(number(removed)).map(|(added, removed)| LineCounts { added, removed });
     }
     Some(())
 }
 
 /// Reads the rows that follow the first `skip`. `is_cut` says that `text` is not the whole patch. `None` if the
 /// patch is malformed.
-pub(super) fn patch(text: &[u8], is_cut: bool, skip: usize) -> Option<Patch> {
+pub(super) fn patch(text: &[u8], is_cut: bool, skip: usize) -> Option<FilePatch> {
     // A cut patch can end inside a line, so drop a last line that has no line feed.
     let lines = text.split_inclusive(|it| *it == b'\n').filter_map(|it| it.strip_suffix(b"\n"));
     let mut lines = lines.skip_while(|it| !it.starts_with(b"@@ ")).peekable();
-    let mut patch = Patch { hunks: Vec::new(), rest: if is_cut { Rest::Cut } else { Rest::Nothing } };
+    let mut patch =
+        FilePatch { hunks: Vec::new(), rest: if is_cut { PatchRemainder::Cut } else { PatchRemainder::Nothing } };
     // The line numbers that remain in the current hunk.
     let mut old = 0..0;
     let mut new = 0..0;
@@ -186,9 +192,9 @@ pub(super) fn patch(text: &[u8], is_cut: bool, skip: usize) -> Option<Patch> {
     let mut begins_hunk = true;
     while let Some(line) = lines.next() {
         let (sign, (old_number, new_number)) = match line.first()? {
-            b' ' => (Sign::Same, (Some(old.next()?), Some(new.next()?))),
-            b'+' => (Sign::Added, (None, Some(new.next()?))),
-            b'-' => (Sign::Removed, (Some(old.next()?), None)),
+            b' ' => (DiffSign::Same, (Some(old.next()?), Some(new.next()?))),
+            b'+' => (DiffSign::Added, (None, Some(new.next()?))),
+            b'-' => (DiffSign::Removed, (Some(old.next()?), None)),
             // The current hunk is complete, so this line must be the header of the next hunk.
             _ if old.is_empty() && new.is_empty() => {
                 [old, new] = line_numbers(line)?;
@@ -206,14 +212,14 @@ pub(super) fn patch(text: &[u8], is_cut: bool, skip: usize) -> Option<Patch> {
                 continue;
             }
             if rows - skip > ROWS_MAX || bytes >= BYTES_MAX {
-                return Some(Patch { rest: Rest::MoreRows, ..patch });
+                return Some(FilePatch { rest: PatchRemainder::MoreRows, ..patch });
             }
             if std::mem::take(&mut begins_hunk) {
                 patch.hunks.push(Vec::new());
             }
             let end = line.len().min(start + ROW_BYTES_MAX);
             bytes += end - start;
-            patch.hunks.last_mut()?.push(Line {
+            patch.hunks.last_mut()?.push(PatchRow {
                 sign,
                 old: old_number,
                 new: new_number,
@@ -261,12 +267,12 @@ mod tests {
             (None, Some(4), "diff --git a/x b/x", true),
             (None, Some(5), "@@ -1 +1 @@", false),
         ];
-        assert_eq!((lines, read.rest), (expected.into(), Rest::Nothing));
+        assert_eq!((lines, read.rest), (expected.into(), PatchRemainder::Nothing));
     }
 
     #[test]
     fn says_what_was_not_read() {
-        assert_eq!(patch(&PATCH[..60], true, 0).unwrap().rest, Rest::Cut);
+        assert_eq!(patch(&PATCH[..60], true, 0).unwrap().rest, PatchRemainder::Cut);
         assert!(patch(&PATCH[..60], false, 0).is_none());
     }
 

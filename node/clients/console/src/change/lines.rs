@@ -7,21 +7,21 @@ use maud::{Html, html};
 use redlatch_client::escape;
 use similar::{Algorithm, DiffTag, capture_diff_slices};
 
-use super::diff::{Line, Sign};
-use super::syntax::Syntax;
+use super::diff::{DiffSign, PatchRow};
+use super::syntax::SyntaxHighlighter;
 
 /// Longer lines are not compared word by word, because that takes quadratic time.
 const COMPARED_BYTES_MAX: usize = 500;
 
 /// The table of a patch, with a row for each line: its old and new number, its sign and its text.
-pub(super) fn table(hunks: &[Vec<Line>], syntax: &mut Syntax) -> Html {
+pub(super) fn table(hunks: &[Vec<PatchRow>], syntax: &mut SyntaxHighlighter) -> Html {
     html! {
         @if !hunks.is_empty() {
             table.lines {
                 @for hunk in hunks {
                     tbody {
                         @for (line, changed) in hunk.iter().zip(changed_words(hunk)) {
-                            (row(line, &looks(&changed, &syntax.classes(&line.text))))
+                            (row(line, &styles(&changed, &syntax.classes(&line.text))))
                         }
                     }
                 }
@@ -30,18 +30,18 @@ pub(super) fn table(hunks: &[Vec<Line>], syntax: &mut Syntax) -> Html {
     }
 }
 
-fn row(line: &Line, looks: &[Look]) -> Html {
+fn row(line: &PatchRow, styles: &[TextStyle]) -> Html {
     let (class, sign) = match line.sign {
-        Sign::Same => ("same", " "),
-        Sign::Added => ("added", "+"),
-        Sign::Removed => ("removed", "-"),
+        DiffSign::Same => ("same", " "),
+        DiffSign::Added => ("added", "+"),
+        DiffSign::Removed => ("removed", "-"),
     };
     html! {
         tr class=(class) {
             @for number in [line.old, line.new] { td.number { @if let Some(number) = number { (number) } } }
             td.sign { (sign) }
             td.text {
-                (text(&line.text, true, looks))
+                (text(&line.text, Tabs::Kept, styles))
                 @if !line.has_line_feed { " " mark { "no line feed at the end" } }
             }
         }
@@ -50,16 +50,16 @@ fn row(line: &Line, looks: &[Look]) -> Html {
 
 /// For each byte of each line, whether the byte is in a changed word. Pairs each run of removed lines, in order, with
 /// the added lines that follow it. A line without a partner gets an empty list.
-fn changed_words(hunk: &[Line]) -> Vec<Vec<bool>> {
+fn changed_words(hunk: &[PatchRow]) -> Vec<Vec<bool>> {
     let mut changed = vec![Vec::new(); hunk.len()];
     // The indexes of the latest removed lines that are not paired with an added line yet.
     let mut removed = 0..0;
     for (at, line) in hunk.iter().enumerate() {
         match line.sign {
-            Sign::Same => removed = 0..0,
-            Sign::Removed if removed.end == at => removed.end += 1,
-            Sign::Removed => removed = at..at + 1,
-            Sign::Added => {
+            DiffSign::Same => removed = 0..0,
+            DiffSign::Removed if removed.end == at => removed.end += 1,
+            DiffSign::Removed => removed = at..at + 1,
+            DiffSign::Added => {
                 if let Some(old) = removed.next() {
                     [changed[old], changed[at]] = compare(&hunk[old].text, &line.text);
                 }
@@ -76,8 +76,8 @@ fn compare(old: &[u8], new: &[u8]) -> [Vec<bool>; 2] {
     if old.len().max(new.len()) > COMPARED_BYTES_MAX {
         return changed;
     }
-    let is_word = |it: &u8| it.is_ascii_alphanumeric() || *it == b'_' || !it.is_ascii();
-    let words = [old, new].map(|it| Vec::from_iter(it.chunk_by(|a, b| is_word(a) && is_word(b))));
+    let is_word = |byte: &u8| byte.is_ascii_alphanumeric() || *byte == b'_' || !byte.is_ascii();
+    let words = [old, new].map(|text| Vec::from_iter(text.chunk_by(|a, b| is_word(a) && is_word(b))));
     for step in capture_diff_slices(Algorithm::Myers, &words[0], &words[1]) {
         for (side, range) in [step.old_range(), step.new_range()].into_iter().enumerate() {
             let bytes = words[side][range].iter().copied().flatten();
@@ -95,17 +95,32 @@ fn compare(old: &[u8], new: &[u8]) -> [Vec<bool>; 2] {
 /// Two values, each with its changed words marked.
 pub(crate) fn before_and_after(old: &str, new: &str) -> [Html; 2] {
     let [in_old, in_new] = compare(old.as_bytes(), new.as_bytes());
-    [text(old.as_bytes(), false, &looks(&in_old, &[])), text(new.as_bytes(), false, &looks(&in_new, &[]))]
+    [
+        text(old.as_bytes(), Tabs::Escaped, &styles(&in_old, &[])),
+        text(new.as_bytes(), Tabs::Escaped, &styles(&in_new, &[])),
+    ]
 }
 
 /// Shows the path of a file, with unusual characters escaped.
-pub(crate) fn name(path: &[u8]) -> Html {
-    text(path, false, &[])
+pub(crate) fn escaped_path(path: &[u8]) -> Html {
+    text(path, Tabs::Escaped, &[])
+}
+
+/// Whether a tab is shown as it is, or as an escape.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Tabs {
+    Kept,
+    Escaped,
+}
+
+struct StyledText {
+    text: String,
+    style: TextStyle,
 }
 
 /// How a part of a text is shown.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Look {
+enum TextStyle {
     Plain,
     /// Part of a changed word.
     Changed,
@@ -115,57 +130,57 @@ enum Look {
     Coloured(&'static str),
 }
 
-/// The look of each byte. A changed word has no colour, because its background leaves too little contrast.
-fn looks(changed: &[bool], classes: &[Option<&'static str>]) -> Vec<Look> {
-    let look = |at: usize| match (changed.get(at), classes.get(at)) {
-        (Some(true), _) => Look::Changed,
-        (_, Some(&Some(class))) => Look::Coloured(class),
-        _ => Look::Plain,
+/// The style of each byte. A changed word has no colour, because its background leaves too little contrast.
+fn styles(changed: &[bool], classes: &[Option<&'static str>]) -> Vec<TextStyle> {
+    let style = |at: usize| match (changed.get(at), classes.get(at)) {
+        (Some(true), _) => TextStyle::Changed,
+        (_, Some(&Some(class))) => TextStyle::Coloured(class),
+        _ => TextStyle::Plain,
     };
-    (0..changed.len().max(classes.len())).map(look).collect()
+    (0..changed.len().max(classes.len())).map(style).collect()
 }
 
 /// Bytes as text, with each unusual character as a marked escape.
-fn text(bytes: &[u8], keeps_tabs: bool, looks: &[Look]) -> Html {
+fn text(bytes: &[u8], tabs: Tabs, styles: &[TextStyle]) -> Html {
     html! {
-        @for (text, look) in pieces(bytes, keeps_tabs, looks) {
-            @match look {
-                Look::Plain => (text),
-                Look::Changed => b { (text) },
-                Look::Escape => mark { (text) },
-                Look::Coloured(class) => span class=(class) { (text) },
+        @for piece in pieces(bytes, tabs, styles) {
+            @match piece.style {
+                TextStyle::Plain => (piece.text),
+                TextStyle::Changed => b { (piece.text) },
+                TextStyle::Escape => mark { (piece.text) },
+                TextStyle::Coloured(class) => span class=(class) { (piece.text) },
             }
         }
     }
 }
 
-/// Splits the text into pieces that each have one look, and replaces unusual characters by escapes.
+/// Splits the text into pieces that each have one style, and replaces unusual characters by escapes.
 ///
 /// A letter's neighbours decide whether the letter is unusual. So this escapes the text as a whole, and then walks
 /// through the original and the escaped text side by side, to find the characters that were escaped.
-fn pieces(bytes: &[u8], keeps_tabs: bool, looks: &[Look]) -> Vec<(String, Look)> {
-    let mut pieces: Vec<(String, Look)> = Vec::new();
-    let mut push = |text: &str, look: Look| match pieces.last_mut() {
-        Some((last, last_look)) if *last_look == look => last.push_str(text),
-        _ => pieces.push((text.to_owned(), look)),
+fn pieces(bytes: &[u8], tabs: Tabs, styles: &[TextStyle]) -> Vec<StyledText> {
+    let mut pieces: Vec<StyledText> = Vec::new();
+    let mut push = |text: &str, style: TextStyle| match pieces.last_mut() {
+        Some(last) if last.style == style => last.text.push_str(text),
+        _ => pieces.push(StyledText { text: text.to_owned(), style }),
     };
     let mut start = 0;
     for chunk in bytes.utf8_chunks() {
         let escaped = escape::line(chunk.valid());
         let mut rest = escaped.as_str();
         for (at, character) in chunk.valid().char_indices() {
-            let look = looks.get(start + at).copied().unwrap_or(Look::Plain);
+            let style = styles.get(start + at).copied().unwrap_or(TextStyle::Plain);
             if let Some(after) = rest.strip_prefix(character) {
-                push(character.encode_utf8(&mut [0; 4]), look);
+                push(character.encode_utf8(&mut [0; 4]), style);
                 rest = after;
                 continue;
             }
             let escape = character.escape_unicode().to_string();
             rest = rest.strip_prefix(escape.as_str()).unwrap_or_default();
-            if character == '\t' && keeps_tabs { push("\t", look) } else { push(&escape, Look::Escape) }
+            if character == '\t' && tabs == Tabs::Kept { push("\t", style) } else { push(&escape, TextStyle::Escape) }
         }
         for byte in chunk.invalid() {
-            push(&format!("\\x{byte:02x}"), Look::Escape);
+            push(&format!("\\x{byte:02x}"), TextStyle::Escape);
         }
         start += chunk.valid().len() + chunk.invalid().len();
     }
@@ -177,7 +192,7 @@ mod tests {
     use super::*;
 
     fn shown(text: &[u8]) -> String {
-        self::text(text, true, &[]).into_string()
+        self::text(text, Tabs::Kept, &[]).into_string()
     }
 
     #[test]
@@ -188,7 +203,7 @@ mod tests {
         assert_eq!(shown(b"caf\xe9\r"), r"caf<mark>\xe9\u{d}</mark>");
         // Only a real escape is marked, and not a text that looks like one.
         assert_eq!(shown(br"\u{202e}"), r"\u{202e}");
-        assert_eq!(name(b"a\tb\n").into_string(), r"a<mark>\u{9}</mark>b<mark>\u{a}</mark>");
+        assert_eq!(escaped_path(b"a\tb\n").into_string(), r"a<mark>\u{9}</mark>b<mark>\u{a}</mark>");
     }
 
     #[test]

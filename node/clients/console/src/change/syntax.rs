@@ -16,12 +16,12 @@ const LIKE_TYPESCRIPT: [&str; 12] = ["mts", "cts", "c", "h", "cc", "cpp", "hpp",
 
 /// Colours the lines of one HTTP response.
 #[derive(Default)]
-pub(super) struct Syntax {
+pub(super) struct SyntaxHighlighter {
     language: Option<Lang>,
     bytes_read: usize,
 }
 
-impl Syntax {
+impl SyntaxHighlighter {
     /// Chooses the language of the next lines by the extension of their file.
     pub(super) fn begin_file(&mut self, path: &[u8]) {
         let path = String::from_utf8_lossy(path);
@@ -37,9 +37,9 @@ impl Syntax {
         };
         self.bytes_read += line.len();
         // Replace each non-ASCII byte by `x`, because a line need not be UTF-8, and each byte must keep its position.
-        let ascii = String::from_iter(line.iter().map(|it| if it.is_ascii() { char::from(*it) } else { 'x' }));
+        let ascii = String::from_iter(line.iter().map(|byte| if byte.is_ascii() { char::from(*byte) } else { 'x' }));
         let spans = hl_lite::highlight(language, &ascii);
-        spans.iter().flat_map(|it| std::iter::repeat_n(class(it.kind), it.text.len())).collect()
+        spans.iter().flat_map(|span| std::iter::repeat_n(class(span.kind), span.text.len())).collect()
     }
 }
 
@@ -59,7 +59,7 @@ mod tests {
 
     #[test]
     fn every_language_gives_one_class_for_each_byte() {
-        let (mut syntax, line) = (Syntax::default(), Vec::from_iter(0..=u8::MAX));
+        let (mut syntax, line) = (SyntaxHighlighter::default(), Vec::from_iter(0..=u8::MAX));
         let extensions = "rs sh css dockerfile html js json md py toml ts yml go";
         for extension in extensions.split(' ') {
             syntax.begin_file(format!("a.{extension}").as_bytes());
@@ -69,7 +69,7 @@ mod tests {
 
     #[test]
     fn leaves_long_lines_and_the_rest_of_a_large_answer_plain() {
-        let mut syntax = Syntax { bytes_read: BYTES_MAX - 1, language: None };
+        let mut syntax = SyntaxHighlighter { bytes_read: BYTES_MAX - 1, language: None };
         syntax.begin_file(b"a.py");
         assert!(syntax.classes(&[b'#'; LINE_BYTES_MAX + 1]).is_empty());
         assert_eq!(syntax.classes(b"#"), [Some("comment")]);

@@ -10,7 +10,7 @@ use redlatch_types::records::{GitRef, Text};
 use tempfile::TempDir;
 
 use super::clones::Clones;
-use super::view::Change;
+use super::view::RenderedChange;
 use super::*;
 
 /// A repository with one commit, and a console that knows it.
@@ -18,7 +18,7 @@ struct Source {
     folder: TempDir,
     context: ConsoleContext,
     /// From the first commit to the latest one.
-    range: Range,
+    range: CommitRange,
 }
 
 impl Source {
@@ -31,7 +31,7 @@ impl Source {
         ));
         let branch = GitRef { repository: redlatch_kit::id("demo"), reference: Text::lossy("refs/heads/main") };
         let mut source =
-            Source { folder, context, range: Range { branch, old: Bytes(Vec::new()), new: Bytes(Vec::new()) } };
+            Source { folder, context, range: CommitRange { branch, old: Bytes(Vec::new()), new: Bytes(Vec::new()) } };
         source.git(&["init", "-q", "--template=", "--object-format", format, "."]);
         source.commit("one", &[("run.sh", "echo one two\n"), ("a_test.py", "assert a\n"), ("link", "file\n")]);
         source.range.old = source.range.new.clone();
@@ -53,7 +53,7 @@ impl Source {
     }
 
     async fn page(&self) -> String {
-        let change = Change::of(&self.context, &self.range, &[]).await;
+        let change = RenderedChange::of(&self.context, &self.range, &[]).await;
         html! { (change.size) @for it in change.concerns { (it) } (change.body) }.into_string()
     }
 
@@ -63,7 +63,7 @@ impl Source {
         while let Some(part) = unread.pop() {
             for rest in part.split("data-load=\"").skip(1).filter(|it| !it.contains("diff of this commit")) {
                 let uri: Uri = rest.split('"').next().unwrap().replace("&amp;", "&").parse().unwrap();
-                let answer = load(&self.context, &uri.path()["/git/".len()..], &Query::of(&uri)).await.unwrap();
+                let answer = load(&self.context, &uri.path()["/git/".len()..], &UrlQuery::of(&uri)).await.unwrap();
                 let bytes = axum::body::to_bytes(answer.into_body(), 1 << 20).await.expect("a part stays small");
                 unread.push(String::from_utf8(bytes.into()).unwrap());
             }
@@ -98,8 +98,9 @@ async fn shows_all_commits_changed_words_modes_and_renames() {
         );
         assert!(!page.contains("data-unread"), "{page}");
         let judged =
-            Change::of(&source.context, &source.range, &[redlatch_types::records::Text::lossy("*_test.py")]).await;
-        assert!(judged.concerns.iter().all(|it| !crate::html::source(it).contains("existing tests")));
+            RenderedChange::of(&source.context, &source.range, &[redlatch_types::records::Text::lossy("*_test.py")])
+                .await;
+        assert!(judged.concerns.iter().all(|it| !crate::html::to_text(it).contains("existing tests")));
         source.range.old.0.clear();
         let first = source.page().await;
         assert!(first.contains("3 commits, 4 files") && !first.contains(">test<"), "{first}");
@@ -142,7 +143,7 @@ async fn a_commit_cannot_add_markup_or_hide_text() {
 async fn runs_no_program_that_the_repository_names() {
     let mut source = Source::new("sha1");
     source.commit("two", &[("new", "text\n"), (".gitattributes", "* diff=x filter=x\n")]);
-    let mark = source.folder.path().join("ran");
+    let proof_file = source.folder.path().join("ran");
     for key in [
         "core.fsmonitor",
         "core.sshCommand",
@@ -151,10 +152,10 @@ async fn runs_no_program_that_the_repository_names() {
         "filter.x.smudge",
         "uploadpack.packObjectsHook",
     ] {
-        source.git(&["config", key, &format!("touch {} #", mark.display())]);
+        source.git(&["config", key, &format!("touch {} #", proof_file.display())]);
     }
     assert_shows(&source.page().await, &[">text<"]);
-    assert!(!mark.exists());
+    assert!(!proof_file.exists());
 }
 
 #[tokio::test]
@@ -174,7 +175,7 @@ fn a_path_cannot_add_a_command() {
     let mut source = Source::new("sha1");
     source.context.clones =
         Arc::new(Clones::new(Default::default(), vec![("demo".to_owned(), "ssh://host/a'; reboot".to_owned())]));
-    let command = source.range.reading_command(&source.context);
+    let command = source.range.terminal_command(&source.context);
     assert!(command.starts_with(r"git fetch -- 'ssh://host/a'\''; reboot' "), "{command}");
 }
 

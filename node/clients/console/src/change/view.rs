@@ -1,4 +1,4 @@
-//! Shows a change as HTML: its commits, the list of its files, and each file in a *fold* (a collapsible section).
+//! Shows a change as HTML: its commits, the list of its files, and each file in a collapsible section.
 //!
 //! The page of a landing shows only the first part of a large change, with buttons that load the rest. An element that
 //! stands in for content that is not shown has the attribute `data-unread`. While the page has such an element, the
@@ -10,13 +10,15 @@ use maud::{Html, html};
 use redlatch_client::{Failure, escape};
 use redlatch_types::records::{Text, path_matcher};
 
-use super::compare::{COMMITS_MAX, Commit, Comparison, FILE_BYTES_MAX, Range, Window};
-use super::diff::{FileChange, Kind, Patch, Rest};
-use super::lines::{self, name};
-use super::syntax::Syntax;
+use super::compare::{
+    COMMITS_MAX, CommitCounts, CommitDescription, CommitRange, Comparison, FILE_BYTES_MAX, PatchWindow,
+};
+use super::diff::{FileChange, FilePatch, PatchRemainder, PathKind};
+use super::lines::{self, escaped_path};
+use super::syntax::SyntaxHighlighter;
 use crate::ConsoleContext;
-use crate::html::{Tone, badge, counted, free_text, loader, problem, quoted, short_id};
-use crate::request::Query;
+use crate::html::{Tone, badge, counted, free_text, optional_loader, problem, quoted, required_loader, short_id};
+use crate::request::UrlQuery;
 
 /// How many files are shown at a time.
 const FILES_MAX: usize = 100;
@@ -30,42 +32,45 @@ const TEST_WORDS: [&str; 8] = ["test", "tests", "testing", "testdata", "conftest
 
 /// A rendered change, in separate parts that the page of a landing arranges.
 #[derive(Default)]
-pub(crate) struct Change {
+pub(crate) struct RenderedChange {
     /// `None` if the change cannot be read.
     pub(crate) comparison: Option<Comparison>,
     /// The latest commit.
-    pub(crate) head: Option<Commit>,
+    pub(crate) tip: Option<CommitDescription>,
     /// The numbers of commits, files, and added and removed lines.
     pub(crate) size: Html,
-    /// What deserves a closer look, each in one line.
+    /// What speaks against approving, each in one line.
     pub(crate) concerns: Vec<Html>,
     pub(crate) body: Html,
 }
 
-impl Change {
+impl RenderedChange {
     /// Reads and renders the change. If that fails, the result says how to read the change in a terminal.
     ///
-    /// `judged` are the test paths in which a runner has compared the old and the new tests. The page shows the
+    /// A runner has compared the old and the new tests in `compared_tests`. The page shows the
     /// runner's findings about those tests, so a change to them raises no concern here.
-    pub(crate) async fn of(context: &ConsoleContext, range: &Range, judged: &[Text]) -> Change {
-        Change::read(context, range, judged).await.unwrap_or_else(|failure| Change {
+    pub(crate) async fn of(context: &ConsoleContext, range: &CommitRange, compared_tests: &[Text]) -> RenderedChange {
+        RenderedChange::read(context, range, compared_tests).await.unwrap_or_else(|failure| RenderedChange {
             concerns: vec![html! { "This page cannot show the change." }],
             body: html! {
                 div data-unread {
                     (problem(&failure))
-                    p { "Or read it in a terminal: " code { (escape::line(&range.reading_command(context))) } }
+                    p { "Or read it in a terminal: " code { (escape::line(&range.terminal_command(context))) } }
                 }
             },
-            ..Change::default()
+            ..RenderedChange::default()
         })
     }
 
-    async fn read(context: &ConsoleContext, range: &Range, judged: &[Text]) -> Result<Change, Failure> {
+    async fn read(
+        context: &ConsoleContext,
+        range: &CommitRange,
+        compared_tests: &[Text],
+    ) -> Result<RenderedChange, Failure> {
         let comparison = range.open(context).await?;
-        // `lost` and `gained` count the commits that the branch would lose and gain.
-        let ((lost, gained), listed, changed) =
-            futures::try_join!(comparison.counts(), comparison.commits(0), comparison.files())?;
-        let mut concerns = concerns(&comparison, &changed, judged);
+        let (CommitCounts { lost, gained }, listed, changed) =
+            futures::try_join!(comparison.commit_counts(), comparison.commits(0), comparison.files())?;
+        let mut concerns = concerns(&comparison, &changed, compared_tests);
         if comparison.repository.is_shallow() {
             concerns.push(html! { "The console could not fetch the whole history, so commits may be missing here." });
         } else {
@@ -75,12 +80,12 @@ impl Change {
             }
             let transient = comparison.transient_paths(&changed).await?;
             if let Some(first) = transient.first() {
-                concerns.push(html! { "Its commits add " (counted(transient.len(), "file")) " that the diff does not show, such as " code { (name(first)) } });
+                concerns.push(html! { "Its commits add " (counted(transient.len(), "file")) " that the diff does not show, such as " code { (escaped_path(first)) } });
             }
         }
-        let says_more_than_subject = listed.iter().any(|it| gained > 1 || it.message != it.subject());
-        let unfolds_commits = gained > COMMITS_MAX || (gained <= 5 && says_more_than_subject);
-        Ok(Change {
+        let says_more_than_title = listed.iter().any(|commit| gained > 1 || commit.message != commit.title());
+        let unfolds_commits = gained > COMMITS_MAX || (gained <= 5 && says_more_than_title);
+        Ok(RenderedChange {
             size: html! { (counted(gained, "commit")) ", " (counted(changed.len(), "file")) ", " (size(&changed)) },
             concerns,
             body: html! {
@@ -91,7 +96,7 @@ impl Change {
                 @if changed.is_empty() { p.empty { "No file changes." } }
                 (files(&comparison, &changed, 0).await?)
             },
-            head: listed.into_iter().next(),
+            tip: listed.into_iter().next(),
             comparison: Some(comparison),
         })
     }
@@ -99,20 +104,23 @@ impl Change {
 
 /// A line for each kind of file that deserves a closer look. Each line links to the first file of its kind, or to the
 /// button for more files if that file is not shown yet.
-fn concerns(comparison: &Comparison, files: &[FileChange], judged: &[Text]) -> Vec<Html> {
-    let is_judged = path_matcher(judged);
-    let is_unjudged_test = |it: &FileChange| is_test(it) && !is_judged(&String::from_utf8_lossy(&it.old_path));
+fn concerns(comparison: &Comparison, files: &[FileChange], compared_tests: &[Text]) -> Vec<Html> {
+    let is_compared = path_matcher(compared_tests);
+    let is_uncompared_test =
+        |file: &FileChange| is_test(file) && !is_compared(&String::from_utf8_lossy(&file.old_path));
     let concern = |what: &str, applies: &dyn Fn(&FileChange) -> bool| {
         let found = Vec::from_iter(files.iter().enumerate().filter(|(_, it)| applies(it)));
         let (number, first) = found.first()?;
         Some(html! {
-            (what) ": " a href={ "#" (anchor(comparison, *number.min(&FILES_MAX))) } { code { (name(&first.path)) } }
+            (what) ": " a href={ "#" (anchor(comparison, *number.min(&FILES_MAX))) } { code { (escaped_path(&first.path)) } }
             @if found.len() > 1 { " and " (found.len() - 1) " more" }
         })
     };
     let concerns = [
         concern("It changes what defines a check", &|it| defines_check(comparison, it)),
-        concern("It changes or removes existing tests", &|it| is_unjudged_test(it) && it.old_kind != Kind::Absent),
+        concern("It changes or removes existing tests", &|file| {
+            is_uncompared_test(file) && file.old_kind != PathKind::Absent
+        }),
         concern("It changes a binary file", &|it| it.counts.is_none()),
         concern("It changes a submodule", &FileChange::is_submodule),
     ];
@@ -130,7 +138,7 @@ fn is_test(file: &FileChange) -> bool {
         [&file.old_path, &file.path].into_iter().flat_map(|path| path.split(|byte| !byte.is_ascii_alphanumeric()));
     words
         .map(String::from_utf8_lossy)
-        .any(|it| TEST_WORDS.contains(&&*it.to_lowercase()) || it.trim_end_matches('s').ends_with("Test"))
+        .any(|word| TEST_WORDS.contains(&&*word.to_lowercase()) || word.trim_end_matches('s').ends_with("Test"))
 }
 
 /// The HTML id of the file with this number, for links within the page.
@@ -140,25 +148,25 @@ fn anchor(comparison: &Comparison, number: usize) -> String {
 
 fn size(files: &[FileChange]) -> Html {
     let counts = || files.iter().filter_map(|it| it.counts);
-    let added: u64 = counts().map(|(added, _)| added).sum();
-    let removed: u64 = counts().map(|(_, removed)| removed).sum();
+    let added: u64 = counts().map(|it| it.added).sum();
+    let removed: u64 = counts().map(|it| it.removed).sum();
     html! { span.size { span.good { "+" (added) } " " span.bad { "−" (removed) } } }
 }
 
 /// The commits that follow the first `skip`.
-pub(super) fn commits(range: &Range, commits: &[Commit], skip: usize) -> Html {
+pub(super) fn commits(range: &CommitRange, commits: &[CommitDescription], skip: usize) -> Html {
     html! {
-        @for it in commits.iter().take(COMMITS_MAX) {
+        @for listed in commits.iter().take(COMMITS_MAX) {
             details.commit {
-                summary { (short_id(&it.id)) " " (quoted(it.subject())) " " span.link { @if it.message == it.subject() { "details" } @else { "message" } } }
-                (free_text("the commit's author", &[("author", &it.author), ("committer", &it.committer), ("message", &it.message)]))
+                summary { (short_id(&listed.id)) " " (quoted(listed.title())) " " span.link { @if listed.message == listed.title() { "details" } @else { "message" } } }
+                (free_text("the commit's author", &[("author", &listed.author), ("committer", &listed.committer), ("message", &listed.message)]))
                 @if commits.len() > 1 || skip > 0 {
-                    (loader(&range.query().with("old", &it.parent).with("new", &it.id).at("/git/files"), "Show the diff of this commit", false))
+                    (optional_loader(&range.query().with("old", &listed.parent).with("new", &listed.id).at("/git/files"), "Show the diff of this commit"))
                 }
             }
         }
         @if commits.len() > COMMITS_MAX {
-            (loader(&range.query().with("skip", skip.saturating_add(COMMITS_MAX)).at("/git/commits"), "Show more commits", true))
+            (required_loader(&range.query().with("skip", skip.saturating_add(COMMITS_MAX)).at("/git/commits"), "Show more commits"))
         }
     }
 }
@@ -172,61 +180,62 @@ pub(super) async fn files(comparison: &Comparison, all: &[FileChange], skip: usi
         (listed)
         @if next < all.len() {
             @let url = comparison.range.query().with("skip", next).at("/git/files");
-            div id=(anchor(comparison, next)) { (loader(&url, &format!("Show more files ({} left)", all.len() - next), true)) }
+            div id=(anchor(comparison, next)) { (required_loader(&url, &format!("Show more files ({} left)", all.len() - next))) }
         }
     })
 }
 
-/// Shows what is new since an earlier review. A *build* is the commit that results from putting a change on top of the
-/// branch, so two builds of one change also differ by the work that others have landed in between. This shows only the
-/// differences in files that either build touches, and in files that define a check.
+/// Shows what is new since an earlier review. Each review puts the change on top of the branch, so their commits also
+/// differ by the work that others have landed in between. This shows only the differences in files that either review
+/// touches, and in files that define a check.
 ///
 /// # Errors
-/// [`Failure`] if the repository does not deliver the earlier build.
-pub(crate) async fn since(context: &ConsoleContext, earlier: &Range, now: &Comparison) -> Result<Html, Failure> {
+/// [`Failure`] if the repository does not deliver the earlier review's commit.
+pub(crate) async fn since(context: &ConsoleContext, earlier: &CommitRange, now: &Comparison) -> Result<Html, Failure> {
     let before = earlier.open(context).await?;
-    let between = Range { old: earlier.new.clone(), ..now.range.clone() }.open(context).await?;
+    let between = CommitRange { old: earlier.new.clone(), ..now.range.clone() }.open(context).await?;
     let (old_files, new_files, all, old_commits, new_commits) =
         futures::try_join!(before.files(), now.files(), between.files(), before.commits(0), now.commits(0))?;
-    let touched = BTreeSet::from_iter(old_files.iter().chain(&new_files).flat_map(|it| [&it.old_path, &it.path]));
-    let matters =
-        |it: &FileChange| touched.contains(&it.old_path) || touched.contains(&it.path) || defines_check(now, it);
+    let touched = BTreeSet::from_iter(old_files.iter().chain(&new_files).flat_map(|file| [&file.old_path, &file.path]));
+    let matters = |file: &FileChange| {
+        touched.contains(&file.old_path) || touched.contains(&file.path) || defines_check(now, file)
+    };
     let differing = Vec::from_iter(all.iter().enumerate().filter(|(_, it)| matters(it)));
     let listed = numbered_files(&between, &differing[..differing.len().min(FILES_MAX)]).await?;
     Ok(html! {
         @if old_commits.iter().map(|it| &it.message).ne(new_commits.iter().map(|it| &it.message)) { p { "The commit messages differ." } }
         @if differing.is_empty() { p { "The touched files, and the files that define checks, are the same in both commits." } }
         (listed)
-        @if differing.len() > FILES_MAX { (loader(&between.range.query().at("/git/files"), "More files differ: show all, with the work of others", true)) }
+        @if differing.len() > FILES_MAX { (required_loader(&between.range.query().at("/git/files"), "More files differ: show all, with the work of others")) }
     })
 }
 
-/// Shows a list of the files, and then a fold for each file. `shown` pairs each file with its index among all files of
-/// the comparison. Only small patches are included at once.
+/// Shows a list of the files, and then a section for each file. `shown` pairs each file with its index among all files
+/// of the comparison. Only small patches are included at once.
 async fn numbered_files(comparison: &Comparison, shown: &[(usize, &FileChange)]) -> Result<Html, Failure> {
-    let mut folds = Vec::new();
+    let mut sections = Vec::new();
     let mut rows = 0;
-    let mut syntax = Syntax::default();
+    let mut syntax = SyntaxHighlighter::default();
     for &(number, file) in shown {
-        let is_small = file.counts.is_some_and(|(added, removed)| added + removed <= SMALL_LINES_MAX);
+        let is_small = file.counts.is_some_and(|lines| lines.added + lines.removed <= SMALL_LINES_MAX);
         let mut patch = None;
         if is_small && rows < ROWS_MAX {
-            let window = Window { skip: 0, is_whole: false, bytes_max: SMALL_BYTES_MAX };
-            patch = Some(comparison.patch(file, window).await?).filter(|it| it.rest == Rest::Nothing);
+            let window = PatchWindow { skip: 0, is_whole: false, bytes_max: SMALL_BYTES_MAX };
+            patch = Some(comparison.patch(file, window).await?).filter(|it| it.rest == PatchRemainder::Nothing);
         }
-        rows += patch.as_ref().map_or(0, Patch::rows);
-        folds.push(fold(comparison, number, file, patch.as_ref(), &mut syntax));
+        rows += patch.as_ref().map_or(0, FilePatch::rows);
+        sections.push(file_section(comparison, number, file, patch.as_ref(), &mut syntax));
     }
     Ok(html! {
         div.files {
             @if shown.len() > 1 {
                 ul.file-list aria-label="Changed files" {
                     @for &(number, file) in shown {
-                        li { a href={ "#" (anchor(comparison, number)) } { code { (name(&file.path)) } } (labels(comparison, file)) }
+                        li { a href={ "#" (anchor(comparison, number)) } { code { (escaped_path(&file.path)) } } (labels(comparison, file)) }
                     }
                 }
             }
-            div.folds { @for fold in folds { (fold) } }
+            div.folds { @for section in sections { (section) } }
         }
     })
 }
@@ -241,14 +250,20 @@ fn labels(comparison: &Comparison, file: &FileChange) -> Html {
 }
 
 /// One file. Without a patch, its lines load on demand.
-fn fold(comparison: &Comparison, number: usize, file: &FileChange, patch: Option<&Patch>, syntax: &mut Syntax) -> Html {
+fn file_section(
+    comparison: &Comparison,
+    number: usize,
+    file: &FileChange,
+    patch: Option<&FilePatch>,
+    syntax: &mut SyntaxHighlighter,
+) -> Html {
     let query = comparison.range.query().with("file", number);
     let [old, new] = file.blobs();
     html! {
         details.file id=(anchor(comparison, number)) open {
             summary {
-                code.path { (name(&file.path)) }
-                @if file.old_path != file.path { " renamed from " code { (name(&file.old_path)) } }
+                code.path { (escaped_path(&file.path)) }
+                @if file.old_path != file.path { " renamed from " code { (escaped_path(&file.old_path)) } }
                 @if let Some(label) = kind_label(file) { " " (badge(Tone::Plain, &label)) }
                 (labels(comparison, file))
             }
@@ -262,8 +277,8 @@ fn fold(comparison: &Comparison, number: usize, file: &FileChange, patch: Option
                         button type="button" data-load=(query.clone().with("whole", true).at("/git/lines")) { "Show the whole file" }
                     }
                 },
-                None if file.counts.is_none() => (loader(&query.at("/git/lines"), "Show this binary file as text", true)),
-                None => (loader(&query.at("/git/lines"), "Show the lines of this file", true)),
+                None if file.counts.is_none() => (required_loader(&query.at("/git/lines"), "Show this binary file as text")),
+                None => (required_loader(&query.at("/git/lines"), "Show the lines of this file")),
             }
             @if patch.is_none() {
                 p.downloads {
@@ -275,10 +290,10 @@ fn fold(comparison: &Comparison, number: usize, file: &FileChange, patch: Option
     }
 }
 
-fn rows(file: &FileChange, patch: &Patch, syntax: &mut Syntax) -> Html {
+fn rows(file: &FileChange, patch: &FilePatch, syntax: &mut SyntaxHighlighter) -> Html {
     syntax.begin_file(&file.path);
     let is_lfs_pointer =
-        patch.hunks.iter().flatten().any(|it| it.new == Some(1) && it.text.starts_with(b"version https://git-lfs."));
+        patch.hunks.iter().flatten().any(|row| row.new == Some(1) && row.text.starts_with(b"version https://git-lfs."));
     html! {
         @if is_lfs_pointer { p.warning data-unread { "The content of this file is in Git LFS. It is not shown." } }
         (lines::table(&patch.hunks, syntax))
@@ -286,33 +301,33 @@ fn rows(file: &FileChange, patch: &Patch, syntax: &mut Syntax) -> Html {
 }
 
 /// The rows that follow the first `skip`, and a button that loads the next rows if any remain.
-pub(super) fn window(query: &Query, file: &FileChange, patch: &Patch, skip: usize) -> Html {
+pub(super) fn more_rows(query: &UrlQuery, file: &FileChange, patch: &FilePatch, skip: usize) -> Html {
     html! {
-        (rows(file, patch, &mut Syntax::default()))
+        (rows(file, patch, &mut SyntaxHighlighter::default()))
         @match patch.rest {
-            Rest::Nothing => {}
-            Rest::MoreRows => (loader(&query.clone().with("skip", skip + patch.rows()).at("/git/lines"), "Show more lines", true)),
-            Rest::Cut => p.warning data-unread { "The patch has more than " (FILE_BYTES_MAX >> 20) " MiB. Read the rest in a clone." },
+            PatchRemainder::Nothing => {}
+            PatchRemainder::MoreRows => (required_loader(&query.clone().with("skip", skip + patch.rows()).at("/git/lines"), "Show more lines")),
+            PatchRemainder::Cut => p.warning data-unread { "The patch has more than " (FILE_BYTES_MAX >> 20) " MiB. Read the rest in a clone." },
         }
     }
 }
 
 /// What the change does to the file as a whole. `None` if it only changes the lines of an ordinary file.
 fn kind_label(file: &FileChange) -> Option<String> {
-    let word = |kind: Kind| match kind {
-        Kind::Absent => "nothing",
-        Kind::File => "file",
-        Kind::Executable => "executable file",
-        Kind::Link => "symbolic link",
-        Kind::Submodule => "submodule",
+    let word = |kind: PathKind| match kind {
+        PathKind::Absent => "nothing",
+        PathKind::File => "file",
+        PathKind::Executable => "executable file",
+        PathKind::Link => "symbolic link",
+        PathKind::Submodule => "submodule",
     };
     Some(match (file.old_kind, file.new_kind) {
-        (Kind::Absent, new) => format!("new {}", word(new)),
-        (old, Kind::Absent) => format!("deleted {}", word(old)),
-        (Kind::File, Kind::Executable) => "becomes executable".to_owned(),
-        (Kind::Executable, Kind::File) => "is no longer executable".to_owned(),
+        (PathKind::Absent, new) => format!("new {}", word(new)),
+        (old, PathKind::Absent) => format!("deleted {}", word(old)),
+        (PathKind::File, PathKind::Executable) => "becomes executable".to_owned(),
+        (PathKind::Executable, PathKind::File) => "is no longer executable".to_owned(),
         (old, new) if old != new => format!("{} becomes {}", word(old), word(new)),
-        (Kind::File, _) => return None,
+        (PathKind::File, _) => return None,
         (kind, _) => word(kind).to_owned(),
     })
 }

@@ -15,20 +15,26 @@ const EXTENSION: &str = "key";
 const DEVICE_LEN_MAX: usize = 40;
 
 /// The folder, with the records in it that belong to one person.
-pub(super) struct Folder {
+pub(super) struct PasskeyFolder {
     path: PathBuf,
     /// The person's keys, including those that earlier runs of the command have written.
     pub(super) keys: Vec<EnrolledKey>,
-    /// The files that this command has written, each with the fingerprint of its passkey.
-    pub(super) written: Vec<(PathBuf, String)>,
+    /// The files that this command has written.
+    pub(super) written: Vec<WrittenRecord>,
 }
 
-impl Folder {
+/// The file of a passkey's record, and the passkey's fingerprint.
+pub(super) struct WrittenRecord {
+    pub(super) path: PathBuf,
+    pub(super) fingerprint: String,
+}
+
+impl PasskeyFolder {
     /// Opens the folder, or creates it. Ignores files that are not records of this person's keys.
     ///
     /// # Errors
     /// [`Failure`] if the folder cannot be created or read.
-    pub(super) fn open(path: &Path, person: &SubjectId) -> Result<Folder, Failure> {
+    pub(super) fn open(path: &Path, person: &SubjectId) -> Result<PasskeyFolder, Failure> {
         let failed = |error: std::io::Error| {
             let text = format!("cannot use the folder {}: {error}", path.display());
             Failure::new(ExitCode::Usage, text).hint("name a folder that you can write to")
@@ -43,7 +49,7 @@ impl Folder {
             let record = EnrolledKey::from_canonical(&file::read_file(&file)?);
             keys.extend(record.ok().filter(|key| key.subject_id == *person));
         }
-        Ok(Folder { path: path.to_owned(), keys, written: Vec::new() })
+        Ok(PasskeyFolder { path: path.to_owned(), keys, written: Vec::new() })
     }
 
     /// Writes the record of a new key. Never replaces a file.
@@ -58,7 +64,7 @@ impl Folder {
                 Err(error) => return Err(error.into()),
             }
         };
-        self.written.push((path, key.fingerprint()));
+        self.written.push(WrittenRecord { path, fingerprint: key.fingerprint() });
         self.keys.push(key);
         Ok(())
     }

@@ -5,7 +5,7 @@
 //!   start ─▶ create a passkey ─▶ registered ─▶ sign with it once ─▶ signed ─▶ file in the folder
 //! ```
 //!
-//! A new passkey comes without a signature. So the person makes one *trial signature* before the file is written. A
+//! A new passkey comes without a signature. So the person signs with it once before the file is written. A
 //! passkey that cannot sign here is never enrolled. A failed step ends the attempt, and the person starts again.
 
 use redlatch_base::exit::ExitCode;
@@ -18,7 +18,7 @@ use redlatch_types::{Bytes, Digest, SubjectId};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::folder::Folder;
+use super::folder::PasskeyFolder;
 use crate::ceremony::{Base64Url, base64url, descriptor, signature_options};
 
 /// How many passkeys a person needs, so that one lost device does not lock them out.
@@ -36,13 +36,13 @@ pub(crate) struct NewPasskey {
 }
 
 /// The enrolment of one person.
-pub(super) struct Session {
-    pub(super) creation: Creation,
-    pub(super) folder: Folder,
+pub(super) struct PasskeyEnrolment {
+    pub(super) creation: PasskeyCreator,
+    pub(super) folder: PasskeyFolder,
 }
 
 /// Creates a person's passkeys, one at a time.
-pub(crate) struct Creation {
+pub(crate) struct PasskeyCreator {
     pub(super) person: SubjectId,
     /// The relying party: the site for which the passkeys are made.
     rp_id: String,
@@ -51,20 +51,20 @@ pub(crate) struct Creation {
     /// authenticator replaces a passkey that has the same id, and that passkey may belong to another organism on this
     /// machine.
     user: Digest,
-    attempt: Option<Attempt>,
+    pending: Option<PendingPasskey>,
 }
 
 /// A passkey that is being created.
-struct Attempt {
+struct PendingPasskey {
     device: Text,
     challenge: Digest,
     /// `None` until the browser has returned the passkey.
     registration: Option<Registration>,
 }
 
-impl Session {
-    pub(super) fn new(person: SubjectId, rp_id: String, origin: String, folder: Folder) -> Session {
-        Session { creation: Creation::new(person, rp_id, origin), folder }
+impl PasskeyEnrolment {
+    pub(super) fn new(person: SubjectId, rp_id: String, origin: String, folder: PasskeyFolder) -> PasskeyEnrolment {
+        PasskeyEnrolment { creation: PasskeyCreator::new(person, rp_id, origin), folder }
     }
 
     /// Whether the person has enough passkeys.
@@ -72,12 +72,12 @@ impl Session {
         self.folder.keys.len() >= PASSKEYS_PER_PERSON
     }
 
-    /// As [`Creation::start`], for a device that has none of the folder's passkeys.
+    /// As [`PasskeyCreator::start`], for a device that has none of the folder's passkeys.
     pub(super) fn start(&mut self, device: &str) -> Result<Value, Failure> {
         self.creation.start(device, &self.folder.keys)
     }
 
-    /// As [`Creation::signed`], and writes the record.
+    /// As [`PasskeyCreator::signed`], and writes the record.
     pub(super) fn signed(&mut self, trial: &SoftAssertion) -> Result<EnrolledKey, Failure> {
         let key = self.creation.signed(trial)?;
         self.folder.add(key.clone())?;
@@ -85,9 +85,9 @@ impl Session {
     }
 }
 
-impl Creation {
-    pub(crate) fn new(person: SubjectId, rp_id: String, origin: String) -> Creation {
-        Creation { person, rp_id, origin, user: random(), attempt: None }
+impl PasskeyCreator {
+    pub(crate) fn new(person: SubjectId, rp_id: String, origin: String) -> PasskeyCreator {
+        PasskeyCreator { person, rp_id, origin, user: random(), pending: None }
     }
 
     /// Starts with a new passkey. Returns the options for `navigator.credentials.create`. With these options, the
@@ -103,7 +103,7 @@ impl Creation {
             return Err(usage("the device has no name".into()));
         }
         let challenge = random();
-        self.attempt = Some(Attempt { device, challenge, registration: None });
+        self.pending = Some(PendingPasskey { device, challenge, registration: None });
         Ok(self.creation_options(&challenge, existing))
     }
 
@@ -131,12 +131,12 @@ impl Creation {
     /// # Errors
     /// [`Failure`] with the rule that the passkey breaks.
     pub(crate) fn registered(&mut self, passkey: &NewPasskey) -> Result<Value, Failure> {
-        let attempt = self.attempt.take().filter(|it| it.registration.is_none());
-        let attempt = attempt.ok_or_else(out_of_order)?;
+        let pending = self.pending.take().filter(|it| it.registration.is_none());
+        let pending = pending.ok_or_else(out_of_order)?;
         let registration = read_registration(
             &passkey.client_data_json.0,
             &passkey.authenticator_data.0,
-            &attempt.challenge,
+            &pending.challenge,
             &self.rp_id,
             &[self.origin.as_str()],
         )
@@ -144,7 +144,7 @@ impl Creation {
         let challenge = random();
         let ids = [registration.credential_id.as_slice()];
         let options = signature_options(&challenge, &self.rp_id, ids.into_iter());
-        self.attempt = Some(Attempt { device: attempt.device, challenge, registration: Some(registration) });
+        self.pending = Some(PendingPasskey { device: pending.device, challenge, registration: Some(registration) });
         Ok(options)
     }
 
@@ -153,7 +153,7 @@ impl Creation {
     /// # Errors
     /// [`Failure`] with the rule that the signature breaks.
     pub(crate) fn signed(&mut self, trial: &SoftAssertion) -> Result<EnrolledKey, Failure> {
-        let Some(Attempt { device, challenge, registration: Some(registration) }) = self.attempt.take() else {
+        let Some(PendingPasskey { device, challenge, registration: Some(registration) }) = self.pending.take() else {
             return Err(out_of_order());
         };
         let credential = Credential {
@@ -188,7 +188,7 @@ impl Creation {
                 AttestationClass::Hardware
             },
             app_host_identity: Text::lossy(&self.origin),
-            enrollment_evidence: evidence(trial),
+            enrollment_evidence: signature_digest(trial),
             scopes: ActionClass::ALL.to_vec(),
             // The journal sets the time when it enrols the key.
             created_at: 0,
@@ -202,7 +202,7 @@ impl Creation {
 }
 
 /// Digest of the three parts of a signature. Each part is hashed first, so that their boundaries are clear.
-fn evidence(trial: &Assertion<'_>) -> Digest {
+fn signature_digest(trial: &Assertion<'_>) -> Digest {
     Digest::of_parts(&[
         Digest::of(trial.authenticator_data).as_bytes(),
         Digest::of(trial.client_data_json).as_bytes(),

@@ -22,7 +22,7 @@ const ORIGIN: &str = "http://localhost:7480";
 /// The page of one person, and the folder for the records.
 struct Page {
     folder: TempDir,
-    enrolment: Arc<Enrolment>,
+    enrolment: Arc<EnrolContext>,
 }
 
 impl Page {
@@ -79,11 +79,11 @@ impl Page {
     }
 }
 
-fn enrolment(folder: &Path) -> Arc<Enrolment> {
+fn enrolment(folder: &Path) -> Arc<EnrolContext> {
     let person: SubjectId = "anna".parse().expect("a name");
-    let folder = Folder::open(folder, &person).expect("a folder");
-    let session = Session::new(person, "localhost".into(), ORIGIN.into(), folder);
-    Arc::new(Enrolment { token: None, session: Mutex::new(session), finished: Notify::new() })
+    let folder = PasskeyFolder::open(folder, &person).expect("a folder");
+    let session = PasskeyEnrolment::new(person, "localhost".into(), ORIGIN.into(), folder);
+    Arc::new(EnrolContext { token: None, session: Mutex::new(session), finished: Notify::new() })
 }
 
 fn authenticator(id: u8) -> SoftAuthenticator {

@@ -1,9 +1,5 @@
 //! The index of the journal: one short row for each action, stop and mission. The task in `history.rs` passes every
-//! leaf to `Index::apply` in order, and pages read the rows. This file reads no clock, no file and no node.
-//!
-//! An *action* is an intent with its outcome. A *ground* is a stop, known by its number. A *review* is an intent that
-//! only collects the approvals of a change in the landing queue.
-//! The landing that commits with those approvals *spends* the review.
+//! leaf to `HistoryIndex::apply` in order, and pages read the rows. This file reads no clock, no file and no node.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -33,7 +29,7 @@ const TEXT_CHARS_MAX: usize = 200;
 /// How an action has ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 #[cbor(index_only)]
-pub(crate) enum Outcome {
+pub(crate) enum ActionOutcome {
     #[n(0)]
     Open,
     #[n(1)]
@@ -68,7 +64,7 @@ pub(crate) enum Outcome {
     Replaced,
 }
 
-impl Outcome {
+impl ActionOutcome {
     /// The word for each outcome, in the order of the variants.
     pub(crate) const WORDS: [&str; 15] = [
         "open",
@@ -89,26 +85,26 @@ impl Outcome {
     ];
 
     pub(crate) fn word(self) -> &'static str {
-        Outcome::WORDS[self as usize]
+        ActionOutcome::WORDS[self as usize]
     }
 
     /// The outcome of the intents that end with their landing request.
-    fn of_request(cause: RequestEnd) -> Outcome {
+    fn of_request(cause: RequestEnd) -> ActionOutcome {
         match cause {
-            RequestEnd::Landed | RequestEnd::NotMoved => Outcome::Spent,
-            RequestEnd::Withdrawn | RequestEnd::Removed => Outcome::Withdrawn,
-            RequestEnd::SentBack => Outcome::Declined,
-            RequestEnd::Stopped => Outcome::Stopped,
-            RequestEnd::Expired => Outcome::Expired,
-            RequestEnd::Revoked | RequestEnd::Conflict | RequestEnd::Empty => Outcome::Voided,
-            RequestEnd::CheckFailed | RequestEnd::Refused => Outcome::Refused,
+            RequestEnd::Landed | RequestEnd::NotMoved => ActionOutcome::Spent,
+            RequestEnd::Withdrawn | RequestEnd::Removed => ActionOutcome::Withdrawn,
+            RequestEnd::SentBack => ActionOutcome::Declined,
+            RequestEnd::Stopped => ActionOutcome::Stopped,
+            RequestEnd::Expired => ActionOutcome::Expired,
+            RequestEnd::Revoked | RequestEnd::Conflict | RequestEnd::Empty => ActionOutcome::Voided,
+            RequestEnd::CheckFailed | RequestEnd::Refused => ActionOutcome::Refused,
         }
     }
 }
 
 /// An intent, and what became of it.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub(crate) struct Action {
+pub(crate) struct ActionRow {
     #[n(0)]
     pub(crate) intent: IntentDigest,
     #[n(1)]
@@ -127,7 +123,7 @@ pub(crate) struct Action {
     #[n(6)]
     pub(crate) commit: Option<Bytes>,
     #[n(7)]
-    pub(crate) outcome: Outcome,
+    pub(crate) outcome: ActionOutcome,
     /// The last reason that a party gave.
     #[n(8)]
     pub(crate) reason: String,
@@ -135,9 +131,9 @@ pub(crate) struct Action {
     /// else the intent's freeze.
     #[n(9)]
     pub(crate) receipt: u64,
-    /// The ground of the stop that has ended or undone the action.
+    /// The stop that has ended or undone the action.
     #[n(10)]
-    pub(crate) ground: Option<u64>,
+    pub(crate) stop_number: Option<u64>,
     /// The persons who have declined, and why.
     #[n(11)]
     pub(crate) declines: Vec<(SubjectId, String)>,
@@ -145,7 +141,7 @@ pub(crate) struct Action {
     pub(crate) mission: Option<MissionNumber>,
     /// The person who has marked it as wrong, and why.
     #[n(13)]
-    pub(crate) mark: Option<(SubjectId, String)>,
+    pub(crate) error_report: Option<(SubjectId, String)>,
     /// The reviewers that have sealed a verdict, each with its verdict and summary once they are revealed.
     #[n(14)]
     pub(crate) verdicts: BTreeMap<SubjectId, Option<(ReviewVerdict, String)>>,
@@ -162,13 +158,13 @@ pub(crate) struct Action {
     pub(crate) run_verdict: Option<Box<RunVerdict>>,
     /// The landing request of a review, and when the review expires.
     #[n(19)]
-    pub(crate) review_of: Option<(Digest, u64)>,
+    pub(crate) request_and_expiry: Option<(Digest, u64)>,
     /// An earlier landing whose rollback has failed. If this action lands, it closes that rollback order.
     #[n(20)]
     pub(crate) closes: Option<IntentDigest>,
 }
 
-/// The verdict of a mission's reviewer on the commit of a run. Unlike `Action::verdicts`, it is never sealed.
+/// The verdict of a mission's reviewer on the commit of a run. Unlike `ActionRow::verdicts`, it is never sealed.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct RunVerdict {
     #[n(0)]
@@ -179,31 +175,31 @@ pub(crate) struct RunVerdict {
     pub(crate) answer: ReviewAnswer,
 }
 
-impl Action {
-    pub(crate) fn new(digest: IntentDigest, frozen_at: u64, intent: &Intent, position: u64) -> Action {
+impl ActionRow {
+    pub(crate) fn new(digest: IntentDigest, frozen_at: u64, intent: &Intent, position: u64) -> ActionRow {
         let land = intent.payload.land();
         let what = summary::what(&intent.payload);
         let (_, cause) = split_cause(&what);
-        Action {
+        ActionRow {
             intent: digest,
             frozen_at,
             class: intent.action,
             proposer: intent.proposer_subject_id.clone(),
             realm: intent.payload.resource().realm().to_owned(),
-            what: short(land.map_or(&headline(&intent.payload), |it| it.resource.reference.as_str())),
+            what: shortened(land.map_or(&headline(&intent.payload), |it| it.resource.reference.as_str())),
             commit: land.map(|it| it.new.clone()),
-            outcome: Outcome::Open,
-            reason: short(cause.unwrap_or_default()),
+            outcome: ActionOutcome::Open,
+            reason: shortened(cause.unwrap_or_default()),
             receipt: position,
-            ground: None,
+            stop_number: None,
             declines: Vec::new(),
-            mark: None,
+            error_report: None,
             verdicts: BTreeMap::new(),
             mission: intent.mission_id.as_ref().and_then(|it| it.number()),
             is_review: intent.is_review(),
             approved_in: intent.approved_review().map(|it| it.intent_digest),
             spent_by: None,
-            review_of: intent
+            request_and_expiry: intent
                 .request
                 .as_ref()
                 .filter(|_| intent.is_review())
@@ -216,7 +212,10 @@ impl Action {
     /// Whether its commit may be on the branch.
     pub(crate) fn may_have_landed(&self) -> bool {
         self.commit.is_some()
-            && matches!(self.outcome, Outcome::Done | Outcome::Unknown | Outcome::BeingUndone | Outcome::NotUndone)
+            && matches!(
+                self.outcome,
+                ActionOutcome::Done | ActionOutcome::Unknown | ActionOutcome::BeingUndone | ActionOutcome::NotUndone
+            )
     }
 }
 
@@ -237,15 +236,15 @@ pub(crate) fn headline(payload: &ActionPayload) -> String {
     }
 }
 
-fn short(text: &str) -> String {
+fn shortened(text: &str) -> String {
     shorten(text.to_owned(), TEXT_CHARS_MAX)
 }
 
 /// A stop, with the details from the leaf that began it. `latch` and `red` are `None` unless that leaf latched a RED.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub(crate) struct Stop {
+pub(crate) struct StopRow {
     #[n(0)]
-    pub(crate) ground: StopInForce,
+    pub(crate) record: StopInForce,
     #[n(1)]
     pub(crate) latch: Option<u64>,
     #[n(2)]
@@ -263,11 +262,11 @@ pub(crate) struct Stop {
     pub(crate) reset: Option<(IntentDigest, u64)>,
 }
 
-impl Stop {
-    /// A stop of which only the ground is known, and not the leaf with the details.
-    pub(crate) fn of_ground(ground: &StopInForce) -> Stop {
-        Stop {
-            ground: ground.clone(),
+impl StopRow {
+    /// A stop of which only the number, scopes and cause are known, and not the leaf with the details.
+    pub(crate) fn without_details(record: &StopInForce) -> StopRow {
+        StopRow {
+            record: record.clone(),
             latch: None,
             red: None,
             reason: String::new(),
@@ -279,23 +278,23 @@ impl Stop {
     }
 
     /// The stop that this event begins. `None` if the event stops nothing.
-    pub(crate) fn of_leaf(position: u64, event: &Event) -> Option<Stop> {
+    pub(crate) fn of_leaf(position: u64, event: &Event) -> Option<StopRow> {
         let position = Some(position);
         match event {
-            Event::RedLatched { receipt, stop: ground, envelope, .. } => {
+            Event::RedLatched { receipt, stop: record, envelope, .. } => {
                 let red = verdict_of(envelope).map(|(_, it)| it);
-                Some(Stop {
+                Some(StopRow {
                     latch: Some(receipt.latch_epoch.0),
                     reason: red.iter().map(|it| it.reason.as_str()).collect(),
                     red,
                     at: Some(receipt.latched_at),
                     verbs: receipt.mandate.verbs.clone(),
                     position,
-                    ..Stop::of_ground(ground)
+                    ..StopRow::without_details(record)
                 })
             }
-            Event::RootActed { act, stop: Some(ground), .. } => {
-                Some(Stop { reason: act.reason.to_string(), position, ..Stop::of_ground(ground) })
+            Event::RootActed { act, stop: Some(record), .. } => {
+                Some(StopRow { reason: act.reason.to_string(), position, ..StopRow::without_details(record) })
             }
             _ => None,
         }
@@ -323,7 +322,7 @@ pub(crate) struct MissionRow {
 
 /// Which actions to list. A filter that is `None` matches every action.
 #[derive(Debug, Default)]
-pub(crate) struct Search {
+pub(crate) struct ActionFilter {
     pub(crate) realm: Option<String>,
     pub(crate) proposer: Option<String>,
     pub(crate) outcome: Option<String>,
@@ -331,8 +330,8 @@ pub(crate) struct Search {
     pub(crate) until: Option<u64>,
 }
 
-impl Search {
-    pub(crate) fn matches(&self, action: &Action) -> bool {
+impl ActionFilter {
+    pub(crate) fn matches(&self, action: &ActionRow) -> bool {
         let allows = |wanted: &Option<String>, found: &str| wanted.as_ref().is_none_or(|it| it == found);
         allows(&self.realm, &action.realm)
             && allows(&self.proposer, action.proposer.as_str())
@@ -343,11 +342,11 @@ impl Search {
 
 /// The rows of all leaves so far, oldest first.
 #[derive(Debug, Default, PartialEq, Eq, Encode, Decode)]
-pub(crate) struct Index {
+pub(crate) struct HistoryIndex {
     #[n(0)]
-    pub(crate) actions: Vec<Action>,
+    pub(crate) actions: Vec<ActionRow>,
     #[n(1)]
-    pub(crate) stops: Vec<Stop>,
+    pub(crate) stops: Vec<StopRow>,
     #[n(2)]
     pub(crate) missions: BTreeMap<u64, MissionRow>,
     #[n(3)]
@@ -356,7 +355,7 @@ pub(crate) struct Index {
     pub(crate) proposers: BTreeSet<String>,
     /// The index in `actions` of each intent.
     #[n(5)]
-    places: BTreeMap<IntentDigest, usize>,
+    action_indexes: BTreeMap<IntentDigest, usize>,
     /// The intents of the transactions that have no final outcome, rollbacks included.
     #[n(6)]
     transactions: BTreeMap<TransactionId, IntentDigest>,
@@ -366,22 +365,22 @@ pub(crate) struct Index {
     deadlines: BTreeMap<IntentDigest, u64>,
     #[n(8)]
     state_time: u64,
-    /// The ground of the stop that acted last. Actions that later leaves end as stopped are attributed to this stop.
+    /// The number of the stop that acted last. Actions that later leaves end as stopped are attributed to this stop.
     #[n(9)]
-    acting_ground: Option<u64>,
+    acting_stop: Option<u64>,
     /// The change of the organism that was activated last. A reset in the following leaves is attributed to this
     /// intent.
     #[n(10)]
     acting_intent: Option<IntentDigest>,
 }
 
-impl Index {
-    pub(crate) fn action(&self, intent: &IntentDigest) -> Option<&Action> {
-        self.actions.get(*self.places.get(intent)?)
+impl HistoryIndex {
+    pub(crate) fn action(&self, intent: &IntentDigest) -> Option<&ActionRow> {
+        self.actions.get(*self.action_indexes.get(intent)?)
     }
 
-    fn ground_of(&self, latch: LatchNumber) -> Option<u64> {
-        Some(self.stops.iter().rfind(|it| it.latch == Some(latch.0))?.ground.number.0)
+    fn stop_number_of(&self, latch: LatchNumber) -> Option<u64> {
+        Some(self.stops.iter().rfind(|it| it.latch == Some(latch.0))?.record.number.0)
     }
 
     /// Updates the rows with the next leaf of the journal.
@@ -394,34 +393,36 @@ impl Index {
                 for stop in &mut self.stops {
                     stop.at.get_or_insert(*state_time);
                 }
-                self.end_open(*state_time, Outcome::Expired);
+                self.end_overdue(*state_time, ActionOutcome::Expired);
             }
             Event::EpochPublished { .. } => {
-                let outcome = if self.acting_ground.is_some() { Outcome::Stopped } else { Outcome::Voided };
-                self.end_open(u64::MAX, outcome);
+                let outcome = if self.acting_stop.is_some() { ActionOutcome::Stopped } else { ActionOutcome::Voided };
+                self.end_overdue(u64::MAX, outcome);
             }
             Event::Frozen { digest, frozen_at: at, intent, .. } => {
-                let action =
-                    Action { run_verdict: self.run_verdict(intent), ..Action::new(*digest, *at, intent, position) };
+                let action = ActionRow {
+                    run_verdict: self.run_verdict(intent),
+                    ..ActionRow::new(*digest, *at, intent, position)
+                };
                 self.realms.insert(action.realm.clone());
                 self.proposers.insert(action.proposer.to_string());
-                self.places.insert(*digest, self.actions.len());
+                self.action_indexes.insert(*digest, self.actions.len());
                 self.deadlines.insert(*digest, intent.expires_at);
                 self.actions.push(action);
             }
             Event::RedLatched { .. } | Event::RootActed { .. } => {
-                if let Some(stop) = Stop::of_leaf(position, event) {
-                    self.acting_ground = Some(stop.ground.number.0);
+                if let Some(stop) = StopRow::of_leaf(position, event) {
+                    self.acting_stop = Some(stop.record.number.0);
                     // An act of the root begins a new epoch without an `EpochPublished` leaf, so end all open intents.
                     if stop.latch.is_none() {
-                        self.end_open(u64::MAX, Outcome::Stopped);
+                        self.end_overdue(u64::MAX, ActionOutcome::Stopped);
                     }
                     self.stops.push(stop);
                 }
             }
-            Event::LatchCommitting { latch, .. } => self.acting_ground = self.ground_of(*latch),
-            Event::StopsReset { stops: grounds } => {
-                for stop in self.stops.iter_mut().filter(|it| grounds.contains(&it.ground.number)) {
+            Event::LatchCommitting { latch, .. } => self.acting_stop = self.stop_number_of(*latch),
+            Event::StopsReset { stops: numbers } => {
+                for stop in self.stops.iter_mut().filter(|stop| numbers.contains(&stop.record.number)) {
                     stop.reset = self.acting_intent.map(|it| (it, self.state_time));
                 }
             }
@@ -435,8 +436,8 @@ impl Index {
         }
     }
 
-    /// The mission's latest run verdict, if it is about this landing's commit: the head of the landing request, or the
-    /// proposed commit if the landing has no request.
+    /// The mission's latest run verdict, if it is about this landing's commit: the commit of the landing request, or
+    /// the proposed commit if the landing has no request.
     fn run_verdict(&self, intent: &Intent) -> Option<Box<RunVerdict>> {
         let mission = self.missions.get(&intent.mission_id.as_ref()?.number()?.0)?;
         let commit = intent.request.as_ref().map_or(&intent.payload.land()?.new, |it| &it.head);
@@ -445,11 +446,11 @@ impl Index {
 
     fn apply_to_request(&mut self, position: u64, event: &QueueEvent) {
         self.reopen_review(event);
-        let outcome = event.end().map_or(Outcome::Replaced, |it| Outcome::of_request(it.cause));
+        let outcome = event.end().map_or(ActionOutcome::Replaced, |end| ActionOutcome::of_request(end.cause));
         let reason = event.end().map(describe_end).unwrap_or_default().replace("\n  ", "; ");
         for intent in &event.ended_intents {
             let was_committed = self.transactions.extract_if(.., |_, it| it == intent).count() > 0;
-            if self.action(intent).is_some_and(|it| it.outcome == Outcome::Open)
+            if self.action(intent).is_some_and(|it| it.outcome == ActionOutcome::Open)
                 && let Some(action) = self.end(*intent, outcome, &reason)
                 && !was_committed
             {
@@ -464,15 +465,18 @@ impl Index {
         if !matches!(event.change, QueueChange::ReviewKept(_) | QueueChange::Dropped(_)) {
             return;
         }
-        let review = self.actions.iter_mut().rfind(|it| it.review_of.is_some_and(|(id, _)| id == event.request_id));
+        let review = self
+            .actions
+            .iter_mut()
+            .rfind(|action| action.request_and_expiry.is_some_and(|(id, _)| id == event.request_id));
         let Some(review) = review else { return };
-        let Some((_, expires_at)) = review.review_of else { return };
+        let Some((_, expires_at)) = review.request_and_expiry else { return };
         let stays_valid = match event.change {
             QueueChange::Dropped(landing) => review.spent_by == Some(landing),
-            _ => review.outcome == Outcome::Voided,
+            _ => review.outcome == ActionOutcome::Voided,
         };
         if stays_valid && !event.ended_intents.contains(&review.intent) {
-            review.outcome = Outcome::Open;
+            review.outcome = ActionOutcome::Open;
             review.spent_by = None;
             self.deadlines.insert(review.intent, expires_at);
         }
@@ -481,24 +485,26 @@ impl Index {
     /// Marks the review of a committed landing as spent. No leaf records that: the landing's COMMIT implies it.
     fn spend_review(&mut self, position: u64, intent: IntentDigest) {
         if let Some(approved_in) = self.action(&intent).and_then(|it| it.approved_in)
-            && let Some(review) = self.end(approved_in, Outcome::Spent, "")
+            && let Some(review) = self.end(approved_in, ActionOutcome::Spent, "")
         {
             review.spent_by = Some(intent);
             review.receipt = position;
         }
     }
 
-    fn action_mut(&mut self, intent: &IntentDigest) -> Option<&mut Action> {
-        self.actions.get_mut(*self.places.get(intent)?)
+    fn action_mut(&mut self, intent: &IntentDigest) -> Option<&mut ActionRow> {
+        self.actions.get_mut(*self.action_indexes.get(intent)?)
     }
 
-    /// Records a person's mark as wrong, or a reviewer's verdict. `None` if the act is about no known intent.
+    /// Records a person's error report, or a reviewer's verdict. `None` if the act is about no known intent.
     fn apply_evidence(&mut self, act: &EvidenceAct, by: SubjectId) -> Option<()> {
         match act {
-            EvidenceAct::MarkWrong { intent, reason, .. } => self.action_mut(intent)?.mark = Some((by, reason.to_string())),
+            EvidenceAct::MarkWrong { intent, reason, .. } => {
+                self.action_mut(intent)?.error_report = Some((by, reason.to_string()))
+            }
             EvidenceAct::Seal { intent, .. } => _ = self.action_mut(intent)?.verdicts.insert(by, None),
-            EvidenceAct::Reveal { intent, review: it, .. } => {
-                let shown = (it.verdict, short(it.summary.as_str()));
+            EvidenceAct::Reveal { intent, review, .. } => {
+                let shown = (review.verdict, shortened(review.summary.as_str()));
                 self.action_mut(intent)?.verdicts.insert(by, Some(shown));
             }
             _ => return None,
@@ -509,20 +515,20 @@ impl Index {
     /// Records a step in deciding an intent. `None` if the event is no such step, or if the intent is unknown.
     fn apply_to_decision(&mut self, position: u64, event: &Event) -> Option<()> {
         let action = match event {
-            Event::Authorized { authorization: it } => {
-                let deadline = self.deadlines.get_mut(&it.decision.binding.intent_digest)?;
-                *deadline = it.capability.expires_at.min(*deadline);
+            Event::Authorized { authorization } => {
+                let deadline = self.deadlines.get_mut(&authorization.decision.binding.intent_digest)?;
+                *deadline = authorization.capability.expires_at.min(*deadline);
                 return Some(());
             }
-            Event::DeclineRecorded { intent_digest: intent, person, decline: it } => {
-                let action = self.actions.get_mut(*self.places.get(intent)?)?;
-                action.declines.push((person.clone(), it.reason.to_string()));
+            Event::DeclineRecorded { intent_digest: intent, person, decline } => {
+                let action = self.actions.get_mut(*self.action_indexes.get(intent)?)?;
+                action.declines.push((person.clone(), decline.reason.to_string()));
                 return Some(());
             }
             Event::Committed { marker } => {
                 let intent = marker.intent_digest;
                 self.spend_review(position, intent);
-                let action = self.actions.get_mut(*self.places.get(&intent)?)?;
+                let action = self.actions.get_mut(*self.action_indexes.get(&intent)?)?;
                 self.transactions.insert(marker.transaction_id, intent);
                 self.deadlines.insert(intent, marker.effect_deadline);
                 action
@@ -534,22 +540,26 @@ impl Index {
                 let code = reason.as_str().trim_start_matches("refused: ").trim_start_matches("unavailable: ");
                 let code = code.split([':', ' ']).next()?;
                 let outcome = match code.parse() {
-                    Ok(Refusal::RedLatched | Refusal::Frozen) if self.acting_ground.is_some() => Outcome::Stopped,
-                    Ok(_) => Outcome::Refused,
-                    Err(_) => Outcome::Withdrawn,
+                    Ok(Refusal::RedLatched | Refusal::Frozen) if self.acting_stop.is_some() => ActionOutcome::Stopped,
+                    Ok(_) => ActionOutcome::Refused,
+                    Err(_) => ActionOutcome::Withdrawn,
                 };
-                self.prevent(*intent, outcome, reason.as_str())?
+                self.end_if_open(*intent, outcome, reason.as_str())?
             }
-            Event::Declined { intent_digest: intent, reason, .. } => self.end(*intent, Outcome::Declined, reason.as_str())?,
-            Event::Voided { intent_digest: intent, .. } => self.prevent(*intent, Outcome::Voided, "")?,
+            Event::Declined { intent_digest: intent, reason, .. } => {
+                self.end(*intent, ActionOutcome::Declined, reason.as_str())?
+            }
+            Event::Voided { intent_digest: intent, .. } => self.end_if_open(*intent, ActionOutcome::Voided, "")?,
             Event::Aborted { intent_digest: intent, reason, .. } => {
                 let outcome = match reason {
-                    AbortReason::Withdrawn => Outcome::Withdrawn,
-                    AbortReason::Expired => Outcome::Expired,
-                    AbortReason::RedLatched | AbortReason::Frozen => Outcome::Stopped,
-                    AbortReason::EpochFenced | AbortReason::StaleHead | AbortReason::GrantEnded => Outcome::Voided,
+                    AbortReason::Withdrawn => ActionOutcome::Withdrawn,
+                    AbortReason::Expired => ActionOutcome::Expired,
+                    AbortReason::RedLatched | AbortReason::Frozen => ActionOutcome::Stopped,
+                    AbortReason::EpochFenced | AbortReason::StaleHead | AbortReason::GrantEnded => {
+                        ActionOutcome::Voided
+                    }
                 };
-                self.prevent(*intent, outcome, "")?
+                self.end_if_open(*intent, outcome, "")?
             }
             _ => return None,
         };
@@ -561,43 +571,47 @@ impl Index {
     fn apply_to_effect(&mut self, event: &Event) -> Option<()> {
         match event {
             Event::Activated { transaction_id: id, .. } => {
-                self.acting_ground = None;
+                self.acting_stop = None;
                 self.acting_intent = self.transactions.remove(id);
-                self.end(self.acting_intent?, Outcome::Done, "")?;
+                self.end(self.acting_intent?, ActionOutcome::Done, "")?;
             }
             Event::EffectClaimed { transaction_id: id, .. } => {
                 self.deadlines.remove(self.transactions.get(id)?);
             }
             Event::EffectWithheld { transaction_id: id, .. } => {
                 let intent = self.transactions.remove(id)?;
-                self.prevent(intent, Outcome::Stopped, "")?;
+                self.end_if_open(intent, ActionOutcome::Stopped, "")?;
             }
             Event::RollbackOrdered { order } => {
                 // From now on only the rollback's outcome counts, even if the effect's outcome arrives later.
                 self.transactions.remove(&order.compensates);
                 self.transactions.insert(order.transaction_id, order.intent_digest);
-                self.end(order.intent_digest, Outcome::BeingUndone, "")?.ground = self.ground_of(order.latch_epoch);
+                self.end(order.intent_digest, ActionOutcome::BeingUndone, "")?.stop_number =
+                    self.stop_number_of(order.latch_epoch);
             }
             Event::EffectReported { transaction_id: id, outcome: kind, envelope, .. } => {
                 let detail = EffectOutcome::from_canonical(&envelope.body.0).ok()?.detail;
-                self.report(id, *kind, detail.as_str())?;
+                self.record_effect_outcome(id, *kind, detail.as_str())?;
             }
-            Event::EffectResolved { transaction_id: id, outcome: kind, .. } => self.report(id, *kind, "")?,
+            Event::EffectResolved { transaction_id: id, outcome: kind, .. } => {
+                self.record_effect_outcome(id, *kind, "")?
+            }
             _ => return None,
         }
         Some(())
     }
 
     /// Records the outcome of an effect or of its rollback. `None` if the transaction is not known.
-    fn report(&mut self, id: &TransactionId, kind: OutcomeKind, detail: &str) -> Option<()> {
+    fn record_effect_outcome(&mut self, id: &TransactionId, kind: OutcomeKind, detail: &str) -> Option<()> {
         let intent = *self.transactions.get(id)?;
-        let is_rollback = matches!(self.action(&intent)?.outcome, Outcome::BeingUndone | Outcome::NotUndone);
+        let is_rollback =
+            matches!(self.action(&intent)?.outcome, ActionOutcome::BeingUndone | ActionOutcome::NotUndone);
         let outcome = match (is_rollback, kind) {
-            (false, OutcomeKind::Done) => Outcome::Done,
-            (false, OutcomeKind::Failed) => Outcome::Failed,
-            (false, OutcomeKind::OutcomeUnknown) => Outcome::Unknown,
-            (true, OutcomeKind::Done) => Outcome::Undone,
-            (true, _) => Outcome::NotUndone,
+            (false, OutcomeKind::Done) => ActionOutcome::Done,
+            (false, OutcomeKind::Failed) => ActionOutcome::Failed,
+            (false, OutcomeKind::OutcomeUnknown) => ActionOutcome::Unknown,
+            (true, OutcomeKind::Done) => ActionOutcome::Undone,
+            (true, _) => ActionOutcome::NotUndone,
         };
         if kind == OutcomeKind::Done {
             self.transactions.remove(id);
@@ -606,26 +620,26 @@ impl Index {
     }
 
     /// Ends an intent that has not taken effect. Keeps an earlier outcome, because later leaves only clean up.
-    fn prevent(&mut self, intent: IntentDigest, outcome: Outcome, reason: &str) -> Option<&mut Action> {
+    fn end_if_open(&mut self, intent: IntentDigest, outcome: ActionOutcome, reason: &str) -> Option<&mut ActionRow> {
         let earlier = self.action(&intent)?.outcome;
-        self.end(intent, if earlier == Outcome::Open { outcome } else { earlier }, reason)
+        self.end(intent, if earlier == ActionOutcome::Open { outcome } else { earlier }, reason)
     }
 
-    fn end(&mut self, intent: IntentDigest, outcome: Outcome, reason: &str) -> Option<&mut Action> {
+    fn end(&mut self, intent: IntentDigest, outcome: ActionOutcome, reason: &str) -> Option<&mut ActionRow> {
         self.deadlines.remove(&intent);
-        let action = self.actions.get_mut(*self.places.get(&intent)?)?;
+        let action = self.actions.get_mut(*self.action_indexes.get(&intent)?)?;
         action.outcome = outcome;
-        if outcome == Outcome::Stopped {
-            action.ground = action.ground.or(self.acting_ground);
+        if outcome == ActionOutcome::Stopped {
+            action.stop_number = action.stop_number.or(self.acting_stop);
         }
         if !reason.is_empty() {
-            action.reason = short(reason);
+            action.reason = shortened(reason);
         }
         Some(action)
     }
 
     /// Ends the open intents whose deadline is at or before `until`. `u64::MAX` ends every intent that has a deadline.
-    fn end_open(&mut self, until: u64, outcome: Outcome) {
+    fn end_overdue(&mut self, until: u64, outcome: ActionOutcome) {
         for (intent, _) in Vec::from_iter(self.deadlines.extract_if(.., |_, it| *it <= until)) {
             self.end(intent, outcome, "");
         }
@@ -635,7 +649,7 @@ impl Index {
         if let (MissionChange::Drafted(_), Some(MissionAct::New(brief))) = (&event.change, act(event)) {
             let row = MissionRow {
                 is_release: brief.manifest().is_some(),
-                goal: short(brief.goal.as_str()),
+                goal: shortened(brief.goal.as_str()),
                 agent: brief.agent,
                 times: Vec::new(),
                 end: None,
@@ -664,7 +678,7 @@ impl Index {
         }
         for intent in ended {
             if self.deadlines.contains_key(intent) {
-                self.end(*intent, Outcome::Voided, "");
+                self.end(*intent, ActionOutcome::Voided, "");
             }
         }
     }

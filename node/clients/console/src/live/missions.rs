@@ -1,8 +1,8 @@
-//! Reads the *live* missions, those that have not ended, for the list pages and the notifications. `live.rs` calls
-//! `read` in each reading, about once a second.
+//! Reads the missions that have not ended, for the list pages and the notifications. `live.rs` calls `read` in each
+//! poll, about once a second.
 //!
 //! A node lists only a summary of each mission. The details cost further calls, so they are reused from the previous
-//! reading where possible. A mission's *question* is what persons are asked now, such as to confirm its scope.
+//! poll where possible.
 
 use redlatch_client::answer::MissionWait;
 use redlatch_client::in_force::InForce;
@@ -15,7 +15,7 @@ use redlatch_proto::v1;
 use redlatch_types::MissionNumber;
 use redlatch_types::records::StallCause;
 
-/// After this many missions, a reading fetches no more missing details. The next reading continues.
+/// After this many missions, a poll fetches no more missing details. The next poll continues.
 const FETCHES_MAX: usize = 16;
 
 /// A live mission in a list.
@@ -30,13 +30,13 @@ pub(crate) struct ListedMission {
     pub(crate) stall: Option<StallCause>,
     /// What the mission waits for. `None` until it was fetched.
     pub(crate) waiting: Option<MissionWait>,
-    /// The number of the event that raised the current question. `None` if that event is the mission's head.
+    /// The number of the event that raised the current question. `None` if that is the mission's last event.
     pub(crate) asked_at: Option<u64>,
 }
 
 impl ListedMission {
     /// The number of the event that raised the current question. The number changes whenever the question does.
-    pub(crate) fn question_head(&self) -> u64 {
+    pub(crate) fn question_event_number(&self) -> u64 {
         self.asked_at.unwrap_or(self.summary.head)
     }
 
@@ -57,8 +57,8 @@ impl ListedMission {
         self.goal.is_empty() || (self.waits_for_persons() && self.persons.is_empty())
     }
 
-    /// Fetches what is missing. If no node answers in time, the details stay missing until the next reading.
-    async fn complete(&mut self, client: &Client, rules: &InForce) {
+    /// Fetches what is missing. If no node answers in time, the details stay missing until the next poll.
+    async fn fetch_details(&mut self, client: &Client, rules: &InForce) {
         let number = MissionNumber(self.summary.mission);
         if self.goal.is_empty() {
             self.goal = fetch_goal(client, number).await.unwrap_or_default();
@@ -73,7 +73,7 @@ impl ListedMission {
 }
 
 /// The live missions: the one with the slot, then the queue, then the drafts. `known` are the missions of the previous
-/// reading.
+/// poll.
 ///
 /// # Errors
 /// [`Failure`] if no node lists them.
@@ -86,8 +86,8 @@ pub(super) async fn read(
     let mut missions = Vec::new();
     let mut fetches = 0;
     for summary in listed.missions {
-        let earlier = known.iter().find(|it| it.summary.mission == summary.mission);
-        let unchanged = earlier.filter(|it| is_same_question(&it.summary, &summary));
+        let earlier = known.iter().find(|mission| mission.summary.mission == summary.mission);
+        let unchanged = earlier.filter(|mission| is_same_question(&mission.summary, &summary));
         let mut mission = ListedMission {
             goal: earlier.map_or_else(String::new, |it| it.goal.clone()),
             persons: unchanged.map_or_else(Vec::new, |it| it.persons.clone()),
@@ -103,11 +103,11 @@ pub(super) async fn read(
         let lacks_details = mission.is_incomplete() || mission.waiting.is_none();
         if is_at_work || (lacks_details && fetches < FETCHES_MAX) {
             fetches += 1;
-            mission.complete(client, rules).await;
+            mission.fetch_details(client, rules).await;
         }
         missions.push(mission);
     }
-    missions.sort_by_key(|it| place_in_order(&it.summary));
+    missions.sort_by_key(|it| sort_key(&it.summary));
     Ok(missions)
 }
 
@@ -115,8 +115,8 @@ fn is_same_question(earlier: &v1::LiveMission, now: &v1::LiveMission) -> bool {
     (earlier.head, &earlier.next) == (now.head, &now.next)
 }
 
-/// A sort key: first the mission with the slot, then the queued missions in their order, then the drafts.
-pub(crate) fn place_in_order(mission: &v1::LiveMission) -> (bool, bool, u32, u64) {
+/// Puts first the mission with the slot, then the queued missions in their order, then the drafts.
+pub(crate) fn sort_key(mission: &v1::LiveMission) -> (bool, bool, u32, u64) {
     let is_draft = mission.queue == 0;
     (!mission.has_slot, is_draft, mission.queue, mission.mission)
 }

@@ -72,7 +72,7 @@ fn view(intents: Vec<v1::LiveIntent>, stops: &[&str]) -> LiveView {
     LiveView { status, intents, ..LiveView::default() }
 }
 
-fn ids(queue: &mut Queue, shown: &LiveView) -> BTreeSet<String> {
+fn ids(queue: &mut MessageQueue, shown: &LiveView) -> BTreeSet<String> {
     let now = Monotonic::now();
     assert!(!add_events(queue, shown, ORIGIN, now));
     std::iter::from_fn(|| queue.take_due(now)).map(|it| it.id).collect()
@@ -94,7 +94,7 @@ fn accepts_only_a_secret_of_sufficient_length() {
 
 #[test]
 fn announces_what_waits_for_persons_and_every_latch_once() {
-    let mut queue = Queue::default();
+    let mut queue = MessageQueue::default();
     let decided = v1::LiveIntent { stage: "committed".to_owned(), ..waiting() };
     let of_quorum = v1::LiveIntent { variant: "AGENT_QUORUM".to_owned(), ..waiting() };
     let quiet = view(vec![decided, of_quorum], &["issuance is frozen everywhere"]);
@@ -110,14 +110,15 @@ fn announces_what_waits_for_persons_and_every_latch_once() {
 
 #[test]
 fn announces_new_counts_of_the_gardener_once_and_an_unknown_one_as_null() {
-    let (mut queue, mut shown, mut garden) = (Queue::default(), view(Vec::new(), &[]), RepositoryGarden::default());
+    let (mut queue, mut shown, mut garden) =
+        (MessageQueue::default(), view(Vec::new(), &[]), RepositoryGarden::default());
     for (stale_notes, messages) in [(None, 0), (Some(0), 0), (Some(2), 1), (Some(2), 0), (Some(3), 1)] {
         garden.counts.stale_notes = stale_notes;
         garden.commit.push('a');
         Arc::make_mut(&mut shown.work).gardens = vec![garden.clone()];
         assert_eq!(ids(&mut queue, &shown).len(), messages, "{stale_notes:?}");
     }
-    let body = String::from_utf8(garden_body(&garden, ORIGIN)).expect("text");
+    let body = String::from_utf8(stale_counts_body(&garden, ORIGIN)).expect("text");
     for part in ["repository.stale", r#""stale_notes":3"#, r#""block_drift":null"#, "block drift: not known"] {
         assert!(body.contains(part), "no {part:?} in {body}");
     }
@@ -125,7 +126,7 @@ fn announces_new_counts_of_the_gardener_once_and_an_unknown_one_as_null() {
 
 #[test]
 fn announces_each_question_of_a_mission_once() {
-    let mut queue = Queue::default();
+    let mut queue = MessageQueue::default();
     let mut shown = view(Vec::new(), &[]);
     let mut mission = judged_by_alice();
     shown.missions = Some(vec![mission.clone()]);
@@ -173,7 +174,7 @@ async fn sends_a_signed_message_until_the_receiver_accepts_it() {
     let answers = &["500 Internal Server Error", "302 Found", "204 No Content"];
     let (url, mut received) = receiver(answers).await;
     let webhook = Webhook { service: HttpService::local(&url).expect("on this machine"), key: key() };
-    let (mut queue, mut now) = (Queue::default(), Monotonic::now());
+    let (mut queue, mut now) = (MessageQueue::default(), Monotonic::now());
     add_events(&mut queue, &view(vec![waiting()], &[]), ORIGIN, now);
     let mut bodies = BTreeSet::new();
     let routine = Routines::default().add(crate::routines::on_demand("webhook", "notify persons"), "");
@@ -202,8 +203,8 @@ async fn sends_a_signed_message_until_the_receiver_accepts_it() {
 #[test]
 fn tells_once_of_a_grant_that_runs_out() {
     let grant = redlatch_kit::journal::development_genesis().grants.remove(0);
-    let shown = LiveView { running_out: vec![(grant.clone(), grant.budget - 3)], ..LiveView::default() };
-    let (mut queue, now) = (Queue::default(), Monotonic::now());
+    let shown = LiveView { grants_running_out: vec![(grant.clone(), grant.budget - 3)], ..LiveView::default() };
+    let (mut queue, now) = (MessageQueue::default(), Monotonic::now());
     for _ in 0..2 {
         add_events(&mut queue, &shown, ORIGIN, now);
     }
@@ -223,7 +224,7 @@ fn tells_once_of_a_drift_and_not_of_what_is_unknown() {
     };
     let mut shown = LiveView::default();
     shown.status.drifts = ["unknown", "moved"].map(drift).into();
-    let (mut queue, now) = (Queue::default(), Monotonic::now());
+    let (mut queue, now) = (MessageQueue::default(), Monotonic::now());
     for _ in 0..2 {
         add_events(&mut queue, &shown, ORIGIN, now);
     }
@@ -234,7 +235,7 @@ fn tells_once_of_a_drift_and_not_of_what_is_unknown() {
 
 #[test]
 fn tells_once_of_an_outage_after_it_has_lasted() {
-    let (mut queue, since) = (Queue::default(), Monotonic::now());
+    let (mut queue, since) = (MessageQueue::default(), Monotonic::now());
     let mut shown = crate::live::tests::running();
     let outage = redlatch_client::answer::Problem::unavailable("the relay is silent", "Start it");
     (shown.status.problems, shown.alarmed_since) = (vec![outage], Some(since));

@@ -1,7 +1,4 @@
 //! The pieces with which the list pages show an action: its title, its state, and the link to its receipt.
-//!
-//! In this file, a *subject* is the first line of a commit message, and not a registered client. The title of a landing
-//! is the subject of its commit.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -11,52 +8,55 @@ use maud::{Html, html};
 use redlatch_base::world;
 
 use crate::ConsoleContext;
-use crate::change::clones;
-use crate::history::History;
-use crate::history::index::{Action, Outcome};
+use crate::change::clones::{self, CommitTitleRequest};
+use crate::history::CachedHistory;
+use crate::history::index::{ActionOutcome, ActionRow};
 use crate::html::{self, Tone, badge, plain, quoted_title, sentence, short_id, spaced, time};
 use crate::page::console_link;
 
-/// How long a list waits for git to read the subjects. After that, the list shows commit ids instead.
-const SUBJECTS_TIMEOUT: Duration = Duration::from_millis(500);
+/// How long a list waits for git to read the titles. After that, the list shows commit ids instead.
+const TITLES_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// The subjects of commits, by id.
+/// The first line of each commit's message, by the commit's id.
 #[derive(Default)]
-pub(super) struct Subjects(BTreeMap<String, String>);
+pub(super) struct CommitTitles(BTreeMap<String, String>);
 
-impl Subjects {
-    /// Reads the subjects of the actions' commits from the console's clones. Empty for the shared page, which has no
+impl CommitTitles {
+    /// Reads the titles of the actions' commits from the console's clones. Empty for the shared page, which has no
     /// clones.
-    pub(super) async fn of(context: &ConsoleContext, actions: &[&Action]) -> Subjects {
+    pub(super) async fn read_for_actions(context: &ConsoleContext, actions: &[&ActionRow]) -> CommitTitles {
         let mut commits: BTreeMap<&str, Vec<_>> = BTreeMap::new();
-        for it in actions {
+        for action in actions {
             // Fetch a missing commit only if its landing is open or done. The repository soon drops the other commits.
-            let is_wanted = matches!(it.outcome, Outcome::Open | Outcome::Done);
-            commits.entry(&it.realm).or_default().extend(it.commit.as_ref().map(|it| (&*it.0, is_wanted)));
+            let should_prefetch = matches!(action.outcome, ActionOutcome::Open | ActionOutcome::Done);
+            let commit = action.commit.as_ref().map(|id| CommitTitleRequest { id: &id.0, should_prefetch });
+            commits.entry(&action.realm).or_default().extend(commit);
         }
-        Subjects::of_commits(context, commits).await
+        CommitTitles::read(context, commits).await
     }
 
-    /// Like [`Subjects::of`], for a list of commit ids for each repository. If a commit's flag is set and the clone
-    /// lacks the commit, it is fetched in the background, so that a later list can show its subject.
-    pub(super) async fn of_commits(context: &ConsoleContext, commits: BTreeMap<&str, Vec<(&[u8], bool)>>) -> Subjects {
-        let commits = commits.iter().filter(|_| !context.shows_only);
-        let reading = join_all(commits.map(|(name, commits)| clones::subjects(context, name, commits)));
-        let read = world::timeout(SUBJECTS_TIMEOUT, reading).await.unwrap_or_default();
-        Subjects(read.into_iter().flatten().flatten().collect())
+    /// Like [`CommitTitles::read_for_actions`], for a list of commits of each repository.
+    pub(super) async fn read(
+        context: &ConsoleContext,
+        commits: BTreeMap<&str, Vec<CommitTitleRequest<'_>>>,
+    ) -> CommitTitles {
+        let commits = commits.iter().filter(|_| !context.is_read_only);
+        let lookups = join_all(commits.map(|(name, commits)| clones::commit_titles(context, name, commits)));
+        let read = world::timeout(TITLES_TIMEOUT, lookups).await.unwrap_or_default();
+        CommitTitles(read.into_iter().flatten().flatten().collect())
     }
 
-    /// The subject of a commit, or else its id.
-    pub(super) fn commit(&self, id: &str) -> Html {
-        let subject = self.0.get(id).filter(|it| !it.is_empty());
-        subject.map_or_else(|| html! { "Commit " (short_id(id)) }, |it| quoted_title(it))
+    /// The title of a commit, or else its id.
+    pub(super) fn of_commit(&self, id: &str) -> Html {
+        let title = self.0.get(id).filter(|it| !it.is_empty());
+        title.map_or_else(|| html! { "Commit " (short_id(id)) }, |it| quoted_title(it))
     }
 
     /// The link to an action, and below it what it is about.
-    pub(super) fn title(&self, context: &ConsoleContext, action: &Action) -> Html {
+    pub(super) fn action_link(&self, context: &ConsoleContext, action: &ActionRow) -> Html {
         let commit = action.commit.as_ref().map(|it| hex::encode(&it.0));
         let text = match &commit {
-            Some(id) => self.commit(id),
+            Some(id) => self.of_commit(id),
             None => sentence(&action.what),
         };
         html! {
@@ -78,7 +78,7 @@ pub(super) fn branch(reference: &str) -> Html {
 }
 
 /// A coloured badge for the state of an intent, a mission, a step or a check.
-pub(super) fn state(word: &str) -> Html {
+pub(super) fn state_badge(word: &str) -> Html {
     let word = word.to_lowercase();
     let tone = match &*word {
         "done" | "in_force" | "complete" | "proven" | "passed" | "landed" | "approved" => Tone::Good,
@@ -99,21 +99,21 @@ pub(super) fn receipt(context: &ConsoleContext, position: u64) -> Html {
     )
 }
 
-pub(super) fn table(context: &ConsoleContext, subjects: &Subjects, actions: &[Action]) -> Html {
-    let rows = actions.iter().map(|it| {
+pub(super) fn table(context: &ConsoleContext, titles: &CommitTitles, actions: &[ActionRow]) -> Html {
+    let rows = actions.iter().map(|action| {
         [
-            subjects.title(context, it),
-            html! { (state(it.outcome.word())) @if it.mark.is_some() { " " (badge(Tone::Bad, "marked as wrong")) } },
-            html! { (plain(&it.proposer)) },
-            time(it.frozen_at),
-            receipt(context, it.receipt),
+            titles.action_link(context, action),
+            html! { (state_badge(action.outcome.word())) @if action.error_report.is_some() { " " (badge(Tone::Bad, "marked as wrong")) } },
+            html! { (plain(&action.proposer)) },
+            time(action.frozen_at),
+            receipt(context, action.receipt),
         ]
     });
     html::table(["Action", "Outcome", "By", "Proposed", "Proof"], rows)
 }
 
 /// Warns if the index of the history is incomplete, so that lists may lack entries.
-pub(super) fn gaps(context: &ConsoleContext, history: &History) -> Html {
+pub(super) fn gap_warnings(context: &ConsoleContext, history: &CachedHistory) -> Html {
     let journal_size = context.live().status.nodes.iter().map(|it| it.tree_size.0).fold(history.size, u64::max);
     html! {
         @if !history.is_caught_up {

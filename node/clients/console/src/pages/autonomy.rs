@@ -1,33 +1,33 @@
-//! The autonomy page. It shows each agent's and reviewer's *standing*: how its cases (the actions that persons have
-//! decided) compare with the evidence rule, what it has earned, and what it still lacks. `cases.rs` does the counting.
+//! The autonomy page. It shows how the track record of each agent and reviewer compares with the evidence rule, what it
+//! has earned, and what it still lacks. `cases.rs` does the counting.
 
 use axum::extract::State;
 use axum::response::Response;
 use maud::{Html, html};
-use redlatch_client::answer::{AutonomyReport, EvidenceRuleView, MetricSpec, AutonomyRow};
+use redlatch_client::answer::{AutonomyReport, AutonomyRow, EvidenceRuleView, MetricSpec};
 use redlatch_client::propose::parse::duration_text;
 use redlatch_journal::evidence::percent;
 use redlatch_types::records::CaseRole;
 
 use super::stops;
 use crate::ConsoleContext;
-use crate::cases::Count;
+use crate::cases::CaseCount;
 use crate::html::{Tone, badge, list, plain, problem, row, sentence, spaced};
 use crate::page::{page, update};
-use crate::request::{Context, Query};
+use crate::request::{ConsoleState, UrlQuery};
 
-pub(super) const LIVE: &str = "/live/autonomy";
+pub(super) const POLL: &str = "/live/autonomy";
 
-pub(super) async fn show(State(context): Context) -> Response {
+pub(super) async fn show(State(context): ConsoleState) -> Response {
     context.wait_for_first_view().await;
     let count = context.cases.current().await;
     let body = html! { h1 { "Autonomy" } (banner(&context)) (parts(count.as_deref())) };
-    page(&context, "Autonomy", LIVE, body)
+    page(&context, "Autonomy", POLL, body)
 }
 
-pub(super) async fn live(State(context): Context) -> Response {
+pub(super) async fn poll(State(context): ConsoleState) -> Response {
     let count = context.cases.current().await;
-    update(&context, LIVE, html! { (banner(&context)) (parts(count.as_deref())) })
+    update(&context, POLL, html! { (banner(&context)) (parts(count.as_deref())) })
 }
 
 /// Shows the stops that are in force. A demotion resets an agent's numbers to zero, so only the stop that comes with
@@ -38,13 +38,13 @@ fn banner(context: &ConsoleContext) -> Html {
 
 /// The parts of the page that change. The number of counted leaves is a separate element, because it changes all the
 /// time, and replacing an element clears the text that the reader has selected in it.
-fn parts(count: Option<&Count>) -> Html {
+fn parts(count: Option<&CaseCount>) -> Html {
     html! {
         div #live {
             @match count {
                 None => p.warning { "The console is counting the cases. The first count reads the whole journal." },
                 Some(Err(failure)) => (problem(failure)),
-                Some(Ok(it)) => (standings(it)),
+                Some(Ok(it)) => (track_records(it)),
             }
         }
         p.quiet #counted {
@@ -55,7 +55,7 @@ fn parts(count: Option<&Count>) -> Html {
     }
 }
 
-fn standings(report: &AutonomyReport) -> Html {
+fn track_records(report: &AutonomyReport) -> Html {
     let Some(rule) = &report.rule else {
         return html! {
             p.empty {
@@ -87,45 +87,45 @@ fn standings(report: &AutonomyReport) -> Html {
 }
 
 /// The card of one agent or reviewer.
-fn card(it: &AutonomyRow, rule: &EvidenceRuleView) -> Html {
-    let is_agent = it.role == CaseRole::Agent.word();
+fn card(record: &AutonomyRow, rule: &EvidenceRuleView) -> Html {
+    let is_agent = record.role == CaseRole::Agent.word();
     // Not meeting the rule is worse if the subject already acts alone.
-    let (tone, verdict) = match (it.proven, it.acts_alone) {
+    let (tone, verdict) = match (record.proven, record.acts_alone) {
         (true, _) => (Tone::Good, "meets the rule"),
         (false, true) => (Tone::Bad, "not proven"),
         (false, false) => (Tone::Doubt, "not proven"),
     };
     html! {
-        article.card data-subject=(it.subject) {
-            h2 { (plain(&it.subject)) " " (badge(tone, verdict)) @if it.acts_alone { " " (badge(Tone::Plain, "acts alone")) } }
+        article.card data-subject=(record.subject) {
+            h2 { (plain(&record.subject)) " " (badge(tone, verdict)) @if record.acts_alone { " " (badge(Tone::Plain, "acts alone")) } }
             p.byline {
-                (plain(&it.role)) " · " (spaced(&it.action)) " on " code { (plain(&it.resources)) }
-                @if let Some((tier, mode)) = it.tier.as_ref().zip(it.mode.as_ref()) { " · " strong { (plain(tier)) } " in " (plain(mode)) }
-                @if is_agent { " · " a href=(Query::default().with("agent", &it.subject).at("/history")) { "its actions" } }
+                (plain(&record.role)) " · " (spaced(&record.action)) " on " code { (plain(&record.resources)) }
+                @if let Some((tier, mode)) = record.tier.as_ref().zip(record.mode.as_ref()) { " · " strong { (plain(tier)) } " in " (plain(mode)) }
+                @if is_agent { " · " a href=(UrlQuery::default().with("agent", &record.subject).at("/history")) { "its actions" } }
             }
-            (numbers(it, if is_agent { &rule.agent } else { &rule.reviewer }))
+            (numbers(record, if is_agent { &rule.agent } else { &rule.reviewer }))
             dl {
-                (row("now", sentence(&it.summary)))
-                @if !it.missing.is_empty() { (row("missing", html! { (list(&it.missing)) })) }
-                @if let Some(next) = &it.next { (row("next step", html! { code { (plain(next)) } })) }
+                (row("now", sentence(&record.summary)))
+                @if !record.missing.is_empty() { (row("missing", html! { (list(&record.missing)) })) }
+                @if let Some(next) = &record.next { (row("next step", html! { code { (plain(next)) } })) }
             }
         }
     }
 }
 
 /// The counts of one agent or reviewer, each with what the rule's `spec` requires.
-fn numbers(it: &AutonomyRow, spec: &MetricSpec) -> Html {
+fn numbers(record: &AutonomyRow, spec: &MetricSpec) -> Html {
     let number = |name: &str, value: String, note: String| html! { div { dt { (name) } dd { strong { (plain(value)) } span.about { (note) } } } };
     let needs = |least| format!("needs {least}");
     html! {
         dl.numbers {
-            (number("Cases", it.cases.to_string(), needs(spec.cases)))
-            (number("Approvals", it.approvals.to_string(), needs(spec.approvals)))
-            (number("Errors", it.errors.to_string(), String::new()))
-            (number("Upper bound", it.upper_bound.clone(), format!("needs under {}", percent(spec.error_bound_ppm.0))))
-            @if spec.high_risk.0 > 0 { (number("High risk", it.high_risk.to_string(), needs(spec.high_risk))) }
-            @if it.pending.0 > 0 { (number("Pending", it.pending.to_string(), "not counted yet".to_owned())) }
-            @if it.recent.0 > 0 { (number("Latest errors", format!("{} of {}", it.recent_errors, it.recent), "also when alone".to_owned())) }
+            (number("Cases", record.cases.to_string(), needs(spec.cases)))
+            (number("Approvals", record.approvals.to_string(), needs(spec.approvals)))
+            (number("Errors", record.errors.to_string(), String::new()))
+            (number("Upper bound", record.upper_bound.clone(), format!("needs under {}", percent(spec.error_bound_ppm.0))))
+            @if spec.high_risk.0 > 0 { (number("High risk", record.high_risk.to_string(), needs(spec.high_risk))) }
+            @if record.pending.0 > 0 { (number("Pending", record.pending.to_string(), "not counted yet".to_owned())) }
+            @if record.recent.0 > 0 { (number("Latest errors", format!("{} of {}", record.recent_errors, record.recent), "also when alone".to_owned())) }
         }
     }
 }
@@ -144,7 +144,7 @@ mod tests {
         let governance = ledger.state.authority.governance.as_mut().unwrap();
         governance.constitution.evidence = Some(Box::new(EvidenceRequirements::new(Vec::new())));
         let report = autonomy::report(&ledger).unwrap();
-        let page = standings(&report).into_string();
+        let page = track_records(&report).into_string();
         for part in ["not proven", "A3", "100%", "60 more cases", "no runner"] {
             assert!(page.contains(part), "no {part:?} in {page}");
         }

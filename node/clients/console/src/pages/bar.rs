@@ -7,11 +7,11 @@ use redlatch_types::Digest;
 use crate::page::outcome_lines;
 
 /// The whole bar. `text` is the text that the person is asked to sign. The script sends its digest back with each
-/// click, so that no other text is signed. `standing` says what an approval would do.
-pub(super) fn bar(text: &str, standing: Html, controls: Html) -> Html {
+/// click, so that no other text is signed. `explanation` says what an approval would do.
+pub(super) fn bar(text: &str, explanation: Html, controls: Html) -> Html {
     html! {
         section #decision tabindex="-1" aria-label="Your decision" data-summary=(Digest::of(text.as_bytes())) {
-            div.standing { (outcome_lines()) (standing) }
+            div.standing { (outcome_lines()) (explanation) }
             div #controls {
                 label.tick #unread hidden {
                     input #read-elsewhere type="checkbox" autocomplete="off";

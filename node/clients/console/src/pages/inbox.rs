@@ -8,76 +8,74 @@ use redlatch_proto::v1;
 use redlatch_terminal::screen::split_cause;
 use redlatch_types::{Digest, IntentDigest};
 
-use super::actions::{self, Subjects};
+use super::actions::{self, CommitTitles};
 use super::{missions, stops};
 use crate::ConsoleContext;
-use crate::history::index::Outcome;
+use crate::history::index::ActionOutcome;
 use crate::html::{Tone, age, badge, list, plain, quoted_title, raised_risk, sentence, spaced, time_left};
 use crate::live::{LiveView, awaited, is_approved_landing, waits_for_people};
 use crate::page::{console_link, page, update};
-use crate::request::Context;
+use crate::request::ConsoleState;
 
-pub(super) const LIVE: &str = "/live";
+pub(super) const POLL: &str = "/live";
 /// How many ended actions are shown.
 const RECENT_MAX: usize = 5;
 
-pub(super) async fn show(State(context): Context) -> Response {
+pub(super) async fn show(State(context): ConsoleState) -> Response {
     context.wait_for_first_view().await;
-    page(&context, "Inbox", LIVE, html! { h1 { "Inbox" } (parts(&context).await) })
+    page(&context, "Inbox", POLL, html! { h1 { "Inbox" } (parts(&context).await) })
 }
 
-pub(super) async fn live(State(context): Context) -> Response {
-    update(&context, LIVE, parts(&context).await)
+pub(super) async fn poll(State(context): ConsoleState) -> Response {
+    update(&context, POLL, parts(&context).await)
 }
 
 async fn parts(context: &ConsoleContext) -> Html {
     let view = context.live();
     let recent = {
         let history = context.history.read();
-        let ended = history
-            .index
-            .actions
-            .iter()
-            .rev()
-            .filter(|it| !matches!(it.outcome, Outcome::Open | Outcome::Spent | Outcome::Replaced));
+        let ended = history.index.actions.iter().rev().filter(|action| {
+            !matches!(action.outcome, ActionOutcome::Open | ActionOutcome::Spent | ActionOutcome::Replaced)
+        });
         Vec::from_iter(ended.take(if history.is_caught_up { RECENT_MAX } else { 0 }).cloned())
     };
-    let subjects = Subjects::of(context, &Vec::from_iter(view.waiting.values().chain(&recent))).await;
+    let titles = CommitTitles::read_for_actions(context, &Vec::from_iter(view.waiting.values().chain(&recent))).await;
     let [mut for_me, mut for_others, mut under_way] = [const { Vec::new() }; 3];
     let unresolved = &view.status.unresolved;
-    for_me.extend(unresolved.iter().map(|it| super::unresolved::row(context, it)));
+    for_me.extend(unresolved.iter().map(|action| super::unresolved::row(context, action)));
     let is_unresolved =
-        |live: &v1::LiveIntent| unresolved.iter().any(|it| it.intent == hex::encode(&live.intent_digest));
-    let mut intents = Vec::from_iter(view.intents.iter().filter(|it| is_listed(context, it) && !is_unresolved(it)));
+        |live: &v1::LiveIntent| unresolved.iter().any(|action| action.intent == hex::encode(&live.intent_digest));
+    let mut intents =
+        Vec::from_iter(view.intents.iter().filter(|intent| is_listed(context, intent) && !is_unresolved(intent)));
     intents.sort_by_key(|it| it.expires_at_ms);
-    for it in intents {
+    for live_intent in intents {
         // The shared page has no person, so its first group has everything that waits for any person.
-        let is_mine = view.waits_for_me(it) || (context.shows_only && waits_for_people(it));
+        let is_mine = view.waits_for_me(live_intent) || (context.is_read_only && waits_for_people(live_intent));
         let group = if is_mine {
             &mut for_me
-        } else if waits_for_people(it) {
+        } else if waits_for_people(live_intent) {
             &mut for_others
         } else {
             &mut under_way
         };
-        group.push(intent(context, &view, &subjects, it, is_mine));
+        group.push(intent_row(context, &view, &titles, live_intent, is_mine));
     }
-    for it in view.missions.iter().flatten() {
-        let group = if it.is_waiting(context, &view) {
+    for mission in view.missions.iter().flatten() {
+        let group = if mission.is_waiting(context, &view) {
             &mut for_me
-        } else if it.waits_for_persons() {
+        } else if mission.waits_for_persons() {
             &mut for_others
         } else {
             &mut under_way
         };
-        group.push(missions::listed(context, &view, it));
+        group.push(missions::live_row(context, &view, mission));
     }
-    let own_heading = if context.shows_only { "Waits for persons" } else { "Waits for you" };
+    let own_heading = if context.is_read_only { "Waits for persons" } else { "Waits for you" };
     let adoption = super::moved::form(context, &view);
     html! {
         div #live {
             (stops::banner(&view))
-            (missions::unknown(&view))
+            (missions::unlisted_warning(&view))
             @if let Some(form) = adoption { (form) } @else if for_me.is_empty() { p.empty { (nothing_waits(context, &view)) } }
             @if view.intents.len() >= INTENTS_MAX {
                 p.warning { "Only the latest " (INTENTS_MAX) " intents are shown. Older ones may wait too: " code { "redlatch intent list" } " has all." }
@@ -85,7 +83,7 @@ async fn parts(context: &ConsoleContext) -> Html {
             @for (heading, rows) in [(own_heading, for_me), ("Waits for other persons", for_others), ("Under way", under_way)] {
                 @if !rows.is_empty() { h2 { (heading) } ul.rows { @for row in rows { (row) } } }
             }
-            @if !recent.is_empty() { h2 { "Recently ended" } (actions::table(context, &subjects, &recent)) }
+            @if !recent.is_empty() { h2 { "Recently ended" } (actions::table(context, &titles, &recent)) }
         }
     }
 }
@@ -102,7 +100,7 @@ fn is_listed(context: &ConsoleContext, intent: &v1::LiveIntent) -> bool {
 fn nothing_waits(context: &ConsoleContext, view: &LiveView) -> &'static str {
     if !view.is_current() {
         "The console does not know what waits now."
-    } else if context.shows_only {
+    } else if context.is_read_only {
         "Nothing waits for persons."
     } else if view.person.is_none() {
         "The key of this console belongs to no person, so nothing waits for you."
@@ -112,10 +110,10 @@ fn nothing_waits(context: &ConsoleContext, view: &LiveView) -> &'static str {
 }
 
 /// The row of one intent: what it asks for, who has answered, and how much time is left.
-fn intent(
+fn intent_row(
     context: &ConsoleContext,
     view: &LiveView,
-    subjects: &Subjects,
+    titles: &CommitTitles,
     intent: &v1::LiveIntent,
     is_mine: bool,
 ) -> Html {
@@ -126,7 +124,7 @@ fn intent(
     html! {
         li data-waiting=[is_mine.then_some(&digest)] {
             div {
-                @if let Some(action) = action { (subjects.title(context, action)) } @else {
+                @if let Some(action) = action { (titles.action_link(context, action)) } @else {
                     span.title { (console_link(context, &format!("/intents/{digest}"), html! { (spaced(&intent.action)) " on " code { (plain(&intent.resource)) } })) }
                     span.about { (sentence(change)) @if let Some(cause) = cause { " · " (quoted_title(cause)) } }
                 }
@@ -165,8 +163,8 @@ mod tests {
     async fn shows_first_what_ends_first_and_links_to_it() {
         let later = v1::LiveIntent { intent_digest: vec![0xcd; 32], expires_at_ms: u64::MAX, ..waiting() };
         let page = shown(&LiveView { intents: vec![later, waiting()], ..running() }).await;
-        let place = |link| page.find(link).expect("a link");
-        assert!(place("/intents/abab") < place("/intents/cdcd"), "{page}");
+        let position = |link| page.find(link).expect("a link");
+        assert!(position("/intents/abab") < position("/intents/cdcd"), "{page}");
     }
 
     #[tokio::test]

@@ -1,8 +1,6 @@
 //! The page of one intent. Its first screen says what is asked, what speaks against it, and what an approval does.
 //!
-//! The page has two parts. `Content` is what the intent asks for, and stays the same. `Standing` is how far the
-//! decision has come, and the page's script polls `live` for it. A *concern* is a point in the content that speaks
-//! against approving, such as a waived check.
+//! The page has two parts. `IntentContent` stays the same. `IntentPageProgress` changes, and the page polls for it.
 //!
 //! The console verifies the intent's proof itself, and shows every term of the text that a person signs. Loading the
 //! page opens no challenge, and writes nothing to the journal.
@@ -30,18 +28,18 @@ use redlatch_types::records::{ActionPayload, Intent, RollbackPlan};
 use super::actions::branch;
 use super::bar;
 use crate::ConsoleContext;
-use crate::brain::{Visit, impact};
-use crate::change::compare::Range;
-use crate::change::view::Change;
+use crate::brain::{AnswerRequester, impact};
+use crate::change::compare::CommitRange;
+use crate::change::view::RenderedChange;
 use crate::history::index::headline;
 use crate::html::{fact, free_text, plain, quoted_title, raised_risk, row, sentence, short_id, spaced};
 use crate::page::{json_problem, or_failure, page, update};
-use crate::request::{Context, Query, complete, parse};
-use standing::Standing;
+use crate::request::{ConsoleState, UrlQuery, parse, run_blocking};
+use standing::IntentPageProgress;
 
 /// What an intent asks for. It stays the same while the page is open.
 #[derive(Default)]
-struct Content {
+struct IntentContent {
     /// The heading, such as the first line of a commit message. If it is `None`, the page uses `headline`.
     title: Option<Html>,
     /// What is proposed. It completes the line "NAME proposes …" below the heading.
@@ -53,57 +51,59 @@ struct Content {
     body: Html,
 }
 
-pub(super) async fn show(State(context): Context, Path(digest): Path<String>) -> Response {
+pub(super) async fn show(State(context): ConsoleState, Path(digest): Path<String>) -> Response {
     context.wait_for_first_view().await;
-    or_failure(&context, complete(async { page_of(&context, parse(&digest, "intent")?).await }))
+    or_failure(&context, run_blocking(async { page_of(&context, parse(&digest, "intent")?).await }))
 }
 
 /// Returns the parts of the page that change. The query says whether the page shows concerns, so that a poll need not
 /// compute the content again.
-pub(super) async fn live(State(context): Context, Path(digest): Path<String>, uri: Uri) -> Response {
+pub(super) async fn poll(State(context): ConsoleState, Path(digest): Path<String>, uri: Uri) -> Response {
     let parts = async {
-        let has_concerns = Query::of(&uri).require("concerns")?;
+        let has_concerns = UrlQuery::of(&uri).require("concerns")?;
         let client = context.current_client().await?;
-        let standing = Standing::fetch(&context, &client, parse(&digest, "intent")?).await?;
+        let progress = IntentPageProgress::fetch(&context, &client, parse(&digest, "intent")?).await?;
         // Choose the next address before rendering, because the history can grow in between. If the polling for this
         // intent ends here, this last update then shows everything that has ended it.
-        let next = standing.live_address(has_concerns);
+        let next = progress.poll_url(has_concerns);
         let parts = html! {
-            (standing.state()) (standing.objections(has_concerns)) (standing.verifiers())
-            (standing.case()) (standing.steps()) (standing.prospect())
+            (progress.state_badge()) (progress.objections(has_concerns)) (progress.verifiers())
+            (progress.case()) (progress.steps()) (progress.bar_text())
         };
         Ok(update(&context, &next, parts))
     };
-    complete(parts).unwrap_or_else(|it| json_problem(&it))
+    run_blocking(parts).unwrap_or_else(|it| json_problem(&it))
 }
 
 async fn page_of(context: &ConsoleContext, digest: IntentDigest) -> Result<Response, Failure> {
     let client = context.unless_down(context.current_client()).await?;
-    let standing = context.unless_down(Standing::fetch(context, &client, digest)).await?;
-    let intent = &standing.intent;
+    let progress = context.unless_down(IntentPageProgress::fetch(context, &client, digest)).await?;
+    let intent = &progress.intent;
     let in_force = client.in_force().await?;
     // The served console hides the content of an action in a realm outside the person's scopes.
     let is_hidden = intent.action.is_external() && context.check_may_read(intent.payload.resource().realm()).is_err();
-    let mut content = match (Range::of_intent(intent), intent.promoted_manifest(), &intent.payload) {
-        _ if is_hidden => Content { about: html! { "an action outside your scopes" }, ..Content::default() },
+    let mut content = match (CommitRange::of_intent(intent), intent.promoted_manifest(), &intent.payload) {
+        _ if is_hidden => {
+            IntentContent { about: html! { "an action outside your scopes" }, ..IntentContent::default() }
+        }
         (_, Some(manifest), _) => promotion::content(&client, intent, manifest).await,
         // A landing or an adoption.
         (Some(range), ..) => {
-            let mut change = Change::of(context, &range, &checks::judged_tests(intent, &in_force)).await;
+            let mut change = RenderedChange::of(context, &range, &checks::compared_tests(intent, &in_force)).await;
             let since = review::since(context, intent, change.comparison.as_ref()).await;
-            let takes_comments = standing.is_open() && intent.request.is_some() && change.comparison.is_some();
+            let takes_comments = progress.can_answer() && intent.request.is_some() && change.comparison.is_some();
             change.body = html! { (since) @if takes_comments { p.about { "To comment on a line, click its number." } } div #change { (change.body) } };
             let checked = checks::content(&client, intent, &in_force, change.comparison.as_ref()).await;
             // A change that cannot be read has no impact to show.
             let readable = change.comparison.as_ref();
-            Content {
-                impact: readable.map(|_| impact::of(context, &range, Visit::Load)),
+            IntentContent {
+                impact: readable.map(|_| impact::section(context, &range, AnswerRequester::Load)),
                 ..landing(intent, &range, change, checked)
             }
         }
         (.., ActionPayload::Call(payload)) => {
             let mut content = call::content(&client, payload, &intent.proposer_subject_id).await;
-            content.concerns.extend(checks::repeats(intent));
+            content.concerns.extend(checks::repeat_concerns(intent));
             content
         }
         _ => rules::content(context, intent, &in_force),
@@ -114,31 +114,31 @@ async fn page_of(context: &ConsoleContext, digest: IntentDigest) -> Result<Respo
     let text = summary(intent, &digest);
     let short_text = short_summary(intent, &in_force.constitution);
     let has_concerns = !content.concerns.is_empty();
-    let next = standing.live_address(has_concerns);
-    let controls = if standing.is_open() { controls(intent) } else { Html::default() };
+    let next = progress.poll_url(has_concerns);
+    let controls = if progress.can_answer() { controls(intent) } else { Html::default() };
     let body = html! {
         h1 { (content.title.unwrap_or_else(|| sentence(&headline(&intent.payload)))) }
         p.byline {
-            (standing.state()) " " strong { (plain(&intent.proposer_subject_id)) } " proposes " (content.about) (raised_risk(intent.risk.word()))
+            (progress.state_badge()) " " strong { (plain(&intent.proposer_subject_id)) } " proposes " (content.about) (raised_risk(intent.risk.word()))
             @if let Some(mission) = intent.mission_id.as_ref().and_then(|it| it.number()) {
                 " · " a href={ "/missions/" (mission.id()) } { "mission " (mission.id()) }
             }
         }
         div.review {
-            div.concerns { (standing.objections(has_concerns)) @if has_concerns { ul { @for it in &content.concerns { li { (it) } } } } }
+            div.concerns { (progress.objections(has_concerns)) @if has_concerns { ul { @for it in &content.concerns { li { (it) } } } } }
             dl {
-                @if let Some(it) = &intent.measured { (row("Evidence", evidence::verdict(it))) }
+                @if let Some(it) = &intent.measured { (row("Evidence", evidence::summary_line(it))) }
                 @if let Some(checks) = content.checks { (row("Checks", checks)) }
-                (row("Verifiers", standing.verifiers()))
+                (row("Verifiers", progress.verifiers()))
                 @if let Some(impact) = content.impact { (row("Impact", impact)) }
                 @if let Some(it) = &intent.change { (row("Approval", review::approval(it))) }
-                (row("Way back", html! { (undoing(intent)) }))
+                (row("Way back", html! { (rollback_text(intent)) }))
             }
-            (standing.case())
+            (progress.case())
         }
-        (bar::bar(&text, standing.prospect(), controls))
+        (bar::bar(&text, progress.bar_text(), controls))
         (content.body)
-        div.columns { (signed_terms(intent, &text, short_text.as_deref())) (standing.steps()) }
+        div.columns { (signed_terms(intent, &text, short_text.as_deref())) (progress.steps()) }
     };
     let title = format!("{} on {}", spaced(intent.action), intent.payload.resource());
     Ok(page(context, &title, &next, body))
@@ -163,15 +163,15 @@ fn controls(intent: &Intent) -> Html {
 }
 
 /// The content of a landing or an adoption. `checked` has the checks and their concerns.
-fn landing(intent: &Intent, range: &Range, change: Change, mut checked: Content) -> Content {
+fn landing(intent: &Intent, range: &CommitRange, change: RenderedChange, mut checked: IntentContent) -> IntentContent {
     let is_adoption = intent.payload.land().is_none();
     if is_adoption {
         checked.concerns.push(html! { "These commits have reached the branch without a decision." });
     }
     let commit = short_id(hex::encode(&range.new.0));
-    Content {
-        title: Some(match change.head.as_ref().filter(|it| !it.subject().is_empty()) {
-            Some(head) => quoted_title(head.subject()),
+    IntentContent {
+        title: Some(match change.tip.as_ref().filter(|it| !it.title().is_empty()) {
+            Some(tip) => quoted_title(tip.title()),
             None => html! { "Commit " (commit) },
         }),
         about: html! {
@@ -180,7 +180,7 @@ fn landing(intent: &Intent, range: &Range, change: Change, mut checked: Content)
             @if let Some(base) = &intent.base { ", new from " (branch(base.reference.as_str())) }
             @if let Some(request) = &intent.pull_request { " · pull request " (request.number) }
             @if let Some(asker) = intent.asker() { " · asked by " (asker.to_string()) }
-            @if let Some(head) = &change.head { " · author " (quoted_title(head.author.split(" <").next().unwrap_or_default())) " · " (change.size) }
+            @if let Some(tip) = &change.tip { " · author " (quoted_title(tip.author.split(" <").next().unwrap_or_default())) " · " (change.size) }
         },
         concerns: [checked.concerns, change.concerns].concat(),
         checks: checked.checks,
@@ -208,8 +208,8 @@ fn signed_terms(intent: &Intent, text: &str, short_text: Option<&str>) -> Html {
     }
 }
 
-/// How the effect can be undone. An intent carries its own plan.
-fn undoing(intent: &Intent) -> &'static str {
+/// How the effect can be undone. Each intent has its own plan.
+fn rollback_text(intent: &Intent) -> &'static str {
     match &intent.rollback {
         _ if !intent.action.is_external() => "No stop undoes it. Persons have to approve another change.",
         _ if intent.payload.call().is_some() => {

@@ -1,8 +1,5 @@
-//! The page of one mission, live or ended: its question, its steps, all that it has landed, and its timeline.
-//!
-//! The *question* is what persons are asked now, such as to confirm the scope or to judge the agent's claim that a step
-//! is done. A mission's *head* is the number of its last event. A *branch* of a mission is an extra step, and not a git
-//! branch. For a release, the page also shows the *candidate*: the built files, with the results of the release gates.
+//! The page of one mission, live or ended: what persons are asked now, its steps, all that it has landed, and its
+//! timeline. For a release, the page also shows the built files, with the results of the release tests.
 
 mod run;
 mod timeline;
@@ -11,7 +8,7 @@ use axum::extract::{Path, State};
 use axum::response::Response;
 use http::Uri;
 use maud::{Html, html};
-use redlatch_client::answer::{MissionReport, MissionNextStep, ReleaseReport};
+use redlatch_client::answer::{MissionNextStep, MissionReport, ReleaseReport};
 use redlatch_client::mission::facts::{MissionFacts, fetch_state};
 use redlatch_client::mission::question::current_branch;
 use redlatch_client::mission::runs::{self, AFTER_CLOSE};
@@ -21,58 +18,65 @@ use redlatch_client::{ExitCode, Failure};
 use redlatch_types::MissionNumber;
 use redlatch_types::records::{MissionChange, RELEASES, StallCause};
 
-use super::actions::{branch, gaps, state};
+use super::actions::{branch, gap_warnings, state_badge};
 use super::{bar, release};
 use crate::ConsoleContext;
-use crate::change::view::Change;
+use crate::change::view::RenderedChange;
 use crate::html::{counted, fact, free_text, list, plain, quoted, quoted_title, row, sentence, short_id, spaced};
-use crate::mission_decision::{Button, ENDS, WAIVE_CLEANUP, number, read};
-use crate::page::{STRIP, json_problem, or_failure, page, update};
-use crate::request::{Context, Query, complete};
+use crate::mission_decision::{AnswerButton, ENDS, WAIVE_CLEANUP, mission_number, question_text};
+use crate::page::{STATUS_LINE_URL, json_problem, or_failure, page, update};
+use crate::request::{ConsoleState, UrlQuery, run_blocking};
 
-pub(super) async fn show(State(context): Context, Path(id): Path<String>) -> Response {
+pub(super) async fn show(State(context): ConsoleState, Path(id): Path<String>) -> Response {
     context.wait_for_first_view().await;
-    or_failure(&context, complete(context.unless_down(page_of(&context, &id))))
+    or_failure(&context, run_blocking(context.unless_down(page_of(&context, &id))))
 }
 
 /// Returns the parts of the page that change. The query's `head` is the last event that the page shows. If the mission
 /// has later events, the answer includes the new timeline. Once the question has changed, the answer also closes the
 /// decision bar, so that the person cannot sign for the old question.
-pub(super) async fn live(State(context): Context, Path(id): Path<String>, uri: Uri) -> Response {
+pub(super) async fn poll(State(context): ConsoleState, Path(id): Path<String>, uri: Uri) -> Response {
     let parts = async {
-        let number = number(&id)?;
-        let head = Query::of(&uri).require::<u64>("head")?;
+        let number = mission_number(&id)?;
+        let event_number = UrlQuery::of(&uri).require::<u64>("head")?;
         let view = context.live();
         let logs = run::live_logs(&context, number).await;
-        // Fetch the candidate in every poll, because a release gate's result does not move the mission's head.
-        let candidate = candidate(&context, number, Query::of(&uri).require("release")?).await;
-        let logs = html! { (logs) (release::results(candidate.as_ref())) };
-        let is_page_current =
-            view.missions.iter().flatten().any(|it| it.summary.mission == number.0 && it.summary.head <= head);
+        // Fetch the report in every poll, because the result of a release test is no event of the mission.
+        let release_report = release_report(&context, number, UrlQuery::of(&uri).require("release")?).await;
+        let logs = html! { (logs) (release::results(release_report.as_ref())) };
+        let is_page_current = view
+            .missions
+            .iter()
+            .flatten()
+            .any(|listed| listed.summary.mission == number.0 && listed.summary.head <= event_number);
         if !is_page_current {
             let latest = context.common.client("approver")?.mission_timeline(number).await?;
-            if latest.entries.len() as u64 > head {
+            if latest.entries.len() as u64 > event_number {
                 let state = fetch_state(&context.common.client("approver")?, number).await?.map(|it| it.state);
                 // The question is over if the mission has ended or asks a newer question. It also counts as over if the
                 // state is older than the timeline, because then a newer question cannot be ruled out.
-                let is_over =
-                    state.is_none_or(|now| now.question_event_number() > head || now.event_number < latest.entries.len() as u64);
+                let is_over = state.is_none_or(|now| {
+                    now.question_event_number() > event_number || now.event_number < latest.entries.len() as u64
+                });
                 let parts = html! {
                     (run::waiting(latest.report.waiting.as_ref())) (run::usage(latest.report.usage.as_ref()))
                     (byline(&latest.report)) (timeline::steps(&latest)) (timeline::events(&context, number, &latest))
                     (run::summary(latest.report.run.as_ref())) (logs)
                     @if is_over { div #prospect data-over { p { "The mission has moved on. " @if latest.report.next.as_deref() == Some("judge") { strong { "A person must decide. " } } a href={ "/missions/" (id) } { "Load the page again" } } } }
                 };
-                return Ok(update(&context, &live_address(&latest.report, latest.entries.len() as u64), parts));
+                return Ok(update(&context, &poll_url(&latest.report, latest.entries.len() as u64), parts));
             }
         }
         // There are no new events, so update only the logs and what the mission waits for.
-        let listed =
-            view.missions.iter().flatten().find(|it| (it.summary.mission, it.summary.head) == (number.0, head));
+        let listed = view
+            .missions
+            .iter()
+            .flatten()
+            .find(|listed| (listed.summary.mission, listed.summary.head) == (number.0, event_number));
         let wait = listed.and_then(|it| it.waiting.as_ref());
         Ok(update(&context, &uri.to_string(), html! { (logs) @if wait.is_some() { (run::waiting(wait)) } }))
     };
-    complete(parts).unwrap_or_else(|it| json_problem(&it))
+    run_blocking(parts).unwrap_or_else(|it| json_problem(&it))
 }
 
 /// Whether a step of the mission targets a release channel. Only such a mission can be a release.
@@ -81,7 +85,7 @@ fn names_channel(report: &MissionReport) -> bool {
 }
 
 /// Fetches the report on the mission's release candidate. `None` if the mission is not a release.
-async fn candidate(
+async fn release_report(
     context: &ConsoleContext,
     number: MissionNumber,
     names_channel: bool,
@@ -96,17 +100,17 @@ async fn candidate(
     }
 }
 
-/// The address that the page polls next. After the mission's end, only the status strip is updated.
-fn live_address(report: &MissionReport, head: u64) -> String {
+/// The address that the page polls next. After the mission's end, only the status line is updated.
+fn poll_url(report: &MissionReport, event_number: u64) -> String {
     match report.ended_at {
-        Some(_) => STRIP.to_owned(),
-        None => format!("/live/missions/{}?head={head}&release={}", report.mission, names_channel(report)),
+        Some(_) => STATUS_LINE_URL.to_owned(),
+        None => format!("/live/missions/{}?head={event_number}&release={}", report.mission, names_channel(report)),
     }
 }
 
 async fn page_of(context: &ConsoleContext, id: &str) -> Result<Response, Failure> {
     let client = context.current_client().await?;
-    let number = number(id)?;
+    let number = mission_number(id)?;
     // Fetch the question before the timeline, so that a person's answer never covers an event that the timeline lacks.
     let facts = MissionFacts::fetch(&client, number).await;
     let timeline = client.mission_timeline(number).await?;
@@ -115,19 +119,20 @@ async fn page_of(context: &ConsoleContext, id: &str) -> Result<Response, Failure
     let facts = if report.ended_at.is_none() { Some(facts?) } else { None };
     let rules = client.in_force().await?;
     let next = facts.as_ref().map(|it| next_step(it, &rules)).transpose()?;
-    let reading = facts.as_ref().map(read).transpose()?;
-    let candidate = candidate(context, number, names_channel(report)).await;
-    let (delivery, mut concerns) = delivery(context, number, &timeline, candidate.is_some()).await;
-    concerns.extend(candidate.iter().flatten().flat_map(release::concerns));
+    let signed_text = facts.as_ref().map(question_text).transpose()?;
+    let release_report = release_report(context, number, names_channel(report)).await;
+    let LandedWork { section: landed, mut concerns } =
+        landed_work(context, number, &timeline, release_report.is_some()).await;
+    concerns.extend(release_report.iter().flatten().flat_map(release::concerns));
     concerns.splice(0..0, setbacks(&timeline, next.as_ref()));
-    let head = facts.as_ref().map_or(0, |it| it.state.event_number);
-    let is_incomplete = (timeline.entries.len() as u64) < head;
+    let event_number = facts.as_ref().map_or(0, |it| it.state.event_number);
+    let is_incomplete = (timeline.entries.len() as u64) < event_number;
     let terms = html! {
-        @if let Some(reading) = &reading {
+        @if let Some(signed_text) = &signed_text {
             section #terms {
                 h2 { "What an answer signs" }
-                dl { @for (name, value) in &reading.facts { (fact(name, value)) } }
-                (free_text(&reading.authors, &reading.free_texts()))
+                dl { @for (name, value) in &signed_text.facts { (fact(name, value)) } }
+                (free_text(&signed_text.authors, &signed_text.free_texts()))
             }
         }
     };
@@ -141,28 +146,28 @@ async fn page_of(context: &ConsoleContext, id: &str) -> Result<Response, Failure
             @if !concerns.is_empty() { div.concerns { h2 { "What speaks against it" } ul { @for it in &concerns { li { (it) } } } } }
             @if let Some(next) = next.as_ref().filter(|it| it.next == "judge") { (question(next)) }
         }
-        @if let (Some(facts), Some(next), Some(reading)) = (&facts, &next, &reading) {
+        @if let (Some(facts), Some(next), Some(signed_text)) = (&facts, &next, &signed_text) {
             @let branch = current_branch(facts).and_then(|it| facts.state.branches.get(&it));
             @let stall = runs::stall(&facts.state);
             @let amount = branch.map_or(0, |it| it.amount);
             @let is_blocked = branch.is_some_and(|it| it.is_blocking);
             @let answers = buttons(&next.next, is_blocked, stall, facts.state.closing.is_some());
-            (bar::bar(&reading.binding_text(facts), prospect(next, amount, stall, candidate.is_some()), answers))
+            (bar::bar(&signed_text.binding_text(facts), bar_text(next, amount, stall, release_report.is_some()), answers))
         }
         (run::summary(report.run.as_ref())) (logs) (run::usage(report.usage.as_ref()))
-        (release::results(candidate.as_ref()))
+        (release::results(release_report.as_ref()))
         (timeline::steps(&timeline))
-        @if is_scope_asked { (terms) } @else { (delivery) }
+        @if is_scope_asked { (terms) } @else { (landed) }
         (timeline::events(context, number, &timeline))
         @if !is_scope_asked { (terms) }
     };
-    Ok(page(context, &format!("Mission {id}"), &live_address(report, head), body))
+    Ok(page(context, &format!("Mission {id}"), &poll_url(report, event_number), body))
 }
 
 fn byline(report: &MissionReport) -> Html {
     html! {
         p.byline #state {
-            (state(&report.state)) " Mission " (report.mission) " of " strong { (plain(&report.agent)) }
+            (state_badge(&report.state)) " Mission " (report.mission) " of " strong { (plain(&report.agent)) }
             " · " (report.steps.iter().filter(|it| it.proven).count()) " of " (counted(report.steps.len(), "step")) " proven"
             " · spent " (report.spent) " of " (report.budget) " · may use " (list(&report.places))
             @if let Some(at) = &report.ended_at { " · ended " (sentence(at)) }
@@ -170,21 +175,22 @@ fn byline(report: &MissionReport) -> Html {
     }
 }
 
-/// The concerns from the mission's own course: refuted claims, a person's no, a stop, and unfinished branches.
+/// The concerns from the mission's own course: refuted claims, a person's no, a stop, and unfinished extra steps.
 fn setbacks(timeline: &Timeline, next: Option<&MissionNextStep>) -> Vec<Html> {
-    let failures = timeline.entries.iter().filter(|it| matches!(it.change, MissionChange::Failed { .. })).count();
-    let unproven = timeline.report.branches.iter().filter(|it| matches!(&*it.state, "open" | "parked"));
-    let unproven = unproven.map(|it| html! { "A branch is " (it.state) ": " (quoted(&it.claim)) });
+    let failures = timeline.entries.iter().filter(|entry| matches!(entry.change, MissionChange::Failed { .. })).count();
+    let unproven = timeline.report.branches.iter().filter(|extra_step| matches!(&*extra_step.state, "open" | "parked"));
+    let unproven =
+        unproven.map(|extra_step| html! { "A branch is " (extra_step.state) ": " (quoted(&extra_step.claim)) });
     let others = [
         (failures > 0).then(
             || html! { "Runners have refuted " a href="#timeline" { (counted(failures, "claim")) } " on the way." },
         ),
-        next.and_then(|it| it.declined.as_ref()).map(|it| html! { "A person has said no: " (quoted(it)) }),
+        next.and_then(|it| it.declined.as_ref()).map(|reason| html! { "A person has said no: " (quoted(reason)) }),
         timeline
             .report
             .stopped_by
             .as_ref()
-            .map(|it| html! { "It makes no step now (" (spaced(it)) "). You can still answer." }),
+            .map(|cause| html! { "It makes no step now (" (spaced(cause)) "). You can still answer." }),
     ];
     others.into_iter().flatten().chain(unproven).collect()
 }
@@ -201,17 +207,22 @@ fn question(next: &MissionNextStep) -> Html {
     }
 }
 
-/// Returns the section with the diff of everything that the mission has landed, and the concerns about that diff.
-async fn delivery(
+struct LandedWork {
+    section: Html,
+    concerns: Vec<Html>,
+}
+
+/// The diff of everything that the mission has landed, and the concerns about that diff.
+async fn landed_work(
     context: &ConsoleContext,
     number: MissionNumber,
     timeline: &Timeline,
     is_release: bool,
-) -> (Html, Vec<Html>) {
+) -> LandedWork {
     let mut parts = Vec::new();
     let mut concerns = Vec::new();
-    for (range, is_voided) in timeline::ranges(timeline::landings(timeline)) {
-        let change = Change::of(context, &range, &[]).await;
+    for timeline::LandedRange { range, is_voided } in timeline::join_ranges(timeline::landings(timeline)) {
+        let change = RenderedChange::of(context, &range, &[]).await;
         let commit = short_id(hex::encode(&range.new.0));
         if is_voided {
             concerns.push(html! { "A stop has ordered the rollback of " (commit) "." });
@@ -219,33 +230,34 @@ async fn delivery(
         concerns.extend(change.concerns);
         parts.push(html! {
             p.byline {
-                @if is_voided { (state("proof_voided")) " " }
+                @if is_voided { (state_badge("proof_voided")) " " }
                 (branch(range.branch.reference.as_str())) " in " strong { (plain(&range.branch.repository)) } " up to " (commit) " · " (change.size)
             }
             (change.body)
         });
     }
     let history = context.history.read();
-    let landings = history.index.actions.iter().filter(|it| it.mission == Some(number) && it.may_have_landed());
-    let is_in_timeline = |intent| timeline.entries.iter().any(|it| it.change == MissionChange::Landed(intent));
+    let landings =
+        history.index.actions.iter().filter(|action| action.mission == Some(number) && action.may_have_landed());
+    let is_in_timeline = |intent| timeline.entries.iter().any(|entry| entry.change == MissionChange::Landed(intent));
     for action in landings.filter(|it| !is_in_timeline(it.intent)) {
         let link = html! { a href={ "/intents/" (action.intent) } { "A landing" } };
-        concerns.push(html! { span data-unread { (link) " proves no step, and is not in the diff below: " (state(action.outcome.word())) } });
+        concerns.push(html! { span data-unread { (link) " proves no step, and is not in the diff below: " (state_badge(action.outcome.word())) } });
     }
     let shown = html! {
         section #delivery hidden[is_release && parts.is_empty()] {
             h2 { "What it has landed" }
-            (gaps(context, &history))
+            (gap_warnings(context, &history))
             @if parts.is_empty() { p.quiet { "Nothing." } }
             @for part in parts { (part) }
         }
     };
-    (shown, concerns)
+    LandedWork { section: shown, concerns }
 }
 
 /// The text in the decision bar: what a yes does, and for a stalled mission also what the other answers do. `amount` is
 /// what a yes adds to the budget, or 0 if the question is not about the budget.
-fn prospect(next: &MissionNextStep, amount: u64, stall: Option<StallCause>, is_release: bool) -> Html {
+fn bar_text(next: &MissionNextStep, amount: u64, stall: Option<StallCause>, is_release: bool) -> Html {
     html! {
         div #prospect {
             @match &*next.next {
@@ -265,16 +277,21 @@ fn buttons(next: &str, is_blocked: bool, stall: Option<StallCause>, is_closing: 
     let is_stalled = stall.is_some();
     let ends = if is_closing { vec![WAIVE_CLEANUP] } else { ENDS.to_vec() };
     // The button for yes, and the label of the button for no.
-    let (yes, no): (Option<Button>, _) = match next {
-        "confirm" => (Some(("confirm", "Confirm the scope")), Some("No")),
-        "judge" if stall == Some(StallCause::GiveUp) => (Some(("approve", "Yes, end it as failed")), Some("No")),
-        "judge" if is_stalled => (Some(("approve", "Yes, go on")), Some("No")),
-        "judge" => (Some(("approve", "Yes, it is true")), Some("No")),
-        "prepare" | "unready" => (Some(("open", "Open without the proof")), Some("Take the confirmation back")),
+    let (yes, no): (Option<AnswerButton>, _) = match next {
+        "confirm" => (Some(AnswerButton { answer: "confirm", label: "Confirm the scope" }), Some("No")),
+        "judge" if stall == Some(StallCause::GiveUp) => {
+            (Some(AnswerButton { answer: "approve", label: "Yes, end it as failed" }), Some("No"))
+        }
+        "judge" if is_stalled => (Some(AnswerButton { answer: "approve", label: "Yes, go on" }), Some("No")),
+        "judge" => (Some(AnswerButton { answer: "approve", label: "Yes, it is true" }), Some("No")),
+        "prepare" | "unready" => {
+            (Some(AnswerButton { answer: "open", label: "Open without the proof" }), Some("Take the confirmation back"))
+        }
         "wait" => (None, Some("Take the confirmation back")),
         _ => (None, None),
     };
-    let unblock = (is_blocked && next != "advance").then_some(("unblock", "Go on without the branch"));
+    let unblock = (is_blocked && next != "advance")
+        .then_some(AnswerButton { answer: "unblock", label: "Go on without the branch" });
     html! {
         @match (is_stalled, no) {
             // The script sends the field `guidance` with every answer, even with a yes.
@@ -286,12 +303,12 @@ fn buttons(next: &str, is_blocked: bool, stall: Option<StallCause>, is_closing: 
         details #other-answers {
             summary { "More" }
             div {
-                @for (answer, text) in unblock.into_iter().chain(ends) { (bar::no(answer, text)) }
+                @for other in unblock.into_iter().chain(ends) { (bar::no(other.answer, other.label)) }
                 @if !is_closing { p.quiet { "A mission can be superseded only if a newer one names it." } }
             }
         }
         @if let Some(text) = no { (bar::no("decline", text)) }
-        @if let Some((answer, text)) = yes { (bar::yes(answer, text)) }
+        @if let Some(yes) = yes { (bar::yes(yes.answer, yes.label)) }
     }
 }
 

@@ -1,7 +1,6 @@
 //! The missions page, which lists the live missions and then the ended missions. The inbox uses the same rows.
 //!
-//! One mission at a time holds the *slot*, the right to work. Other confirmed missions wait in a queue. A mission that
-//! is not in the slot or the queue yet is a *draft*.
+//! One mission at a time holds the slot and works. Other confirmed missions wait in a queue, and the rest are drafts.
 
 use maud::{Html, html};
 use redlatch_proto::v1;
@@ -20,12 +19,12 @@ const ENDED_MAX: usize = 200;
 impl ListedMission {
     /// Whether the console's person can act now. On the shared page: whether any person can.
     pub(super) fn is_waiting(&self, context: &ConsoleContext, view: &LiveView) -> bool {
-        self.asks(view.person.as_ref()) || (context.shows_only && self.waits_for_persons())
+        self.asks(view.person.as_ref()) || (context.is_read_only && self.waits_for_persons())
     }
 }
 
 /// Where a mission is: in the slot, in the queue, or still a draft (`queue` is 0).
-fn place(mission: &v1::LiveMission) -> String {
+fn queue_status(mission: &v1::LiveMission) -> String {
     // If a draft is proving a claim, that claim is about its readiness, because a draft has nothing else to prove.
     let proves_readiness = matches!(mission.next.as_str(), "claim" | "verify" | "judge");
     match mission.queue {
@@ -38,7 +37,7 @@ fn place(mission: &v1::LiveMission) -> String {
 
 pub(super) fn parts(context: &ConsoleContext) -> Html {
     let view = context.live();
-    let live = Vec::from_iter(view.missions.iter().flatten().map(|it| listed(context, &view, it)));
+    let live = Vec::from_iter(view.missions.iter().flatten().map(|it| live_row(context, &view, it)));
     let history = context.history.read();
     let ended = history
         .index
@@ -46,27 +45,32 @@ pub(super) fn parts(context: &ConsoleContext) -> Html {
         .iter()
         .rev()
         .filter(|(number, _)| view.missions.iter().flatten().all(|it| it.summary.mission != **number))
-        .filter_map(|(number, it)| {
+        .filter_map(|(number, row)| {
             let title =
-                html! { (title(context, *number, &it.goal)) span.about { "Mission " (MissionNumber(*number).id()) } };
-            Some([title, actions::state(it.end?.word()), html! { (plain(&it.agent)) }, time(*it.times.last()?)])
+                html! { (title(context, *number, &row.goal)) span.about { "Mission " (MissionNumber(*number).id()) } };
+            Some([
+                title,
+                actions::state_badge(row.end?.word()),
+                html! { (plain(&row.agent)) },
+                time(*row.times.last()?),
+            ])
         });
     let ended = Vec::from_iter(ended.take(ENDED_MAX));
     html! {
         div #live {
-            (unknown(&view))
+            (unlisted_warning(&view))
             @if !live.is_empty() { ul.rows { @for row in live { (row) } } }
             @else if view.missions.is_some() { p.empty { "No mission is live." } }
-            (actions::gaps(context, &history))
+            (actions::gap_warnings(context, &history))
             @if ended.len() == ENDED_MAX { p { "Older missions than those below have addresses such as " code { "/missions/m1" } "." } }
             @if !ended.is_empty() { h2 { "Ended" } (table(["Mission", "Outcome", "Agent", "Ended"], ended)) }
         }
     }
 }
 
-/// Warns if no node has listed the live missions. Shows nothing if the whole view is stale, because the status strip
+/// Warns if no node has listed the live missions. Shows nothing if the whole view is stale, because the status line
 /// reports that.
-pub(super) fn unknown(view: &LiveView) -> Html {
+pub(super) fn unlisted_warning(view: &LiveView) -> Html {
     html! { @if view.missions.is_none() && view.is_current() { p.warning { "Unknown: no node has listed the missions." } } }
 }
 
@@ -81,18 +85,18 @@ fn title(context: &ConsoleContext, number: u64, goal: &str) -> Html {
 }
 
 /// A live mission, as a row of a list.
-pub(super) fn listed(context: &ConsoleContext, view: &LiveView, mission: &ListedMission) -> Html {
+pub(super) fn live_row(context: &ConsoleContext, view: &LiveView, mission: &ListedMission) -> Html {
     let summary = &mission.summary;
     let id = MissionNumber(summary.mission).id();
-    let question = mission.is_waiting(context, view).then(|| format!("{id}.{}", mission.question_head()));
+    let question = mission.is_waiting(context, view).then(|| format!("{id}.{}", mission.question_event_number()));
     let history = context.history.read();
     // The history has the time of each event. Use it only if it has caught up with the mission.
-    let row = history.index.missions.get(&summary.mission).filter(|it| it.times.len() as u64 >= summary.head);
+    let row = history.index.missions.get(&summary.mission).filter(|row| row.times.len() as u64 >= summary.head);
     html! {
         li data-waiting=[question] {
             div {
                 (title(context, summary.mission, &mission.goal))
-                span.about { "Mission " (id) ", " (place(summary)) }
+                span.about { "Mission " (id) ", " (queue_status(summary)) }
                 span.about {
                     @if mission.stall.is_some() { (badge(Tone::Doubt, "stalled")) " " }
                     @if let Some(wait) = &mission.waiting { (plain(&wait.text)) }
@@ -113,7 +117,7 @@ pub(crate) mod tests {
     use redlatch_client::answer::MissionWait;
 
     use super::*;
-    use crate::live::missions::place_in_order;
+    use crate::live::missions::sort_key;
     use crate::live::tests::running;
     use crate::tests::context;
 
@@ -143,15 +147,16 @@ pub(crate) mod tests {
         let mission =
             |mission, has_slot, queue| v1::LiveMission { mission, has_slot, queue, ..v1::LiveMission::default() };
         let mut missions = [mission(1, false, 0), mission(2, false, 2), mission(3, true, 0), mission(4, false, 1)];
-        missions.sort_by_key(place_in_order);
+        missions.sort_by_key(sort_key);
         assert_eq!(missions.map(|it| it.mission), [3, 4, 2, 1]);
     }
 
     #[test]
     fn tells_a_draft_that_proves_its_readiness_from_one_that_waits_for_persons() {
-        let place = |next: &str| place(&v1::LiveMission { next: next.to_owned(), ..v1::LiveMission::default() });
-        assert_eq!(place("verify"), "proves its readiness");
-        assert_eq!(place("confirm"), "not confirmed");
+        let queue_status =
+            |next: &str| queue_status(&v1::LiveMission { next: next.to_owned(), ..v1::LiveMission::default() });
+        assert_eq!(queue_status("verify"), "proves its readiness");
+        assert_eq!(queue_status("confirm"), "not confirmed");
     }
 
     #[test]
@@ -177,7 +182,7 @@ pub(crate) mod tests {
     #[test]
     fn an_unknown_list_does_not_look_like_an_empty_one() {
         let mut view = running();
-        let shown = |view: &LiveView| unknown(view).into_string();
+        let shown = |view: &LiveView| unlisted_warning(view).into_string();
         assert_eq!(shown(&view), "");
         view.missions = None;
         assert!(shown(&view).contains("Unknown"));

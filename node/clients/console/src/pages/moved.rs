@@ -8,16 +8,16 @@ use super::stops::submit;
 use crate::ConsoleContext;
 use crate::html::{plain, short_id};
 use crate::live::LiveView;
-use crate::reopen::{moves, name_of_move};
+use crate::reopen::{moved_refs, name_of_move};
 
 /// The form of the inbox. `None` if no ref has moved, and on the shared page.
 pub(super) fn form(context: &ConsoleContext, view: &LiveView) -> Option<Html> {
-    let rules = view.rules.as_ref().filter(|_| !context.shows_only && moves(view).next().is_some())?;
+    let rules = view.rules.as_ref().filter(|_| !context.is_read_only && moved_refs(view).next().is_some())?;
     Some(html! {
         form.card data-propose="/adopt" {
             h2 { "Moved without a decision" }
             p { "Nothing lands there until persons adopt the new head. They read its commits before they approve." }
-            @for (position, (drift, moved)) in moves(view).enumerate() {
+            @for (position, (drift, moved)) in moved_refs(view).enumerate() {
                 @let value = name_of_move(drift, moved);
                 label.tick {
                     input id={ "choice-" (value) } type="radio" name="moved" required checked[position == 0] value=(value);

@@ -9,32 +9,38 @@ use redlatch_types::records::{ActorKind, AutonomyGrant, ClientIdentity};
 use crate::ConsoleContext;
 use crate::html::{Tone, badge, counted, list, plain, quoted, sentence, short_id, table, time, time_left};
 use crate::live::LiveView;
-use crate::request::Query;
+use crate::request::UrlQuery;
 
 pub(super) fn parts(context: &ConsoleContext) -> Html {
     let view = context.live();
     let parties = health::parties(&view.status, view.rules.as_deref(), &view.observed);
-    let parties = parties.into_iter().map(|it| {
-        let tone = match it.condition {
+    let parties = parties.into_iter().map(|party| {
+        let tone = match party.condition {
             Condition::Running => Tone::Good,
             Condition::Idle => Tone::Plain,
             Condition::Unknown => Tone::Doubt,
             Condition::Impaired | Condition::Down => Tone::Bad,
         };
-        let health = if view.is_current() { badge(tone, &it.state) } else { badge(Tone::Doubt, "unknown") };
-        [html! { strong { (plain(it.name)) } }, html! { (it.role) }, health, sentence(&it.note)]
+        let health = if view.is_current() { badge(tone, &party.state) } else { badge(Tone::Doubt, "unknown") };
+        [html! { strong { (plain(party.name)) } }, html! { (party.role) }, health, sentence(&party.note)]
     });
-    let facts = view.manifest.iter().flat_map(|it| &it.facts).map(|it| {
-        let tone = if it.freshness == "fresh" { Tone::Good } else { Tone::Doubt };
-        let source = html! { (plain(&it.source)) @if let Some(revision) = it.revision { ", revision " (revision.0) } };
-        [html! { (it.name) }, sentence(it.value.as_deref().unwrap_or("not known")), badge(tone, &it.freshness), source]
+    let facts = view.manifest.iter().flat_map(|it| &it.facts).map(|fact| {
+        let tone = if fact.freshness == "fresh" { Tone::Good } else { Tone::Doubt };
+        let source =
+            html! { (plain(&fact.source)) @if let Some(revision) = fact.revision { ", revision " (revision.0) } };
+        [
+            html! { (fact.name) },
+            sentence(fact.value.as_deref().unwrap_or("not known")),
+            badge(tone, &fact.freshness),
+            source,
+        ]
     });
     html! {
         div #live {
             @for it in view.alarms() { p.alarm { (sentence(&it.text)) ". " (sentence(&it.next)) "." } }
-            @for it in &view.status.drifts {
-                @if it.is_known() { p.warning { "Drift in " (plain(&it.repository)) ": " (quoted(&it.text)) } }
-                @else { p.quiet { (plain(&it.repository)) ": " (quoted(&it.text)) } }
+            @for drift in &view.status.drifts {
+                @if drift.is_known() { p.warning { "Drift in " (plain(&drift.repository)) ": " (quoted(&drift.text)) } }
+                @else { p.quiet { (plain(&drift.repository)) ": " (quoted(&drift.text)) } }
             }
             @if let Some(rules) = &view.rules { h2 { "Agents" } (agents(&view, rules)) }
             h2 { "Services" }
@@ -44,27 +50,27 @@ pub(super) fn parts(context: &ConsoleContext) -> Html {
             (table(["Party", "Role", "Health", "Note"], parties))
             @if let Some(rules) = &view.rules { h2 { "Persons and operators" } (persons(rules)) (owners(rules)) }
             h2 { "What has gone stale" }
-            (gardens(&view.work.gardens))
+            (stale_counts(&view.work.gardens))
             details #manifest { summary { "Manifest" } (table(["Fact", "Value", "Freshness", "Source"], facts)) }
         }
     }
 }
 
-/// The table of each repository's *garden*: the brain's counts of stale notes, broken citations and drift of blocks.
-fn gardens(all: &[RepositoryGarden]) -> Html {
+/// The table of the brain's counts of stale notes, broken citations and drift of blocks in each repository.
+fn stale_counts(all: &[RepositoryGarden]) -> Html {
     if all.is_empty() {
         return html! { p.quiet { "Not known." } };
     }
-    let rows = all.iter().map(|it| {
-        let [notes, citations, drift] = it.counts.counts().map(|(_, count)| match count {
+    let rows = all.iter().map(|stale| {
+        let [notes, citations, drift] = stale.counts.counts().map(|(_, count)| match count {
             Some(count) => html! { (count) },
             None => badge(Tone::Doubt, "not known"),
         });
         let note = html! {
-            @if it.problem.is_empty() { "an estimate for commit " (short_id(&it.commit)) }
-            @else { (quoted(&it.problem)) }
+            @if stale.problem.is_empty() { "an estimate for commit " (short_id(&stale.commit)) }
+            @else { (quoted(&stale.problem)) }
         };
-        [html! { strong { (plain(&it.repository)) } }, notes, citations, drift, note]
+        [html! { strong { (plain(&stale.repository)) } }, notes, citations, drift, note]
     });
     table(["Repository", "Stale notes", "Broken citations", "Drift of blocks", "Note"], rows)
 }
@@ -75,7 +81,7 @@ fn enrolled(rules: &InForce) -> impl Iterator<Item = &ClientIdentity> {
 
 fn name(subject: &ClientIdentity) -> Html {
     html! {
-        span.title { a href=(Query::default().with("agent", &subject.subject_id).at("/history")) { (plain(&subject.subject_id)) } }
+        span.title { a href=(UrlQuery::default().with("agent", &subject.subject_id).at("/history")) { (plain(&subject.subject_id)) } }
         @if let Some(it) = &subject.admission { span.about { "admitted until " (time(it.expires_at)) } }
     }
 }
@@ -85,14 +91,14 @@ fn name(subject: &ClientIdentity) -> Html {
 fn agents(view: &LiveView, rules: &InForce) -> Html {
     let mut rows = Vec::new();
     for subject in enrolled(rules) {
-        let subject_grants = rules.grants.iter().filter(|(it, _)| it.subject_id == subject.subject_id);
+        let subject_grants = rules.grants.iter().filter(|(grant, _)| grant.subject_id == subject.subject_id);
         let mut grants =
-            Vec::from_iter(subject_grants.map(|(it, used)| grant(it, *used, rules, view.status.state_time())));
+            Vec::from_iter(subject_grants.map(|(given, used)| grant(given, *used, rules, view.status.state_time())));
         if grants.is_empty() && subject.actor_kind == ActorKind::Agent {
             grants.push([html! { "none" }, html! {}, html! {}]);
         }
         let present = view.manifest.iter().flat_map(|it| &it.present);
-        let present = Vec::from_iter(present.filter(|it| it.subject == subject.subject_id.as_str()));
+        let present = Vec::from_iter(present.filter(|server| server.subject == subject.subject_id.as_str()));
         let present = html! {
             @if present.is_empty() { span.quiet { "no tool server" } }
             @for it in present { div { (badge(Tone::Good, &it.ingress)) " " (quoted(&it.activity)) } }
@@ -106,7 +112,8 @@ fn agents(view: &LiveView, rules: &InForce) -> Html {
 
 /// What a grant allows, what is left of it, and when it ends.
 fn grant(grant: &AutonomyGrant, used: u64, rules: &InForce, now: u64) -> [Html; 3] {
-    let scopes = grant.resource_environment_scope.iter().map(|it| format!("{}:{}", it.repository, it.ref_prefix));
+    let scopes =
+        grant.resource_environment_scope.iter().map(|scope| format!("{}:{}", scope.repository, scope.ref_prefix));
     let today = rules.committed_today.get(&grant.id()).copied().unwrap_or(0);
     [
         html! {
@@ -129,17 +136,18 @@ fn grant(grant: &AutonomyGrant, used: u64, rules: &InForce, now: u64) -> [Html; 
 
 fn owners(rules: &InForce) -> Html {
     let all = rules.constitution.owner_rules();
-    let rows = all
-        .iter()
-        .map(|it| [html! { (plain(&it.realm)) }, html! { code { (plain(&it.owned)) } }, html! { (plain(&it.owners)) }]);
+    let rows = all.iter().map(|rule| {
+        [html! { (plain(&rule.realm)) }, html! { code { (plain(&rule.owned)) } }, html! { (plain(&rule.owners)) }]
+    });
     html! { @if !all.is_empty() { h2 { "Owners" } (table(["Realm", "Owned", "Must approve"], rows)) } }
 }
 
 /// The table of persons and operators. A single key is marked as doubtful, because losing it locks the person out.
 fn persons(rules: &InForce) -> Html {
-    let persons = enrolled(rules).filter(|it| matches!(it.actor_kind, ActorKind::Human | ActorKind::Operator));
+    let persons =
+        enrolled(rules).filter(|subject| matches!(subject.actor_kind, ActorKind::Human | ActorKind::Operator));
     let rows = persons.map(|person| {
-        let keys = rules.human_keys.iter().filter(|it| it.subject_id == person.subject_id && rules.is_usable(it));
+        let keys = rules.human_keys.iter().filter(|key| key.subject_id == person.subject_id && rules.is_usable(key));
         let (role, keys) = match (person.actor_kind, keys.count()) {
             (ActorKind::Operator, 0) => ("operator", html! {}),
             (_, count) => ("person", badge(if count > 1 { Tone::Good } else { Tone::Doubt }, &counted(count, "key"))),
@@ -157,7 +165,7 @@ mod tests {
     fn shows_a_missing_count_as_not_known_with_its_reason_as_text() {
         let mut garden = RepositoryGarden { problem: "<b>".to_owned(), ..RepositoryGarden::default() };
         garden.counts.stale_notes = Some(417);
-        let page = gardens(&[garden]).into_string();
+        let page = stale_counts(&[garden]).into_string();
         assert!(page.contains("417") && page.contains("&lt;b&gt;"), "{page}");
         assert_eq!(page.matches("not known").count(), 2, "{page}");
     }

@@ -8,51 +8,51 @@ use axum::response::Response;
 use maud::{Html, html};
 use redlatch_client::answer::QueueEntry;
 
-use super::actions::{Subjects, branch};
+use super::actions::{CommitTitles, branch};
 use crate::ConsoleContext;
+use crate::change::clones::CommitTitleRequest;
 use crate::html::{plain, sentence, short_id, table};
 use crate::page::{console_link, outcome_lines, page, update};
-use crate::request::Context;
+use crate::request::ConsoleState;
 
-pub(super) const LIVE: &str = "/live/queue";
+pub(super) const POLL: &str = "/live/queue";
 
-pub(super) async fn show(State(context): Context) -> Response {
+pub(super) async fn show(State(context): ConsoleState) -> Response {
     context.wait_for_first_view().await;
-    page(&context, "Queue", LIVE, html! { h1 { "Queue" } (outcome_lines()) (parts(&context).await) })
+    page(&context, "Queue", POLL, html! { h1 { "Queue" } (outcome_lines()) (parts(&context).await) })
 }
 
-pub(super) async fn live(State(context): Context) -> Response {
-    update(&context, LIVE, parts(&context).await)
+pub(super) async fn poll(State(context): ConsoleState) -> Response {
+    update(&context, POLL, parts(&context).await)
 }
 
 async fn parts(context: &ConsoleContext) -> Html {
     let view = context.live();
     let queue = view.queue.as_ref().filter(|_| view.is_current());
     let entries = queue.map_or(&[][..], |it| &it.entries);
-    let heads = Vec::from_iter(entries.iter().map(|it| hex::decode(&it.head).unwrap_or_default()));
+    let tips = Vec::from_iter(entries.iter().map(|entry| hex::decode(&entry.head).unwrap_or_default()));
     let mut branches = BTreeMap::<_, Vec<_>>::new();
     let mut commits = BTreeMap::<_, Vec<_>>::new();
-    for (it, head) in entries.iter().zip(&heads) {
-        branches.entry((&it.repository, &it.r#ref)).or_default().push(it);
-        // `true` asks to fetch a missing commit, so that a later update can show the first line of its message.
-        commits.entry(&*it.repository).or_default().push((&head[..], true));
+    for (request, tip) in entries.iter().zip(&tips) {
+        branches.entry((&request.repository, &request.r#ref)).or_default().push(request);
+        commits.entry(&*request.repository).or_default().push(CommitTitleRequest { id: tip, should_prefetch: true });
     }
-    let subjects = Subjects::of_commits(context, commits).await;
+    let titles = CommitTitles::read(context, commits).await;
     html! {
         div #live .queue {
             @if queue.is_none() { p.warning { "No leader has listed the queue, so the console does not know what waits." } }
             @else if entries.is_empty() { p.empty { "No landing request is open." } }
             @for ((repository, reference), entries) in branches {
                 h2 { (branch(reference)) " in " (plain(repository)) }
-                (table(["Change", "By", "State", "Expires"], entries.iter().map(|it| cells(context, &subjects, it))))
+                (table(["Change", "By", "State", "Expires"], entries.iter().map(|it| cells(context, &titles, it))))
             }
         }
     }
 }
 
-fn cells(context: &ConsoleContext, subjects: &Subjects, entry: &QueueEntry) -> [Html; 4] {
+fn cells(context: &ConsoleContext, titles: &CommitTitles, entry: &QueueEntry) -> [Html; 4] {
     let id = &entry.request;
-    let title = subjects.commit(&entry.head);
+    let title = titles.of_commit(&entry.head);
     [
         html! {
             span.title { @if let Some(it) = &entry.intent { (console_link(context, &format!("/intents/{it}"), title)) } @else { (title) } }
@@ -61,7 +61,7 @@ fn cells(context: &ConsoleContext, subjects: &Subjects, entry: &QueueEntry) -> [
         html! { (plain(&entry.agent)) },
         html! {
             (sentence(&entry.summary))
-            @if !context.shows_only {
+            @if !context.is_read_only {
                 details id={ "remove-" (id) } {
                     summary { span.link { "Take it out" } }
                     form data-propose={ "/queue/" (id) "/remove" } {

@@ -1,12 +1,11 @@
-//! The gates, the review and the files of a release, for the pages of its mission and of its promotions. A *gate* here
-//! is a named test of the release's files, and not the git gate.
+//! The tests, the review and the files of a release, for the pages of its mission and of its promotions.
 
 use maud::{Html, html};
 use redlatch_client::Failure;
 use redlatch_client::answer::{ReleaseManifest, ReleaseReport, ReleaseResult};
 use redlatch_journal::evidence::ReleaseTestState;
 
-use super::actions::state;
+use super::actions::state_badge;
 use crate::change;
 use crate::html::{Tone, badge, list, plain, problem, quoted, short_id, spaced, table};
 
@@ -18,7 +17,7 @@ pub(super) fn results(report: Option<&Result<ReleaseReport, Failure>>) -> Html {
             section #release {
                 h2 { "Release gates and review" }
                 @match report {
-                    Ok(it) => { (gates(it)) (files(&it.manifest)) p { "Built by " (plain(it.builders())) "." } }
+                    Ok(it) => { (test_table(it)) (files(&it.manifest)) p { "Built by " (plain(it.builders())) "." } }
                     Err(failure) => div data-unread { (problem(failure)) },
                 }
             }
@@ -26,21 +25,21 @@ pub(super) fn results(report: Option<&Result<ReleaseReport, Failure>>) -> Html {
     }
 }
 
-/// What speaks against the release: each gate or review that has failed, and those that are not required and so never
+/// What speaks against the release: each test or review that has failed, and those that are not required and so never
 /// run.
 pub(super) fn concerns(report: &ReleaseReport) -> Vec<Html> {
     let results = || report.gates.iter().chain([&report.review]);
-    let failed = results().filter(|it| it.state == ReleaseTestState::Failed.word());
-    let failed =
-        failed.map(|it| html! { strong { (plain(&it.name)) } " has failed, so this candidate cannot be promoted." });
+    let failed = results().filter(|test| test.state == ReleaseTestState::Failed.word());
+    let failed = failed
+        .map(|test| html! { strong { (plain(&test.name)) } " has failed, so this candidate cannot be promoted." });
     let skipped = list(results().filter(|it| !it.is_required).map(|it| &it.name));
     let skipped = (!skipped.is_empty()).then(|| html! { "Not required, and not run: " strong { (skipped) } "." });
     failed.chain(skipped).collect()
 }
 
-fn gates(report: &ReleaseReport) -> Html {
+fn test_table(report: &ReleaseReport) -> Html {
     let results = report.gates.iter().chain([&report.review]);
-    let rows = results.map(|it| result(it, &report.manifest));
+    let rows = results.map(|it| test_row(it, &report.manifest));
     let final_gate_row = [
         html! { strong { (plain(&report.final_gate)) } span.about { "needs every release gate, and both channels" } },
         if report.is_final_gate_claimed { badge(Tone::Good, "claimed") } else { badge(Tone::Plain, "not claimed") },
@@ -49,26 +48,31 @@ fn gates(report: &ReleaseReport) -> Html {
     html! { div #gates { (table(["Gate", "Result", "Details"], rows.chain([final_gate_row]))) } }
 }
 
-/// The table row of one gate or of the review: its name, its state, and its log and findings.
-fn result(it: &ReleaseResult, manifest: &ReleaseManifest) -> [Html; 3] {
-    let by = html! { @if it.by.is_some() { "by " (plain(it.signer())) } };
-    let log = it.log_digest.as_ref().and_then(|it| it.parse().ok());
+/// The table row of one release test or of the review: its name, its state, and its log and findings.
+fn test_row(test: &ReleaseResult, manifest: &ReleaseManifest) -> [Html; 3] {
+    let by = html! { @if test.by.is_some() { "by " (plain(test.signer())) } };
+    let log = test.log_digest.as_ref().and_then(|it| it.parse().ok());
     [
-        html! { strong { (plain(&it.name)) } },
-        html! { (state(&it.state)) @if !it.is_required { span.about { "not required" } } },
+        html! { strong { (plain(&test.name)) } },
+        html! { (state_badge(&test.state)) @if !test.is_required { span.about { "not required" } } },
         html! {
             @match (manifest.repository.parse(), log) {
                 (Ok(repository), Some(log)) => (change::log(&repository, &manifest.commit, &log, by)),
                 _ => (by),
             }
-            @for text in [&it.about].into_iter().chain(&it.findings).filter(|it| !it.is_empty()) { div.finding { (quoted(text)) } }
+            @for text in [&test.about].into_iter().chain(&test.findings).filter(|it| !it.is_empty()) { div.finding { (quoted(text)) } }
         },
     ]
 }
 
 fn files(manifest: &ReleaseManifest) -> Html {
-    let rows = manifest.files.iter().map(|it| {
-        [html! { code { (plain(&it.name)) } }, html! { (spaced(&it.kind)) }, html! { (it.bytes) }, short_id(&it.sha256)]
+    let rows = manifest.files.iter().map(|file| {
+        [
+            html! { code { (plain(&file.name)) } },
+            html! { (spaced(&file.kind)) },
+            html! { (file.bytes) },
+            short_id(&file.sha256),
+        ]
     });
     html! {
         h2 { "Files" }
@@ -92,7 +96,7 @@ mod tests {
             "gates": [gate("g1", "passed"), gate("g2", "failed"), gate("g3", "not_run")], "review": gate("review", "not_run"),
         });
         let report = serde_json::from_value(report).unwrap();
-        let page = gates(&report).into_string();
+        let page = test_table(&report).into_string();
         let parts = [">passed<", ">failed<", ">not run<", ">not claimed<", "<b>"];
         assert_eq!(parts.map(|it| page.matches(it).count()), [1, 1, 2, 1, 0]);
         let [failed, skipped] = concerns(&report).try_into().unwrap();

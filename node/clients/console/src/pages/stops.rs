@@ -1,8 +1,7 @@
 //! The stops page: who has stopped what, why and when, and what was undone. Other pages use its banner and its cards.
 //!
-//! A *ground* is the journal's numbered entry for a stop that is in force. A stop is *complete* once the actuator has
-//! carried it out. The *way back* is two proposals: the reset, which ends the stop and lowers the grants that it
-//! covers, and then the return of those grants.
+//! Work resumes after two proposals. The reset ends the stop and lowers the grants that it covers. The second proposal
+//! returns those grants.
 
 use maud::{Html, html};
 use redlatch_client::answer::SourceReply;
@@ -12,10 +11,10 @@ use redlatch_types::event::StopCause;
 use redlatch_types::mandate::NegativeVerb;
 use redlatch_types::records::{ActionClass, RedScope};
 
-use super::actions::{self, Subjects};
-use crate::history::index::{Action, Index, Outcome, Stop};
+use super::actions::{self, CommitTitles};
+use crate::history::index::{ActionOutcome, ActionRow, HistoryIndex, StopRow};
 use crate::html::{Tone, badge, list, plain, quoted, row, scopes, sentence, short_id, spaced, time};
-use crate::live::{Condition, LiveView, waits_for_people};
+use crate::live::{LiveView, OrganismCondition, waits_for_people};
 use crate::page::console_link;
 use crate::{ConsoleContext, reopen};
 
@@ -26,28 +25,28 @@ const ACTIONS_MAX: usize = 100;
 
 pub(super) fn parts(context: &ConsoleContext) -> Html {
     let view = context.live();
-    let way_back = way_back(context, &view);
+    let proposal_form = proposal_form(context, &view);
     let history = context.history.read();
     let index = &history.index;
     let ended = Vec::from_iter(index.stops.iter().rev().filter(|it| it.reset.is_some()));
     html! {
         div #live {
             @match view.condition() {
-                Condition::Running | Condition::Degraded => p.empty { "Nothing is stopped." },
+                OrganismCondition::Running | OrganismCondition::Degraded => p.empty { "Nothing is stopped." },
                 // Outages of single repositories do not hide a stop.
-                Condition::Unavailable if view.alarms().iter().all(|it| !it.repository.is_empty()) => p.empty { "Nothing is stopped." },
-                Condition::Unknown | Condition::Unavailable => {
-                    (of_stop_path(&view))
+                OrganismCondition::Unavailable if view.alarms().iter().all(|it| !it.repository.is_empty()) => p.empty { "Nothing is stopped." },
+                OrganismCondition::Unknown | OrganismCondition::Unavailable => {
+                    (sentinel_and_actuator(&view))
                     p.warning { "The nodes do not answer, so the console cannot tell what else is stopped now." }
                 },
-                Condition::Stopped => (progress(&view)),
+                OrganismCondition::Stopped => (progress(&view)),
             }
-            (actions::gaps(context, &history))
+            (actions::gap_warnings(context, &history))
             @for stop in &view.stops {
-                (card(context, &view, index, index.stops.iter().find(|it| it.ground == stop.ground).unwrap_or(stop)))
+                (card(context, &view, index, index.stops.iter().find(|it| it.record == stop.record).unwrap_or(stop)))
             }
         }
-        div #way-back { (way_back) }
+        div #way-back { (proposal_form) }
         div #ended {
             @if !ended.is_empty() { h2 { "Ended stops" } }
             @for stop in ended.iter().take(ENDED_MAX) { (card(context, &view, index, stop)) }
@@ -61,15 +60,15 @@ pub(super) fn banner(view: &LiveView) -> Html {
     html! {
         @for stop in &view.stops {
             p.alarm {
-                a href="/stops" { "Stop " (stop.ground.number) } " covers " strong { (sentence(&scopes(&stop.ground.scopes))) }
+                a href="/stops" { "Stop " (stop.record.number) } " covers " strong { (sentence(&scopes(&stop.record.scopes))) }
                 ". By " (author(view, stop)) @if let Some(at) = ordered_at(view, stop) { ", " (time(at)) } ": " (quoted(&stop.reason))
             }
         }
-        @if view.condition() == Condition::Stopped {
+        @if view.condition() == OrganismCondition::Stopped {
             (progress(view))
         } @else if view.has_stop_outside_journal() {
-            (of_stop_path(view))
-        } @else if view.rules.as_ref().is_some_and(|it| reopen::lowered(it).next().is_some()) {
+            (sentinel_and_actuator(view))
+        } @else if view.rules.as_ref().is_some_and(|rules| reopen::lowered_grants(rules).next().is_some()) {
             p.warning { "A reset has lowered grants. " a href="/stops" { "See Stops" } " for their return." }
         }
     }
@@ -78,19 +77,19 @@ pub(super) fn banner(view: &LiveView) -> Html {
 /// Shows what nodes, sentinel and actuator report about stops in progress: a stop that is not complete or not in the
 /// journal yet, what the actuator blocks, and unfinished rollbacks.
 fn progress(view: &LiveView) -> Html {
-    let lines = view.status.stops.iter().filter(|it| view.stops.is_empty() || is_pending(it));
+    let lines = view.status.stops.iter().filter(|line| view.stops.is_empty() || is_pending(line));
     html! {
         @for line in lines { p.alarm { (sentence(line)) } }
         @if view.observed.outbox.is_none() {
             @for it in view.alarms().iter().filter(|it| it.is_open_red()) { p.alarm { (sentence(&it.text)) } }
         }
-        (of_stop_path(view))
+        (sentinel_and_actuator(view))
         @for line in open_rollbacks(view) { p.alarm { (line) } }
     }
 }
 
 /// What the sentinel and the actuator know. They answer while the nodes are down.
-fn of_stop_path(view: &LiveView) -> Html {
+fn sentinel_and_actuator(view: &LiveView) -> Html {
     html! {
         @if let Some(SourceReply::Seen(outbox)) = &view.observed.outbox {
             @for red in outbox.open.iter().filter(|it| it.latch.is_none()) {
@@ -112,44 +111,44 @@ fn is_pending(line: &str) -> bool {
     line.starts_with("latch ") && !line.contains("(terminal)")
 }
 
-/// Whether the status lists every ground, and no stop is still in progress. A reset must wait until then, because the
-/// completion of a stop voids all proposals.
+/// Whether the status lists every stop, and the actuator has completed all of them. A reset must wait until then,
+/// because the completion of a stop voids all proposals.
 fn are_stops_complete(view: &LiveView, rules: &InForce) -> bool {
     let lines = &view.status.stops;
-    let is_listed = |number| lines.iter().any(|it| it.starts_with(&format!("freeze {number} ")));
+    let is_listed = |number| lines.iter().any(|line| line.starts_with(&format!("freeze {number} ")));
     rules.grounds.iter().all(|it| is_listed(it.number)) && !lines.iter().any(|it| is_pending(it))
 }
 
 /// One line for each rollback that is not done.
 pub(super) fn open_rollbacks(view: &LiveView) -> impl Iterator<Item = Html> {
     let open = view.status.rollbacks.iter().filter(|it| it.state != "done");
-    open.map(|it| {
+    open.map(|rollback| {
         html! {
-            "The rollback on " code { (plain(&it.resource)) } " is not done: " (spaced(&it.state)) "."
-            @if it.state == "ordered" { " A git gate with hooks needs " code { "redlatch gate watch" } " for it." }
-            @else if it.resource.contains(" refs/heads/") {
-                " After the reset, run this in a clone: " code { "redlatch land --revert " (plain(&it.intent)) }
+            "The rollback on " code { (plain(&rollback.resource)) } " is not done: " (spaced(&rollback.state)) "."
+            @if rollback.state == "ordered" { " A git gate with hooks needs " code { "redlatch gate watch" } " for it." }
+            @else if rollback.resource.contains(" refs/heads/") {
+                " After the reset, run this in a clone: " code { "redlatch land --revert " (plain(&rollback.intent)) }
             }
         }
     })
 }
 
-fn officer<'a>(view: &'a LiveView, stop: &Stop) -> Option<&'a SubjectId> {
+fn orderer<'a>(view: &'a LiveView, stop: &StopRow) -> Option<&'a SubjectId> {
     let mut subjects = view.rules.iter().flat_map(|it| &it.subjects).map(|it| &it.subject_id);
     stop.red.as_ref().and_then(|red| subjects.find(|subject| red.is_ordered_by(subject)))
 }
 
 /// When the stop was ordered. The time of its latch is too early after an outage, in which the journal's clock stands
 /// still.
-fn ordered_at(view: &LiveView, stop: &Stop) -> Option<u64> {
-    officer(view, stop).and(stop.red.as_ref()).map(|it| it.issued_at).or(stop.at)
+fn ordered_at(view: &LiveView, stop: &StopRow) -> Option<u64> {
+    orderer(view, stop).and(stop.red.as_ref()).map(|it| it.issued_at).or(stop.at)
 }
 
 /// Who has ordered the stop: a person or operator, the root, or the sentinel by itself.
-fn author(view: &LiveView, stop: &Stop) -> Html {
+fn author(view: &LiveView, stop: &StopRow) -> Html {
     html! {
-        @match (officer(view, stop), &stop.ground.cause) {
-            (Some(officer), _) => strong { (plain(officer)) },
+        @match (orderer(view, stop), &stop.record.cause) {
+            (Some(orderer), _) => strong { (plain(orderer)) },
             (None, StopCause::RootAct { .. }) => "the holder of the root key",
             (None, _) => "the sentinel, which names no person",
         }
@@ -157,12 +156,13 @@ fn author(view: &LiveView, stop: &Stop) -> Html {
 }
 
 /// Everything about one stop.
-pub(super) fn card(context: &ConsoleContext, view: &LiveView, index: &Index, stop: &Stop) -> Html {
-    let mut affected = Vec::from_iter(index.actions.iter().rev().filter(|it| it.ground == Some(stop.ground.number.0)));
+pub(super) fn card(context: &ConsoleContext, view: &LiveView, index: &HistoryIndex, stop: &StopRow) -> Html {
+    let mut affected =
+        Vec::from_iter(index.actions.iter().rev().filter(|action| action.stop_number == Some(stop.record.number.0)));
     // The actions that the stop has only prevented come last.
-    affected.sort_by_key(|it| it.outcome == Outcome::Stopped);
+    affected.sort_by_key(|action| action.outcome == ActionOutcome::Stopped);
     let listed = Vec::from_iter(affected.iter().copied().take(ACTIONS_MAX).cloned());
-    let measures = stop.verbs.iter().map(|it| match it {
+    let measures = stop.verbs.iter().map(|verb| match verb {
         NegativeVerb::Freeze => "blocks all that it covers",
         NegativeVerb::FenceEpoch => "voids all unused permissions",
         NegativeVerb::Revoke => "revokes the grants",
@@ -173,12 +173,12 @@ pub(super) fn card(context: &ConsoleContext, view: &LiveView, index: &Index, sto
     let has_rollback = stop.verbs.contains(&NegativeVerb::Rollback);
     html! {
         article.card.stop {
-            h2 { "Stop " (stop.ground.number) " " @if stop.reset.is_some() { (badge(Tone::Plain, "ended")) } @else { (badge(Tone::Bad, "in force")) } }
+            h2 { "Stop " (stop.record.number) " " @if stop.reset.is_some() { (badge(Tone::Plain, "ended")) } @else { (badge(Tone::Bad, "in force")) } }
             dl {
-                (row("why", html! { (quoted(&stop.reason)) " " span.quiet { "(" (stop.ground.cause) ")" } }))
+                (row("why", html! { (quoted(&stop.reason)) " " span.quiet { "(" (stop.record.cause) ")" } }))
                 (row("who", author(view, stop)))
                 @if let (Some(at), Some(position)) = (ordered_at(view, stop), stop.position) { (row("when", html! { (time(at)) " · " (actions::receipt(context, position)) })) }
-                (row("covers", html! { @for it in &stop.ground.scopes { div { (scope(context, it)) } } }))
+                (row("covers", html! { @for it in &stop.record.scopes { div { (scope(context, it)) } } }))
                 @if !stop.verbs.is_empty() { (row("does", html! { (list(measures)) @if !has_rollback { "; it undoes nothing" } })) }
                 @if let Some((intent, at)) = stop.reset {
                     (row("reset", html! {
@@ -189,7 +189,7 @@ pub(super) fn card(context: &ConsoleContext, view: &LiveView, index: &Index, sto
             }
             @if !affected.is_empty() {
                 h3 { "What it has undone or prevented" }
-                (actions::table(context, &Subjects::default(), &listed))
+                (actions::table(context, &CommitTitles::default(), &listed))
                 @if affected.len() > ACTIONS_MAX { p { "The history lists " (affected.len() - ACTIONS_MAX) " more." } }
             }
             @if stop.reset.is_some() { (reverts(&listed, &index.actions)) }
@@ -199,17 +199,20 @@ pub(super) fn card(context: &ConsoleContext, view: &LiveView, index: &Index, sto
 
 /// For each landing whose rollback has failed, the command that reverts it, or the landing that has closed the order.
 /// This uses the index of the history, because the nodes list such a rollback only until the reset.
-fn reverts(affected: &[Action], all: &[Action]) -> Html {
-    let closing = |intent| all.iter().find(|it| it.closes == Some(intent) && it.outcome == Outcome::Done);
-    let not_undone = affected.iter().filter(|it| it.class == ActionClass::Land && it.outcome == Outcome::NotUndone);
+fn reverts(affected: &[ActionRow], all: &[ActionRow]) -> Html {
+    let closing =
+        |intent| all.iter().find(|action| action.closes == Some(intent) && action.outcome == ActionOutcome::Done);
+    let not_undone = affected
+        .iter()
+        .filter(|action| action.class == ActionClass::Land && action.outcome == ActionOutcome::NotUndone);
     html! {
-        @for it in not_undone {
+        @for landing in not_undone {
             p {
-                @if let Some(closing) = closing(it.intent) {
-                    "Persons have reverted or kept the work of intent " (short_id(it.intent)) " with intent " (short_id(closing.intent)) "."
+                @if let Some(closing) = closing(landing.intent) {
+                    "Persons have reverted or kept the work of intent " (short_id(landing.intent)) " with intent " (short_id(closing.intent)) "."
                 } @else {
-                    "If the branch still has the work of intent " (short_id(it.intent)) ", run this in a clone: "
-                    code { "redlatch land --revert " (it.intent) }
+                    "If the branch still has the work of intent " (short_id(landing.intent)) ", run this in a clone: "
+                    code { "redlatch land --revert " (landing.intent) }
                 }
             }
         }
@@ -229,11 +232,11 @@ fn scope(context: &ConsoleContext, scope: &RedScope) -> Html {
 
 /// The form for the next proposal: the reset while a stop is in force, and afterwards the return of the grants. Empty
 /// on the shared page.
-fn way_back(context: &ConsoleContext, view: &LiveView) -> Html {
-    let Some(rules) = view.rules.as_ref().filter(|_| !context.shows_only) else {
+fn proposal_form(context: &ConsoleContext, view: &LiveView) -> Html {
+    let Some(rules) = view.rules.as_ref().filter(|_| !context.is_read_only) else {
         return html! {};
     };
-    let lowered = Vec::from_iter(reopen::lowered(rules));
+    let lowered = Vec::from_iter(reopen::lowered_grants(rules));
     html! {
         @if !rules.grounds.is_empty() {
             form.card data-propose="/stops/reset" {
@@ -275,8 +278,8 @@ pub(super) fn submit(
         _ => "grant restore",
     };
     html! {
-        @for it in view.intents.iter().filter(|it| waits_for_people(it) && it.action == class.word()) {
-            p.warning { a href={ "/intents/" (hex::encode(&it.intent_digest)) } { "A proposal by " (plain(&it.proposer)) } " waits already." }
+        @for proposal in view.intents.iter().filter(|intent| waits_for_people(intent) && intent.action == class.word()) {
+            p.warning { a href={ "/intents/" (hex::encode(&proposal.intent_digest)) } { "A proposal by " (plain(&proposal.proposer)) } " waits already." }
         }
         @if !are_stops_complete(view, rules) {
             p.warning { "A stop is not complete yet. If that lasts, see whether the " a href="/organism" { "actuator" } " runs." }
@@ -301,13 +304,15 @@ mod tests {
     fn offers_the_revert_only_for_a_landing_that_is_not_undone() {
         let mut world = World::new();
         let intent = world.freeze_landing(MAIN, 0, 1);
-        let landing = Action::new(intent, 0, &world.intent(intent), 0);
+        let landing = ActionRow::new(intent, 0, &world.intent(intent), 0);
         let shown = |outcome, of_revert| {
-            let revert = Action { outcome: of_revert, closes: Some(intent), ..landing.clone() };
-            reverts(&[Action { outcome, ..landing.clone() }], &[revert]).into_string()
+            let revert = ActionRow { outcome: of_revert, closes: Some(intent), ..landing.clone() };
+            reverts(&[ActionRow { outcome, ..landing.clone() }], &[revert]).into_string()
         };
-        assert!(shown(Outcome::NotUndone, Outcome::Open).contains(&format!("redlatch land --revert {intent}")));
-        assert!(!shown(Outcome::NotUndone, Outcome::Done).contains("--revert"));
-        assert_eq!(shown(Outcome::Undone, Outcome::Open), "");
+        assert!(
+            shown(ActionOutcome::NotUndone, ActionOutcome::Open).contains(&format!("redlatch land --revert {intent}"))
+        );
+        assert!(!shown(ActionOutcome::NotUndone, ActionOutcome::Done).contains("--revert"));
+        assert_eq!(shown(ActionOutcome::Undone, ActionOutcome::Open), "");
     }
 }

@@ -8,11 +8,11 @@ use crate::html::plain;
 use crate::page::console_link;
 
 /// The row of the inbox.
-pub(super) fn row(context: &ConsoleContext, it: &UnresolvedAction) -> Html {
+pub(super) fn row(context: &ConsoleContext, action: &UnresolvedAction) -> Html {
     html! {
         li {
             div {
-                span.title { (console_link(context, &format!("/intents/{}", it.intent), html! { (plain(&it.action)) })) }
+                span.title { (console_link(context, &format!("/intents/{}", action.intent), html! { (plain(&action.action)) })) }
                 span.about { "Its outcome is unknown. Look whether it has happened, and say so." }
             }
         }
@@ -20,14 +20,14 @@ pub(super) fn row(context: &ConsoleContext, it: &UnresolvedAction) -> Html {
 }
 
 /// The form on the action's own page.
-pub(super) fn form(context: &ConsoleContext, it: &UnresolvedAction) -> Html {
+pub(super) fn form(context: &ConsoleContext, action: &UnresolvedAction) -> Html {
     let choice = |outcome: &str, text: &str| {
-        html! { label.tick { input id={ "choice-" (outcome) } type="radio" name="outcome" required value={ (it.transaction) " " (outcome) }; span { (text) } } }
+        html! { label.tick { input id={ "choice-" (outcome) } type="radio" name="outcome" required value={ (action.transaction) " " (outcome) }; span { (text) } } }
     };
     html! {
         p { "The outcome is unknown, so nothing else runs on this resource. Look whether it has happened." }
-        @if context.shows_only || it.moves_ref {
-            p { code { (plain(it.command())) } }
+        @if context.is_read_only || action.moves_ref {
+            p { code { (plain(action.command())) } }
         } @else {
             form.card data-propose="/resolve" {
                 (choice("done", "It has happened"))

@@ -1,7 +1,6 @@
 //! The login and the logout of the served console, and the check of the session before every page.
 //!
-//! A login takes two requests. The first gets a *ticket*, from which the challenge for the passkey is derived. The
-//! second sends the ticket back with the passkey's signature.
+//! A login takes two requests:
 //!
 //! ```text
 //!   POST /login/question   ticket, and options for the browser
@@ -32,11 +31,11 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use tower::ServiceExt;
 
-use super::public::LoggedIn;
-use super::sessions::{SESSION_SECONDS, Session, Sessions, Ticket};
+use super::public::SessionResponse;
+use super::sessions::{LoginSession, LoginTicket, SESSION_SECONDS, SessionStore};
 use crate::ConsoleContext;
 use crate::ceremony::{SignedByBrowser, signature_options};
-use crate::guard::{cookies, has_token, is_change};
+use crate::guard::{cookies, has_token, is_write};
 use crate::page::{bare_page, json_answer, json_problem, read_json};
 
 /// The name of the session cookie. With the prefix `__Host-`, a browser lets no other host of the domain set the
@@ -46,17 +45,17 @@ const COOKIE: &str = "__Host-redlatch";
 /// Makes the pages of a person, with the token for their scripts.
 type PagesOf = dyn Fn(&SubjectId, String) -> Result<Router, Failure> + Send + Sync;
 
-struct Login {
+struct LoginContext {
     context: Arc<ConsoleContext>,
     pages_of: Box<PagesOf>,
     started: Monotonic,
-    sessions: Mutex<Sessions>,
+    sessions: Mutex<SessionStore>,
 }
 
 /// What the page sends after the person has used the passkey.
 #[derive(Deserialize)]
-struct Attempt {
-    ticket: Ticket,
+struct SignedTicket {
+    ticket: LoginTicket,
     assertion: SignedByBrowser,
 }
 
@@ -65,8 +64,8 @@ pub(super) fn routes(
     context: Arc<ConsoleContext>,
     pages_of: impl Fn(&SubjectId, String) -> Result<Router, Failure> + Send + Sync + 'static,
 ) -> Router {
-    let sessions = Mutex::new(Sessions::new(context.origin.clone()));
-    let login = Login { context, pages_of: Box::new(pages_of), started: Monotonic::now(), sessions };
+    let sessions = Mutex::new(SessionStore::new(context.origin.clone()));
+    let login = LoginContext { context, pages_of: Box::new(pages_of), started: Monotonic::now(), sessions };
     Router::new()
         .route("/login/question", post(question))
         .route("/login/answer", post(answer))
@@ -74,8 +73,8 @@ pub(super) fn routes(
         .with_state(Arc::new(login))
 }
 
-impl Login {
-    fn sessions(&self) -> MutexGuard<'_, Sessions> {
+impl LoginContext {
+    fn sessions(&self) -> MutexGuard<'_, SessionStore> {
         self.sessions.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -107,7 +106,7 @@ impl Login {
             Failure::new(ExitCode::Unavailable, format!("the constitution does not list {origin}"))
                 .hint("persons must add it to `relying_parties`")
         })?;
-        let ticket = Ticket::new(self.now());
+        let ticket = LoginTicket::new(self.now());
         let challenge = self.sessions().challenge(&ticket);
         let options = signature_options(&challenge, party.rp_id.as_str(), std::iter::empty());
         Ok(json!({ "ticket": ticket, "options": options }))
@@ -115,29 +114,29 @@ impl Login {
 
     /// Checks the signed ticket in the request's body, and opens a session. Returns the value of the session's cookie.
     fn log_in(&self, body: &[u8]) -> Result<String, Failure> {
-        let attempt: Attempt = read_json(body)
+        let signed: SignedTicket = read_json(body)
             .map_err(|_| Failure::new(ExitCode::Refused, "the login cannot be read").hint("load the page again"))?;
         let rules = self.rules()?;
-        let assertion = SoftAssertion::from(attempt.assertion);
-        let key = self.sessions().check_login(&rules, &attempt.ticket, &assertion.as_assertion(), self.now())?;
+        let assertion = SoftAssertion::from(signed.assertion);
+        let key = self.sessions().check_login(&rules, &signed.ticket, &assertion.as_assertion(), self.now())?;
         let token = random().to_string();
         let pages = (self.pages_of)(&key.subject_id, token.clone())?;
         Ok(self.sessions().open(key, token, pages, self.now()))
     }
 
-    fn session(&self, headers: &HeaderMap) -> Option<Session> {
+    fn session(&self, headers: &HeaderMap) -> Option<LoginSession> {
         let (_, cookie) = cookies(headers).find(|(name, _)| *name == COOKIE)?;
         let rules = self.rules().ok()?;
         self.sessions().find(&rules, cookie, self.now())
     }
 }
 
-async fn question(State(login): State<Arc<Login>>) -> Response {
+async fn question(State(login): State<Arc<LoginContext>>) -> Response {
     login.context.wait_for_first_view().await;
     json_answer(login.question())
 }
 
-async fn answer(State(login): State<Arc<Login>>, body: Bytes) -> Response {
+async fn answer(State(login): State<Arc<LoginContext>>, body: Bytes) -> Response {
     match login.log_in(&body) {
         Ok(cookie) => set_cookie(&cookie, SESSION_SECONDS),
         Err(failure) => json_problem(&failure),
@@ -146,11 +145,11 @@ async fn answer(State(login): State<Arc<Login>>, body: Bytes) -> Response {
 
 /// Handles every request outside the login. With a valid session, passes the request to that person's pages, or logs
 /// out.
-async fn in_session(State(login): State<Arc<Login>>, request: Request) -> Response {
+async fn in_session(State(login): State<Arc<LoginContext>>, request: Request) -> Response {
     let Some(session) = login.session(request.headers()) else {
         return login_page();
     };
-    if is_change(request.method()) && !has_token(request.headers(), &session.token) {
+    if is_write(request.method()) && !has_token(request.headers(), &session.token) {
         let failure = Failure::new(ExitCode::Refused, "the page is from another session");
         return json_problem(&failure.hint("load the page again"));
     }
@@ -159,7 +158,7 @@ async fn in_session(State(login): State<Arc<Login>>, request: Request) -> Respon
         return set_cookie("", 0);
     }
     let mut response = session.pages.oneshot(request).await.unwrap_or_else(|never| never);
-    response.extensions_mut().insert(LoggedIn);
+    response.extensions_mut().insert(SessionResponse);
     response
 }
 

@@ -14,7 +14,7 @@ use redlatch_types::limits::TEAM_LEVEL;
 use redlatch_types::records::{AttestationClass, EnrolledKey, PasskeySite, Text};
 use serde_json::{Value, json};
 
-use super::sessions::{SESSION_SECONDS, SESSIONS_PER_PERSON_MAX, Sessions, TICKET_SECONDS, Ticket};
+use super::sessions::{LoginTicket, SESSION_SECONDS, SESSIONS_PER_PERSON_MAX, SessionStore, TICKET_SECONDS};
 use super::*;
 use crate::ceremony::base64url;
 use crate::live::LiveView;
@@ -64,7 +64,7 @@ impl Browser {
     fn new(rules: InForce) -> Browser {
         let shared = context(rules);
         let routes = login::routes(Arc::clone(&shared), move |person, token| {
-            let pages = own_routes(shared.for_visitor(Visitor::new(person.to_string(), PathBuf::new()), token));
+            let pages = own_routes(shared.for_person(LoggedInPerson::new(person.to_string(), PathBuf::new()), token));
             Ok(pages.route("/change", post(async || "done")).route("/refused", post(async || StatusCode::FORBIDDEN)))
         });
         let browser = Browser { console: public::protect(routes, ORIGIN.to_owned()), headers: HeaderMap::new() };
@@ -226,7 +226,7 @@ async fn limits_refused_logins_and_keeps_no_person_out() {
     assert_eq!(browser.answer(&" ".repeat(65 << 10)).await.status(), 413);
     let started = world::Monotonic::now();
     let person = browser.logged_in().await;
-    assert!(started.elapsed() >= public::ATTEMPT_PAUSE);
+    assert!(started.elapsed() >= public::THROTTLE_DELAY);
     assert_eq!(person.status("POST", "/change").now_or_never(), Some(200), "a session never waits");
     assert_eq!(person.status("POST", "/refused").await, 403);
 }
@@ -254,8 +254,8 @@ async fn refuses_a_login_below_its_feature_level_or_without_the_client_key() {
 
 #[test]
 fn a_ticket_expires_and_cannot_be_dated_anew() {
-    let mut sessions = Sessions::new(ORIGIN.to_owned());
-    let mut ticket = Ticket::new(0);
+    let mut sessions = SessionStore::new(ORIGIN.to_owned());
+    let mut ticket = LoginTicket::new(0);
     let signed = phone().assert(SITE, ORIGIN, &sessions.challenge(&ticket));
     for (issued_at, now, counts) in [(0, TICKET_SECONDS, false), (1, 1, false), (0, TICKET_SECONDS - 1, true)] {
         ticket.issued_at = issued_at;
@@ -266,7 +266,7 @@ fn a_ticket_expires_and_cannot_be_dated_anew() {
 #[test]
 fn a_session_ends_with_its_passkey_person_origin_or_time() {
     let rules = rules();
-    let mut sessions = Sessions::new(ORIGIN.to_owned());
+    let mut sessions = SessionStore::new(ORIGIN.to_owned());
     let open = |_| sessions.open(&rules.human_keys[0], String::new(), Router::new(), 0);
     let cookies = Vec::from_iter((0..=SESSIONS_PER_PERSON_MAX).map(open));
     assert!(sessions.find(&rules, &cookies[0], 0).is_none(), "the oldest of too many");

@@ -1,5 +1,5 @@
 //! The content of an intent's page for a guarded call, which is a command that an effector runs once it is approved.
-//! Shows the call's program, arguments and inputs, and the *definition* in which the effector's operator describes it.
+//! Shows the call's program, arguments and inputs, and how the effector's operator has defined it.
 
 use maud::{Html, html};
 use redlatch_client::Client;
@@ -7,16 +7,16 @@ use redlatch_client::call::preview::InputPreview;
 use redlatch_types::SubjectId;
 use redlatch_types::records::{CallInput, CallPayload};
 
-use super::Content;
+use super::IntentContent;
 use crate::html::{listing, plain, problem, row, short_id};
 
-pub(super) async fn content(client: &Client, payload: &CallPayload, proposer: &SubjectId) -> Content {
+pub(super) async fn content(client: &Client, payload: &CallPayload, proposer: &SubjectId) -> IntentContent {
     let call = &payload.call;
     let resource = &payload.swap.resource;
     let preview = client.call_preview(payload, proposer).await;
     let concern = match &preview {
         Err(_) => Some("This page cannot show what the call does."),
-        Ok(it) if it.inputs.iter().any(|it| matches!(it, InputPreview::Unreadable(_))) => {
+        Ok(shown) if shown.inputs.iter().any(|input| matches!(input, InputPreview::Unreadable(_))) => {
             Some("This page shows only the digest of an input.")
         }
         Ok(_) => None,
@@ -24,13 +24,13 @@ pub(super) async fn content(client: &Client, payload: &CallPayload, proposer: &S
     let body = html! {
         div.card #call data-unread[concern.is_some()] {
             dl {
-                @if let Ok(it) = &preview {
-                    (row("program", html! { @for word in &it.command { code.word { (plain(word)) } " " } }))
-                    @if let Some(tool) = &it.tool { (row("its tool", html! { code { (plain(tool)) } })) }
+                @if let Ok(shown) = &preview {
+                    (row("program", html! { @for word in &shown.command { code.word { (plain(word)) } " " } }))
+                    @if let Some(tool) = &shown.tool { (row("its tool", html! { code { (plain(tool)) } })) }
                 }
                 @for it in call.arguments.iter() { (row("argument", html! { code { (plain(&it.name)) } " = " code.word { (plain(&it.value)) } })) }
-                @for (number, it) in call.inputs.iter().enumerate() {
-                    (row("input", input(it, preview.as_ref().ok().and_then(|it| it.inputs.get(number)), proposer)))
+                @for (number, call_input) in call.inputs.iter().enumerate() {
+                    (row("input", input(call_input, preview.as_ref().ok().and_then(|it| it.inputs.get(number)), proposer)))
                 }
             }
         }
@@ -39,7 +39,7 @@ pub(super) async fn content(client: &Client, payload: &CallPayload, proposer: &S
             Err(failure) => (problem(failure)),
         }
     };
-    Content {
+    IntentContent {
         title: None,
         about: html! { "a guarded call on " code { (plain(&resource.path)) } " in " strong { (plain(&resource.realm)) } },
         concerns: Vec::from_iter(concern.map(|it| html! { (it) })),

@@ -1,27 +1,27 @@
 //! The part of an intent's page that concerns track records: the verdicts of reviewers, and the form with which a
 //! person marks the action as wrong.
 //!
-//! A *case* is an action that persons have decided, counted for the agent and for its reviewers. A reviewer *seals* its
-//! verdict by recording only a hash before any person answers, and reveals the verdict after the decision. So the
-//! verdict cannot influence the persons with whose decision it is compared.
+//! A reviewer records only the hash of its verdict before any person answers, and reveals the verdict after the
+//! decision. So the verdict cannot influence the persons with whose decision it is compared.
 
 use maud::{Html, html};
 use redlatch_types::SubjectId;
 use redlatch_types::records::ReviewVerdict;
 
-use crate::history::index::Action;
+use crate::history::index::ActionRow;
 use crate::html::{Tone, badge, plain, quoted, row, short_id};
 
 /// The row with the reviewers' verdicts, or nothing if there is nothing to show. `expected` are the reviewers that can
 /// still seal a verdict. A sealed verdict stays hidden while the intent is undecided, even if a node has sent it.
-pub(super) fn verdicts(action: &Action, expected: &[&SubjectId], is_undecided: bool) -> Html {
-    let verdict_badge =
-        |it: ReviewVerdict| badge(if it == ReviewVerdict::Approve { Tone::Good } else { Tone::Bad }, it.word());
+pub(super) fn verdicts(action: &ActionRow, expected: &[&SubjectId], is_undecided: bool) -> Html {
+    let verdict_badge = |verdict: ReviewVerdict| {
+        badge(if verdict == ReviewVerdict::Approve { Tone::Good } else { Tone::Bad }, verdict.word())
+    };
     let lines = html! {
-        @if let Some(it) = &action.run_verdict {
+        @if let Some(review) = &action.run_verdict {
             div {
-                strong { (plain(&it.reviewer)) } " " (verdict_badge(it.answer.verdict)) " on the run's commit " (short_id(hex::encode(&it.commit.0)))
-                @for text in it.answer.summary.as_str().lines().chain(it.answer.findings.iter().map(|it| it.as_str())) {
+                strong { (plain(&review.reviewer)) } " " (verdict_badge(review.answer.verdict)) " on the run's commit " (short_id(hex::encode(&review.commit.0)))
+                @for text in review.answer.summary.as_str().lines().chain(review.answer.findings.iter().map(|it| it.as_str())) {
                     @if !text.is_empty() { div.finding { (quoted(text)) } }
                 }
             }
@@ -35,15 +35,15 @@ pub(super) fn verdicts(action: &Action, expected: &[&SubjectId], is_undecided: b
                 }
             }
         }
-        @for reviewer in expected.iter().filter(|it| !action.verdicts.contains_key(**it)) {
+        @for reviewer in expected.iter().filter(|reviewer| !action.verdicts.contains_key(**reviewer)) {
             div { strong { (plain(reviewer)) } " has sealed no verdict yet. If you answer now, this landing is no case for that reviewer." }
         }
     };
-    html! { @if !crate::html::source(&lines).is_empty() { (row("Reviewers", lines)) } }
+    html! { @if !crate::html::to_text(&lines).is_empty() { (row("Reviewers", lines)) } }
 }
 
 /// The form with which a person records an error of `agent`.
-pub(super) fn form(action: &Action, agent: &SubjectId) -> Html {
+pub(super) fn error_form(action: &ActionRow, agent: &SubjectId) -> Html {
     row(
         "An error?",
         html! {
@@ -68,14 +68,14 @@ mod tests {
     use redlatch_types::records::RunPhase;
 
     use super::*;
-    use crate::history::index::Index;
+    use crate::history::index::HistoryIndex;
 
     #[test]
     fn all_verdicts_look_the_same_until_the_decision() {
         let mut world = World::new();
         let digest = world.freeze_landing(MAIN, 0, 1);
         let shown = |verdict: Option<ReviewVerdict>, is_undecided| {
-            let mut action = Action::new(digest, 0, &world.intent(digest), 0);
+            let mut action = ActionRow::new(digest, 0, &world.intent(digest), 0);
             action.verdicts.insert(id("rita"), verdict.map(|it| (it, "<b>".to_owned())));
             verdicts(&action, &[], is_undecided).into_string()
         };
@@ -88,7 +88,7 @@ mod tests {
 
     #[test]
     fn the_landing_of_a_run_shows_its_reviewers_verdict_before_the_decision() {
-        let (mut world, mut index) = (World::with_work(work_contract(|_| {})), Index::default());
+        let (mut world, mut index) = (World::with_work(work_contract(|_| {})), HistoryIndex::default());
         world.run_until(RunPhase::MergeWait);
         let landing = world.freeze_run().unwrap();
         (0..).zip(&world.events).for_each(|(position, event)| index.apply(position, event));

@@ -1,28 +1,28 @@
 //! The parts of an intent's page that concern the evidence rule. That rule sets the track record that an agent needs to
 //! act alone, and the tests that a release needs.
 //!
-//! An intent for a grant, a mode or a release carries the evidence that the journal found when it stored the intent.
-//! `verdict` and `add_to` show that evidence. For an intent that changes the rule itself, `concerns` lists where the
-//! new rule is weaker.
+//! An intent for a grant, a mode or a release contains the evidence that the journal found when it stored the intent.
+//! `summary_line` and `add_to` show that evidence. For an intent that changes the rule itself, `concerns` lists where
+//! the new rule is weaker.
 
 use maud::{Html, html};
 use redlatch_journal::evidence::{percent, upper_bound_ppm};
 use redlatch_types::SubjectId;
 use redlatch_types::records::{CaseRole, EvidenceRequirements, FrozenEvidence, ReleaseTerms, RequiredMetrics};
 
-use super::Content;
+use super::IntentContent;
 use crate::html::{Tone, badge, plain, sentence, spaced, table, time};
 
 /// The evidence in one line.
-pub(super) fn verdict(it: &FrozenEvidence) -> Html {
+pub(super) fn summary_line(measured: &FrozenEvidence) -> Html {
     html! {
         div #evidence {
-            @if !it.has_rule { (badge(Tone::Doubt, "not measured")) " The constitution has no evidence rule." }
-            @else if it.measurements.is_empty() && it.manifest.is_none() { (badge(Tone::Plain, "not measured")) " Persons still decide each action." }
+            @if !measured.has_rule { (badge(Tone::Doubt, "not measured")) " The constitution has no evidence rule." }
+            @else if measured.measurements.is_empty() && measured.manifest.is_none() { (badge(Tone::Plain, "not measured")) " Persons still decide each action." }
             @else {
                 (badge(Tone::Good, "meets the rule"))
-                @if !it.measurements.is_empty() { " Two runners have counted the cases, and agree." }
-                @if let Some(it) = &it.manifest { " " (plain(&it.terms.name)) " " (plain(&it.version)) " has passed the release gates that the rule requires." }
+                @if !measured.measurements.is_empty() { " Two runners have counted the cases, and agree." }
+                @if let Some(release) = &measured.manifest { " " (plain(&release.terms.name)) " " (plain(&release.version)) " has passed the release gates that the rule requires." }
             }
         }
     }
@@ -30,7 +30,7 @@ pub(super) fn verdict(it: &FrozenEvidence) -> Html {
 
 /// Puts the measurements that are stored in the intent before the content's body. Adds a concern if the constitution
 /// had no evidence rule.
-pub(super) fn add_to(content: &mut Content, measured: &FrozenEvidence) {
+pub(super) fn add_to(content: &mut IntentContent, measured: &FrozenEvidence) {
     if !measured.has_rule {
         content.concerns.push(html! {
             strong { "Not measured." }
@@ -38,9 +38,9 @@ pub(super) fn add_to(content: &mut Content, measured: &FrozenEvidence) {
             @else { " Nothing has checked the evidence that the proposer names." }
         });
     }
-    let rows = measured.measurements.iter().flat_map(|it| {
-        let cohort = &it.cohort;
-        cohort.parts().zip(&it.counts).map(move |((action, scope), counts)| [
+    let rows = measured.measurements.iter().flat_map(|measurement| {
+        let cohort = &measurement.cohort;
+        cohort.parts().zip(&measurement.counts).map(move |((action, scope), counts)| [
             html! {
                 strong { (plain(&cohort.subject_id)) } " as " (cohort.role)
                 span.about { (spaced(action)) " on " code { (plain(&scope.repository)) ":" (plain(&scope.ref_prefix)) } }
@@ -49,7 +49,7 @@ pub(super) fn add_to(content: &mut Content, measured: &FrozenEvidence) {
             html! { (counts.approvals) },
             html! { (counts.errors) },
             html! { (percent(upper_bound_ppm(counts.errors, counts.trials(cohort.role)))) },
-            time(it.expires_at),
+            time(measurement.expires_at),
         ])
     });
     content.body = html! {
@@ -69,9 +69,9 @@ pub(super) fn concerns(old: Option<&EvidenceRequirements>, new: Option<&Evidence
         ];
     };
     let weaker = old.into_iter().flat_map(|old| weakenings(old, new));
-    let weaker = weaker.map(|it| html! { strong { "Weaker: " } (sentence(&it)) "." });
-    let restarted = CaseRole::ALL.iter().filter(|it| old.is_some_and(|old| old.spec(**it) != new.spec(**it)));
-    let restarted = restarted.map(|it| html! { "The cases of every " (it) " begin again at zero." });
+    let weaker = weaker.map(|weakening| html! { strong { "Weaker: " } (sentence(&weakening)) "." });
+    let restarted = CaseRole::ALL.iter().filter(|role| old.is_some_and(|old| old.spec(**role) != new.spec(**role)));
+    let restarted = restarted.map(|role| html! { "The cases of every " (role) " begin again at zero." });
     let unmeasurable =
         (new.runners.len() < 2).then(|| html! { "It lists fewer than two runners, so no measurement can count." });
     weaker.chain(restarted).chain(unmeasurable).collect()
@@ -90,17 +90,20 @@ fn weakenings(old: &EvidenceRequirements, new: &EvidenceRequirements) -> Vec<Str
     ]);
     let mut found = Vec::from_iter(general.map(str::to_owned));
     for &role in CaseRole::ALL {
-        found.extend(of_spec(old.spec(role), new.spec(role)).map(|it| format!("for each {role}, {it}")));
+        found.extend(metric_weakenings(old.spec(role), new.spec(role)).map(|it| format!("for each {role}, {it}")));
     }
     for new in &new.releases {
         let old = old.releases.iter().filter(|it| it.name == new.name);
-        found.extend(old.flat_map(|old| of_release(old, new)).map(|it| format!("in the release {}, {it}", new.name)));
+        found.extend(
+            old.flat_map(|old| release_weakenings(old, new))
+                .map(|weakening| format!("in the release {}, {weakening}", new.name)),
+        );
     }
     found
 }
 
 /// The ways in which the new requirements for a track record are weaker than the old requirements.
-fn of_spec(old: &RequiredMetrics, new: &RequiredMetrics) -> impl Iterator<Item = &'static str> {
+fn metric_weakenings(old: &RequiredMetrics, new: &RequiredMetrics) -> impl Iterator<Item = &'static str> {
     texts_that_apply([
         (new.cases_min < old.cases_min, "fewer cases are enough"),
         (new.approvals_min < old.approvals_min, "fewer approvals are enough"),
@@ -112,7 +115,7 @@ fn of_spec(old: &RequiredMetrics, new: &RequiredMetrics) -> impl Iterator<Item =
 }
 
 /// The ways in which the new requirements for a release are weaker than the old requirements.
-fn of_release(old: &ReleaseTerms, new: &ReleaseTerms) -> impl Iterator<Item = &'static str> {
+fn release_weakenings(old: &ReleaseTerms, new: &ReleaseTerms) -> impl Iterator<Item = &'static str> {
     let changes_metric =
         old.gates.iter().any(|gate| gate.metric.is_some() && gate.metric.as_ref() != new.metric_of(&gate.name));
     let keeps_gates = old.required().all(|gate| new.required().any(|it| it == gate));
@@ -133,7 +136,7 @@ fn adds_subject(old: &[SubjectId], new: &[SubjectId]) -> bool {
 
 /// The texts whose conditions hold.
 fn texts_that_apply<const N: usize>(all: [(bool, &'static str); N]) -> impl Iterator<Item = &'static str> {
-    all.into_iter().filter_map(|(holds, it)| holds.then_some(it))
+    all.into_iter().filter_map(|(holds, text)| holds.then_some(text))
 }
 
 #[cfg(test)]
@@ -150,7 +153,7 @@ mod tests {
         let build = BuildRecipe { command, artifacts: Vec::new(), sbom, rollback_plan, builders: 1 };
         let mut strict = ReleaseTerms { build: Some(Box::new(build)), threats: vec![threat], ..weak.clone() };
         strict.gates[0].metric = Some(TestMetric { name: id("ms"), min: None, max: None });
-        assert_eq!([of_release(&strict, &weak).count(), of_release(&weak, &strict).count()], [3, 0]);
+        assert_eq!([release_weakenings(&strict, &weak).count(), release_weakenings(&weak, &strict).count()], [3, 0]);
     }
 
     #[test]
@@ -163,7 +166,7 @@ mod tests {
         weak.canary_actions += 1;
         weak.runners.push(id("c"));
         let count =
-            |old, new, part| concerns(old, new).iter().filter(|it| crate::html::source(it).contains(part)).count();
+            |old, new, part| concerns(old, new).iter().filter(|it| crate::html::to_text(it).contains(part)).count();
         assert_eq!(count(Some(&strict), Some(&weak), "Weaker"), 5);
         assert_eq!(count(Some(&weak), Some(&strict), "Weaker"), 0);
         assert_eq!(count(Some(&weak), Some(&strict), "begin again"), 2);
@@ -175,9 +178,9 @@ mod tests {
     fn an_intent_without_a_measurement_never_looks_measured() {
         for has_rule in [false, true] {
             let (measured, mut content) =
-                (FrozenEvidence { has_rule, ..FrozenEvidence::default() }, Content::default());
+                (FrozenEvidence { has_rule, ..FrozenEvidence::default() }, IntentContent::default());
             add_to(&mut content, &measured);
-            assert!(verdict(&measured).into_string().contains("not measured"));
+            assert!(summary_line(&measured).into_string().contains("not measured"));
             assert_eq!(content.concerns.is_empty(), has_rule);
         }
     }

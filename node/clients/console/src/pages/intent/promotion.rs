@@ -1,5 +1,5 @@
-//! The content of an intent's page for a *promotion*, which publishes a release in a channel. Shows what the candidate
-//! (the release's built files) has passed, the program that publishes it, and the rollback plan.
+//! The content of an intent's page for publishing a release in a channel. Shows what the release's files have passed,
+//! the program that publishes them, and the rollback plan.
 
 use maud::{Html, html};
 use redlatch_client::call::call_of;
@@ -7,19 +7,19 @@ use redlatch_client::call::preview::InputPreview;
 use redlatch_client::{Client, ExitCode, Failure};
 use redlatch_types::records::{CandidateManifest, Intent, ResourceRef};
 
-use super::Content;
+use super::IntentContent;
 use crate::html::{Tone, badge, counted, listing, plain, problem, short_id};
 use crate::pages::release;
 
 /// The content for the promotion of `manifest`. It always shows the checks as passed, because the journal stores such
-/// an intent only after the required release gates and the review have passed.
-pub(super) async fn content(client: &Client, intent: &Intent, manifest: &CandidateManifest) -> Content {
+/// an intent only after the required release tests and the review have passed.
+pub(super) async fn content(client: &Client, intent: &Intent, manifest: &CandidateManifest) -> IntentContent {
     let terms = &manifest.terms;
     let digest = manifest.digest().to_string();
     let mission = intent.mission_id.as_ref().and_then(|it| it.number());
-    let report = client.release(mission).await.and_then(|it| {
-        if it.manifest.digest == digest {
-            Ok(it)
+    let report = client.release(mission).await.and_then(|report| {
+        if report.manifest.digest == digest {
+            Ok(report)
         } else {
             Err(Failure::new(ExitCode::Error, "a node has sent the results of another candidate")
                 .hint("tell the operators"))
@@ -34,8 +34,9 @@ pub(super) async fn content(client: &Client, intent: &Intent, manifest: &Candida
     if report.is_err() || publication.is_err() {
         concerns.push(html! { "This page cannot show every part of the release." });
     }
-    Content {
-        title: channel.map(|it| html! { "Promote " (plain(&terms.name)) " " (plain(&manifest.version)) " to " (it) }),
+    IntentContent {
+        title: channel
+            .map(|channel| html! { "Promote " (plain(&terms.name)) " " (plain(&manifest.version)) " to " (channel) }),
         about: html! { "the manifest " (short_id(digest)) " in " strong { (plain(&terms.realm)) } },
         concerns,
         checks: Some(
@@ -44,7 +45,7 @@ pub(super) async fn content(client: &Client, intent: &Intent, manifest: &Candida
         impact: None,
         body: html! {
             (release::results(Some(&report)))
-            (publication.unwrap_or_else(|it| html! { div data-unread { (problem(&it)) } }))
+            (publication.unwrap_or_else(|failure| html! { div data-unread { (problem(&failure)) } }))
         },
     }
 }
@@ -55,7 +56,7 @@ async fn publication(client: &Client, intent: &Intent, manifest: &CandidateManif
     let payload = call_of(intent).ok_or_else(|| Failure::new(ExitCode::Error, "the promotion names no channel"))?;
     let preview = client.call_preview(&payload, proposer).await?;
     let mut inputs = payload.call.inputs.iter().zip(&preview.inputs);
-    let plan = inputs.rfind(|(it, _)| it.digest == manifest.rollback_plan.digest);
+    let plan = inputs.rfind(|(input, _)| input.digest == manifest.rollback_plan.digest);
     Ok(html! {
         h2 { "The rollback plan" }
         @match plan {

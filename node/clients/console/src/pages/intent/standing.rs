@@ -1,10 +1,7 @@
 //! The parts of an intent's page that change: its state, the objections, the verifiers, and its steps in the journal.
+//! The page fetches a new `IntentPageProgress` for each poll.
 //!
-//! An intent's *standing* is how far its decision has come. The page fetches a new `Standing` for each poll.
-//!
-//! Verifiers *vote* on an intent that they decide, and only give *advice* on a landing that persons decide.
-//! An *opinion* is either of these. A *review* is an intent that collects the approvals of a change in the landing
-//! queue, and the landing that uses those approvals *spends* it.
+//! Verifiers vote on an intent that they decide, and only give advice on a landing that persons decide.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -21,10 +18,10 @@ use redlatch_types::records::{ActionClass, AuthorityVariant, Intent};
 use super::case;
 use crate::ConsoleContext;
 use crate::decision::UNDECIDED;
-use crate::history::index::Outcome;
+use crate::history::index::ActionOutcome;
 use crate::html::{Tone, badge, list, plain, quoted, row, sentence, short_id, spaced, time_left};
 use crate::live::{awaited, is_approved_landing};
-use crate::page::STRIP;
+use crate::page::STATUS_LINE_URL;
 use crate::pages::actions;
 
 /// The states of an intent that are not final, so that the page keeps polling.
@@ -40,68 +37,67 @@ const RULE_EVALUATORS: [(&str, &str); 5] = [
 ];
 
 /// An intent whose proof the console has verified, with the progress of its decision.
-pub(super) struct Standing<'a> {
+pub(super) struct IntentPageProgress<'a> {
     context: &'a ConsoleContext,
     pub(super) intent: Intent,
     report: IntentReport,
     /// The intent's entry in a node's list of live intents, which says who has answered. `None` if no node lists it.
     live: Option<v1::LiveIntent>,
-    /// The names of the verifiers in the roster.
-    seats: Vec<String>,
+    roster_verifiers: Vec<String>,
     /// The landing that has used this review.
     spent_by: Option<IntentDigest>,
 }
 
 /// The vote or the advice of one verifier.
-struct Opinion<'a> {
+struct VerifierOpinion<'a> {
     verifier: &'a str,
-    verdict: Verdict<'a>,
+    verdict: VerifierVerdict<'a>,
     findings: &'a [FindingsView],
 }
 
 #[derive(Clone, Copy)]
-enum Verdict<'a> {
+enum VerifierVerdict<'a> {
     Approves,
     Rejects,
     /// The verifier has given no verdict, for this reason.
     Missing(&'a str),
 }
 
-impl Verdict<'_> {
+impl VerifierVerdict<'_> {
     fn of_word(word: &str) -> Self {
-        if word == APPROVE { Verdict::Approves } else { Verdict::Rejects }
+        if word == APPROVE { VerifierVerdict::Approves } else { VerifierVerdict::Rejects }
     }
 
     fn is_missing(self) -> bool {
-        matches!(self, Verdict::Missing(_))
+        matches!(self, VerifierVerdict::Missing(_))
     }
 }
 
-impl<'a> Standing<'a> {
+impl<'a> IntentPageProgress<'a> {
     /// # Errors
     /// [`Failure`] if no node answers, or if the intent is unknown or not proven.
     pub(super) async fn fetch(
         context: &'a ConsoleContext,
         client: &Client,
         digest: IntentDigest,
-    ) -> Result<Standing<'a>, Failure> {
+    ) -> Result<IntentPageProgress<'a>, Failure> {
         let intent = fetch_intent(client, digest).await?;
         let mut report = client.intent(digest).await?;
         let listed = client.nodes.all_intents(client.deadline()).await.unwrap_or_default();
-        let seats = client.rosters().roster().verifiers.iter();
+        let roster_verifiers = client.rosters().roster().verifiers.iter();
         let spent_by = context.history.read().index.action(&digest).and_then(|it| it.spent_by);
         // No leaf names a spent review until its request ends, so the report cannot tell that the review is spent. The
         // index of the history can.
         if spent_by.is_some() {
-            report.state = Outcome::Spent.word().to_owned();
+            report.state = ActionOutcome::Spent.word().to_owned();
         }
-        Ok(Standing {
+        Ok(IntentPageProgress {
             spent_by,
             context,
             intent,
             report,
             live: listed.into_iter().find(|it| it.intent_digest == digest.0.0),
-            seats: seats.map(|it| it.verifier_id.to_string()).collect(),
+            roster_verifiers: roster_verifiers.map(|it| it.verifier_id.to_string()).collect(),
         })
     }
 
@@ -123,7 +119,7 @@ impl<'a> Standing<'a> {
     }
 
     /// Whether the console's person can answer.
-    pub(super) fn is_open(&self) -> bool {
+    pub(super) fn can_answer(&self) -> bool {
         self.waits_for_persons() && !self.context.live().is_mine(&self.report.proposer) && !self.is_outside_scopes()
     }
 
@@ -136,47 +132,53 @@ impl<'a> Standing<'a> {
         !is_owner && !rules.answers_in(person, self.intent.payload.resource().realm())
     }
 
-    /// The address that the page polls: the intent's live address while anything on the page may still change, and
-    /// afterwards the address that updates only the status strip.
-    pub(super) fn live_address(&self, has_concerns: bool) -> String {
+    /// The address that the page polls: the intent's own while anything on the page may still change, and
+    /// afterwards the address that updates only the status line.
+    pub(super) fn poll_url(&self, has_concerns: bool) -> String {
         let history = self.context.history.read();
         let action = history.index.action(&self.intent.digest());
         // Keep polling after the decision if the index of the history lags, or if a reviewer has not revealed its
         // verdict yet.
-        let has_all_verdicts = action.is_some_and(|it| it.verdicts.values().all(Option::is_some));
+        let has_all_verdicts = action.is_some_and(|action| action.verdicts.values().all(Option::is_some));
         let is_incomplete = !history.is_caught_up || !has_all_verdicts;
         let may_be_spent = self.spent_by.is_none()
-            && action.is_some_and(|it| it.is_review && matches!(it.outcome, Outcome::Open | Outcome::Spent));
+            && action.is_some_and(|action| {
+                action.is_review && matches!(action.outcome, ActionOutcome::Open | ActionOutcome::Spent)
+            });
         if is_incomplete || may_be_spent || UNFINISHED_STATES.contains(&&*self.report.state) {
             format!("/live/intents/{}?concerns={has_concerns}", self.report.intent)
         } else {
-            STRIP.to_owned()
+            STATUS_LINE_URL.to_owned()
         }
     }
 
-    pub(super) fn state(&self) -> Html {
-        html! { span #state { (actions::state(if self.is_approved_change() { "approved" } else { &self.report.state })) } }
+    pub(super) fn state_badge(&self) -> Html {
+        html! { span #state { (actions::state_badge(if self.is_approved_change() { "approved" } else { &self.report.state })) } }
     }
 
     /// All votes and advice, sorted by verifier. While advice is expected, a verifier that has given none gets an
     /// opinion with a missing verdict.
-    fn opinions(&self) -> Vec<Opinion<'_>> {
+    fn opinions(&self) -> Vec<VerifierOpinion<'_>> {
         let votes = self.report.decision.votes.iter();
-        let votes = votes.map(|it| Opinion {
-            verifier: &it.verifier,
-            verdict: it.verdict.as_deref().map_or(Verdict::Missing(&it.state), Verdict::of_word),
-            findings: &it.findings,
+        let votes = votes.map(|vote| VerifierOpinion {
+            verifier: &vote.verifier,
+            verdict: vote.verdict.as_deref().map_or(VerifierVerdict::Missing(&vote.state), VerifierVerdict::of_word),
+            findings: &vote.findings,
         });
         let advice = self.report.advice.iter();
-        let advice = advice.map(|it| Opinion {
-            verifier: &it.verifier,
-            verdict: Verdict::of_word(&it.verdict),
-            findings: &it.findings,
+        let advice = advice.map(|given| VerifierOpinion {
+            verifier: &given.verifier,
+            verdict: VerifierVerdict::of_word(&given.verdict),
+            findings: &given.findings,
         });
         let mut opinions = Vec::from_iter(votes.chain(advice));
-        for verifier in &self.seats {
+        for verifier in &self.roster_verifiers {
             if self.expects_advice() && opinions.iter().all(|it| it.verifier != verifier) {
-                opinions.push(Opinion { verifier, verdict: Verdict::Missing("no advice yet"), findings: &[] });
+                opinions.push(VerifierOpinion {
+                    verifier,
+                    verdict: VerifierVerdict::Missing("no advice yet"),
+                    findings: &[],
+                });
             }
         }
         opinions.sort_by_key(|it| it.verifier);
@@ -192,12 +194,12 @@ impl<'a> Standing<'a> {
     pub(super) fn objections(&self, has_concerns: bool) -> Html {
         let opinions = self.opinions();
         let items = self.objection_items(&opinions);
-        let has_items = !crate::html::source(&items).is_empty();
+        let has_items = !crate::html::to_text(&items).is_empty();
         let judged = opinions.iter().filter(|it| !it.verdict.is_missing()).count();
         html! {
             div #objections {
                 @if has_concerns || has_items { h2 { "What speaks against it" } }
-                @else if self.is_undecided() && judged < self.seats.len() {
+                @else if self.is_undecided() && judged < self.roster_verifiers.len() {
                     p.quiet { @if opinions.is_empty() { "No" } @else { "Not every" } " verifier has judged this so far." }
                 }
                 @else if self.is_undecided() { p.good { "No check, verifier or person has objected." } }
@@ -207,19 +209,21 @@ impl<'a> Standing<'a> {
     }
 
     /// One list item for each objection, and for each answer that is missing.
-    fn objection_items(&self, opinions: &[Opinion<'_>]) -> Html {
+    fn objection_items(&self, opinions: &[VerifierOpinion<'_>]) -> Html {
         let sentinel = &self.report.decision.sentinel;
-        let rejecting = Vec::from_iter(opinions.iter().filter(|it| matches!(it.verdict, Verdict::Rejects)));
-        let silent = Vec::from_iter(opinions.iter().filter(|it| it.verdict.is_missing() && self.expects_advice()));
+        let rejecting =
+            Vec::from_iter(opinions.iter().filter(|opinion| matches!(opinion.verdict, VerifierVerdict::Rejects)));
+        let silent =
+            Vec::from_iter(opinions.iter().filter(|opinion| opinion.verdict.is_missing() && self.expects_advice()));
         let history = self.context.history.read();
         let action = history.index.action(&self.intent.digest());
         html! {
-            @for (verifiers, findings) in grouped(rejecting, |finding| finding.verdict != APPROVE) { li { strong { "Rejected by " (list(verifiers)) } (findings) } }
-            @if let Some((by, reason)) = action.and_then(|it| it.mark.as_ref()) { li { strong { "Marked as wrong by " (plain(by)) } ": " (quoted(reason)) } }
+            @for group in group_by_findings(rejecting, |finding| finding.verdict != APPROVE) { li { strong { "Rejected by " (list(group.verifiers)) } (group.findings) } }
+            @if let Some((by, reason)) = action.and_then(|it| it.error_report.as_ref()) { li { strong { "Marked as wrong by " (plain(by)) } ": " (quoted(reason)) } }
             @if !silent.is_empty() { li { "No advice yet from " (list(silent.iter().map(|it| it.verifier))) "." } }
             @if sentinel.verdict.as_ref().is_some_and(|it| it != "GREEN") { li { "The sentinel, which watches for reasons to stop, objects: " (quoted(&sentinel.reason)) } }
             @for person in self.live.iter().flat_map(|it| &it.decliners) {
-                @let decline = action.and_then(|it| it.declines.iter().rfind(|(by, _)| by.as_str() == person));
+                @let decline = action.and_then(|action| action.declines.iter().rfind(|(by, _)| by.as_str() == person));
                 li { strong { "Declined by " (plain(person)) } @if let Some((_, reason)) = decline { ": " (quoted(reason)) } }
             }
             @if self.waits_for_persons() && self.live.is_none() { li { "The console could not find out how other persons have answered." } }
@@ -228,7 +232,7 @@ impl<'a> Standing<'a> {
         }
     }
 
-    /// All verifiers in one row, and what they have found in a fold.
+    /// All verifiers in one row, and what they have found in a collapsed section.
     pub(super) fn verifiers(&self) -> Html {
         let opinions = self.opinions();
         let decision = &self.report.decision;
@@ -242,16 +246,16 @@ impl<'a> Standing<'a> {
                 @if opinions.is_empty() { span.quiet { "No votes and no advice." } } @else {
                     details #findings {
                         summary {
-                            @for it in &opinions {
-                                @match it.verdict {
-                                    Verdict::Approves => (badge(Tone::Good, &format!("{} approves", it.verifier))),
-                                    Verdict::Rejects => (badge(Tone::Bad, &format!("{} rejects", it.verifier))),
-                                    Verdict::Missing(why) => (badge(Tone::Plain, &format!("{}: {why}", it.verifier))),
+                            @for opinion in &opinions {
+                                @match opinion.verdict {
+                                    VerifierVerdict::Approves => (badge(Tone::Good, &format!("{} approves", opinion.verifier))),
+                                    VerifierVerdict::Rejects => (badge(Tone::Bad, &format!("{} rejects", opinion.verifier))),
+                                    VerifierVerdict::Missing(why) => (badge(Tone::Plain, &format!("{}: {why}", opinion.verifier))),
                                 } " "
                             }
                             span.quiet { (proof) } " " span.link { "findings" }
                         }
-                        @for (verifiers, findings) in grouped(opinions.iter().filter(|it| !it.findings.is_empty()), |_| true) { strong { (list(verifiers)) } (findings) }
+                        @for group in group_by_findings(opinions.iter().filter(|it| !it.findings.is_empty()), |_| true) { strong { (list(group.verifiers)) } (group.findings) }
                     }
                     @if self.intent.payload.land().is_some() { (examined(&opinions)) }
                 }
@@ -265,7 +269,8 @@ impl<'a> Standing<'a> {
         let history = self.context.history.read();
         let intent = &self.intent;
         let rule = view.rules.as_ref().and_then(|it| it.constitution.evidence.as_ref());
-        let is_unanswered = self.live.as_ref().is_some_and(|it| it.approvers.is_empty() && it.decliners.is_empty());
+        let is_unanswered =
+            self.live.as_ref().is_some_and(|listed| listed.approvers.is_empty() && listed.decliners.is_empty());
         // A reviewer can seal a verdict only before any person has answered, and not for a mission's landing.
         let can_seal = self.expects_advice() && is_unanswered && intent.mission_id.is_none();
         let mut expected_reviewers = Vec::new();
@@ -285,14 +290,14 @@ impl<'a> Standing<'a> {
             dl #case {
                 @if let Some(action) = history.index.action(&intent.digest()) {
                     (case::verdicts(action, &expected_reviewers, self.is_undecided()))
-                    @if can_mark && action.mark.is_none() { (case::form(action, intent.measured_subject())) }
+                    @if can_mark && action.error_report.is_none() { (case::error_form(action, intent.measured_subject())) }
                 }
             }
         }
     }
 
     /// The text in the decision bar: what an approval would do, or what has happened if there is nothing to decide.
-    pub(super) fn prospect(&self) -> Html {
+    pub(super) fn bar_text(&self) -> Html {
         let intent = &self.intent;
         let report = &self.report;
         let consequence = screen::consequence(&intent.payload, report.executor.as_deref().unwrap_or("the executor"));
@@ -303,18 +308,18 @@ impl<'a> Standing<'a> {
         let view = self.context.live();
         let mut unresolved = view.status.unresolved.iter();
         let resolved = match &intent.payload {
-            ActionPayload::ResolveEffect(it) => {
-                unresolved.clone().find(|open| open.transaction == it.transaction_id.to_string())
+            ActionPayload::ResolveEffect(resolution) => {
+                unresolved.clone().find(|open| open.transaction == resolution.transaction_id.to_string())
             }
             _ => None,
         };
         html! {
-            div #prospect data-over[!self.is_open()] {
-                @if let Some(it) = resolved {
-                    p { "This records the outcome of " a href={ "/intents/" (it.intent) } { (plain(&it.action)) } "." }
+            div #prospect data-over[!self.can_answer()] {
+                @if let Some(action) = resolved {
+                    p { "This records the outcome of " a href={ "/intents/" (action.intent) } { (plain(&action.action)) } "." }
                 }
-                @if let Some(it) = unresolved.find(|it| it.intent == intent.digest().to_string()) {
-                    (crate::pages::unresolved::form(self.context, it))
+                @if let Some(action) = unresolved.find(|action| action.intent == intent.digest().to_string()) {
+                    (crate::pages::unresolved::form(self.context, action))
                 } @else if self.waits_for_persons() {
                     p {
                         strong { "If approved: " }
@@ -323,21 +328,21 @@ impl<'a> Standing<'a> {
                         @else { (plain(consequence)) } "."
                     }
                     p.quiet {
-                        @if let Some(it) = &self.live {
-                            (it.approvers.len()) " of " (it.required) " approved"
-                            @if !it.approvers.is_empty() { " (" (list(&it.approvers)) ")" } " · "
-                            @if !awaited(it).is_empty() { "waits for " (list(awaited(it))) " · " }
+                        @if let Some(listed) = &self.live {
+                            (listed.approvers.len()) " of " (listed.required) " approved"
+                            @if !listed.approvers.is_empty() { " (" (list(&listed.approvers)) ")" } " · "
+                            @if !awaited(listed).is_empty() { "waits for " (list(awaited(listed))) " · " }
                         }
                         (time_left(intent.expires_at))
                         @if self.is_outside_scopes() { " · This is outside your scopes, so other persons decide it." }
-                        @else if !self.is_open() { " · You have proposed this, so another person must approve it." }
+                        @else if !self.can_answer() { " · You have proposed this, so another person must approve it." }
                     }
-                } @else if let Some(it) = self.spent_by {
-                    p { (actions::state(&report.state)) " The " a href={ "/intents/" (it) } { "landing " (short_id(it)) } " has used this approval." }
+                } @else if let Some(landing_digest) = self.spent_by {
+                    p { (actions::state_badge(&report.state)) " The " a href={ "/intents/" (landing_digest) } { "landing " (short_id(landing_digest)) } " has used this approval." }
                 } @else if self.is_approved_change() {
-                    p { (actions::state("approved")) " Persons have approved this change. " a href="/queue" { "The queue" } " shows what it waits for." }
+                    p { (actions::state_badge("approved")) " Persons have approved this change. " a href="/queue" { "The queue" } " shows what it waits for." }
                 } @else {
-                    p { (actions::state(&report.state)) " " @if is_quoted { (quoted(&report.summary)) } @else { (sentence(&report.summary)) } }
+                    p { (actions::state_badge(&report.state)) " " @if is_quoted { (quoted(&report.summary)) } @else { (sentence(&report.summary)) } }
                     p.quiet {
                         @if self.is_undecided() { "Persons do not decide this intent. " } @else { "There is nothing to decide any more. " }
                         a href="/" { "Back to the inbox" }
@@ -355,10 +360,10 @@ impl<'a> Standing<'a> {
             section #steps {
                 h2 { "In the journal" }
                 dl {
-                    @for it in &self.report.leaves {
-                        (row(&step_name(&it.leaf.event_view), html! {
-                            @if it.proven { (actions::receipt(self.context, it.leaf.position.0)) } @else { "not proven yet" }
-                            @match &it.leaf.event_view {
+                    @for step in &self.report.leaves {
+                        (row(&step_name(&step.leaf.event_view), html! {
+                            @if step.proven { (actions::receipt(self.context, step.leaf.position.0)) } @else { "not proven yet" }
+                            @match &step.leaf.event_view {
                                 EventView::Frozen { frozen_at: at, .. } | EventView::Committed { committed_at: at, .. } => { " · " (sentence(at)) }
                                 EventView::Authorized { .. } => { " · by " (deciders) }
                                 EventView::EffectReported { detail, .. } if !detail.is_empty() => { " · " (quoted(detail)) }
@@ -379,7 +384,7 @@ fn step_name(event: &EventView) -> String {
 }
 
 /// What the verifiers have examined. Most evaluators only apply rules, so their approval is not a code review.
-fn examined(opinions: &[Opinion<'_>]) -> Html {
+fn examined(opinions: &[VerifierOpinion<'_>]) -> Html {
     let mut evaluators: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
     for opinion in opinions {
         // An evaluator that fails also rejects, so only an approval shows that it has examined something.
@@ -388,8 +393,8 @@ fn examined(opinions: &[Opinion<'_>]) -> Html {
         }
     }
     let rule_topic = |name: &str| RULE_EVALUATORS.iter().find(|(known, _)| *known == name).map(|(_, subject)| *subject);
-    let has_all_findings = opinions.iter().all(|it| it.verdict.is_missing() || !it.findings.is_empty());
-    let is_rejected = opinions.iter().any(|it| matches!(it.verdict, Verdict::Rejects));
+    let has_all_findings = opinions.iter().all(|opinion| opinion.verdict.is_missing() || !opinion.findings.is_empty());
+    let is_rejected = opinions.iter().any(|opinion| matches!(opinion.verdict, VerifierVerdict::Rejects));
     let heading = if is_rejected { "Despite the rejection, these parts passed: " } else { "They examined: " };
     html! {
         span.about {
@@ -407,22 +412,26 @@ fn examined(opinions: &[Opinion<'_>]) -> Html {
     }
 }
 
-/// Groups the verifiers that have exactly the same findings, among those that `is_chosen` accepts. Returns the names of
-/// each group's verifiers with the rendered findings.
-fn grouped<'a>(
-    opinions: impl IntoIterator<Item = &'a Opinion<'a>>,
+struct FindingsGroup<'a> {
+    verifiers: Vec<&'a str>,
+    findings: Html,
+}
+
+/// Groups the verifiers that have exactly the same findings, among those that `is_chosen` accepts.
+fn group_by_findings<'a>(
+    opinions: impl IntoIterator<Item = &'a VerifierOpinion<'a>>,
     is_chosen: fn(&&FindingsView) -> bool,
-) -> Vec<(Vec<&'a str>, Html)> {
-    let mut groups: Vec<(Vec<&str>, Html)> = Vec::new();
+) -> Vec<FindingsGroup<'a>> {
+    let mut groups: Vec<FindingsGroup<'a>> = Vec::new();
     for opinion in opinions {
         let found = html! {
-            @for it in opinion.findings.iter().filter(is_chosen) {
-                @for text in &it.sentences { div.finding { (plain(&it.evaluator)) ": " (quoted(text)) } }
+            @for evaluated in opinion.findings.iter().filter(is_chosen) {
+                @for text in &evaluated.sentences { div.finding { (plain(&evaluated.evaluator)) ": " (quoted(text)) } }
             }
         };
-        match groups.iter_mut().find(|(_, other)| crate::html::source(other) == crate::html::source(&found)) {
-            Some((verifiers, _)) => verifiers.push(opinion.verifier),
-            None => groups.push((vec![opinion.verifier], found)),
+        match groups.iter_mut().find(|group| crate::html::to_text(&group.findings) == crate::html::to_text(&found)) {
+            Some(group) => group.verifiers.push(opinion.verifier),
+            None => groups.push(FindingsGroup { verifiers: vec![opinion.verifier], findings: found }),
         }
     }
     groups
@@ -439,10 +448,14 @@ mod tests {
     #[test]
     fn says_what_the_verifiers_have_examined_and_whether_that_is_a_review() {
         let shown = |second: &[&str]| {
-            let finding =
-                |name: &&str| FindingsView { evaluator: name.to_string(), verdict: APPROVE.into(), sentences: Vec::new() };
+            let finding = |name: &&str| FindingsView {
+                evaluator: name.to_string(),
+                verdict: APPROVE.into(),
+                sentences: Vec::new(),
+            };
             let findings = [&["git"][..], second].map(|it| Vec::from_iter(it.iter().map(finding)));
-            let opinion = |verifier, findings| Opinion { verifier, verdict: Verdict::Approves, findings };
+            let opinion =
+                |verifier, findings| VerifierOpinion { verifier, verdict: VerifierVerdict::Approves, findings };
             examined(&[opinion("v1", &findings[0][..]), opinion("v2", &findings[1][..])]).into_string()
         };
         assert!(shown(&["git"]).contains("They examined: paths, sizes and history. This is not a code review."));
@@ -454,11 +467,12 @@ mod tests {
         }
         let findings = [FindingsView { evaluator: "git".into(), verdict: APPROVE.into(), sentences: Vec::new() }];
         let text =
-            examined(&[Opinion { verifier: "v1", verdict: Verdict::Rejects, findings: &findings }]).into_string();
+            examined(&[VerifierOpinion { verifier: "v1", verdict: VerifierVerdict::Rejects, findings: &findings }])
+                .into_string();
         assert!(text.contains("Despite the rejection, these parts passed: paths"), "{text}");
     }
 
-    fn undecided(context: &ConsoleContext) -> Standing<'_> {
+    fn undecided(context: &ConsoleContext) -> IntentPageProgress<'_> {
         let report = r#"{
             "intent": "", "state": "undecided", "summary": "", "action": "land", "resource": "", "change": "",
             "proposer": "agent", "executor": null, "missing": [], "next": null, "leaves": [], "earlier": [],
@@ -476,32 +490,32 @@ mod tests {
         }"#;
         let mut world = World::new();
         let digest = world.freeze_landing(MAIN, 0, 7);
-        Standing {
+        IntentPageProgress {
             context,
             intent: Intent { required_authority_variant: AuthorityVariant::Human, ..world.intent(digest) },
             report: serde_json::from_str(report).expect("a report"),
             live: Some(v1::LiveIntent::default()),
             spent_by: None,
-            seats: ["v1", "v2", "v3"].map(str::to_owned).into(),
+            roster_verifiers: ["v1", "v2", "v3"].map(str::to_owned).into(),
         }
     }
 
     #[test]
     fn a_review_asks_until_it_is_approved_and_its_landing_never_asks() {
         let context = crate::tests::context(false, Default::default());
-        let mut standing = undecided(&context);
-        standing.intent.change = Some(Box::new(ChangeApproval::Review { change_digest: Digest::ZERO, previous: None }));
-        assert!(standing.is_open() && standing.prospect().into_string().contains("or a later one"));
-        standing.live =
+        let mut progress = undecided(&context);
+        progress.intent.change = Some(Box::new(ChangeApproval::Review { change_digest: Digest::ZERO, previous: None }));
+        assert!(progress.can_answer() && progress.bar_text().into_string().contains("or a later one"));
+        progress.live =
             Some(v1::LiveIntent { action: "land".into(), approvers: vec!["bob".into()], ..Default::default() });
-        assert!(!standing.is_open() && standing.state().into_string().contains("approved"));
+        assert!(!progress.can_answer() && progress.state_badge().into_string().contains("approved"));
         let review = ReviewedCommits {
-            intent_digest: standing.intent.digest(),
-            land: standing.intent.payload.land().unwrap().clone(),
+            intent_digest: progress.intent.digest(),
+            land: progress.intent.payload.land().unwrap().clone(),
         };
-        standing.intent.change = Some(Box::new(ChangeApproval::Approved { change_digest: Digest::ZERO, review }));
-        standing.live = None;
-        assert!(!standing.is_open() && !standing.objections(false).into_string().contains("No advice"));
+        progress.intent.change = Some(Box::new(ChangeApproval::Approved { change_digest: Digest::ZERO, review }));
+        progress.live = None;
+        assert!(!progress.can_answer() && !progress.objections(false).into_string().contains("No advice"));
     }
 
     #[test]
@@ -510,22 +524,22 @@ mod tests {
         view.person = Some("deputy".to_owned());
         view.rules = redlatch_client::in_force::InForce::of_genesis(redlatch_kit::genesis_of_init()).map(Into::into);
         let context = crate::tests::context(false, view);
-        let standing = undecided(&context);
-        assert!(!standing.is_open() && standing.prospect().into_string().contains("outside your scopes"));
+        let progress = undecided(&context);
+        assert!(!progress.can_answer() && progress.bar_text().into_string().contains("outside your scopes"));
     }
 
     #[test]
     fn a_dissent_is_open_and_silence_is_no_approval() {
         let context = crate::tests::context(false, Default::default());
-        let mut standing = undecided(&context);
-        let shown = standing.objections(false).into_string();
+        let mut progress = undecided(&context);
+        let shown = progress.objections(false).into_string();
         for part in ["Rejected by v2", r"&lt;b&gt;a key&lt;/b&gt;\u{202e}</q>", "No advice yet from v3."] {
             assert!(shown.contains(part) && !shown.contains("<details"), "no {part:?} in {shown}");
         }
-        assert!(standing.verifiers().into_string().contains("advice, as a node reports it"));
-        standing.report.advice.truncate(1);
-        standing.seats.truncate(1);
-        assert!(standing.objections(false).into_string().contains("has objected"));
-        assert!(!standing.objections(true).into_string().contains("has objected"));
+        assert!(progress.verifiers().into_string().contains("advice, as a node reports it"));
+        progress.report.advice.truncate(1);
+        progress.roster_verifiers.truncate(1);
+        assert!(progress.objections(false).into_string().contains("has objected"));
+        assert!(!progress.objections(true).into_string().contains("has objected"));
     }
 }

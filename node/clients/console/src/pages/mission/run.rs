@@ -1,5 +1,5 @@
-//! The parts of a mission's page about the work in progress: what the mission waits for, its last *run* (one attempt of
-//! a worker at a step), and the output and usage of its programs.
+//! The parts of a mission's page about the work in progress: what the mission waits for, a worker's last attempt at a
+//! step, and the output and usage of its programs.
 
 use maud::{Html, html};
 use redlatch_client::answer::{MissionRun, MissionUsage, MissionWait, RunLog};
@@ -7,7 +7,7 @@ use redlatch_types::MissionNumber;
 
 use crate::ConsoleContext;
 use crate::html::{fact, listing, plain, quoted, short_id};
-use crate::pages::actions::state;
+use crate::pages::actions::state_badge;
 
 /// How many lines of each live log are shown. The timeline has the stored logs.
 const LOG_LINES_MAX: usize = 30;
@@ -35,7 +35,7 @@ pub(super) fn summary(run: Option<&MissionRun>) -> Html {
             @if let Some(run) = run {
                 h2 { "Run" }
                 p.byline {
-                    (state(&run.phase)) " Attempt " (run.attempt)
+                    (state_badge(&run.phase)) " Attempt " (run.attempt)
                     @if let Some(worker) = &run.worker { " by " strong { (plain(worker)) } }
                     " · execution " (short_id(&run.execution_id))
                     @if let Some(commit) = &run.commit { " · commit " (short_id(commit)) }
@@ -47,8 +47,12 @@ pub(super) fn summary(run: Option<&MissionRun>) -> Html {
 
 /// The end of each program's output, while the mission waits for a run.
 pub(super) async fn live_logs(context: &ConsoleContext, number: MissionNumber) -> Html {
-    let is_running =
-        context.live().missions.iter().flatten().any(|it| it.summary.mission == number.0 && it.summary.next == "run");
+    let is_running = context
+        .live()
+        .missions
+        .iter()
+        .flatten()
+        .any(|mission| mission.summary.mission == number.0 && mission.summary.next == "run");
     match is_running.then(|| context.common.client("approver")) {
         Some(Ok(client)) => {
             let mut shown = client.run_logs(LOG_LINES_MAX).await;
@@ -64,7 +68,7 @@ pub(super) async fn live_logs(context: &ConsoleContext, number: MissionNumber) -
 fn may_read(context: &ConsoleContext, log: &RunLog) -> bool {
     let view = context.live();
     let writers = view.rules.iter().flat_map(|it| &it.subjects).filter(|it| it.subject_id.as_str() == log.by);
-    writers.flat_map(|it| &it.scopes).all(|it| context.check_may_read(it.as_str()).is_ok())
+    writers.flat_map(|it| &it.scopes).all(|scope| context.check_may_read(scope.as_str()).is_ok())
 }
 
 fn logs(logs: &[RunLog]) -> Html {

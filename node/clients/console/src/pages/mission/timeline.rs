@@ -8,9 +8,9 @@ use redlatch_types::MissionNumber;
 use redlatch_types::records::{GateVerdict, MissionChange, RELEASES};
 
 use crate::ConsoleContext;
-use crate::change::{self, compare::Range};
+use crate::change::{self, compare::CommitRange};
 use crate::html::{plain, quoted, quoted_title, short_id, table, time};
-use crate::pages::actions::{branch, state};
+use crate::pages::actions::{branch, state_badge};
 
 /// The table of the mission's steps, followed by its branches (extra steps). Each row shows the step's latest evidence,
 /// or how the step must be proven if it has no evidence.
@@ -31,7 +31,7 @@ pub(super) fn steps(timeline: &Timeline) -> Html {
                 code { (plain(&step.target)) }
             },
         };
-        [claim, state(&step.state), proof]
+        [claim, state_badge(&step.state), proof]
     });
     html! {
         section #steps {
@@ -56,7 +56,7 @@ pub(super) fn events(context: &ConsoleContext, number: MissionNumber, timeline: 
                     li {
                         span.quiet { @if let Some(at) = times.get(index) { (time(*at)) } }
                         div {
-                            (state(&event.change)) " "
+                            (state_badge(&event.change)) " "
                             @if let Some(step) = entry.step { "step " (step) " " }
                             @if event.by != "journal" { "by " strong { (plain(&event.by)) } " " }
                             @match (&entry.evidence, &entry.change) {
@@ -86,15 +86,15 @@ fn evidence(evidence: &EventEvidence) -> Html {
             }
         },
         EventEvidence::Log { repository, base, digest } => change::log(repository, base, digest, html! { "Stored" }),
-        EventEvidence::Readback(it) => {
-            html! { "read " (quoted(it.result.as_str())) " from " code { (plain(&it.resolved_target)) } }
+        EventEvidence::Readback(readback) => {
+            html! { "read " (quoted(readback.result.as_str())) " from " code { (plain(&readback.resolved_target)) } }
         }
         EventEvidence::Command { repository, commit, receipt } => {
             let found = &receipt.verdict_and_findings;
             // Show findings only for a command that has not passed. Leave out the finding that ends with the log's
             // digest, because it only says how to get the log.
-            let failures = found.findings.iter().filter(|it| {
-                found.verdict != GateVerdict::Passed && !it.as_str().ends_with(&found.log_digest.to_string())
+            let failures = found.findings.iter().filter(|finding| {
+                found.verdict != GateVerdict::Passed && !finding.as_str().ends_with(&found.log_digest.to_string())
             });
             change::log(
                 repository,
@@ -110,28 +110,38 @@ fn evidence(evidence: &EventEvidence) -> Html {
     }
 }
 
-/// Each landing, and whether a stop has voided it.
-pub(super) fn landings(timeline: &Timeline) -> impl Iterator<Item = (Range, bool)> {
+/// The commits of one landing, or of several consecutive landings.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) struct LandedRange {
+    pub(super) range: CommitRange,
+    /// Whether a stop has voided it.
+    pub(super) is_voided: bool,
+}
+
+/// One range for each landing.
+pub(super) fn landings(timeline: &Timeline) -> impl Iterator<Item = LandedRange> {
     timeline.entries.iter().filter_map(|entry| {
         let Some(EventEvidence::Landing { digest, intent }) = &entry.evidence else {
             return None;
         };
-        let is_voided = timeline.entries.iter().any(|it| it.change == MissionChange::ProofVoided(*digest));
-        Some((Range::of_intent(intent)?, is_voided))
+        let is_voided = timeline.entries.iter().any(|other| other.change == MissionChange::ProofVoided(*digest));
+        Some(LandedRange { range: CommitRange::of_intent(intent)?, is_voided })
     })
 }
 
 /// Joins landings into one range if the later landing starts at the commit where the earlier landing ends. So no range
-/// includes the work of others. The flag says that a landing is voided, and only landings with equal flags are joined.
-pub(super) fn ranges(landings: impl Iterator<Item = (Range, bool)>) -> Vec<(Range, bool)> {
-    let mut ranges: Vec<(Range, bool)> = Vec::new();
-    for (next, is_voided) in landings {
-        let preceding = ranges.iter_mut().rfind(|(range, was_voided)| {
-            range.branch == next.branch && range.new == next.old && *was_voided == is_voided
+/// includes the work of others. A voided landing is joined only with other voided landings.
+pub(super) fn join_ranges(landings: impl Iterator<Item = LandedRange>) -> Vec<LandedRange> {
+    let mut ranges: Vec<LandedRange> = Vec::new();
+    for next in landings {
+        let preceding = ranges.iter_mut().rfind(|earlier| {
+            earlier.range.branch == next.range.branch
+                && earlier.range.new == next.range.old
+                && earlier.is_voided == next.is_voided
         });
         match preceding {
-            Some((earlier, _)) => earlier.new = next.new,
-            None => ranges.push((next, is_voided)),
+            Some(earlier) => earlier.range.new = next.range.new,
+            None => ranges.push(next),
         }
     }
     ranges
@@ -148,11 +158,11 @@ mod tests {
     fn the_whole_diff_leaves_out_the_work_of_others_and_keeps_undone_work_apart() {
         let range = |(repository, old, new, is_voided): (&str, u8, u8, bool)| {
             let branch = GitRef { repository: redlatch_kit::id(repository), reference: Text::default() };
-            (Range { branch, old: Bytes(vec![old]), new: Bytes(vec![new]) }, is_voided)
+            LandedRange { range: CommitRange { branch, old: Bytes(vec![old]), new: Bytes(vec![new]) }, is_voided }
         };
         let landed =
             [("a", 1, 2, false), ("b", 2, 9, false), ("a", 2, 8, true), ("a", 2, 3, false), ("a", 4, 5, false)];
         let joined = [("a", 1, 3, false), landed[1], landed[2], landed[4]];
-        assert_eq!(ranges(landed.into_iter().map(range)), joined.map(range));
+        assert_eq!(join_ranges(landed.into_iter().map(range)), joined.map(range));
     }
 }
