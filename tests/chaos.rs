@@ -235,7 +235,10 @@ fn wait_until_resolved(organism: &Organism, caller: &Caller, acknowledgements: &
             latched += usize::from(matches!(event, Event::RedLatched { .. }));
         }
         let is_half_done = state.authority.transactions.values().any(|it| {
-            matches!(it.stage, TransactionStage::Prepared | TransactionStage::Committed { effect: EffectStage::Claimed { .. }, .. })
+            matches!(
+                it.stage,
+                TransactionStage::Prepared | TransactionStage::Committed { effect: EffectStage::Claimed { .. }, .. }
+            )
         });
         // The state drops a latch once it is carried out and the sentinel has acknowledged it.
         let stops_end = latched >= raised && state.authority.latches.is_empty();

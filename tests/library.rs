@@ -8,7 +8,7 @@ use redlatch_admin::recover::{self, CollectRecovery, DraftRecovery};
 use redlatch_admin::root::{self, ActChanges, SignAct};
 use redlatch_admin::{node, restore};
 use redlatch_client::intent::LandingFreeze;
-use redlatch_client::propose::{ProposedChange, ProposalOptions};
+use redlatch_client::propose::{ProposalOptions, ProposedChange};
 use redlatch_client::snapshot::{Save, SaveSource};
 use redlatch_client::{Client, ClientConfig, ExitCode, FollowUp, Progress, Refusal, Reporter};
 use redlatch_tests::cluster::{Cluster, STEP_TIMEOUT};

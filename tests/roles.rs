@@ -4,7 +4,7 @@
 use redlatch_base::Ignore;
 use redlatch_base::Role;
 use redlatch_base::exit::chain;
-use redlatch_base::transport::{self, TransportFailure, Tls};
+use redlatch_base::transport::{self, Tls, TransportFailure};
 use redlatch_proto::answer::NoAnswer;
 use redlatch_proto::v1;
 use redlatch_tests::caller::Caller;

@@ -23,9 +23,9 @@ mod approvals;
 mod ballot;
 mod confirmations;
 mod hints;
+mod inputs;
 mod parties;
 mod progress;
-mod inputs;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -53,9 +53,9 @@ use crate::majority::WaitingChange;
 use advice::AdviceRequests;
 pub(crate) use ballot::long_ballot_ms;
 pub(crate) use hints::hint_about_pack;
+pub(crate) use inputs::DecisionInputs;
 pub(crate) use parties::{DecisionParty, PartyClients, WitnessAnswer};
 pub(crate) use progress::{DecisionProgress, counted_vote, unopened_vote};
-pub(crate) use inputs::DecisionInputs;
 
 /// How often the state is checked while no entry is applied and no step ends.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);

@@ -97,7 +97,9 @@ fn check_jobs(authority: &Authority, runner: &ClientIdentity) -> impl Iterator<I
         let repository = &job.request.land.resource.repository;
         let is_unstopped = |subject| {
             authority.stop_of(PositiveAct::Check { repository, party: subject }).is_none()
-                && job.mission.is_none_or(|mission| authority.stop_of(PositiveAct::Run { mission, repository, party: subject }).is_none())
+                && job.mission.is_none_or(|mission| {
+                    authority.stop_of(PositiveAct::Run { mission, repository, party: subject }).is_none()
+                })
         };
         let may_run = authority.governance.as_ref()?.may_check(runner, check, &job.requester);
         // In the landing queue, the git gate has sent the request on behalf of the requester.
@@ -147,7 +149,8 @@ impl Dispatch {
     pub(crate) fn open_duties(&mut self, authority: &Authority, name: &SubjectId, now: Monotonic) -> Vec<OpenJob> {
         self.record_heartbeat(name, now);
         let duties = authority.duties(name).into_iter().chain(self.takeover(authority, name, now)).filter(|duty| {
-            duty.kind == DutyKind::Clean || authority.stop_of(PositiveAct::Mission { mission: duty.mission, party: name }).is_none()
+            duty.kind == DutyKind::Clean
+                || authority.stop_of(PositiveAct::Mission { mission: duty.mission, party: name }).is_none()
         });
         let job = |duty: Duty| {
             // Reviewers share one job. Every other duty belongs to one subject.
@@ -188,7 +191,8 @@ impl Dispatch {
         let duty = authority.duties(&mission.agent).into_iter().find(|it| it.kind.is_transferable())?;
         let run = mission.work.run.as_ref()?;
         let is_unstopped = |worker| {
-            let act = PositiveAct::Run { mission: duty.mission, repository: &run.terms.branch.repository, party: worker };
+            let act =
+                PositiveAct::Run { mission: duty.mission, repository: &run.terms.branch.repository, party: worker };
             authority.stop_of(act).is_none()
         };
         let mut fallbacks = run.terms.fallbacks_of(&mission.agent);

@@ -215,7 +215,8 @@ async fn request_ticks<E: Engine>(context: Arc<NodeContext<E>>, tick_wanted: Arc
             // The leader adds a tick to every batch of client commands. So send a command that
             // changes nothing: the journal refuses to abort a transaction that does not exist.
             let no_op = RawCommand::Abort { transaction_id: TransactionId(Digest::ZERO), reason: AbortReason::Expired };
-            routine.note(context.raft.propose(CommandClass::Client, no_op.to_canonical(), STEP_DEADLINE).await.map(drop));
+            routine
+                .note(context.raft.propose(CommandClass::Client, no_op.to_canonical(), STEP_DEADLINE).await.map(drop));
         } else {
             routine.succeeded();
         }
@@ -264,7 +265,11 @@ async fn propose_aborts<E: Engine>(context: &NodeContext<E>) -> Result<(), Propo
         tracing::info!(transaction = %id, ?reason, "aborting a transaction that can no longer commit");
         context
             .raft
-            .propose(CommandClass::Client, RawCommand::Abort { transaction_id: id, reason }.to_canonical(), STEP_DEADLINE)
+            .propose(
+                CommandClass::Client,
+                RawCommand::Abort { transaction_id: id, reason }.to_canonical(),
+                STEP_DEADLINE,
+            )
             .await?;
     }
     Ok(())

@@ -226,14 +226,21 @@ mod tests {
 
     #[test]
     fn a_refusal_ends_no_request_and_no_run_but_a_withdrawal_and_a_result_do() {
-        let ends_request = |cause| queue_act_passes(&QueueAct::End { request_id: Digest::ZERO, cause, refusal: None, remarks: Vec::new() });
-        assert!(!ends_request(RequestEnd::Refused) && !queue_act_passes(&QueueAct::Advance { request_id: Digest::ZERO }));
+        let ends_request = |cause| {
+            queue_act_passes(&QueueAct::End { request_id: Digest::ZERO, cause, refusal: None, remarks: Vec::new() })
+        };
+        assert!(
+            !ends_request(RequestEnd::Refused) && !queue_act_passes(&QueueAct::Advance { request_id: Digest::ZERO })
+        );
         assert!([RequestEnd::Withdrawn, RequestEnd::Removed, RequestEnd::SentBack].into_iter().all(ends_request));
         let reports = |act| mission_act_passes(&MissionAct::Run { id: Digest::ZERO, act: Box::new(act) });
         assert!(!reports(RunAct::Start { base: Bytes::default() }));
         assert!(!reports(RunAct::Fail { end: RunEnd::Refused, debrief: Debrief::default() }));
         assert!(reports(RunAct::Fail { end: RunEnd::NoProgress, debrief: Debrief::default() }));
-        assert!(reports(RunAct::Deliver { commit: Bytes::default(), debrief: Debrief::default() }) && reports(RunAct::Clean));
+        assert!(
+            reports(RunAct::Deliver { commit: Bytes::default(), debrief: Debrief::default() })
+                && reports(RunAct::Clean)
+        );
         assert!(answer_passes(&MissionDecision::Decline) && !answer_passes(&MissionDecision::Confirm));
     }
 }

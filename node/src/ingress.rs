@@ -89,8 +89,8 @@ mod tests {
     use redlatch_types::command::RawCommand;
     use redlatch_types::records::AbortReason;
     use redlatch_types::{
-        Bytes, Canonical, CapabilityId, Digest, Envelope, IntentDigest, OrganismId, PublicKey, SignatureScope, Signature,
-        TickNumber, TransactionId,
+        Bytes, Canonical, CapabilityId, Digest, Envelope, IntentDigest, OrganismId, PublicKey, Signature,
+        SignatureScope, TickNumber, TransactionId,
     };
 
     use super::*;

@@ -21,8 +21,8 @@ use redlatch_model::settings::{ArchiveSettings, DiskLimits, NodeSigningKeys, Par
 use redlatch_model::view;
 use redlatch_raft::node::{OpenedNode, RaftNode, RaftNodeConfig, StartError};
 use redlatch_raft::proposal_queues::ProposerLimits;
-use redlatch_raft::shared::WallClock;
 use redlatch_raft::roster_status::RosterStatus;
+use redlatch_raft::shared::WallClock;
 use redlatch_service::diagnostics::{Condition, Readiness, Registry};
 use redlatch_service::running::RunningService;
 use redlatch_store::Engine;

@@ -414,7 +414,7 @@ fn save_subject(view: &mut dyn Writer, subject: &ClientIdentity) -> Result<(), S
 mod tests {
     use redlatch_link::follow::FollowerTrust;
     use redlatch_service::store::SimDisk;
-    use redlatch_types::checkpoint::{Origin, DeploymentStage};
+    use redlatch_types::checkpoint::{DeploymentStage, Origin};
     use redlatch_types::policy::Policy;
     use redlatch_types::records::{ActionPayload, Intent};
 

@@ -19,7 +19,7 @@ use std::time::Duration;
 use redlatch_base::Ignore;
 use redlatch_base::key_value::Store;
 use redlatch_base::world;
-use redlatch_link::follow::{FollowedEvent, EventInterest};
+use redlatch_link::follow::{EventInterest, FollowedEvent};
 use redlatch_link::nodes::{Nodes, Retry};
 use redlatch_service::diagnostics::Condition;
 use redlatch_types::Canonical;

@@ -35,7 +35,7 @@ use redlatch_ballot::witness::HistorySwitchError;
 use redlatch_ballot::{BallotRules, InactiveShare, OwnSeat};
 use redlatch_base::key_value::Store;
 use redlatch_base::world::{self, Monotonic};
-use redlatch_link::follow::{EventBatch, FollowedEvent, Follower, SyncState, FollowerTrust, EventInterest};
+use redlatch_link::follow::{EventBatch, EventInterest, FollowedEvent, Follower, FollowerTrust, SyncState};
 use redlatch_service::diagnostics::Condition;
 use redlatch_types::event::Event;
 use redlatch_types::records::{AddedRepository, AutonomyGrant, ClientIdentity};

@@ -20,7 +20,6 @@
 
 #![forbid(unsafe_code)]
 
-mod journal_applier;
 mod alarm;
 mod ballot_history;
 mod boot_registrar;
@@ -31,6 +30,7 @@ mod current_trust;
 mod driver;
 pub mod evaluate;
 mod freeze;
+mod journal_applier;
 mod metrics;
 mod newcomer;
 mod outbox;

@@ -32,7 +32,6 @@ use redlatch_types::policy::Policy;
 use redlatch_types::records::{BootClaim, Genesis, JournalTreeHead};
 use redlatch_types::{Digest, Envelope, KeyEpoch, OrganismId, Signed, SigningKey, VerifierId};
 
-use crate::journal_applier::JournalApplier;
 use crate::alarm::Alarm;
 use crate::ballot_history;
 use crate::boot_registrar::BootRegistrar;
@@ -40,6 +39,7 @@ use crate::ceremony::{self, CeremonyParts, CeremonyRunner};
 use crate::current_trust::CurrentTrust;
 use crate::driver::{self, BallotWriter};
 use crate::evaluate::EvaluatorSet;
+use crate::journal_applier::JournalApplier;
 use crate::metrics::VerifierMetrics;
 use crate::newcomer::{self, JournalProgress};
 use crate::outbox::OutboxMemory;

@@ -26,7 +26,7 @@ use redlatch_service::alarm::MustExit;
 use redlatch_service::diagnostics::Condition;
 use redlatch_service::stored_state::StoredState;
 use redlatch_types::note::{Note, SignatureLine};
-use redlatch_types::records::{ForkReport, JournalTreeHead, JournalRecovery};
+use redlatch_types::records::{ForkReport, JournalRecovery, JournalTreeHead};
 use redlatch_types::{SignatureScope, SigningKey, VerifierId};
 use tokio::sync::watch;
 

@@ -17,8 +17,8 @@
 //! they wait in a queue of their own (`lock_low_priority`), and a stop waits for at most one of them.
 
 mod former_reds;
-mod remembering_parties;
 mod monitoring;
+mod remembering_parties;
 
 use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard};
 use std::time::Duration;
@@ -33,7 +33,7 @@ use redlatch_link::follow::FollowerTrust;
 use redlatch_service::alarm::MustExit;
 use redlatch_service::logs::INTENT_ID;
 use redlatch_service::stored_state::StoredState;
-use redlatch_types::event::{RedArrival, Event};
+use redlatch_types::event::{Event, RedArrival};
 use redlatch_types::policy::Policy;
 use redlatch_types::proven::{EventWithProof, NotProven, ProvenEvent};
 use redlatch_types::receipt::{Receipt, ReceiptError};

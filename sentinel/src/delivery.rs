@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use redlatch_base::Ignore;
 use redlatch_base::key_value::Store;
-use redlatch_base::transport::{self, Dialer, TransportFailure, Link, NotTrusted, ListenerKind, TransportError};
+use redlatch_base::transport::{self, Dialer, Link, ListenerKind, NotTrusted, TransportError, TransportFailure};
 use redlatch_base::{PeerIdentity, Role, client_type, failpoint, world};
 use redlatch_proto::v1;
 use redlatch_proto::v1::authority_client::AuthorityClient;

@@ -15,7 +15,7 @@ use redlatch_base::Ignore;
 use redlatch_base::key_value::Store;
 use redlatch_base::routine::Routine;
 use redlatch_base::world::{self, Monotonic};
-use redlatch_link::follow::{EventBatch, FollowedEvent, Follower, ProvenLatches, SyncState, EventInterest};
+use redlatch_link::follow::{EventBatch, EventInterest, FollowedEvent, Follower, ProvenLatches, SyncState};
 use redlatch_link::nodes::Nodes;
 use redlatch_proto::v1::PartyReport;
 use redlatch_service::alarm::MustExit;
@@ -195,8 +195,11 @@ pub(crate) async fn read_journal<S: Store>(
             }
         }
         let mut is_busy = context.waits_for_journal().await;
-        let read =
-            if is_busy || is_notified { follower.read_batch(wanted).await } else { follower.read_batch_if_changed(wanted).await };
+        let read = if is_busy || is_notified {
+            follower.read_batch(wanted).await
+        } else {
+            follower.read_batch_if_changed(wanted).await
+        };
         match read {
             Ok(batch) => {
                 following.succeeded();

@@ -252,8 +252,10 @@ fn build_another_commit(organism: &Organism, clone: &Checkout, request: &str) {
     git(&organism.bare(), &["fetch", "-q", &source, &format!("HEAD:refs/redlatch/candidate/{commit}")]);
     let ancestors = Some(vec![id("HEAD~"), id("HEAD~^{tree}")]);
     let contents = LandingContents::new(id("HEAD^{tree}"), ancestors);
-    let build =
-        CandidateBuild { onto: id("origin/main"), result: BuildResult::Commit { commit: id("HEAD"), contents, change_digest: Digest::ZERO } };
+    let build = CandidateBuild {
+        onto: id("origin/main"),
+        result: BuildResult::Commit { commit: id("HEAD"), contents, change_digest: Digest::ZERO },
+    };
     let request = request.parse().expect("an id");
     let config = ClientConfig::read(&organism.organism_folder().join("clients/gate/client.toml")).expect("valid");
     let submitted = async {

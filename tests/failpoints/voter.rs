@@ -10,7 +10,7 @@ use redlatch_base::transport::Credentials;
 use redlatch_service::diagnostics::{Condition, Diagnostics};
 use redlatch_service::shell::{Service, ShellSettings};
 use redlatch_types::Name;
-use redlatch_verifier::evaluate::{EvaluatorInput, Evaluator, EvaluatorError, EvaluatorSet, EvaluatorReport};
+use redlatch_verifier::evaluate::{Evaluator, EvaluatorError, EvaluatorInput, EvaluatorReport, EvaluatorSet};
 use redlatch_verifier::shell::Verifier;
 
 pub(super) struct Voter;
@@ -60,7 +60,10 @@ impl Evaluator for ApproveAll {
     }
 
     fn evaluate<'a>(&'a self, _: &'a EvaluatorInput) -> BoxFuture<'a, Result<EvaluatorReport, EvaluatorError>> {
-        let report = EvaluatorReport { observations: vec!["this evaluator approves everything".to_owned()], ..EvaluatorReport::default() };
+        let report = EvaluatorReport {
+            observations: vec!["this evaluator approves everything".to_owned()],
+            ..EvaluatorReport::default()
+        };
         Box::pin(async move { Ok(report) })
     }
 }

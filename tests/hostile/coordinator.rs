@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use redlatch_ballot::SignerSubset;
-use redlatch_ballot::messages::{SealedVoteRequest, SealedAnswer, SigningRequest};
+use redlatch_ballot::messages::{SealedAnswer, SealedVoteRequest, SigningRequest};
 use redlatch_base::keys::load_key;
 use redlatch_journal::IndexKey;
 use redlatch_proto::v1;

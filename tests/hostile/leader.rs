@@ -29,7 +29,8 @@ pub(super) fn run(organism: &Folder, source: &str, receipts: &Path) {
         event.is_ok_and(|event| matches!(event, Event::Committed { .. }))
     };
     let commit = leaves.iter().find(is_commit).expect("something landed");
-    let stop = Event::SafetyTerminal { latch: LatchNumber(9), transaction_id: TransactionId(Digest::ZERO) }.to_canonical();
+    let stop =
+        Event::SafetyTerminal { latch: LatchNumber(9), transaction_id: TransactionId(Digest::ZERO) }.to_canonical();
     let policy =
         std::fs::read(organism.organism_folder().join("trust-policy.txt")).expect("`redlatch init` creates it");
     let policy = Policy::parse(&policy).expect("a policy");

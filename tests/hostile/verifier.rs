@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Mutex;
 use std::time::Duration;
 
-use redlatch_ballot::messages::{SealedVoteRequest, SealedAnswer, SignatureShare};
+use redlatch_ballot::messages::{SealedAnswer, SealedVoteRequest, SignatureShare};
 use redlatch_base::Ignore;
 use redlatch_base::keys::load_key;
 use redlatch_base::transport::{self, Limits, Listener, Routes};
@@ -20,7 +20,9 @@ use redlatch_tests::home::{self, Home};
 use redlatch_tests::identity::issued;
 use redlatch_types::records::{SealList, SealedVote, VerifierVote, VoteVerdict};
 use redlatch_types::sign::{Record, preimage};
-use redlatch_types::{Bytes, Canonical, Digest, Envelope, IntentDigest, KeyEpoch, RosterEpoch, SignatureScope, SigningKey};
+use redlatch_types::{
+    Bytes, Canonical, Digest, Envelope, IntentDigest, KeyEpoch, RosterEpoch, SignatureScope, SigningKey,
+};
 use tonic::{Request, Response, Status};
 
 use super::Folder;

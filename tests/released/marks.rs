@@ -7,8 +7,8 @@ use redlatch_journal::summary::TrialVerdict;
 use redlatch_types::builds::BootPolicy;
 use redlatch_types::event::Event;
 use redlatch_types::records::{
-    ActionPayload, RootAllowance, CheckOptions, Constitution, NoteKind, OwnedTarget, OwnerRule, Owners, QueueChange,
-    RedVerdict, RepeatRule, RedRecord, Intent, TestProtection, Text,
+    ActionPayload, CheckOptions, Constitution, Intent, NoteKind, OwnedTarget, OwnerRule, Owners, QueueChange,
+    RedRecord, RedVerdict, RepeatRule, RootAllowance, TestProtection, Text,
 };
 use redlatch_types::{Canonical, Digest, endpoint};
 
@@ -133,7 +133,9 @@ fn reads_every_kind_of_note_of_intents_and_runners() {
     assert_eq!(redefinition.text.as_str(), "check.sh defines this check and has changed");
 
     // A verifier's sentence about the size is in no leaf. The git gate has read it, and has recorded this event.
-    assert!(journal.all_with("file big.lock", queue_change).iter().any(|it| matches!(it, QueueChange::TooLarge { .. })));
+    assert!(
+        journal.all_with("file big.lock", queue_change).iter().any(|it| matches!(it, QueueChange::TooLarge { .. }))
+    );
 }
 
 #[test]

@@ -30,7 +30,9 @@ impl ReplayedJournal {
     /// Returns the event ids (idempotency keys) of all freezes and withdrawals.
     pub fn event_ids(&self) -> BTreeSet<EventId> {
         let origin = |event: &Event| match event {
-            Event::Frozen { origination: Some(origin), .. } | Event::Withdrawn { origination: origin, .. } => Some(origin.event_id),
+            Event::Frozen { origination: Some(origin), .. } | Event::Withdrawn { origination: origin, .. } => {
+                Some(origin.event_id)
+            }
             _ => None,
         };
         self.events.iter().filter_map(origin).collect()

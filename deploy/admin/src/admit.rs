@@ -87,7 +87,11 @@ pub struct Admit {
 ///
 /// # Errors
 /// [`Failure`] if the request does not fit the party, if persons decline, or if the time is over.
-pub async fn admit(client: &Client, arguments: &Admit, folder: Option<&Path>) -> Result<Advised<AdmittedParty>, Failure> {
+pub async fn admit(
+    client: &Client,
+    arguments: &Admit,
+    folder: Option<&Path>,
+) -> Result<Advised<AdmittedParty>, Failure> {
     let client = client.for_call().await?;
     let folder = folder.filter(|_| client.genesis.kind == OrganismKind::Development);
     // `local` is set only with `--new`, which also installs the newcomer on this machine.

@@ -6,22 +6,22 @@
 //!
 //! The first start creates the organism. A later start changes it as the options ask.
 
+mod agent_services;
 mod agents;
 mod brain;
 mod child;
+mod clone_link;
 mod copy;
-mod agent_services;
 mod first_check;
-mod reconfigure;
 mod guests;
 mod level;
 mod local;
+mod orphan_guard;
 mod persons;
 mod process;
 mod processes;
 mod project;
-mod clone_link;
-mod orphan_guard;
+mod reconfigure;
 mod trial;
 
 use std::fs::File;
@@ -47,8 +47,8 @@ use crate::found::init;
 use crate::found::provider::WORKER;
 use crate::kinds::{BRAIN, EFFECTOR, RELAY, RUNNER, configurations};
 use crate::services::binary;
-use reconfigure::OperatorView;
 use process::{POLL_INTERVAL, run_tool};
+use reconfigure::OperatorView;
 
 pub use crate::kinds::nodes;
 pub use agents::own_agent;
@@ -175,7 +175,11 @@ impl DevArguments {
 
     /// Creates the organism if the folder is empty. Otherwise refuses the options that cannot be applied to the
     /// existing organism. Returns whether the organism is new.
-    fn create_or_check(&self, agent_services: &[agent_services::AgentService], operator: &CommonOptions) -> Result<bool, Failure> {
+    fn create_or_check(
+        &self,
+        agent_services: &[agent_services::AgentService],
+        operator: &CommonOptions,
+    ) -> Result<bool, Failure> {
         let folder = &self.folder;
         if self.brain {
             // Fail early if the brain's executable is missing.
@@ -262,7 +266,9 @@ impl DevArguments {
         processes.restart_runners(&changed_files, ready_within).await?;
         let Some(check) = check.filter(|it| it.ci.is_none()) else { return Ok(()) };
         match client.default_branch(&rules, Some(&check.repository)) {
-            Ok(branch) => agent_services::write_brief(folder, branch.trim_start_matches("refs/heads/"), &check.command)?,
+            Ok(branch) => {
+                agent_services::write_brief(folder, branch.trim_start_matches("refs/heads/"), &check.command)?
+            }
             Err(failure) => output::note(&format!("no sample brief was written: {}", failure.text)),
         }
         trial::describe(folder, &check)

@@ -23,7 +23,7 @@ use clap::Args;
 use futures::future::join_all;
 use redlatch_base::transport::Credentials;
 use redlatch_base::{Role, world};
-use redlatch_client::answer::{AskedPeer, Decimal, Diagnosis, ProblemEffect, Problem, Severity, DoctorFinding};
+use redlatch_client::answer::{AskedPeer, Decimal, Diagnosis, DoctorFinding, Problem, ProblemEffect, Severity};
 use redlatch_client::{Client, ClientConfig, Failure};
 
 use configuration::{Configuration, PeerEndpoint};

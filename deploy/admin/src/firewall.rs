@@ -28,7 +28,7 @@ use redlatch_base::config::{self, Sources};
 use redlatch_base::file::{self, Access};
 use redlatch_base::transport::{Credentials, Dialer, Directory, ListenerKind, Tls};
 use redlatch_base::{setup, world};
-use redlatch_client::answer::{Severity, DoctorFinding};
+use redlatch_client::answer::{DoctorFinding, Severity};
 use redlatch_client::{ExitCode, Failure, rosters};
 use redlatch_link::nodes;
 use redlatch_types::records::{Genesis, Roster};

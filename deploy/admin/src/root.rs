@@ -418,7 +418,8 @@ mod tests {
         let mut successor = samples::party(20, PartyRole::Verifier, lost.verifier_id.as_str());
         successor.domain = lost.failure_domain.to_string();
         let successors = Successors::of(vec![successor.clone()]).expect("one party");
-        let act = replacing_act(&request, &successors, &rules, world.state.size_and_root(), world.now()).expect("an act");
+        let act =
+            replacing_act(&request, &successors, &rules, world.state.size_and_root(), world.now()).expect("an act");
 
         let command = sealed_root_act(&world, &act, ROOT);
         world.ok(command);

@@ -21,9 +21,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
-use redlatch_ballot::coordinator::{AnswerFault, Blame, Deadlines, BallotRequestId};
-use redlatch_ballot::messages::{SealedVoteRequest, GroupKeyPackage, SealedAnswer};
-use redlatch_ballot::{Coordinator, FreezeProof, FrozenIntent, CoordinatorStep, BallotRules};
+use redlatch_ballot::coordinator::{AnswerFault, BallotRequestId, Blame, Deadlines};
+use redlatch_ballot::messages::{GroupKeyPackage, SealedAnswer, SealedVoteRequest};
+use redlatch_ballot::{BallotRules, Coordinator, CoordinatorStep, FreezeProof, FrozenIntent};
 use redlatch_base::Ignore;
 use redlatch_base::world::{self, Monotonic};
 use redlatch_journal::IndexKey;
@@ -314,7 +314,8 @@ impl<E: Engine> Ballot<E> {
         let request = step.request().map(|(_, request)| request);
         match step {
             CoordinatorStep::Ask { to, term } => {
-                let packet = SealedVoteRequest { intent: self.intent.clone().into(), term, fresh: self.fresh_digest(term) };
+                let packet =
+                    SealedVoteRequest { intent: self.intent.clone().into(), term, fresh: self.fresh_digest(term) };
                 let call = VerifierRequest::Ballot(v1::BallotRequest {
                     packet: packet.to_canonical(),
                     freeze_receipt: self.receipt.to_string(),
@@ -543,7 +544,11 @@ impl<E: Engine> Ballot<E> {
 
     /// Returns the next steps. If the answer was invalid, notes that for people and returns no
     /// steps.
-    fn steps_or_note(&self, from: impl std::fmt::Display, steps: Result<Vec<CoordinatorStep>, AnswerFault>) -> Vec<CoordinatorStep> {
+    fn steps_or_note(
+        &self,
+        from: impl std::fmt::Display,
+        steps: Result<Vec<CoordinatorStep>, AnswerFault>,
+    ) -> Vec<CoordinatorStep> {
         steps.unwrap_or_else(|fault| {
             tracing::warn!({ INTENT_ID } = %self.digest, %from, %fault, "ignored an invalid answer");
             self.context.progress.note(&self.digest, &format!("{from}: {fault}"));

@@ -9,7 +9,8 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use redlatch_proto::v1;
 use redlatch_types::records::{
-    CountedVote, EvaluatorFinding, EvaluatorFindings, Roster, RosterVerifier, SentinelVerdict, VerdictKind, VerifierVote,
+    CountedVote, EvaluatorFinding, EvaluatorFindings, Roster, RosterVerifier, SentinelVerdict, VerdictKind,
+    VerifierVote,
 };
 use redlatch_types::{IntentDigest, Refusal, VerifierId};
 

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use redlatch_base::world::Monotonic;
 use redlatch_journal::Authority;
-use redlatch_journal::queue::{QueuedRequest, QueueStep};
+use redlatch_journal::queue::{QueueStep, QueuedRequest};
 use redlatch_proto::v1;
 use redlatch_store::Engine;
 use redlatch_types::limits::EVALUATION_MS_MAX;
@@ -123,13 +123,18 @@ struct StepFacts {
 fn stall_cause(step: &QueueStep, facts: StepFacts) -> Option<&'static str> {
     let gate_step_limit = if facts.has_error { REQUEST_TIME_MAX } else { STEP_TIME_MAX };
     let (limit, cause) = match step {
-        QueueStep::Move(_) if facts.is_gate_silent => return Some("is reserved by a git gate whose service does not run"),
+        QueueStep::Move(_) if facts.is_gate_silent => {
+            return Some("is reserved by a git gate whose service does not run");
+        }
         QueueStep::Move(_) => (STEP_TIME_MAX, "is reserved for a landing whose push is overdue"),
         _ if !facts.has_service => return None,
         // If the git gate cannot list a request's commits, the request is not in line yet, so it blocks no other.
         QueueStep::List(_) if facts.has_error => return None,
         // `true` marks a build on top of a commit that has not landed. Such a build can wait for the request in front.
-        QueueStep::Build { is_ahead: true, .. } | QueueStep::Persons { .. } | QueueStep::Behind(_) | QueueStep::Forge(_) => return None,
+        QueueStep::Build { is_ahead: true, .. }
+        | QueueStep::Persons { .. }
+        | QueueStep::Behind(_)
+        | QueueStep::Forge(_) => return None,
         QueueStep::Checks(_) if !facts.lacks_runner => return None,
         QueueStep::Checks(_) => (STEP_TIME_MAX, "waits for a check that no runner takes"),
         QueueStep::Reserved => (REQUEST_TIME_MAX, "is reserved for a landing or rollback that is overdue"),
@@ -197,7 +202,8 @@ pub(super) fn faults<E: Engine>(context: &NodeContext<E>) -> Vec<v1::Fault> {
                 has_service: gates_with_service.contains(&gate),
                 is_gate_silent: watched_for > SILENCE_MAX && !running_gates.contains(&gate),
                 has_error: context.step_errors.has(&entry.id),
-                lacks_runner: matches!(step, QueueStep::Checks(_)) && lacks_runner(authority, &context.dispatch(), entry),
+                lacks_runner: matches!(step, QueueStep::Checks(_))
+                    && lacks_runner(authority, &context.dispatch(), entry),
             };
             let land = &entry.request.land;
             if let Some(cause) = stall_cause(step, facts) {
@@ -212,8 +218,9 @@ pub(super) fn faults<E: Engine>(context: &NodeContext<E>) -> Vec<v1::Fault> {
             }
         }
         // A request that waits for persons does not hold up its branch.
-        let active =
-            plan.iter().filter(|(_, step)| !matches!(step, QueueStep::Persons { .. } | QueueStep::Behind(_) | QueueStep::Forge(_)));
+        let active = plan.iter().filter(|(_, step)| {
+            !matches!(step, QueueStep::Persons { .. } | QueueStep::Behind(_) | QueueStep::Forge(_))
+        });
         let landings = active.filter_map(|(entry, step)| {
             Some(BuiltLanding { land: entry.landing()?, is_committed: matches!(step, QueueStep::Move(_)) })
         });
@@ -340,6 +347,9 @@ mod tests {
             ages[0].as_secs()
         };
         assert_eq!([age(1, QueueStep::List(None), 0), age(1, QueueStep::List(None), 9)], [0, 9]);
-        assert_eq!([age(1, QueueStep::Reserved, 10), age(1, QueueStep::Reserved, 12), age(2, QueueStep::Reserved, 13)], [0, 2, 0]);
+        assert_eq!(
+            [age(1, QueueStep::Reserved, 10), age(1, QueueStep::Reserved, 12), age(2, QueueStep::Reserved, 13)],
+            [0, 2, 0]
+        );
     }
 }

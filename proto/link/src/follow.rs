@@ -47,7 +47,7 @@ use redlatch_base::transport::{Dialer, TransportError};
 use redlatch_base::world::{self, Monotonic};
 use redlatch_proto::v1;
 use redlatch_types::event::Event;
-use redlatch_types::in_force::{GovernanceUpdate, GovernanceInForce};
+use redlatch_types::in_force::{GovernanceInForce, GovernanceUpdate};
 use redlatch_types::policy::{NotMet, RequiredSigners};
 use redlatch_types::proven::NotProven;
 use redlatch_types::proven::ProvenEvent;

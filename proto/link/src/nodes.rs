@@ -26,10 +26,10 @@ mod intents;
 mod missions;
 mod presence;
 mod quarantine;
+mod rejections;
 pub mod rosters;
 mod subjects;
 mod submit;
-mod rejections;
 mod waiting;
 
 use std::collections::BTreeMap;

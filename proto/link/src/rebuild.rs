@@ -14,7 +14,7 @@ use std::process::Output;
 
 use futures::future::BoxFuture;
 use redlatch_types::limits::{LATEST_LEVEL, NOTE_LEVEL};
-use redlatch_types::records::{UndoneLanding, CheckRule, LandingMethod, RequestedLanding, RollbackOrder, path_matcher};
+use redlatch_types::records::{CheckRule, LandingMethod, RequestedLanding, RollbackOrder, UndoneLanding, path_matcher};
 use redlatch_types::{Bytes, Digest};
 
 use redlatch_base::text::cut_list;
@@ -433,7 +433,8 @@ impl<'a> Rebuild<'a> {
             self.list_commits(&self.tip, upstream, &["--basic-regexp", "--grep=^The stop with latch "]).await?
         {
             let commit = self.read_commit(&revert).await?;
-            let Some(UndoneLanding { old, .. }) = RollbackOrder::reverted_by(&String::from_utf8_lossy(&commit.message)) else {
+            let Some(UndoneLanding { old, .. }) = RollbackOrder::reverted_by(&String::from_utf8_lossy(&commit.message))
+            else {
                 continue;
             };
             // `old` is the commit before the undone landing. An agent can write such a message too, so check the claim:

@@ -31,9 +31,9 @@ use zeroize::Zeroizing;
 use crate::group;
 use crate::messages::{CeremonyId, CeremonyRound1, CeremonyRound2, GroupKeyPackage};
 use crate::records::{BootRecord, CeremonyRecord, Row, ShareRow};
+use crate::rules::{BallotRules, OwnSeat};
 use crate::share::InactiveShare;
 use crate::tally::{MEMBERS, THRESHOLD};
-use crate::rules::{BallotRules, OwnSeat};
 
 pub use fault::CeremonyFault;
 

@@ -13,8 +13,8 @@ use redlatch_types::records::{
 use redlatch_types::sign::{Record, preimage};
 use redlatch_types::{Bytes, Canonical, Digest, Envelope, IntentDigest, Signature, Signed};
 
-use crate::tally::SignerSubset;
 use crate::rules::BallotRules;
+use crate::tally::SignerSubset;
 
 /// The intent on which a ballot decides.
 #[derive(Debug, Clone, Copy)]

@@ -11,7 +11,9 @@ use redlatch_types::records::{
     CANONICALIZATION_VERSION, Genesis, IndependenceRule, Intent, KeyConfirmation, Roster, RosterVerifier,
 };
 use redlatch_types::sign::check_key;
-use redlatch_types::{Bytes, Canonical, Digest, IntentDigest, KeyEpoch, PublicKey, SignatureScope, SigningKey, VerifierId};
+use redlatch_types::{
+    Bytes, Canonical, Digest, IntentDigest, KeyEpoch, PublicKey, SignatureScope, SigningKey, VerifierId,
+};
 
 use crate::tally::QuorumMinimums;
 

@@ -21,8 +21,8 @@ use zeroize::Zeroizing;
 
 use crate::group;
 use crate::messages::{GroupKeyPackage, PublicShare};
-use crate::tally::{MEMBERS, THRESHOLD};
 use crate::rules::{BallotRules, OwnSeat, QuorumKey};
+use crate::tally::{MEMBERS, THRESHOLD};
 
 const MAGIC: &[u8; 8] = b"RLQSHARE";
 const SUITE: &[u8; 23] = b"FROST-ED25519-SHA512-v1";

@@ -32,9 +32,9 @@ use crate::messages::{SealedAnswer, SigningCommitments};
 use crate::nonce::Nonce;
 use crate::planted::Bug;
 use crate::records::{BallotRecord, NonceBatch, Row, SentShare, VerifierEffect};
+use crate::rules::{BallotRules, FrozenIntent, OwnSeat};
 use crate::share::KeyShare;
 use crate::tally::{self, SignerSubset};
-use crate::rules::{BallotRules, FrozenIntent, OwnSeat};
 
 pub use answer::{BallotAnswer, BallotRefusal, CommitmentRequest, Evaluation, VoteProgress};
 pub use start::{StartFault, StartupState};

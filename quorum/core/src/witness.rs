@@ -30,8 +30,8 @@ use minicbor::{Decode, Encode};
 use redlatch_types::checkpoint::{Checkpoint, Origin};
 use redlatch_types::merkle::{self, ProofError};
 use redlatch_types::note::Note;
-use redlatch_types::policy::{TreeHeadError, NotMet, Policy, RequiredSigners};
-use redlatch_types::records::{JournalTreeHead, JournalRecovery};
+use redlatch_types::policy::{NotMet, Policy, RequiredSigners, TreeHeadError};
+use redlatch_types::records::{JournalRecovery, JournalTreeHead};
 use redlatch_types::{Bytes, Digest};
 
 use crate::planted::Bug;

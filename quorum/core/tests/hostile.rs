@@ -2,8 +2,8 @@
 
 use redlatch_ballot::coordinator::AnswerFault;
 use redlatch_ballot::messages::*;
-use redlatch_ballot::tally::TallyFault;
 use redlatch_ballot::rules::{FreezeMismatch, InvalidBallotRules};
+use redlatch_ballot::tally::TallyFault;
 use redlatch_ballot::verifier::{NONCE_BATCHES_MAX, SESSIONS_OPEN_MAX};
 use redlatch_ballot::*;
 use redlatch_types::records::*;

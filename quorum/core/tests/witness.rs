@@ -2,9 +2,9 @@
 
 use redlatch_ballot::witness::{CosignRefusal, Witness, WitnessOutcome, WitnessRecord};
 use redlatch_kit::history;
-use redlatch_types::checkpoint::{Origin, DeploymentStage};
+use redlatch_types::checkpoint::{DeploymentStage, Origin};
 use redlatch_types::merkle::{ProofError, empty_root};
-use redlatch_types::policy::{TreeHeadError, NodeKeys, NotMet, Policy};
+use redlatch_types::policy::{NodeKeys, NotMet, Policy, TreeHeadError};
 use redlatch_types::{Digest, OrganismId};
 
 fn origin() -> Origin {

@@ -12,7 +12,6 @@
 //! Each evaluator has its own folder with its settings. [`config`] assigns evaluators to action classes. The simulation
 //! has evaluators of its own, because it has no files, processes or networks.
 
-mod input;
 #[cfg(not(madsim))]
 pub mod cedar;
 #[cfg(not(madsim))]
@@ -21,6 +20,7 @@ pub mod command;
 pub mod config;
 #[cfg(not(madsim))]
 mod document;
+mod evaluator_set;
 #[cfg(not(madsim))]
 pub mod evidence;
 #[cfg(not(madsim))]
@@ -31,11 +31,11 @@ pub mod git;
 pub mod http;
 #[cfg(not(madsim))]
 pub mod impact;
+mod input;
 #[cfg(not(madsim))]
 mod keys;
 #[cfg(not(madsim))]
 pub mod model;
-mod evaluator_set;
 #[cfg(not(madsim))]
 pub mod repositories;
 #[cfg(all(test, not(madsim)))]
@@ -52,9 +52,9 @@ use redlatch_types::Name;
 use redlatch_types::checkpoint::DeploymentStage;
 use redlatch_types::records::{ActionClass, EvaluatorFinding, Text, VoteVerdict};
 
-pub use input::{AnnouncedLanding, BallotCount, BallotHistory, EvaluatorInput};
 pub(crate) use evaluator_set::CombinedJudgement;
 pub use evaluator_set::EvaluatorSet;
+pub use input::{AnnouncedLanding, BallotCount, BallotHistory, EvaluatorInput};
 
 /// Maximum number of an evaluator's sentences in one finding.
 const SENTENCES_MAX: usize = 32;

@@ -81,7 +81,8 @@ pub(crate) fn changed_case(
     evidence: Vec<Digest>,
     change: impl FnOnce(&mut Intent, &mut u64),
 ) -> EvaluatorInput {
-    let Event::Frozen { frozen_at: mut at, mut intent, origination: origin, .. } = land_frozen(old, new, evidence) else {
+    let Event::Frozen { frozen_at: mut at, mut intent, origination: origin, .. } = land_frozen(old, new, evidence)
+    else {
         panic!("no freeze");
     };
     change(&mut intent, &mut at);

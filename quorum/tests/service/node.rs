@@ -134,12 +134,18 @@ impl Journal {
     /// Freezes a changed copy of the intent in a receipt, by writing the event of such a freeze.
     pub(crate) fn freeze_copy(&self, receipt: &str, change: impl FnOnce(&mut Intent)) -> (Intent, String) {
         let leaf = Receipt::parse(receipt.as_bytes()).unwrap().leaf;
-        let Ok(Event::Frozen { frozen_at: at, mut intent, origination: origin, .. }) = Event::from_canonical(&leaf) else {
+        let Ok(Event::Frozen { frozen_at: at, mut intent, origination: origin, .. }) = Event::from_canonical(&leaf)
+        else {
             panic!("the receipt must prove a freeze");
         };
         change(&mut intent);
         let position = self.size();
-        self.write(&[Event::Frozen { digest: intent.digest(), frozen_at: at, intent: intent.clone(), origination: origin }]);
+        self.write(&[Event::Frozen {
+            digest: intent.digest(),
+            frozen_at: at,
+            intent: intent.clone(),
+            origination: origin,
+        }]);
         (*intent, self.receipt(position).to_string())
     }
 

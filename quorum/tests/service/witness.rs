@@ -14,7 +14,7 @@ use redlatch_proto::v1::witness_response::Result as Wire;
 use redlatch_types::checkpoint::Origin;
 use redlatch_types::limits::HEAD_BYTES_MAX;
 use redlatch_types::note::Note;
-use redlatch_types::policy::{TreeHeadError, NotMet, Policy, RequiredSigners};
+use redlatch_types::policy::{NotMet, Policy, RequiredSigners, TreeHeadError};
 use redlatch_types::records::ForkReport;
 use redlatch_types::{Canonical, Envelope};
 use tokio::sync::mpsc;

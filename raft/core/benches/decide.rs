@@ -81,7 +81,9 @@ fn next(world: &World) -> RawCommand {
     use redlatch_journal::authority::IntentStage;
     let (digest, live) = world.state.authority.intents.iter().next().expect("live");
     match &live.stage {
-        IntentStage::Authorized(permit) => RawCommand::Prepare { intent_digest: *digest, capability_id: permit.capability.id() },
+        IntentStage::Authorized(permit) => {
+            RawCommand::Prepare { intent_digest: *digest, capability_id: permit.capability.id() }
+        }
         IntentStage::InTransaction(id) => RawCommand::Commit(*id),
         IntentStage::Frozen => panic!("it is authorized"),
     }

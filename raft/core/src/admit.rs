@@ -440,7 +440,9 @@ pub(crate) fn open_command(raw: RawCommand) -> Result<Command, Refusal> {
             Command::FreezeIntent(Box::new(open_client_command(&envelope, payload)?))
         }
         RawCommand::Authorize(raw) => Command::Authorize(Box::new(open_authorization(*raw)?)),
-        RawCommand::Prepare { intent_digest: intent, capability_id: capability } => Command::Prepare { intent, capability },
+        RawCommand::Prepare { intent_digest: intent, capability_id: capability } => {
+            Command::Prepare { intent, capability }
+        }
         RawCommand::Commit(transaction) => Command::Commit(transaction),
         RawCommand::Abort { transaction_id: transaction, reason } => Command::Abort { transaction, reason },
         RawCommand::Withdraw { envelope, payload } => {
@@ -479,7 +481,9 @@ pub(crate) fn open_command(raw: RawCommand) -> Result<Command, Refusal> {
         RawCommand::RequestCheck { envelope, payload } => {
             Command::RequestCheck(Box::new(open_client_command(&envelope, payload)?))
         }
-        RawCommand::Evidence { envelope, payload: act } => Command::Evidence(open_client_command(&envelope, act)?.into()),
+        RawCommand::Evidence { envelope, payload: act } => {
+            Command::Evidence(open_client_command(&envelope, act)?.into())
+        }
         RawCommand::Queue { envelope, payload: act } => Command::Queue(open_client_command(&envelope, act)?.into()),
         RawCommand::ReportCheck(receipt) => Command::ReportCheck(Box::new(open(&receipt)?)),
         RawCommand::ReportGate(report) => Command::ReportGate(Box::new(open(&report)?)),

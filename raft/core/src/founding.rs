@@ -12,10 +12,10 @@ use std::collections::BTreeSet;
 use redlatch_types::builds::BootPolicy;
 use redlatch_types::limits::{QUEUE_LEVEL, TEAM_LEVEL};
 use redlatch_types::records::{
-    ActorKind, RootAllowance, AttestationClass, AutonomyActivationReceipt, AutonomyGrant, CANONICALIZATION_VERSION,
-    CheckRule, ClientIdentity, Constitution, EnrolledKey, EvidenceRequirements, Genesis, IndependenceRule, KernelName,
-    Mode, ONE_SERVER_DOMAIN, OrganismKind, PasskeySite, PolicyClause, PolicyEntry, RefProtection, Roster, SafetyKernel,
-    Text, grants_digest,
+    ActorKind, AttestationClass, AutonomyActivationReceipt, AutonomyGrant, CANONICALIZATION_VERSION, CheckRule,
+    ClientIdentity, Constitution, EnrolledKey, EvidenceRequirements, Genesis, IndependenceRule, KernelName, Mode,
+    ONE_SERVER_DOMAIN, OrganismKind, PasskeySite, PolicyClause, PolicyEntry, RefProtection, RootAllowance, Roster,
+    SafetyKernel, Text, grants_digest,
 };
 use redlatch_types::{AutonomyEpoch, Canonical, ConstitutionEpoch, Digest, Name, PublicKey};
 

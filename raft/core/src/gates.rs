@@ -21,7 +21,10 @@ impl Authority {
         let id = reference.id();
         let reserving = self.resources.get(&id).and_then(|resource| self.transactions.get(&resource.reserved_by?));
         let is_claimed = reserving.is_some_and(|transaction| {
-            matches!(transaction.stage, TransactionStage::Committed { effect: EffectStage::Claimed { .. } | EffectStage::Unknown, .. })
+            matches!(
+                transaction.stage,
+                TransactionStage::Committed { effect: EffectStage::Claimed { .. } | EffectStage::Unknown, .. }
+            )
         });
         is_claimed
             || self

@@ -175,11 +175,15 @@ impl IndexKey {
             Event::Authorized { authorization } => of_decision(authorization),
             Event::Prepared { transaction_id: id, .. } => vec![IndexKey::Prepared(*id)],
             Event::Committed { marker } => of_marker(marker.transaction_id, marker.marker),
-            Event::Aborted { intent_digest: intent, .. } | Event::Declined { intent_digest: intent, .. } | Event::Voided { intent_digest: intent, .. } => {
+            Event::Aborted { intent_digest: intent, .. }
+            | Event::Declined { intent_digest: intent, .. }
+            | Event::Voided { intent_digest: intent, .. } => {
                 vec![IndexKey::Ended(*intent)]
             }
             Event::DeclineRecorded { intent_digest: intent, person, .. } => vec![of_decline(*intent, person)],
-            Event::Withdrawn { intent_digest: intent, origination } => vec![IndexKey::Ended(*intent), of_command(origination)],
+            Event::Withdrawn { intent_digest: intent, origination } => {
+                vec![IndexKey::Ended(*intent), of_command(origination)]
+            }
             Event::EffectClaimed { transaction_id: id, .. }
             | Event::EffectReported { transaction_id: id, .. }
             | Event::EffectResolved { transaction_id: id, .. }
@@ -272,7 +276,9 @@ fn of_marker(id: TransactionId, marker: MarkerNumber) -> Vec<IndexKey> {
 
 fn of_evidence(act: &EvidenceAct, origination: &Origination) -> Vec<IndexKey> {
     let key_of_kind = match act {
-        EvidenceAct::Gate { mission, receipt: it } => IndexKey::ReleaseTest { mission: *mission, test: it.gate_id.clone() },
+        EvidenceAct::Gate { mission, receipt: it } => {
+            IndexKey::ReleaseTest { mission: *mission, test: it.gate_id.clone() }
+        }
         EvidenceAct::Review { mission, .. } => {
             IndexKey::ReleaseReview { mission: *mission, reviewer: origination.subject_id.clone() }
         }

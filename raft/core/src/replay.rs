@@ -274,14 +274,21 @@ fn cause_of(event: &Event) -> EventCause<RawCommand> {
         Event::Frozen { intent, origination: Some(origination), .. } if intent.request.is_none() => {
             client_command(|envelope, payload| RawCommand::FreezeIntent { envelope, payload }, origination)
         }
-        Event::Withdrawn { origination, .. } => client_command(|envelope, payload| RawCommand::Withdraw { envelope, payload }, origination),
-        Event::ChallengeIssued { origination, .. } => client_command(|envelope, payload| RawCommand::OpenChallenge { envelope, payload }, origination),
-        Event::Authorized { authorization: body } => authorization_of(body),
-        Event::Prepared { transaction, .. } => {
-            RawCommand::Prepare { intent_digest: transaction.binding.intent_digest, capability_id: transaction.capability_id }
+        Event::Withdrawn { origination, .. } => {
+            client_command(|envelope, payload| RawCommand::Withdraw { envelope, payload }, origination)
         }
+        Event::ChallengeIssued { origination, .. } => {
+            client_command(|envelope, payload| RawCommand::OpenChallenge { envelope, payload }, origination)
+        }
+        Event::Authorized { authorization: body } => authorization_of(body),
+        Event::Prepared { transaction, .. } => RawCommand::Prepare {
+            intent_digest: transaction.binding.intent_digest,
+            capability_id: transaction.capability_id,
+        },
         Event::Committed { marker } => RawCommand::Commit(marker.transaction_id),
-        Event::Aborted { transaction_id: id, reason, .. } => RawCommand::Abort { transaction_id: *id, reason: reason.clone() },
+        Event::Aborted { transaction_id: id, reason, .. } => {
+            RawCommand::Abort { transaction_id: *id, reason: reason.clone() }
+        }
         Event::EffectClaimed { envelope: claim, .. } => RawCommand::ClaimEffect(claim.clone()),
         Event::EffectReported { envelope: outcome, .. } => RawCommand::ReportOutcome(outcome.clone()),
         Event::RedLatched { envelope: red, .. } => RawCommand::LatchRed(vec![red.clone()]),
@@ -295,27 +302,39 @@ fn cause_of(event: &Event) -> EventCause<RawCommand> {
         Event::FeatureLevelRaised { statements: supports, .. } => RawCommand::RaiseFeatureLevel(supports.clone()),
         Event::RosterChanged { roster } => RawCommand::AdvanceRoster(roster.clone()),
         Event::NodeRejoined { envelope: rejoin, .. } => RawCommand::Rejoin(rejoin.clone()),
-        Event::StopPathProven { pulse, confirmation: heard, .. } => RawCommand::ProveStopPath { pulse: pulse.clone(), confirmation: heard.clone() },
+        Event::StopPathProven { pulse, confirmation: heard, .. } => {
+            RawCommand::ProveStopPath { pulse: pulse.clone(), confirmation: heard.clone() }
+        }
         Event::BootCounted { envelope: claim, .. } => RawCommand::CountBoot(claim.clone()),
         Event::ApprovalRecorded { approval, .. } => RawCommand::RecordApproval(approval.clone()),
         Event::DeclineRecorded { decline, .. } => RawCommand::RecordDecline(decline.clone()),
         Event::CheckRequested { job, origination } if job.requested.is_some() => {
             client_command(|envelope, payload| RawCommand::Queue { envelope, payload }, origination)
         }
-        Event::CheckRequested { origination, .. } => client_command(|envelope, payload| RawCommand::RequestCheck { envelope, payload }, origination),
+        Event::CheckRequested { origination, .. } => {
+            client_command(|envelope, payload| RawCommand::RequestCheck { envelope, payload }, origination)
+        }
         Event::Frozen { origination: Some(origination), .. } | Event::Queue { origination: Some(origination), .. } => {
             client_command(|envelope, payload| RawCommand::Queue { envelope, payload }, origination)
         }
         Event::Queue { origination: None, .. } => return EventCause::State(DerivedEvent::RequestEnd),
-        Event::Evidence { origination, .. } => client_command(|envelope, payload| RawCommand::Evidence { envelope, payload }, origination),
+        Event::Evidence { origination, .. } => {
+            client_command(|envelope, payload| RawCommand::Evidence { envelope, payload }, origination)
+        }
         Event::CheckReported { envelope: receipt, .. } => RawCommand::ReportCheck(receipt.clone()),
         Event::GateReported { envelope: report, .. } => RawCommand::ReportGate(report.clone()),
-        Event::MissionsRecorded { origination, .. } => client_command(|envelope, payload| RawCommand::Mission { envelope, payload }, origination),
+        Event::MissionsRecorded { origination, .. } => {
+            client_command(|envelope, payload| RawCommand::Mission { envelope, payload }, origination)
+        }
         Event::Mission { record: event } => return cause_of_mission_event(&event.basis),
         Event::StateRoot { root } => return EventCause::State(DerivedEvent::StateRoot(entry_of(root))),
         Event::Refused { subject_id: subject, .. } => return EventCause::State(DerivedEvent::Refused(subject.clone())),
-        Event::RedChained { outbox_epoch: number, outbox_root: root } => return EventCause::State(DerivedEvent::RedChained(*number, *root)),
-        Event::EffectWithheld { transaction_id: id, marker } => return EventCause::State(DerivedEvent::EffectWithheld(*id, *marker)),
+        Event::RedChained { outbox_epoch: number, outbox_root: root } => {
+            return EventCause::State(DerivedEvent::RedChained(*number, *root));
+        }
+        Event::EffectWithheld { transaction_id: id, marker } => {
+            return EventCause::State(DerivedEvent::EffectWithheld(*id, *marker));
+        }
         Event::GrantRevoked { .. }
         | Event::GrantDemoted { .. }
         | Event::SafetyCommitted { .. }
@@ -338,7 +357,9 @@ fn cause_of(event: &Event) -> EventCause<RawCommand> {
 fn cause_of_mission_event(basis: &MissionBasis) -> EventCause<RawCommand> {
     EventCause::Command(match basis {
         MissionBasis::Journal => return EventCause::State(DerivedEvent::MissionStep),
-        MissionBasis::Command(origination) => client_command(|envelope, payload| RawCommand::Mission { envelope, payload }, origination),
+        MissionBasis::Command(origination) => {
+            client_command(|envelope, payload| RawCommand::Mission { envelope, payload }, origination)
+        }
         MissionBasis::Evidence(reading) => RawCommand::VerifyMission(reading.clone()),
         MissionBasis::Answer(answer) => RawCommand::AnswerMission(answer.clone()),
     })

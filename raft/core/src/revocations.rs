@@ -140,7 +140,8 @@ pub(crate) fn before_event(state: &mut Authority, event: &Event) {
             && rotated.subject_id == next.subject_id
             && current.public_key != next.public_key
         {
-            **change = SubjectPayload::Rescope { subject_id: rotated.subject_id.clone(), scopes: rotated.scopes.clone() };
+            **change =
+                SubjectPayload::Rescope { subject_id: rotated.subject_id.clone(), scopes: rotated.scopes.clone() };
         }
         if let SubjectPayload::Rescope { subject_id, scopes }
         | SubjectPayload::Rotate(ClientIdentity { subject_id, scopes, .. }) = &mut **change
@@ -164,7 +165,8 @@ pub(crate) fn after_event(state: &mut Authority, event: &Event) {
         state
             .revocations
             .retain_mut(|revocation| revocation.intent != *digest || drop_new_passkey(&mut revocation.payload));
-    } else if let Event::GrantGiven { replaces: Some(old), grant } | Event::GrantDemoted { old_id: old, grant } = event {
+    } else if let Event::GrantGiven { replaces: Some(old), grant } | Event::GrantDemoted { old_id: old, grant } = event
+    {
         // A grant's id is its digest, so a reset or a renewal gives the grant another id.
         for revocation in &mut state.revocations {
             if let ActionPayload::GrantChange(change) = &mut revocation.payload

@@ -306,7 +306,9 @@ fn an_activation_ends_the_waiting_intents_at_once() {
     let mut world = World::new();
     let waiting = world.freeze_landing(MAIN, NO_COMMIT, 1);
     world.make_change(revoke(&world, "other"));
-    assert!(world.events.iter().any(|it| matches!(it, Event::Voided { intent_digest: intent, .. } if *intent == waiting)));
+    assert!(
+        world.events.iter().any(|it| matches!(it, Event::Voided { intent_digest: intent, .. } if *intent == waiting))
+    );
 }
 
 #[test]
@@ -373,7 +375,10 @@ pub(super) fn persons_decide_a_landing_only_if_no_grant_reaches_it() {
     let intent = world.freeze(asked);
     assert_eq!(world.intent(intent).required_authority_variant, AuthorityVariant::Human);
     let capability = world.decide(intent);
-    assert!(matches!(world.ok(RawCommand::Prepare { intent_digest: intent, capability_id: capability }), Acceptance::Prepared(_)));
+    assert!(matches!(
+        world.ok(RawCommand::Prepare { intent_digest: intent, capability_id: capability }),
+        Acceptance::Prepared(_)
+    ));
     stop(&mut world, &RedScope::Subject(id("agent")));
     let asked = ask(&mut world, "refs/heads/other");
     assert_eq!(world.refused(asked), Refusal::Frozen, "asking is no way around a RED");

@@ -186,7 +186,9 @@ fn a_person_sees_whose_key_it_is_and_what_it_may_do() {
     ];
     let enrol = |it| ActionPayload::KeyChange(Box::new(KeyPayload::Enrol(it)));
     check_every_change_is_visible("key", &human_key_record, enrol, &changes);
-    let rotate = |it: EnrolledKey| ActionPayload::KeyChange(Box::new(KeyPayload::Rotate { old_id: human_key_record.id(), key: it }));
+    let rotate = |it: EnrolledKey| {
+        ActionPayload::KeyChange(Box::new(KeyPayload::Rotate { old_id: human_key_record.id(), key: it }))
+    };
     check_every_change_is_visible("key", &human_key_record, rotate, &changes);
 }
 

@@ -55,7 +55,9 @@ pub(super) fn needs_three_approvals_from_three_failure_domains() {
     // A dissent counts as a vote and stays in the record.
     let authorization = world.authorization(digest, &[(0, Approve), (1, Reject), (2, Approve), (3, Approve)]);
     world.ok(authorize(authorization));
-    let Some(Event::Authorized { authorization: body }) = world.events.last() else { panic!("unexpected kind of event or reply") };
+    let Some(Event::Authorized { authorization: body }) = world.events.last() else {
+        panic!("unexpected kind of event or reply")
+    };
     assert_eq!(body.votes().len(), 4);
 }
 
@@ -138,7 +140,9 @@ fn three_opened_approvals_suffice_and_the_record_names_the_unopened_seal() {
     let seal = authorization.sheet.seals[3].clone();
     let authorization = with_unopened_vote(&world, authorization, 3);
     world.ok(authorize(authorization));
-    let Some(Event::Authorized { authorization: body }) = world.events.last() else { panic!("unexpected kind of event or reply") };
+    let Some(Event::Authorized { authorization: body }) = world.events.last() else {
+        panic!("unexpected kind of event or reply")
+    };
     let signed = &body.quorum().unwrap().decision;
     let decision = QuorumDecision::from_canonical(&signed.body.0).unwrap();
     assert_eq!(decision.unopened_seals, [seal]);
@@ -384,7 +388,9 @@ pub(super) fn m1_l16_a_quorum_decision_is_labelled_quorum_ratified() {
     let mut world = World::new();
     let digest = world.freeze_landing(MAIN, NO_COMMIT, 7);
     world.authorize(digest);
-    let Some(Event::Authorized { authorization: body }) = world.events.last() else { panic!("unexpected kind of event or reply") };
+    let Some(Event::Authorized { authorization: body }) = world.events.last() else {
+        panic!("unexpected kind of event or reply")
+    };
     assert_eq!(body.decision.label, RatificationLabel::QuorumRatified);
     assert_eq!(body.decision.authority_kind, AuthorityVariant::AgentQuorum);
 }

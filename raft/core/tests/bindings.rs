@@ -96,7 +96,11 @@ fn m1_l8_prepare_compares_the_capability_with_intent_decision_and_grant() {
         let IntentStage::Authorized(permit) = &mut live.stage else { panic!("{:?}", live.stage) };
         change(&mut permit.capability);
         let id = permit.capability.id();
-        assert_eq!(world.refused(RawCommand::Prepare { intent_digest: intent, capability_id: id }), Refusal::Unauthorized, "change {index}");
+        assert_eq!(
+            world.refused(RawCommand::Prepare { intent_digest: intent, capability_id: id }),
+            Refusal::Unauthorized,
+            "change {index}"
+        );
     }
 }
 

@@ -62,7 +62,10 @@ fn receipt(
         CheckRequest { land: land.clone(), base: None, definition_digest: check.digest(), pull_request: None };
     let payload = request.to_canonical();
     let record = world.envelope_record("agent", &payload);
-    world.ok(RawCommand::RequestCheck { envelope: Envelope::sign(world.scope(), &key(AGENT), &record), payload: Bytes(payload) });
+    world.ok(RawCommand::RequestCheck {
+        envelope: Envelope::sign(world.scope(), &key(AGENT), &record),
+        payload: Bytes(payload),
+    });
     let constitution = world.governance().constitution;
     let mut checked = CheckReport {
         definition_digest: check.digest(),
@@ -171,7 +174,10 @@ fn receipts_and_envelopes_name_the_blocks_in_force() {
         let payload = proposal.to_canonical();
         let mut record = world.envelope_record("agent", &payload);
         record.block_id = Some(named);
-        let command = RawCommand::FreezeIntent { envelope: Envelope::sign(world.scope(), &key(AGENT), &record), payload: Bytes(payload) };
+        let command = RawCommand::FreezeIntent {
+            envelope: Envelope::sign(world.scope(), &key(AGENT), &record),
+            payload: Bytes(payload),
+        };
         assert_eq!(world.apply(command).reply.err(), refusal);
     }
 }
@@ -235,7 +241,10 @@ fn the_resolution_hash_covers_the_files_of_the_block_and_no_others() {
 fn a_run_ends_when_a_block_changes_and_its_gate_waits_for_the_checks_of_the_block() {
     let mut world = World::with_work(work_contract(|_| {}));
     world.run_until(RunPhase::MergeWait);
-    let ended = MissionChange::Run { id: world.last_run().id, change: RunChange::Ended { end: RunEnd::StaleScope, failed_check: None } };
+    let ended = MissionChange::Run {
+        id: world.last_run().id,
+        change: RunChange::Ended { end: RunEnd::StaleScope, failed_check: None },
+    };
     world.make_change(ratify(|_| {}));
     assert!(world.events.iter().any(|it| matches!(it, event::Event::Mission { record: it } if it.change == ended)));
 

@@ -3,7 +3,7 @@
 
 use redlatch_journal::authority::{FirstOutcome, IntentStage, TrackedIntent, TrackedResource, TransactionStage};
 use redlatch_types::command::RawCommand;
-use redlatch_types::event::{Acceptance, RedArrival, Event};
+use redlatch_types::event::{Acceptance, Event, RedArrival};
 use redlatch_types::records::*;
 use redlatch_types::*;
 
@@ -149,7 +149,11 @@ fn broken_and_early_reds_are_kept_apart_up_to_a_bound() {
         let chain_places: Vec<_> = last.events.iter().filter_map(chain_place).collect();
         assert_eq!(chain_places, [expected], "the last free place must be usable");
         let one_too_many = world.apply(other);
-        assert_eq!((one_too_many.events, one_too_many.reply), (vec![], Ok(Acceptance::Latched(vec![]))), "{expected:?}");
+        assert_eq!(
+            (one_too_many.events, one_too_many.reply),
+            (vec![], Ok(Acceptance::Latched(vec![]))),
+            "{expected:?}"
+        );
     }
     // Once the list is full of unreadable REDs, a broken RED adds no ground either.
     world.state = before;

@@ -4,7 +4,7 @@
 //! is early. Two different REDs with the same number are a fork.
 
 use redlatch_types::command::RawCommand;
-use redlatch_types::event::{Acceptance, RedArrival, Event};
+use redlatch_types::event::{Acceptance, Event, RedArrival};
 use redlatch_types::mandate::NegativeVerb;
 use redlatch_types::records::*;
 use redlatch_types::*;

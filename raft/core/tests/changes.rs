@@ -309,7 +309,11 @@ fn enforces_each_rule_for_approval_keys() {
         ("rotated", Enrol(fresh(|k| k.rotated_at = Some(START))), Refusal::KernelFloor),
         ("of an unknown person", Enrol(fresh(|k| k.subject_id = id("nobody"))), Refusal::KernelFloor),
         ("unknown", Rotate { old_id: unknown, key: fresh(|_| {}) }, Refusal::WrongState),
-        ("to another person", Rotate { old_id: bobs_key.id(), key: fresh(|k| k.subject_id = id("alice")) }, Refusal::KernelFloor),
+        (
+            "to another person",
+            Rotate { old_id: bobs_key.id(), key: fresh(|k| k.subject_id = id("alice")) },
+            Refusal::KernelFloor,
+        ),
         (
             "for other actions",
             Rotate { old_id: bobs_key.id(), key: fresh(|k| k.scopes = vec![ActionClass::Land]) },

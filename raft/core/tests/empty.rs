@@ -72,7 +72,9 @@ fn with_signed_empty_records(world: &World, command: RawCommand) -> RawCommand {
             sheet: SealList::draw(&mut Gen::empty()),
             decision: sealed_empty::<QuorumDecision>(world, GROUP),
         })),
-        RawCommand::Withdraw { payload, .. } => RawCommand::Withdraw { envelope: sealed_empty::<CommandHeader>(world, AGENT), payload },
+        RawCommand::Withdraw { payload, .. } => {
+            RawCommand::Withdraw { envelope: sealed_empty::<CommandHeader>(world, AGENT), payload }
+        }
         RawCommand::ClaimEffect(_) => RawCommand::ClaimEffect(sealed_empty::<EffectClaim>(world, GATE)),
         RawCommand::ReportOutcome(_) => RawCommand::ReportOutcome(sealed_empty::<EffectOutcome>(world, GATE)),
         RawCommand::PrepareSafety(_) => RawCommand::PrepareSafety(sealed_empty::<SafetyCapability>(world, ACTUATOR)),
@@ -96,14 +98,23 @@ fn with_signed_empty_records(world: &World, command: RawCommand) -> RawCommand {
             RawCommand::RaiseFeatureLevel(supports.collect())
         }
         RawCommand::Rejoin(_) => RawCommand::Rejoin(sealed_empty::<Rejoin>(world, node_key(1))),
-        RawCommand::ProveStopPath { .. } => RawCommand::ProveStopPath { pulse: sealed_empty::<TestPulse>(world, SENTINEL), confirmation: sealed_empty::<PulseConfirmation>(world, ACTUATOR) },
+        RawCommand::ProveStopPath { .. } => RawCommand::ProveStopPath {
+            pulse: sealed_empty::<TestPulse>(world, SENTINEL),
+            confirmation: sealed_empty::<PulseConfirmation>(world, ACTUATOR),
+        },
         RawCommand::CountBoot(_) => RawCommand::CountBoot(sealed_empty::<BootClaim>(world, VERIFIERS[0].1)),
-        RawCommand::Mission { payload, .. } => RawCommand::Mission { envelope: sealed_empty::<CommandHeader>(world, AGENT), payload },
+        RawCommand::Mission { payload, .. } => {
+            RawCommand::Mission { envelope: sealed_empty::<CommandHeader>(world, AGENT), payload }
+        }
         RawCommand::RequestCheck { payload, .. } => {
             RawCommand::RequestCheck { envelope: sealed_empty::<CommandHeader>(world, AGENT), payload }
         }
-        RawCommand::Evidence { payload, .. } => RawCommand::Evidence { envelope: sealed_empty::<CommandHeader>(world, AGENT), payload },
-        RawCommand::Queue { payload, .. } => RawCommand::Queue { envelope: sealed_empty::<CommandHeader>(world, AGENT), payload },
+        RawCommand::Evidence { payload, .. } => {
+            RawCommand::Evidence { envelope: sealed_empty::<CommandHeader>(world, AGENT), payload }
+        }
+        RawCommand::Queue { payload, .. } => {
+            RawCommand::Queue { envelope: sealed_empty::<CommandHeader>(world, AGENT), payload }
+        }
         RawCommand::ReportCheck(_) => RawCommand::ReportCheck(sealed_empty::<GateReceipt>(world, GATE)),
         RawCommand::ReportGate(_) => RawCommand::ReportGate(sealed_empty::<GateReport>(world, GATE)),
         RawCommand::VerifyMission(mut reading) => {

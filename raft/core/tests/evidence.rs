@@ -153,7 +153,10 @@ fn reset_all(world: &mut World) {
 fn withdraw(world: &mut World, intent_digest: IntentDigest) {
     let payload = Withdrawal { intent_digest, reason: Text::default() }.to_canonical();
     let record = world.envelope_record("agent", &payload);
-    world.ok(RawCommand::Withdraw { envelope: Envelope::sign(world.scope(), &key(AGENT), &record), payload: Bytes(payload) });
+    world.ok(RawCommand::Withdraw {
+        envelope: Envelope::sign(world.scope(), &key(AGENT), &record),
+        payload: Bytes(payload),
+    });
 }
 
 /// A subject's record, to change it without a decision.

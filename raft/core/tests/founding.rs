@@ -1,6 +1,6 @@
 //! When a production journal may begin: the words of every seat and every person.
 
-use redlatch_types::founding::{FoundingConsents, NotAConsent, ConsentProblem, CONSENT_AGE_MS_MAX, parties};
+use redlatch_types::founding::{CONSENT_AGE_MS_MAX, ConsentProblem, FoundingConsents, NotAConsent, parties};
 use redlatch_types::records::{FoundingConsent, Text};
 use redlatch_types::{Digest, Envelope, PublicKey};
 

@@ -158,7 +158,8 @@ fn committed_for_long(world: &mut World, payload: ActionPayload) -> TransactionI
     let command = world.freeze_command(GOVERNOR, "governor", &proposal);
     let digest = world.freeze(command);
     let capability = world.decide(digest);
-    let Acceptance::Prepared(id) = world.ok(RawCommand::Prepare { intent_digest: digest, capability_id: capability }) else {
+    let Acceptance::Prepared(id) = world.ok(RawCommand::Prepare { intent_digest: digest, capability_id: capability })
+    else {
         panic!("the change must be prepared");
     };
     world.ok(RawCommand::Commit(id));
@@ -511,7 +512,8 @@ fn an_activation_after_its_intent_has_expired_is_refused() {
     let command = world.freeze_command(GOVERNOR, "governor", &proposal);
     let digest = world.freeze(command);
     let capability = world.decide(digest);
-    let Acceptance::Prepared(id) = world.ok(RawCommand::Prepare { intent_digest: digest, capability_id: capability }) else {
+    let Acceptance::Prepared(id) = world.ok(RawCommand::Prepare { intent_digest: digest, capability_id: capability })
+    else {
         panic!("the transaction must be prepared");
     };
     world.ok(RawCommand::Commit(id));

@@ -23,7 +23,13 @@ fn unfinished_by_walk(state: &Authority) -> BTreeSet<IntentDigest> {
         IntentStage::Frozen | IntentStage::Authorized(_) => false,
         IntentStage::InTransaction(id) => matches!(
             state.transactions[id].stage,
-            TransactionStage::Committed { effect: EffectStage::Done(_) | EffectStage::Failed(_) | EffectStage::Withheld(_) | EffectStage::RolledBack(_), .. }
+            TransactionStage::Committed {
+                effect: EffectStage::Done(_)
+                    | EffectStage::Failed(_)
+                    | EffectStage::Withheld(_)
+                    | EffectStage::RolledBack(_),
+                ..
+            }
         ),
     };
     let unfinished = state.intents.iter().filter(|(_, it)| !is_finished(&it.stage));

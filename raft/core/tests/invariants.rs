@@ -19,13 +19,22 @@ pub(super) fn m1_i2_refuses_a_positive_step_before_its_predecessor() {
     let mut world = World::new();
     let digest = world.freeze_landing(MAIN, NO_COMMIT, 7);
     let zero_id = CapabilityId(Digest::ZERO);
-    assert_eq!(world.refused(RawCommand::Prepare { intent_digest: digest, capability_id: zero_id }), Refusal::WrongState);
+    assert_eq!(
+        world.refused(RawCommand::Prepare { intent_digest: digest, capability_id: zero_id }),
+        Refusal::WrongState
+    );
     let unknown = IntentDigest(Digest::ZERO);
-    assert_eq!(world.refused(RawCommand::Prepare { intent_digest: unknown, capability_id: zero_id }), Refusal::UnknownIntent);
+    assert_eq!(
+        world.refused(RawCommand::Prepare { intent_digest: unknown, capability_id: zero_id }),
+        Refusal::UnknownIntent
+    );
     let capability = world.authorize(digest);
     let id = PositiveTransaction::id_of(&capability);
     assert_eq!(world.refused(RawCommand::Commit(id)), Refusal::UnknownTransaction);
-    assert_eq!(world.refused(RawCommand::Prepare { intent_digest: digest, capability_id: zero_id }), Refusal::Unauthorized);
+    assert_eq!(
+        world.refused(RawCommand::Prepare { intent_digest: digest, capability_id: zero_id }),
+        Refusal::Unauthorized
+    );
 }
 
 #[test]
@@ -103,7 +112,9 @@ fn m1_i23_no_digest_depends_on_itself() {
     let intent = world.intent(digest);
     let bytes = intent.to_canonical();
     assert_eq!(IntentDigest(Digest::of(&bytes)), digest);
-    let Some(Event::Authorized { authorization: body }) = world.events.last() else { panic!("unexpected kind of event or reply") };
+    let Some(Event::Authorized { authorization: body }) = world.events.last() else {
+        panic!("unexpected kind of event or reply")
+    };
     let later_digests = [
         digest.0,
         body.green.digest(),
@@ -317,7 +328,9 @@ pub(super) fn m1_i27_nothing_is_substituted_after_the_verdict() {
             "before PREPARE, change {i}"
         );
         world.state.authority.governance = governance;
-        let Acceptance::Prepared(id) = world.ok(RawCommand::Prepare { intent_digest: digest, capability_id: capability }) else {
+        let Acceptance::Prepared(id) =
+            world.ok(RawCommand::Prepare { intent_digest: digest, capability_id: capability })
+        else {
             panic!("unexpected kind of event or reply")
         };
         change(world.state.authority.governance.as_mut().unwrap());

@@ -46,7 +46,10 @@ pub(super) fn m1_i26_the_caller_follows_from_the_key() {
         let mut record = world.envelope_record("agent", &payload);
         change(&mut record);
         let envelope = Envelope::sign(world.scope(), &key(AGENT), &record);
-        assert_eq!(world.refused(RawCommand::FreezeIntent { envelope, payload: Bytes(payload.clone()) }), Refusal::Unauthorized);
+        assert_eq!(
+            world.refused(RawCommand::FreezeIntent { envelope, payload: Bytes(payload.clone()) }),
+            Refusal::Unauthorized
+        );
     }
     // An unknown key, and the grant of another subject.
     let stranger = world.freeze_command(77, "agent", &proposal);
@@ -140,7 +143,10 @@ pub(super) fn a_repeat_gets_the_first_outcome_and_another_payload_is_a_conflict(
     let other = world.proposal("agent", MAIN, NO_COMMIT, 9).to_canonical();
     record.payload_digest = Digest::of(&other);
     let conflict = Envelope::sign(world.scope(), &key(AGENT), &record);
-    assert_eq!(world.refused(RawCommand::FreezeIntent { envelope: conflict, payload: Bytes(other) }), Refusal::IdempotencyConflict);
+    assert_eq!(
+        world.refused(RawCommand::FreezeIntent { envelope: conflict, payload: Bytes(other) }),
+        Refusal::IdempotencyConflict
+    );
     // An expired command is refused and not executed again.
     world.tick(START + 30 * MINUTE);
     assert_eq!(world.refused(command), Refusal::Expired);
@@ -155,7 +161,10 @@ fn a_command_must_not_expire_too_late_or_be_issued_ahead_of_time() {
         let mut record = world.envelope_record("agent", &payload);
         change(&mut record);
         let envelope = Envelope::sign(world.scope(), &key(AGENT), &record);
-        assert_eq!(world.refused(RawCommand::FreezeIntent { envelope, payload: Bytes(payload.clone()) }), Refusal::TimeStale);
+        assert_eq!(
+            world.refused(RawCommand::FreezeIntent { envelope, payload: Bytes(payload.clone()) }),
+            Refusal::TimeStale
+        );
     }
 }
 
@@ -210,7 +219,10 @@ pub(super) fn two_steps_of_one_intent_never_share_an_entry() {
         panic!("unexpected kind of event or reply")
     };
     let id = PositiveTransaction::id_of(&capability);
-    let outcomes = world.apply_together(vec![RawCommand::Prepare { intent_digest: digest, capability_id: capability }, RawCommand::Commit(id)]);
+    let outcomes = world.apply_together(vec![
+        RawCommand::Prepare { intent_digest: digest, capability_id: capability },
+        RawCommand::Commit(id),
+    ]);
     assert!(outcomes[0].reply.is_ok());
     assert_eq!(outcomes[1].reply, Err(Refusal::TooEarly));
     // A claim in the entry of its marker is refused, even if its marker number is correct.
@@ -239,7 +251,10 @@ fn a_capability_is_spent_once() {
     let repeat = world.apply(prepare.clone());
     assert_eq!(repeat.reply, Ok(first));
     assert!(repeat.events.is_empty());
-    assert_eq!(world.refused(RawCommand::Prepare { intent_digest: digest, capability_id: CapabilityId(other_digest()) }), Refusal::AlreadySpent);
+    assert_eq!(
+        world.refused(RawCommand::Prepare { intent_digest: digest, capability_id: CapabilityId(other_digest()) }),
+        Refusal::AlreadySpent
+    );
     let id = PositiveTransaction::id_of(&capability);
     let marker = world.ok(RawCommand::Commit(id));
     let again = world.apply(RawCommand::Commit(id));
@@ -256,7 +271,10 @@ fn a_capability_of_another_intent_is_refused() {
     let second_intent = world.freeze_landing("refs/heads/side", NO_COMMIT, 8);
     let capability = world.authorize(first_intent);
     world.authorize(second_intent);
-    assert_eq!(world.refused(RawCommand::Prepare { intent_digest: second_intent, capability_id: capability }), Refusal::Unauthorized);
+    assert_eq!(
+        world.refused(RawCommand::Prepare { intent_digest: second_intent, capability_id: capability }),
+        Refusal::Unauthorized
+    );
 }
 
 #[test]
@@ -266,14 +284,20 @@ fn m1_i14_nothing_survives_its_expiry() {
     let digest = world.freeze_landing(MAIN, NO_COMMIT, 7);
     let capability = world.authorize(digest);
     world.tick(world.now() + 5 * MINUTE);
-    assert_eq!(world.refused(RawCommand::Prepare { intent_digest: digest, capability_id: capability }), Refusal::Expired);
+    assert_eq!(
+        world.refused(RawCommand::Prepare { intent_digest: digest, capability_id: capability }),
+        Refusal::Expired
+    );
     // The preparation expires before COMMIT.
     let mut world = World::new();
     let digest = world.freeze_landing(MAIN, NO_COMMIT, 7);
     let id = world.prepare(digest);
     world.tick(world.now() + 2 * MINUTE);
     assert_eq!(world.refused(RawCommand::Commit(id)), Refusal::Expired);
-    assert_eq!(world.refused(RawCommand::Abort { transaction_id: id, reason: AbortReason::RedLatched }), Refusal::WrongState);
+    assert_eq!(
+        world.refused(RawCommand::Abort { transaction_id: id, reason: AbortReason::RedLatched }),
+        Refusal::WrongState
+    );
     world.ok(RawCommand::Abort { transaction_id: id, reason: AbortReason::Expired });
     assert_eq!(world.refused(RawCommand::Commit(id)), Refusal::UnknownTransaction);
     // The verdict expires before PREPARE.
@@ -286,7 +310,8 @@ fn m1_i14_nothing_survives_its_expiry() {
     let Acceptance::Authorized(capability) = world.ok(authorize(authorization)) else {
         panic!("unexpected kind of event or reply")
     };
-    let Acceptance::Prepared(id) = world.ok(RawCommand::Prepare { intent_digest: digest, capability_id: capability }) else {
+    let Acceptance::Prepared(id) = world.ok(RawCommand::Prepare { intent_digest: digest, capability_id: capability })
+    else {
         panic!("unexpected kind of event or reply")
     };
     world.tick(world.now() + 1_000);
@@ -312,7 +337,10 @@ pub(super) fn an_abort_needs_a_reason_that_is_true() {
     world.ok(RawCommand::Commit(id));
     // A committed transaction ends with its effect and not with its preparation.
     world.tick(world.now() + limits::PREPARE_TTL_MS);
-    assert_eq!(world.refused(RawCommand::Abort { transaction_id: id, reason: AbortReason::Expired }), Refusal::WrongState);
+    assert_eq!(
+        world.refused(RawCommand::Abort { transaction_id: id, reason: AbortReason::Expired }),
+        Refusal::WrongState
+    );
 }
 
 #[test]
@@ -356,7 +384,10 @@ pub(super) fn a_moved_head_is_stale_at_every_step() {
     let late = world.freeze_landing(MAIN, NO_COMMIT, 8);
     let capability = world.authorize(late);
     world.land(MAIN, NO_COMMIT, 7);
-    assert_eq!(world.refused(RawCommand::Prepare { intent_digest: late, capability_id: capability }), Refusal::StaleHead);
+    assert_eq!(
+        world.refused(RawCommand::Prepare { intent_digest: late, capability_id: capability }),
+        Refusal::StaleHead
+    );
     let mut proposal = world.proposal("agent", MAIN, NO_COMMIT, 9);
     let command = world.freeze_command(AGENT, "agent", &proposal);
     assert_eq!(world.refused(command), Refusal::StaleHead);
@@ -529,7 +560,10 @@ fn another_organism_or_epoch_is_refused() {
     scopes[1].organism_epoch = 2;
     for scope in scopes {
         let envelope = Envelope::sign(scope, &key(AGENT), &record);
-        assert_eq!(world.refused(RawCommand::FreezeIntent { envelope, payload: Bytes(payload.clone()) }), Refusal::WrongOrganism);
+        assert_eq!(
+            world.refused(RawCommand::FreezeIntent { envelope, payload: Bytes(payload.clone()) }),
+            Refusal::WrongOrganism
+        );
     }
 }
 

@@ -37,7 +37,10 @@ pub(super) fn a_latch_stops_every_positive_step_that_comes_after_it() {
         let capability = world.authorize(digest);
         let red = Outbox::new().red(&world, &scope(digest));
         world.latch(red);
-        assert_eq!(world.refused(RawCommand::Prepare { intent_digest: digest, capability_id: capability }), Refusal::RedLatched);
+        assert_eq!(
+            world.refused(RawCommand::Prepare { intent_digest: digest, capability_id: capability }),
+            Refusal::RedLatched
+        );
         // After PREPARE.
         let mut world = World::new();
         let digest = world.freeze_landing(MAIN, NO_COMMIT, 7);

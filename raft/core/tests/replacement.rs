@@ -75,7 +75,8 @@ pub(super) fn refuses_a_missing_or_false_statement() {
         replace_server(it);
         it.verifiers[0].admission = Some(admission("verifier", VERIFIERS[0].0, &[other_key], DAY_MS));
     };
-    let old_number = |it: &mut Roster| it.nodes[0] = RosterNode { node_id: NodeId(1), ..roster_node(4, NodeSeat::Voter) };
+    let old_number =
+        |it: &mut Roster| it.nodes[0] = RosterNode { node_id: NodeId(1), ..roster_node(4, NodeSeat::Voter) };
     let two_domains = |it: &mut Roster| {
         replace_server(it);
         it.verifiers[..3].iter_mut().for_each(|seat| seat.failure_domain = id("shared"));
@@ -87,7 +88,10 @@ pub(super) fn refuses_a_missing_or_false_statement() {
         ("the old vote key", replacing_act(&world, |it| it.verifiers[0].witness_key = other_key)),
         ("the fingerprint of another host", replacing_act(&world, other_host)),
         ("the old node's number", replacing_act(&world, old_number)),
-        ("most nodes", replacing_act(&world, |it| it.nodes = [3, 4, 5].map(|n| roster_node(n, NodeSeat::Voter)).into())),
+        (
+            "most nodes",
+            replacing_act(&world, |it| it.nodes = [3, 4, 5].map(|n| roster_node(n, NodeSeat::Voter)).into()),
+        ),
         ("two domains", replacing_act(&world, two_domains)),
     ] {
         assert_eq!(world.refused(sealed_root_act(&world, &act, ROOT)), Refusal::KernelFloor, "{case}");
@@ -141,7 +145,11 @@ fn the_kept_head_proves_earlier_changes_without_witnesses() {
     let world = World::new();
     let act = replacing_act(&world, replace_server);
     let read = |signer: u8, leaves: &[Vec<u8>]| {
-        let event = Event::RootActed { act: Box::new(act.clone()), stop: None, envelope: Envelope::sign(world.scope(), &key(signer), &act) };
+        let event = Event::RootActed {
+            act: Box::new(act.clone()),
+            stop: None,
+            envelope: Envelope::sign(world.scope(), &key(signer), &act),
+        };
         let known = GovernanceInForce::of_genesis(&development_genesis());
         let mut vouched = VouchedLeaves::new(&event, &known).expect("a replacement");
         let result = leaves.iter().find_map(|it| vouched.take(it).transpose());

@@ -51,7 +51,9 @@ fn open_revocation(world: &World) -> Option<IntentDigest> {
 
 fn activate(world: &mut World, intent: IntentDigest) {
     let capability = world.decide(intent);
-    let event::Acceptance::Prepared(transaction) = world.ok(RawCommand::Prepare { intent_digest: intent, capability_id: capability }) else {
+    let event::Acceptance::Prepared(transaction) =
+        world.ok(RawCommand::Prepare { intent_digest: intent, capability_id: capability })
+    else {
         panic!("PREPARE names its transaction");
     };
     world.ok(RawCommand::Commit(transaction));
@@ -128,7 +130,10 @@ pub(super) fn a_stopped_subject_proposes_nothing_but_a_person_proposes_the_reset
 #[test]
 fn a_person_outside_the_scope_neither_ends_nor_moves_a_landing() {
     let mut world = World::with_queue();
-    world.make_change(change_of_subject(SubjectPayload::Rescope { subject_id: id("bob"), scopes: vec![id("organism")] }));
+    world.make_change(change_of_subject(SubjectPayload::Rescope {
+        subject_id: id("bob"),
+        scopes: vec![id("organism")],
+    }));
     let request = world.ask("agent", 2);
     for cause in [RequestEnd::Removed, RequestEnd::SentBack, RequestEnd::Withdrawn] {
         assert_eq!(world.end_request("bob", request, cause), Err(Refusal::OutsideScope));
@@ -203,7 +208,12 @@ fn the_revocation_of_a_grant_follows_the_grant_through_a_reset() {
 #[test]
 fn a_lower_tier_fewer_scopes_and_a_new_key_return_until_they_are_in_force() {
     let losses: [fn(&World) -> ActionPayload; 3] = [
-        |world| ActionPayload::GrantChange(Box::new(GrantPayload::Demote { grant_id: world.grant("agent"), tier: Tier::A1 })),
+        |world| {
+            ActionPayload::GrantChange(Box::new(GrantPayload::Demote {
+                grant_id: world.grant("agent"),
+                tier: Tier::A1,
+            }))
+        },
         |_| change_of_subject(SubjectPayload::Rescope { subject_id: id("bob"), scopes: vec![id("organism")] }),
         |world| {
             let public_key = new_subject("agent", 61).public_key;
@@ -227,7 +237,10 @@ fn a_lower_tier_fewer_scopes_and_a_new_key_return_until_they_are_in_force() {
 fn a_returning_change_gives_back_no_lost_scope_and_no_superseded_key() {
     let mut world = World::new();
     let rescope = |scopes: &[&str]| {
-        change_of_subject(SubjectPayload::Rescope { subject_id: id("agent"), scopes: scopes.iter().map(|it| id(it)).collect() })
+        change_of_subject(SubjectPayload::Rescope {
+            subject_id: id("agent"),
+            scopes: scopes.iter().map(|it| id(it)).collect(),
+        })
     };
     world.make_change(rescope(&["a", "b", "c"]));
     world.freeze_change(rescope(&["a", "b"]));
@@ -337,8 +350,10 @@ fn one_decline_ends_a_replacement_and_the_revocation_of_the_lost_passkey_returns
     let mut world = World::new();
     let ActionPayload::KeyChange(revocation) = revocation_of_bobs_key() else { panic!("a change of a key") };
     let KeyPayload::Revoke(lost) = *revocation else { panic!("a revocation") };
-    let intent =
-        world.freeze_change(ActionPayload::KeyChange(Box::new(KeyPayload::Rotate { old_id: lost, key: human_key("bob", 70) })));
+    let intent = world.freeze_change(ActionPayload::KeyChange(Box::new(KeyPayload::Rotate {
+        old_id: lost,
+        key: human_key("bob", 70),
+    })));
     decline(&mut world, intent, bob());
     assert!(!world.state.authority.intents.contains_key(&intent));
     let returned = open_revocation(&world).expect("the revocation has returned");

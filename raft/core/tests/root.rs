@@ -83,7 +83,11 @@ fn m1_i21_refuses_a_root_act_below_the_floors_or_with_wrong_pins() {
         ("identifier 0", |a| a.roster.verifiers[0].identifier = 0, Refusal::KernelFloor),
         ("node 0", |a| a.roster.nodes[0].node_id = NodeId(0), Refusal::KernelFloor),
         ("a node twice", |a| a.roster.nodes[1].node_id = NodeId(1), Refusal::KernelFloor),
-        ("eight voters", |a| a.roster.nodes.extend((4..=8).map(|n| roster_node(n, NodeSeat::Voter))), Refusal::KernelFloor),
+        (
+            "eight voters",
+            |a| a.roster.nodes.extend((4..=8).map(|n| roster_node(n, NodeSeat::Voter))),
+            Refusal::KernelFloor,
+        ),
         ("a skipped number", |a| a.number = 2, Refusal::WrongState),
         ("another previous kernel", |a| a.previous_kernel_digest = digest("x"), Refusal::WrongState),
         ("a lower quorum threshold", |a| a.kernel.minimum_quorum_threshold = 2, Refusal::KernelFloor),
@@ -299,7 +303,9 @@ fn the_root_replaces_persons_who_lost_their_keys() {
     let Acceptance::Authorized(capability) = world.ok(decision) else {
         panic!("the reset must be decided");
     };
-    let Acceptance::Prepared(transaction) = world.ok(RawCommand::Prepare { intent_digest: intent, capability_id: capability }) else {
+    let Acceptance::Prepared(transaction) =
+        world.ok(RawCommand::Prepare { intent_digest: intent, capability_id: capability })
+    else {
         panic!("the reset must be prepared");
     };
     world.ok(RawCommand::Commit(transaction));

@@ -127,7 +127,8 @@ fn rows(name: &str, mut world: World, story: impl FnOnce(&mut World)) -> Vec<Str
 fn stopping_scopes(state: &Authority, entry: &[Vec<u8>]) -> String {
     let named = SCOPES.split_whitespace().map(id::<RedScope>);
     // A RED on an intent also names its proposer.
-    let is_done = |it: &&Transaction| matches!(it.stage, TransactionStage::Committed { effect: EffectStage::Done(_), .. });
+    let is_done =
+        |it: &&Transaction| matches!(it.stage, TransactionStage::Committed { effect: EffectStage::Done(_), .. });
     let done =
         Vec::from_iter(state.transactions.values().filter(is_done).map(|it| &it.transaction.binding.intent_digest));
     let intents = state.intents.keys().filter(|it| !done.contains(it)).map(|it| RedScope::Intent(*it));

@@ -249,7 +249,9 @@ fn each_step_of_an_intent_is_an_entry_of_its_own() {
     let governed =
         world.freeze_change(ActionPayload::GrantChange(Box::new(GrantPayload::Revoke(world.grant("other")))));
     let capability = world.decide(governed);
-    let Acceptance::Prepared(change) = world.ok(RawCommand::Prepare { intent_digest: governed, capability_id: capability }) else {
+    let Acceptance::Prepared(change) =
+        world.ok(RawCommand::Prepare { intent_digest: governed, capability_id: capability })
+    else {
         panic!("the transaction must be prepared");
     };
     let together = vec![RawCommand::Commit(change), RawCommand::Activate(change)];

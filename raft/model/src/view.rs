@@ -268,7 +268,8 @@ pub fn void_reason<'a>(
         return None;
     }
     let is_reset = matches!(intent.payload, ActionPayload::ResetFrozen(_));
-    let covers_intent = |stop: &StopInForce| !intent.action.is_operational() || Reach::of_intent(intent).meets(&stop.scopes);
+    let covers_intent =
+        |stop: &StopInForce| !intent.action.is_operational() || Reach::of_intent(intent).meets(&stop.scopes);
     if !is_reset && (epoch.issuance_frozen || stops.any(covers_intent)) {
         return Some(Refusal::Frozen);
     }

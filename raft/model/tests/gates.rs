@@ -15,7 +15,10 @@ mod world;
 fn send(world: &mut World, subject: &str, signer: u8, act: &QueueAct) -> Acceptance {
     let payload = act.to_canonical();
     let record = world.envelope_record(subject, &payload);
-    world.ok(RawCommand::Queue { envelope: Envelope::sign(world.scope(), &key(signer), &record), payload: Bytes(payload) })
+    world.ok(RawCommand::Queue {
+        envelope: Envelope::sign(world.scope(), &key(signer), &record),
+        payload: Bytes(payload),
+    })
 }
 
 #[test]
@@ -29,10 +32,17 @@ fn the_gate_keeps_the_commit_of_a_removed_request_and_not_of_a_withdrawn_one() {
         let land = LandPayload { resource, old: Bytes(vec![1; 20]), new: Bytes(vec![commit; 20]) };
         stored.push(land.candidate_digest().0.to_vec());
         let request = LandingRequest::new(land, LandingMethod::Rebase, id("gate"), world.now() + DAY_MS);
-        let Acceptance::Queued { request_id: request } = send(&mut world, "agent", AGENT, &QueueAct::Request(Box::new(request))) else {
+        let Acceptance::Queued { request_id: request } =
+            send(&mut world, "agent", AGENT, &QueueAct::Request(Box::new(request)))
+        else {
             panic!("the journal must queue the request")
         };
-        send(&mut world, subject, signer, &QueueAct::End { request_id: request, cause, refusal: None, remarks: vec![Text::lossy("a reason")] });
+        send(
+            &mut world,
+            subject,
+            signer,
+            &QueueAct::End { request_id: request, cause, refusal: None, remarks: vec![Text::lossy("a reason")] },
+        );
     }
     assert!(world.state.authority.queue.is_empty());
     let withdrawn = stored[0].clone();

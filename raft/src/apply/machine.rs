@@ -19,7 +19,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
 use futures::{Stream, TryStreamExt};
 use openraft::storage::{EntryResponder, RaftStateMachine};
 use openraft::{EntryPayload, OptionalSend, RaftSnapshotBuilder};
-use redlatch_journal::{EntryResults, EntryId, State};
+use redlatch_journal::{EntryId, EntryResults, State};
 use redlatch_store::{Durability, Engine, Family, StorageFault, WriteBatch};
 use redlatch_types::NodeId;
 use redlatch_types::chain::TrustedRoster;

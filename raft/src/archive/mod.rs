@@ -18,7 +18,7 @@
 pub(crate) mod folder;
 
 use redlatch_base::exit;
-use redlatch_journal::tiles::{TileContent, TILE_WIDTH, Tile};
+use redlatch_journal::tiles::{TILE_WIDTH, Tile, TileContent};
 use redlatch_store::{Engine, FORMAT_KEY, Family, FormatRecord, StorageFault, WriteBatch, framed, unframed};
 use redlatch_tiles::{TileFolder, TileFolderError};
 use redlatch_types::tree::{self, Frontier, NodeIndex};

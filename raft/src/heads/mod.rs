@@ -155,7 +155,11 @@ impl TreeHeadKeys {
         let time_s = tree_head.time_ms / 1_000;
         // A log signature states `Signed`, and a cosignature states `Observed` with its time.
         match (signed, observed) {
-            (Ok(SignatureMeaning::Signed), Ok(SignatureMeaning::Observed { time_s: signed_s })) if signed_s == time_s => Ok(()),
+            (Ok(SignatureMeaning::Signed), Ok(SignatureMeaning::Observed { time_s: signed_s }))
+                if signed_s == time_s =>
+            {
+                Ok(())
+            }
             _ => Err(BadTreeHead::Signature),
         }
     }

@@ -27,7 +27,7 @@ use redlatch_types::NodeId;
 use redlatch_types::limits::{BATCH_BYTES_MAX, BATCH_COMMANDS_MAX, COMMAND_BYTES_MAX};
 use tokio::sync::{Notify, oneshot};
 
-use redlatch_journal::{Command, EntryId, CommandOutcome};
+use redlatch_journal::{Command, CommandOutcome, EntryId};
 
 use crate::log::applied::AppliedEntry;
 

@@ -3,7 +3,7 @@
 
 use std::ops::Range;
 
-use redlatch_journal::{EntryId, CommandOutcome};
+use redlatch_journal::{CommandOutcome, EntryId};
 use redlatch_types::event::Event;
 use redlatch_types::records::MissionBasis;
 
@@ -72,12 +72,14 @@ mod tests {
     }
 
     fn opened() -> Event {
-        Event::Mission { record: Box::new(MissionEventRecord {
-            mission: MissionNumber(1),
-            event_number: 4,
-            change: MissionChange::Opened,
-            basis: MissionBasis::Journal,
-        }) }
+        Event::Mission {
+            record: Box::new(MissionEventRecord {
+                mission: MissionNumber(1),
+                event_number: 4,
+                change: MissionChange::Opened,
+                basis: MissionBasis::Journal,
+            }),
+        }
     }
 
     /// Otherwise a repeated command would show the leaf of a mission as its own.

@@ -7,9 +7,9 @@
 //! | `peers`, `memory` | the rules of the peer table, and the table of a running node |
 //! | `floor` | the vote with which a node returns after it has lost data |
 
+pub mod connections;
 pub(crate) mod floor;
 pub(crate) mod history;
-pub mod connections;
 pub mod memory;
 pub mod peers;
 pub mod wire;

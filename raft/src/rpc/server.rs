@@ -572,7 +572,8 @@ impl<E: Engine> SharedNode<E> {
         }
         let (scope, epoch, tick) = self.machine.read(|state| {
             let governance = state.authority.governance.as_ref()?;
-            let scope = SignatureScope { organism_id: governance.organism_id, organism_epoch: governance.organism_epoch };
+            let scope =
+                SignatureScope { organism_id: governance.organism_id, organism_epoch: governance.organism_epoch };
             Some((scope, governance.roster.roster_epoch, state.authority.clock.tick))
         })?;
         if epoch != roster_epoch || previous_tick < tick {

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
-use redlatch_base::routine::{RoutinePlan, Routine, Routines};
+use redlatch_base::routine::{Routine, RoutinePlan, Routines};
 use redlatch_base::world;
 use redlatch_journal::IndexKey;
 use redlatch_proto::v1;

@@ -25,7 +25,7 @@ use std::time::Duration;
 
 use redlatch_base::routine::{RoutinePlan, Routines};
 use redlatch_base::{exit, world};
-use redlatch_journal::tiles::{self, TileContent, TILE_WIDTH, Tile};
+use redlatch_journal::tiles::{self, TILE_WIDTH, Tile, TileContent};
 use redlatch_model::settings::ArchiveSettings;
 use redlatch_store::{Durability, Engine, StorageFault};
 use redlatch_tiles::{TileFolder, TileFolderError};
@@ -76,8 +76,10 @@ pub(crate) async fn run<E: Engine>(
     routines: Routines,
 ) {
     // The first pass over a long journal can take hours.
-    let plan =
-        RoutinePlan { silence_max: Some(Duration::from_secs(24 * 3_600)), ..RoutinePlan::new("archive", "use its archive folder") };
+    let plan = RoutinePlan {
+        silence_max: Some(Duration::from_secs(24 * 3_600)),
+        ..RoutinePlan::new("archive", "use its archive folder")
+    };
     let routine = routines.add(plan, "");
     let copier = Arc::new(LeafCopier {
         archive: shared.archive.clone(),

@@ -13,7 +13,7 @@ use redlatch_types::NodeId;
 use redlatch_types::chain::TrustedRoster;
 use redlatch_types::policy::RequiredSigners;
 use redlatch_types::receipt::{Receipt, verify_for};
-use redlatch_types::records::{Roster, RosterPayload, NodeSeat};
+use redlatch_types::records::{NodeSeat, Roster, RosterPayload};
 
 use super::world::{Cluster, Persons, roster_node, run};
 
@@ -388,7 +388,9 @@ fn the_next_leader_finishes_a_membership_step() {
         promote_an_offline_node(&cluster, &mut persons).await;
         let leader = cluster.leader().await;
         let node = cluster.node(leader).await;
-        cluster.until("the leader waits", || node.metrics().step == Some(MembershipStep::AwaitCatchUp(NodeId(4)))).await;
+        cluster
+            .until("the leader waits", || node.metrics().step == Some(MembershipStep::AwaitCatchUp(NodeId(4))))
+            .await;
         cluster.checkpoint().await;
         cluster.power_loss(leader).await;
         cluster.add(4);

@@ -8,7 +8,7 @@ use redlatch_base::world::timeout;
 use redlatch_raft::planted::Bug;
 use redlatch_raft::proposal_queues::CommandClass;
 use redlatch_types::NodeId;
-use redlatch_types::records::{Roster, NodeSeat};
+use redlatch_types::records::{NodeSeat, Roster};
 
 use super::promises::{Promises, last_synced, synced_log};
 use super::world::{Cluster, first_failure};

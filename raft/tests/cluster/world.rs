@@ -24,13 +24,13 @@ use redlatch_raft::planted::Bug;
 use redlatch_raft::proposal_queues::{CommandClass, CommittedCommand, ProposeError, ProposerLimits};
 use redlatch_raft::read_point::{ReadPoint, ReadPointError};
 use redlatch_raft::shared::WallClock;
-use redlatch_store::{SimDiskImage, SimDisk, SimEngine};
+use redlatch_store::{SimDisk, SimDiskImage, SimEngine};
 use redlatch_types::chain::TrustedRoster;
 use redlatch_types::command::RawCommand;
 use redlatch_types::event::Acceptance;
 use redlatch_types::policy::Policy;
 use redlatch_types::records::{
-    ActionPayload, Genesis, Grievance, GrievanceCause, Rejoin, Roster, RosterNode, RosterPayload, NodeSeat,
+    ActionPayload, Genesis, Grievance, GrievanceCause, NodeSeat, Rejoin, Roster, RosterNode, RosterPayload,
 };
 use redlatch_types::{Canonical, Digest, Envelope, NodeId};
 
@@ -562,7 +562,10 @@ impl Cluster {
     pub(crate) async fn hold_unlatched_red(&self, id: u64) {
         let node = self.node(id).await;
         let held = |_: &State| {
-            Some(UnlatchedReds { reds: BTreeSet::from([Digest::of(b"a RED")]), command: b"a LatchRed command".to_vec() })
+            Some(UnlatchedReds {
+                reds: BTreeSet::from([Digest::of(b"a RED")]),
+                command: b"a LatchRed command".to_vec(),
+            })
         };
         self.handles[&id].spawn(async move { node.watch_leader(held).await });
     }

@@ -32,7 +32,7 @@ use minicbor::{Decode, Encode};
 use redlatch_base::Ignore;
 use redlatch_base::exit::{ExitCode, ProcessError};
 use redlatch_base::file::{self, Access, FileError};
-use redlatch_journal::tiles::{self, BadTile, TileContent, Tile};
+use redlatch_journal::tiles::{self, BadTile, Tile, TileContent};
 use redlatch_types::event::Event;
 use redlatch_types::note::Note;
 use redlatch_types::receipt::Receipt;

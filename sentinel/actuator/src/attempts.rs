@@ -25,13 +25,13 @@ use std::collections::BTreeMap;
 
 use minicbor::{Decode, Encode};
 use redlatch_types::command::RawCommand;
-use redlatch_types::event::{Acceptance, RedArrival, Event};
+use redlatch_types::event::{Acceptance, Event, RedArrival};
 use redlatch_types::mandate::Mandate;
 use redlatch_types::proven::ProvenEvent;
-use redlatch_types::records::{Intent, AttemptParameters, RedLatchReceipt, SafetyActionIntent, SafetyCapability};
+use redlatch_types::records::{AttemptParameters, Intent, RedLatchReceipt, SafetyActionIntent, SafetyCapability};
 use redlatch_types::{
-    AutonomyEpoch, Canonical, Digest, Envelope, IntentDigest, LatchNumber, NotCanonical, Refusal, SignatureScope, SigningKey,
-    TransactionId,
+    AutonomyEpoch, Canonical, Digest, Envelope, IntentDigest, LatchNumber, NotCanonical, Refusal, SignatureScope,
+    SigningKey, TransactionId,
 };
 
 use crate::planted::Bug;

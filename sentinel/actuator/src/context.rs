@@ -21,18 +21,19 @@ use rand_core::RngCore;
 use redlatch_base::failpoint;
 use redlatch_base::key_value::Store;
 use redlatch_base::world::{self, Monotonic};
-use redlatch_link::follow::{ProvenLatches, FollowerTrust};
+use redlatch_link::follow::{FollowerTrust, ProvenLatches};
 use redlatch_link::nodes::Nodes;
 use redlatch_service::alarm::MustExit;
 use redlatch_service::stored_state::StoredState;
 use redlatch_types::command::RawCommand;
-use redlatch_types::event::{Acceptance, RedArrival, Event, StopInForce};
+use redlatch_types::event::{Acceptance, Event, RedArrival, StopInForce};
 use redlatch_types::in_force::HistoryStart;
 use redlatch_types::proven::ProvenEvent;
 use redlatch_types::records::{Intent, PulseConfirmation};
 use redlatch_types::sign::CannotSign;
 use redlatch_types::{
-    AutonomyEpoch, Canonical, Digest, Envelope, StopNumber, IntentDigest, LatchNumber, Refusal, SignatureScope, SigningKey,
+    AutonomyEpoch, Canonical, Digest, Envelope, IntentDigest, LatchNumber, Refusal, SignatureScope, SigningKey,
+    StopNumber,
 };
 use tokio::sync::Notify;
 

@@ -16,7 +16,7 @@ use redlatch_base::Ignore;
 use redlatch_base::key_value::Store;
 use redlatch_base::routine::Routine;
 use redlatch_base::world::{self, Monotonic};
-use redlatch_link::follow::{EventBatch, FollowedEvent, Follower, SyncState, EventInterest, freeze_leaf_key};
+use redlatch_link::follow::{EventBatch, EventInterest, FollowedEvent, Follower, SyncState, freeze_leaf_key};
 use redlatch_service::alarm::MustExit;
 use redlatch_service::diagnostics::Condition;
 use redlatch_service::pins::ExpectedParty;
@@ -148,8 +148,11 @@ impl<S: Store> JournalReader<S> {
         }
         self.has_more = false;
         let is_idle = !(is_notified || has_active_stop || self.lacks_intent);
-        let read =
-            if is_idle { self.follower.read_batch_if_changed(wanted).await } else { self.follower.read_batch(wanted).await };
+        let read = if is_idle {
+            self.follower.read_batch_if_changed(wanted).await
+        } else {
+            self.follower.read_batch(wanted).await
+        };
         match read {
             Ok(batch) => {
                 self.following.succeeded();

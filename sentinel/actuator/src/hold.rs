@@ -27,11 +27,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use minicbor::{Decode, Encode};
-use redlatch_types::event::{Event, StopInForce, StopCause};
+use redlatch_types::event::{Event, StopCause, StopInForce};
 use redlatch_types::mandate::covers;
 use redlatch_types::proven::ProvenEvent;
 use redlatch_types::records::{Intent, JournalRecovery, PermitBeat, RedScope, SentinelBeat, SentinelHealth};
-use redlatch_types::{Bytes, Canonical, Digest, StopNumber, OutboxEpoch, PublicKey};
+use redlatch_types::{Bytes, Canonical, Digest, OutboxEpoch, PublicKey, StopNumber};
 
 use crate::verify_red::{AuthenticBeat, AuthenticRed};
 

@@ -8,7 +8,7 @@ use minicbor::{Decode, Encode};
 use redlatch_base::key_value::{Pair, Store, StoreError, Table, clear};
 use redlatch_link::follow::StoredTrust;
 use redlatch_types::event::StopInForce;
-use redlatch_types::{Canonical, StopNumber, LatchNumber};
+use redlatch_types::{Canonical, LatchNumber, StopNumber};
 
 use crate::attempts::StopInProgress;
 use crate::hold::{Hold, NO_RED, RedChainPosition};

@@ -5,7 +5,7 @@ use redlatch_actuator::SafetyCommand;
 use redlatch_actuator::attempts::{AttemptEffect, AttemptStage, LatchRefused, StopInProgress, StuckStop};
 use redlatch_base::Ignore;
 use redlatch_types::command::RawCommand;
-use redlatch_types::event::{Acceptance, RedArrival, Event};
+use redlatch_types::event::{Acceptance, Event, RedArrival};
 use redlatch_types::mandate::{Mandate, NegativeVerb};
 use redlatch_types::records::*;
 use redlatch_types::*;
@@ -303,9 +303,16 @@ fn starts_a_stop_only_if_the_latch_matches_its_red() {
     let mut fresh = World::new();
     fresh.freeze_landing(MAIN, 0, 7);
     fresh.latch(red);
-    let Event::RedLatched { receipt, arrival: place, stop: ground, envelope } = last_event(&fresh) else { unreachable!() };
+    let Event::RedLatched { receipt, arrival: place, stop: ground, envelope } = last_event(&fresh) else {
+        unreachable!()
+    };
     let start_stop = |receipt: &RedLatchReceipt, place, envelope: &Envelope, source: bool| {
-        let event = Event::RedLatched { receipt: Box::new(receipt.clone()), arrival: place, stop: ground.clone(), envelope: envelope.clone() };
+        let event = Event::RedLatched {
+            receipt: Box::new(receipt.clone()),
+            arrival: place,
+            stop: ground.clone(),
+            envelope: envelope.clone(),
+        };
         let mut actuator = Actuator::new(&fresh);
         let source = source.then(|| fresh.intent(intent));
         let mut out: Vec<AttemptEffect> = Vec::new();

@@ -6,7 +6,7 @@ use redlatch_actuator::hold::{
 };
 use redlatch_actuator::verify_red::NotAuthentic;
 use redlatch_types::command::RawCommand;
-use redlatch_types::event::{Event, StopInForce, StopCause};
+use redlatch_types::event::{Event, StopCause, StopInForce};
 use redlatch_types::mandate::NegativeVerb;
 use redlatch_types::proven::ProvenEvent;
 use redlatch_types::records::*;
@@ -480,8 +480,11 @@ fn a_root_act_holds_everything_until_its_reset() {
             added_policies: Vec::new(),
             recovery: None,
         };
-        let ground =
-            StopInForce { number: StopNumber(5), scopes: vec![RedScope::Everything], cause: StopCause::RootAct { number: 1 } };
+        let ground = StopInForce {
+            number: StopNumber(5),
+            scopes: vec![RedScope::Everything],
+            cause: StopCause::RootAct { number: 1 },
+        };
         let envelope = Envelope::sign(bench.world.scope(), &key(journal::ROOT), &act);
         Event::RootActed { act: Box::new(act), stop: Some(ground), envelope }
     };

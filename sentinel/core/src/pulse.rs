@@ -50,7 +50,8 @@ impl Pulses {
     /// Records the proof that a pulse arrived. Returns the time at which the pulse was sent. `None` if the event
     /// is not about a pending pulse of this process.
     pub fn handle_event(&mut self, event: &ProvenEvent) -> Option<u64> {
-        let Event::StopPathProven { pulse_time: pulse_state_time, recorded_at: arrival_state_time, .. } = event.event() else {
+        let Event::StopPathProven { pulse_time: pulse_state_time, recorded_at: arrival_state_time, .. } = event.event()
+        else {
             return None;
         };
         let sent_at = self.sent.get(pulse_state_time).copied()?;

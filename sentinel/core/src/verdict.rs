@@ -404,7 +404,13 @@ impl IntentJudge {
 
     /// Builds the verdict. Its fields come from the frozen intent, and its times from proven state
     /// time.
-    fn verdict(&self, facts: &FreezeFacts<'_>, ids: VerdictIds, verdict: VerdictKind, reason: Option<Text>) -> JudgeEffect {
+    fn verdict(
+        &self,
+        facts: &FreezeFacts<'_>,
+        ids: VerdictIds,
+        verdict: VerdictKind,
+        reason: Option<Text>,
+    ) -> JudgeEffect {
         let Event::Frozen { digest, intent, .. } = facts.freeze.event() else {
             return JudgeEffect::NoVerdict(NoVerdictReason::NotAFreeze);
         };

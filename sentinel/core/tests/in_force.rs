@@ -1,7 +1,7 @@
 //! Tests that a follower of the journal computes the same terms in force as the journal itself.
 
-use redlatch_types::event::{Event, StopInForce, StopCause};
-use redlatch_types::in_force::{GovernanceUpdate, GovernanceInForce, NotApplied};
+use redlatch_types::event::{Event, StopCause, StopInForce};
+use redlatch_types::in_force::{GovernanceInForce, GovernanceUpdate, NotApplied};
 use redlatch_types::proven::ProvenEvent;
 use redlatch_types::records::*;
 use redlatch_types::*;
@@ -109,8 +109,11 @@ fn followed_terms_match_the_journals_terms() {
 fn root_act_event(world: &World, signer: u8, change: impl FnOnce(&mut RootAct)) -> Event {
     let mut act = journal::next_root_act(world);
     change(&mut act);
-    let ground =
-        StopInForce { number: StopNumber(1), scopes: vec![RedScope::Everything], cause: StopCause::RootAct { number: act.number } };
+    let ground = StopInForce {
+        number: StopNumber(1),
+        scopes: vec![RedScope::Everything],
+        cause: StopCause::RootAct { number: act.number },
+    };
     let envelope = Envelope::sign(world.scope(), &key(signer), &act);
     Event::RootActed { act: Box::new(act), stop: Some(ground), envelope }
 }
@@ -261,10 +264,12 @@ fn ignores_changes_that_are_out_of_order() {
         other(&mut pinned);
         assert_eq!(taken(&changed(&pinned)), Err(NotApplied::OtherPins));
     }
-    let stranger = Event::ConstitutionAmended { constitution: Box::new(Constitution {
-        previous_constitution_digest: digest("another"),
-        ..known.constitution.clone()
-    }) };
+    let stranger = Event::ConstitutionAmended {
+        constitution: Box::new(Constitution {
+            previous_constitution_digest: digest("another"),
+            ..known.constitution.clone()
+        }),
+    };
     assert_eq!(taken(&stranger), Err(NotApplied::OutOfOrder));
     assert_eq!(taken(&root_act_event(&world, ROOT, |_| {})), Ok(GovernanceUpdate::Root));
     assert_eq!(taken(&root_act_event(&world, AGENT, |_| {})), Err(NotApplied::NotByTheRoot));

@@ -12,7 +12,8 @@ use crate::world::*;
 fn show_proof(pulses: &mut Pulses, as_of: u64, known_at: u64) {
     let scope = World::new().scope();
     let pulse = Envelope::sign(scope, &key(SENTINEL), &TestPulse { state_time: as_of });
-    let event = Event::StopPathProven { pulse_time: as_of, recorded_at: known_at, pulse: pulse.clone(), confirmation: pulse };
+    let event =
+        Event::StopPathProven { pulse_time: as_of, recorded_at: known_at, pulse: pulse.clone(), confirmation: pulse };
     pulses.handle_event(&prove(scope, &event));
 }
 

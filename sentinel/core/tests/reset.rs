@@ -133,8 +133,11 @@ impl Bench {
         latch.0
     }
     fn ask(&mut self, digest: IntentDigest) -> (Result<VerdictKind, NoVerdictReason>, Vec<RuleFinding>) {
-        let event =
-            self.world.events.iter().find(|event| matches!(event, Event::Frozen { digest: frozen, .. } if *frozen == digest));
+        let event = self
+            .world
+            .events
+            .iter()
+            .find(|event| matches!(event, Event::Frozen { digest: frozen, .. } if *frozen == digest));
         let freeze = prove(self.world.scope(), event.unwrap());
         let fresh = VerdictIds { verdict_id: self.world.unused_digest(), nonce: self.world.unused_digest() };
         let facts = FreezeFacts {

@@ -8,7 +8,7 @@ use std::time::Duration;
 use redlatch_base::Role;
 use redlatch_base::transport::Dialer;
 use redlatch_journal::authority::Governance;
-use redlatch_link::follow::{FollowedEvent, Follower, ReadPoint, SyncState, FollowerTrust, EventInterest};
+use redlatch_link::follow::{EventInterest, FollowedEvent, Follower, FollowerTrust, ReadPoint, SyncState};
 use redlatch_types::event::Event;
 use redlatch_types::in_force::{ActiveKey, GovernanceInForce};
 use redlatch_types::policy::Policy;

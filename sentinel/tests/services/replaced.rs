@@ -13,7 +13,7 @@ use redlatch_service::store::SimDisk;
 use redlatch_types::event::Event;
 use redlatch_types::records::*;
 use redlatch_types::roster_chain::RosterChain;
-use redlatch_types::{Canonical, Digest, Envelope, StopNumber, OutboxEpoch};
+use redlatch_types::{Canonical, Digest, Envelope, OutboxEpoch, StopNumber};
 
 use crate::parties::{Parties, red_of, reserve_port};
 use crate::wait_until;

@@ -6,7 +6,7 @@ use redlatch_proto::v1;
 use redlatch_sentinel::rules::RulesConfig;
 use redlatch_sentinel::signals::SignalConfig;
 use redlatch_types::records::*;
-use redlatch_types::{StopNumber, IntentDigest};
+use redlatch_types::{IntentDigest, StopNumber};
 
 use crate::parties::Parties;
 use crate::{cluster, wait_until};

@@ -244,8 +244,10 @@ async fn hidden_latches_keep_hold_as_wide_as_it_is() {
     parties.cluster.lock().hidden_from = Some(end);
     let (_actuator, narrowed) = parties.actuator().await;
     let (_sentinel, compared) = parties.sentinel("repo:refs/heads/").await;
-    wait_until("beating", || async { parties.permit().await.is_ok_and(|beat| beat.sentinel == SentinelHealth::Beating) })
-        .await;
+    wait_until("beating", || async {
+        parties.permit().await.is_ok_and(|beat| beat.sentinel == SentinelHealth::Beating)
+    })
+    .await;
     // A majority reports a latch that no node shows. The actuator keeps asking.
     let asked = |node| parties.cluster.received("status", node);
     let before: usize = (1..=3).map(asked).sum();
@@ -371,7 +373,8 @@ async fn a_sentinel_without_its_token_is_silent_and_delivers_its_stored_order_la
     token.set_removed(true);
     assert!(parties.evaluate(intent).await.unwrap_err().message().contains("the token is removed"));
     wait_until("not ready", || async { !readiness.is_ready() }).await;
-    wait_until("silent", || async { parties.permit().await.is_ok_and(|it| it.sentinel == SentinelHealth::Silent) }).await;
+    wait_until("silent", || async { parties.permit().await.is_ok_and(|it| it.sentinel == SentinelHealth::Silent) })
+        .await;
     assert!(parties.raise(1, agent()).await.unwrap_err().message().contains("RED 1 is stored"));
     sentinel.stop().await;
     parties.sentinel_disk.crash();

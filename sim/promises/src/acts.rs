@@ -363,7 +363,11 @@ impl ActTracker {
             }
             // The remaining changes can be acts only from `SCOPE_LEVEL` on.
             _ if !has_full_scopes => return None,
-            (MissionChange::Spent { .. } | MissionChange::Run { change: RunChange::Reserved { .. } | RunChange::Ready(_), .. }, _)
+            (
+                MissionChange::Spent { .. }
+                | MissionChange::Run { change: RunChange::Reserved { .. } | RunChange::Ready(_), .. },
+                _,
+            )
             | (MissionChange::Proven { .. }, MissionBasis::Evidence(_)) => {}
             (
                 MissionChange::Confirmed { .. } | MissionChange::Proven { .. } | MissionChange::BranchUnblocked { .. },

@@ -13,7 +13,7 @@
 #![forbid(unsafe_code)]
 
 pub mod acts;
-pub mod facts;
 pub mod branches;
+pub mod facts;
 pub mod latches;
 pub mod steps;

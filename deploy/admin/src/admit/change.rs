@@ -17,8 +17,8 @@ use redlatch_client::propose::grants::{BUDGET, LIFE_S};
 use redlatch_types::limits::DAY_MS;
 use redlatch_types::records::{
     ActionClass, ActionPayload, ActorKind, AddedRepository, AdmitPayload, AutonomyGrant, ClientIdentity,
-    EFFECTOR_SCHEME, EnrolledKey, KeyPayload, NodeJoining, ORGANISM_REALM, PromotionPayload, RepositoryPayload,
-    ResourceScope, RiskClass, RosterNode, RosterPayload, NodeSeat, SubjectPayload, Text, Tier, TlsAdmission,
+    EFFECTOR_SCHEME, EnrolledKey, KeyPayload, NodeJoining, NodeSeat, ORGANISM_REALM, PromotionPayload,
+    RepositoryPayload, ResourceScope, RiskClass, RosterNode, RosterPayload, SubjectPayload, Text, Tier, TlsAdmission,
 };
 use redlatch_types::roster_chain::RosterChain;
 use redlatch_types::{Bytes, Digest, Name, SubjectId};
@@ -391,7 +391,9 @@ impl AdmissionBuilder<'_> {
             Some(subject.actor_kind) == party.role.actor_kind() && is_same(&party.name, &[subject.public_key])
         });
         Ok(match (node, verifier, subject) {
-            (Some(node), ..) => ActionPayload::RosterChange(Box::new(RosterPayload::Readmit { node_id: node.node_id, admission })),
+            (Some(node), ..) => {
+                ActionPayload::RosterChange(Box::new(RosterPayload::Readmit { node_id: node.node_id, admission }))
+            }
             (_, Some(seat), _) => {
                 let mut seats = roster.verifiers.clone();
                 seats[seat].admission = Some(admission);

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use redlatch_client::answer::ProposedIntent;
 use redlatch_client::propose::{CheckEdit, ProposalOptions};
-use redlatch_client::{WithFollowUp, Client, Failure, Reporter};
+use redlatch_client::{Client, Failure, Reporter, WithFollowUp};
 use redlatch_types::records::CheckRule;
 
 use super::survey::{CheckCommands, ProjectSurvey};
@@ -52,9 +52,9 @@ pub async fn propose(
     let tried = match (choice, edit.check_to_try(&rules)) {
         (TrialChoice::Always, _) => {
             let chosen = client.choose_checkout(&edit, run).await?;
-trial::report(&chosen.trial, reporter);
-edit = chosen.edit;
-Some(chosen.trial)
+            trial::report(&chosen.trial, reporter);
+            edit = chosen.edit;
+            Some(chosen.trial)
         }
         (TrialChoice::IfNeeded, Some(check)) => trial::report_outcome(&check, run(&check).await, reporter),
         (TrialChoice::Never, Some(check)) => {

@@ -7,7 +7,9 @@ use std::process::Command;
 use redlatch_client::git::{Git, USUAL_DEFAULTS};
 use redlatch_client::propose::Check;
 use redlatch_client::{Reporter, environment, escape};
-use redlatch_project::{ProjectCommands, ProjectFiles, InstalledNames, Omission, JobOrigin, DetectedProject, OmissionReason};
+use redlatch_project::{
+    DetectedProject, InstalledNames, JobOrigin, Omission, OmissionReason, ProjectCommands, ProjectFiles,
+};
 use redlatch_types::records::TEXT_LEN_MAX;
 
 use super::toolchains::UserMachine;
@@ -219,12 +221,18 @@ fn python_version() -> String {
 /// One sentence for omissions with the same reason.
 fn describe_omissions(omissions: &[Omission]) -> String {
     let start = omissions.first().map_or("", |omission| match omission.reason {
-        OmissionReason::MissingProgram => "WARNING: install these programs, which the job starts and this machine lacks",
-        OmissionReason::MissingService => "WARNING: the check cannot start these services here, so their tests may fail",
+        OmissionReason::MissingProgram => {
+            "WARNING: install these programs, which the job starts and this machine lacks"
+        }
+        OmissionReason::MissingService => {
+            "WARNING: the check cannot start these services here, so their tests may fail"
+        }
         OmissionReason::Unreadable => "WARNING: not read, because it is too large or no valid YAML",
         OmissionReason::Remote => "not read, because it lies in another repository",
         OmissionReason::OtherFiles => "left out, because it needs files of another job or repository",
-        OmissionReason::TooLong => "WARNING: left out, because the command would be too long; move the steps into a script",
+        OmissionReason::TooLong => {
+            "WARNING: left out, because the command would be too long; move the steps into a script"
+        }
         OmissionReason::NotOneLine => "left out, because it does not fit on one line of a shell",
         OmissionReason::Secret => "left out, because it needs a secret",
         OmissionReason::UnknownValue => "left out, because it needs a value that only the forge has",

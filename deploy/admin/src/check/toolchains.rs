@@ -301,7 +301,8 @@ mod tests {
         let path = ["app/bin", "app/.venv/bin", ".cargo/bin", ".docker/bin", ".local/bin", ".nvm/v20/bin", "sdk/bin"]
             .map(inside);
         let path = std::env::join_paths(path).expect("plain").into_string().ok();
-        let names = InstalledNames { modules: ["calc".to_owned()].into(), has_src: true, packages: ["calc".to_owned()].into() };
+        let names =
+            InstalledNames { modules: ["calc".to_owned()].into(), has_src: true, packages: ["calc".to_owned()].into() };
         let machine = UserMachine {
             variables: &|name| match name {
                 "HOME" => Some(home.display().to_string()),

@@ -14,7 +14,7 @@ use redlatch_base::file::{self, Access, FileError};
 use redlatch_base::world::{self, Monotonic};
 use redlatch_client::in_force::InForce;
 use redlatch_client::propose::{Check, lacks_setup_hosts};
-use redlatch_client::trial::{COMMAND, TrialRequest, Trial};
+use redlatch_client::trial::{COMMAND, Trial, TrialRequest};
 use redlatch_client::{Client, Failure, Reporter, escape};
 use redlatch_types::Canonical;
 use redlatch_types::records::{CheckRule, RefProtection};

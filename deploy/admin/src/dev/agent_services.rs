@@ -18,8 +18,8 @@ use redlatch_types::records::Tier;
 use toml::{Table, Value};
 use zeroize::Zeroizing;
 
-use super::reconfigure::{self, OperatorView};
 use super::process::run_tool;
+use super::reconfigure::{self, OperatorView};
 use crate::check::toolchains::{VariableReader, outermost};
 use crate::check::trial::read_sandbox;
 use crate::found::configs::runner;
@@ -208,7 +208,8 @@ impl AgentService {
     /// If an evidence rule is in force, the worker must earn that tier instead.
     async fn admit(&self, organism: &Path, operator: &CommonOptions) -> Result<(), Failure> {
         let OperatorView { client, rules, .. } = OperatorView::fetch(operator).await?;
-        let mut arguments = vec!["admit", &self.name, "--new", "agent", "--repository", reconfigure::repository(&client)];
+        let mut arguments =
+            vec!["admit", &self.name, "--new", "agent", "--repository", reconfigure::repository(&client)];
         let is_worker = self.provider.role == WORKER;
         // A grant needs a dataset and a rollback plan. The file `DEVELOPMENT` stands in for both.
         let placeholder = organism.join("DEVELOPMENT").display().to_string();

@@ -17,8 +17,8 @@ use redlatch_types::records::{
 };
 use redlatch_types::{Digest, SubjectId};
 
-use super::reconfigure;
 use super::process::run_tool;
+use super::reconfigure;
 use crate::approvers;
 use crate::found::enrolment::check_name;
 

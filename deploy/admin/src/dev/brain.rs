@@ -13,9 +13,9 @@ use redlatch_client::propose::{ProposedChange, ServedPaths};
 use redlatch_terminal::{CommonOptions, output};
 use redlatch_types::records::ActorKind;
 
-use super::reconfigure;
 use super::process::{DevProcess, run_tool};
 use super::processes::Processes;
+use super::reconfigure;
 use crate::found::provider::WORKER;
 use crate::kinds::{BRAIN, ProcessKind, RUNNER, configurations};
 
@@ -35,7 +35,8 @@ pub(super) async fn add(folder: &Path, operator: &CommonOptions) -> Result<(), F
     }
 
     for repository in repositories.iter().filter(|repository| rules.constitution.served_in(repository).is_none()) {
-        let change = ProposedChange::Serve(ServedPaths { repository: repository.to_string(), paths: vec!["**".to_owned()] });
+        let change =
+            ProposedChange::Serve(ServedPaths { repository: repository.to_string(), paths: vec!["**".to_owned()] });
         reconfigure::propose_and_approve(folder, operator, &change).await?;
         output::note(&format!(
             "agents may ask the brain about every file of {repository}; redlatch propose brain limits that"

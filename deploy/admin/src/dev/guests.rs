@@ -4,11 +4,11 @@
 use std::path::Path;
 
 use redlatch_client::Failure;
-use redlatch_client::propose::{ProposedChange, ForgeRules};
+use redlatch_client::propose::{ForgeRules, ProposedChange};
 use redlatch_terminal::{CommonOptions, output};
 
-use super::reconfigure;
 use super::process::run_tool;
+use super::reconfigure;
 
 /// The subject in whose name these accounts ask.
 const GUEST: &str = "guest";

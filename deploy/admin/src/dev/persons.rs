@@ -28,7 +28,11 @@ const WAIT_SECONDS: u64 = 3_600;
 ///
 /// # Errors
 /// [`Failure`] as from [`add`].
-pub(super) async fn add_at_start(folder: &Path, keys: &mut Vec<EnrolledKey>, operator: &CommonOptions) -> Result<(), Failure> {
+pub(super) async fn add_at_start(
+    folder: &Path,
+    keys: &mut Vec<EnrolledKey>,
+    operator: &CommonOptions,
+) -> Result<(), Failure> {
     if keys.is_empty() {
         return Ok(());
     }

@@ -19,8 +19,8 @@ use redlatch_terminal::output;
 use redlatch_types::limits::RUN_PARTIES_MAX;
 use redlatch_types::records::{CheckOptions, TestProtection};
 
-use super::copy::copy;
 use super::clone_link::{REPO_FILE, identity, is_made_for};
+use super::copy::copy;
 use crate::check::survey::{CheckCommands, ProjectSurvey};
 use crate::found::configs::FORGE_FILE;
 use crate::found::configs::verifiers::GitHost;

@@ -11,15 +11,15 @@ use redlatch_base::exit::ExitCode;
 use redlatch_base::file::{self, Access, FileError};
 use redlatch_base::world::Monotonic;
 use redlatch_client::in_force::InForce;
-use redlatch_client::propose::{ProposedChange, Check, ProposalOptions, await_change};
+use redlatch_client::propose::{Check, ProposalOptions, ProposedChange, await_change};
 use redlatch_client::{Client, Failure, Reporter};
 use redlatch_terminal::{CommonOptions, output};
 use redlatch_types::IntentDigest;
 use redlatch_types::records::CheckRule;
 use toml::Table;
 
-use super::project::{DEV_CHECK_NAME, ProjectOptions};
 use super::clone_link::made_for;
+use super::project::{DEV_CHECK_NAME, ProjectOptions};
 use crate::approvers::{self, APPROVAL_TIMEOUT};
 use crate::check::survey::ProjectSurvey;
 use crate::check::toolchains::{PROJECT_VARIABLES, end_offline_use};
@@ -30,7 +30,11 @@ use crate::kinds::{RUNNER, configurations, nodes};
 
 /// Refuses `--nodes`, `--name` and `--repository` if they differ from the existing organism. Only a new organism can
 /// take these options.
-pub(super) fn check_init_options(folder: &Path, options: &InitOptions, operator: &CommonOptions) -> Result<(), Failure> {
+pub(super) fn check_init_options(
+    folder: &Path,
+    options: &InitOptions,
+    operator: &CommonOptions,
+) -> Result<(), Failure> {
     let genesis = operator.client("operator")?.genesis;
     let is_given = |id| operator.command_line.has(id);
     let mut realms = genesis.subjects.iter().flat_map(|it| &it.scopes);
@@ -66,10 +70,15 @@ pub(super) async fn approve_and_await(folder: &Path, client: &Client, intent: In
     .map(drop)
 }
 
-pub(super) async fn propose_and_approve(folder: &Path, operator: &CommonOptions, change: &ProposedChange) -> Result<(), Failure> {
+pub(super) async fn propose_and_approve(
+    folder: &Path,
+    operator: &CommonOptions,
+    change: &ProposedChange,
+) -> Result<(), Failure> {
     // Print no progress, because those messages mention options of `redlatch propose`.
     let client = operator.current_client("operator").await?.with_reporter(Reporter::default());
-    let proposed = client.propose(change, ProposalOptions { is_for_future: true, ..ProposalOptions::default() }).await?;
+    let proposed =
+        client.propose(change, ProposalOptions { is_for_future: true, ..ProposalOptions::default() }).await?;
     approve_and_await(folder, &client.for_call().await?, proposed.answer.intent).await
 }
 
@@ -101,7 +110,11 @@ pub(super) fn repository(client: &Client) -> &str {
 }
 
 /// Changes the check and the protected refs, if they differ from what the options ask for.
-pub(super) async fn change_rules(folder: &Path, project: &ProjectOptions, operator: &CommonOptions) -> Result<(), Failure> {
+pub(super) async fn change_rules(
+    folder: &Path,
+    project: &ProjectOptions,
+    operator: &CommonOptions,
+) -> Result<(), Failure> {
     let OperatorView { client, rules, dev_check } = OperatorView::fetch(operator).await?;
     let mut changes = Vec::new();
     if project.defines_check() {

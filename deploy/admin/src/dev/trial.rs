@@ -10,7 +10,7 @@ use redlatch_base::file::{self, Access};
 use redlatch_base::world;
 use redlatch_client::git::Git;
 use redlatch_client::in_force::InForce;
-use redlatch_client::propose::{ProposedChange, Check, lacks_setup_hosts};
+use redlatch_client::propose::{Check, ProposedChange, lacks_setup_hosts};
 use redlatch_client::trial::{FILE, Trial, TrialVerdict};
 use redlatch_client::{Client, Failure, escape};
 use redlatch_terminal::{CommonOptions, output};

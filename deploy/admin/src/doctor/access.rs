@@ -10,7 +10,7 @@ use std::time::Duration;
 use std::{fs, io};
 
 use futures::future::join_all;
-use redlatch_client::answer::{Severity, DoctorFinding};
+use redlatch_client::answer::{DoctorFinding, Severity};
 use redlatch_client::client::random;
 use redlatch_client::git;
 use redlatch_gate::GateRefusal;

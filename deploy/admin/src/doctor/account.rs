@@ -103,8 +103,11 @@ impl ProbeAccount {
         command.args([unit.user, unit.group].map(|it| it.to_string()));
         for (number, (variable, file)) in keys.iter().enumerate() {
             command.env(variable, file);
-            let (kind, file) =
-                if tpm_encrypted::replaces(file) { ("sealed", tpm_encrypted::path_of(file)) } else { ("key", file.clone()) };
+            let (kind, file) = if tpm_encrypted::replaces(file) {
+                ("sealed", tpm_encrypted::path_of(file))
+            } else {
+                ("key", file.clone())
+            };
             if unit.passes_keys && belongs_to_root(&file) {
                 let copy = format!("/dev/shm/{number}.key");
                 command.arg(kind).arg(file).arg(&copy).env(variable, copy);

@@ -91,7 +91,9 @@ fn check_secrets(configuration: &Configuration) -> Vec<FailedCheck> {
     let secrets = configuration.secrets().into_iter();
     // If a secret exists both encrypted and plain, the two forms must be equal.
     secrets
-        .filter_map(|(key, path)| file::tpm_encrypted::compare(&path).err().map(failed_check).or_else(|| check(key, path)))
+        .filter_map(|(key, path)| {
+            file::tpm_encrypted::compare(&path).err().map(failed_check).or_else(|| check(key, path))
+        })
         .collect()
 }
 

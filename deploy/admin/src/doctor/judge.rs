@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use redlatch_base::validity::{CertificateHealth, Validity};
 use redlatch_client::Failure;
-use redlatch_client::answer::{Severity, DoctorFinding};
+use redlatch_client::answer::{DoctorFinding, Severity};
 use redlatch_types::limits::CLOCK_SKEW_MS_MAX;
 
 /// Less free space than this needs attention.

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use redlatch_base::exit::ProcessError;
 use redlatch_base::party::meet;
-use redlatch_base::transport::{Credentials, Dialer, TransportFailure, Link, classify_failure, status_text};
+use redlatch_base::transport::{Credentials, Dialer, Link, TransportFailure, classify_failure, status_text};
 use redlatch_base::{PeerIdentity, Role, world};
 use redlatch_proto::v1;
 use redlatch_proto::v1::authority_client::AuthorityClient;
@@ -122,7 +122,9 @@ fn skew_ms(asked_ms: u64, now_ms: u64, peer_clock_ms: u64) -> i64 {
 
 fn contact_from_status(status: &Status) -> PeerContact {
     match classify_failure(status) {
-        TransportFailure::NotTrusted(reason) => PeerContact::NotTrusted { text: reason.to_string(), next: reason.hint() },
+        TransportFailure::NotTrusted(reason) => {
+            PeerContact::NotTrusted { text: reason.to_string(), next: reason.hint() }
+        }
         TransportFailure::NeverConnected => PeerContact::Silent(status_text(status)),
         // A status with a source comes from the transport. One without a source is the peer's refusal, which is an
         // answer.

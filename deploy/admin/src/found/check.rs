@@ -428,7 +428,10 @@ pub(crate) fn tolerances(plan: &Plan) -> TolerableLosses {
     }
 }
 
-fn partition_by_need(names: impl IntoIterator<Item = String>, may_be_missing: impl Fn(&str) -> bool) -> AbsenceTolerance {
+fn partition_by_need(
+    names: impl IntoIterator<Item = String>,
+    may_be_missing: impl Fn(&str) -> bool,
+) -> AbsenceTolerance {
     let (may_be_missing, needed) = names.into_iter().partition(|it: &String| may_be_missing(it));
     AbsenceTolerance { may_be_missing, needed }
 }

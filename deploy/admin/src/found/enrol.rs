@@ -78,7 +78,8 @@ pub fn enrol(request: &Enrol) -> Result<Advised<NewEnrolment>, Failure> {
     let EnrolmentFile { enrolment, file } = create(request)?;
     let name = &enrolment.name;
     let file = file.display();
-    let answer = NewEnrolment { party: enrolment.party(), file: file.to_string(), fingerprint: enrolment.fingerprint() };
+    let answer =
+        NewEnrolment { party: enrolment.party(), file: file.to_string(), fingerprint: enrolment.fingerprint() };
     Ok(Advised::new(answer)
         .and_if(
             enrolment.role == PartyRole::Person,

@@ -24,8 +24,8 @@ use redlatch_types::limits::LATEST_LEVEL;
 use redlatch_types::pins::any_build;
 use redlatch_types::policy::Policy;
 use redlatch_types::records::{
-    ActorKind, AllowedBuilds, AttestationClass, ClientIdentity, EnrolledKey, EvidenceRequirements, Genesis,
-    ORGANISM_REALM, OrganismKind, PasskeySite, PinnedParty, Roster, RosterNode, RosterVerifier, NodeSeat, Text,
+    ActorKind, AllowedBuilds, AttestationClass, ClientIdentity, EnrolledKey, EvidenceRequirements, Genesis, NodeSeat,
+    ORGANISM_REALM, OrganismKind, PasskeySite, PinnedParty, Roster, RosterNode, RosterVerifier, Text,
 };
 use redlatch_types::{Canonical, Digest, Envelope, Name, NodeId, PublicKey, RosterEpoch, SigningKey, SubjectId};
 use serde::Serialize;

@@ -20,8 +20,8 @@
 pub mod certificates;
 pub mod configs;
 mod keys;
-pub(crate) mod party;
 mod options;
+pub(crate) mod party;
 
 use std::path::Path;
 
@@ -40,9 +40,9 @@ use super::provider::REVIEWER;
 pub(crate) use super::system::is_empty;
 use certificates::CertificateAuthority;
 use keys::PartyKeys;
-use party::identity;
 pub(crate) use options::{AgentServiceName, RelayedRepository};
 pub use options::{HostOf, InitOptions};
+use party::identity;
 
 /// What people must know about a development organism.
 pub const WARNING: &str = "WARNING: this DEVELOPMENT installation keeps all its secret keys in one folder. Do not protect anything real with it.";

@@ -39,7 +39,7 @@ use super::configs::runner::SandboxSection;
 use super::configs::{self, HostSettings, RunnerService, port};
 use super::enrolment::{self, Enrolment, PartyRole};
 use super::provider::ProviderSection;
-use super::system::{VERIFIER_SUBFOLDER, HostSystem, is_empty, sibling_program};
+use super::system::{HostSystem, VERIFIER_SUBFOLDER, is_empty, sibling_program};
 use crate::Advised;
 use crate::instance::with_unit_of;
 use allow::FirewallRequest;
@@ -121,7 +121,9 @@ fn requests(system: &HostSystem, request: &Install, public: &PublicFile) -> Host
     };
     let has_source = !request.repository.is_empty() || !request.fetch_from.is_empty();
     match role_in(&settings) {
-        Some(PartyRole::Node) if has_source && role_in(&settings.join(VERIFIER_SUBFOLDER)) == Some(PartyRole::Verifier) => {
+        Some(PartyRole::Node)
+            if has_source && role_in(&settings.join(VERIFIER_SUBFOLDER)) == Some(PartyRole::Verifier) =>
+        {
             let verifier = Install { folder: settings.join(VERIFIER_SUBFOLDER), data: None, ..request.clone() };
             let Install { folder, data, fingerprint, listen, .. } = request;
             let main = Install { folder, data, fingerprint, listen, ..Install::default() };
@@ -144,9 +146,7 @@ fn default_data(system: &HostSystem, role: PartyRole, folder: &Path) -> PathBuf 
         let config: toml::Table = std::fs::read_to_string(folder.join(format!("{role}.toml"))).ok()?.parse().ok()?;
         Some(folder.join(config.get("data").or(config.get("state"))?.as_str()?))
     };
-    installed()
-        .or_else(|| system.unit_folders(role, folder).map(|it| it.data))
-        .unwrap_or_else(|| DEFAULT_DATA.into())
+    installed().or_else(|| system.unit_folders(role, folder).map(|it| it.data)).unwrap_or_else(|| DEFAULT_DATA.into())
 }
 
 /// One party on its host, and the file that it installs.
@@ -392,7 +392,10 @@ impl<'a> PartyInstallation<'a> {
         let mut prepared = self.service.prepare()?;
         prepared.extend(self.system.write_units(&self.folder)?);
         // A verifier beside a node gets a systemd drop-in, unless it uses `DEFAULT_DATA`, which that would hide.
-        if self.service.account.is_some() && self.folder.ends_with(VERIFIER_SUBFOLDER) && self.data != Path::new(DEFAULT_DATA) {
+        if self.service.account.is_some()
+            && self.folder.ends_with(VERIFIER_SUBFOLDER)
+            && self.data != Path::new(DEFAULT_DATA)
+        {
             prepared.extend(self.system.write_verifier_drop_in()?);
         }
         let mut files =

@@ -119,7 +119,10 @@ pub fn seal(request: &SealKeys) -> Result<Vec<PathBuf>, Failure> {
 /// [`Failure`] if a key cannot be decrypted, or if its sealed and plain files differ. All sealed files then stay.
 pub fn unseal(paths: &PartyPaths) -> Result<Vec<PathBuf>, Failure> {
     let UnitCredentials { files, drop_in } = paths.credentials()?;
-    files.iter().filter(|(_, plain)| tpm_encrypted::can_decrypt(plain)).try_for_each(|(_, plain)| tpm_encrypted::compare(plain))?;
+    files
+        .iter()
+        .filter(|(_, plain)| tpm_encrypted::can_decrypt(plain))
+        .try_for_each(|(_, plain)| tpm_encrypted::compare(plain))?;
     for (_, plain) in &files {
         // `read_private` decrypts the sealed file if that has replaced the plain one.
         file::replace_file(plain, &file::read_private(plain)?, Access::Private)?;

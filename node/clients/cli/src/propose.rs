@@ -425,7 +425,11 @@ impl From<GrantChange> for ProposedChange {
                 })
             }
             GrantChange::Restore { grants, tier, justification } => {
-                ProposedChange::RestoreGrants(grants::GrantRestoration { grants, tier, justification: justification.into() })
+                ProposedChange::RestoreGrants(grants::GrantRestoration {
+                    grants,
+                    tier,
+                    justification: justification.into(),
+                })
             }
             GrantChange::Revoke { grant } => ProposedChange::RevokeGrant(grant_name(grant)),
         }

@@ -194,7 +194,9 @@ pub(crate) fn fetch(tree: &Path, source: &str, id: &impl Display, reporter: &Rep
         Err(GitError::Failed { stderr, .. }) if stderr.contains("not our ref") => {
             Err(GitError::NoCommit(id_text).into())
         }
-        Err(GitError::Failed { stderr, .. }) if reports_missing_or_bad_objects(&stderr) && completing_command().is_none() => {
+        Err(GitError::Failed { stderr, .. })
+            if reports_missing_or_bad_objects(&stderr) && completing_command().is_none() =>
+        {
             Err(GitError::NotFetched { name: id_text, reason: stderr }.into())
         }
         Err(error @ GitError::Failed { .. }) => {

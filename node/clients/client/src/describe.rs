@@ -4,7 +4,7 @@
 //! line for people.
 
 use redlatch_types::Canonical;
-use redlatch_types::event::{AuthorizationRecord, DecisionBasis, RedArrival, Event, StopInForce};
+use redlatch_types::event::{AuthorizationRecord, DecisionBasis, Event, RedArrival, StopInForce};
 use redlatch_types::records::{AbortReason, EffectOutcome, EvidenceAct, GuardedCall, RedScope};
 use redlatch_types::time::rfc3339;
 use serde_json::Value;
@@ -25,11 +25,13 @@ pub fn event_view(event: &Event) -> EventView {
         Event::Ticked { tick: number, state_time: time, readings } => {
             EventView::Ticked { tick: number.0.into(), state_time: rfc3339(*time), readings: count(readings.len()) }
         }
-        Event::QuorumKeyActivated { epoch, group_key: key, package_digest: transcript, .. } => EventView::QuorumKeyActivated {
-            key_epoch: epoch.0.into(),
-            group_key: key.to_string(),
-            public_key_package: transcript.to_string(),
-        },
+        Event::QuorumKeyActivated { epoch, group_key: key, package_digest: transcript, .. } => {
+            EventView::QuorumKeyActivated {
+                key_epoch: epoch.0.into(),
+                group_key: key.to_string(),
+                public_key_package: transcript.to_string(),
+            }
+        }
         Event::Frozen { digest, frozen_at: at, intent, .. } => {
             let land = intent.payload.land();
             let heads = intent.payload.old_and_new_head();
@@ -78,7 +80,9 @@ pub fn event_view(event: &Event) -> EventView {
         Event::Declined { intent_digest: intent, person, reason } => {
             EventView::Declined { intent: intent.to_string(), person: person.to_string(), reason: reason.to_string() }
         }
-        Event::Voided { intent_digest: intent, transaction_id: id } => EventView::Voided { intent: intent.to_string(), transaction: id.to_string() },
+        Event::Voided { intent_digest: intent, transaction_id: id } => {
+            EventView::Voided { intent: intent.to_string(), transaction: id.to_string() }
+        }
         // If the request has ended, `change` is the cause of its end.
         Event::Queue { record: event, .. } => EventView::Queue {
             request: event.request_id.to_string(),
@@ -254,7 +258,9 @@ fn authorized_view(body: &AuthorizationRecord) -> EventView {
         label: body.decision.label.to_string(),
         votes: count(body.votes().len()),
         approvers: match &body.basis {
-            DecisionBasis::Human { decision: human, .. } => Some(Vec::from_iter(human.approvers.iter().map(|it| it.as_str())).join(", ")),
+            DecisionBasis::Human { decision: human, .. } => {
+                Some(Vec::from_iter(human.approvers.iter().map(|it| it.as_str())).join(", "))
+            }
             DecisionBasis::Quorum(_) | DecisionBasis::Policy { .. } => None,
         },
         confirmations: Some(count(body.confirmations.len())).filter(|it| *it > 0),
@@ -402,7 +408,8 @@ mod tests {
         assert_eq!(line(&event_view(&event)), "tick=7 state_time=2023-11-14T22:13:20.000Z readings=0");
         let subject: SubjectId = "agent".parse().expect("a name");
         let digest = redlatch_types::Digest([0xab; 32]);
-        let event = Event::Refused { subject_id: subject, refusal: redlatch_types::Refusal::Frozen, record_digest: digest };
+        let event =
+            Event::Refused { subject_id: subject, refusal: redlatch_types::Refusal::Frozen, record_digest: digest };
         assert_eq!(line(&event_view(&event)), "subject=agent code=frozen command=abababababab…");
     }
 

@@ -14,9 +14,9 @@ use redlatch_types::HumanKeyId;
 use redlatch_types::event::StopInForce;
 use redlatch_types::limits::{ADMISSION_LEVEL, LATEST_LEVEL, TEAM_LEVEL, WORK_LEVEL};
 use redlatch_types::records::{
-    ActionClass, ActionPayload, ActorKind, AddedRepository, RootAllowance, AuthorityVariant, AutonomyGrant, ClientIdentity,
+    ActionClass, ActionPayload, ActorKind, AddedRepository, AuthorityVariant, AutonomyGrant, ClientIdentity,
     Constitution, EnrolledKey, EpochRecord, EvidenceRequirements, Genesis, Ingress, KeyPayload, ORGANISM_REALM,
-    OwnerRule, ResetPayload, Roster, SafetyKernel, SafetyState,
+    OwnerRule, ResetPayload, RootAllowance, Roster, SafetyKernel, SafetyState,
 };
 use redlatch_types::time::rfc3339;
 use redlatch_types::{Canonical, Digest, GrantId, KeyEpoch, Name, NotCanonical, Refusal, SubjectId};

@@ -269,9 +269,10 @@ fn promoted_subject(payload: &ActionPayload) -> Option<SubjectId> {
     match payload {
         ActionPayload::GrantChange(change) => match &**change {
             GrantPayload::Promote(promotion) => Some(promotion.grant.subject_id.clone()),
-            GrantPayload::Demote { .. } | GrantPayload::Revoke(_) | GrantPayload::Renew(_) | GrantPayload::Restore(_) => {
-                None
-            }
+            GrantPayload::Demote { .. }
+            | GrantPayload::Revoke(_)
+            | GrantPayload::Renew(_)
+            | GrantPayload::Restore(_) => None,
         },
         _ => None,
     }

@@ -13,7 +13,7 @@ use crate::client::Client;
 use crate::describe;
 use crate::failure::Failure;
 use crate::progress::Progress;
-use crate::tail::{TailPoll, Tail};
+use crate::tail::{Tail, TailPoll};
 
 /// How many leaves are read if the caller names no position.
 const DEFAULT_LEAVES: u64 = 20;

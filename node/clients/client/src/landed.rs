@@ -6,7 +6,7 @@
 mod contents;
 
 use redlatch_types::Bytes;
-use redlatch_types::records::{UndoneLanding, GitRef, RollbackOrder};
+use redlatch_types::records::{GitRef, RollbackOrder, UndoneLanding};
 
 use crate::client::Client;
 use crate::failure::Failure;

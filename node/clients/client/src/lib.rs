@@ -36,8 +36,7 @@
 //! | `inspect` | reading and verifying | [`status`], [`health`], [`observe`], [`manifest`], [`audit`], [`block`], [`trust_policy`] |
 //! | `services` | what enrolled services run | [`runner`], [`access`], [`attest`], [`trial`], [`duty`], [`effect`], [`carrier`], [`verification`] |
 //!
-//! The other modules are shared, and import from none of these folders. The folders may use each other, but modules
-//! never import each other in a circle.
+//! The other modules are shared, and import from none of these folders.
 //!
 //! The client has no authority of its own. It signs commands with the key of the configured subject. It either verifies
 //! what it returns, or labels it as unproven.
@@ -96,5 +95,5 @@ pub use inspect::{audit, block, health, manifest, observe, status, trust_policy}
 pub use progress::{Progress, Reporter, Step};
 pub use redlatch_base::exit::ExitCode;
 pub use redlatch_types::Refusal;
-pub use services::{access, attest, queue_driver, duty, effect, runner, trial, verification};
+pub use services::{access, attest, duty, effect, queue_driver, runner, trial, verification};
 pub use work::{brain, call, land, mission, queue, release};

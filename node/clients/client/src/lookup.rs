@@ -76,9 +76,13 @@ impl Client {
             return Ok(id);
         }
         let candidates = self.search_journal(|event| match event {
-            Event::Queue { record: queued, origination: Some(by) } if let QueueChange::Requested(request) = &queued.change => typed
-                .matches(&queued.request_id)
-                .then(|| (queued.request_id, format!("of {}", request.agent(&by.subject_id)))),
+            Event::Queue { record: queued, origination: Some(by) }
+                if let QueueChange::Requested(request) = &queued.change =>
+            {
+                typed
+                    .matches(&queued.request_id)
+                    .then(|| (queued.request_id, format!("of {}", request.agent(&by.subject_id))))
+            }
             _ => None,
         });
         typed
@@ -180,7 +184,9 @@ pub(crate) fn frozen_intent(event: &Event) -> Option<(IntentDigest, String)> {
 /// The transaction that an event begins, and a few words about it.
 fn transaction(event: &Event) -> Option<(TransactionId, String)> {
     match event {
-        Event::Prepared { transaction_id: id, transaction: prepared } => Some((*id, format!("of intent {}", prepared.binding.intent_digest))),
+        Event::Prepared { transaction_id: id, transaction: prepared } => {
+            Some((*id, format!("of intent {}", prepared.binding.intent_digest)))
+        }
         Event::RollbackOrdered { order } => {
             Some((order.transaction_id, format!("rollback of intent {}", order.intent_digest)))
         }

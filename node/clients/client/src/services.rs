@@ -2,9 +2,9 @@
 
 pub mod access;
 pub mod attest;
-pub mod queue_driver;
 pub mod duty;
 pub mod effect;
+pub mod queue_driver;
 pub mod runner;
 mod source_files;
 pub mod trial;

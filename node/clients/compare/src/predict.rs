@@ -3,7 +3,7 @@
 use redlatch_admin::dev::FirstCheck;
 use redlatch_client::answer::{PredictedOutcome, Prediction, PredictionReason, ReasonCause};
 use redlatch_client::git::ObjectId;
-use redlatch_client::runner::{LocalCandidate, DryRun, DryRunEnd};
+use redlatch_client::runner::{DryRun, DryRunEnd, LocalCandidate};
 use redlatch_client::{Failure, escape};
 use redlatch_terminal::output;
 

@@ -23,14 +23,21 @@ pub(crate) async fn objections(
     let rules = rules.map_err(|it| failed(it.to_string()))?;
     let ChangeJudgement { objections, is_only_too_large, .. } = match judge(&rules, repository, base, commit).await {
         Ok(judgement) => judgement,
-        Err(fault) if fault.is_caused_by_commit() => ChangeJudgement { objections: vec![fault.to_string()], ..ChangeJudgement::default() },
+        Err(fault) if fault.is_caused_by_commit() => {
+            ChangeJudgement { objections: vec![fault.to_string()], ..ChangeJudgement::default() }
+        }
         Err(fault) => return Err(failed(fault.to_string())),
     };
     let cause = if is_only_too_large { ReasonCause::TooLarge } else { ReasonCause::Rejected };
     Ok(objections.into_iter().map(|text| PredictionReason { cause, text, path: None }).collect())
 }
 
-async fn judge(rules: &ChangeRules, repository: &str, base: &ObjectId, commit: &ObjectId) -> Result<ChangeJudgement, GitFault> {
+async fn judge(
+    rules: &ChangeRules,
+    repository: &str,
+    base: &ObjectId,
+    commit: &ObjectId,
+) -> Result<ChangeJudgement, GitFault> {
     let [base, commit] =
         [base, commit].map(|id| objects::ObjectId::new(id.bytes()).ok_or(GitFault::Unreadable("rev-parse")));
     let base = base?;

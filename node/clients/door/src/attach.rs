@@ -20,9 +20,9 @@ use redlatch_client::git::Git;
 use redlatch_client::{ExitCode, Failure, environment};
 use redlatch_terminal::{CommonOptions, ExitResult, output};
 
+use crate::argument_types::usage;
 use crate::context;
 use crate::host::{AgentHost, AgentHostLayout, INSTRUCTION};
-use crate::argument_types::usage;
 
 /// How long the nodes may take to say whose key this is.
 const IDENTITY_TIMEOUT: Duration = Duration::from_secs(3);

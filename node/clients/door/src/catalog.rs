@@ -20,10 +20,10 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
+use crate::argument_types::{IdempotencyKey, usage};
 use crate::context::ToolContext;
 use crate::operations::{self, brain, call, inspect, landing, mission};
 use crate::reply::{JsonMembers, Next, Reply, State};
-use crate::argument_types::{IdempotencyKey, usage};
 
 /// Every call is answered within this time. Most hosts give up on a call after 60 seconds, and some after 30.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(24);

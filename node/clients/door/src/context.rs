@@ -20,8 +20,8 @@ use redlatch_types::Digest;
 use redlatch_types::records::{ActorKind, Ingress};
 use tokio::sync::{Mutex, Semaphore, watch};
 
-use crate::brain_requests::BrainRequests;
 use crate::argument_types::usage;
+use crate::brain_requests::BrainRequests;
 
 /// How long the nodes may delay the start or the end of a server.
 const START_TIMEOUT: Duration = Duration::from_secs(3);

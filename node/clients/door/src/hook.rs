@@ -19,10 +19,10 @@ use redlatch_link::json;
 use redlatch_terminal::{CommonOptions, ExitResult, output};
 use serde_json::{Value, json};
 
+use crate::argument_types::usage;
 use crate::host::AgentHost;
 use crate::input;
 use crate::reply::Next;
-use crate::argument_types::usage;
 use shell::TooDeep;
 
 /// The only exit code that blocks a call in every host.

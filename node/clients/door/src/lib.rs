@@ -13,7 +13,9 @@
 
 #![forbid(unsafe_code)]
 
+mod argument_types;
 mod attach;
+mod brain_requests;
 mod catalog;
 mod context;
 mod hook;
@@ -21,10 +23,8 @@ mod host;
 mod input;
 mod mcp;
 mod operations;
-mod brain_requests;
 mod reply;
 mod rest;
-mod argument_types;
 
 pub use attach::Attach;
 pub use attach::shell::attached_in_clone;

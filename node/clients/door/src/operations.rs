@@ -19,9 +19,9 @@ use redlatch_client::answer::CallOutcomeView;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use crate::argument_types::{IdPrefix, IdempotencyKey, MissionName, parse, usage};
 use crate::context::ToolContext;
 use crate::reply::Reply;
-use crate::argument_types::{IdPrefix, IdempotencyKey, MissionName, parse, usage};
 
 #[derive(Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]

@@ -20,9 +20,9 @@ use redlatch_terminal::{CommonOptions, ExitResult, output};
 use redlatch_types::records::Ingress;
 use tokio::net::TcpListener;
 
+use crate::argument_types::usage;
 use crate::context::{ToolContext, ToolServerOptions};
 use crate::operations::landing;
-use crate::argument_types::usage;
 use guard::RequestGuard;
 use routes::{RestRoutes, STREAM_LIFETIME};
 

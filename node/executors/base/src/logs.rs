@@ -9,8 +9,8 @@ use std::collections::BTreeMap;
 use redlatch_client::checks::log_archive;
 use redlatch_client::git::ObjectId;
 use redlatch_gate::GateError;
-use redlatch_gate::push::LOGS;
 use redlatch_gate::comparison::Refs;
+use redlatch_gate::push::LOGS;
 use redlatch_types::Digest;
 
 /// Logs are archived only once at least this many of them have refs of their own.

@@ -15,7 +15,7 @@ use redlatch_base::file::{self, Access};
 use redlatch_base::text::cut_list;
 use redlatch_base::world;
 use redlatch_client::environment;
-use redlatch_gate::effector::{CallEnding, CommittedCall, CallPrograms};
+use redlatch_gate::effector::{CallEnding, CallPrograms, CommittedCall};
 use redlatch_terminal::output::note;
 use redlatch_types::Digest;
 use redlatch_types::records::{CallExit, OutcomeKind};

@@ -19,7 +19,7 @@ use redlatch_base::world::{self, Monotonic};
 use redlatch_base::{Role, private_memory, setup};
 use redlatch_executor::config::LoadedGate;
 use redlatch_executor::queue::report;
-use redlatch_executor::service::{RETRY_PAUSE, ExecutorProcess};
+use redlatch_executor::service::{ExecutorProcess, RETRY_PAUSE};
 use redlatch_gate::effector::{candidates, execute_call, open_calls, release_builds};
 use redlatch_gate::state::GateState;
 use redlatch_gate::{GateError, gate_config_error};

@@ -23,7 +23,9 @@ use redlatch_types::receipt::Receipt;
 use redlatch_types::records::{
     CommitMarker, EffectOutcome, Intent, NodeStatement, OutcomeKind, PositiveTransaction, Text,
 };
-use redlatch_types::{Bytes, Canonical, Digest, Envelope, IntentDigest, Refusal, SignatureScope, Signed, TransactionId};
+use redlatch_types::{
+    Bytes, Canonical, Digest, Envelope, IntentDigest, Refusal, SignatureScope, Signed, TransactionId,
+};
 
 use crate::gate::Gate;
 use crate::planted::Bug;
@@ -239,7 +241,11 @@ impl Gate {
     /// - [`GateError::Refused`] if one node reports a stop, or if a majority reports that the claim
     ///   is no longer open.
     /// - [`GateError::Unavailable`] if too few nodes answer in time.
-    pub(crate) async fn fresh_status(&self, permit: &EffectPermit, scope: &SignatureScope) -> Result<Monotonic, GateError> {
+    pub(crate) async fn fresh_status(
+        &self,
+        permit: &EffectPermit,
+        scope: &SignatureScope,
+    ) -> Result<Monotonic, GateError> {
         let asked_at = Monotonic::now();
         if Bug::NodesUnasked.planted() {
             return Ok(asked_at);

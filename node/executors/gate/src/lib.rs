@@ -19,6 +19,7 @@
 //! One client or one node alone is never enough to let a push through. But one node is enough to stop a push.
 
 mod ask;
+pub mod comparison;
 pub mod config;
 pub mod effector;
 mod gate;
@@ -33,7 +34,6 @@ pub mod rollbacks;
 pub mod rules;
 pub mod state;
 pub mod subjects;
-pub mod comparison;
 mod undo;
 mod voters;
 

@@ -23,17 +23,17 @@ use redlatch_executor::config::LoadedGate;
 use redlatch_executor::sentinel::drift_text;
 use redlatch_gate::hold_line::PossibleHolds;
 use redlatch_gate::push::{BRANCHES, EVIDENCE_BYTES_MAX, LOG_BYTES_MAX};
-use redlatch_gate::{Gate, GateError, PendingWork, GateRefusal, ask_again, reconcile, settle_unstored};
+use redlatch_gate::{Gate, GateError, GateRefusal, PendingWork, ask_again, reconcile, settle_unstored};
 use redlatch_terminal::output::note;
 use redlatch_types::records::{ClientIdentity, TAGS};
 use redlatch_types::{IntentDigest, Refusal};
 
-use super::proc_receive::RefDecision;
 use super::landing::{check_and_claim, report_outcomes};
 use super::pass::Expiry;
+use super::proc_receive::RefDecision;
 use super::repository::{BareRepository, HookEnvironment};
 use super::update::{self, LandingUpdate, PushRequest, RefUpdate, STDIN_BYTES_MAX};
-use super::{proc_receive, installed, pass, probe, pusher, senders};
+use super::{installed, pass, probe, proc_receive, pusher, senders};
 
 /// How often post-receive tries to report.
 const REPORT_ATTEMPTS_MAX: usize = 3;

@@ -17,9 +17,9 @@ use redlatch_gate::push::BRANCHES;
 use redlatch_terminal::output::note;
 
 use super::account::ReceivingAccount;
-use super::proc_receive;
 use super::installed::{self, HEADER_LINE, HOOKS, HOOKS_PATH};
 use super::probe::probe;
+use super::proc_receive;
 use super::repository::BareRepository;
 use super::script::{program, quoted, script};
 

@@ -127,7 +127,11 @@ impl RefMover for DirectRefMover {
 }
 
 /// Passes the intent's payload through the parser for pushes, so that the same rules apply to the ref.
-fn landing_of(repository: &BareRepository, land: &LandPayload, intent: IntentDigest) -> Result<LandingUpdate, GateRefusal> {
+fn landing_of(
+    repository: &BareRepository,
+    land: &LandPayload,
+    intent: IntentDigest,
+) -> Result<LandingUpdate, GateRefusal> {
     let id = |bytes: &Bytes| ObjectId::parse(&hex::encode(&bytes.0), repository.format);
     let update = RefUpdate { old: id(&land.old), new: id(&land.new), reference: land.resource.reference.clone() };
     match update::requests(vec![update], &[format!("{INTENT_OPTION}{intent}")])?.pop() {

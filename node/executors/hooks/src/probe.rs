@@ -26,7 +26,7 @@ use super::account::ReceivingAccount;
 use super::installed::{self, PRE_RECEIVE};
 use super::repository::BareRepository;
 use super::update::RefUpdate;
-use super::{proc_receive, pass, pusher};
+use super::{pass, proc_receive, pusher};
 
 /// A ref name that every git refuses to create.
 const REFERENCE: &str = "refs/heads/redlatch..probe";

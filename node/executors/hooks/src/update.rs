@@ -61,7 +61,11 @@ impl LandingUpdate {
     /// The move in the form that intents use. The old id is empty if the ref must not exist.
     pub(crate) fn as_move(&self) -> RequestedMove {
         let old = self.old.as_ref().map_or(&[][..], ObjectId::bytes);
-        RequestedMove { reference: self.reference.clone(), old: Bytes(old.to_vec()), new: Bytes(self.new.bytes().to_vec()) }
+        RequestedMove {
+            reference: self.reference.clone(),
+            old: Bytes(old.to_vec()),
+            new: Bytes(self.new.bytes().to_vec()),
+        }
     }
 }
 
@@ -84,7 +88,11 @@ fn update(line: &str, format: ObjectFormat) -> Result<RefUpdate, GateRefusal> {
         }
         Ok(id)
     };
-    Ok(RefUpdate { old: id(old)?, new: id(new)?, reference: Text::new(reference).map_err(|_| GateRefusal::MalformedPush)? })
+    Ok(RefUpdate {
+        old: id(old)?,
+        new: id(new)?,
+        reference: Text::new(reference).map_err(|_| GateRefusal::MalformedPush)?,
+    })
 }
 
 /// Finds out what a push asks for. It may create several refs of candidates, evidence and logs, each with its own

@@ -20,7 +20,7 @@ use redlatch_base::world::{self, Monotonic};
 use redlatch_client::carrier::{GatedRepository, RefMover};
 use redlatch_executor::config::LoadedGate;
 use redlatch_executor::queue::{RepositoryLocation, run_queue};
-use redlatch_executor::service::{ExecutorProcess, ExecutorHandle};
+use redlatch_executor::service::{ExecutorHandle, ExecutorProcess};
 use redlatch_gate::{GateError, PendingWork, is_due, reconcile, settle_unstored};
 use redlatch_service::build_alarm::BuildAlarm;
 use redlatch_service::diagnostics::{CertificateStatus, Condition, Counter, CounterName, Gauge, GaugeName, Registry};
@@ -98,7 +98,14 @@ pub(crate) async fn run(config: &Path, repository: &Path) -> Result<(), Failure>
     let name = &loaded.gate.identity().repository;
     let diagnostics = &shell.diagnostics;
     let routines = diagnostics.readiness.routines();
-    let queue = run_queue(config.to_owned(), name.clone(), RepositoryLocation::Local, routines.clone(), open_repository, stopped);
+    let queue = run_queue(
+        config.to_owned(),
+        name.clone(),
+        RepositoryLocation::Local,
+        routines.clone(),
+        open_repository,
+        stopped,
+    );
     let settling = routines.add(RoutinePlan::new("settling", "settle claims and rollbacks"), name.as_str());
     let following = routines.add(RoutinePlan::new("following", "follow the roster"), name.as_str());
     let nodes = diagnostics.readiness.condition("nodes", "no majority of the nodes has listed the open rollbacks yet");
@@ -160,7 +167,11 @@ impl WatchService<'_> {
 
     /// Rolls back what a stop has ordered. If `until_full` is zero, this is a full poll, which also follows the roster
     /// and settles open claims. Returns the pending work, or `None` if a short poll had nothing to roll back.
-    async fn poll(&mut self, until_full: Duration, mut shell: ExecutorHandle) -> Result<Option<PendingWork>, GateError> {
+    async fn poll(
+        &mut self,
+        until_full: Duration,
+        mut shell: ExecutorHandle,
+    ) -> Result<Option<PendingWork>, GateError> {
         let is_full = until_full.is_zero();
         if is_full || (self.following.is_failing() && !self.settling.is_failing()) {
             // If following the roster fails, continue with the known roster.

@@ -22,7 +22,7 @@ use redlatch_base::file::{self, Access, FileError};
 use redlatch_client::carrier::GatedRepository;
 use redlatch_executor::config::LoadedGate;
 use redlatch_gate::GateError;
-use redlatch_gate::comparison::{Refs, RefComparison};
+use redlatch_gate::comparison::{RefComparison, Refs};
 use redlatch_terminal::output::note;
 use redlatch_terminal::screen;
 use redlatch_types::records::LandPayload;

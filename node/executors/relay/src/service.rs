@@ -29,7 +29,7 @@ use redlatch_client::health::RELAY_UNREACHED;
 use redlatch_executor::config::{self, LoadedGate};
 use redlatch_executor::queue::{RepositoryLocation, run_queue};
 use redlatch_executor::sentinel::{BYPASSED, drift_text};
-use redlatch_executor::service::{PollLoop, ExecutorProcess, ExecutorHandle, endpoint};
+use redlatch_executor::service::{ExecutorHandle, ExecutorProcess, PollLoop, endpoint};
 use redlatch_gate::comparison::{Refs, UnusedRefs};
 use redlatch_gate::relay::relay;
 use redlatch_gate::{GateError, PendingWork};
@@ -347,7 +347,15 @@ impl RepositoryContext {
         };
         loop {
             let stopped = until_disconnected(config.clone());
-            run_queue(config.clone(), repository.clone(), RepositoryLocation::Forge, routines.clone(), open.clone(), stopped).await;
+            run_queue(
+                config.clone(),
+                repository.clone(),
+                RepositoryLocation::Forge,
+                routines.clone(),
+                open.clone(),
+                stopped,
+            )
+            .await;
             until_connected(config.clone()).await;
         }
     }

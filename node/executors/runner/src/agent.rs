@@ -33,9 +33,9 @@ use redlatch_types::{Digest, MissionNumber};
 use permit::ProgramPermit;
 pub use provider::{Provider, ProviderSettings};
 
-use crate::proxy::TokenAllowance;
-use crate::job_loop::JobHandler;
 use crate::handler::current_nodes;
+use crate::job_loop::JobHandler;
+use crate::proxy::TokenAllowance;
 
 /// A worker or reviewer.
 pub struct AgentHandler {

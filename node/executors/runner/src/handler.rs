@@ -24,9 +24,9 @@ use redlatch_types::{Bytes, Canonical, Digest, MissionNumber, Name};
 use tokio::sync::{Notify, watch};
 
 use crate::config::RunnerConfig;
+use crate::job_loop::JobHandler;
 use crate::measure::MeasureLoop;
 use crate::probes;
-use crate::job_loop::JobHandler;
 use crate::sandbox::{Bubblewrap, LiveProgress, PROGRESS};
 
 /// How often the runner reads the rules, to learn of new repositories and of the evidence rule.

@@ -19,6 +19,9 @@ pub mod agent;
 #[cfg(not(madsim))]
 pub mod config;
 #[cfg(not(madsim))]
+pub mod handler;
+pub mod job_loop;
+#[cfg(not(madsim))]
 pub mod measure;
 #[cfg(not(madsim))]
 pub mod model;
@@ -26,12 +29,9 @@ pub mod model;
 mod probes;
 #[cfg(not(madsim))]
 mod proxy;
-pub mod job_loop;
 #[cfg(not(madsim))]
 pub mod sandbox;
 #[cfg(not(madsim))]
 pub mod shell;
 #[cfg(not(madsim))]
 mod trial;
-#[cfg(not(madsim))]
-pub mod handler;

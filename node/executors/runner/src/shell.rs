@@ -8,12 +8,12 @@ use std::time::Duration;
 
 use crate::agent::{AgentHandler, Provider, ProviderSettings};
 use crate::config::{RunnerConfig, SandboxConfig};
+use crate::handler::RunnerHandler;
+use crate::job_loop::{JobHandler, JobLoop};
 use crate::measure::MeasureLoop;
 use crate::proxy::ProxyDialer;
-use crate::job_loop::{JobHandler, JobLoop};
 use crate::sandbox::{Bubblewrap, listen_if_asked, probe};
 use crate::trial::from_client_failure;
-use crate::handler::RunnerHandler;
 use futures::future::BoxFuture;
 use redlatch_base::exit::{ExitCode, Failure};
 use redlatch_base::flaw::{Addresses, Flaw};

@@ -36,8 +36,8 @@ use tonic::transport::server::Connected;
 
 use super::address::not_bound;
 use super::calls::CallLimiter;
-use super::expiring::{self, Expiring};
 use super::connection_limiter::{ConnectionLimiter, ConnectionSlot};
+use super::expiring::{self, Expiring};
 use super::{Credentials, Limits, TransportError, own_threads, verify};
 use crate::Ignore;
 use crate::certificate::{AllowedPeers, ProcessCertificate};

@@ -27,6 +27,8 @@ mod backend;
 #[cfg(not(madsim))]
 mod calls;
 #[cfg(not(madsim))]
+mod connection_limiter;
+#[cfg(not(madsim))]
 mod credentials;
 #[cfg(not(madsim))]
 mod dialer;
@@ -42,8 +44,6 @@ mod last_message;
 mod listener;
 #[cfg(not(madsim))]
 mod own_threads;
-#[cfg(not(madsim))]
-mod connection_limiter;
 #[cfg(not(madsim))]
 mod provider;
 #[cfg(not(madsim))]

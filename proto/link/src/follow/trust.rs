@@ -19,7 +19,7 @@
 
 use minicbor::{Decode, Encode};
 use redlatch_types::event::Event;
-use redlatch_types::in_force::{GovernanceUpdate, GovernanceInForce, HistoryStart, KeptLeaves, NewHistory, NotApplied};
+use redlatch_types::in_force::{GovernanceInForce, GovernanceUpdate, HistoryStart, KeptLeaves, NewHistory, NotApplied};
 use redlatch_types::policy::{Policy, PolicyError};
 use redlatch_types::proven::{NotProven, ProvenEvent};
 use redlatch_types::receipt::Receipt;

@@ -23,7 +23,7 @@ use redlatch_proto::v1;
 use redlatch_types::RosterEpoch;
 use redlatch_types::chain::roster_epoch_of;
 use redlatch_types::receipt::Receipt;
-use redlatch_types::roster_chain::{RefusedLink, RosterChain, LinkOutcome};
+use redlatch_types::roster_chain::{LinkOutcome, RefusedLink, RosterChain};
 
 use super::call::call;
 use super::{CallError, Client, MemberClient, Nodes, client};

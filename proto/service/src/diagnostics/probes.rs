@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use redlatch_base::routine::{RoutinePlan, Routine, Routines};
+use redlatch_base::routine::{Routine, RoutinePlan, Routines};
 
 /// Pause between two probes that pass.
 const PROBE_INTERVAL: Duration = Duration::from_secs(40);
@@ -79,7 +79,10 @@ impl Probes {
 
     /// The routine of the loop that runs the probes. It is overdue if that loop hangs.
     pub fn routine(&self, repository: &str) -> Routine {
-        let plan = RoutinePlan { silence_max: Some(SILENCE_MAX), ..RoutinePlan::new("probing", "list the repositories to probe") };
+        let plan = RoutinePlan {
+            silence_max: Some(SILENCE_MAX),
+            ..RoutinePlan::new("probing", "list the repositories to probe")
+        };
         self.routines.add(plan, repository)
     }
 }

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
-use redlatch_base::routine::{RoutinePlan, Routine, Routines};
+use redlatch_base::routine::{Routine, RoutinePlan, Routines};
 use redlatch_base::{Ignore, world};
 use tokio::sync::Notify;
 
@@ -105,8 +105,7 @@ impl Readiness {
         let already_listed = Vec::from_iter(
             states.iter().filter(|state| state.unmet.is_some() || state.note.is_some()).map(|it| it.name),
         );
-        for routine in
-            self.routines().statuses().into_iter().filter(|state| !already_listed.contains(&state.plan.name))
+        for routine in self.routines().statuses().into_iter().filter(|state| !already_listed.contains(&state.plan.name))
         {
             let Some(trouble) = routine.overdue_reason else { continue };
             let name = routine.plan.name;

@@ -9,7 +9,7 @@ use crate::merkle::definition::{path, root};
 use crate::merkle::leaf_hash;
 use crate::policy::fixtures::Organism;
 use crate::receipt::TlogProof;
-use crate::records::{JournalRecovery, PinnedParty, RootAct, RosterNode, RosterVerifier, NodeSeat, Text};
+use crate::records::{JournalRecovery, NodeSeat, PinnedParty, RootAct, RosterNode, RosterVerifier, Text};
 use crate::sign::{Envelope, SignatureScope, SigningKey};
 
 /// Seed of the first root key.

@@ -11,8 +11,8 @@ use redlatch_types::{AutonomyEpoch, KeyEpoch};
 
 use super::Verifier;
 use crate::records::{BootRecord, Row, VerifierEffect};
-use crate::share::KeyShare;
 use crate::rules::{BallotRules, OwnSeat};
+use crate::share::KeyShare;
 
 /// What the caller has found in the store, and has learned from other parties, before the start.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]

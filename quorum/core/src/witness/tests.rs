@@ -18,7 +18,11 @@ const LAST: u64 = 1_000;
 const SIZE: u64 = 30;
 
 fn origin(history: u64) -> Origin {
-    Origin { stage: DeploymentStage::Development, organism: redlatch_types::OrganismId(Digest::of(b"organism")), history }
+    Origin {
+        stage: DeploymentStage::Development,
+        organism: redlatch_types::OrganismId(Digest::of(b"organism")),
+        history,
+    }
 }
 
 fn policy(history: u64) -> Policy {

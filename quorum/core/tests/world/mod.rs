@@ -260,7 +260,8 @@ impl TestQuorum {
 
     /// Reads a frozen intent from the journal's leaves.
     pub fn frozen(&self, digest: IntentDigest) -> FrozenIntent {
-        let is_it = |leaf: &&Vec<u8>| matches!(Event::from_canonical(leaf), Ok(Event::Frozen { digest: d, .. }) if d == digest);
+        let is_it =
+            |leaf: &&Vec<u8>| matches!(Event::from_canonical(leaf), Ok(Event::Frozen { digest: d, .. }) if d == digest);
         let leaf = self.world.leaves.iter().find(is_it).unwrap();
         let proof = FreezeProof::of_verified_leaf(leaf).unwrap();
         let bytes = self.world.intent(digest).to_canonical();

@@ -17,7 +17,12 @@ pub(super) fn of(input: &EvaluatorInput) -> Result<PolicyQuestion<'_>, String> {
     if let Some(applicable) = &input.grant {
         known.push(("grant", grant(applicable)?));
     }
-    Ok(PolicyQuestion { digest: input.frozen.digest(), intent: input.intent(), frozen_at: input.frozen.state_time(), known })
+    Ok(PolicyQuestion {
+        digest: input.frozen.digest(),
+        intent: input.intent(),
+        frozen_at: input.frozen.state_time(),
+        known,
+    })
 }
 
 /// The type `Grant` of the schema.

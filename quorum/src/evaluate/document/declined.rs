@@ -1,7 +1,7 @@
 //! Converts two records to JSON for the document that external evaluators read: the contents of a landing, by which
 //! the journal recognizes refused work, and the earlier decline that a landing matches.
 
-use redlatch_types::records::{EarlierDecline, LandingContents, LandingDecline, ContentsListing};
+use redlatch_types::records::{ContentsListing, EarlierDecline, LandingContents, LandingDecline};
 use serde_json::{Value, json};
 
 use super::{hex, list, optional, text};

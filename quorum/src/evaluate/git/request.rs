@@ -73,8 +73,10 @@ impl RequestEvaluator {
                 }
                 Err(other) => return Ok(EvaluatorReport::rejecting(other.to_string())),
             }
-            if let Some(ChangeApproval::Review { change_digest: stated_digest, .. } | ChangeApproval::Approved { change_digest: stated_digest, .. }) =
-                intent.change.as_deref()
+            if let Some(
+                ChangeApproval::Review { change_digest: stated_digest, .. }
+                | ChangeApproval::Approved { change_digest: stated_digest, .. },
+            ) = intent.change.as_deref()
                 && !has_digest(&rebuild, &land.new, &checks, stated_digest)
                     .await
                     .map_err(|fault| EvaluatorError::Trouble(fault.to_string()))?

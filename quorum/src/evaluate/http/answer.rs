@@ -2,7 +2,7 @@
 
 use redlatch_types::records::Text;
 use redlatch_types::sign::{preimage, verify};
-use redlatch_types::{Digest, PublicKey, SignatureScope, Signature};
+use redlatch_types::{Digest, PublicKey, Signature, SignatureScope};
 use serde::Deserialize;
 
 use super::exchange::JudgeReply;

@@ -465,7 +465,8 @@ fn requires_exactly_one_way_to_authenticate_answers() {
 
 #[test]
 fn the_question_about_a_guarded_call_has_the_call() {
-    let scope = redlatch_types::SignatureScope { organism_id: redlatch_types::OrganismId(Digest::ZERO), organism_epoch: 1 };
+    let scope =
+        redlatch_types::SignatureScope { organism_id: redlatch_types::OrganismId(Digest::ZERO), organism_epoch: 1 };
     let question = super::question::of(&crate::evaluate::testing::call_case(), scope);
     let question: Value = serde_json::from_slice(&question).expect("JSON");
     assert_eq!(question["call"]["arguments"], json!([{ "name": "tag", "value": "next" }]));

@@ -1,7 +1,7 @@
 //! The operator's rules for the evaluator `impact`. They reject a change that reaches a guarded path, or has too many
 //! dependants.
 
-use redlatch_brain_model::{BrainAnswer, Hit, HitKind, LimitKind, Confidence};
+use redlatch_brain_model::{BrainAnswer, Confidence, Hit, HitKind, LimitKind};
 use redlatch_types::pattern::Pattern;
 
 use crate::evaluate::EvaluatorReport;

@@ -18,7 +18,7 @@ use std::time::Duration;
 use futures::future::BoxFuture;
 use redlatch_base::setup::SetupFailure;
 use redlatch_base::world::{self, Monotonic};
-use redlatch_link::model::{ModelConfig, Outage, ModelClient, data_delimiter};
+use redlatch_link::model::{ModelClient, ModelConfig, Outage, data_delimiter};
 use redlatch_types::limits::EVALUATION_MS_MAX;
 use redlatch_types::records::{ActionClass, GateReceipt, LandPayload};
 use redlatch_types::{Canonical, Envelope, Name};

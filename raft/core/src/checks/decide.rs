@@ -113,7 +113,11 @@ pub(crate) fn report(state: &Authority, signed: &Signed<GateReceipt>) -> Decisio
     // Only a check with test paths may report on the old tests, which are the tests of the base.
     let old_tests_fit = details.old_tests.is_none() || !check.terms.test_paths.is_empty();
     ensure(has_all_blocks && old_tests_fit && traffic.is_none_or(|it| check.terms.permits(it)), Refusal::StaleScope)?;
-    let event = Event::CheckReported { runner: runner.subject_id.clone(), receipt: Box::new(receipt.clone()), envelope: envelope.clone() };
+    let event = Event::CheckReported {
+        runner: runner.subject_id.clone(),
+        receipt: Box::new(receipt.clone()),
+        envelope: envelope.clone(),
+    };
     Ok((vec![event], Acceptance::CheckReported { job_id: id }))
 }
 
@@ -175,7 +179,8 @@ pub(crate) fn check_landing(
         let scope = block.scope_in(&findings.block_scopes);
         findings.blocks.push(BlockReceipt { scope, checks });
     }
-    let untested = findings.untested.take().and_then(|(name, files)| Some(IntentNote::Remark { name, note: files.note()? }));
+    let untested =
+        findings.untested.take().and_then(|(name, files)| Some(IntentNote::Remark { name, note: files.note()? }));
     findings.notes.extend(untested);
     Ok(findings)
 }
@@ -211,8 +216,10 @@ impl CheckFindings {
                 .iter()
                 .filter(is_reported)
                 .map(|note| IntentNote::Remark { name: check.name.clone(), note: note.clone() });
-            let notes =
-                remarks.chain(statement.map(|old_tests| IntentNote::OldTests { check: check.name.clone(), statement: old_tests.clone() }));
+            let notes = remarks.chain(
+                statement
+                    .map(|old_tests| IntentNote::OldTests { check: check.name.clone(), statement: old_tests.clone() }),
+            );
             self.notes.extend(notes.filter(|_| !Bug::WeakenedTestsCount.planted()));
             self.block_scopes.extend_from_slice(&passed.blocks);
             if let Some(untested) = &passed.untested {

@@ -7,7 +7,7 @@
 use std::collections::BTreeSet;
 
 use redlatch_types::limits::ONE_SERVER_LEVEL;
-use redlatch_types::records::{RootAllowance, Genesis, Mode, RootAct, Roster, SafetyKernel};
+use redlatch_types::records::{Genesis, Mode, RootAct, RootAllowance, Roster, SafetyKernel};
 use redlatch_types::{Envelope, PublicKey};
 
 use super::roster;

@@ -12,8 +12,8 @@
 use redlatch_types::event::Event;
 use redlatch_types::in_force::NotApplied;
 use redlatch_types::limits::{EVIDENCE_LEVEL, FOUNDED_RULE_LEVEL, SERVICE_BUILDS_LEVEL};
-use redlatch_types::records::{JournalTreeHead, JournalRecovery, KeyPayload, RootAct, SubjectPayload};
-use redlatch_types::{StopNumber, Refusal, Signed};
+use redlatch_types::records::{JournalRecovery, JournalTreeHead, KeyPayload, RootAct, SubjectPayload};
+use redlatch_types::{Refusal, Signed, StopNumber};
 
 use super::activate::{key_changes, subject_changes};
 use super::payload::subject_can_be_rotated;

@@ -37,7 +37,10 @@ pub(super) fn tick(state: &Authority, number: TickNumber, readings: &[Signed<Clo
     }
     let time = state_time(state.clock.state_time, governance.roster.voters().count(), clocks);
     let envelopes = readings.iter().map(|r| r.envelope().clone()).collect();
-    Ok((vec![Event::Ticked { tick: number, state_time: time, readings: envelopes }], Acceptance::Ticked { tick: number, state_time: time }))
+    Ok((
+        vec![Event::Ticked { tick: number, state_time: time, readings: envelopes }],
+        Acceptance::Ticked { tick: number, state_time: time },
+    ))
 }
 
 /// The new state time. `clocks` has a reading from at least a majority of the `voters`.

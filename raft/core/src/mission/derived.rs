@@ -26,7 +26,9 @@ pub(crate) fn consequences(state: &Authority, event: &Event) -> Vec<Event> {
         return Vec::new();
     }
     match event {
-        Event::EffectReported { transaction_id: id, .. } | Event::EffectResolved { transaction_id: id, .. } => landed(state, id).into_iter().collect(),
+        Event::EffectReported { transaction_id: id, .. } | Event::EffectResolved { transaction_id: id, .. } => {
+            landed(state, id).into_iter().collect()
+        }
         Event::RollbackOrdered { order } => undone(state, order).unwrap_or_default(),
         Event::Bootstrapped { .. }
         | Event::Ticked { .. }
@@ -130,7 +132,9 @@ pub(super) fn next_in_queue(state: &Authority) -> Option<(MissionNumber, &Missio
 
 /// Builds the mission's event that follows the event number `last`, with the journal itself as its cause.
 fn event_after(mission: MissionNumber, last: u64, change: MissionChange) -> Event {
-    Event::Mission { record: Box::new(MissionEventRecord { mission, event_number: last + 1, change, basis: MissionBasis::Journal }) }
+    Event::Mission {
+        record: Box::new(MissionEventRecord { mission, event_number: last + 1, change, basis: MissionBasis::Journal }),
+    }
 }
 
 /// Returns the change that goes back to a step whose command has passed, but not on the landed commit. This change only
@@ -140,7 +144,8 @@ fn repetition(mission: &Mission) -> Option<MissionChange> {
     // Go back only to a step before the current one, so that steps are repeated one after the other. The path must hold
     // only the step, so an active branch ends first.
     let is_before_current = mission.current_step().is_none_or(|it| stale.step < it as u64);
-    (is_before_current && mission.path.len() == 1).then_some(MissionChange::Repeated { step: stale.step, candidate: stale.landed })
+    (is_before_current && mission.path.len() == 1)
+        .then_some(MissionChange::Repeated { step: stale.step, candidate: stale.landed })
 }
 
 /// Returns the change that leaves the current position, once the position is proven or its branch is unblocked.

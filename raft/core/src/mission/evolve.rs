@@ -13,8 +13,8 @@ use redlatch_types::records::{
 use redlatch_types::{Digest, IntentDigest, MissionNumber, Name, SubjectId};
 
 use super::{
-    AgentClaim, PendingClose, MissionDelivery, Mission, Missions, MissionPosition, StoredReadiness, MissionWork, delivery, distrust, mission_of, step_key,
-    work,
+    AgentClaim, Mission, MissionDelivery, MissionPosition, MissionWork, Missions, PendingClose, StoredReadiness,
+    delivery, distrust, mission_of, step_key, work,
 };
 use crate::authority::Authority;
 use crate::planted::Bug;
@@ -31,7 +31,11 @@ pub(crate) fn changed(state: &mut Authority, event: &MissionEventRecord) {
     let number = event.mission;
     match &event.basis {
         MissionBasis::Command(origin) => {
-            store_first_outcome(state, origin, Acceptance::Mission { mission: number, event_number: event.event_number });
+            store_first_outcome(
+                state,
+                origin,
+                Acceptance::Mission { mission: number, event_number: event.event_number },
+            );
         }
         MissionBasis::Answer(answer) => raise_counter(state, &answer.assertion),
         MissionBasis::Journal | MissionBasis::Evidence(_) => {}

@@ -4,7 +4,7 @@
 use redlatch_types::MissionNumber;
 use redlatch_types::records::ProofMethod;
 
-use super::{Mission, Missions, MissionPosition, preparation};
+use super::{Mission, MissionPosition, Missions, preparation};
 use crate::authority::Authority;
 
 /// The next act in a mission.

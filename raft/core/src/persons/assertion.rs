@@ -3,7 +3,7 @@
 //! `admit` checks the signature. `decide` calls this module for the rest, which depends on the state: credential,
 //! challenge, origin, presence and counter.
 
-use redlatch_types::records::{KeySite, ApprovalChallenge, HumanApproval, Text};
+use redlatch_types::records::{ApprovalChallenge, HumanApproval, KeySite, Text};
 use redlatch_types::{Digest, Refusal, SubjectId};
 
 use super::{can_hold_keys, is_usable_key};

@@ -9,8 +9,9 @@ use std::collections::BTreeMap;
 
 use redlatch_types::event::{Acceptance, Origination};
 use redlatch_types::limits::TEAM_LEVEL;
-use redlatch_types::records::{SentBackRequest, 
+use redlatch_types::records::{
     AuthorityVariant, ForgeObservation, Intent, LandingRequest, QueueChange, QueueEvent, RequestEnd, ReviewedCommits,
+    SentBackRequest,
 };
 use redlatch_types::{Digest, IntentDigest, SubjectId};
 

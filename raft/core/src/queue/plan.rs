@@ -394,7 +394,8 @@ impl RequestPlanner<'_> {
     fn review_of_another_change(&self, change: &Digest) -> Option<IntentDigest> {
         let review = self.entry.review.as_ref()?.intent_digest;
         let signed = self.state.intents.get(&review).and_then(|it| it.intent.change.as_deref());
-        let is_same = matches!(signed, Some(ChangeApproval::Review { change_digest: reviewed, .. }) if reviewed == change);
+        let is_same =
+            matches!(signed, Some(ChangeApproval::Review { change_digest: reviewed, .. }) if reviewed == change);
         (!is_same && !Bug::ApprovalCoversAnyChange.planted()).then_some(review)
     }
 

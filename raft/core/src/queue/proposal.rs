@@ -42,7 +42,10 @@ impl Authority {
     /// The note for the intents of a request that verifiers have found too large.
     pub(crate) fn size_note(&self, entry: &QueuedRequest) -> Option<IntentNote> {
         let limit = self.request_facts.get(&entry.id)?.too_large.as_ref()?;
-        Some(IntentNote::Remark { name: "size".parse().ok()?, note: LandingNote::new(NoteKind::TooLarge, limit.as_str(), None) })
+        Some(IntentNote::Remark {
+            name: "size".parse().ok()?,
+            note: LandingNote::new(NoteKind::TooLarge, limit.as_str(), None),
+        })
     }
 }
 

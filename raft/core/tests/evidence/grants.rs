@@ -111,7 +111,8 @@ pub(crate) fn persons_decide_after_the_canary_until_its_actions_have_stood() {
     world.make_change(renewal(&world));
     let last = world.freeze_landing(MAIN, 4, 5);
     let extra = world.freeze_landing("refs/heads/extra", NO_COMMIT, 6);
-    let (last, extra) = (world.prepare(last), RawCommand::Prepare { intent_digest: extra, capability_id: world.authorize(extra) });
+    let (last, extra) =
+        (world.prepare(last), RawCommand::Prepare { intent_digest: extra, capability_id: world.authorize(extra) });
     assert_eq!(world.refused(extra.clone()), Refusal::BudgetExceeded);
     world.ok(RawCommand::Commit(last));
     world.ok(world.claim(last, world.state.authority.issued.marker));

@@ -112,7 +112,11 @@ pub(crate) fn an_error_after_the_measurement_stops_each_later_step() {
         let intent = propose(&mut world, to_a2).unwrap();
         let capability = world.decide(intent);
         let id = PositiveTransaction::id_of(&capability);
-        let steps = [RawCommand::Prepare { intent_digest: intent, capability_id: capability }, RawCommand::Commit(id), RawCommand::Activate(id)];
+        let steps = [
+            RawCommand::Prepare { intent_digest: intent, capability_id: capability },
+            RawCommand::Commit(id),
+            RawCommand::Activate(id),
+        ];
         for step in &steps[..steps_before] {
             world.ok(step.clone());
         }

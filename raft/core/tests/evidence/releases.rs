@@ -51,7 +51,10 @@ fn a_release_passes_gates_review_canary_and_stable_with_and_without_a_rule() {
             assert_eq!(jobs(&world, "reviewer"), [EvidenceJob::Review(mission)]);
             world.attest("reviewer", &world.release_review(Approve)).unwrap();
             for channel in [Canary, Stable] {
-                assert_eq!(world.act_as("agent", MissionAct::Complete { carry_forward: Vec::new() }), Err(Refusal::NotProven));
+                assert_eq!(
+                    world.act_as("agent", MissionAct::Complete { carry_forward: Vec::new() }),
+                    Err(Refusal::NotProven)
+                );
                 let intent = world.promote_release(channel);
                 assert_says(&world, intent, &format!("app.tar, 7 bytes, SHA-256 {}", manifest.artifacts[0].digest));
             }
@@ -239,7 +242,10 @@ fn one_objection_stops_a_promotion_that_persons_have_approved() {
     let capability = world.decide(intent);
     world.attest("other", &world.release_review(Reject)).unwrap();
     assert_eq!(world.attest("other", &world.release_review(Approve)), Err(Refusal::AlreadySpent));
-    assert_eq!(world.refused(RawCommand::Prepare { intent_digest: intent, capability_id: capability }), Refusal::NotProven);
+    assert_eq!(
+        world.refused(RawCommand::Prepare { intent_digest: intent, capability_id: capability }),
+        Refusal::NotProven
+    );
 }
 
 #[test]

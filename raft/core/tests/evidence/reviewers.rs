@@ -81,7 +81,10 @@ pub(crate) fn a_listed_reviewer_seals_once_before_any_person_answers() {
         assert_eq!(world.seal_verdict(intent, Approve), Err(Refusal::WrongState));
     }
     assert_eq!(world.seal_verdict(own, Approve), Err(Refusal::SelfAuthorization));
-    assert_eq!(world.attest("agent", &EvidenceAct::Seal { intent: open, seal: digest("seal") }), Err(Refusal::Unauthorized));
+    assert_eq!(
+        world.attest("agent", &EvidenceAct::Seal { intent: open, seal: digest("seal") }),
+        Err(Refusal::Unauthorized)
+    );
     assert_eq!(jobs(&world, "reviewer"), [EvidenceJob::Seal(open)]);
     world.seal_verdict(open, Approve).unwrap();
     assert_eq!(world.seal_verdict(open, Reject), Err(Refusal::AlreadySpent));

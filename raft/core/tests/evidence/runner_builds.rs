@@ -107,7 +107,11 @@ fn builds_only_the_ratified_command_on_runners_of_different_persons() {
 #[test]
 fn a_failure_a_later_order_and_another_rule_each_end_a_build() {
     let (mut world, manifest) = built_by(&["runner"]);
-    let failure = EvidenceAct::FailBuild { order_digest: manifest.order().digest(), reason: Text::lossy("differs"), log_digest: digest("log") };
+    let failure = EvidenceAct::FailBuild {
+        order_digest: manifest.order().digest(),
+        reason: Text::lossy("differs"),
+        log_digest: digest("log"),
+    };
     world.attest("runner2", &failure).unwrap();
     assert_eq!(world.attest("runner2", &build(&manifest)), Err(Refusal::AlreadySpent));
     let next = CandidateManifest { created_at: 1, ..manifest.clone() };
@@ -132,7 +136,11 @@ fn a_build_serves_only_its_own_agent_and_expires() {
 fn a_stopped_runner_cannot_fail_a_build() {
     let (mut world, manifest) = built_by(&[]);
     latch_subject(&mut world, "runner", &[]);
-    let failure = EvidenceAct::FailBuild { order_digest: manifest.order().digest(), reason: Text::lossy("broken"), log_digest: digest("log") };
+    let failure = EvidenceAct::FailBuild {
+        order_digest: manifest.order().digest(),
+        reason: Text::lossy("broken"),
+        log_digest: digest("log"),
+    };
     assert_eq!(world.attest("runner", &failure), Err(Refusal::Frozen));
 }
 

@@ -2,7 +2,7 @@
 //! nothing happened.
 
 use redlatch_journal::authority::{Authority, EffectStage, IntentStage, LatchState, TransactionStage};
-use redlatch_types::event::{RedArrival, Event};
+use redlatch_types::event::{Event, RedArrival};
 use redlatch_types::records::AbortReason;
 
 use super::past::Past;

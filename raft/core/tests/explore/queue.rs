@@ -393,7 +393,9 @@ impl ReviewPast {
                 self.has_revocation = true;
                 self.is_approved = false;
             }
-            Event::ApprovalRecorded { intent_digest: intent, .. } if before.intents[intent].intent.request.is_some() => {
+            Event::ApprovalRecorded { intent_digest: intent, .. }
+                if before.intents[intent].intent.request.is_some() =>
+            {
                 assert!(!self.is_approved, "a harmless change voids an approval");
                 self.is_approved = true;
             }

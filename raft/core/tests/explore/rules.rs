@@ -5,7 +5,7 @@ use redlatch_journal::CommandOutcome;
 use redlatch_journal::authority::{
     Authority, EffectStage, IntentStage, LatchState, TrackedIntent, Transaction, TransactionStage,
 };
-use redlatch_types::event::{Acceptance, RedArrival, Event};
+use redlatch_types::event::{Acceptance, Event, RedArrival};
 use redlatch_types::limits::PROOF_TEST_AGE_MS_MAX;
 use redlatch_types::mandate::covers;
 use redlatch_types::records::{ActionPayload, Intent, RedScope, ResetPayload};

@@ -9,7 +9,7 @@ use redlatch_journal::authority::{
     Authority, EffectStage, Governance, IntentStage, Latch, LatchState, OrderedRollback, TrackedIntent,
     TrackedResource, Transaction, TransactionStage,
 };
-use redlatch_types::event::{StopInForce, StopCause};
+use redlatch_types::event::{StopCause, StopInForce};
 use redlatch_types::limits::{PROOF_TEST_AGE_MS_MAX, SAFETY_ATTEMPT_TTL_MS};
 use redlatch_types::records::{ActionPayload, RedScope};
 use redlatch_types::{Canonical, Digest};

@@ -203,7 +203,11 @@ pub(crate) fn ksp_g11_an_operator_confirms_records_of_ended_missions_only() {
     let open = world.start_mission(brief_without_reset());
     world.act(cancelled, MissionAct::Cancel);
     assert_eq!(last_packet(&world).end_number, 1);
-    let record = |head, count| MissionCommand { mission: MissionNumber(0), event_number: head, act: MissionAct::Record { count } };
+    let record = |head, count| MissionCommand {
+        mission: MissionNumber(0),
+        event_number: head,
+        act: MissionAct::Record { count },
+    };
     let early = world.mission_command(GOVERNOR, "governor", &record(0, 2));
     assert_eq!(world.refused(early), Refusal::WrongState);
     let by_agent = world.mission_command(AGENT, "agent", &record(0, 1));

@@ -221,7 +221,9 @@ impl RandomRun {
         let Acceptance::Authorized(capability) = self.apply(authorize)? else {
             return None;
         };
-        let Acceptance::Prepared(id) = self.apply(RawCommand::Prepare { intent_digest: digest, capability_id: capability })? else {
+        let Acceptance::Prepared(id) =
+            self.apply(RawCommand::Prepare { intent_digest: digest, capability_id: capability })?
+        else {
             return None;
         };
         let Acceptance::Committed(marker) = self.apply(RawCommand::Commit(id))? else {

@@ -110,7 +110,10 @@ pub(crate) fn the_gate_replaces_only_an_undecided_intent() {
     assert!(!world.state.authority.intents.contains_key(&first));
     for phase in ["prepare", "commit", "claim", "outcome"] {
         world.carry_to(request, phase);
-        assert_eq!(world.send("gate", &QueueAct::Retry { request_id: request, intent: world.intent_of(request) }), Err(Refusal::WrongState));
+        assert_eq!(
+            world.send("gate", &QueueAct::Retry { request_id: request, intent: world.intent_of(request) }),
+            Err(Refusal::WrongState)
+        );
     }
 }
 
@@ -131,7 +134,8 @@ pub(crate) fn refuses_a_build_of_another_commit_or_on_another_base() {
         move |it: &mut CandidateBuild| {
             let BuildResult::Commit { commit, contents, .. } = &mut it.result else { unreachable!() };
             *commit = object(9);
-            contents.listing = Some(ContentsListing { ancestors: vec![object(ancestor)], ..ContentsListing::default() });
+            contents.listing =
+                Some(ContentsListing { ancestors: vec![object(ancestor)], ..ContentsListing::default() });
         }
     };
     // For a rebase, the journal only demands that the contents list the head. Runners and verifiers build it again.

@@ -66,7 +66,8 @@ fn a_claimed_landing_ends_only_with_its_outcome() {
         (OutcomeKind::OutcomeUnknown, BASE, "not_moved"),
     ] {
         let (mut world, request) = request_in("outcome");
-        let Some(Event::EffectClaimed { transaction_id: transaction, marker, .. }) = world.events.last().cloned() else {
+        let Some(Event::EffectClaimed { transaction_id: transaction, marker, .. }) = world.events.last().cloned()
+        else {
             panic!("no claim")
         };
         assert_eq!(world.end_request("gate", request, RequestEnd::Refused), Err(Refusal::WrongState));
@@ -187,7 +188,10 @@ fn the_withdrawal_of_an_intent_ends_its_request_and_its_review() {
     let (mut world, request) = request_in("authorize");
     let payload = Withdrawal { intent_digest: world.intent_of(request), reason: Text::default() }.to_canonical();
     let record = world.envelope_record(UNGRANTED, &payload);
-    world.ok(RawCommand::Withdraw { envelope: Envelope::sign(world.scope(), &key(OTHER_AGENT), &record), payload: Bytes(payload) });
+    world.ok(RawCommand::Withdraw {
+        envelope: Envelope::sign(world.scope(), &key(OTHER_AGENT), &record),
+        payload: Bytes(payload),
+    });
     assert_eq!(world.phase(request), "withdrawn");
     assert_eq!(world.state.authority.open_intents_of(&id(UNGRANTED)), 0);
     assert_replays(&world);

@@ -113,7 +113,8 @@ fn a_request_that_waits_for_approvals_on_the_forge_blocks_no_other() {
     let mut world = relayed(1);
     let [waiting, approved] = [2, 4].map(|it| world.ask_with("gate", it, for_account(MAPPED, "agent", true)).unwrap());
     assert_eq!([waiting, approved].map(|it| world.carry_to(it, "forge")), ["list"; 2]);
-    let ready = QueueAct::Forge { request_id: approved, observation: ForgeObservation { opened: None, is_ready: true } };
+    let ready =
+        QueueAct::Forge { request_id: approved, observation: ForgeObservation { opened: None, is_ready: true } };
     assert_eq!(world.send("agent", &ready), Err(Refusal::Unauthorized));
     world.send("gate", &ready).unwrap();
     world.carry_to(approved, "landed");

@@ -157,7 +157,8 @@ fn an_approval_survives_a_dead_gate_and_the_old_intent_is_never_claimed() {
 fn an_approval_survives_a_push_that_has_certainly_failed() {
     for (outcome, goes_on) in [(OutcomeKind::Failed, true), (OutcomeKind::OutcomeUnknown, false)] {
         let (mut world, request) = approved_in("outcome");
-        let Some(Event::EffectClaimed { transaction_id: transaction, marker, .. }) = world.events.last().cloned() else {
+        let Some(Event::EffectClaimed { transaction_id: transaction, marker, .. }) = world.events.last().cloned()
+        else {
             panic!("no claim")
         };
         world.ok(world.outcome(transaction, marker, outcome, BASE));
@@ -181,7 +182,10 @@ pub(crate) fn no_answer_and_no_withdrawal_ends_a_committed_request() {
     assert_eq!(world.refused(RawCommand::RecordDecline(Box::new(decline))), Refusal::AlreadySpent);
     let payload = Withdrawal { intent_digest: review, reason: Text::default() }.to_canonical();
     let record = world.envelope_record(UNGRANTED, &payload);
-    let withdrawal = RawCommand::Withdraw { envelope: Envelope::sign(world.scope(), &key(OTHER_AGENT), &record), payload: Bytes(payload) };
+    let withdrawal = RawCommand::Withdraw {
+        envelope: Envelope::sign(world.scope(), &key(OTHER_AGENT), &record),
+        payload: Bytes(payload),
+    };
     assert_eq!(world.refused(withdrawal), Refusal::WrongState);
     assert!(!asks_again(&mut world, request));
 }

@@ -213,7 +213,12 @@ fn a_gate_cannot_avoid_the_verifiers_by_calling_a_change_too_large() {
     let request = world.ask_with("agent", 2, |it| it.method = LandingMethod::Exact).unwrap();
     build(&mut world, request, "a");
     world.carry_to(request, "authorize");
-    world.send("gate", &QueueAct::TooLarge { request_id: request, intent: world.intent_of(request), limit: Text::lossy("2 MB") }).unwrap();
+    world
+        .send(
+            "gate",
+            &QueueAct::TooLarge { request_id: request, intent: world.intent_of(request), limit: Text::lossy("2 MB") },
+        )
+        .unwrap();
     assert!(world.carry_to(request, "authorize").contains("persons"));
     let intent = world.intent_of(request);
     assert_eq!(decide(&mut world, intent, &[]), Err(Refusal::InsufficientQuorum));
@@ -222,7 +227,8 @@ fn a_gate_cannot_avoid_the_verifiers_by_calling_a_change_too_large() {
 
 #[test]
 fn owners_decide_the_landing_of_a_mission_and_a_call_on_their_resource() {
-    let mut world = with_rules(&[paths("*", &["bob"]), rule(OwnedTarget::Resources(Text::lossy("calls/pay")), &["bob"])]);
+    let mut world =
+        with_rules(&[paths("*", &["bob"]), rule(OwnedTarget::Resources(Text::lossy("calls/pay")), &["bob"])]);
     for (resource, expected) in [("calls/pay/refund", "1 of bob"), ("calls/mail", "HUMAN")] {
         let call = freeze_call(&mut world, resource);
         assert_eq!(deciders(&world, call), expected);

@@ -110,7 +110,11 @@ impl World {
     }
 
     pub(crate) fn end_request(&mut self, subject: &str, request: Digest, cause: RequestEnd) -> Result<(), Refusal> {
-        self.send(subject, &QueueAct::End { request_id: request, cause, refusal: None, remarks: vec![Text::lossy("a reason")] }).map(drop)
+        self.send(
+            subject,
+            &QueueAct::End { request_id: request, cause, refusal: None, remarks: vec![Text::lossy("a reason")] },
+        )
+        .map(drop)
     }
 
     pub(crate) fn entry(&self, request: Digest) -> &QueuedRequest {
@@ -163,10 +167,14 @@ impl World {
         let commit = live.intent.payload.land()?.new.0[0];
         Some(match &live.stage {
             IntentStage::Frozen => return None,
-            IntentStage::Authorized(it) => ("prepare", RawCommand::Prepare { intent_digest: intent, capability_id: it.capability.id() }),
+            IntentStage::Authorized(it) => {
+                ("prepare", RawCommand::Prepare { intent_digest: intent, capability_id: it.capability.id() })
+            }
             IntentStage::InTransaction(id) => match &state.transactions[id].stage {
                 TransactionStage::Prepared => ("commit", RawCommand::Commit(*id)),
-                TransactionStage::Committed { marker: it, effect: EffectStage::Unclaimed } => ("claim", self.claim(*id, it.marker)),
+                TransactionStage::Committed { marker: it, effect: EffectStage::Unclaimed } => {
+                    ("claim", self.claim(*id, it.marker))
+                }
                 TransactionStage::Committed { marker: it, .. } => {
                     ("outcome", self.outcome(*id, it.marker, OutcomeKind::Done, commit))
                 }
@@ -187,8 +195,10 @@ impl World {
         if self.governance().feature_level < TEAM_LEVEL {
             contents = LandingContents::new(contents.tree, Some(vec![head.clone()]));
         }
-        let mut build =
-            CandidateBuild { onto, result: BuildResult::Commit { commit: object(commit), contents, change_digest: Digest::of(&head.0) } };
+        let mut build = CandidateBuild {
+            onto,
+            result: BuildResult::Commit { commit: object(commit), contents, change_digest: Digest::of(&head.0) },
+        };
         alter(&mut build);
         QueueAct::Build { request_id: request, build }
     }
@@ -258,7 +268,14 @@ impl World {
             QueueStep::List(above) => {
                 let head = self.entry(request).request.land.new.0[0];
                 let parent = above.as_ref().map_or(0, |it| it.0[0] - BASE);
-                self.queue_command("gate", &QueueAct::List { request_id: request, parent_commit: above, contents: contents_of(head, head - BASE, parent) })
+                self.queue_command(
+                    "gate",
+                    &QueueAct::List {
+                        request_id: request,
+                        parent_commit: above,
+                        contents: contents_of(head, head - BASE, parent),
+                    },
+                )
             }
             QueueStep::Build { .. } | QueueStep::BuildChild { .. } => return self.build(request, |_| {}),
             QueueStep::Checks(_) => return self.run_check(request, |_| {}),

@@ -192,7 +192,16 @@ fn a_full_memory_sends_landings_to_persons_until_they_accept_the_loss() {
         let added = (1_000..).take(CHANGED_LINES_MAX).collect();
         let lines = ChangedLines { files: vec![FileLines { path: 0, added, removed: Vec::new() }] };
         let contents = LandingContents { listing: Some(ContentsListing::default()), ..contents_of(head, 0, 0) };
-        world.send("gate", &QueueAct::List { request_id: request, parent_commit: None, contents: contents.with_lines(Some(&lines)) }).unwrap();
+        world
+            .send(
+                "gate",
+                &QueueAct::List {
+                    request_id: request,
+                    parent_commit: None,
+                    contents: contents.with_lines(Some(&lines)),
+                },
+            )
+            .unwrap();
         world.end_request("alice", request, RequestEnd::Removed).unwrap();
     }
     assert_eq!(relation(&mut world, 4), Some(DeclineRelation::Forgotten));

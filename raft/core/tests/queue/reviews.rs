@@ -160,8 +160,12 @@ fn a_later_decline_of_the_same_head_voids_an_approval() {
 fn work_that_a_person_has_sent_back_keeps_all_comments_and_needs_persons_on_any_head() {
     let mut world = World::with_queue();
     let (request, other) = (world.ask("agent", 2), world.ask("worker", 4));
-    let comments =
-        |count| QueueAct::End { request_id: request, cause: RequestEnd::SentBack, refusal: None, remarks: vec![Text::lossy("a.txt:1: why?"); count] };
+    let comments = |count| QueueAct::End {
+        request_id: request,
+        cause: RequestEnd::SentBack,
+        refusal: None,
+        remarks: vec![Text::lossy("a.txt:1: why?"); count],
+    };
     assert_eq!(world.send("bob", &comments(1)), Err(Refusal::TooEarly));
     world.carry_to(request, "authorize");
     for count in [0, REQUEST_REMARKS_MAX + 1] {

@@ -100,7 +100,11 @@ fn an_exact_request_lands_if_it_is_a_fast_forward() {
         [2, 2 + 4, 8].map(|change| world.ask_with("agent", change, |it| it.method = LandingMethod::Exact).unwrap());
     world.carry_to(child, "behind");
     world.carry_to(parent, "landed");
-    let as_it_is = BuildResult::Commit { commit: object(BASE + 6), contents: contents_of(BASE + 6, 6, 2), change_digest: Digest::ZERO };
+    let as_it_is = BuildResult::Commit {
+        commit: object(BASE + 6),
+        contents: contents_of(BASE + 6, 6, 2),
+        change_digest: Digest::ZERO,
+    };
     assert_eq!(world.build(child, |_| {}), Err(Refusal::CandidateMismatch));
     world.build(child, |it| it.result = as_it_is).unwrap();
     world.carry_to(child, "landed");

@@ -7,10 +7,11 @@ use redlatch_types::chain::TrustedRoster;
 use redlatch_types::checkpoint::DeploymentStage;
 use redlatch_types::event::Event;
 use redlatch_types::in_force::RootInForce;
-use redlatch_types::records::{EpochRecord, Mode, PinnedParty, Roster, RosterNode, NodeSeat};
+use redlatch_types::records::{EpochRecord, Mode, NodeSeat, PinnedParty, Roster, RosterNode};
 use redlatch_types::tree::Frontier;
 use redlatch_types::{
-    AutonomyEpoch, Canonical, ConstitutionEpoch, KeyEpoch, Name, NodeId, OrganismId, RosterEpoch, SignatureScope, merkle,
+    AutonomyEpoch, Canonical, ConstitutionEpoch, KeyEpoch, Name, NodeId, OrganismId, RosterEpoch, SignatureScope,
+    merkle,
 };
 use std::sync::Arc;
 
@@ -280,8 +281,8 @@ fn a_held_red_withholds_positive_markers_until_a_stop() {
 /// The epoch of an amendment permits something, although a stop publishes the same kind of record.
 #[test]
 fn an_amendment_does_not_release_withheld_heads() {
-    let published = |safety_state| {
-        Event::EpochPublished { record: Box::new(EpochRecord {
+    let published = |safety_state| Event::EpochPublished {
+        record: Box::new(EpochRecord {
             autonomy_epoch: AutonomyEpoch(2),
             active_mode: Mode::HumanGated,
             activation_receipt_id: Digest::ZERO,
@@ -292,7 +293,7 @@ fn an_amendment_does_not_release_withheld_heads() {
             constitution_digest: Digest::ZERO,
             effective_at: 0,
             safety_state,
-        }) }
+        }),
     };
     let kind = |safety_state| TreeHeadKind::of(&[published(safety_state)]);
     assert_eq!(kind(SafetyState::Stopped), TreeHeadKind::Stop);

@@ -2,11 +2,11 @@
 
 use futures::executor::block_on;
 use redlatch_store::{Family, SimDisk, SimEngine, WriteBatch};
-use redlatch_types::checkpoint::{Origin, DeploymentStage};
+use redlatch_types::checkpoint::{DeploymentStage, Origin};
 use redlatch_types::note::{Note, SignatureLine};
 use redlatch_types::receipt::TlogProof;
 use redlatch_types::tree::Frontier;
-use redlatch_types::{Bytes, Canonical, OrganismId, PublicKey, SignatureScope, Signature, SigningKey, merkle};
+use redlatch_types::{Bytes, Canonical, OrganismId, PublicKey, Signature, SignatureScope, SigningKey, merkle};
 use tempfile::TempDir;
 
 use super::*;

@@ -30,10 +30,10 @@
 mod chain;
 mod deliver;
 mod history;
-mod schedule;
+mod reds_in_force;
 mod remembering_parties;
 mod request;
-mod reds_in_force;
+mod schedule;
 mod stored;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -43,19 +43,19 @@ use redlatch_types::event::Event;
 use redlatch_types::proven::ProvenEvent;
 use redlatch_types::records::{RedLatchReceipt, RedRecord, RedVerdict};
 use redlatch_types::{
-    Bytes, Canonical, Digest, Envelope, StopNumber, IntentDigest, LatchNumber, NodeId, OutboxEpoch, SignatureScope,
-    SigningKey, VerifierId,
+    Bytes, Canonical, Digest, Envelope, IntentDigest, LatchNumber, NodeId, OutboxEpoch, SignatureScope, SigningKey,
+    StopNumber, VerifierId,
 };
 
 pub use chain::{ChainFault, ChainOwner, OutboxPosition, verify_chain};
 pub use deliver::RedDelivery;
 pub use history::OutboxHistory;
-use schedule::DeliverySchedules;
-pub use schedule::{RETRY_FIRST_MS, RETRY_MAX_MS, RedReceiver};
+pub use reds_in_force::{OutboxStatus, REDS_IN_FORCE_KEPT_MAX, REDS_IN_FORCE_MAX};
 pub use remembering_parties::{OtherParties, RememberingParty, VERIFIERS_OFFLINE_MAX};
 use request::{MergedRequests, asks_for, coalesce, is_everything, lost_request, verdict_record, widened};
 pub use request::{RedRequest, scope_covers};
-pub use reds_in_force::{OutboxStatus, REDS_IN_FORCE_KEPT_MAX, REDS_IN_FORCE_MAX};
+use schedule::DeliverySchedules;
+pub use schedule::{RETRY_FIRST_MS, RETRY_MAX_MS, RedReceiver};
 use stored::DecodedOutbox;
 pub use stored::{
     CorruptOutbox, EntryLink, EntryProgress, OtherEntries, OutboxDamage, OutboxRecords, OutboxState, OutboxWrite,

@@ -10,7 +10,7 @@
 
 use redlatch_types::mandate::covers;
 use redlatch_types::records::{Intent, RedScope};
-use redlatch_types::{StopNumber, OutboxEpoch, SubjectId};
+use redlatch_types::{OutboxEpoch, StopNumber, SubjectId};
 
 use super::request::RedRequest;
 use super::request::scope_covers;

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use minicbor::{Decode, Encode};
 use redlatch_types::records::RedScope;
-use redlatch_types::{Canonical, Envelope, StopNumber, LatchNumber, NotCanonical, OutboxEpoch, SubjectId};
+use redlatch_types::{Canonical, Envelope, LatchNumber, NotCanonical, OutboxEpoch, StopNumber, SubjectId};
 
 use super::chain::{ChainFault, ChainOwner, ChainReader, OutboxPosition};
 use super::history::OutboxHistory;

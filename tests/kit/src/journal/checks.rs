@@ -59,7 +59,10 @@ impl World {
     pub fn request_check(&mut self, proposal: &ActionProposal) -> RawCommand {
         let payload = self.check_request(proposal).to_canonical();
         let record = self.envelope_record("agent", &payload);
-        RawCommand::RequestCheck { envelope: Envelope::sign(self.scope(), &key(AGENT), &record), payload: Bytes(payload) }
+        RawCommand::RequestCheck {
+            envelope: Envelope::sign(self.scope(), &key(AGENT), &record),
+            payload: Bytes(payload),
+        }
     }
 
     /// A passed receipt with the key `n` for the last request about a proposed landing, after `change` has altered it.

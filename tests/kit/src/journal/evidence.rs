@@ -95,7 +95,10 @@ impl World {
     pub fn evidence_command(&mut self, subject: &str, act: &EvidenceAct) -> RawCommand {
         let payload = act.to_canonical();
         let record = self.envelope_record(subject, &payload);
-        RawCommand::Evidence { envelope: Envelope::sign(self.scope(), &key(key_of(subject)), &record), payload: Bytes(payload) }
+        RawCommand::Evidence {
+            envelope: Envelope::sign(self.scope(), &key(key_of(subject)), &record),
+            payload: Bytes(payload),
+        }
     }
 
     /// A subject sends an act about evidence.
@@ -196,7 +199,8 @@ impl World {
 
     /// Alice says that an action of the agent was wrong.
     pub fn mark_wrong(&mut self, intent: IntentDigest) {
-        self.attest("alice", &EvidenceAct::MarkWrong { intent, agent: id("agent"), reason: Text::lossy("reverted") }).unwrap();
+        self.attest("alice", &EvidenceAct::MarkWrong { intent, agent: id("agent"), reason: Text::lossy("reverted") })
+            .unwrap();
     }
 
     pub fn seal_verdict(&mut self, intent: IntentDigest, verdict: ReviewVerdict) -> Result<(), Refusal> {

@@ -66,7 +66,10 @@ fn aborted_and_withdrawn(world: &mut World) {
     let digest = world.freeze_landing("refs/heads/regret", NO_COMMIT, 7);
     let payload = Withdrawal { intent_digest: digest, reason: Text::new("no longer wanted").unwrap() }.to_canonical();
     let record = world.envelope_record("agent", &payload);
-    world.ok(RawCommand::Withdraw { envelope: Envelope::sign(world.scope(), &key(AGENT), &record), payload: Bytes(payload) });
+    world.ok(RawCommand::Withdraw {
+        envelope: Envelope::sign(world.scope(), &key(AGENT), &record),
+        payload: Bytes(payload),
+    });
 }
 
 /// A history of an organism that rises to this feature level, and then changes its own governance.

@@ -19,7 +19,7 @@ use std::sync::OnceLock;
 
 use redlatch_journal::development::authenticator::SoftAuthenticator;
 use redlatch_journal::development::{DevParties, DevSubject, genesis_at};
-use redlatch_journal::{Authority, EntryId, CommandOutcome, State};
+use redlatch_journal::{Authority, CommandOutcome, EntryId, State};
 use redlatch_types::command::{Authorization, RawCommand};
 use redlatch_types::event::{Acceptance, Event};
 use redlatch_types::limits::{LATEST_LEVEL, PROOF_TEST_AGE_MS_MAX};

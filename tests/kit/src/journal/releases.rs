@@ -67,7 +67,11 @@ impl World {
 
     pub fn release_review(&self, verdict: ReviewVerdict) -> EvidenceAct {
         let candidate = self.open_candidate();
-        EvidenceAct::Review { mission: candidate.mission, manifest_digest: candidate.manifest.digest(), review: review_answer(verdict) }
+        EvidenceAct::Review {
+            mission: candidate.mission,
+            manifest_digest: candidate.manifest.digest(),
+            review: review_answer(verdict),
+        }
     }
 
     pub fn pass_release_gates(&mut self) {

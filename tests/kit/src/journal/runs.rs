@@ -115,7 +115,11 @@ impl World {
 
     /// A subject reports about the run or panel with this id.
     pub fn report_about(&mut self, id: Digest, subject: &str, act: RunAct) -> Result<(), Refusal> {
-        let command = MissionCommand { mission: self.working(), event_number: 0, act: MissionAct::Run { id, act: Box::new(act) } };
+        let command = MissionCommand {
+            mission: self.working(),
+            event_number: 0,
+            act: MissionAct::Run { id, act: Box::new(act) },
+        };
         let command = self.mission_command(key_of(subject), subject, &command);
         self.apply(command).reply.map(drop)
     }
@@ -135,7 +139,11 @@ impl World {
     pub fn review_as(&mut self, subject: &str, verdict: ReviewVerdict) -> Result<(), Refusal> {
         let run = self.last_run();
         let packet = run.packet.map_or(Digest::ZERO, |it| it.digest());
-        let act = RunAct::Review { commit: run.commit.unwrap_or_default(), packet_digest: packet, answer: review_answer(verdict) };
+        let act = RunAct::Review {
+            commit: run.commit.unwrap_or_default(),
+            packet_digest: packet,
+            answer: review_answer(verdict),
+        };
         self.report_as(subject, act)
     }
 
@@ -190,7 +198,9 @@ impl World {
         for step in RunPhase::ALL.iter().filter(|it| (first.phase..phase).contains(*it)) {
             let done = match step {
                 RunPhase::Dispatching => self.report_as(worker, RunAct::Start { base: self.run_base() }),
-                RunPhase::Executing => self.report_as(worker, run_result(self.mission(self.working()).event_number as u8)),
+                RunPhase::Executing => {
+                    self.report_as(worker, run_result(self.mission(self.working()).event_number as u8))
+                }
                 RunPhase::Gate => {
                     self.checked(self.run_proposal(self.run_commit()), |_| {});
                     Ok(())

@@ -17,7 +17,7 @@ pub use crate::journal;
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 
-use redlatch_types::checkpoint::{Checkpoint, Origin, DeploymentStage};
+use redlatch_types::checkpoint::{Checkpoint, DeploymentStage, Origin};
 use redlatch_types::event::Event;
 use redlatch_types::in_force::HistoryStart;
 use redlatch_types::mandate::NegativeVerb;
@@ -29,8 +29,8 @@ use redlatch_types::receipt::{Receipt, TlogProof};
 use redlatch_types::records::*;
 use redlatch_types::*;
 use redlatch_watch::outbox::{
-    OutboxDamage, RedDelivery, OutboxEffect, OutboxRecords, OutboxPosition, OtherEntries, RememberingParty, OtherParties, Outbox, OutboxState, RedRequest, StoredEntry,
-    OutboxWrite, OutboxWriter,
+    OtherEntries, OtherParties, Outbox, OutboxDamage, OutboxEffect, OutboxPosition, OutboxRecords, OutboxState,
+    OutboxWrite, OutboxWriter, RedDelivery, RedRequest, RememberingParty, StoredEntry,
 };
 
 pub use journal::{ACTUATOR, AGENT, GATE, MAIN, MINUTE, SENTINEL, START, World, approvals, digest, id, key};

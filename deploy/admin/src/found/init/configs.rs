@@ -19,8 +19,8 @@ use redlatch_types::records::{Genesis, ORGANISM_REALM};
 use tokio::net::TcpSocket;
 
 use super::keys::PartyKeys;
-use super::party::subfolder;
 use super::options::InitOptions;
+use super::party::subfolder;
 use crate::found::configs::stops::{all_refs, own_resources};
 use crate::found::configs::verifiers::GitHost;
 use crate::found::configs::{

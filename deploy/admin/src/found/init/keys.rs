@@ -12,8 +12,8 @@ use redlatch_types::pins::{any_build, any_policy};
 use redlatch_types::records::{EnrolledKey, PinnedParty};
 use redlatch_types::{Name, PublicKey};
 
-use super::party::DevParty;
 use super::options::InitOptions;
+use super::party::DevParty;
 use crate::found::enrolment::{Enrolment, PartyRole};
 use crate::found::genesis;
 

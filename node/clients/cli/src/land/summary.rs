@@ -64,7 +64,9 @@ impl LandingSummary {
             Progress::Detail(text) => text.clone(),
             Progress::Queued(_) => "waiting in the queue".to_owned(),
             Progress::WaitingForPersons(_) => WAITS_FOR_PERSONS.to_owned(),
-            Progress::Step { step: Step::Frozen(_), .. } if self.waits_for != WAITS_FOR_PERSONS => WAITS_FOR_DECISION.to_owned(),
+            Progress::Step { step: Step::Frozen(_), .. } if self.waits_for != WAITS_FOR_PERSONS => {
+                WAITS_FOR_DECISION.to_owned()
+            }
             Progress::Step { step: Step::Declined(text), .. } => {
                 self.declines.insert(escape::line(text));
                 format!("{WAITS_FOR_PERSONS}; {text}")
@@ -209,7 +211,9 @@ mod tests {
     #[test]
     fn a_decline_is_left_to_the_refusal() {
         let mut summary = LandingSummary::default();
-        assert!(summary.add(&Progress::Step { position: 7, step: Step::Declined("declined by bob".to_owned()) }).is_empty());
+        assert!(
+            summary.add(&Progress::Step { position: 7, step: Step::Declined("declined by bob".to_owned()) }).is_empty()
+        );
         assert_eq!(summary.waits_for, "waiting for persons; declined by bob");
     }
 

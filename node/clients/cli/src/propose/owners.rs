@@ -50,7 +50,10 @@ impl OwnersChange {
         let edit = if self.remove {
             OwnersEdit::Remove(owned)
         } else if self.persons.is_empty() {
-            OwnersEdit::Import { path: self.file.map_or_else(|| find_codeowners(Path::new(".")), Ok)?, mappings: self.mappings }
+            OwnersEdit::Import {
+                path: self.file.map_or_else(|| find_codeowners(Path::new(".")), Ok)?,
+                mappings: self.mappings,
+            }
         } else {
             OwnersEdit::Set { owned, persons: self.persons }
         };

@@ -247,7 +247,12 @@ impl<'a> SoftwareApprover<'a> {
 
     /// Waits until the intent takes effect or, for a review, until it is approved. Meanwhile, sends the approval again
     /// and again.
-    async fn wait(&self, intent: IntentDigest, approval: &Support, until: Monotonic) -> Result<IntentCompletion, Failure> {
+    async fn wait(
+        &self,
+        intent: IntentDigest,
+        approval: &Support,
+        until: Monotonic,
+    ) -> Result<IntentCompletion, Failure> {
         let mut watch = IntentWatch::new(self.client, intent).await?;
         let completed = async {
             if watch.record().is_review() {

@@ -8,11 +8,11 @@
 //! The client trusts no number from a node or a runner. It replays the journal's leaves into a `CaseLedger` with the cases
 //! and errors of each subject, and checks the ledger's hash against a tree head that the nodes have signed.
 
-mod wrong;
 mod report;
 mod stored;
 #[cfg(test)]
 mod tests;
+mod wrong;
 
 use redlatch_base::exit::ExitCode;
 use redlatch_base::world::{self, Monotonic};
@@ -31,8 +31,8 @@ use crate::snapshot::LeafProgress;
 use crate::tail::Tail;
 use stored::StoredLedger;
 
-pub use wrong::NamedLandings;
 pub use report::report;
+pub use wrong::NamedLandings;
 
 impl Client {
     /// The track record of one subject, or of all subjects. Reads only the leaves that `ledger` lacks. Without an
@@ -40,7 +40,11 @@ impl Client {
     ///
     /// # Errors
     /// [`Failure`] if the subject is not measured, or as from [`Client::catch_up`].
-    pub async fn autonomy(&self, ledger: &mut CaseLedger, subject: Option<&SubjectId>) -> Result<AutonomyReport, Failure> {
+    pub async fn autonomy(
+        &self,
+        ledger: &mut CaseLedger,
+        subject: Option<&SubjectId>,
+    ) -> Result<AutonomyReport, Failure> {
         let rules = self.for_call().await?.in_force().await?;
         if rules.evidence_rule().is_none() {
             return Ok(report::unmeasured(&rules));
@@ -93,7 +97,11 @@ impl Client {
 
     /// Reads and proves the leaves that `ledger` lacks, and returns the position of the first new leaf. Calls `observe`
     /// for each new event, after the ledger has applied that event.
-    async fn read_leaves(&self, ledger: &mut CaseLedger, mut observe: impl FnMut(&CaseLedger, &Event)) -> Result<u64, Failure> {
+    async fn read_leaves(
+        &self,
+        ledger: &mut CaseLedger,
+        mut observe: impl FnMut(&CaseLedger, &Event),
+    ) -> Result<u64, Failure> {
         let client = self.for_call().await?;
         let tree_head = client.fresh_tree_head().await?;
         loop {

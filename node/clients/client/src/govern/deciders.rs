@@ -330,7 +330,10 @@ mod tests {
     fn warns_of_scopes_that_leave_too_few_approvers() {
         let mut rules = crate::in_force::InForce::of_genesis(redlatch_kit::genesis_of_init()).expect("a mode");
         for (subject, warning) in [("gate", "can approve in ops"), ("deputy", "cannot decide without approver")] {
-            let moved = SubjectPayload::Rescope { subject_id: redlatch_kit::id(subject), scopes: vec![redlatch_kit::id("ops")] };
+            let moved = SubjectPayload::Rescope {
+                subject_id: redlatch_kit::id(subject),
+                scopes: vec![redlatch_kit::id("ops")],
+            };
             let change = ActionPayload::SubjectChange(Box::new(moved));
             for level in [TEAM_LEVEL - 1, TEAM_LEVEL] {
                 rules.feature_level = level;

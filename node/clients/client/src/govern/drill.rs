@@ -252,7 +252,7 @@ fn with_stop_hint(failure: Failure) -> Failure {
 #[cfg(test)]
 mod tests {
     use redlatch_types::StopNumber;
-    use redlatch_types::event::{StopInForce, StopCause};
+    use redlatch_types::event::{StopCause, StopInForce};
 
     use super::*;
 

@@ -68,10 +68,8 @@ fn answer(in_force: &InForce) -> GovernanceReport {
         location: key.location().to_owned(),
         revoked: key.revoked_at.is_some(),
     });
-    let stops = in_force
-        .stops
-        .iter()
-        .map(|stop| GovernedStop { ground: stop.number.0.into(), cause: stop.cause.to_string() });
+    let stops =
+        in_force.stops.iter().map(|stop| GovernedStop { ground: stop.number.0.into(), cause: stop.cause.to_string() });
     let deciders = deciders::of(in_force).into_iter().map(|decider| GovernedDecider {
         person: decider.person.to_string(),
         can_approve: decider.can_approve,

@@ -47,7 +47,7 @@ use redlatch_types::records::{
     ActionPayload, AmendPayload, AuthorityVariant, AutonomyGrant, ClientIdentity, EnrolledKey, ExternalResource,
     GrantPayload, KeyPayload, Mode, PromotionPayload, ResetPayload, SubjectPayload, SwapPayload, Text, Tier,
 };
-use redlatch_types::{AutonomyEpoch, Canonical, Digest, EventId, StopNumber, IntentDigest, Name, SubjectId};
+use redlatch_types::{AutonomyEpoch, Canonical, Digest, EventId, IntentDigest, Name, StopNumber, SubjectId};
 
 use crate::answer::ProposedIntent;
 use crate::client::Client;
@@ -434,7 +434,9 @@ fn promotion(
     Ok(GrantPayload::Promote(PromotionPayload {
         grant: promoted_grant(request, replaced, in_force, now, reporter)?,
         replaces: replaced.map(AutonomyGrant::id),
-        dataset_digest: digests.dataset, rollback_digest: digests.rollback_plan, }))
+        dataset_digest: digests.dataset,
+        rollback_digest: digests.rollback_plan,
+    }))
 }
 
 /// Builds the grant that a promotion gives: a copy of the grant `old` with the next tier, or a first grant if there is

@@ -196,7 +196,8 @@ impl BranchAudit {
         answer.repository = branch.as_ref().map(|it| it.repository.to_string());
         let moves = branch.map(|it| leaves.moves(&it, policy.origin())).unwrap_or_default();
         compare::compare(graph, &moves, &mut answer);
-        answer.one_server = policy.origin().stage == DeploymentStage::OneServer || answer.moves.iter().any(|it| it.one_server);
+        answer.one_server =
+            policy.origin().stage == DeploymentStage::OneServer || answer.moves.iter().any(|it| it.one_server);
         if answer.one_server {
             answer.limits.push(ONE_SERVER_LIMIT.to_owned());
         }

@@ -91,10 +91,14 @@ impl IntentOutcome {
             Event::EffectClaimed { .. } => IntentOutcome::Claimed,
             Event::EffectWithheld { .. } => IntentOutcome::Withheld,
             Event::RollbackOrdered { .. } => IntentOutcome::Undoing(None),
-            Event::EffectReported { transaction_id: id, outcome, .. } | Event::EffectResolved { transaction_id: id, outcome, .. } if rollback == Some(*id) => {
+            Event::EffectReported { transaction_id: id, outcome, .. }
+            | Event::EffectResolved { transaction_id: id, outcome, .. }
+                if rollback == Some(*id) =>
+            {
                 IntentOutcome::Undoing(Some(*outcome))
             }
-            Event::EffectReported { outcome, observed_head: head, .. } | Event::EffectResolved { outcome, observed_head: head, .. } => {
+            Event::EffectReported { outcome, observed_head: head, .. }
+            | Event::EffectResolved { outcome, observed_head: head, .. } => {
                 IntentOutcome::Ended(*outcome, head.clone())
             }
             Event::Activated { .. } => IntentOutcome::InForce,

@@ -255,7 +255,8 @@ impl<'a> IntentWatch<'a> {
         until: Monotonic,
     ) -> Result<IntentCompletion, Failure> {
         while let Some((position, event)) = self.next_event(until).await? {
-            if matches!(&event, Event::ApprovalRecorded { intent_digest: intent, person: by, .. } if *intent == self.intent && by == person) {
+            if matches!(&event, Event::ApprovalRecorded { intent_digest: intent, person: by, .. } if *intent == self.intent && by == person)
+            {
                 return Ok(IntentCompletion::Approved(position));
             }
             self.report_step(position, &event)?;

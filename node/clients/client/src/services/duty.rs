@@ -40,7 +40,7 @@ use crate::git::ObjectId;
 use crate::in_force::InForce;
 use crate::progress::Reporter;
 use crate::work::mission::facts::{MissionFacts, act, fetch_proven};
-use crate::work::mission::{RequestedAct, ClaimOptions};
+use crate::work::mission::{ClaimOptions, RequestedAct};
 
 /// How long a report is valid, in state time.
 const COMMAND_TTL_MS: u64 = 60 * 60 * 1_000;
@@ -163,7 +163,8 @@ impl Assignment {
     pub async fn steps_to_prepare(&self) -> Result<Vec<&Contract>, Failure> {
         // The id of this duty is the digest of the event that has completed the mission's confirmation.
         let confirms = |event: &MissionEventRecord| {
-            matches!(event.change, MissionChange::Confirmed { is_last: true, .. }) && Digest::of(&event.to_canonical()) == self.id
+            matches!(event.change, MissionChange::Confirmed { is_last: true, .. })
+                && Digest::of(&event.to_canonical()) == self.id
         };
         match self.facts.events.iter().find(|it| confirms(it)) {
             Some(event) if confirms(&self.proven_event(self.facts.number, event.event_number).await?) => {}
@@ -407,7 +408,11 @@ mod tests {
 
     #[test]
     fn only_a_proven_question_starts_a_new_count_of_tokens() {
-        let journal = [question(1, StallCause::OverBudget), question(2, StallCause::OverBudget), question(3, StallCause::Deadline)];
+        let journal = [
+            question(1, StallCause::OverBudget),
+            question(2, StallCause::OverBudget),
+            question(3, StallCause::Deadline),
+        ];
         let prove = |event_number: u64| {
             let event = journal.iter().find(|it| it.event_number == event_number).cloned();
             std::future::ready(event.ok_or_else(|| unproven("the event")))

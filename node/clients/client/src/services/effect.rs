@@ -24,9 +24,9 @@ use std::time::Duration;
 
 use redlatch_base::exit::ExitCode;
 use redlatch_gate::rollbacks::{self, NoMajority};
-use redlatch_gate::rules::status::{StatusDecision, ExpectedStatus, WaitPhase, judge};
+use redlatch_gate::rules::status::{ExpectedStatus, StatusDecision, WaitPhase, judge};
 use redlatch_gate::rules::token::{FencingToken, check_history};
-use redlatch_gate::{GateTimeLimits, GateError};
+use redlatch_gate::{GateError, GateTimeLimits};
 use redlatch_journal::IndexKey;
 use redlatch_link::nodes::CallError;
 use redlatch_proto::v1::leaf_at::At;

@@ -25,7 +25,7 @@ use redlatch_base::routine::Routine;
 use redlatch_base::world::{self, Monotonic};
 use redlatch_gate::GateError;
 use redlatch_gate::push::{CANDIDATES, EVIDENCE};
-use redlatch_journal::queue::{QueuedRequest, QueueStep};
+use redlatch_journal::queue::{QueueStep, QueuedRequest};
 use redlatch_link::fetch_checks::{checked_fetch, reports_missing_or_bad_objects};
 use redlatch_link::rebuild::{BuildError, Rebuild, has_conflict};
 use redlatch_proto::v1;
@@ -42,7 +42,7 @@ use crate::client::{Client, SubjectSigner};
 use crate::failure::{Failure, FailureCause, refused};
 use crate::git::{Git, GitError, ObjectId, listed_refs};
 use crate::in_force::InForce;
-use crate::intent::cause::{RefusalCause, CommitProspect};
+use crate::intent::cause::{CommitProspect, RefusalCause};
 use crate::intent::watch::IntentWatch;
 use crate::lost_changes::BuildCommits;
 use crate::push;
@@ -292,7 +292,10 @@ impl QueueDriver {
         self.tries.retain(|id, tries| listing.find(*id).is_some_and(|(_, step)| *step == tries.step));
         self.stuck_branches.retain(gated, listing);
         for (entry, step) in &listing.entries {
-            if matches!(step, QueueStep::Persons { .. } | QueueStep::Behind(_) | QueueStep::Reserved | QueueStep::Checks(_)) {
+            if matches!(
+                step,
+                QueueStep::Persons { .. } | QueueStep::Behind(_) | QueueStep::Reserved | QueueStep::Checks(_)
+            ) {
                 continue;
             }
             let tries = self.tries.entry(entry.id).or_insert_with(|| StepRetries::first(step));
@@ -325,7 +328,10 @@ impl QueueDriver {
             // The pause grows with the age of the step. It may grow longer on a forge, because a request can wait there
             // for days, and each try uses calls of the forge's API.
             let waits_for_forge = gated.forge.is_some()
-                && matches!(step, QueueStep::Forge(_) | QueueStep::Build { .. } | QueueStep::BuildChild { .. } | QueueStep::Freeze(_));
+                && matches!(
+                    step,
+                    QueueStep::Forge(_) | QueueStep::Build { .. } | QueueStep::BuildChild { .. } | QueueStep::Freeze(_)
+                );
             let pause_max = if waits_for_forge { FORGE_PAUSE_MAX } else { RETRY_PAUSE };
             tries.next = Monotonic::now().plus((tries.since.elapsed() / 4).clamp(RETRY_PAUSE, pause_max));
         }
@@ -459,7 +465,12 @@ impl StepContext<'_> {
     fn end_if_huge(&self, base: &Bytes) -> Result<Option<QueueAct>, GitError> {
         let excess = size::excess(&self.gated.git, base, &self.entry.request.land.new)?;
         let refusal = Some(Refusal::LimitExceeded);
-        Ok(excess.map(|remark| QueueAct::End { request_id: self.entry.id, cause: RequestEnd::Refused, refusal, remarks: vec![Text::lossy(&remark)] }))
+        Ok(excess.map(|remark| QueueAct::End {
+            request_id: self.entry.id,
+            cause: RequestEnd::Refused,
+            refusal,
+            remarks: vec![Text::lossy(&remark)],
+        }))
     }
 
     /// Returns the act that lists the commits and changed lines that the request adds to its base. `above`, if given,
@@ -480,7 +491,11 @@ impl StepContext<'_> {
         // List only the newest commits that fit. Commits that have landed as a squash pile up on an agent's branch, but
         // the parent's commit is among the newest.
         let contents = git.newest_contents(&head, &Vec::from_iter(&bases))?.contents;
-        Ok(QueueAct::List { request_id: self.entry.id, parent_commit: above.cloned(), contents: contents.with_lines(lines.as_ref()) })
+        Ok(QueueAct::List {
+            request_id: self.entry.id,
+            parent_commit: above.cloned(),
+            contents: contents.with_lines(lines.as_ref()),
+        })
     }
 
     /// Builds the request's commit on top of `onto`, or on the ref's current tip if `onto` is `None`. Returns the act
@@ -492,7 +507,12 @@ impl StepContext<'_> {
         let head = self.gated.present_commit(&request.land.new)?;
         if has_conflict(&self.gated.read(&head)?) {
             let remark = Text::lossy("the commit has an unresolved conflict: run jj resolve, and land again");
-            return Ok(QueueAct::End { request_id: self.entry.id, cause: RequestEnd::Refused, refusal: None, remarks: vec![remark] });
+            return Ok(QueueAct::End {
+                request_id: self.entry.id,
+                cause: RequestEnd::Refused,
+                refusal: None,
+                remarks: vec![remark],
+            });
         }
         // A new branch without a base is compared with the default branch, as the hooks do.
         let base = match &request.base {
@@ -576,8 +596,8 @@ impl StepContext<'_> {
         let result = if built == Err(BuildError::Empty) { onto } else { built.as_ref().map_err(Clone::clone)? };
         let [head, onto, result] = [&requested.head, onto, result].map(|it| hex::encode(&it.0));
         let landed = parent.map(|it| hex::encode(&it.commit.0));
-        let objection =
-            BuildCommits { authored: &head, onto: &onto, result: &result, landed: landed.as_deref() }.objection(&self.gated.git);
+        let objection = BuildCommits { authored: &head, onto: &onto, result: &result, landed: landed.as_deref() }
+            .objection(&self.gated.git);
         if let Some(objection) = objection.map_err(|it| BuildError::Git(it.to_string()))? {
             return Err(BuildError::Conflict(objection));
         }
@@ -627,7 +647,9 @@ impl StepContext<'_> {
         Ok(match cause.prospect {
             CommitProspect::Waiting if !lacks_right || waited < DECISION_WAIT => None,
             _ if let Some(limit) = too_large => Some(QueueAct::TooLarge { request_id: self.entry.id, intent, limit }),
-            _ if is_outage || is_overtaken => (waited >= pause).then_some(QueueAct::Retry { request_id: self.entry.id, intent }),
+            _ if is_outage || is_overtaken => {
+                (waited >= pause).then_some(QueueAct::Retry { request_id: self.entry.id, intent })
+            }
             _ => Some(self.end(&failure)),
         })
     }

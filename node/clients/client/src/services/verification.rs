@@ -26,7 +26,7 @@ use crate::services::attest::isolated::{CheckRun, Workspace};
 use crate::services::attest::{self, Attest, CacheUse, DedicatedProcess, OpenSandbox, Sandbox};
 use crate::work::mission::facts::{MissionFacts, fetch_event_number};
 use crate::work::mission::question::current_branch;
-use crate::work::mission::target::{self, TargetContent, ReadSources};
+use crate::work::mission::target::{self, ReadSources, TargetContent};
 use crate::work::mission::{candidate, changed, hints, submit_once};
 
 /// Which claim to verify, and what the runner may use for it.
@@ -374,7 +374,12 @@ fn sources<'a>(arguments: &'a Verify, client: &Client) -> ReadSources<'a> {
 
 /// Builds the runner's statement of what it has read. If the statement would not prove the claim, fails with the
 /// refusal code that the journal would return.
-fn readback(facts: &MissionFacts, contract: &Contract, claimed: Digest, seen: &TargetContent) -> Result<Readback, Failure> {
+fn readback(
+    facts: &MissionFacts,
+    contract: &Contract,
+    claimed: Digest,
+    seen: &TargetContent,
+) -> Result<Readback, Failure> {
     let content = seen.content.as_deref();
     let expected = &contract.expected;
     let result = target::result(content, expected);

@@ -22,7 +22,7 @@ use redlatch_base::file::FileError;
 use redlatch_journal::State;
 use redlatch_journal::evidence::Cases;
 use redlatch_journal::replay::{CheckedLeaf, LeafFault, Replay};
-use redlatch_journal::tiles::{self, TileContent, Tile, TileWriter};
+use redlatch_journal::tiles::{self, Tile, TileContent, TileWriter};
 use redlatch_tiles::{CHANGED_HINT, TileFolder};
 use redlatch_types::checkpoint::Checkpoint;
 use redlatch_types::event::Event;

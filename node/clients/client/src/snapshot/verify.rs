@@ -13,7 +13,7 @@ use redlatch_base::exit::ExitCode;
 use redlatch_journal::State;
 use redlatch_journal::evidence::Cases;
 use redlatch_journal::replay::LeafFault;
-use redlatch_journal::tiles::{self, TileContent, Tile, TileWriter};
+use redlatch_journal::tiles::{self, Tile, TileContent, TileWriter};
 use redlatch_tiles::TileFolder;
 use redlatch_types::Digest;
 use redlatch_types::checkpoint::Checkpoint;

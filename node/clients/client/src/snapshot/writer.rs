@@ -3,7 +3,7 @@
 //! The writer keeps one bundle in memory. It does not check the leaves: the caller compares the root with a signed
 //! tree head.
 
-use redlatch_journal::tiles::{self, TileContent, TILE_WIDTH, Tile, TileWriter};
+use redlatch_journal::tiles::{self, TILE_WIDTH, Tile, TileContent, TileWriter};
 use redlatch_tiles::TileFolder;
 use redlatch_types::event::Event;
 use redlatch_types::merkle::leaf_hash;

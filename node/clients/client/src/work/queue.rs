@@ -21,7 +21,7 @@ use redlatch_types::time::rfc3339;
 use redlatch_types::{Canonical, Digest, IntentDigest, Refusal, SubjectId};
 
 pub use crate::intent::request_end::describe_end;
-pub use redlatch_journal::queue::{QueuedRequest, QueueStep};
+pub use redlatch_journal::queue::{QueueStep, QueuedRequest};
 
 use crate::answer::{Queue, QueueEntry};
 use crate::checks::{candidate_of, running_time};
@@ -69,7 +69,9 @@ impl QueueListing {
         }
         let gate = &entry.request.executor_subject_id;
         let (state, waits_for, mut summary) = match step {
-            QueueStep::Checks(checks) => ("checks", names(checks), format!("waits for check {}", names(checks).join(", "))),
+            QueueStep::Checks(checks) => {
+                ("checks", names(checks), format!("waits for check {}", names(checks).join(", ")))
+            }
             QueueStep::Persons { persons, .. } => {
                 ("persons", names(persons), format!("waits for persons: {}", names(persons).join(", ")))
             }
@@ -271,10 +273,12 @@ impl Client {
         }
         let client = self.for_call().await?;
         let (signer, _) = client.signer().await?;
-        let refusal = match client.act_on_queue(&signer, &QueueAct::End { request_id: id, cause, refusal: None, remarks }).await? {
-            Ok(_) => return self.landing_request(id).await,
-            Err(refusal) => refusal,
-        };
+        let refusal =
+            match client.act_on_queue(&signer, &QueueAct::End { request_id: id, cause, refusal: None, remarks }).await?
+            {
+                Ok(_) => return self.landing_request(id).await,
+                Err(refusal) => refusal,
+            };
         let (what, hint) = match refusal {
             Refusal::UnknownIntent => ("the request is not open", "redlatch queue show says how it has ended"),
             Refusal::WrongState => ("the landing is committed", "only a stop prevents it now: redlatch red --help"),
@@ -323,7 +327,8 @@ impl Client {
 
     /// A request and its agent, without a proof.
     pub(crate) async fn signed_request(&self, id: Digest) -> Result<RequestWithAgent, Failure> {
-        if let Ok(Event::Queue { record: event, origination: Some(by) }) = Event::from_canonical(&self.leaf(&IndexKey::Requested(id)).await?.1)
+        if let Ok(Event::Queue { record: event, origination: Some(by) }) =
+            Event::from_canonical(&self.leaf(&IndexKey::Requested(id)).await?.1)
             && let QueueChange::Requested(request) = event.change
         {
             return Ok(RequestWithAgent { agent: request.agent(&by.subject_id).clone(), request: *request });

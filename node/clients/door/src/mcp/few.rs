@@ -13,10 +13,10 @@ use rmcp::model::{Tool, ToolAnnotations};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
+use crate::argument_types::usage;
 use crate::catalog::{CATALOG, SideEffect, ToolOperation};
 use crate::operations::mission;
 use crate::reply::{JsonMembers, Next, Reply, State};
-use crate::argument_types::usage;
 
 /// The name of the tool that reaches all tools outside the list.
 pub(super) const MORE: &str = "more";

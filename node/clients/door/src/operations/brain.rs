@@ -18,10 +18,10 @@ use schemars::JsonSchema;
 use serde::Serialize;
 use serde_json::{Value, json};
 
-use crate::context::ToolContext;
-use crate::brain_requests::ID_PREFIX;
-use crate::reply::{JsonMembers, Next, Reply, State};
 use crate::argument_types::usage;
+use crate::brain_requests::ID_PREFIX;
+use crate::context::ToolContext;
+use crate::reply::{JsonMembers, Next, Reply, State};
 
 /// The shortest time limit for a call's wait. Even a quick answer has to wait for the brain's program to start.
 const WAIT_MIN: Duration = Duration::from_secs(2);

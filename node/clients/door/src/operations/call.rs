@@ -16,9 +16,9 @@ use schemars::JsonSchema;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
+use crate::argument_types::{IdempotencyKey, parse, usage};
 use crate::context::ToolContext;
 use crate::reply::{Next, Reply, State, shortened};
-use crate::argument_types::{IdempotencyKey, parse, usage};
 
 /// The most characters of a command's output that an answer contains.
 const OUTPUT_CHARS_MAX: usize = 16_000;

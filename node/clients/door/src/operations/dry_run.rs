@@ -9,7 +9,7 @@ use std::process::{Output, Stdio};
 
 use redlatch_base::platform::running_executable;
 use redlatch_client::answer::{FailureAnswer, PredictedOutcome, Prediction};
-use redlatch_client::land::{LandingBasis, Land};
+use redlatch_client::land::{Land, LandingBasis};
 use redlatch_client::logs::without_colours;
 use redlatch_client::{Client, ExitCode, Failure, Refusal, refused};
 use redlatch_types::Canonical;
@@ -17,8 +17,8 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use tokio::process::Command;
 
-use crate::reply::shortened;
 use crate::argument_types::usage;
+use crate::reply::shortened;
 
 /// Most reasons in an answer.
 const REASONS_MAX: usize = 20;

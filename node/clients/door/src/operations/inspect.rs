@@ -15,9 +15,9 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
+use crate::argument_types::{GitName, IdPrefix, NumberString, parse, usage};
 use crate::context::ToolContext;
 use crate::reply::{Next, Reply, State};
-use crate::argument_types::{GitName, IdPrefix, NumberString, parse, usage};
 
 /// How much of a log's end is shown.
 const LOG_BYTES_MAX: usize = 16 << 10;

@@ -31,9 +31,9 @@ use serde_json::json;
 use super::dry_run::{self, DryRunResult, Predicted};
 use super::inspect::Nothing;
 use super::store::{LandingStore, RecordFile};
+use crate::argument_types::{FullId, GitName, IdPrefix, IdempotencyKey, MissionName, parse, usage};
 use crate::context::{LANDINGS_MAX, ToolContext};
 use crate::reply::{Next, Reply, State};
-use crate::argument_types::{FullId, GitName, IdPrefix, IdempotencyKey, MissionName, parse, usage};
 
 /// Pause between two reads of a record.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);

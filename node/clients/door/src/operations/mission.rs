@@ -15,9 +15,9 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
+use crate::argument_types::{GitName, IdempotencyKey, MissionName, NumberString, parse, usage};
 use crate::context::ToolContext;
 use crate::reply::{Next, Reply, State};
-use crate::argument_types::{GitName, IdempotencyKey, MissionName, NumberString, parse, usage};
 
 /// Pause between two queries of a mission's position, during `wait`.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);

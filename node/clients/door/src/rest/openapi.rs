@@ -6,8 +6,8 @@ use schemars::{JsonSchema, SchemaGenerator};
 use serde_json::{Map, Value, json};
 
 use super::routes::KEY_HEADER;
-use crate::catalog::{CATALOG, ToolOperation};
 use crate::argument_types::{IdempotencyKey, NumberString};
+use crate::catalog::{CATALOG, ToolOperation};
 
 /// The error statuses that the description lists for every route, each with its meaning.
 const PROBLEMS: [(&str, &str); 10] = [

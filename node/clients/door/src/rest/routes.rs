@@ -21,10 +21,10 @@ use tokio::sync::Semaphore;
 
 use super::guard::{HttpProblem, RequestGuard, single_header};
 use super::openapi;
+use crate::argument_types::NumberString;
 use crate::catalog::{self, ToolOperation};
 use crate::context::ToolContext;
 use crate::reply::{JsonMembers, Reply, State};
-use crate::argument_types::NumberString;
 
 /// How long a stream of events lasts. The caller continues with `Last-Event-ID`.
 pub(super) const STREAM_LIFETIME: Duration = Duration::from_secs(300);

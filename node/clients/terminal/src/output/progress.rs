@@ -100,7 +100,9 @@ pub fn short_line(progress: &Progress) -> Option<String> {
             let name = reference.strip_prefix("refs/heads/").unwrap_or(reference);
             format!("landing commit {} on {name}", short_id(commit))
         }
-        Progress::Step { step: Step::Frozen(intent), .. } => format!("waiting for the decision on intent {}", short_id(intent)),
+        Progress::Step { step: Step::Frozen(intent), .. } => {
+            format!("waiting for the decision on intent {}", short_id(intent))
+        }
         Progress::Step { step: Step::Declined(text), .. } => text.clone(),
         Progress::Step { step: Step::Authorized(basis), .. } => format!("decided: yes ({basis})"),
         Progress::Withdrawn(intent) => format!("intent {} was withdrawn", short_id(intent)),

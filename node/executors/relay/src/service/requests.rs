@@ -21,7 +21,7 @@ use redlatch_base::world::{self, Monotonic};
 use redlatch_client::answer::QueueEntry;
 use redlatch_client::carrier::GatedRepository;
 use redlatch_client::queue::QueuedRequest;
-use redlatch_client::tail::{TailPoll, Tail};
+use redlatch_client::tail::{Tail, TailPoll};
 use redlatch_client::{Client, Failure};
 use redlatch_types::event::Event;
 use redlatch_types::records::{Constitution, GitRef, PullRequestRules, Text};

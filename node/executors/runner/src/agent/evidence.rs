@@ -18,7 +18,7 @@ use redlatch_base::world;
 use redlatch_client::Failure;
 use redlatch_client::client::random;
 use redlatch_client::duty::Assignment;
-use redlatch_client::runner::{EvidenceJob, ReviewMaterial, ProvenLanding, ProvenRelease};
+use redlatch_client::runner::{EvidenceJob, ProvenLanding, ProvenRelease, ReviewMaterial};
 use redlatch_types::limits::{INTENT_TTL_MS_MAX, SEAL_TTL_MS};
 use redlatch_types::records::{EvidenceAct, ReviewAnswer, StepAccess};
 use redlatch_types::{Canonical, Digest, IntentDigest, MissionNumber};

@@ -271,7 +271,8 @@ impl StartedRun<'_> {
         // Refuse a commit with the same files as the rejected previous attempt, unless the last finding is a person's
         // answer. Otherwise a worker could deliver the same files until a check happens to pass, or a reviewer
         // approves.
-        if let Some(PreviousAttempt { commit: previous, end: RunEnd::ChangeRequested | RunEnd::CheckFailed }) = &self.packet.previous
+        if let Some(PreviousAttempt { commit: previous, end: RunEnd::ChangeRequested | RunEnd::CheckFailed }) =
+            &self.packet.previous
             && self.packet.findings.last().is_none_or(|it| it.kind != "answer")
             && checkout.have_same_files(previous, &commit)
         {

@@ -47,7 +47,9 @@ use redlatch_base::Ignore;
 use redlatch_base::exit::{ExitCode, Failure};
 use redlatch_base::file::{self, Access, FileError};
 use redlatch_base::world;
-use redlatch_client::attest::{Artifacts, CacheUse, HostAccess, CheckObserver, Sandbox, SetupRunner, SandboxTask, TaskEnd};
+use redlatch_client::attest::{
+    Artifacts, CacheUse, CheckObserver, HostAccess, Sandbox, SandboxTask, SetupRunner, TaskEnd,
+};
 use redlatch_client::secret::Masker;
 use redlatch_types::Digest;
 use redlatch_types::endpoint::as_typed;

@@ -11,7 +11,7 @@ use std::path::Path;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use futures::future::BoxFuture;
-use redlatch_client::attest::{HostAccess, RawObservations, ObservedRun, CheckObserver, Setup, SandboxTask};
+use redlatch_client::attest::{CheckObserver, HostAccess, ObservedRun, RawObservations, SandboxTask, Setup};
 use redlatch_client::{ExitCode, Failure};
 use tempfile::NamedTempFile;
 

@@ -17,7 +17,9 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 use redlatch_base::Ignore;
-use redlatch_client::attest::{HostAccess, Setup, SetupEnd, SetupRunner, SandboxTask, TaskAfterSetup, TaskEnd, self_checking};
+use redlatch_client::attest::{
+    HostAccess, SandboxTask, Setup, SetupEnd, SetupRunner, TaskAfterSetup, TaskEnd, self_checking,
+};
 use redlatch_client::git::{Git, ObjectId};
 use redlatch_client::secret::MASK;
 use redlatch_client::{ExitCode, Failure};
@@ -232,7 +234,11 @@ impl SandboxProgram {
 
 impl Bubblewrap {
     /// Runs a check or a setup behind a proxy for its hosts, if it needs one.
-    pub(super) async fn run_behind_proxy(&self, program: SandboxProgram, hosts: &HostAccess) -> Result<TaskEnd, Failure> {
+    pub(super) async fn run_behind_proxy(
+        &self,
+        program: SandboxProgram,
+        hosts: &HostAccess,
+    ) -> Result<TaskEnd, Failure> {
         let Some(proxy) = self.proxy_for(hosts) else {
             let mut end = self.run_program(program).await?;
             if self.refuses_learning(hosts) && !has_passed(&end) {

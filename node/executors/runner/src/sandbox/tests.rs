@@ -25,8 +25,14 @@ fn run_with(sandbox: &Bubblewrap, command: &str, seconds: u64, cache: CacheUse) 
     let folder = tempfile::tempdir_in(sandbox.folder()).expect("a folder");
     let tree = folder.path().join("tree");
     fs::create_dir(&tree).and_then(|()| fs::write(tree.join("a"), "content\n")).expect("written");
-    let task =
-        SandboxTask { tree: &tree, command, time_limit: Duration::from_secs(seconds), cache, artifacts: None, build: None };
+    let task = SandboxTask {
+        tree: &tree,
+        command,
+        time_limit: Duration::from_secs(seconds),
+        cache,
+        artifacts: None,
+        build: None,
+    };
     let end = futures::executor::block_on(sandbox.run(task)).expect("the sandbox must work");
     (end.status.map(|it| it.code().unwrap_or(-1)), String::from_utf8_lossy(&end.log).into_owned())
 }

@@ -8,7 +8,8 @@
 
 use redlatch_types::command::{Authorization, HumanAuthorization, PolicyAuthorization, RawCommand};
 use redlatch_types::event::{
-    Acceptance, AuthorizationRecord, DecisionBasis, RedArrival, Event, StopInForce, StopCause, Origination, QuorumBasis, Reply, StateRoot,
+    Acceptance, AuthorizationRecord, DecisionBasis, Event, Origination, QuorumBasis, RedArrival, Reply, StateRoot,
+    StopCause, StopInForce,
 };
 use redlatch_types::mandate::{Mandate, NegativeVerb};
 

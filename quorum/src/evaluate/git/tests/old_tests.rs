@@ -40,7 +40,8 @@ async fn rejects_what_a_runner_hides_about_the_old_tests() {
         attach(&world, &file);
         let mut case = changed_case(&from, &to, vec![Digest::of(&file)], |intent, _| {
             let weakened = signed.filter(|it| it.are_weakened());
-            let notes = Vec::from_iter(weakened.map(|it| IntentNote::OldTests { check: check.name.clone(), statement: *it }));
+            let notes =
+                Vec::from_iter(weakened.map(|it| IntentNote::OldTests { check: check.name.clone(), statement: *it }));
             intent.set_notes(notes, redlatch_types::limits::LATEST_LEVEL);
         });
         case.checks = vec![(check, BTreeSet::from([key(7).public_key()]))];
@@ -81,7 +82,8 @@ async fn rejects_a_guarded_file_that_the_intent_does_not_declare() {
         let file = receipt(&new, &key(7), |it| it.check = Some(checked));
         attach(&world, &file);
         let mut case = changed_case(&from, &to, vec![Digest::of(&file)], |intent, _| {
-            let note = IntentNote::Remark { name: check.name.clone(), note: LandingNote::new(NoteKind::Guarded, "a", None) };
+            let note =
+                IntentNote::Remark { name: check.name.clone(), note: LandingNote::new(NoteKind::Guarded, "a", None) };
             intent.set_notes(Vec::from_iter(is_declared.then_some(note)), redlatch_types::limits::LATEST_LEVEL);
         });
         case.checks = vec![(check, BTreeSet::from([key(7).public_key()]))];

@@ -21,8 +21,9 @@ use crate::planted::Bug;
 pub(crate) fn answer(state: &Authority, answer: &SignedMissionAnswer) -> Decision {
     let record = &answer.record;
     // An answer may name an earlier event, if no event since then has changed the question.
-    let with_same_question =
-        state.mission(record.mission).filter(|mission| (mission.question_event_number()..mission.event_number).contains(&record.event_number));
+    let with_same_question = state
+        .mission(record.mission)
+        .filter(|mission| (mission.question_event_number()..mission.event_number).contains(&record.event_number));
     let event_number = with_same_question.map_or(record.event_number, |it| it.event_number);
     let live = LiveMission::at(state, record.mission, event_number)?;
     let expected = record.to_sign(&live.governance.scope());
@@ -57,7 +58,10 @@ fn decide(live: &LiveMission<'_>, person: &SubjectId, answer: &MissionAnswer) ->
             check_founder(live, person)?;
             check_reason(&answer.reason)?;
             let preparation = live.mission.work.preparation.as_ref().filter(|it| !it.awaited.is_empty());
-            Ok(MissionChange::Run { id: preparation.ok_or(Refusal::WrongState)?.id, change: RunChange::ReadinessWaived(person.clone()) })
+            Ok(MissionChange::Run {
+                id: preparation.ok_or(Refusal::WrongState)?.id,
+                change: RunChange::ReadinessWaived(person.clone()),
+            })
         }
         MissionDecision::Unblock { branch } => {
             check_founder(live, person)?;

@@ -5,7 +5,7 @@
 //! `Closing` ends the work at once, and `Closed` follows after that cleanup, or with a founder's waiver.
 
 use redlatch_types::limits::CLOSING_LEVEL;
-use redlatch_types::records::{PendingCleanup, Intent, LongText, MissionChange, MissionDisposition, MissionEnd, Text};
+use redlatch_types::records::{Intent, LongText, MissionChange, MissionDisposition, MissionEnd, PendingCleanup, Text};
 use redlatch_types::{IntentDigest, MissionNumber, Refusal};
 
 use super::{LiveMission, check_may_step, check_no_red};

@@ -23,7 +23,8 @@ pub(super) fn check_prepares(live: &LiveMission<'_>, worker: &SubjectId, id: &Di
 /// review of a release, `id` is the digest of the release's manifest.
 fn check_duty(live: &LiveMission<'_>, service: &SubjectId, id: &Digest) -> Result<DutyKind, Refusal> {
     if check_prepares(live, service, id).is_ok() {
-        return ensure(live.mission.event_number < MISSION_EVENTS_MAX, Refusal::LimitExceeded).map(|()| DutyKind::Prepare);
+        return ensure(live.mission.event_number < MISSION_EVENTS_MAX, Refusal::LimitExceeded)
+            .map(|()| DutyKind::Prepare);
     }
     ensure(live.has_slot() && !live.mission.waits_for_founder(), Refusal::WrongState)?;
     ensure(live.mission.event_number < MISSION_EVENTS_MAX, Refusal::LimitExceeded)?;

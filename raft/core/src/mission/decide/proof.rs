@@ -12,7 +12,7 @@ use redlatch_types::records::{
 use redlatch_types::{Digest, Refusal, Signed};
 
 use super::{CurrentPosition, LiveMission, recorded};
-use crate::admit::{SignedMissionEvidence, RunnerStatement};
+use crate::admit::{RunnerStatement, SignedMissionEvidence};
 use crate::authority::Authority;
 use crate::guard::{Decision, check_scope, ensure, require};
 use crate::planted::Bug;
@@ -110,7 +110,8 @@ fn check_readback(
 /// Checks that the receipt refutes the claim: it is for this attempt and the claimed candidate, and shows no pass.
 fn check_failure(live: &LiveMission<'_>, claimed: &Digest, signed: &Signed<GateReceipt>) -> Result<(), Refusal> {
     let receipt = signed.record();
-    let has_room = live.mission.event_number < MISSION_EVENTS_MAX && signed.envelope().body.0.len() <= CHECK_RECEIPT_BYTES_MAX;
+    let has_room =
+        live.mission.event_number < MISSION_EVENTS_MAX && signed.envelope().body.0.len() <= CHECK_RECEIPT_BYTES_MAX;
     ensure(has_room, Refusal::LimitExceeded)?;
     let reference = live.mission.receipt_reference(live.number);
     ensure(reference.is_some_and(|reference| receipt.evidence_refs.contains(&reference)), Refusal::StaleScope)?;

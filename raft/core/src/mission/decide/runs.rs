@@ -36,7 +36,9 @@ pub(super) fn act(
         RunAct::Start { base } => start(live, own_run()?, base)?,
         RunAct::Deliver { commit, .. } => deliver(own_run()?, commit)?,
         RunAct::Fail { end, .. } => fail(live, own_run()?, *end)?,
-        RunAct::Review { commit, packet_digest: packet, answer } => review(live, run()?, caller, commit, packet, answer)?,
+        RunAct::Review { commit, packet_digest: packet, answer } => {
+            review(live, run()?, caller, commit, packet, answer)?
+        }
         RunAct::TakeOver(silent) => return take_over(live, run()?, caller, silent),
         RunAct::Clean => {
             let worker = live.mission.work.uncleaned.get(id).ok_or(Refusal::WrongState)?;

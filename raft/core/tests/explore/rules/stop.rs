@@ -100,7 +100,12 @@ impl AcceptedStep<'_> {
         let is_valid = attempt.is_some_and(|a| a.prepared == Some(*id) && self.is_valid(a));
         broken.unless(is_valid, Rule::I35);
         let ordered = match self.events {
-            [Event::LatchCommitting { .. }, Event::SafetyCommitted { marker }, Event::EpochPublished { .. }, effects @ ..] => {
+            [
+                Event::LatchCommitting { .. },
+                Event::SafetyCommitted { marker },
+                Event::EpochPublished { .. },
+                effects @ ..,
+            ] => {
                 let negative = |e: &Event| {
                     matches!(
                         e,

@@ -2,8 +2,8 @@
 
 use std::panic::catch_unwind;
 
-use redlatch_types::records::{JournalTreeHead, JournalRecovery};
-use redlatch_types::{StopNumber, NodeId, OrganismId, OutboxEpoch, SignatureScope, SigningKey};
+use redlatch_types::records::{JournalRecovery, JournalTreeHead};
+use redlatch_types::{NodeId, OrganismId, OutboxEpoch, SignatureScope, SigningKey, StopNumber};
 
 use super::*;
 use crate::OutboxHealth;

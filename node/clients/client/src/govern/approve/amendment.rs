@@ -8,7 +8,7 @@
 
 use std::collections::BTreeSet;
 
-use redlatch_journal::summary::{summary, action_lines};
+use redlatch_journal::summary::{action_lines, summary};
 use redlatch_types::Digest;
 use redlatch_types::records::{ActionPayload, AmendPayload, Constitution, Intent, Text};
 

@@ -128,8 +128,10 @@ impl RowContext<'_> {
             (_, Ok(canary_note)) if proven => (true, format!("acts alone{canary_note}")),
             (_, Ok(canary_note)) => (true, format!("acts alone{canary_note}, but is not proven")),
         };
-        let (next_tier, lacks) =
-            grant.and_then(|grant| self.ledger.cases.next_tier(&self.ledger.state.authority, grant)).map(|next| (next.tier, next.missing)).unzip();
+        let (next_tier, lacks) = grant
+            .and_then(|grant| self.ledger.cases.next_tier(&self.ledger.state.authority, grant))
+            .map(|next| (next.tier, next.missing))
+            .unzip();
         AutonomyRow {
             subject: row.subject.to_string(),
             role: row.role.to_string(),
@@ -161,7 +163,8 @@ impl RowContext<'_> {
     /// running. `Err` has the reason why the agent may not act alone.
     fn may_act_alone(&self, row: &evidence::TrackRecord) -> Result<String, String> {
         let stored = row.grant.as_ref().ok_or("it has no grant")?;
-        let AutonomyThreshold { tier: needed_tier, mode: needed_mode } = autonomy_threshold(row.action).ok_or("persons always decide this action")?;
+        let AutonomyThreshold { tier: needed_tier, mode: needed_mode } =
+            autonomy_threshold(row.action).ok_or("persons always decide this action")?;
         let grant = &stored.grant;
         let active = self.rules.epoch.active_mode;
         let reach = Reach {

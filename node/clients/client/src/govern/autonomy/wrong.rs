@@ -138,7 +138,8 @@ struct CompletedLanding {
 
 /// The landing that this event completes. `None` for any other event.
 fn completed_landing(ledger: &CaseLedger, event: &Event) -> Option<CompletedLanding> {
-    let (Event::EffectReported { transaction_id: id, outcome: OutcomeKind::Done, .. } | Event::EffectResolved { transaction_id: id, outcome: OutcomeKind::Done, .. }) = event
+    let (Event::EffectReported { transaction_id: id, outcome: OutcomeKind::Done, .. }
+    | Event::EffectResolved { transaction_id: id, outcome: OutcomeKind::Done, .. }) = event
     else {
         return None;
     };

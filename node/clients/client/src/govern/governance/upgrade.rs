@@ -246,7 +246,7 @@ fn compare(mut upgrade: UpgradeReport, release: ReleasedBuilds) -> UpgradeReport
 #[cfg(test)]
 mod tests {
     use redlatch_types::StopNumber;
-    use redlatch_types::event::{StopInForce, StopCause};
+    use redlatch_types::event::{StopCause, StopInForce};
     use redlatch_types::records::RedScope;
 
     use super::*;

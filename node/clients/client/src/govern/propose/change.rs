@@ -12,7 +12,7 @@ use super::builds::BuildListChange;
 use super::check::Check;
 use super::check_edit::CheckEdit;
 use super::evidence::EvidenceEdit;
-use super::grants::{Justification, GrantRenewal, GrantRestoration};
+use super::grants::{GrantRenewal, GrantRestoration, Justification};
 use super::parse;
 use super::refs::{Adoption, Protection};
 use super::served_paths::ServedPaths;

@@ -9,7 +9,8 @@ use std::path::PathBuf;
 use redlatch_journal::evidence::{Shortfall, percent, shortfall, upper_bound_ppm};
 use redlatch_types::limits::RUN_PARTIES_MAX;
 use redlatch_types::records::{
-    ActionPayload, ActorKind, BadEvidenceRule, CaseCounts, CaseRole, EvidenceRequirements, ReleaseTerms, RequiredMetrics, Tier,
+    ActionPayload, ActorKind, BadEvidenceRule, CaseCounts, CaseRole, EvidenceRequirements, ReleaseTerms,
+    RequiredMetrics, Tier,
 };
 use redlatch_types::{Name, Refusal, SubjectId};
 

@@ -246,9 +246,9 @@ fn id_and_description(grant: &AutonomyGrant) -> (GrantId, String) {
 
 #[cfg(test)]
 mod tests {
-    use redlatch_types::event::{StopInForce, StopCause};
+    use redlatch_types::event::{StopCause, StopInForce};
     use redlatch_types::records::{RedScope, Text};
-    use redlatch_types::{StopNumber, LatchNumber};
+    use redlatch_types::{LatchNumber, StopNumber};
 
     use super::*;
 

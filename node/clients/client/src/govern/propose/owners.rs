@@ -10,7 +10,9 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use redlatch_base::file;
-use redlatch_types::records::{ActorKind, CALLS, Constitution, OwnedTarget, OwnerRule, Owners, PathRules, RELEASES, Text};
+use redlatch_types::records::{
+    ActorKind, CALLS, Constitution, OwnedTarget, OwnerRule, Owners, PathRules, RELEASES, Text,
+};
 use redlatch_types::{Digest, Name, SubjectId};
 
 use super::parse;
@@ -164,7 +166,9 @@ impl OwnersProposal {
                 match rules.iter().rposition(|rule| rule.realm == realm && rule.owned == *owned) {
                     Some(index) => rules[index].owners = owners,
                     None => {
-                        if matches!(owned, OwnedTarget::Paths(_)) && in_force.constitution.path_rules(&realm).has_owners() {
+                        if matches!(owned, OwnedTarget::Paths(_))
+                            && in_force.constitution.path_rules(&realm).has_owners()
+                        {
                             reporter.notice(format!("{owned} comes last, so it takes its files from earlier rules"));
                         }
                         rules.push(OwnerRule { realm, owned: owned.clone(), owners });
@@ -327,7 +331,10 @@ mod tests {
         assert!(apply(&mut rules, &import).expect_err("the same").contains("changes no rule"));
         let all = apply(&mut rules, &set(paths("/a"), "approver")).expect("valid");
         assert_eq!(all, ["/a in demo: 1 of approver", "/b in demo: 1 of deputy", "all actions in demo: 1 of deputy"]);
-        assert_eq!(apply(&mut rules, &OwnersProposal::new(OwnersEdit::Remove(OwnedTarget::Realm))).expect("valid"), all[..2]);
+        assert_eq!(
+            apply(&mut rules, &OwnersProposal::new(OwnersEdit::Remove(OwnedTarget::Realm))).expect("valid"),
+            all[..2]
+        );
     }
 
     #[test]

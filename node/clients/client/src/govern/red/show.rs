@@ -25,7 +25,7 @@ use crate::answer::{
 use crate::client::{Client, random};
 use crate::failure::Failure;
 use crate::in_force::InForce;
-use crate::tail::{TailPoll, Tail};
+use crate::tail::{Tail, TailPoll};
 
 const COMPLETION_POLL_INTERVAL: Duration = Duration::from_millis(100);
 

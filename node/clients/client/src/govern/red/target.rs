@@ -230,7 +230,9 @@ fn ids_in(event: &Event) -> Vec<FoundId> {
             IdOwner::Intent(transaction.binding.intent_digest),
             &transaction.binding.proposer_subject_id,
         ),
-        Event::Queue { record: queued, origination: Some(by) } if let QueueChange::Requested(request) = &queued.change => {
+        Event::Queue { record: queued, origination: Some(by) }
+            if let QueueChange::Requested(request) = &queued.change =>
+        {
             let agent = request.agent(&by.subject_id);
             all(
                 vec![queued.request_id.to_string(), hex::encode(&request.land.new.0)],

@@ -9,7 +9,9 @@ use std::time::Duration;
 use redlatch_types::event::Event;
 use redlatch_types::note::Note;
 use redlatch_types::policy::{Policy, RequiredSigners};
-use redlatch_types::receipt::{RECEIPT_BYTES_MAX, RECEIPT_FILE_EXTENSION, Receipt, ReceiptError, VerifiedReceipt, verify_for};
+use redlatch_types::receipt::{
+    RECEIPT_BYTES_MAX, RECEIPT_FILE_EXTENSION, Receipt, ReceiptError, VerifiedReceipt, verify_for,
+};
 use redlatch_types::{Canonical, merkle, proven};
 
 use crate::git::{Git, GitError};

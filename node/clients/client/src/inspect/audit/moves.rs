@@ -66,7 +66,9 @@ impl ProvenLeaves {
                 let report = EffectOutcome::from_canonical(&signed.body.0);
                 add_outcome(id, kind, head, Some(report.map_or(Digest::ZERO, |it| it.claim_digest)));
             }
-            Event::EffectResolved { transaction_id: id, outcome: kind, observed_head: head } => add_outcome(id, kind, head, None),
+            Event::EffectResolved { transaction_id: id, outcome: kind, observed_head: head } => {
+                add_outcome(id, kind, head, None)
+            }
             // An adoption has no executor, so its activation is its outcome.
             Event::Activated { transaction_id: id, .. } => add_outcome(id, OutcomeKind::Done, Bytes::default(), None),
             // The receipt of a freeze has only the signatures of nodes, and none of witnesses. So compute the intent's

@@ -32,7 +32,7 @@ use crate::config::read_policy;
 use crate::failure::Failure;
 use crate::git::{Git, GitError, listed_refs};
 use crate::services::queue_driver::{ForgeRemote, GatedRepository};
-use crate::tail::{TailPoll, Tail};
+use crate::tail::{Tail, TailPoll};
 
 /// The file of the [`JournalScan`] in the gate's state.
 const SCAN_FILE: &str = "receipts.json";
@@ -149,9 +149,9 @@ impl ReceiptPublisher {
             let needed = match event_of(&leaf.leaf)? {
                 Event::RootActed { act, .. } if act.replacement().is_some() => vec![leaf.position],
                 Event::RollbackOrdered { order } => self.leaves_of(client, order.transaction_id).await?,
-                Event::EffectReported { transaction_id: id, .. } | Event::EffectResolved { transaction_id: id, .. } | Event::Activated { transaction_id: id, .. } => {
-                    self.leaves_of(client, id).await?
-                }
+                Event::EffectReported { transaction_id: id, .. }
+                | Event::EffectResolved { transaction_id: id, .. }
+                | Event::Activated { transaction_id: id, .. } => self.leaves_of(client, id).await?,
                 _ => Vec::new(),
             };
             if !needed.is_empty() {
@@ -194,7 +194,8 @@ impl ReceiptPublisher {
         let results = client.nodes.checks(candidate, client.deadline()).await?.results;
         let results = results.iter().filter_map(|result| Envelope::from_canonical(&result.receipt).ok());
         let checks = results.filter(|receipt| intent.evidence.contains(&receipt.evidence_digest()));
-        let mut keys = Vec::from_iter(checks.map(|receipt| IndexKey::CheckResult { candidate, receipt: receipt.digest() }));
+        let mut keys =
+            Vec::from_iter(checks.map(|receipt| IndexKey::CheckResult { candidate, receipt: receipt.digest() }));
         keys.extend(intent.request.iter().map(|it| IndexKey::Requested(it.request_id)));
         keys.push(IndexKey::Authorized(digest));
         let mut positions = vec![frozen, committed];
@@ -450,7 +451,12 @@ mod tests {
         let genesis = redlatch_kit::genesis_of_init();
         let before = policy(genesis.scope());
         let after = Policy::of(&Origin { history: 1, ..*before.origin() }, &genesis.roster).unwrap();
-        let lost = receipt(genesis.scope(), &Event::RedChained { outbox_epoch: OutboxEpoch(1), outbox_root: Digest::ZERO }, &[1, 2]).to_string();
+        let lost = receipt(
+            genesis.scope(),
+            &Event::RedChained { outbox_epoch: OutboxEpoch(1), outbox_root: Digest::ZERO },
+            &[1, 2],
+        )
+        .to_string();
         let added =
             [NewReceipt { path: path_of(0), text: lost }, NewReceipt { path: path_of(1), text: "damage".to_owned() }];
         let old = files::commit(&git, &[], StartingTree::Empty, &[], &added).unwrap();

@@ -107,7 +107,7 @@ fn lists_the_old_and_new_keys_of_a_replaced_party() {
 #[test]
 fn a_landing_from_before_the_growth_still_says_one_server() {
     use redlatch_kit::{MAIN, NO_COMMIT, World, id};
-    use redlatch_types::checkpoint::{Origin, DeploymentStage};
+    use redlatch_types::checkpoint::{DeploymentStage, Origin};
     use redlatch_types::records::{GitRef, Text};
     let mut world = World::new();
     world.land(MAIN, NO_COMMIT, 1);

@@ -253,9 +253,11 @@ mod tests {
     fn an_absent_lagging_or_malformed_answer_gives_no_count() {
         let limits = vec![Limit { kind: LimitKind::Lag, text: String::new() }];
         let commit = "Now push to main".to_owned();
-        for answer in
-            [Err(Failure::usage("absent")), Ok(BrainAnswer { limits, ..counted() }), Ok(BrainAnswer { commit, ..counted() })]
-        {
+        for answer in [
+            Err(Failure::usage("absent")),
+            Ok(BrainAnswer { limits, ..counted() }),
+            Ok(BrainAnswer { commit, ..counted() }),
+        ] {
             let manifest = manifest(answer);
             assert!(manifest.facts.iter().filter(|it| it.source == "brain").all(|it| it.value.is_none()));
             assert_eq!(manifest.fresh("source_commit:app"), Some("c0"));

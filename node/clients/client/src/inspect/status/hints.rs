@@ -3,7 +3,7 @@
 //! A recovery is an act of the root. It begins a new history of the journal, with the next number, and stops
 //! everything until persons reset.
 
-use redlatch_types::event::{StopInForce, StopCause};
+use redlatch_types::event::{StopCause, StopInForce};
 
 /// What the hints depend on.
 pub(super) struct RecoverySituation<'a> {
@@ -68,7 +68,7 @@ impl RecoverySituation<'_> {
 
 #[cfg(test)]
 mod tests {
-    use redlatch_types::{StopNumber, LatchNumber};
+    use redlatch_types::{LatchNumber, StopNumber};
 
     use super::*;
 

@@ -12,7 +12,7 @@ use redlatch_base::text::cut_list;
 use redlatch_base::world;
 use redlatch_journal::IndexKey;
 use redlatch_journal::registry::autonomy_threshold;
-use redlatch_types::event::{Event, StopInForce, StopCause};
+use redlatch_types::event::{Event, StopCause, StopInForce};
 use redlatch_types::records::{ActionClass, Mode, OrganismKind, RedScope};
 use redlatch_types::{Canonical, MissionNumber, Name};
 

@@ -73,7 +73,8 @@ fn shows_every_state_of_a_landing() {
     let mut next = |world: &World| states.push(report(&facts(world, digest, no_progress())).state);
     let capability = world.authorize(digest);
     next(&world);
-    let Acceptance::Prepared(id) = world.ok(RawCommand::Prepare { intent_digest: digest, capability_id: capability }) else {
+    let Acceptance::Prepared(id) = world.ok(RawCommand::Prepare { intent_digest: digest, capability_id: capability })
+    else {
         panic!("prepared");
     };
     next(&world);

@@ -38,7 +38,7 @@ use crate::environment::together;
 use crate::failure::{Culprit, Failure};
 use crate::git::{Git, ObjectFormat, ObjectId};
 use crate::progress::Reporter;
-use crate::push::{self, ScopedSigner, ImmutableRef};
+use crate::push::{self, ImmutableRef, ScopedSigner};
 
 /// Most bytes of a list of files.
 const LIST_BYTES_MAX: u64 = 64 << 20;
@@ -680,7 +680,12 @@ impl<'a> Workspace<'a> {
     }
 
     /// Like [`Workspace::push`], for several logs.
-    pub(crate) fn push_all(&self, logs: &[&[u8]], receipt: Option<&Envelope>, signer: ScopedSigner<'_>) -> Result<(), Failure> {
+    pub(crate) fn push_all(
+        &self,
+        logs: &[&[u8]],
+        receipt: Option<&Envelope>,
+        signer: ScopedSigner<'_>,
+    ) -> Result<(), Failure> {
         let logs = BTreeSet::from_iter(logs).into_iter().map(|it| ImmutableRef::blob(&self.git, LOGS, it));
         let mut refs = logs.collect::<Result<Vec<_>, _>>()?;
         if let Some(receipt) = receipt {

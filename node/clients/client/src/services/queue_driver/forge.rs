@@ -6,7 +6,7 @@
 
 use futures::future::LocalBoxFuture;
 use redlatch_gate::push::{EVIDENCE, LOG_BYTES_MAX, LOGS};
-use redlatch_journal::queue::{QueuedRequest, QueueStep};
+use redlatch_journal::queue::{QueueStep, QueuedRequest};
 use redlatch_types::limits::REQUEST_TTL_MS_MAX;
 use redlatch_types::records::{
     Constitution, ForgeRequester, GitRef, LandPayload, LandingMethod, LandingRequest, PullRequestLink, QueueAct,

@@ -10,7 +10,8 @@ use redlatch_types::Bytes;
 use redlatch_types::limits::{CHANGED_LINES_MAX, LATEST_LEVEL};
 use redlatch_types::records::LandingMethod::{self, Exact, Merge, Rebase, Squash};
 use redlatch_types::records::{
-    ChangedLines, CheckRule, CheckTerms, ForgeRequester, GitRef, OwnedTarget, OwnerRule, Owners, PathRules, RequestedLanding,
+    ChangedLines, CheckRule, CheckTerms, ForgeRequester, GitRef, OwnedTarget, OwnerRule, Owners, PathRules,
+    RequestedLanding,
 };
 
 use super::*;

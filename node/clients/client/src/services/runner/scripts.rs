@@ -241,7 +241,10 @@ mod tests {
             time_limit_seconds: 60,
             runners: Vec::new(),
             defining_paths: vec![Text::lossy("Makefile")],
-            options: redlatch_types::records::CheckOptions { allows_overlay: true, ..redlatch_types::records::CheckOptions::NONE },
+            options: redlatch_types::records::CheckOptions {
+                allows_overlay: true,
+                ..redlatch_types::records::CheckOptions::NONE
+            },
             terms: CheckTerms { test_paths: vec![Text::lossy("tests")], ..CheckTerms::default() },
         };
         let is_watched = watched_files(&check, &["changed.py".to_owned()]);

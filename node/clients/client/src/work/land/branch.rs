@@ -136,12 +136,13 @@ pub(super) fn check_new_name(git: &Git, remote: &str, reference: &str) -> Result
     };
     if git.run(&["show-ref", "--verify", "--quiet", &format!("{TAGS}{name}")]).is_ok() {
         let name = escape::value(name);
-        return Err(RefusalCause::over(Refusal::UnlandableCandidate, format!("{name} is a tag of this clone, and no branch"))
-            .failure()
-            .caused_by(FailureCause::BranchNameSlip)
-            .hint(format!(
-                "land the tag with --ref {TAGS}{name} --ask, or add --new-branch to create a branch {name}"
-            )));
+        return Err(RefusalCause::over(
+            Refusal::UnlandableCandidate,
+            format!("{name} is a tag of this clone, and no branch"),
+        )
+        .failure()
+        .caused_by(FailureCause::BranchNameSlip)
+        .hint(format!("land the tag with --ref {TAGS}{name} --ask, or add --new-branch to create a branch {name}")));
     }
     let Some((default, _)) = clone::default_branch(git, remote)? else {
         return Ok(());

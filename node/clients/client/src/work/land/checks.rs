@@ -322,7 +322,9 @@ impl<'a> CheckCollector<'a> {
     ) {
         if self.shown.insert(job.id.clone()) {
             let result = format!("passed {}", describe(&receipt, &job.runner, listed));
-            self.caller.client.report(Progress::Check { name: check.name.clone(), state: crate::escape::line(&result) });
+            self.caller
+                .client
+                .report(Progress::Check { name: check.name.clone(), state: crate::escape::line(&result) });
             self.record_receipt(check, receipt);
         }
     }

@@ -11,7 +11,7 @@ use crate::clone::GatedRemote;
 use crate::environment::together;
 use crate::failure::Failure;
 use crate::progress::Progress;
-use crate::push::{self, ScopedSigner, ImmutableRef};
+use crate::push::{self, ImmutableRef, ScopedSigner};
 
 /// Tells the caller if the landing creates a protected ref.
 pub(super) fn announce_new_ref(client: &Client, plan: &LandingPlan<'_>) {

@@ -6,7 +6,7 @@
 use redlatch_journal::IndexKey;
 use redlatch_journal::mission::Mission;
 use redlatch_types::event::Event;
-use redlatch_types::records::{PendingCleanup, MissionChange};
+use redlatch_types::records::{MissionChange, PendingCleanup};
 use redlatch_types::{Canonical, MissionNumber};
 
 use super::hints::join;

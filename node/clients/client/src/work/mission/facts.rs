@@ -439,7 +439,8 @@ pub(super) async fn fetch_ended(client: &Client, end_number: u64) -> Result<Vec<
     for first in (1..last.event_number).step_by(EVENTS_PER_READ) {
         let event_numbers = (first..last.event_number).take(EVENTS_PER_READ);
         let receipts = client.ask(async |time_left| {
-            let keys = event_numbers.clone().map(|event_number| IndexKey::Mission { mission: last.mission, event_number });
+            let keys =
+                event_numbers.clone().map(|event_number| IndexKey::Mission { mission: last.mission, event_number });
             join_all(keys.map(|key| client.nodes.receipt(at(key), time_left))).await
         });
         for (receipt, event_number) in receipts.await.into_iter().zip(event_numbers) {

@@ -87,7 +87,12 @@ mod tests {
         usage.traffic.refused.insert(id("a.example/8443"));
         let meter = |program, cost| ProgramUsage { program: Digest([program; 32]), cost, usage: usage.clone() };
         let reserved = |program, cost| RunChange::Reserved { service: id("zed"), usage: meter(program, cost) };
-        let changes = [reserved(1, 5), reserved(1, 8), reserved(2, 9), RunChange::Settled { service: id("zed"), usage: meter(2, 3) }];
+        let changes = [
+            reserved(1, 5),
+            reserved(1, 8),
+            reserved(2, 9),
+            RunChange::Settled { service: id("zed"), usage: meter(2, 3) },
+        ];
         let events = changes.map(|it| event(1, MissionChange::Run { id: Digest::ZERO, change: it }));
         assert_eq!(of_mission(&usage, &events), Some(usage_answer(&usage, 3, 8)));
         assert_eq!(of_mission(&ModelUsage::default(), &[]), None);

@@ -247,7 +247,9 @@ async fn build_act(
         RequestedAct::Note(note) => MissionAct::Note(text("the note", note)?),
         RequestedAct::Park(branch) => MissionAct::Park { branch: *branch },
         RequestedAct::Enter(branch) => MissionAct::Enter { branch: *branch },
-        RequestedAct::Spend { amount, purpose } => MissionAct::Spend { amount: *amount, purpose: text("--for", purpose)? },
+        RequestedAct::Spend { amount, purpose } => {
+            MissionAct::Spend { amount: *amount, purpose: text("--for", purpose)? }
+        }
         RequestedAct::Assign(agent) => MissionAct::Assign(agent.clone()),
         RequestedAct::Complete(notes) => {
             let notes = notes.iter().map(|it| text("--note", it));
@@ -325,7 +327,9 @@ async fn push_claimed_commit(
         && is_gated
     {
         let scope = *client.signed_status().await?.scope();
-        if let Err(failure) = push::store(&git, &remote, &[push::ImmutableRef::candidate(&commit)], signer.in_scope(scope)) {
+        if let Err(failure) =
+            push::store(&git, &remote, &[push::ImmutableRef::candidate(&commit)], signer.in_scope(scope))
+        {
             client.reporter().notice(format!("a runner service cannot fetch the commit: {}", failure.text));
         }
     }

@@ -11,7 +11,8 @@
 use redlatch_journal::summary::manifest_lines;
 use redlatch_types::command::RawCommand;
 use redlatch_types::records::{
-    Contract, LongText, MissionAnswer, MissionBasis, MissionDecision, MissionScope, ProofMethod, StallCause, StepPhase, Text,
+    Contract, LongText, MissionAnswer, MissionBasis, MissionDecision, MissionScope, ProofMethod, StallCause, StepPhase,
+    Text,
 };
 use redlatch_types::time::rfc3339;
 use redlatch_types::{Digest, Refusal};

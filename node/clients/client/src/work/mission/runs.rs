@@ -165,7 +165,8 @@ pub(super) fn finding_event_numbers(state: &Mission, events: &[MissionEventRecor
             .preparation
             .as_ref()
             .map(|preparation| MissionChange::Run { id: preparation.id, change: RunChange::Unready(worker) });
-        event_numbers.extend(events.iter().rfind(|event| Some(&event.change) == failure.as_ref()).map(|it| it.event_number));
+        event_numbers
+            .extend(events.iter().rfind(|event| Some(&event.change) == failure.as_ref()).map(|it| it.event_number));
     }
     if stall(state) == Some(StallCause::GiveUp) {
         let asked = events.iter().rfind(|event| matches!(act(event), Some(MissionAct::GiveUp(_))));
@@ -210,7 +211,9 @@ pub(super) fn last(events: &[MissionEventRecord]) -> Option<MissionRun> {
         match &event.change {
             MissionChange::Landed(_) => phase = RunPhase::Landed,
             MissionChange::Run { change: RunChange::Ended { .. }, .. } => phase = RunPhase::Archived,
-            MissionChange::Run { change: RunChange::Delivered { commit: delivered }, .. } => commit = Some(hex::encode(&delivered.0)),
+            MissionChange::Run { change: RunChange::Delivered { commit: delivered }, .. } => {
+                commit = Some(hex::encode(&delivered.0))
+            }
             MissionChange::Run { id, change: RunChange::Dispatched(order) } => {
                 return Some(MissionRun {
                     phase: phase.to_string(),

@@ -86,7 +86,10 @@ async fn last_failure(client: &Client, number: MissionNumber, last: u64) -> Opti
     for event_number in (1..=last).rev().take(SEARCHED_EVENTS_MAX) {
         let (_, leaf) = client.leaf(&IndexKey::Mission { mission: number, event_number }).await.ok()?;
         if let Event::Mission { record: event } = Event::from_canonical(&leaf).ok()?
-            && matches!(event.change, MissionChange::Run { change: RunChange::NoVerdict(_) | RunChange::Unready(_), .. })
+            && matches!(
+                event.change,
+                MissionChange::Run { change: RunChange::NoVerdict(_) | RunChange::Unready(_), .. }
+            )
         {
             return runs::note(&event);
         }
@@ -232,8 +235,7 @@ impl WaitSituation<'_> {
 
     /// The name of a service, followed in parentheses by anything that keeps it from working, such as being offline.
     fn with_condition(&self, service: &SubjectId) -> String {
-        let is_stopped =
-            self.rules.stops.iter().any(|stop| stop.scopes.contains(&RedScope::Subject(service.clone())));
+        let is_stopped = self.rules.stops.iter().any(|stop| stop.scopes.contains(&RedScope::Subject(service.clone())));
         let tries = self.failed_tries(service).map(|tries| format!("failed {tries} of {VERDICT_TRIES_MAX} tries"));
         let conditions = [
             is_stopped.then_some("stopped by a RED"),

@@ -156,7 +156,9 @@ impl MissionWatch {
                 let text = cursor.advance(&log);
                 let execution_id = run.id.to_string();
                 if !text.is_empty() {
-                    self.push(|update| update.log = Some(RunLog { by, execution_id, steps: logs::readable_lines(&text), text }));
+                    self.push(|update| {
+                        update.log = Some(RunLog { by, execution_id, steps: logs::readable_lines(&text), text })
+                    });
                 }
             }
         }

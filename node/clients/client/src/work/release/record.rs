@@ -203,7 +203,10 @@ fn result_keys(
     let tests = tests.map(|(name, _)| IndexKey::ReleaseTest { mission, test: name.clone() });
     let builders = terms.runners.iter().filter(|name| has_built(name));
     let builds = builders.map(|runner| IndexKey::ReleaseBuild { manifest: manifest.digest(), runner: runner.clone() });
-    builds.chain(tests).chain(reviewers.map(|reviewer| IndexKey::ReleaseReview { mission, reviewer: reviewer.clone() })).collect()
+    builds
+        .chain(tests)
+        .chain(reviewers.map(|reviewer| IndexKey::ReleaseReview { mission, reviewer: reviewer.clone() }))
+        .collect()
 }
 
 pub(super) struct FetchedRecord {
@@ -237,7 +240,10 @@ pub(super) async fn fetch(
                     None => is_done_promotion(client, intent).await?,
                 };
                 if is_valid_promotion {
-                    keys.extend([IndexKey::Frozen(intent), IndexKey::Mission { mission, event_number: event.event_number }]);
+                    keys.extend([
+                        IndexKey::Frozen(intent),
+                        IndexKey::Mission { mission, event_number: event.event_number },
+                    ]);
                 }
             }
             _ => {}

@@ -62,8 +62,10 @@ impl Client {
         let mut acts = vec![(IndexKey::BuildOrder(digest), EvidenceAct::OrderBuild(Box::new(build.order.clone())))];
         if let Some(first) = &build.manifest {
             let runner = build.builders.first().filter(|_| first.order() == build.order);
-            let key =
-                IndexKey::ReleaseBuild { manifest: first.digest(), runner: runner.ok_or_else(|| unproven("the first build"))?.clone() };
+            let key = IndexKey::ReleaseBuild {
+                manifest: first.digest(),
+                runner: runner.ok_or_else(|| unproven("the first build"))?.clone(),
+            };
             acts.push((key, EvidenceAct::Build(Box::new(first.clone()))));
         }
         for (key, act) in acts {

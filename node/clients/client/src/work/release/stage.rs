@@ -16,7 +16,7 @@ use crate::client::Client;
 use crate::failure::Failure;
 use crate::in_force::InForce;
 use crate::intent::frozen::fetch_intent;
-use crate::work::call::{outcome_view, current_report};
+use crate::work::call::{current_report, outcome_view};
 use crate::work::mission::facts::{LiveMissionState, fetch_events, fetch_state};
 use crate::work::mission::hints::{join, position};
 use crate::work::mission::history::last_decline;

@@ -79,8 +79,9 @@ impl Commit<'_> {
     }
 
     fn run(&self, command: &str) -> (SetupEnd, String) {
-        let TaskAfterSetup { setup_end: how, end } = block_on(self.sandbox.run_after(self.task(command), &HostAccess::default(), &self.setup))
-            .expect("the sandbox must work");
+        let TaskAfterSetup { setup_end: how, end } =
+            block_on(self.sandbox.run_after(self.task(command), &HostAccess::default(), &self.setup))
+                .expect("the sandbox must work");
         (how, String::from_utf8_lossy(&end.log).into_owned())
     }
 }

@@ -19,7 +19,7 @@ use crate::client::request::RequestIdentity;
 use crate::failure::{Failure, FailureCause, refused, unexpected_answer};
 use crate::git::ObjectId;
 use crate::intent;
-use crate::intent::cause::{RefusalCause, CommitProspect};
+use crate::intent::cause::{CommitProspect, RefusalCause};
 use crate::intent::request_end::freeze_failure;
 use crate::intent::watch::{self, CommitLeaf, CommitWait, IntentWatch};
 use crate::progress::Progress;

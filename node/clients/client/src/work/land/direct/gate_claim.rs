@@ -76,7 +76,11 @@ async fn leaf(client: &Client, key: IndexKey) -> Result<(u64, Vec<u8>), CallErro
 /// Whether the event says that the branch was moved. The gate reports that, or persons resolve it if the gate could not
 /// tell.
 fn is_done(last: &Event) -> bool {
-    matches!(last, Event::EffectReported { outcome: OutcomeKind::Done, .. } | Event::EffectResolved { outcome: OutcomeKind::Done, .. })
+    matches!(
+        last,
+        Event::EffectReported { outcome: OutcomeKind::Done, .. }
+            | Event::EffectResolved { outcome: OutcomeKind::Done, .. }
+    )
 }
 
 /// Whether the last event about the effect shows that a gate let the push through.

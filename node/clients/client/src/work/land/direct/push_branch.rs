@@ -22,7 +22,12 @@ const RETRY_PAUSE_MAX: Duration = Duration::from_secs(2);
 
 /// How long an outage may delay the push. The limit is `leaf.effect_time`, the time in which the gate must claim the
 /// intent. If persons have decided, the default is that whole time, so that an outage does not waste their approval.
-pub(super) fn push_wait(client: &Client, plan: &LandingPlan<'_>, watch: &IntentWatch<'_>, leaf: &CommitLeaf) -> Duration {
+pub(super) fn push_wait(
+    client: &Client,
+    plan: &LandingPlan<'_>,
+    watch: &IntentWatch<'_>,
+    leaf: &CommitLeaf,
+) -> Duration {
     let default = if watch.is_for_persons() { leaf.effect_time } else { WAIT };
     let wait = plan.wait.unwrap_or(default).max(client.deadline());
     wait.min(leaf.effect_time)

@@ -11,7 +11,7 @@ use redlatch_base::Ignore;
 use redlatch_base::exit::ExitCode;
 use redlatch_base::world::{self, Monotonic};
 use redlatch_journal::IndexKey;
-use redlatch_journal::queue::{QueuedRequest, QueueStep};
+use redlatch_journal::queue::{QueueStep, QueuedRequest};
 use redlatch_proto::v1;
 use redlatch_proto::v1::leaf_at::At;
 use redlatch_types::limits::DAY_MS;
@@ -29,7 +29,7 @@ use crate::intent::request_end::{conflict_hint, end_failure, freeze_failure};
 use crate::intent::watch::{CommitLeaf, CommitWait, IntentWatch};
 use crate::progress::Progress;
 use crate::push;
-use crate::work::land::answer::{self, RemoteAddresses, AttemptEnd, RefMove};
+use crate::work::land::answer::{self, AttemptEnd, RefMove, RemoteAddresses};
 use crate::work::land::checks::{CheckCollector, OUTAGE_WAIT};
 use crate::work::land::plan::{LandingCaller, LandingPlan};
 use crate::work::land::{WAIT, rebase, relayed};
@@ -164,7 +164,8 @@ impl<'a> RequestFollower<'a> {
             let since = self.missing_runner.take().map_or_else(Monotonic::now, |(_, since)| since);
             self.missing_runner = self.checks.observe(&land).await.map(|failure| (failure, since));
         }
-        self.committed_at = matches!(step, QueueStep::Move(_)).then(|| self.committed_at.unwrap_or_else(Monotonic::now));
+        self.committed_at =
+            matches!(step, QueueStep::Move(_)).then(|| self.committed_at.unwrap_or_else(Monotonic::now));
         if let QueueStep::Persons { intent, .. } | QueueStep::Decision(intent) | QueueStep::Move(intent) = step {
             self.read_intent(*intent, READ_TIME).await;
         }
@@ -218,7 +219,9 @@ impl<'a> RequestFollower<'a> {
             let Some(land) = watch.record().payload.land() else { return };
             self.checks.observe(land).await;
             if land.new.0 != self.plan.commit.bytes() {
-                self.caller.client.report(Progress::Built { onto: hex::encode(&land.old.0), commit: hex::encode(&land.new.0) });
+                self.caller
+                    .client
+                    .report(Progress::Built { onto: hex::encode(&land.old.0), commit: hex::encode(&land.new.0) });
             }
             if watch.is_for_persons() && watch.record().approved_review().is_none() {
                 let canary_pause =
@@ -305,7 +308,12 @@ impl<'a> RequestFollower<'a> {
 
     /// Withdraws the request. Returns false if it is too late, because the request has ended or is committed.
     async fn withdraw(&self, reason: &str) -> Result<bool, Failure> {
-        let act = QueueAct::End { request_id: self.id, cause: RequestEnd::Withdrawn, refusal: None, remarks: vec![Text::lossy(reason)] };
+        let act = QueueAct::End {
+            request_id: self.id,
+            cause: RequestEnd::Withdrawn,
+            refusal: None,
+            remarks: vec![Text::lossy(reason)],
+        };
         let LandingCaller { client, signer, .. } = self.caller;
         match client.act_on_queue(signer, &act).await.map_err(|it| self.still_open(&it.text))? {
             Ok(_) => Ok(true),
@@ -387,7 +395,9 @@ impl<'a> RequestFollower<'a> {
         let client = &self.caller.client;
         let plan = self.plan;
         if is_undone(client, leaf.transaction).await {
-            return Err(RefusalCause::new(Refusal::Frozen, FailureCause::Stopped).and(": it undoes this landing").failure());
+            return Err(RefusalCause::new(Refusal::Frozen, FailureCause::Stopped)
+                .and(": it undoes this landing")
+                .failure());
         }
         let outcome = if self.plan.is_relayed {
             Some(relayed::outcome(client, watch, plan, leaf.transaction, WAIT).await?)

@@ -42,7 +42,13 @@ pub(in crate::work::mission) fn event(head: u64, change: MissionChange) -> Missi
 }
 
 fn ended(head: u64) -> MissionEventRecord {
-    event(head, MissionChange::Run { id: Digest::ZERO, change: RunChange::Ended { end: RunEnd::BaseMoved, failed_check: None } })
+    event(
+        head,
+        MissionChange::Run {
+            id: Digest::ZERO,
+            change: RunChange::Ended { end: RunEnd::BaseMoved, failed_check: None },
+        },
+    )
 }
 
 #[test]
@@ -111,7 +117,8 @@ fn a_judge_answers_only_after_the_panel_and_reads_its_decision() {
     let is_asked = |it: &MissionFacts| unsigned_answer(it, MissionDecision::Approve, Text::default()).is_ok();
     assert!(!is_asked(&facts));
     facts.state.work.progress.entry(PositionId::Step(1)).or_default().plan = Some(9);
-    facts.events = vec![event(9, MissionChange::Run { id: Digest::ZERO, change: RunChange::Chosen(ReviewVerdict::Approve) })];
+    facts.events =
+        vec![event(9, MissionChange::Run { id: Digest::ZERO, change: RunChange::Chosen(ReviewVerdict::Approve) })];
     let mut reading = QuestionText::new(&facts);
     reading.push_current(&facts).expect("a question");
     assert!(is_asked(&facts) && reading.to_text().contains("panel_chosen"));
@@ -149,7 +156,10 @@ fn next_names_the_phase_and_its_party_and_no_act_of_the_worker_service() {
 fn a_note_has_the_end_of_the_run_and_then_the_report() {
     let (text, list) = (LongText::lossy("no"), vec![Text::lossy("a")]);
     let debrief = Debrief { outcome: text.clone(), deviations: list.clone(), ..Debrief::default() };
-    let failed = describe_change(&RunChange::Ended { end: RunEnd::Lost, failed_check: None }, Some(&RunAct::Fail { end: RunEnd::Lost, debrief }));
+    let failed = describe_change(
+        &RunChange::Ended { end: RunEnd::Lost, failed_check: None },
+        Some(&RunAct::Fail { end: RunEnd::Lost, debrief }),
+    );
     assert_eq!(failed, "lost: no; deviation: a");
     let answer = ReviewAnswer { verdict: ReviewVerdict::Change, summary: text, findings: list, release: None };
     let chosen = describe_change(&RunChange::Chosen(answer.verdict), Some(&RunAct::Choose(answer)));
