@@ -11,7 +11,7 @@ use redlatch_base::world::{self, Monotonic};
 use redlatch_client::Failure;
 use redlatch_client::answer::AutonomyReport;
 use redlatch_journal::evidence::CaseLedger;
-use redlatch_terminal::Common;
+use redlatch_terminal::CommonOptions;
 use tokio::sync::{Notify, watch};
 
 /// How long a page waits for a new count.
@@ -50,7 +50,7 @@ impl SharedCases {
     }
 
     /// Counts on demand until the process ends.
-    pub(crate) async fn follow(self: Arc<Self>, common: Common) {
+    pub(crate) async fn follow(self: Arc<Self>, common: CommonOptions) {
         let mut ledger = CaseLedger::default();
         loop {
             self.wanted.notified().await;

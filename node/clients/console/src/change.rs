@@ -81,7 +81,7 @@ async fn load(context: &ConsoleContext, part: &str, query: &UrlQuery) -> Result<
 /// Shows a log with sentences in place of a coding agent's JSON events. That leaves details out, so the whole log
 /// follows in a collapsed section if it differs.
 fn stored_log(log: &str) -> Html {
-    let readable = logs::steps(log);
+    let readable = logs::readable_lines(log);
     let whole = logs::without_colours(log);
     html! {
         (listing("the program", &readable.join("\n")))

@@ -30,7 +30,7 @@ use redlatch_client::answer::EnrolledPasskeys;
 use redlatch_client::{Failure, escape};
 use redlatch_journal::development::WEBAUTHN_RP_ID;
 use redlatch_journal::development::authenticator::SoftAssertion;
-use redlatch_terminal::Done;
+use redlatch_terminal::ExitResult;
 use redlatch_terminal::output::{self, Format, note};
 use redlatch_types::SubjectId;
 use serde::Deserialize;
@@ -86,7 +86,7 @@ impl EnrolContext {
 }
 
 /// Serves the page until the person has finished.
-pub(super) async fn run(arguments: &EnrolOptions, format: Format) -> Done {
+pub(super) async fn run(arguments: &EnrolOptions, format: Format) -> ExitResult {
     let folder = PasskeyFolder::open(&arguments.out, &arguments.person)?;
     let listeners = listen_on_loopback(arguments.port).await?;
     let origin = origin_of(&listeners, arguments.port);
@@ -108,7 +108,7 @@ pub(super) async fn run(arguments: &EnrolOptions, format: Format) -> Done {
 }
 
 /// Prints the written files.
-fn report(session: &PasskeyEnrolment, format: Format) -> Done {
+fn report(session: &PasskeyEnrolment, format: Format) -> ExitResult {
     let records = session.folder.written.iter();
     let answer = EnrolledPasskeys {
         person: session.creation.person.to_string(),

@@ -20,9 +20,9 @@ use std::time::Duration;
 use minicbor::{Decode, Encode};
 use redlatch_base::file::{self, Access};
 use redlatch_base::world::{self, Monotonic};
-use redlatch_client::tail::{Next, Tail};
+use redlatch_client::tail::{TailPoll, Tail};
 use redlatch_client::{Client, Failure};
-use redlatch_terminal::Common;
+use redlatch_terminal::CommonOptions;
 use redlatch_terminal::output::note;
 use redlatch_types::event::Event;
 use redlatch_types::{Canonical, Digest};
@@ -121,7 +121,7 @@ impl SharedHistory {
     }
 
     /// Reads the journal until the process ends.
-    pub(crate) async fn follow(self, common: Common, cache: PathBuf) {
+    pub(crate) async fn follow(self, common: CommonOptions, cache: PathBuf) {
         let path = cache.join(CACHE_FILE);
         let loaded = tokio::task::block_in_place(|| CachedHistory::load(&path));
         let mut saved_size = loaded.size;
@@ -137,7 +137,7 @@ impl SharedHistory {
 
     /// Polls for new leaves with one client for `CLIENT_LIFETIME`. `saved_size` is the number of leaves at the last
     /// save.
-    async fn follow_for_a_while(&self, common: &Common, path: &Path, saved_size: &mut u64) -> Result<(), Failure> {
+    async fn follow_for_a_while(&self, common: &CommonOptions, path: &Path, saved_size: &mut u64) -> Result<(), Failure> {
         let client = common.client("approver")?;
         let until = Monotonic::now().plus(CLIENT_LIFETIME);
         while Monotonic::now() < until {
@@ -159,15 +159,15 @@ impl SharedHistory {
         while Monotonic::now() < until {
             let deadline = Monotonic::now().plus(client.deadline());
             match leaves.poll(deadline).await? {
-                Next::Leaf(it) if self.change(|history| history.add_leaf(it.position, &it.leaf)) => {}
+                TailPoll::Leaf(it) if self.change(|history| history.add_leaf(it.position, &it.leaf)) => {}
                 // `add_leaf` has emptied the index, so the next poll starts at the first leaf.
-                Next::Leaf(_) => break,
-                Next::Nothing => {
+                TailPoll::Leaf(_) => break,
+                TailPoll::NoNewLeaf => {
                     // Before the deadline, `Nothing` means the end of the journal. After it, it may mean a timeout.
                     self.change(|history| history.is_caught_up = Monotonic::now() < deadline);
                     break;
                 }
-                Next::Silence(error) => return Err(error.into()),
+                TailPoll::Unreachable(error) => return Err(error.into()),
             }
         }
         Ok(())

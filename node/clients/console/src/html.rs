@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use maud::{Html, html};
 use redlatch_base::world;
-pub(crate) use redlatch_client::health::span as duration;
+pub(crate) use redlatch_client::health::rounded_duration as duration;
 use redlatch_client::{Failure, escape};
 use redlatch_model::view::shorten;
 use redlatch_types::records::{RedScope, RiskClass};

@@ -20,7 +20,7 @@ use axum::response::Response;
 use axum::routing::{get, post};
 use http::header;
 use maud::html;
-use redlatch_admin::invite::{Invitation, Invitations, InvitedRole, Stage};
+use redlatch_admin::invite::{Invitation, InvitationLookup, Invitations, InvitedRole, InvitationStage};
 use redlatch_base::world;
 use redlatch_client::Failure;
 use redlatch_types::Canonical;
@@ -89,13 +89,13 @@ impl JoinContext {
     /// public keys. The other steps create a person's passkey.
     fn take_step(&self, step: &str, request: &JoinRequest) -> Result<Value, Failure> {
         let now = world::now_unix_ms();
-        let (invitation, stage) = self.store.find(&request.secret, now)?;
+        let InvitationLookup { invitation, stage } = self.store.find(&request.secret, now)?;
         match (step, invitation.role) {
             ("state", _) => {}
             ("host", InvitedRole::Agent | InvitedRole::Runner) => {
                 self.store.claim(&request.secret, request.content.to_string().as_bytes(), now)?;
             }
-            (_, InvitedRole::Person) if stage == Stage::Open => return self.create_passkey(step, request, &invitation),
+            (_, InvitedRole::Person) if stage == InvitationStage::Open => return self.create_passkey(step, request, &invitation),
             (_, InvitedRole::Person) => return Err(Invitations::already_used()),
             _ => return Err(request::invalid("step")),
         }

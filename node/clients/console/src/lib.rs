@@ -68,7 +68,7 @@ use redlatch_base::world;
 use redlatch_client::answer::ListeningServer;
 use redlatch_client::{Client, Failure};
 use redlatch_terminal::output::{self, note};
-use redlatch_terminal::{Common, Done};
+use redlatch_terminal::{CommonOptions, ExitResult};
 use tempfile::TempDir;
 use tokio::net::TcpListener;
 use tokio::sync::watch;
@@ -121,7 +121,7 @@ enum ConsoleCommand {
 #[derive(Clone)]
 pub(crate) struct ConsoleContext {
     /// The global options. Each action opens a new client from them, so that edits to the client's files apply at once.
-    pub(crate) common: Common,
+    pub(crate) common: CommonOptions,
     /// Address of the console, for example `http://localhost:7480`.
     pub(crate) origin: String,
     /// Its background routines.
@@ -155,7 +155,7 @@ impl ConsoleContext {
     /// Creates the context, and starts the background tasks for the history and the cases. If `token` is `None`, the
     /// pages can neither decide nor stop.
     fn start(
-        common: &Common,
+        common: &CommonOptions,
         origin: String,
         token: Option<String>,
         repositories: Vec<(String, String)>,
@@ -228,7 +228,7 @@ impl ConsoleContext {
     pub(crate) fn check_may_read(&self, repository: &str) -> Result<(), Failure> {
         let Some(logged_in) = &self.logged_in else { return Ok(()) };
         let view = self.live();
-        if view.rules.as_ref().is_some_and(|rules| rules.answers_in(&logged_in.person, repository)) {
+        if view.rules.as_ref().is_some_and(|rules| rules.may_answer_in(&logged_in.person, repository)) {
             return Ok(());
         }
         Err(Failure::new(ExitCode::Refused, format!("the repository {repository} is outside your scopes"))
@@ -301,7 +301,7 @@ fn origin(text: &str) -> Result<String, String> {
 ///
 /// # Errors
 /// [`Failure`] if the configuration is not valid, or if the port is taken.
-pub async fn run(arguments: Console, common: &Common) -> Done {
+pub async fn run(arguments: Console, common: &CommonOptions) -> ExitResult {
     let Console { port, repositories, notify, command } = arguments;
     match command {
         None => run_own(port, repositories, notify, common).await,
@@ -312,7 +312,7 @@ pub async fn run(arguments: Console, common: &Common) -> Done {
 }
 
 /// Runs a person's own console.
-async fn run_own(port: u16, repositories: Vec<(String, String)>, mut notify: NotifySettings, common: &Common) -> Done {
+async fn run_own(port: u16, repositories: Vec<(String, String)>, mut notify: NotifySettings, common: &CommonOptions) -> ExitResult {
     // Report a missing key or a wrong option now, and not on the first page.
     common.client("approver")?.key()?;
     notify.webhook()?;
@@ -349,7 +349,7 @@ fn own_routes(context: Arc<ConsoleContext>) -> Router {
         .with_state(context)
 }
 
-fn announce(common: &Common, url: String, about: &str) -> Result<(), Failure> {
+fn announce(common: &CommonOptions, url: String, about: &str) -> Result<(), Failure> {
     let answer = ListeningServer { url };
     output::print(common.output, &answer, |answer| {
         output::lines(&[("open", answer.url.clone()), ("note", about.to_owned()), ("end", "Ctrl-C".to_owned())])
@@ -436,7 +436,7 @@ mod tests {
     /// A console that shows `view`.
     pub(crate) fn context(is_read_only: bool, view: LiveView) -> Arc<ConsoleContext> {
         let (_, live) = watch::channel(Arc::new(view));
-        let common = Common {
+        let common = CommonOptions {
             config: None,
             dir: None,
             subject: None,

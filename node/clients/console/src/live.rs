@@ -22,14 +22,14 @@ use redlatch_base::world::{self, Monotonic};
 use redlatch_client::answer::SourceReply;
 use redlatch_client::answer::{ListedBlocks, Manifest, OrganismState, OrganismStatus, Problem, ProblemEffect, Queue};
 use redlatch_client::approve::person::Person;
-use redlatch_client::health::{self, Observed};
+use redlatch_client::health::{self, ServiceObservations};
 use redlatch_client::in_force::InForce;
-use redlatch_client::manifest::Work;
+use redlatch_client::manifest::WorkFacts;
 use redlatch_client::red::show;
 use redlatch_client::{Client, Failure, block, manifest, observe, status};
 use redlatch_journal::IndexKey;
 use redlatch_proto::v1;
-use redlatch_terminal::Common;
+use redlatch_terminal::CommonOptions;
 use redlatch_types::event::{Event, StopCause, StopInForce};
 use redlatch_types::records::{ActionClass, AuthorityVariant, AutonomyGrant};
 use redlatch_types::{Canonical, Digest, IntentDigest};
@@ -59,13 +59,13 @@ const FETCHES_MAX: usize = 32;
 pub(crate) struct LiveView {
     pub(crate) status: OrganismStatus,
     /// What the services have said, at most [`SERVICES_INTERVAL`] ago.
-    pub(crate) observed: Observed,
+    pub(crate) observed: ServiceObservations,
     /// The time of the backup on this machine, in milliseconds since 1970.
     pub(crate) backup_at_ms: Option<u64>,
     /// `None` if the latest attempt to read it has failed.
     pub(crate) manifest: Option<Manifest>,
     /// Missions, releases and the brain's counts. The separate loop `follow_work` reads them.
-    pub(crate) work: Arc<Work>,
+    pub(crate) work: Arc<WorkFacts>,
     /// The intents that are not over, the latest first.
     pub(crate) intents: Vec<v1::LiveIntent>,
     /// The live missions. `None` if no node has listed them.
@@ -205,8 +205,8 @@ pub(crate) fn is_approved_landing(intent: &v1::LiveIntent) -> bool {
 }
 
 /// Reads the organism until the process ends.
-pub(super) async fn follow(common: Common, views: Sender<Arc<LiveView>>) -> ! {
-    let common = Common { deadline: ANSWER_SECONDS, ..common };
+pub(super) async fn follow(common: CommonOptions, views: Sender<Arc<LiveView>>) -> ! {
+    let common = CommonOptions { deadline: ANSWER_SECONDS, ..common };
     let (sender, work) = watch::channel(Arc::default());
     tokio::select! {
         never = follow_organism(&common, views, work) => never,
@@ -215,18 +215,18 @@ pub(super) async fn follow(common: Common, views: Sender<Arc<LiveView>>) -> ! {
 }
 
 /// Only this loop asks the brain, so a slow brain delays no view and no notification.
-async fn follow_work(common: &Common, sender: Sender<Arc<Work>>) -> ! {
+async fn follow_work(common: &CommonOptions, sender: Sender<Arc<WorkFacts>>) -> ! {
     loop {
         let work = match common.current_client("approver").await {
-            Ok(client) => Work::read(&client).await,
-            Err(_) => Work::default(),
+            Ok(client) => WorkFacts::read(&client).await,
+            Err(_) => WorkFacts::default(),
         };
         sender.send_replace(Arc::new(work));
         world::sleep(WORK_INTERVAL).await;
     }
 }
 
-async fn follow_organism(common: &Common, views: Sender<Arc<LiveView>>, work: Receiver<Arc<Work>>) -> ! {
+async fn follow_organism(common: &CommonOptions, views: Sender<Arc<LiveView>>, work: Receiver<Arc<WorkFacts>>) -> ! {
     let mut reader = None;
     loop {
         let mut view = LiveView::clone(&views.borrow());
@@ -250,17 +250,17 @@ async fn follow_organism(common: &Common, views: Sender<Arc<LiveView>>, work: Re
 }
 
 /// Asks only the sentinel and the actuator.
-async fn read_stop_path(common: &Common, view: &mut LiveView) {
+async fn read_stop_path(common: &CommonOptions, view: &mut LiveView) {
     let client = common.client("approver");
     let outbox = async { show::outbox(&client.clone()?).await };
     let hold = async { show::hold(&client.clone()?).await };
     let (outbox, hold) = futures::join!(outbox, hold);
-    view.observed.outbox = Some(show::view(outbox));
-    view.observed.hold = Some(show::view(hold));
+    view.observed.outbox = Some(show::source_reply(outbox));
+    view.observed.hold = Some(show::source_reply(hold));
 }
 
 /// Reads everything once, after replacing the reader if it is missing or older than `CLIENT_LIFETIME`.
-async fn read(common: &Common, reader: &mut Option<ViewReader>, view: &mut LiveView) -> Result<(), Failure> {
+async fn read(common: &CommonOptions, reader: &mut Option<ViewReader>, view: &mut LiveView) -> Result<(), Failure> {
     let is_old = |reader: &ViewReader| reader.opened_at.elapsed() > CLIENT_LIFETIME;
     if reader.as_ref().is_none_or(is_old) {
         *reader = Some(ViewReader::open(common, view).await?);
@@ -286,7 +286,7 @@ struct ViewReader {
 }
 
 impl ViewReader {
-    async fn open(common: &Common, view: &mut LiveView) -> Result<ViewReader, Failure> {
+    async fn open(common: &CommonOptions, view: &mut LiveView) -> Result<ViewReader, Failure> {
         let client = common.current_client("approver").await?;
         let in_force = client.in_force().await?;
         // The console also works with an operator's key, which may read but belongs to no person.
@@ -312,7 +312,7 @@ impl ViewReader {
             if are_services_due {
                 observe::facts(client).await
             } else {
-                Ok((status::of_nodes(client).await?, view.observed.clone()))
+                Ok(observe::HealthFacts { status: status::of_nodes(client).await?, observed: view.observed.clone() })
             }
         };
         let backup =
@@ -330,7 +330,7 @@ impl ViewReader {
         }
         // A failure to list the missions does not fail the poll.
         view.missions = missions.ok();
-        let (mut report, observed) = facts?;
+        let observe::HealthFacts { status: mut report, observed } = facts?;
         if report.nodes.iter().all(|it| it.unreachable.is_some()) {
             return Err(Failure::new(ExitCode::Unavailable, "no node answers"));
         }
@@ -359,7 +359,7 @@ impl ViewReader {
         view.grants_running_out =
             grants.filter(|(grant, committed)| grant.is_running_out(*committed, now)).cloned().collect();
         view.intents = intents?.intents;
-        view.stops = join_all(self.rules.grounds.iter().map(|it| read_stop(client, it, &view.stops))).await;
+        view.stops = join_all(self.rules.stops.iter().map(|it| read_stop(client, it, &view.stops))).await;
         read_waiting(client, view).await;
         Ok(())
     }

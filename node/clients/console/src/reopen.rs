@@ -90,7 +90,7 @@ fn propose(
 /// person who has the scope `organism`.
 pub(crate) fn may_propose_as_operator(context: &ConsoleContext, rules: &InForce) -> bool {
     let view = context.live();
-    context.logged_in.is_some() && view.person.as_ref().is_some_and(|person| rules.answers_in(person, ORGANISM_REALM))
+    context.logged_in.is_some() && view.person.as_ref().is_some_and(|person| rules.may_answer_in(person, ORGANISM_REALM))
 }
 
 /// The persons who could approve a proposal of the page's person. `None` if they are too few.
@@ -100,7 +100,7 @@ pub(crate) fn other_approvers<'a>(
     class: ActionClass,
 ) -> Option<BTreeSet<&'a str>> {
     let enrolled = rules.subjects.iter().filter(|it| it.revoked_at.is_none());
-    let in_scope = enrolled.filter(|subject| rules.answers_in(subject.subject_id.as_str(), ORGANISM_REALM));
+    let in_scope = enrolled.filter(|subject| rules.may_answer_in(subject.subject_id.as_str(), ORGANISM_REALM));
     let able = in_scope.filter(|person| {
         rules.human_keys.iter().any(|key| key.subject_id == person.subject_id && rules.may_decide(key, class))
     });
@@ -158,14 +158,14 @@ impl Form {
 }
 
 fn reset(form: &Form, rules: &InForce) -> Result<ActionPayload, Failure> {
-    let stops = form.select(rules.grounds.iter().map(|it| it.number), ToString::to_string)?;
+    let stops = form.select(rules.stops.iter().map(|it| it.number), ToString::to_string)?;
     let cause =
         Text::new(form.cause.trim()).map_err(|error| usage(format!("the cause cannot be recorded: {error}")))?;
     if cause.as_str().is_empty() {
         return Err(usage("the cause is empty").hint("say what went wrong, and how it was repaired"));
     }
     let reset = ResetPayload { grounds: stops, cause };
-    if !names_every_stop(rules.grounds.iter(), &reset) {
+    if !names_every_stop(rules.stops.iter(), &reset) {
         return Err(usage("another stop covers the same scope").hint("read it, and tick it too"));
     }
     Ok(ActionPayload::ResetFrozen(reset))
@@ -263,7 +263,7 @@ mod tests {
             scopes: vec![RedScope::Everything],
             cause: StopCause::Latch(LatchNumber(it)),
         };
-        rules.grounds = vec![stop(1), stop(2)];
+        rules.stops = vec![stop(1), stop(2)];
         let propose = |chosen: &str, cause: &str| {
             let form = Form { chosen: chosen.chars().map(String::from).collect(), cause: cause.to_owned() };
             reset(&form, &rules).map(drop).map_err(|it| it.text)

@@ -6,7 +6,7 @@ use redlatch_base::routine::{RoutinePlan, Routines};
 use redlatch_base::validity::Validity;
 use redlatch_base::world;
 use redlatch_proto::v1;
-use redlatch_terminal::Common;
+use redlatch_terminal::CommonOptions;
 use redlatch_types::time::rfc3339;
 
 /// Pause between two reports. The nodes forget a report after a minute.
@@ -25,7 +25,7 @@ pub(crate) async fn run_then_idle(work: impl Future) -> ! {
 }
 
 /// Watches the certificate that browsers get, and reports the overdue routines. Only an operator's report counts.
-pub(crate) async fn report(common: Common, routines: Routines, served: Option<Validity>) -> ! {
+pub(crate) async fn report(common: CommonOptions, routines: Routines, served: Option<Validity>) -> ! {
     let certificate = routines.add(RoutinePlan { patience: Duration::ZERO, ..RoutinePlan::new("site", "") }, "");
     loop {
         certificate.note(served.as_ref().map_or(Ok(()), |validity| check_certificate(validity, world::now_unix_ms())));

@@ -23,12 +23,12 @@ use std::time::Duration;
 
 use axum::Router;
 use clap::Args;
-use redlatch_admin::invite::{CONSOLE_FOLDER, Invitations, person_key, propose_claims};
+use redlatch_admin::invite::{CONSOLE_FOLDER, Invitations, person_key, propose_newcomers};
 use redlatch_base::{keys, world};
 use redlatch_client::{ExitCode, Failure};
 use redlatch_journal::decide::origin_is_sound;
 use redlatch_terminal::serving::{self, TlsFiles};
-use redlatch_terminal::{Common, Done};
+use redlatch_terminal::{CommonOptions, ExitResult};
 use redlatch_types::SubjectId;
 use tower::ServiceExt;
 
@@ -67,7 +67,7 @@ pub(crate) struct ServedConsole {
 
 impl ServedConsole {
     /// Serves until Ctrl-C.
-    pub(crate) async fn run(mut self, common: &Common) -> Done {
+    pub(crate) async fn run(mut self, common: &CommonOptions) -> ExitResult {
         let tls = self.tls.acceptor()?.ok_or_else(|| {
             Failure::new(ExitCode::Usage, "the served console never starts without TLS")
                 .hint("pass --tls-certificate and --tls-key")
@@ -111,7 +111,7 @@ impl ServedConsole {
             };
             let notifying = notify::run(settings, views.subscribe(), &context.routines);
             let warning = warn_unlisted_origin(views.subscribe(), &context.origin);
-            let proposing = propose_claims(&store, || common.client("operator"));
+            let proposing = propose_newcomers(&store, || common.client("operator"));
             let announcing = backup_due::announce(&self.folder, views.subscribe(), &context.routines);
             let reporting = crate::routines::report(common.clone(), context.routines.clone(), served);
             tokio::select! {

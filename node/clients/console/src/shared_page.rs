@@ -17,7 +17,7 @@ use redlatch_base::world;
 use redlatch_client::{ExitCode, Failure};
 use redlatch_terminal::output::note;
 use redlatch_terminal::serving::{self, TlsFiles};
-use redlatch_terminal::{Common, Done};
+use redlatch_terminal::{CommonOptions, ExitResult};
 use tower::ServiceExt;
 
 use crate::guard::{self, ConsoleGuard};
@@ -49,7 +49,7 @@ pub(crate) struct SharedPage {
 
 impl SharedPage {
     /// Serves until Ctrl-C.
-    pub(crate) async fn run(mut self, common: &Common) -> Done {
+    pub(crate) async fn run(mut self, common: &CommonOptions) -> ExitResult {
         // Report wrong options of the webhook before the server starts.
         self.notify.webhook()?;
         // The links in messages lead to the reader's own console, because the shared page cannot show a single intent.

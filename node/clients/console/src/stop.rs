@@ -66,12 +66,12 @@ fn with_next_step(failure: Failure) -> Failure {
 }
 
 /// Reads the order of a page.
-fn read_order(body: &[u8]) -> Result<red::Order, Failure> {
+fn read_order(body: &[u8]) -> Result<red::StopOrder, Failure> {
     let Order { order_id, scope: name, reason } = page::read_json(body)?;
     let order_id = order_id.parse::<Digest>().map_err(|error| {
         Failure::new(ExitCode::Usage, format!("the order has no valid id: {error}")).hint("load the page again")
     })?;
-    Ok(red::Order { name, reason, verbs: Vec::new(), order_id: Some(order_id) })
+    Ok(red::StopOrder { name, reason, verbs: Vec::new(), order_id: Some(order_id) })
 }
 
 #[cfg(test)]

@@ -282,7 +282,7 @@ impl StopRow {
         let position = Some(position);
         match event {
             Event::RedLatched { receipt, stop: record, envelope, .. } => {
-                let red = verdict_of(envelope).map(|(_, it)| it);
+                let red = verdict_of(envelope);
                 Some(StopRow {
                     latch: Some(receipt.latch_epoch.0),
                     reason: red.iter().map(|it| it.reason.as_str()).collect(),

@@ -193,7 +193,7 @@ fn landing(intent: &Intent, range: &CommitRange, change: RenderedChange, mut che
 /// rules. Then the short text comes first, and the whole text is in a collapsed section below it.
 fn signed_terms(intent: &Intent, text: &str, short_text: Option<&str>) -> Html {
     let lines = |text: &str| {
-        let (deciding_facts, other_facts, texts) = screen::sorted(text);
+        let screen::GroupedFacts { deciding: deciding_facts, other: other_facts, free_texts: texts } = screen::group_facts(text);
         html! {
             dl { @for (name, value) in deciding_facts.iter().chain(&other_facts) { (fact(name, value)) } }
             @if !texts.is_empty() { (free_text(intent.proposer_subject_id.as_str(), &texts)) }

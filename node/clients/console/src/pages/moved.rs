@@ -27,7 +27,7 @@ pub(super) fn form(context: &ConsoleContext, view: &LiveView) -> Option<Html> {
                     }
                 }
             }
-            @if rules.grounds.is_empty() {
+            @if rules.stops.is_empty() {
                 (submit(context, view, rules, ActionClass::ResolveEffect, "Propose the adoption"))
             } @else {
                 p.warning { "A stop blocks the adoption, so " a href="/stops" { "end the stop" } " first." }

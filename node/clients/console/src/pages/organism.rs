@@ -1,7 +1,7 @@
 //! The organism page: every party with its health, the agents with their grants, the persons, and the manifest.
 
 use maud::{Html, html};
-use redlatch_client::health::{self, Condition};
+use redlatch_client::health::{self, PartyCondition};
 use redlatch_client::in_force::InForce;
 use redlatch_client::manifest::RepositoryGarden;
 use redlatch_types::records::{ActorKind, AutonomyGrant, ClientIdentity};
@@ -16,10 +16,10 @@ pub(super) fn parts(context: &ConsoleContext) -> Html {
     let parties = health::parties(&view.status, view.rules.as_deref(), &view.observed);
     let parties = parties.into_iter().map(|party| {
         let tone = match party.condition {
-            Condition::Running => Tone::Good,
-            Condition::Idle => Tone::Plain,
-            Condition::Unknown => Tone::Doubt,
-            Condition::Impaired | Condition::Down => Tone::Bad,
+            PartyCondition::Running => Tone::Good,
+            PartyCondition::Idle => Tone::Plain,
+            PartyCondition::Unknown => Tone::Doubt,
+            PartyCondition::Impaired | PartyCondition::Down => Tone::Bad,
         };
         let health = if view.is_current() { badge(tone, &party.state) } else { badge(Tone::Doubt, "unknown") };
         [html! { strong { (plain(party.name)) } }, html! { (party.role) }, health, sentence(&party.note)]

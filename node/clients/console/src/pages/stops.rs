@@ -116,7 +116,7 @@ fn is_pending(line: &str) -> bool {
 fn are_stops_complete(view: &LiveView, rules: &InForce) -> bool {
     let lines = &view.status.stops;
     let is_listed = |number| lines.iter().any(|line| line.starts_with(&format!("freeze {number} ")));
-    rules.grounds.iter().all(|it| is_listed(it.number)) && !lines.iter().any(|it| is_pending(it))
+    rules.stops.iter().all(|it| is_listed(it.number)) && !lines.iter().any(|it| is_pending(it))
 }
 
 /// One line for each rollback that is not done.
@@ -238,11 +238,11 @@ fn proposal_form(context: &ConsoleContext, view: &LiveView) -> Html {
     };
     let lowered = Vec::from_iter(reopen::lowered_grants(rules));
     html! {
-        @if !rules.grounds.is_empty() {
+        @if !rules.stops.is_empty() {
             form.card data-propose="/stops/reset" {
                 h2 { "Reset" }
                 p { "A reset ends the stop. The grants that it covers drop to tier A0, where agents cannot act alone. You can then propose their earlier tiers here." }
-                @for it in &rules.grounds { (choice(it.number, html! { "Stop " (it.number) ": " (sentence(&scopes(&it.scopes))) })) }
+                @for it in &rules.stops { (choice(it.number, html! { "Stop " (it.number) ": " (sentence(&scopes(&it.scopes))) })) }
                 label { "What went wrong, and how was it repaired?" input #cause type="text" required maxlength="500" autocomplete="off"; }
                 (submit(context, view, rules, ActionClass::ResetFrozen, "Propose the reset"))
             }

@@ -32,7 +32,7 @@ pub(super) async fn announce(folder: &Path, mut views: Receiver<Arc<LiveView>>, 
 
 /// A text that changes with every stop and every change of the organism.
 fn rules_version(rules: &InForce) -> String {
-    format!("{} {} {}\n", rules.epoch.autonomy_epoch, rules.grounds.len(), rules.feature_level)
+    format!("{} {} {}\n", rules.epoch.autonomy_epoch, rules.stops.len(), rules.feature_level)
 }
 
 /// Asks for a backup if the version has changed. The first is no change, because the founding makes its own backup.

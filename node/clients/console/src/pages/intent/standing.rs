@@ -129,7 +129,7 @@ impl<'a> IntentPageProgress<'a> {
         let view = self.context.live();
         let (Some(rules), Some(person)) = (&view.rules, &view.person) else { return false };
         let is_owner = self.intent.needed_owners().iter().flat_map(|it| &it.persons).any(|it| it.as_str() == person);
-        !is_owner && !rules.answers_in(person, self.intent.payload.resource().realm())
+        !is_owner && !rules.may_answer_in(person, self.intent.payload.resource().realm())
     }
 
     /// The address that the page polls: the intent's own while anything on the page may still change, and
