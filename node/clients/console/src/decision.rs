@@ -32,9 +32,9 @@ use redlatch_types::{Digest, IntentDigest};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::ceremony::SignedByBrowser;
 use super::page::{json_answer, read_json};
 use super::request::{ConsoleState, parse, run_blocking};
+use super::webauthn_json::SignedByBrowser;
 use super::{Routes, passkey};
 
 /// The state of an intent that persons can still decide, as `intent show` prints it.

@@ -37,10 +37,10 @@ use serde::Deserialize;
 use serde_json::Value;
 use tokio::sync::Notify;
 
-use super::ceremony::SignedByBrowser;
 use super::guard::{ConsoleGuard, protect};
 use super::html::fact;
 use super::page::{assets, bare_page, json_answer, read_json};
+use super::webauthn_json::SignedByBrowser;
 use super::{listen_on_loopback, origin_of, serve};
 use folder::{PasskeyFolder, WrittenRecord};
 use session::{NewPasskey, PasskeyEnrolment};

@@ -20,7 +20,7 @@ use std::time::Duration;
 use minicbor::{Decode, Encode};
 use redlatch_base::file::{self, Access};
 use redlatch_base::world::{self, Monotonic};
-use redlatch_client::tail::{TailPoll, Tail};
+use redlatch_client::tail::{Tail, TailPoll};
 use redlatch_client::{Client, Failure};
 use redlatch_terminal::CommonOptions;
 use redlatch_terminal::output::note;
@@ -137,7 +137,12 @@ impl SharedHistory {
 
     /// Polls for new leaves with one client for `CLIENT_LIFETIME`. `saved_size` is the number of leaves at the last
     /// save.
-    async fn follow_for_a_while(&self, common: &CommonOptions, path: &Path, saved_size: &mut u64) -> Result<(), Failure> {
+    async fn follow_for_a_while(
+        &self,
+        common: &CommonOptions,
+        path: &Path,
+        saved_size: &mut u64,
+    ) -> Result<(), Failure> {
         let client = common.client("approver")?;
         let until = Monotonic::now().plus(CLIENT_LIFETIME);
         while Monotonic::now() < until {

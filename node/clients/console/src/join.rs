@@ -20,17 +20,17 @@ use axum::response::Response;
 use axum::routing::{get, post};
 use http::header;
 use maud::html;
-use redlatch_admin::invite::{Invitation, InvitationLookup, Invitations, InvitedRole, InvitationStage};
+use redlatch_admin::invite::{Invitation, InvitationLookup, InvitationStage, Invitations, InvitedRole};
 use redlatch_base::world;
 use redlatch_client::Failure;
 use redlatch_types::Canonical;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use crate::ceremony::SignedByBrowser;
 use crate::enrol::session::PasskeyCreator;
 use crate::page::{bare_page, json_answer, read_json};
 use crate::request;
+use crate::webauthn_json::SignedByBrowser;
 
 /// What the handlers share.
 struct JoinContext {
@@ -95,7 +95,9 @@ impl JoinContext {
             ("host", InvitedRole::Agent | InvitedRole::Runner) => {
                 self.store.claim(&request.secret, request.content.to_string().as_bytes(), now)?;
             }
-            (_, InvitedRole::Person) if stage == InvitationStage::Open => return self.create_passkey(step, request, &invitation),
+            (_, InvitedRole::Person) if stage == InvitationStage::Open => {
+                return self.create_passkey(step, request, &invitation);
+            }
             (_, InvitedRole::Person) => return Err(Invitations::already_used()),
             _ => return Err(request::invalid("step")),
         }

@@ -25,16 +25,16 @@
 
 mod brain;
 mod cases;
-mod ceremony;
 mod change;
 mod decision;
 mod enrol;
+mod error_report;
 mod guard;
 mod history;
 mod html;
 mod join;
 mod live;
-mod mark;
+mod logged_in_person;
 mod mission_decision;
 mod notify;
 mod page;
@@ -48,7 +48,7 @@ mod same_user;
 mod served;
 mod shared_page;
 mod stop;
-mod visitor;
+mod webauthn_json;
 
 use std::io;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
@@ -78,11 +78,11 @@ use change::clones::Clones;
 use guard::ConsoleGuard;
 use history::SharedHistory;
 use live::LiveView;
+use logged_in_person::LoggedInPerson;
 use notify::NotifySettings;
 use same_user::SameUserListener;
 use served::ServedConsole;
 use shared_page::SharedPage;
-use visitor::LoggedInPerson;
 
 /// How long the first page may wait for the nodes.
 const FIRST_VIEW_TIMEOUT: Duration = Duration::from_secs(5);
@@ -312,7 +312,12 @@ pub async fn run(arguments: Console, common: &CommonOptions) -> ExitResult {
 }
 
 /// Runs a person's own console.
-async fn run_own(port: u16, repositories: Vec<(String, String)>, mut notify: NotifySettings, common: &CommonOptions) -> ExitResult {
+async fn run_own(
+    port: u16,
+    repositories: Vec<(String, String)>,
+    mut notify: NotifySettings,
+    common: &CommonOptions,
+) -> ExitResult {
     // Report a missing key or a wrong option now, and not on the first page.
     common.client("approver")?.key()?;
     notify.webhook()?;
@@ -341,7 +346,7 @@ fn own_routes(context: Arc<ConsoleContext>) -> Router {
         .merge(brain::routes())
         .merge(reopen::routes())
         .merge(decision::routes())
-        .merge(mark::routes())
+        .merge(error_report::routes())
         .merge(mission_decision::routes())
         .merge(queue::routes())
         .merge(stop::routes())

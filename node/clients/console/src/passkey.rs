@@ -14,7 +14,7 @@ use redlatch_types::Digest;
 use redlatch_types::records::{AttestationClass, Constitution, EnrolledKey, KeySite, RootAllowance};
 use serde_json::Value;
 
-use crate::ceremony::signature_options;
+use crate::webauthn_json::signature_options;
 
 /// Passkeys of one relying party. A browser signs for only one relying party at a time.
 pub(super) struct UsablePasskeys<'a> {

@@ -90,7 +90,8 @@ fn propose(
 /// person who has the scope `organism`.
 pub(crate) fn may_propose_as_operator(context: &ConsoleContext, rules: &InForce) -> bool {
     let view = context.live();
-    context.logged_in.is_some() && view.person.as_ref().is_some_and(|person| rules.may_answer_in(person, ORGANISM_REALM))
+    context.logged_in.is_some()
+        && view.person.as_ref().is_some_and(|person| rules.may_answer_in(person, ORGANISM_REALM))
 }
 
 /// The persons who could approve a proposal of the page's person. `None` if they are too few.
@@ -211,7 +212,7 @@ mod tests {
     use redlatch_types::{LatchNumber, StopNumber};
 
     use super::*;
-    use crate::visitor::LoggedInPerson;
+    use crate::logged_in_person::LoggedInPerson;
 
     #[test]
     fn an_operator_proposes_only_if_too_few_other_persons_could_approve() {

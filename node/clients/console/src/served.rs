@@ -32,8 +32,8 @@ use redlatch_terminal::{CommonOptions, ExitResult};
 use redlatch_types::SubjectId;
 use tower::ServiceExt;
 
+use crate::logged_in_person::LoggedInPerson;
 use crate::notify::{self, NotifySettings};
-use crate::visitor::LoggedInPerson;
 use crate::{
     ConsoleContext, StartedConsole, announce, join, listen, live, origin, own_routes, page, repository,
     warn_unlisted_origin,

@@ -19,7 +19,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::folder::PasskeyFolder;
-use crate::ceremony::{Base64Url, base64url, descriptor, signature_options};
+use crate::webauthn_json::{Base64Url, base64url, descriptor, signature_options};
 
 /// How many passkeys a person needs, so that one lost device does not lock them out.
 const PASSKEYS_PER_PERSON: usize = 2;

@@ -8,7 +8,7 @@ use redlatch_types::Digest;
 use tower::ServiceExt;
 
 use super::*;
-use crate::ceremony::{Base64Url, base64url};
+use crate::webauthn_json::{Base64Url, base64url};
 
 const HOST: &str = "ci.example.com";
 const ORIGIN: &str = "https://ci.example.com:8443";

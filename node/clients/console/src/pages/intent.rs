@@ -9,10 +9,10 @@ mod call;
 mod case;
 mod checks;
 mod evidence;
+mod progress;
 mod promotion;
 mod review;
 mod rules;
-mod standing;
 
 use axum::extract::{Path, State};
 use axum::response::Response;
@@ -35,7 +35,7 @@ use crate::history::index::headline;
 use crate::html::{fact, free_text, plain, quoted_title, raised_risk, row, sentence, short_id, spaced};
 use crate::page::{json_problem, or_failure, page, update};
 use crate::request::{ConsoleState, UrlQuery, parse, run_blocking};
-use standing::IntentPageProgress;
+use progress::IntentPageProgress;
 
 /// What an intent asks for. It stays the same while the page is open.
 #[derive(Default)]
@@ -193,7 +193,8 @@ fn landing(intent: &Intent, range: &CommitRange, change: RenderedChange, mut che
 /// rules. Then the short text comes first, and the whole text is in a collapsed section below it.
 fn signed_terms(intent: &Intent, text: &str, short_text: Option<&str>) -> Html {
     let lines = |text: &str| {
-        let screen::GroupedFacts { deciding: deciding_facts, other: other_facts, free_texts: texts } = screen::group_facts(text);
+        let screen::GroupedFacts { deciding: deciding_facts, other: other_facts, free_texts: texts } =
+            screen::group_facts(text);
         html! {
             dl { @for (name, value) in deciding_facts.iter().chain(&other_facts) { (fact(name, value)) } }
             @if !texts.is_empty() { (free_text(intent.proposer_subject_id.as_str(), &texts)) }

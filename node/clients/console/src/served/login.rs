@@ -34,9 +34,9 @@ use tower::ServiceExt;
 use super::public::SessionResponse;
 use super::sessions::{LoginSession, LoginTicket, SESSION_SECONDS, SessionStore};
 use crate::ConsoleContext;
-use crate::ceremony::{SignedByBrowser, signature_options};
 use crate::guard::{cookies, has_token, is_write};
 use crate::page::{bare_page, json_answer, json_problem, read_json};
+use crate::webauthn_json::{SignedByBrowser, signature_options};
 
 /// The name of the session cookie. With the prefix `__Host-`, a browser lets no other host of the domain set the
 /// cookie.

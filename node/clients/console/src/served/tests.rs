@@ -16,8 +16,8 @@ use serde_json::{Value, json};
 
 use super::sessions::{LoginTicket, SESSION_SECONDS, SESSIONS_PER_PERSON_MAX, SessionStore, TICKET_SECONDS};
 use super::*;
-use crate::ceremony::base64url;
 use crate::live::LiveView;
+use crate::webauthn_json::base64url;
 
 const SITE: &str = "ci.example";
 const ORIGIN: &str = "https://ci.example";
